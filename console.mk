@@ -1,5 +1,5 @@
 # Targets for the web console: included by the Makefile. `go test ./...` runs its tests.
-.PHONY: console console-tools console-check lint-console screenshots console-picture console-cost
+.PHONY: console console-tools console-check lint-console screenshots console-picture console-cost login-test
 
 CONSOLE_DIST := node/internal/console/dist
 
@@ -25,3 +25,13 @@ console-picture: console-tools build ## Take the README's picture of the demo, d
 console-cost: console-tools build ## Measure the CPU that ten open pages cost three nodes, idle and under load; ROUNDS=5 DURATION=30 takes 15 minutes
 	go build -o bin/loadtest ./loadtest
 	cd console && WAYSTATION_BIN="$(CURDIR)/bin/waystation" LOADTEST_BIN="$(CURDIR)/bin/loadtest" npm test --silent -- cost
+
+KEYCLOAK := bin/keycloak-26.5.6
+
+login-test: console-tools build $(KEYCLOAK)/bin/kc.sh ## Sign in at a real Keycloak, in the console and in a terminal; needs Java 17, Maven and Chromium
+	cd console && KEYCLOAK_HOME="$(CURDIR)/$(KEYCLOAK)" WAYSTATION_BIN="$(CURDIR)/bin/waystation" npm test --silent -- login
+
+$(KEYCLOAK)/bin/kc.sh:
+	@dir=$$(mktemp -d) && trap 'rm -rf "$$dir"' EXIT && mkdir -p bin && \
+	(cd "$$dir" && mvn --quiet --batch-mode dependency:copy -Dartifact=org.keycloak:keycloak-quarkus-dist:$(KEYCLOAK:bin/keycloak-%=%):tar.gz -DoutputDirectory=.) && \
+	tar -xzf "$$dir"/*.tar.gz -C bin

@@ -20,7 +20,7 @@ import (
 
 func runApply(ctx context.Context, cmd *command.Invocation) error {
 	_ = cmd.MarkHidden("namespace") // cannot fail, because every command that connects to a node has this flag
-	files := cmd.StringArrayP("file", "f", nil, "YAML or JSON `FILE` with namespaces, groups and schedules, or - for standard input (required)")
+	files := cmd.StringArrayP("file", "f", nil, "YAML or JSON `FILE` with namespaces, groups, schedules, keys and rules, or - for standard input (required)")
 	dryRun := cmd.Bool("dry-run", false, "show the difference, and change nothing")
 	if err := cmd.ParseFlags("-f FILE [flags]"); err != nil {
 		return err
@@ -31,7 +31,7 @@ func runApply(ctx context.Context, cmd *command.Invocation) error {
 	case cmd.Changed("namespace"):
 		return command.Usagef("apply: the file names its namespaces: leave out --namespace")
 	}
-	wanted, err := readApplyFile(cmd.In, (*files)[0])
+	wanted, err := readApplyFile(cmd.Streams, (*files)[0])
 	if err != nil {
 		return explainFaults(err)
 	}
@@ -45,8 +45,8 @@ func runApply(ctx context.Context, cmd *command.Invocation) error {
 
 // readApplyFile parses a file. Paths in it are relative to its folder, or to the current folder if it
 // is standard input.
-func readApplyFile(in io.Reader, path string) (*apply.File, error) {
-	name := "standard input"
+func readApplyFile(s command.Streams, path string) (*apply.File, error) {
+	in, name := s.In, "standard input"
 	if path != "-" {
 		f, err := os.Open(path)
 		if err != nil {
@@ -59,7 +59,7 @@ func readApplyFile(in io.Reader, path string) (*apply.File, error) {
 	if err != nil {
 		return nil, command.Usagef("apply: %v", err)
 	}
-	return apply.Parse(name, data, func(content string) ([]byte, error) {
+	return apply.Parse(name, data, apply.Sources{Variable: s.Variable, ReadFile: func(content string) ([]byte, error) {
 		if content = filepath.FromSlash(content); !filepath.IsAbs(content) {
 			content = filepath.Join(filepath.Dir(path), content)
 		}
@@ -70,7 +70,7 @@ func readApplyFile(in io.Reader, path string) (*apply.File, error) {
 			return nil, fmt.Errorf("%s is not a file of at most 64 KiB: name the file with the packet's content", content)
 		}
 		return os.ReadFile(content)
-	})
+	}})
 }
 
 func explainFaults(err error) error {
@@ -85,10 +85,10 @@ type applyConn struct{ *command.Conn }
 
 func (c applyConn) Invoke(ctx context.Context, method string, req, resp any, opts ...grpc.CallOption) error {
 	code, err := c.InvokeWithCode(ctx, method, req, resp, opts)
-	switch {
+	switch declaration, _ := req.(interface{ GetDryRun() bool }); {
 	case code == codes.Unimplemented:
 		return fmt.Errorf("apply: the node %s is too old for this command: update it", c.Addr)
-	case code == codes.InvalidArgument && method == waystationv1.Waystation_CheckSettings_FullMethodName:
+	case code == codes.InvalidArgument && (method == waystationv1.Waystation_CheckSettings_FullMethodName || declaration != nil && declaration.GetDryRun()):
 		return status.Error(code, err.Error()) // a fault of the file
 	}
 	return command.AsFailure(err)

@@ -47,7 +47,7 @@ func flagSets(t *testing.T) map[string]*pflag.FlagSet {
 // fits. A switch has none.
 var placeholders = map[string][]string{
 	"":              {"bool"},
-	"N":             {"int", "int64", "uint32", "uint64", "uintSlice", "float64"},
+	"N":             {"int", "int64", "uint16", "uint32", "uint64", "uintSlice", "float64"},
 	"DURATION":      {"duration"},
 	"SIZE":          {"size"},
 	"PERCENT":       {"string"},
@@ -60,7 +60,7 @@ var placeholders = map[string][]string{
 	"STORE":         {"string"},
 	"DIR":           {"string", "stringArray"},
 	"FILE":          {"string", "stringArray"},
-	"NAME":          {"string"},
+	"NAME":          {"string", "stringArray"},
 	"ID":            {"string"},
 	"GROUP":         {"string"},
 	"REPO":          {"string"},

@@ -29,29 +29,30 @@ func keyCommands() []command.Command {
 		{Name: "rotate", Args: "NAME", Summary: "print a new secret for a key; the old one stays valid for a while", Run: runKeyRotate},
 		{Name: "revoke", Args: "NAME", Summary: "make a key invalid, and end its open calls", Run: runKeyRevoke},
 		{Name: "require", Args: "", Summary: "make all nodes refuse calls without a key", Run: runKeyRequire},
-		{Name: "generate", Summary: "print a new key for --admin-key-file; needs no node", Local: true, Run: runKeyGenerate},
+		{Name: "generate", Summary: "print a new key for --admin-key-file or for apply; needs no node", Local: true, Run: runKeyGenerate},
 	}
 }
 
-// keyFlags are the flags of a command about keys.
+// keyFlags are the flags of a command about keys or rules.
 type keyFlags struct {
 	*command.Invocation
+	noun    string // "key" or "rule"
 	cluster *bool
 }
 
-func newKeyFlags(cmd *command.Invocation) keyFlags {
-	return keyFlags{cmd, cmd.Bool("cluster", false, "use the keys of the whole cluster instead of a namespace's; they may have admin, monitor or read")}
+func newKeyFlags(cmd *command.Invocation, noun string) keyFlags {
+	return keyFlags{cmd, noun, cmd.Bool("cluster", false, "use the "+noun+"s of the whole cluster instead of a namespace's; they may have admin, monitor or read")}
 }
 
 // parseKeyArgs parses the arguments of a `key` subcommand. Pass true if the subcommand takes a key's name.
 func (f keyFlags) parseKeyArgs(named bool) (err error) {
 	if named {
-		err = f.ParseOperands("NAME [flags]", 1, "want the name of one key")
+		err = f.ParseOperands("NAME [flags]", 1, "want the name of one "+f.noun)
 	} else {
 		err = f.ParseOperands("[flags]", 0, "the command takes no arguments")
 	}
 	if err == nil && *f.cluster && f.Changed("namespace") {
-		return command.Usagef("%s: a key belongs either to a namespace or to the whole cluster: leave out --namespace or --cluster", f.Name())
+		return command.Usagef("%s: a %s belongs either to a namespace or to the whole cluster: leave out --namespace or --cluster", f.Name(), f.noun)
 	}
 	return err
 }
@@ -95,21 +96,34 @@ func (f keyFlags) secretFileFlag(into *string) (read func() error) {
 	}
 }
 
-func runKeyCreate(ctx context.Context, cmd *command.Invocation) error {
-	f, grant := newKeyFlags(cmd), &waystationv1.Grant{}
-	q := &waystationv1.CreateKeyRequest{Grant: grant}
+// grantFlags defines the flags for permissions and patterns. more ends the help of --repos.
+func (f keyFlags) grantFlags(more string) *waystationv1.Grant {
+	grant := &waystationv1.Grant{}
 	f.StringSliceVar(&grant.Allow, "allow", nil, "comma-separated `LIST` of permissions: publish, work, read, monitor, admin")
-	f.StringSliceVar(&grant.Repos, "repos", nil, "limit publish and read to this comma-separated `LIST` of names and prefixes, such as 'api/*'; ! excludes")
+	f.StringSliceVar(&grant.Repos, "repos", nil, "limit publish and read to this comma-separated `LIST` of names and prefixes, such as 'api/*'; ! excludes"+more)
 	f.StringSliceVar(&grant.Groups, "groups", nil, "comma-separated `LIST` of the groups for the permission work; '*' for all")
+	return grant
+}
+
+// parseGrantArgs is parseKeyArgs for a command with grantFlags.
+func (f keyFlags) parseGrantArgs(grant *waystationv1.Grant) error {
+	err := f.parseKeyArgs(true)
+	if err == nil && f.Changed("repos") && len(grant.GetRepos()) == 0 { // it would reach everything
+		return command.Usagef("%s: --repos has no value: give one, or leave it out", f.Name())
+	}
+	return err
+}
+
+func runKeyCreate(ctx context.Context, cmd *command.Invocation) error {
+	f := newKeyFlags(cmd, "key")
+	grant := f.grantFlags("")
+	q := &waystationv1.CreateKeyRequest{Grant: grant}
 	f.StringVar(&grant.Webhook, "webhook", "", "admit webhooks to the one repository in --repos by the signature of `PROVIDER`: github, gitlab, stripe or standard")
 	f.BoolVar(&grant.Sqs, "sqs", false, "also let clients of SQS sign with the key, and print it as AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY")
 	secret, expires := f.secretFileFlag(&q.WebhookSecret), f.expiresFlag(&q.Expires, "when your own key does, if it is a namespace's")
 	limits := limitFlags(f.FlagSet, &q.Limits, "groups")
-	if err := f.parseKeyArgs(true); err != nil {
+	if err := f.parseGrantArgs(grant); err != nil {
 		return err
-	}
-	if f.Changed("repos") && len(grant.Repos) == 0 { // the key would reach everything
-		return command.Usagef("key create: --repos has no value: give one, or leave it out")
 	}
 	q.Name, q.Cluster = f.Arg(0), *f.cluster
 	if err := cmp.Or(secret(), expires(), limits()); err != nil {
@@ -127,7 +141,7 @@ func runKeyCreate(ctx context.Context, cmd *command.Invocation) error {
 }
 
 func runKeySet(ctx context.Context, cmd *command.Invocation) error {
-	f, q := newKeyFlags(cmd), &waystationv1.UpdateKeyRequest{}
+	f, q := newKeyFlags(cmd, "key"), &waystationv1.UpdateKeyRequest{}
 	expires, limits := f.expiresFlag(&q.Expires, "unchanged"), limitFlags(f.FlagSet, &q.Limits, "groups")
 	if err := f.parseKeyArgs(true); err != nil {
 		return err
@@ -147,7 +161,7 @@ func runKeySet(ctx context.Context, cmd *command.Invocation) error {
 }
 
 func runKeyRotate(ctx context.Context, cmd *command.Invocation) error {
-	f, q := newKeyFlags(cmd), &waystationv1.RotateKeyRequest{}
+	f, q := newKeyFlags(cmd, "key"), &waystationv1.RotateKeyRequest{}
 	overlap := f.Duration("overlap", 24*time.Hour, "keep the old secret valid for `DURATION`")
 	secret, expires := f.secretFileFlag(&q.WebhookSecret), f.expiresFlag(&q.Expires, "unchanged")
 	if err := f.parseKeyArgs(true); err != nil {
@@ -166,7 +180,7 @@ func runKeyRotate(ctx context.Context, cmd *command.Invocation) error {
 
 // runKeyRevoke fails unless all nodes have confirmed.
 func runKeyRevoke(ctx context.Context, cmd *command.Invocation) error {
-	f := newKeyFlags(cmd)
+	f := newKeyFlags(cmd, "key")
 	if err := f.parseKeyArgs(true); err != nil {
 		return err
 	}
@@ -183,7 +197,7 @@ func runKeyRevoke(ctx context.Context, cmd *command.Invocation) error {
 }
 
 func runKeyList(ctx context.Context, cmd *command.Invocation) error {
-	f := newKeyFlags(cmd)
+	f := newKeyFlags(cmd, "key")
 	if err := f.parseKeyArgs(false); err != nil {
 		return err
 	}
@@ -223,11 +237,16 @@ func requiredText(required bool) string {
 }
 
 func runKeyGenerate(_ context.Context, cmd *command.Invocation) error {
-	if err := cmd.ParseOperands("", 0, "the command takes no arguments: `key create NAME` makes a key in a running cluster"); err != nil {
+	sqs := cmd.Bool("sqs", false, "also print an access key id, as AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY")
+	if err := cmd.ParseOperands("[flags]", 0, "the command takes no arguments: `key create NAME` makes a key in a running cluster"); err != nil {
 		return err
 	}
 	secret := apikey.New()
-	return cmd.Printf(map[string]string{"secret": secret}, "%s\n", secret)
+	answer := map[string]string{"secret": secret, "hash": fmt.Sprintf("%x", apikey.HashOf(secret))}
+	if *sqs {
+		answer["access_key_id"] = apikey.NewAccessKeyID()
+	}
+	return cmd.Printf(answer, "%s\n", secretText(answer["access_key_id"], secret))
 }
 
 // changedKey is the answer of a call that creates or changes a key.

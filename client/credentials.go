@@ -1,9 +1,11 @@
 package client
 
 import (
+	"context"
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"log/slog"
 
 	"google.golang.org/grpc"
 
@@ -11,27 +13,51 @@ import (
 	"github.com/waystation/waystation/internal/protocol/apikey"
 )
 
-// WithKey makes the client send a key, as `waystation key create` prints it. An empty key means none, so
+// WithKey makes the client send a key, as `waystation key create` prints it, or a token. An empty key means none, so
 // WithKey(os.Getenv("WAYSTATION_KEY")) also works for a cluster that requires none.
 //
 // The client acts in the key's namespace. It uses TLS, with the system's roots, for every address except
 // loopback; [WithTLS] and [WithTransportCredentials] override that.
 func WithKey(key string) Option {
 	return func(c *config) {
-		if c.access.Key, c.keyErr = nil, nil; key != "" {
-			c.access.Key, c.keyErr = credential.FixedKey(key)
+		if c.setKey(nil, nil); key != "" {
+			c.setKey(credential.FixedKey(key))
 		}
 	}
 }
 
-// WithKeyFile is [WithKey] for the key in a file. The file is read again for new calls, so a rotated key
-// needs no restart.
+// WithKeyFile is [WithKey] for the key or token in a file. The file is read again for new calls, so a rotated key
+// or a renewed token needs no restart.
 func WithKeyFile(path string) Option {
 	return func(c *config) {
-		if c.access.Key, c.keyErr = credential.KeyFile(path); c.keyErr != nil {
+		if c.setKey(credential.KeyFile(path)); apikey.IsToken(path) && c.keyErr != nil {
+			c.keyErr = errors.New("WithKeyFile needs a file's name, not a token: use WithKey")
+		} else if c.keyErr != nil {
 			c.keyErr = fmt.Errorf("%s: %w", apikey.Redact(path), c.keyErr)
 		}
+		c.access.Renews = true
 	}
+}
+
+// WithTokenFunc is [WithKey] for the tokens of an OpenID Connect provider. The client calls the function when it needs a token, at most
+// once a second, and never concurrently. So the function should cache its token, and must return when its context ends.
+//
+// If the function fails, the client logs that and keeps the previous token. An expired token is a temporary failure:
+// publishers and workers retry until the function returns a new one. Workers keep their leases when a token is renewed.
+func WithTokenFunc(token func(context.Context) (string, error)) Option {
+	return func(c *config) {
+		c.access.UseTokens(token, func(err error) {
+			c.logger.Warn("the token cannot be renewed, so the previous one stays in use", slog.Any("error", err))
+		})
+		if c.access.Renews, c.keyErr = true, nil; token == nil {
+			c.keyErr = errors.New("WithTokenFunc needs a function")
+		}
+	}
+}
+
+func (c *config) setKey(key func() string, err error) {
+	c.access.UseKey(key)
+	c.access.Renews, c.keyErr = false, err
 }
 
 // WithTLS makes the client use TLS for all addresses. With a nil config it trusts the system's roots. See
@@ -40,7 +66,7 @@ func WithTLS(config *tls.Config) Option {
 	if config == nil {
 		config = &tls.Config{MinVersion: tls.VersionTLS12}
 	}
-	return withAccess(func(a *credential.Config) { *a = credential.Config{Key: a.Key, TLS: config} })
+	return withAccess(func(a *credential.Config) { a.UseTLS(config) })
 }
 
 // WithTLSFiles turns TLS on, with the trusted CAs and the client certificate from PEM files (see [LoadTLS]).

@@ -1,4 +1,4 @@
-// Package apply makes a cluster's namespaces, shared limits, groups, schedules and preferred zones match a YAML file.
+// Package apply makes a cluster's namespaces, shared limits, groups, schedules, keys, rules, issuers and preferred zones match a YAML file.
 // It uses only the public API.
 //
 // [Parse] reads the file. [NewPlan] compares the file with the cluster, and asks the cluster to validate every setting.
@@ -28,6 +28,17 @@ type File struct {
 	name       string
 	zones      *wantedZones // if nil, the cluster's preferred zones stay unchanged
 	namespaces []*wantedNamespace
+	issuers    []*wantedIssuer // nil if the file has no such section
+	access     wantedAccess    // of the whole cluster
+	lines      map[string]int  // of the sections of `cluster:`
+}
+
+// Sources reads what a file refers to.
+type Sources struct {
+	// ReadFile returns the content of a schedule's packet, a secret, a CA or a key set.
+	ReadFile func(path string) ([]byte, error)
+	// Variable returns an environment variable, or "".
+	Variable func(name string) string
 }
 
 // place is the name of an object in the file, and the lines of the object and of its keys.
@@ -43,6 +54,7 @@ type wantedNamespace struct {
 	sharedLimits []*wantedLimit
 	groups       []*wantedGroup
 	schedules    []*wantedSchedule
+	access       wantedAccess
 }
 
 type wantedGroup struct {
@@ -57,11 +69,10 @@ type wantedSchedule struct {
 
 const example = "begin with `namespaces:`, and below it `  default:` with its `groups:` and `schedules:`"
 
-// Parse reads a file that is called name in messages. readContent returns the content of a
-// schedule's content_file. The error is a *[Faults].
-func Parse(name string, data []byte, readContent func(path string) ([]byte, error)) (*File, error) {
-	r := &reader{faults: Faults{file: name}, readContent: readContent, budget: maxValues, bareTags: map[[2]int]bool{}}
-	f := &File{name: name}
+// Parse reads a file that is called name in messages. The error is a *[Faults].
+func Parse(name string, data []byte, sources Sources) (*File, error) {
+	r := &reader{faults: Faults{file: name}, sources: sources, budget: maxValues, bareTags: map[[2]int]bool{}, secrets: map[string]int{}}
+	f := &File{name: name, lines: map[string]int{}}
 	text := r.decodeText(data)
 	documents, empty := yaml.NewDecoder(bytes.NewReader(text)), true
 	for len(r.faults.list) < maxFaults {
@@ -95,11 +106,36 @@ func (r *reader) document(root *yaml.Node, f *File) {
 			r.cluster(p.value, f)
 		case key == preferredZonesKey || key == "zones":
 			r.fail(p.key, "%s: write `cluster:`, and below it `  %s: [a, b]`", key, preferredZonesKey)
+		case key == "issuers" || key == "keys" || key == "rules":
+			r.fail(p.key, "%s: write issuers below `cluster:`, and keys and rules there or below a namespace", key)
 		case strings.HasPrefix(key, "x-"): // holds anchors
 		case key == "groups" || key == "schedules" || key == sharedLimitsKey:
 			r.fail(p.key, "%s belong to a namespace: %s", key, example)
 		default:
 			r.failUnknownKey(p.key, "the file", []string{"namespaces", kindCluster})
+		}
+	}
+}
+
+func (r *reader) cluster(n *yaml.Node, f *File) {
+	for _, p := range r.pairs(n, kindCluster) {
+		key := p.key.Value
+		if line, twice := f.lines[key]; twice {
+			r.fail(p.key, "%s is already in line %d: keep one of the two", key, line)
+			continue
+		}
+		switch f.lines[key] = p.key.Line; key {
+		case preferredZonesKey:
+			f.zones = &wantedZones{p.key.Line, r.zoneNames(p)}
+		case "issuers":
+			f.issuers = []*wantedIssuer{}
+			for _, x := range r.pairs(p.value, key) {
+				f.issuers = append(f.issuers, r.issuer(x))
+			}
+		case "keys", "rules":
+			r.access(p, &f.access)
+		default:
+			r.failUnknownKey(p.key, kindCluster, []string{preferredZonesKey, "issuers", "keys", "rules"})
 		}
 	}
 }
@@ -141,8 +177,10 @@ func (r *reader) namespace(at pair) *wantedNamespace {
 			for _, s := range r.pairs(p.value, "schedules") {
 				ns.schedules = append(ns.schedules, r.schedule(s))
 			}
+		case "keys", "rules":
+			r.access(p, &ns.access)
 		default:
-			r.setting(ns.settings, p, "a namespace", "groups", "schedules", sharedLimitsKey)
+			r.setting(ns.settings, p, "a namespace", "groups", "schedules", sharedLimitsKey, "keys", "rules")
 		}
 	}
 	return ns
@@ -219,7 +257,7 @@ func (r *reader) contentFile(p pair) []byte {
 	if !ok {
 		return nil
 	}
-	content, err := r.readContent(path)
+	content, err := r.sources.ReadFile(path)
 	if err != nil {
 		r.fail(p.key, "content_file: %v", err)
 	}

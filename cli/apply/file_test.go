@@ -41,12 +41,12 @@ namespaces:
 `
 
 func parse(text string) (*File, error) {
-	return Parse("f", []byte(text), func(path string) ([]byte, error) {
+	return Parse("f", []byte(text), Sources{Variable: func(string) string { return "" }, ReadFile: func(path string) ([]byte, error) {
 		if path != "job.json" {
 			return nil, errors.New("no such file")
 		}
 		return []byte("{}"), nil
-	})
+	}})
 }
 
 // describe prints the values that a file sets.

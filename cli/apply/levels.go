@@ -16,6 +16,7 @@ const (
 	levelManaged    = 8 // namespaces, their settings, and schedules
 	levelKeys       = 9 // a namespace's limits, and preferred zones
 	levelQueues     = 17
+	levelDeclared   = 18 // keys, rules and issuers
 )
 
 // levelNeed is the feature level that a node requires before it changes an object.

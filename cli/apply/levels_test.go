@@ -9,6 +9,6 @@ import (
 )
 
 func TestLevelsMatchTheCluster(t *testing.T) {
-	testkit.Equal(t, "levels", []int{levelStartTime, levelWorkerRate, levelManaged, levelKeys, command.LevelTenants, levelQueues},
-		[]int{meta.FeatureStartTime, meta.FeatureWorkerRate, meta.FeatureManaged, meta.FeatureKeys, meta.FeatureTenants, meta.FeatureQueues})
+	testkit.Equal(t, "levels", []int{levelStartTime, levelWorkerRate, levelManaged, levelKeys, command.LevelTenants, levelQueues, levelDeclared},
+		[]int{meta.FeatureStartTime, meta.FeatureWorkerRate, meta.FeatureManaged, meta.FeatureKeys, meta.FeatureTenants, meta.FeatureQueues, meta.FeatureProgress})
 }

@@ -17,7 +17,8 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// Object identifies the cluster, a namespace, a shared limit, a group or a schedule.
+// Object identifies the cluster, a namespace, a shared limit, a group, a schedule, a key, a rule or an issuer.
+// Namespace is empty for an object of the whole cluster.
 type Object struct {
 	Kind      string `json:"kind"`
 	Namespace string `json:"namespace"`
@@ -26,7 +27,7 @@ type Object struct {
 
 // String returns the object as in "group team/ci".
 func (o Object) String() string {
-	if o.Kind == kindNamespace || o.Kind == kindCluster {
+	if o.Kind == kindNamespace || o.Namespace == "" {
 		return o.Kind + " " + o.Name
 	}
 	return o.Kind + " " + o.Namespace + "/" + quote(o.Name)
@@ -60,7 +61,8 @@ type Plan struct {
 	Changes []Change
 	// Unchanged counts the objects that already match the file.
 	Unchanged int
-	// NotInFile lists the other shared limits, groups and schedules of the file's namespaces.
+	// NotInFile lists the other shared limits, groups and schedules of the file's namespaces. It also lists
+	// the other keys, rules and issuers, where the file has a section for them.
 	NotInFile []Object
 	// Warnings tell the user if the changes would remove stored packets or raise the feature level, or if a preferred zone has no nodes.
 	Warnings []string
@@ -71,12 +73,14 @@ type planner struct {
 	plan   Plan
 	faults Faults
 	needs  map[Object]levelNeed
+
+	issuerURLs map[string]string // of the file's issuers, by name
 }
 
 // NewPlan compares a file with the cluster, and changes nothing. The client's connection must have
 // nsmeta.DialOptions. The error is a *[Faults] if the cluster would refuse settings of the file.
 func NewPlan(ctx context.Context, client waystationv1.WaystationClient, f *File) (*Plan, error) {
-	p := &planner{client: client, faults: Faults{file: f.name}, needs: map[Object]levelNeed{}}
+	p := &planner{client: client, faults: Faults{file: f.name}, needs: map[Object]levelNeed{}, issuerURLs: map[string]string{}}
 	ctx = nsmeta.NewContext(ctx, "") // the key's namespace, or the default one
 	existing, err := p.listNamespaces(ctx)
 	if err != nil {
@@ -87,8 +91,19 @@ func NewPlan(ctx context.Context, client waystationv1.WaystationClient, f *File)
 			return nil, err
 		}
 	}
+	if f.issuers != nil {
+		if err := p.compareIssuers(ctx, f.issuers); err != nil {
+			return nil, err
+		}
+	}
+	if err := p.compareAccess(ctx, scope{exists: true}, &f.access); err != nil {
+		return nil, err
+	}
 	for _, ns := range f.namespaces {
 		if err := p.compareNamespace(ctx, ns, existing[ns.name]); err != nil {
+			return nil, err
+		}
+		if err := p.compareAccess(ctx, scope{ns.name, existing[ns.name] != nil}, &ns.access); err != nil { // after the groups, which a key's workers need
 			return nil, err
 		}
 	}
@@ -130,12 +145,17 @@ func (p *planner) add(o Object, exists bool, fields []FieldChange, create, updat
 func (p *planner) check(ctx context.Context, o Object, at *place, q *waystationv1.CheckSettingsRequest) (*waystationv1.CheckSettingsResponse, error) {
 	q.Name = o.Name
 	resp, err := p.client.CheckSettings(ctx, q)
+	return resp, p.noteFault(o, at, err)
+}
+
+// noteFault records the cluster's refusal of an object's settings as a fault. It returns any other error.
+func (p *planner) noteFault(o Object, at *place, err error) error {
 	if st, ok := status.FromError(err); ok && st.Code() == codes.InvalidArgument {
 		field, _, _ := strings.Cut(st.Message(), ":")
 		p.faults.add(at.lineOf(field), "%s: %s", o, st.Message())
-		return nil, nil
+		return nil
 	}
-	return resp, err
+	return err
 }
 
 func (p *planner) listNamespaces(ctx context.Context) (map[string]*waystationv1.Namespace, error) {

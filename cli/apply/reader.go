@@ -24,10 +24,11 @@ const (
 
 // reader reads YAML nodes strictly, and collects the faults. After a fault it returns a zero value.
 type reader struct {
-	faults      Faults
-	readContent func(path string) ([]byte, error)
-	budget      int             // see maxValues
-	bareTags    map[[2]int]bool // the line and column of each "!" that is followed by a space
+	faults   Faults
+	sources  Sources
+	secrets  map[string]int  // the line of each key, by its secret's hash
+	budget   int             // see maxValues
+	bareTags map[[2]int]bool // the line and column of each "!" that is followed by a space
 }
 
 // pair is a key and its value. Neither is an alias.

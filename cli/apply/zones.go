@@ -5,8 +5,6 @@ import (
 	"slices"
 	"strings"
 
-	"go.yaml.in/yaml/v3"
-
 	"github.com/waystation/waystation/internal/check"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 	"github.com/waystation/waystation/node/config"
@@ -18,19 +16,6 @@ const preferredZonesKey = "preferred_zones"
 type wantedZones struct {
 	line  int
 	names []string
-}
-
-func (r *reader) cluster(n *yaml.Node, f *File) {
-	for _, p := range r.pairs(n, kindCluster) {
-		switch {
-		case p.key.Value != preferredZonesKey:
-			r.failUnknownKey(p.key, kindCluster, []string{preferredZonesKey})
-		case f.zones != nil:
-			r.fail(p.key, "%s is already in line %d: keep one of the two", preferredZonesKey, f.zones.line)
-		default:
-			f.zones = &wantedZones{p.key.Line, r.zoneNames(p)}
-		}
-	}
 }
 
 func (r *reader) zoneNames(p pair) []string {

@@ -2,6 +2,7 @@ package gossip
 
 import (
 	"context"
+	"crypto/fips140"
 	"crypto/rand"
 	"errors"
 	"fmt"
@@ -66,6 +67,9 @@ func Start(c Config) (*Gossip, error) {
 	}
 	_, _ = rand.Read(g.instance[:]) // never fails
 	if c.KeyFile != "" {
+		if fips140.Enforced() { // memberlist would drop every message
+			return nil, errors.New("start gossip: GODEBUG=fips140=only forbids the way in which gossip is encrypted: use fips140=on, and see docs/operate/security.md")
+		}
 		keys, err := LoadKeys(c.KeyFile)
 		if err != nil {
 			return nil, fmt.Errorf("start gossip: %w", err)

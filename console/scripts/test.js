@@ -1,4 +1,4 @@
-// Runs tests: `unit`, `browser`, `screenshots`, `cost`, `picture`, or the files whose paths contain one of the arguments.
+// Runs tests: `unit`, `browser`, `screenshots`, `cost`, `picture`, `login`, or the files whose paths contain one of the arguments.
 // `forms` and `views` are the two halves of `browser`. Without an argument it runs unit and browser tests.
 // Arguments that begin with -- go to `node --test`.
 import "./types.js";
@@ -26,6 +26,7 @@ const sets = {
   views: browser.filter((path) => !forms.includes(path)),
   screenshots: find("test", ".shots.ts"),
   cost: ["test/cost.measure.ts"],
+  login: ["test/login.keycloak.ts"],
   picture: ["test/readme.picture.ts"],
 };
 const select = (word) => sets[word] ?? Object.values(sets).flatMap((set) => set.filter((path) => path.includes(word)));

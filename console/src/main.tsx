@@ -7,7 +7,10 @@ import { render } from "preact";
 import { App } from "./app/App";
 import { rememberZone } from "./lib/time";
 import { followLocation } from "./routes/location";
+import { finishLogin } from "./services/companyLogin";
 
-followLocation();
-rememberZone();
-render(<App />, document.getElementById("console")!);
+void finishLogin().then(() => {
+  followLocation();
+  rememberZone();
+  render(<App />, document.getElementById("console")!);
+});

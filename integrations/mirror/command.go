@@ -79,7 +79,7 @@ func Run(ctx context.Context, cmd *command.Invocation) error {
 	}
 	defer source.Close()
 	toTarget := command.WithCredentials(drain, cmd.RawArgs, "to-") // the source's key is never sent to the target
-	if err := command.CredentialsOf(toTarget).Load(cmd.Streams, strings.Contains(o.to, "https://")); err != nil {
+	if err := command.CredentialsOf(toTarget).Load(cmd.Streams, o.to); err != nil {
 		return err
 	}
 	target, err := o.dialTarget(toTarget, cmd, command.NamespaceOf(ctx))

@@ -24,6 +24,8 @@ type Credentials struct {
 	// prefix begins the flags: "" or, for the target of mirror, "to-".
 	prefix string
 	loaded bool
+	// renewable is set if the key or token comes from a file or a function.
+	renewable bool
 	// namespace is that of the key, once a node has told it.
 	namespace string
 }
@@ -46,7 +48,7 @@ func CredentialsOf(ctx context.Context) *Credentials {
 // CredentialFlags defines --key-file and the TLS flags, with a prefix before their names. The last argument is added to their help texts.
 func CredentialFlags(fs *pflag.FlagSet, prefix, whose string) {
 	c := &Credentials{prefix: prefix}
-	fs.String(prefix+"key-file", "", fmt.Sprintf("`FILE` with the key%s (default: %s, else the key in %s)", whose, c.variable(config.KeyFileVariable), c.variable(config.KeyVariable)))
+	fs.String(prefix+"key-file", "", fmt.Sprintf("`FILE` with the key or token%s (default: %s, else the key in %s)", whose, c.variable(config.KeyFileVariable), c.variable(config.KeyVariable)))
 	fs.Bool(prefix+"tls", false, fmt.Sprintf("use TLS%s; =false sends a key without it (default: %s, else on with another TLS flag, https://, or a key beyond loopback)", whose, c.variable(config.TLSVariable)))
 	fs.String(prefix+"tls-ca", "", fmt.Sprintf("trust the CA in this PEM `FILE`%s (default: %s, else the system's roots)", whose, c.variable(config.TLSCAVariable)))
 	fs.String(prefix+"tls-client-cert", "", fmt.Sprintf("PEM `FILE` with a client certificate%s (default: %s)", whose, c.variable(config.TLSClientCertVariable)))
@@ -74,7 +76,7 @@ func (c *Credentials) Path(s Streams, flag, variable string) (path, source strin
 	if path == "" {
 		return "", source, nil
 	}
-	if apikey.Contains(path) {
+	if apikey.Contains(path) || strings.HasPrefix(path, "eyJ") && len(path) > 100 {
 		return "", source, Usagef("%s has a key instead of a file's name: put the key into %s", source, c.variable(config.KeyVariable))
 	}
 	if path, err = config.ExpandPath(path); err != nil {
@@ -83,8 +85,8 @@ func (c *Credentials) Path(s Streams, flag, variable string) (path, source strin
 	return path, source, nil
 }
 
-// Load reads the key and the TLS files. The caller must pass true if an address begins with https://.
-func (c *Credentials) Load(s Streams, https bool) error {
+// Load reads the key and the TLS files for the addresses in addr. Without a key, it looks for a source of tokens. It uses no network.
+func (c *Credentials) Load(s Streams, addr string) error {
 	if c.loaded {
 		return nil
 	}
@@ -96,7 +98,11 @@ func (c *Credentials) Load(s Streams, https bool) error {
 	if err := c.loadKey(s); err != nil {
 		return err
 	}
-	err := c.loadTLS(s, https)
+	if c.Key == nil {
+		c.loadTokens(s, addr)
+		c.renewable = c.Key != nil
+	}
+	err := c.loadTLS(s, strings.Contains(addr, "https://"))
 	c.loaded = err == nil
 	return err
 }
@@ -109,9 +115,11 @@ func (c *Credentials) loadKey(s Streams) error {
 		return err
 	case path != "" && key != "" && !strings.HasPrefix(source, "--"):
 		return Usagef("both %s and %s are set: unset one", c.variable(config.KeyVariable), source)
+	case c.TokenCommand(s) != "" && (path != "" || key != "") && !strings.HasPrefix(source, "--"):
+		return Usagef("both a key and %s are set: unset one", c.variable(config.TokenCommandVariable))
 	case path != "":
 		c.Key, err = credential.KeyFile(path)
-		source += " " + path
+		source, c.renewable = source+" "+path, !credential.IsPipe(path)
 	case key != "":
 		c.Key, err = credential.FixedKey(key)
 		source = c.variable(config.KeyVariable)
@@ -187,6 +195,8 @@ func CheckNoKeyIn(args []string) error {
 func (c *Credentials) clientOptions(s Streams) (opts []client.Option) {
 	if path, _, _ := c.Path(s, "key-file", config.KeyFileVariable); path != "" && !credential.IsPipe(path) { // load has checked it
 		opts = append(opts, client.WithKeyFile(path))
+	} else if c.Tokens() != nil {
+		opts = append(opts, client.WithTokenFunc(c.Tokens()))
 	} else if c.Key != nil {
 		opts = append(opts, client.WithKey(c.Key()))
 	}
@@ -230,7 +240,7 @@ func (c *Credentials) explainTLS(text string) string {
 // IsSecretVariable reports whether an environment variable gives access to a cluster. The argument has the form NAME=value.
 func IsSecretVariable(entry string) bool {
 	name, _, _ := strings.Cut(entry, "=")
-	secrets := []string{config.KeyVariable, config.KeyFileVariable, config.TLSClientCertVariable, config.TLSClientKeyVariable}
+	secrets := []string{config.KeyVariable, config.KeyFileVariable, config.TokenCommandVariable, config.TLSClientCertVariable, config.TLSClientKeyVariable}
 	return strings.EqualFold(name, "WAYSTATION_ADMIN_KEY_FILE") || slices.ContainsFunc(secrets, func(v string) bool {
 		return strings.EqualFold(name, v) || strings.EqualFold(name, config.TargetVariable(v)) // Windows ignores case
 	})

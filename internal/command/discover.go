@@ -16,10 +16,18 @@ import (
 // if neither is set, the nodes on this machine.
 func FindNodes(ctx context.Context, s Streams, addr string) ([]string, error) {
 	addr = AddrOrVariable(s, addr)
-	if err := CredentialsOf(ctx).Load(s, strings.Contains(addr, "https://")); err != nil {
+	if err := CredentialsOf(ctx).Load(s, addr); err != nil {
 		return nil, err
 	}
-	return probeNodes(ctx, addr)
+	token, err := CredentialsOf(ctx).Current(ctx)
+	if err != nil { // a call would retry this, and report an unreachable node
+		return nil, err
+	}
+	found, err := probeNodes(ctx, addr)
+	if err == nil {
+		err = CredentialsOf(ctx).checkToken(ctx, token, found)
+	}
+	return found, err
 }
 
 // AddrOrVariable returns addr if it is not empty. Otherwise it returns the value of WAYSTATION_ADDR.

@@ -13,22 +13,27 @@ import (
 	"strings"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/status"
 
 	"github.com/waystation/waystation/internal/protocol/apikey"
 )
 
 // Config says how a client proves itself and checks the nodes. The zero value uses neither a key nor TLS.
 type Config struct {
-	// Key returns the current key. It is nil without one.
+	// Key returns the current key or token. It is nil without one.
 	Key func() string
+	// Renews asks the nodes to refuse a token as a temporary failure, because Key may return a newer one.
+	Renews bool
 	// TLS is nil if the user has not asked for TLS.
 	TLS *tls.Config
 	// Plain is set if the user has asked for no TLS.
 	Plain bool
 
-	roots func() *x509.CertPool // returns the reloaded CAs that replace TLS.RootCAs; may be nil
+	roots  func() *x509.CertPool // returns the reloaded CAs that replace TLS.RootCAs; may be nil
+	tokens *tokenSource          // nil without UseTokens
 }
 
 // TLSFor returns the configuration for a connection to addr, or nil for one without TLS. A key never leaves
@@ -48,6 +53,9 @@ func (c *Config) TLSFor(addr string) *tls.Config {
 	}
 	return nil
 }
+
+// UseTLS makes the client use this configuration for all addresses.
+func (c *Config) UseTLS(config *tls.Config) { c.TLS, c.Plain, c.roots = config, false, nil }
 
 // IsLoopback reports whether a host and port can be reached from this machine only.
 func IsLoopback(addr string) bool {
@@ -82,7 +90,7 @@ func (c *Config) KeyOptions() []grpc.DialOption {
 	if c.Key == nil {
 		return nil
 	}
-	return []grpc.DialOption{grpc.WithPerRPCCredentials(bearer(c.Key))}
+	return []grpc.DialOption{grpc.WithPerRPCCredentials(bearer{*c})}
 }
 
 // Authorization returns the value of the header of that name, or "" without a key.
@@ -90,24 +98,30 @@ func (c *Config) Authorization() string {
 	if c.Key == nil {
 		return ""
 	}
-	return bearer(c.Key).value()
+	return "Bearer " + c.Key()
 }
 
 // bearer implements credentials.PerRPCCredentials.
-type bearer func() string
+type bearer struct{ config Config }
 
-func (b bearer) value() string { return "Bearer " + b() }
-
-func (b bearer) GetRequestMetadata(context.Context, ...string) (map[string]string, error) {
-	return map[string]string{"authorization": b.value()}, nil
+func (b bearer) GetRequestMetadata(ctx context.Context, _ ...string) (map[string]string, error) {
+	text, err := b.config.Current(ctx)
+	if err != nil { // gRPC would otherwise report UNAUTHENTICATED, which nobody retries
+		return nil, status.Error(codes.Unavailable, err.Error())
+	}
+	md := map[string]string{"authorization": "Bearer " + text}
+	if b.config.Renews && apikey.IsToken(text) {
+		md[apikey.RenewsMetadataKey] = "true"
+	}
+	return md, nil
 }
 
 func (bearer) RequireTransportSecurity() bool { return false } // see TLSFor
 
-// FixedKey returns a Config.Key for a key. It ignores white space around it, as from a pasted line.
+// FixedKey returns a Config.Key for a key or a token. It ignores white space around it, as from a pasted line.
 func FixedKey(key string) (func() string, error) {
 	key = strings.TrimSpace(key)
-	return func() string { return key }, apikey.Check(key)
+	return func() string { return key }, apikey.CheckKeyOrToken(key)
 }
 
 // Remedies names the settings that a remedy refers to, in a client's own terms.

@@ -43,10 +43,10 @@ func IsPipe(path string) bool {
 	return err == nil && !info.Mode().IsRegular()
 }
 
-// KeyFile returns a Config.Key for the key in a file. A rotated key is used once it is in the file. While the
+// KeyFile returns a Config.Key for the key or token in a file. A new one is used once it is in the file. While the
 // file is missing or has no key, the previous one stays in use. The error does not name the file.
 func KeyFile(path string) (func() string, error) {
-	return reread(rereadInterval, func() (string, error) { return apikey.ReadFile(path) }, path)
+	return reread(rereadInterval, func() (string, error) { return apikey.ReadKeyOrToken(path) }, path)
 }
 
 // LoadTLS builds a client's TLS configuration from PEM files: the CAs to trust (empty for the system's CAs), and

@@ -17,6 +17,9 @@ type Security struct {
 	TLSClientCA string // PEM file: the CA of the certificates that clients need
 	TLSOptional bool   // clients may also connect without TLS
 
+	TLSMinVersion   string // "1.2" or "1.3"; empty means "1.2"
+	TLSLegacySuites bool   // TLS 1.2 may use the suites with CBC and SHA-1
+
 	RequireKeys    bool
 	AdminKeyFile   string
 	TrustedProxies string // comma-separated addresses and networks
@@ -37,6 +40,8 @@ func (c *Config) securityFlags() *pflag.FlagSet {
 	fs.StringVar(&s.TLSKey, "tls-key", s.TLSKey, "PEM `FILE` with the key of --tls-cert")
 	fs.StringVar(&s.TLSClientCA, "tls-client-ca", s.TLSClientCA, "require a client certificate that the CA in this PEM `FILE` has signed")
 	fs.BoolVar(&s.TLSOptional, "tls-optional", s.TLSOptional, "also accept clients without TLS, while they change over")
+	fs.StringVar(&s.TLSMinVersion, "tls-min-version", s.TLSMinVersion, "lowest `VERSION` of TLS for clients: 1.2 or 1.3 (default: 1.2)")
+	fs.BoolVar(&s.TLSLegacySuites, "tls-legacy-suites", s.TLSLegacySuites, "also allow the suites of TLS 1.2 with CBC and SHA-1, for old clients")
 	fs.BoolVar(&s.RequireKeys, "require-keys", s.RequireKeys, "make the whole cluster refuse calls without a key")
 	fs.StringVar(&s.AdminKeyFile, "admin-key-file", s.AdminKeyFile, "`FILE` with the cluster's first key, from key generate; a new key in it voids the old one")
 	fs.StringVar(&s.TrustedProxies, "trusted-proxies", s.TrustedProxies, "comma-separated `LIST` of the addresses and networks whose X-Forwarded-For header counts")
@@ -89,6 +94,9 @@ func (v *validator) security(c *Config) {
 		v.fail("tls-optional", "needs TLS: give --tls-cert and --tls-key too")
 	case s.TLSOptional && s.TLSClientCA != "":
 		v.fail("tls-optional", "would let clients in without the certificate that --tls-client-ca requires: leave one out")
+	}
+	if !slices.Contains([]string{"", "1.2", "1.3"}, s.TLSMinVersion) {
+		v.fail("tls-min-version", "%q: want 1.2 or 1.3", s.TLSMinVersion)
 	}
 	if _, invalid := s.Proxies(); len(invalid) > 0 {
 		v.fail("trusted-proxies", "%q: want addresses or networks, such as 10.0.0.7,10.1.0.0/16", invalid[0])
@@ -143,6 +151,7 @@ func (c *Config) LocalExposure(keysRequired bool) []string {
 const (
 	KeyVariable           = variablePrefix + "KEY"
 	KeyFileVariable       = variablePrefix + "KEY_FILE"
+	TokenCommandVariable  = variablePrefix + "TOKEN_COMMAND"
 	TLSVariable           = variablePrefix + "TLS"
 	TLSCAVariable         = variablePrefix + "TLS_CA"
 	TLSClientCertVariable = variablePrefix + "TLS_CLIENT_CERT"
@@ -151,7 +160,7 @@ const (
 
 // CredentialVariables returns the variables above.
 func CredentialVariables() []string {
-	return []string{KeyVariable, KeyFileVariable, TLSVariable, TLSCAVariable, TLSClientCertVariable, TLSClientKeyVariable}
+	return []string{KeyVariable, KeyFileVariable, TokenCommandVariable, TLSVariable, TLSCAVariable, TLSClientCertVariable, TLSClientKeyVariable}
 }
 
 // TargetVariable returns the variable for mirror's target that corresponds to one of CredentialVariables.

@@ -38,15 +38,16 @@ var table = map[string][]string{
 	"node/program":              {"node", "cli", "integrations", "actors/idfill", "storage", "internal/certs", "internal/command", "internal/host"},
 	"node/embedded":             {"node", "integrations/webhook", "cluster/gossip", "storage/memfs"},
 	"node/plug":                 {"messages"},
-	"cli":                       {"cli", "integrations", "node", "actors", "docs", "client", "messages", "internal/protocol", "internal/atomicfile", "internal/cadence", "internal/certs", "internal/check", "internal/command", "internal/days", "internal/errorgroup", "internal/freeport", "internal/host", "internal/lazy", "internal/owner", "internal/pemfile", "internal/plaintext"},                                                                                   // narrowed in rooms_test.go
+	"cli":                       {"cli", "integrations", "node", "actors", "docs", "client", "messages", "internal/protocol", "internal/atomicfile", "internal/cadence", "internal/certs", "internal/check", "internal/command", "internal/days", "internal/errorgroup", "internal/freeport", "internal/host", "internal/lazy", "internal/login", "internal/owner", "internal/pemfile", "internal/plaintext"},                                                                 // narrowed in rooms_test.go
 	"integrations":              {"integrations", "node", "actors", "client", "messages", "internal/protocol", "internal/atomicfile", "internal/cadence", "internal/check", "internal/command", "internal/credential", "internal/days", "internal/decode", "internal/excerpt", "internal/filelock", "internal/host", "internal/lazy", "internal/nearby", "internal/owner", "internal/parallel", "internal/plaintext", "internal/shell", "internal/size", "internal/workerid"}, // narrowed in rooms_test.go
 	"loadtest":                  {"loadtest", "client", "messages", "internal/protocol", "internal/alarm", "internal/cadence", "internal/check", "internal/clientenv", "internal/cpulabel", "internal/enum", "internal/freeport", "internal/host", "internal/parallel", "internal/prefetch", "internal/tokenbucket", "internal/credential", "internal/shell"},
 	"systemtest/sim":            {"systemtest/sim", "actors", "cluster", "storage", "messages", "internal/protocol", "internal/invariant", "internal/distance"},
-	"internal/command":          {"client", "messages", "node/config", "cluster/discovery", "internal/protocol", "internal/cadence", "internal/credential", "internal/excerpt", "internal/host", "internal/lazy", "internal/nearby", "internal/otlp", "internal/parallel", "internal/shell"},
+	"internal/command":          {"client", "messages", "node/config", "cluster/discovery", "internal/protocol", "internal/cadence", "internal/credential", "internal/excerpt", "internal/host", "internal/lazy", "internal/login", "internal/nearby", "internal/otlp", "internal/parallel", "internal/shell"},
 	"internal/otlp":             {"actors/timing", "node/config", "internal/protocol", "internal/metric"},
 	"internal/certs":            {"internal/atomicfile", "internal/pemfile"},
 	"internal/filelock":         {"internal/cadence"},
 	"internal/owner":            {},
+	"internal/login":            {"messages", "internal/protocol", "internal/atomicfile", "internal/filelock"},
 	"internal/credential":       {"internal/pemfile", "internal/protocol/apikey"},
 	"internal/errorgroup":       {"internal/excerpt", "messages"},
 	"internal/excerpt":          {},
@@ -83,6 +84,7 @@ var table = map[string][]string{
 	"internal/testkit":          {},
 	"systemtest/cisteps":        {},
 	"systemtest/combined":       {},
+	"systemtest/tokens":         {},
 	"systemtest/clients":        {"internal/clientenv", "systemtest/production", "internal/testkit", "node/program"},
 	"systemtest/crash":          {},
 	"systemtest/planted":        {},
@@ -122,6 +124,8 @@ var libraries = map[string][]string{
 	"github.com/modelcontextprotocol":     {"integrations/mcp"},
 	"go.opentelemetry.io":                 {"client/tracing", "internal/otlp"},
 	"github.com/aws":                      {"node/backup/s3", "integrations/sqs/awswire"},
+	"github.com/coreos/go-oidc":           {"internal/protocol/openid", "node/internal/access/trust"},
+	"github.com/go-jose":                  {"internal/protocol/openid", "node/internal/access/trust", "systemtest/production"},
 	"github.com/HdrHistogram":             {"loadtest"},
 	"github.com/anishathalye/porcupine":   {"loadtest"},
 }

@@ -6,8 +6,11 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"net/url"
 	"path/filepath"
+	"strings"
 	"sync"
+	"time"
 )
 
 // Service gives clusters to tests that are not written in Go. It listens on loopback:
@@ -16,11 +19,13 @@ import (
 //	POST /NAME/kill      kills all nodes
 //	POST /NAME/kill-one  kills the last node
 //	POST /NAME/start     starts the killed nodes, and waits until they serve
+//	POST /NAME/token     returns {"team": User}, whose key is a token that administers ?namespace= for ?life=, such as 3s
 //
 // A cluster is started by the first request that uses its NAME. Each cluster has two partitions, and all share one certificate authority.
 type Service struct {
 	dir    string
 	server *httptest.Server
+	issuer *Issuer
 
 	mu       sync.Mutex
 	clusters map[string]func() (*Cluster, error)
@@ -31,9 +36,9 @@ func Serve(ctx context.Context, dir string) (*Service, error) {
 	if err := createSecrets(ctx, dir); err != nil {
 		return nil, err
 	}
-	s, mux := &Service{dir: dir, clusters: map[string]func() (*Cluster, error){}}, http.NewServeMux()
+	s, mux := &Service{dir: dir, issuer: NewIssuer(), clusters: map[string]func() (*Cluster, error){}}, http.NewServeMux()
 	mux.HandleFunc("POST /{cluster}/{action}", func(w http.ResponseWriter, r *http.Request) {
-		answer, err := s.do(ctx, r.PathValue("cluster"), r.PathValue("action"))
+		answer, err := s.do(ctx, r.PathValue("cluster"), r.PathValue("action"), r.URL.Query())
 		if err != nil {
 			http.Error(w, err.Error(), http.StatusInternalServerError)
 			return
@@ -50,7 +55,7 @@ func (s *Service) Variables() map[string]string {
 	return map[string]string{"TEST_CLUSTERS": s.server.URL, "NODE_EXTRA_CA_CERTS": filepath.Join(s.dir, caFile)}
 }
 
-func (s *Service) do(ctx context.Context, name, action string) (answer map[string]User, err error) {
+func (s *Service) do(ctx context.Context, name, action string, query url.Values) (answer map[string]User, err error) {
 	c, err := s.starter(ctx, name)()
 	if err != nil {
 		return nil, err
@@ -59,6 +64,8 @@ func (s *Service) do(ctx context.Context, name, action string) (answer map[strin
 	switch action {
 	case "team":
 		answer["team"], err = c.NewTeam(ctx)
+	case "token":
+		answer["team"], err = s.token(ctx, c, query.Get("namespace"), query.Get("life"))
 	case "kill":
 		c.KillAll()
 	case "kill-one":
@@ -66,9 +73,22 @@ func (s *Service) do(ctx context.Context, name, action string) (answer map[strin
 	case "start":
 		err = c.RestartKilled(ctx)
 	default:
-		err = fmt.Errorf("unknown action %q: use team, kill, kill-one or start", action)
+		err = fmt.Errorf("unknown action %q: use team, token, kill, kill-one or start", action)
 	}
 	return answer, err
+}
+
+func (s *Service) token(ctx context.Context, c *Cluster, namespace, life string) (User, error) {
+	for _, line := range []string{
+		"issuer put tests --url " + s.issuer.URL,
+		fmt.Sprintf("rule put tests --namespace %s --issuer tests --audience %s --claim sub=%[1]s --allow admin", namespace, Audience),
+	} {
+		if _, err := c.Root.Run(ctx, strings.Fields(line)...); err != nil {
+			return User{}, err
+		}
+	}
+	d, err := time.ParseDuration(life)
+	return User{Key: s.issuer.Token(d, Claims{"sub": namespace})}, err
 }
 
 func (s *Service) starter(ctx context.Context, name string) func() (*Cluster, error) {
@@ -85,6 +105,7 @@ func (s *Service) starter(ctx context.Context, name string) func() (*Cluster, er
 // Stop ends the service and its clusters.
 func (s *Service) Stop() {
 	s.server.Close() // blocks until the running requests have finished
+	defer s.issuer.Close()
 	for _, started := range s.clusters {
 		if c, err := started(); err == nil {
 			c.Stop()

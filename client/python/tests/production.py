@@ -65,6 +65,10 @@ class Team(User):
         super().__init__(**users["team"])
         self.root = User(**users["root"])
 
+    def token(self, seconds: int) -> str:
+        """Return a token with the same rights as the key."""
+        return _order(f"token?namespace={self.namespace}&life={seconds}s")["team"]["key"]
+
 
 class Nodes:
     """Kills and starts the nodes of this process's cluster."""

@@ -56,7 +56,7 @@ export interface GroupOptions extends CallOptions {
   group: string;
 }
 
-const CLIENT_OPTIONS = new Set(["key", "keyFile", "namespace", "tls", "compression", "wireCompression", "zstd", "timeoutMs", "producer", "window", "windowBytes", "tracing", "tracerProvider"]);
+const CLIENT_OPTIONS = new Set(["key", "keyFile", "token", "namespace", "tls", "compression", "wireCompression", "zstd", "timeoutMs", "producer", "window", "windowBytes", "tracing", "tracerProvider"]);
 const CALL_OPTIONS = new Set(["signal", "timeoutMs"]);
 const PUBLISH_OPTIONS = new Set([...PACKET_OPTIONS, ...CALL_OPTIONS]);
 const ITEM_OPTIONS = new Set(["content", ...PACKET_OPTIONS]);

@@ -52,6 +52,11 @@ export class Team {
     }
   }
 
+  /** Returns a token with the same rights as the key. */
+  async token(seconds: number): Promise<string> {
+    return (await order(this.cluster, `token?namespace=${this.namespace}&life=${seconds}s`)).team.key;
+  }
+
   /** Kills all nodes. */
   async kill(): Promise<void> {
     assert.notEqual(this.cluster, SHARED, "other files use this cluster: set ownCluster");

@@ -63,7 +63,8 @@ async function exchange<N extends CallName, T>(name: N, options: Options<N>, rea
     const silence = timeout.signal.aborted ? "The node did not answer in time." : "The node cannot be reached.";
     const error = thrown instanceof ApiError ? thrown : new ApiError("AWAY", silence);
     away.set(error.code === "AWAY");
-    if (error.code === "UNAUTHENTICATED" && path !== "/v1/session") rejection.set(rejection.value || error.message);
+    if (error.code === "UNAUTHENTICATED" && path !== "/v1/session" && name !== "FinishSignIn")
+      rejection.set(rejection.value || error.message);
     throw error;
   } finally {
     clearTimeout(timer);

@@ -54,7 +54,7 @@ export function Frame({ viewer }: { viewer: Viewer }) {
         <Account viewer={viewer} />
       </header>
       <section class="top" aria-label="Namespace and search">
-        <NamespacePicker fixed={viewer.namespace !== ""} />
+        <NamespacePicker fixed={viewer.namespace !== "" && !viewer.per_namespace} />
         {can("SearchRepositories") && <SearchBox />}
       </section>
       <main ref={main} tabIndex={-1}>
@@ -102,7 +102,7 @@ function Account({ viewer }: { viewer: Viewer }) {
         <dd>
           <Text cut>{viewer.node}</Text>
         </dd>
-        <dt>Key</dt>
+        <dt>{viewer.issuer ? "Person" : "Key"}</dt>
         <dd>
           <Text cut>{viewer.key || "none"}</Text>
         </dd>

@@ -1,12 +1,15 @@
 import type { ComponentChildren } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
 import { asError } from "../api/errors";
+import { usePoll } from "../api/usePoll";
 import { CommandLine } from "../components/Copy";
 import { closeDialog, Dialog } from "../components/Dialog";
 import { TextField } from "../components/Fields";
 import { Failure, Notice } from "../components/States";
 import { Text } from "../components/Text";
 import { sentence } from "../lib/format";
+import { useStore } from "../lib/store";
+import { beginLogin, listIssuers, loginFailure } from "../services/companyLogin";
 import { signIn } from "../services/session";
 import { Logo } from "./Logo";
 
@@ -35,6 +38,7 @@ export function SignIn({ ended }: { ended?: string }) {
           Your console session has ended. <Text>{sentence(ended)}</Text>
         </Notice>
       )}
+      <CompanyLogin />
       <SignInForm />
       <details>
         <summary>I have no key</summary>
@@ -49,8 +53,26 @@ export function SignIn({ ended }: { ended?: string }) {
 export function SignInDialog() {
   return (
     <Dialog title="Sign in">
+      <CompanyLogin />
       <SignInForm />
     </Dialog>
+  );
+}
+
+function CompanyLogin() {
+  const issuers = usePoll(listIssuers, [], Infinity).data ?? [];
+  const failure = useStore(loginFailure);
+  const begin = (issuer: string) => void beginLogin(issuer).catch((thrown: unknown) => loginFailure.set(asError(thrown)));
+  return (
+    <>
+      {failure && <Failure error={failure} />}
+      {issuers.map((issuer) => (
+        <button key={issuer} type="button" class="primary" onClick={() => begin(issuer)}>
+          Continue with <Text cut>{issuer}</Text>
+        </button>
+      ))}
+      {issuers.length > 0 && <p class="muted">Or use a key:</p>}
+    </>
   );
 }
 

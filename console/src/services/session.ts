@@ -4,7 +4,8 @@ import { hasCode } from "../api/errors";
 import { routes } from "../api/generated/routes";
 import { matchesPatterns } from "../lib/patterns";
 import { Store } from "../lib/store";
-import { homeNamespace } from "../routes/location";
+import { homeNamespace, place } from "../routes/location";
+import { loginFailure } from "./companyLogin";
 
 export type Viewer = Schemas["ConsoleSession"];
 
@@ -17,13 +18,25 @@ export const session = new Store<Session | undefined>(undefined);
 function accept(viewer: Viewer): void {
   homeNamespace.set(viewer.namespace || "default");
   rejection.set("");
+  if (viewer.key) loginFailure.set(undefined);
   session.set({ viewer });
+}
+
+/** A token's rules can differ between namespaces, so its rights are read again for the namespace of the page. */
+async function readViewer(signal: AbortSignal): Promise<Viewer> {
+  const first = await call("GetConsoleSession", { signal, namespace: "" });
+  const namespace = place.value.query.get("namespace") || homeNamespace.value;
+  if (!first.per_namespace || !namespace || namespace === first.namespace) return first;
+  return call("GetConsoleSession", { signal, namespace }).catch((error: unknown) => {
+    if (hasCode(error, "PERMISSION_DENIED")) return first;
+    throw error;
+  });
 }
 
 export async function checkSession(signal: AbortSignal): Promise<void> {
   const before = session.value;
   try {
-    const viewer = await call("GetConsoleSession", { signal, namespace: "" });
+    const viewer = await readViewer(signal);
     // The answer is outdated if the viewer has signed in or out meanwhile.
     if (session.value === before) accept(viewer);
   } catch (error) {

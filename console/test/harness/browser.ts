@@ -52,6 +52,8 @@ interface OpenOptions extends BrowserContextOptions {
   base?: string;
   /** Runs before the console loads. */
   prepare?: (page: Page) => Promise<unknown>;
+  /** The origin of an issuer, whose pages the browser may open too. */
+  issuer?: string;
 }
 
 /** Idle tabs from earlier tests, each with the key used to sign in. Reloading a tab costs far less CPU time than a new profile. */
@@ -90,7 +92,7 @@ export async function open(
   link = "#/",
   options: OpenOptions = {},
 ): Promise<Page> {
-  const { key = node.key, base: given, prepare, ...settings } = options;
+  const { key = node.key, base: given, prepare, issuer, ...settings } = options;
 
   const reusable = node.shared && key && !process.env.CONSOLE_DIST && Object.keys(options).every((name) => name === "key");
   const used = reusable ? idleTabs.pop() : undefined;
@@ -98,7 +100,7 @@ export async function open(
   // Ignore load errors during cleanup, because the proxy stops before the page closes.
   t.after(() => void page.removeAllListeners("console"));
   const base = given ?? (process.env.CONSOLE_DIST ? await startProxy(t, node) : `${node.address}/`);
-  const problems = watch(page, base);
+  const problems = watch(page, base, issuer);
   t.after(async () => {
     await (reusable ? keepTab(page, key) : page.context().close());
     // Also print the problems, because the assertion below is not reported if the test has already failed.
@@ -133,17 +135,20 @@ async function signIn(page: Page, key: string): Promise<void> {
   await page.keyboard.press("Enter");
 }
 
-function watch(page: Page, base: string): string[] {
+function watch(page: Page, base: string, issuer?: string): string[] {
   const problems: string[] = [];
+  const ofIssuer = (url: string) => issuer !== undefined && url.startsWith(issuer);
   page.on("pageerror", (error) => problems.push(`exception: ${error.stack ?? error.message}`));
   page.on("console", (message) => {
     // Ignore log messages about refused calls, because the console handles those calls. Still report violations of the security policy.
     const refusedCall =
       message.location().url.startsWith(`${base}v1/`) && /^Failed to load resource(?!.*status of 500)/.test(message.text());
-    if (message.type() === "error" && !refusedCall) problems.push(`console: ${message.text()} ${message.location().url}`);
+    if (message.type() === "error" && !refusedCall && !ofIssuer(message.location().url))
+      problems.push(`console: ${message.text()} ${message.location().url}`);
   });
   page.on("request", (request) => {
     if (
+      !ofIssuer(request.url()) &&
       !request
         .url()
         .replace(/^blob:.*/, base)

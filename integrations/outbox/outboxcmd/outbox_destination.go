@@ -34,8 +34,11 @@ func destinationOf(s command.Streams, addr string, args []string) (d outbox.Dest
 		d.Addr = strings.Join(parts, ",")
 	}
 	c, https := command.CredentialsOf(command.WithCredentials(ctx, args, "")), strings.Contains(addr, "https://")
-	if err := c.Load(s, https); err != nil {
+	if err := c.Load(s, addr); err != nil {
 		return d, err
+	}
+	if c.Tokens() != nil && c.TokenCommand(s) != "" {
+		return d, command.Usagef("an outbox does not keep %s, and would send without a token: use --key-file, or `waystation login`", config.TokenCommandVariable)
 	}
 	if on, given, _ := c.TLSSwitch(s); given || https { // load has checked it
 		d.TLS = strconv.FormatBool(on || https)
@@ -66,7 +69,7 @@ func describeFiles(c *command.Credentials, s command.Streams, d *outbox.Destinat
 			return err
 		}
 	}
-	if c.Key != nil && d.KeyFile == "" {
+	if c.Key != nil && d.KeyFile == "" && c.Tokens() == nil { // the sending process finds a login by itself
 		d.Key = c.Key()
 	}
 	return nil

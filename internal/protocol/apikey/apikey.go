@@ -89,7 +89,9 @@ func Redact(text string) string {
 
 // ReadFile returns the key in a file. The file may be UTF-8 or UTF-16, and may have empty lines and
 // lines that begin with #. The error does not name the file.
-func ReadFile(path string) (string, error) {
+func ReadFile(path string) (string, error) { return readFile(path, Check) }
+
+func readFile(path string, check func(string) error) (string, error) {
 	if info, err := os.Stat(path); err == nil && info.Size() > maxFileBytes {
 		return "", fmt.Errorf("has %d bytes: want a file with one key", info.Size())
 	}
@@ -100,10 +102,13 @@ func ReadFile(path string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	return parseFile(data)
+	return parseFile(data, check)
 }
 
-func parseFile(data []byte) (key string, err error) {
+// Parse returns the key in the content of a file: see ReadFile.
+func Parse(data []byte) (string, error) { return parseFile(data, Check) }
+
+func parseFile(data []byte, check func(string) error) (key string, err error) {
 	for _, line := range strings.FieldsFunc(string(plaintext.UTF8(data)), func(r rune) bool { return r == '\n' || r == '\r' }) {
 		switch line = strings.TrimSpace(line); {
 		case line == "" || line[0] == '#':
@@ -116,7 +121,7 @@ func parseFile(data []byte) (key string, err error) {
 	if key == "" {
 		return "", errors.New("is empty: write a key into it")
 	}
-	if err := Check(key); err != nil {
+	if err := check(key); err != nil {
 		return "", err
 	}
 	return key, nil

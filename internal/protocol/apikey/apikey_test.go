@@ -107,7 +107,7 @@ func FuzzKeyText(f *testing.F) {
 		f.Add(seed)
 	}
 	f.Fuzz(func(t *testing.T, text string) {
-		if got, err := parseFile([]byte(text)); err == nil && Check(got) != nil || err != nil && (got != "" || Contains(err.Error())) {
+		if got, err := Parse([]byte(text)); err == nil && Check(got) != nil || err != nil && (got != "" || Contains(err.Error())) {
 			t.Errorf("parsed %q, %v", got, err)
 		}
 		if Check(text) == nil && Redact(text) != Prefix+"…" {

@@ -242,7 +242,7 @@ func (x CallSpec_Permission) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use CallSpec_Permission.Descriptor instead.
 func (CallSpec_Permission) EnumDescriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{246, 0}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{272, 0}
 }
 
 // Trait is a property of a call.
@@ -330,7 +330,7 @@ func (x CallSpec_Trait) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use CallSpec_Trait.Descriptor instead.
 func (CallSpec_Trait) EnumDescriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{246, 1}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{272, 1}
 }
 
 // Body is the form of a request's body.
@@ -395,7 +395,7 @@ func (x HttpRoute_Body) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use HttpRoute_Body.Descriptor instead.
 func (HttpRoute_Body) EnumDescriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{247, 0}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{273, 0}
 }
 
 // Answer is the form of a successful response.
@@ -448,7 +448,7 @@ func (x HttpRoute_Answer) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use HttpRoute_Answer.Descriptor instead.
 func (HttpRoute_Answer) EnumDescriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{247, 1}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{273, 1}
 }
 
 // Shown is the condition under which a JSON key appears in a response.
@@ -511,7 +511,7 @@ func (x JsonField_Shown) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use JsonField_Shown.Descriptor instead.
 func (JsonField_Shown) EnumDescriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{248, 0}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{274, 0}
 }
 
 // Format selects a JSON notation for a value, instead of the default notation.
@@ -575,7 +575,7 @@ func (x JsonField_Format) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use JsonField_Format.Descriptor instead.
 func (JsonField_Format) EnumDescriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{248, 1}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{274, 1}
 }
 
 // Position numbers the packets that one producer sends to one repository. The cluster uses it to keep
@@ -18363,6 +18363,1575 @@ func (x *RevokeKeyResponse) GetUnconfirmed() []string {
 	return nil
 }
 
+type PutKeyRequest struct {
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Name    string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Cluster bool                   `protobuf:"varint,2,opt,name=cluster,proto3" json:"cluster,omitempty"`
+	Grant   *Grant                 `protobuf:"bytes,3,opt,name=grant,proto3" json:"grant,omitempty"`
+	Limits  *Limits                `protobuf:"bytes,4,opt,name=limits,proto3" json:"limits,omitempty"`
+	// Secret is a key from `key generate`, or a webhook's secret. Set it or secret_hash.
+	Secret string `protobuf:"bytes,5,opt,name=secret,proto3" json:"secret,omitempty"`
+	// SecretHash is the SHA-256 of the key, in hexadecimal. It is not enough for a webhook or for SQS.
+	SecretHash string `protobuf:"bytes,6,opt,name=secret_hash,json=secretHash,proto3" json:"secret_hash,omitempty"`
+	// AccessKeyID is for a key with Grant.sqs. `key generate --sqs` prints one.
+	AccessKeyId string `protobuf:"bytes,7,opt,name=access_key_id,json=accessKeyId,proto3" json:"access_key_id,omitempty"`
+	// Overlap is as in RotateKeyRequest. It applies if the secret changes.
+	Overlap *durationpb.Duration `protobuf:"bytes,8,opt,name=overlap,proto3" json:"overlap,omitempty"`
+	// DryRun checks the request and returns its answer, but changes nothing.
+	DryRun        bool `protobuf:"varint,9,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PutKeyRequest) Reset() {
+	*x = PutKeyRequest{}
+	mi := &file_waystation_v1_waystation_proto_msgTypes[238]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PutKeyRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PutKeyRequest) ProtoMessage() {}
+
+func (x *PutKeyRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_waystation_v1_waystation_proto_msgTypes[238]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PutKeyRequest.ProtoReflect.Descriptor instead.
+func (*PutKeyRequest) Descriptor() ([]byte, []int) {
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{238}
+}
+
+func (x *PutKeyRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *PutKeyRequest) GetCluster() bool {
+	if x != nil {
+		return x.Cluster
+	}
+	return false
+}
+
+func (x *PutKeyRequest) GetGrant() *Grant {
+	if x != nil {
+		return x.Grant
+	}
+	return nil
+}
+
+func (x *PutKeyRequest) GetLimits() *Limits {
+	if x != nil {
+		return x.Limits
+	}
+	return nil
+}
+
+func (x *PutKeyRequest) GetSecret() string {
+	if x != nil {
+		return x.Secret
+	}
+	return ""
+}
+
+func (x *PutKeyRequest) GetSecretHash() string {
+	if x != nil {
+		return x.SecretHash
+	}
+	return ""
+}
+
+func (x *PutKeyRequest) GetAccessKeyId() string {
+	if x != nil {
+		return x.AccessKeyId
+	}
+	return ""
+}
+
+func (x *PutKeyRequest) GetOverlap() *durationpb.Duration {
+	if x != nil {
+		return x.Overlap
+	}
+	return nil
+}
+
+func (x *PutKeyRequest) GetDryRun() bool {
+	if x != nil {
+		return x.DryRun
+	}
+	return false
+}
+
+type PutKeyResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Key   *Key                   `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
+	// Previous is the key before the call. It is absent if the key is new.
+	Previous      *Key     `protobuf:"bytes,2,opt,name=previous,proto3" json:"previous,omitempty"`
+	SecretChanged bool     `protobuf:"varint,3,opt,name=secret_changed,json=secretChanged,proto3" json:"secret_changed,omitempty"`
+	Unconfirmed   []string `protobuf:"bytes,4,rep,name=unconfirmed,proto3" json:"unconfirmed,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PutKeyResponse) Reset() {
+	*x = PutKeyResponse{}
+	mi := &file_waystation_v1_waystation_proto_msgTypes[239]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PutKeyResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PutKeyResponse) ProtoMessage() {}
+
+func (x *PutKeyResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_waystation_v1_waystation_proto_msgTypes[239]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PutKeyResponse.ProtoReflect.Descriptor instead.
+func (*PutKeyResponse) Descriptor() ([]byte, []int) {
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{239}
+}
+
+func (x *PutKeyResponse) GetKey() *Key {
+	if x != nil {
+		return x.Key
+	}
+	return nil
+}
+
+func (x *PutKeyResponse) GetPrevious() *Key {
+	if x != nil {
+		return x.Previous
+	}
+	return nil
+}
+
+func (x *PutKeyResponse) GetSecretChanged() bool {
+	if x != nil {
+		return x.SecretChanged
+	}
+	return false
+}
+
+func (x *PutKeyResponse) GetUnconfirmed() []string {
+	if x != nil {
+		return x.Unconfirmed
+	}
+	return nil
+}
+
+// IssuerSettings describe an OpenID Connect provider.
+type IssuerSettings struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// URL is the claim iss of its tokens. It begins with https://, unless its host is a loopback address.
+	Url string `protobuf:"bytes,1,opt,name=url,proto3" json:"url,omitempty"`
+	// ClientID lets people sign in. It is the id under which the issuer knows the console and the command line.
+	ClientId string `protobuf:"bytes,2,opt,name=client_id,json=clientId,proto3" json:"client_id,omitempty"`
+	// ClientSecret is for an issuer that requires one from the console. It is never returned.
+	ClientSecret string `protobuf:"bytes,3,opt,name=client_secret,json=clientSecret,proto3" json:"client_secret,omitempty"`
+	// TerminalClientID is a client without a secret, for `waystation login`. The default is client_id, if that has no secret.
+	TerminalClientId string `protobuf:"bytes,4,opt,name=terminal_client_id,json=terminalClientId,proto3" json:"terminal_client_id,omitempty"`
+	// Scopes are requested at a sign-in, in addition to openid, profile and email.
+	Scopes []string `protobuf:"bytes,5,rep,name=scopes,proto3" json:"scopes,omitempty"`
+	// CA has the PEM certificates to trust for the issuer, instead of the system's.
+	Ca string `protobuf:"bytes,6,opt,name=ca,proto3" json:"ca,omitempty"`
+	// Keys is the issuer's JSON Web Key Set. If it is set, the nodes never contact the issuer.
+	Keys          string `protobuf:"bytes,7,opt,name=keys,proto3" json:"keys,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *IssuerSettings) Reset() {
+	*x = IssuerSettings{}
+	mi := &file_waystation_v1_waystation_proto_msgTypes[240]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *IssuerSettings) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*IssuerSettings) ProtoMessage() {}
+
+func (x *IssuerSettings) ProtoReflect() protoreflect.Message {
+	mi := &file_waystation_v1_waystation_proto_msgTypes[240]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use IssuerSettings.ProtoReflect.Descriptor instead.
+func (*IssuerSettings) Descriptor() ([]byte, []int) {
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{240}
+}
+
+func (x *IssuerSettings) GetUrl() string {
+	if x != nil {
+		return x.Url
+	}
+	return ""
+}
+
+func (x *IssuerSettings) GetClientId() string {
+	if x != nil {
+		return x.ClientId
+	}
+	return ""
+}
+
+func (x *IssuerSettings) GetClientSecret() string {
+	if x != nil {
+		return x.ClientSecret
+	}
+	return ""
+}
+
+func (x *IssuerSettings) GetTerminalClientId() string {
+	if x != nil {
+		return x.TerminalClientId
+	}
+	return ""
+}
+
+func (x *IssuerSettings) GetScopes() []string {
+	if x != nil {
+		return x.Scopes
+	}
+	return nil
+}
+
+func (x *IssuerSettings) GetCa() string {
+	if x != nil {
+		return x.Ca
+	}
+	return ""
+}
+
+func (x *IssuerSettings) GetKeys() string {
+	if x != nil {
+		return x.Keys
+	}
+	return ""
+}
+
+// Issuer is a provider whose tokens the rules may accept.
+type Issuer struct {
+	state           protoimpl.MessageState `protogen:"open.v1"`
+	Name            string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Settings        *IssuerSettings        `protobuf:"bytes,2,opt,name=settings,proto3" json:"settings,omitempty"`
+	HasClientSecret bool                   `protobuf:"varint,3,opt,name=has_client_secret,json=hasClientSecret,proto3" json:"has_client_secret,omitempty"`
+	// KeyIDs are the ids of the signing keys that the cluster has stored.
+	KeyIds        []string `protobuf:"bytes,4,rep,name=key_ids,json=keyIds,proto3" json:"key_ids,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Issuer) Reset() {
+	*x = Issuer{}
+	mi := &file_waystation_v1_waystation_proto_msgTypes[241]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Issuer) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Issuer) ProtoMessage() {}
+
+func (x *Issuer) ProtoReflect() protoreflect.Message {
+	mi := &file_waystation_v1_waystation_proto_msgTypes[241]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Issuer.ProtoReflect.Descriptor instead.
+func (*Issuer) Descriptor() ([]byte, []int) {
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{241}
+}
+
+func (x *Issuer) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *Issuer) GetSettings() *IssuerSettings {
+	if x != nil {
+		return x.Settings
+	}
+	return nil
+}
+
+func (x *Issuer) GetHasClientSecret() bool {
+	if x != nil {
+		return x.HasClientSecret
+	}
+	return false
+}
+
+func (x *Issuer) GetKeyIds() []string {
+	if x != nil {
+		return x.KeyIds
+	}
+	return nil
+}
+
+type PutIssuerRequest struct {
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Name     string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Settings *IssuerSettings        `protobuf:"bytes,2,opt,name=settings,proto3" json:"settings,omitempty"`
+	// DryRun is as in PutKeyRequest.
+	DryRun        bool `protobuf:"varint,3,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PutIssuerRequest) Reset() {
+	*x = PutIssuerRequest{}
+	mi := &file_waystation_v1_waystation_proto_msgTypes[242]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PutIssuerRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PutIssuerRequest) ProtoMessage() {}
+
+func (x *PutIssuerRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_waystation_v1_waystation_proto_msgTypes[242]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PutIssuerRequest.ProtoReflect.Descriptor instead.
+func (*PutIssuerRequest) Descriptor() ([]byte, []int) {
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{242}
+}
+
+func (x *PutIssuerRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *PutIssuerRequest) GetSettings() *IssuerSettings {
+	if x != nil {
+		return x.Settings
+	}
+	return nil
+}
+
+func (x *PutIssuerRequest) GetDryRun() bool {
+	if x != nil {
+		return x.DryRun
+	}
+	return false
+}
+
+type PutIssuerResponse struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Issuer *Issuer                `protobuf:"bytes,1,opt,name=issuer,proto3" json:"issuer,omitempty"`
+	// Previous is the issuer before the call. It is absent if the issuer is new.
+	Previous      *Issuer  `protobuf:"bytes,2,opt,name=previous,proto3" json:"previous,omitempty"`
+	SecretChanged bool     `protobuf:"varint,3,opt,name=secret_changed,json=secretChanged,proto3" json:"secret_changed,omitempty"`
+	Unconfirmed   []string `protobuf:"bytes,4,rep,name=unconfirmed,proto3" json:"unconfirmed,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PutIssuerResponse) Reset() {
+	*x = PutIssuerResponse{}
+	mi := &file_waystation_v1_waystation_proto_msgTypes[243]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PutIssuerResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PutIssuerResponse) ProtoMessage() {}
+
+func (x *PutIssuerResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_waystation_v1_waystation_proto_msgTypes[243]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PutIssuerResponse.ProtoReflect.Descriptor instead.
+func (*PutIssuerResponse) Descriptor() ([]byte, []int) {
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{243}
+}
+
+func (x *PutIssuerResponse) GetIssuer() *Issuer {
+	if x != nil {
+		return x.Issuer
+	}
+	return nil
+}
+
+func (x *PutIssuerResponse) GetPrevious() *Issuer {
+	if x != nil {
+		return x.Previous
+	}
+	return nil
+}
+
+func (x *PutIssuerResponse) GetSecretChanged() bool {
+	if x != nil {
+		return x.SecretChanged
+	}
+	return false
+}
+
+func (x *PutIssuerResponse) GetUnconfirmed() []string {
+	if x != nil {
+		return x.Unconfirmed
+	}
+	return nil
+}
+
+type DeleteIssuerRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DeleteIssuerRequest) Reset() {
+	*x = DeleteIssuerRequest{}
+	mi := &file_waystation_v1_waystation_proto_msgTypes[244]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DeleteIssuerRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DeleteIssuerRequest) ProtoMessage() {}
+
+func (x *DeleteIssuerRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_waystation_v1_waystation_proto_msgTypes[244]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DeleteIssuerRequest.ProtoReflect.Descriptor instead.
+func (*DeleteIssuerRequest) Descriptor() ([]byte, []int) {
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{244}
+}
+
+func (x *DeleteIssuerRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+type DeleteIssuerResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DeleteIssuerResponse) Reset() {
+	*x = DeleteIssuerResponse{}
+	mi := &file_waystation_v1_waystation_proto_msgTypes[245]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DeleteIssuerResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DeleteIssuerResponse) ProtoMessage() {}
+
+func (x *DeleteIssuerResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_waystation_v1_waystation_proto_msgTypes[245]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DeleteIssuerResponse.ProtoReflect.Descriptor instead.
+func (*DeleteIssuerResponse) Descriptor() ([]byte, []int) {
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{245}
+}
+
+type ListIssuersRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListIssuersRequest) Reset() {
+	*x = ListIssuersRequest{}
+	mi := &file_waystation_v1_waystation_proto_msgTypes[246]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListIssuersRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListIssuersRequest) ProtoMessage() {}
+
+func (x *ListIssuersRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_waystation_v1_waystation_proto_msgTypes[246]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListIssuersRequest.ProtoReflect.Descriptor instead.
+func (*ListIssuersRequest) Descriptor() ([]byte, []int) {
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{246}
+}
+
+type ListIssuersResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Issuers       []*Issuer              `protobuf:"bytes,1,rep,name=issuers,proto3" json:"issuers,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListIssuersResponse) Reset() {
+	*x = ListIssuersResponse{}
+	mi := &file_waystation_v1_waystation_proto_msgTypes[247]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListIssuersResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListIssuersResponse) ProtoMessage() {}
+
+func (x *ListIssuersResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_waystation_v1_waystation_proto_msgTypes[247]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListIssuersResponse.ProtoReflect.Descriptor instead.
+func (*ListIssuersResponse) Descriptor() ([]byte, []int) {
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{247}
+}
+
+func (x *ListIssuersResponse) GetIssuers() []*Issuer {
+	if x != nil {
+		return x.Issuers
+	}
+	return nil
+}
+
+// SignInOption has what a client needs to sign in at an issuer. None of it is secret.
+type SignInOption struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Issuer is the issuer's name.
+	Issuer string `protobuf:"bytes,1,opt,name=issuer,proto3" json:"issuer,omitempty"`
+	// ClientID is for a terminal. It is empty if only the console can sign in.
+	ClientId  string           `protobuf:"bytes,2,opt,name=client_id,json=clientId,proto3" json:"client_id,omitempty"`
+	Scopes    []string         `protobuf:"bytes,3,rep,name=scopes,proto3" json:"scopes,omitempty"`
+	Endpoints *IssuerEndpoints `protobuf:"bytes,4,opt,name=endpoints,proto3" json:"endpoints,omitempty"`
+	// CA is as in IssuerSettings.
+	Ca            string `protobuf:"bytes,5,opt,name=ca,proto3" json:"ca,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SignInOption) Reset() {
+	*x = SignInOption{}
+	mi := &file_waystation_v1_waystation_proto_msgTypes[248]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SignInOption) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SignInOption) ProtoMessage() {}
+
+func (x *SignInOption) ProtoReflect() protoreflect.Message {
+	mi := &file_waystation_v1_waystation_proto_msgTypes[248]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SignInOption.ProtoReflect.Descriptor instead.
+func (*SignInOption) Descriptor() ([]byte, []int) {
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{248}
+}
+
+func (x *SignInOption) GetIssuer() string {
+	if x != nil {
+		return x.Issuer
+	}
+	return ""
+}
+
+func (x *SignInOption) GetClientId() string {
+	if x != nil {
+		return x.ClientId
+	}
+	return ""
+}
+
+func (x *SignInOption) GetScopes() []string {
+	if x != nil {
+		return x.Scopes
+	}
+	return nil
+}
+
+func (x *SignInOption) GetEndpoints() *IssuerEndpoints {
+	if x != nil {
+		return x.Endpoints
+	}
+	return nil
+}
+
+func (x *SignInOption) GetCa() string {
+	if x != nil {
+		return x.Ca
+	}
+	return ""
+}
+
+// IssuerEndpoints are URLs from an issuer's discovery document.
+type IssuerEndpoints struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Authorization string                 `protobuf:"bytes,1,opt,name=authorization,proto3" json:"authorization,omitempty"`
+	Token         string                 `protobuf:"bytes,2,opt,name=token,proto3" json:"token,omitempty"`
+	Device        string                 `protobuf:"bytes,3,opt,name=device,proto3" json:"device,omitempty"`
+	Revocation    string                 `protobuf:"bytes,4,opt,name=revocation,proto3" json:"revocation,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *IssuerEndpoints) Reset() {
+	*x = IssuerEndpoints{}
+	mi := &file_waystation_v1_waystation_proto_msgTypes[249]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *IssuerEndpoints) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*IssuerEndpoints) ProtoMessage() {}
+
+func (x *IssuerEndpoints) ProtoReflect() protoreflect.Message {
+	mi := &file_waystation_v1_waystation_proto_msgTypes[249]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use IssuerEndpoints.ProtoReflect.Descriptor instead.
+func (*IssuerEndpoints) Descriptor() ([]byte, []int) {
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{249}
+}
+
+func (x *IssuerEndpoints) GetAuthorization() string {
+	if x != nil {
+		return x.Authorization
+	}
+	return ""
+}
+
+func (x *IssuerEndpoints) GetToken() string {
+	if x != nil {
+		return x.Token
+	}
+	return ""
+}
+
+func (x *IssuerEndpoints) GetDevice() string {
+	if x != nil {
+		return x.Device
+	}
+	return ""
+}
+
+func (x *IssuerEndpoints) GetRevocation() string {
+	if x != nil {
+		return x.Revocation
+	}
+	return ""
+}
+
+type ListSignInsRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListSignInsRequest) Reset() {
+	*x = ListSignInsRequest{}
+	mi := &file_waystation_v1_waystation_proto_msgTypes[250]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListSignInsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListSignInsRequest) ProtoMessage() {}
+
+func (x *ListSignInsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_waystation_v1_waystation_proto_msgTypes[250]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListSignInsRequest.ProtoReflect.Descriptor instead.
+func (*ListSignInsRequest) Descriptor() ([]byte, []int) {
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{250}
+}
+
+type ListSignInsResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Options       []*SignInOption        `protobuf:"bytes,1,rep,name=options,proto3" json:"options,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListSignInsResponse) Reset() {
+	*x = ListSignInsResponse{}
+	mi := &file_waystation_v1_waystation_proto_msgTypes[251]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListSignInsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListSignInsResponse) ProtoMessage() {}
+
+func (x *ListSignInsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_waystation_v1_waystation_proto_msgTypes[251]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListSignInsResponse.ProtoReflect.Descriptor instead.
+func (*ListSignInsResponse) Descriptor() ([]byte, []int) {
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{251}
+}
+
+func (x *ListSignInsResponse) GetOptions() []*SignInOption {
+	if x != nil {
+		return x.Options
+	}
+	return nil
+}
+
+type BeginSignInRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Issuer is the issuer's name.
+	Issuer string `protobuf:"bytes,1,opt,name=issuer,proto3" json:"issuer,omitempty"`
+	// RedirectURI is the console's address. It must have the origin in the request's header Origin.
+	RedirectUri   string `protobuf:"bytes,2,opt,name=redirect_uri,json=redirectUri,proto3" json:"redirect_uri,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BeginSignInRequest) Reset() {
+	*x = BeginSignInRequest{}
+	mi := &file_waystation_v1_waystation_proto_msgTypes[252]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BeginSignInRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BeginSignInRequest) ProtoMessage() {}
+
+func (x *BeginSignInRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_waystation_v1_waystation_proto_msgTypes[252]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BeginSignInRequest.ProtoReflect.Descriptor instead.
+func (*BeginSignInRequest) Descriptor() ([]byte, []int) {
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{252}
+}
+
+func (x *BeginSignInRequest) GetIssuer() string {
+	if x != nil {
+		return x.Issuer
+	}
+	return ""
+}
+
+func (x *BeginSignInRequest) GetRedirectUri() string {
+	if x != nil {
+		return x.RedirectUri
+	}
+	return ""
+}
+
+type BeginSignInResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Url           string                 `protobuf:"bytes,1,opt,name=url,proto3" json:"url,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BeginSignInResponse) Reset() {
+	*x = BeginSignInResponse{}
+	mi := &file_waystation_v1_waystation_proto_msgTypes[253]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BeginSignInResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BeginSignInResponse) ProtoMessage() {}
+
+func (x *BeginSignInResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_waystation_v1_waystation_proto_msgTypes[253]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BeginSignInResponse.ProtoReflect.Descriptor instead.
+func (*BeginSignInResponse) Descriptor() ([]byte, []int) {
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{253}
+}
+
+func (x *BeginSignInResponse) GetUrl() string {
+	if x != nil {
+		return x.Url
+	}
+	return ""
+}
+
+// FinishSignInRequest has the parameters that the issuer has added to the console's address.
+type FinishSignInRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Code          string                 `protobuf:"bytes,1,opt,name=code,proto3" json:"code,omitempty"`
+	State         string                 `protobuf:"bytes,2,opt,name=state,proto3" json:"state,omitempty"`
+	Iss           string                 `protobuf:"bytes,3,opt,name=iss,proto3" json:"iss,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FinishSignInRequest) Reset() {
+	*x = FinishSignInRequest{}
+	mi := &file_waystation_v1_waystation_proto_msgTypes[254]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FinishSignInRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FinishSignInRequest) ProtoMessage() {}
+
+func (x *FinishSignInRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_waystation_v1_waystation_proto_msgTypes[254]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FinishSignInRequest.ProtoReflect.Descriptor instead.
+func (*FinishSignInRequest) Descriptor() ([]byte, []int) {
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{254}
+}
+
+func (x *FinishSignInRequest) GetCode() string {
+	if x != nil {
+		return x.Code
+	}
+	return ""
+}
+
+func (x *FinishSignInRequest) GetState() string {
+	if x != nil {
+		return x.State
+	}
+	return ""
+}
+
+func (x *FinishSignInRequest) GetIss() string {
+	if x != nil {
+		return x.Iss
+	}
+	return ""
+}
+
+// Trust says which tokens a rule accepts.
+type Trust struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Issuer is an issuer's URL. A request may also give its name.
+	Issuer string `protobuf:"bytes,1,opt,name=issuer,proto3" json:"issuer,omitempty"`
+	// Audiences must include one value of the token's claim aud.
+	Audiences []string `protobuf:"bytes,2,rep,name=audiences,proto3" json:"audiences,omitempty"`
+	// Claims must all match.
+	Claims        []*ClaimMatch `protobuf:"bytes,3,rep,name=claims,proto3" json:"claims,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Trust) Reset() {
+	*x = Trust{}
+	mi := &file_waystation_v1_waystation_proto_msgTypes[255]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Trust) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Trust) ProtoMessage() {}
+
+func (x *Trust) ProtoReflect() protoreflect.Message {
+	mi := &file_waystation_v1_waystation_proto_msgTypes[255]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Trust.ProtoReflect.Descriptor instead.
+func (*Trust) Descriptor() ([]byte, []int) {
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{255}
+}
+
+func (x *Trust) GetIssuer() string {
+	if x != nil {
+		return x.Issuer
+	}
+	return ""
+}
+
+func (x *Trust) GetAudiences() []string {
+	if x != nil {
+		return x.Audiences
+	}
+	return nil
+}
+
+func (x *Trust) GetClaims() []*ClaimMatch {
+	if x != nil {
+		return x.Claims
+	}
+	return nil
+}
+
+// ClaimMatch is a condition on one claim of a token.
+type ClaimMatch struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Name is the claim's name. Dots lead into objects, as in realm_access.roles.
+	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// Values are exact texts, or prefixes that end in *. One must match the claim, or an item of it if it is a list.
+	Values        []string `protobuf:"bytes,2,rep,name=values,proto3" json:"values,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ClaimMatch) Reset() {
+	*x = ClaimMatch{}
+	mi := &file_waystation_v1_waystation_proto_msgTypes[256]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ClaimMatch) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ClaimMatch) ProtoMessage() {}
+
+func (x *ClaimMatch) ProtoReflect() protoreflect.Message {
+	mi := &file_waystation_v1_waystation_proto_msgTypes[256]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ClaimMatch.ProtoReflect.Descriptor instead.
+func (*ClaimMatch) Descriptor() ([]byte, []int) {
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{256}
+}
+
+func (x *ClaimMatch) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *ClaimMatch) GetValues() []string {
+	if x != nil {
+		return x.Values
+	}
+	return nil
+}
+
+// Rule gives permissions to the holders of certain tokens.
+type Rule struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// Namespace is empty for a rule of the whole cluster.
+	Namespace string `protobuf:"bytes,2,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Trust     *Trust `protobuf:"bytes,3,opt,name=trust,proto3" json:"trust,omitempty"`
+	// Grant may have a claim's name in braces in its patterns, as in {repository}. That stands for the claim's value.
+	Grant         *Grant                 `protobuf:"bytes,4,opt,name=grant,proto3" json:"grant,omitempty"`
+	CreatedAt     *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
+	CreatedBy     string                 `protobuf:"bytes,6,opt,name=created_by,json=createdBy,proto3" json:"created_by,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Rule) Reset() {
+	*x = Rule{}
+	mi := &file_waystation_v1_waystation_proto_msgTypes[257]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Rule) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Rule) ProtoMessage() {}
+
+func (x *Rule) ProtoReflect() protoreflect.Message {
+	mi := &file_waystation_v1_waystation_proto_msgTypes[257]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Rule.ProtoReflect.Descriptor instead.
+func (*Rule) Descriptor() ([]byte, []int) {
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{257}
+}
+
+func (x *Rule) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *Rule) GetNamespace() string {
+	if x != nil {
+		return x.Namespace
+	}
+	return ""
+}
+
+func (x *Rule) GetTrust() *Trust {
+	if x != nil {
+		return x.Trust
+	}
+	return nil
+}
+
+func (x *Rule) GetGrant() *Grant {
+	if x != nil {
+		return x.Grant
+	}
+	return nil
+}
+
+func (x *Rule) GetCreatedAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.CreatedAt
+	}
+	return nil
+}
+
+func (x *Rule) GetCreatedBy() string {
+	if x != nil {
+		return x.CreatedBy
+	}
+	return ""
+}
+
+type PutRuleRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// Cluster is as in CreateKeyRequest.
+	Cluster bool   `protobuf:"varint,2,opt,name=cluster,proto3" json:"cluster,omitempty"`
+	Trust   *Trust `protobuf:"bytes,3,opt,name=trust,proto3" json:"trust,omitempty"`
+	Grant   *Grant `protobuf:"bytes,4,opt,name=grant,proto3" json:"grant,omitempty"`
+	// DryRun is as in PutKeyRequest. It also accepts the URL of an issuer that does not exist yet.
+	DryRun        bool `protobuf:"varint,5,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PutRuleRequest) Reset() {
+	*x = PutRuleRequest{}
+	mi := &file_waystation_v1_waystation_proto_msgTypes[258]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PutRuleRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PutRuleRequest) ProtoMessage() {}
+
+func (x *PutRuleRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_waystation_v1_waystation_proto_msgTypes[258]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PutRuleRequest.ProtoReflect.Descriptor instead.
+func (*PutRuleRequest) Descriptor() ([]byte, []int) {
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{258}
+}
+
+func (x *PutRuleRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *PutRuleRequest) GetCluster() bool {
+	if x != nil {
+		return x.Cluster
+	}
+	return false
+}
+
+func (x *PutRuleRequest) GetTrust() *Trust {
+	if x != nil {
+		return x.Trust
+	}
+	return nil
+}
+
+func (x *PutRuleRequest) GetGrant() *Grant {
+	if x != nil {
+		return x.Grant
+	}
+	return nil
+}
+
+func (x *PutRuleRequest) GetDryRun() bool {
+	if x != nil {
+		return x.DryRun
+	}
+	return false
+}
+
+type PutRuleResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Rule  *Rule                  `protobuf:"bytes,1,opt,name=rule,proto3" json:"rule,omitempty"`
+	// Previous is the rule before the call. It is absent if the rule is new.
+	Previous      *Rule    `protobuf:"bytes,2,opt,name=previous,proto3" json:"previous,omitempty"`
+	Unconfirmed   []string `protobuf:"bytes,3,rep,name=unconfirmed,proto3" json:"unconfirmed,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PutRuleResponse) Reset() {
+	*x = PutRuleResponse{}
+	mi := &file_waystation_v1_waystation_proto_msgTypes[259]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PutRuleResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PutRuleResponse) ProtoMessage() {}
+
+func (x *PutRuleResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_waystation_v1_waystation_proto_msgTypes[259]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PutRuleResponse.ProtoReflect.Descriptor instead.
+func (*PutRuleResponse) Descriptor() ([]byte, []int) {
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{259}
+}
+
+func (x *PutRuleResponse) GetRule() *Rule {
+	if x != nil {
+		return x.Rule
+	}
+	return nil
+}
+
+func (x *PutRuleResponse) GetPrevious() *Rule {
+	if x != nil {
+		return x.Previous
+	}
+	return nil
+}
+
+func (x *PutRuleResponse) GetUnconfirmed() []string {
+	if x != nil {
+		return x.Unconfirmed
+	}
+	return nil
+}
+
+type DeleteRuleRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Cluster       bool                   `protobuf:"varint,2,opt,name=cluster,proto3" json:"cluster,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DeleteRuleRequest) Reset() {
+	*x = DeleteRuleRequest{}
+	mi := &file_waystation_v1_waystation_proto_msgTypes[260]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DeleteRuleRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DeleteRuleRequest) ProtoMessage() {}
+
+func (x *DeleteRuleRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_waystation_v1_waystation_proto_msgTypes[260]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DeleteRuleRequest.ProtoReflect.Descriptor instead.
+func (*DeleteRuleRequest) Descriptor() ([]byte, []int) {
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{260}
+}
+
+func (x *DeleteRuleRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *DeleteRuleRequest) GetCluster() bool {
+	if x != nil {
+		return x.Cluster
+	}
+	return false
+}
+
+type DeleteRuleResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Deleted is false if there was no such rule.
+	Deleted bool `protobuf:"varint,1,opt,name=deleted,proto3" json:"deleted,omitempty"`
+	// Unconfirmed names the nodes that may still follow the rule.
+	Unconfirmed   []string `protobuf:"bytes,2,rep,name=unconfirmed,proto3" json:"unconfirmed,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DeleteRuleResponse) Reset() {
+	*x = DeleteRuleResponse{}
+	mi := &file_waystation_v1_waystation_proto_msgTypes[261]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DeleteRuleResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DeleteRuleResponse) ProtoMessage() {}
+
+func (x *DeleteRuleResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_waystation_v1_waystation_proto_msgTypes[261]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DeleteRuleResponse.ProtoReflect.Descriptor instead.
+func (*DeleteRuleResponse) Descriptor() ([]byte, []int) {
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{261}
+}
+
+func (x *DeleteRuleResponse) GetDeleted() bool {
+	if x != nil {
+		return x.Deleted
+	}
+	return false
+}
+
+func (x *DeleteRuleResponse) GetUnconfirmed() []string {
+	if x != nil {
+		return x.Unconfirmed
+	}
+	return nil
+}
+
+type ListRulesRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Cluster       bool                   `protobuf:"varint,1,opt,name=cluster,proto3" json:"cluster,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListRulesRequest) Reset() {
+	*x = ListRulesRequest{}
+	mi := &file_waystation_v1_waystation_proto_msgTypes[262]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListRulesRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListRulesRequest) ProtoMessage() {}
+
+func (x *ListRulesRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_waystation_v1_waystation_proto_msgTypes[262]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListRulesRequest.ProtoReflect.Descriptor instead.
+func (*ListRulesRequest) Descriptor() ([]byte, []int) {
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{262}
+}
+
+func (x *ListRulesRequest) GetCluster() bool {
+	if x != nil {
+		return x.Cluster
+	}
+	return false
+}
+
+type ListRulesResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Rules         []*Rule                `protobuf:"bytes,1,rep,name=rules,proto3" json:"rules,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListRulesResponse) Reset() {
+	*x = ListRulesResponse{}
+	mi := &file_waystation_v1_waystation_proto_msgTypes[263]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListRulesResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListRulesResponse) ProtoMessage() {}
+
+func (x *ListRulesResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_waystation_v1_waystation_proto_msgTypes[263]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListRulesResponse.ProtoReflect.Descriptor instead.
+func (*ListRulesResponse) Descriptor() ([]byte, []int) {
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{263}
+}
+
+func (x *ListRulesResponse) GetRules() []*Rule {
+	if x != nil {
+		return x.Rules
+	}
+	return nil
+}
+
 type ListKeysRequest struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Cluster bool                   `protobuf:"varint,1,opt,name=cluster,proto3" json:"cluster,omitempty"`
@@ -18378,7 +19947,7 @@ type ListKeysRequest struct {
 
 func (x *ListKeysRequest) Reset() {
 	*x = ListKeysRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[238]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[264]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18390,7 +19959,7 @@ func (x *ListKeysRequest) String() string {
 func (*ListKeysRequest) ProtoMessage() {}
 
 func (x *ListKeysRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[238]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[264]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18403,7 +19972,7 @@ func (x *ListKeysRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListKeysRequest.ProtoReflect.Descriptor instead.
 func (*ListKeysRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{238}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{264}
 }
 
 func (x *ListKeysRequest) GetCluster() bool {
@@ -18445,7 +20014,7 @@ type ListKeysResponse struct {
 
 func (x *ListKeysResponse) Reset() {
 	*x = ListKeysResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[239]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[265]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18457,7 +20026,7 @@ func (x *ListKeysResponse) String() string {
 func (*ListKeysResponse) ProtoMessage() {}
 
 func (x *ListKeysResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[239]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[265]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18470,7 +20039,7 @@ func (x *ListKeysResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListKeysResponse.ProtoReflect.Descriptor instead.
 func (*ListKeysResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{239}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{265}
 }
 
 func (x *ListKeysResponse) GetKeys() []*Key {
@@ -18516,14 +20085,18 @@ type ConsoleSession struct {
 	// The field `now` is the current time on the node that answers.
 	Now *timestamppb.Timestamp `protobuf:"bytes,12,opt,name=now,proto3" json:"now,omitempty"`
 	// TraceUrl is the node's --trace-url: the address of a trace's page, in which {trace_id} stands for the trace.
-	TraceUrl      string `protobuf:"bytes,13,opt,name=trace_url,json=traceUrl,proto3" json:"trace_url,omitempty"`
+	TraceUrl string `protobuf:"bytes,13,opt,name=trace_url,json=traceUrl,proto3" json:"trace_url,omitempty"`
+	// Issuer is the name of the issuer of the caller's token. The field `key` then names the token's holder.
+	Issuer string `protobuf:"bytes,14,opt,name=issuer,proto3" json:"issuer,omitempty"`
+	// PerNamespace is true if the caller's rights differ between namespaces. The answer is for the request's namespace.
+	PerNamespace  bool `protobuf:"varint,15,opt,name=per_namespace,json=perNamespace,proto3" json:"per_namespace,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ConsoleSession) Reset() {
 	*x = ConsoleSession{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[240]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[266]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18535,7 +20108,7 @@ func (x *ConsoleSession) String() string {
 func (*ConsoleSession) ProtoMessage() {}
 
 func (x *ConsoleSession) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[240]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[266]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18548,7 +20121,7 @@ func (x *ConsoleSession) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConsoleSession.ProtoReflect.Descriptor instead.
 func (*ConsoleSession) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{240}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{266}
 }
 
 func (x *ConsoleSession) GetKey() string {
@@ -18642,6 +20215,20 @@ func (x *ConsoleSession) GetTraceUrl() string {
 	return ""
 }
 
+func (x *ConsoleSession) GetIssuer() string {
+	if x != nil {
+		return x.Issuer
+	}
+	return ""
+}
+
+func (x *ConsoleSession) GetPerNamespace() bool {
+	if x != nil {
+		return x.PerNamespace
+	}
+	return false
+}
+
 type RequireKeysRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Off lets calls without a key in again.
@@ -18652,7 +20239,7 @@ type RequireKeysRequest struct {
 
 func (x *RequireKeysRequest) Reset() {
 	*x = RequireKeysRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[241]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[267]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18664,7 +20251,7 @@ func (x *RequireKeysRequest) String() string {
 func (*RequireKeysRequest) ProtoMessage() {}
 
 func (x *RequireKeysRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[241]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[267]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18677,7 +20264,7 @@ func (x *RequireKeysRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequireKeysRequest.ProtoReflect.Descriptor instead.
 func (*RequireKeysRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{241}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{267}
 }
 
 func (x *RequireKeysRequest) GetOff() bool {
@@ -18697,7 +20284,7 @@ type RequireKeysResponse struct {
 
 func (x *RequireKeysResponse) Reset() {
 	*x = RequireKeysResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[242]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[268]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18709,7 +20296,7 @@ func (x *RequireKeysResponse) String() string {
 func (*RequireKeysResponse) ProtoMessage() {}
 
 func (x *RequireKeysResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[242]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[268]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18722,7 +20309,7 @@ func (x *RequireKeysResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequireKeysResponse.ProtoReflect.Descriptor instead.
 func (*RequireKeysResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{242}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{268}
 }
 
 func (x *RequireKeysResponse) GetRequired() bool {
@@ -18759,7 +20346,7 @@ type ListAuditRequest struct {
 
 func (x *ListAuditRequest) Reset() {
 	*x = ListAuditRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[243]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[269]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18771,7 +20358,7 @@ func (x *ListAuditRequest) String() string {
 func (*ListAuditRequest) ProtoMessage() {}
 
 func (x *ListAuditRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[243]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[269]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18784,7 +20371,7 @@ func (x *ListAuditRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAuditRequest.ProtoReflect.Descriptor instead.
 func (*ListAuditRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{243}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{269}
 }
 
 func (x *ListAuditRequest) GetSince() *timestamppb.Timestamp {
@@ -18847,7 +20434,7 @@ type ListAuditResponse struct {
 
 func (x *ListAuditResponse) Reset() {
 	*x = ListAuditResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[244]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[270]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18859,7 +20446,7 @@ func (x *ListAuditResponse) String() string {
 func (*ListAuditResponse) ProtoMessage() {}
 
 func (x *ListAuditResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[244]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[270]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18872,7 +20459,7 @@ func (x *ListAuditResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAuditResponse.ProtoReflect.Descriptor instead.
 func (*ListAuditResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{244}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{270}
 }
 
 func (x *ListAuditResponse) GetRecords() []*AuditRecord {
@@ -18899,7 +20486,7 @@ type AuditRecord struct {
 	Kind string `protobuf:"bytes,3,opt,name=kind,proto3" json:"kind,omitempty"`
 	// Namespace is empty for the cluster itself.
 	Namespace string `protobuf:"bytes,4,opt,name=namespace,proto3" json:"namespace,omitempty"`
-	// Key is the name of the caller's key, or empty.
+	// Key is the name of the caller's key, or ISSUER:NAME for the holder of a token. It is empty for a caller with neither.
 	Key     string `protobuf:"bytes,5,opt,name=key,proto3" json:"key,omitempty"`
 	Address string `protobuf:"bytes,6,opt,name=address,proto3" json:"address,omitempty"`
 	// Node is the name of the node that was called.
@@ -18918,7 +20505,7 @@ type AuditRecord struct {
 
 func (x *AuditRecord) Reset() {
 	*x = AuditRecord{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[245]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[271]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18930,7 +20517,7 @@ func (x *AuditRecord) String() string {
 func (*AuditRecord) ProtoMessage() {}
 
 func (x *AuditRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[245]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[271]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18943,7 +20530,7 @@ func (x *AuditRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditRecord.ProtoReflect.Descriptor instead.
 func (*AuditRecord) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{245}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{271}
 }
 
 func (x *AuditRecord) GetAt() *timestamppb.Timestamp {
@@ -19042,7 +20629,7 @@ type CallSpec struct {
 
 func (x *CallSpec) Reset() {
 	*x = CallSpec{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[246]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[272]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19054,7 +20641,7 @@ func (x *CallSpec) String() string {
 func (*CallSpec) ProtoMessage() {}
 
 func (x *CallSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[246]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[272]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19067,7 +20654,7 @@ func (x *CallSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CallSpec.ProtoReflect.Descriptor instead.
 func (*CallSpec) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{246}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{272}
 }
 
 func (x *CallSpec) GetName() string {
@@ -19145,7 +20732,7 @@ type HttpRoute struct {
 
 func (x *HttpRoute) Reset() {
 	*x = HttpRoute{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[247]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[273]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19157,7 +20744,7 @@ func (x *HttpRoute) String() string {
 func (*HttpRoute) ProtoMessage() {}
 
 func (x *HttpRoute) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[247]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[273]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19170,7 +20757,7 @@ func (x *HttpRoute) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HttpRoute.ProtoReflect.Descriptor instead.
 func (*HttpRoute) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{247}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{273}
 }
 
 func (x *HttpRoute) GetHttp() string {
@@ -19302,7 +20889,7 @@ type JsonField struct {
 
 func (x *JsonField) Reset() {
 	*x = JsonField{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[248]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[274]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19314,7 +20901,7 @@ func (x *JsonField) String() string {
 func (*JsonField) ProtoMessage() {}
 
 func (x *JsonField) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[248]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[274]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19327,7 +20914,7 @@ func (x *JsonField) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JsonField.ProtoReflect.Descriptor instead.
 func (*JsonField) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{248}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{274}
 }
 
 func (x *JsonField) GetShown() JsonField_Shown {
@@ -19449,7 +21036,7 @@ type JsonKey struct {
 
 func (x *JsonKey) Reset() {
 	*x = JsonKey{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[249]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[275]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19461,7 +21048,7 @@ func (x *JsonKey) String() string {
 func (*JsonKey) ProtoMessage() {}
 
 func (x *JsonKey) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[249]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[275]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19474,7 +21061,7 @@ func (x *JsonKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JsonKey.ProtoReflect.Descriptor instead.
 func (*JsonKey) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{249}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{275}
 }
 
 func (x *JsonKey) GetName() string {
@@ -19562,7 +21149,7 @@ type Setting struct {
 
 func (x *Setting) Reset() {
 	*x = Setting{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[250]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[276]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19574,7 +21161,7 @@ func (x *Setting) String() string {
 func (*Setting) ProtoMessage() {}
 
 func (x *Setting) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[250]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[276]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19587,7 +21174,7 @@ func (x *Setting) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Setting.ProtoReflect.Descriptor instead.
 func (*Setting) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{250}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{276}
 }
 
 func (x *Setting) GetHelp() string {
@@ -19692,7 +21279,7 @@ type HttpRoute_Header struct {
 
 func (x *HttpRoute_Header) Reset() {
 	*x = HttpRoute_Header{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[261]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[287]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19704,7 +21291,7 @@ func (x *HttpRoute_Header) String() string {
 func (*HttpRoute_Header) ProtoMessage() {}
 
 func (x *HttpRoute_Header) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[261]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[287]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19717,7 +21304,7 @@ func (x *HttpRoute_Header) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HttpRoute_Header.ProtoReflect.Descriptor instead.
 func (*HttpRoute_Header) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{247, 0}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{273, 0}
 }
 
 func (x *HttpRoute_Header) GetName() string {
@@ -19747,7 +21334,7 @@ type HttpRoute_Event struct {
 
 func (x *HttpRoute_Event) Reset() {
 	*x = HttpRoute_Event{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[262]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[288]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19759,7 +21346,7 @@ func (x *HttpRoute_Event) String() string {
 func (*HttpRoute_Event) ProtoMessage() {}
 
 func (x *HttpRoute_Event) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[262]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[288]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19772,7 +21359,7 @@ func (x *HttpRoute_Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HttpRoute_Event.ProtoReflect.Descriptor instead.
 func (*HttpRoute_Event) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{247, 1}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{273, 1}
 }
 
 func (x *HttpRoute_Event) GetName() string {
@@ -21523,7 +23110,113 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\acluster\x18\x02 \x01(\bR\acluster\"c\n" +
 	"\x11RevokeKeyResponse\x12,\n" +
 	"\x03key\x18\x01 \x01(\v2\x12.waystation.v1.KeyB\x06\xe2\xf3\x18\x02 \x01R\x03key\x12 \n" +
-	"\vunconfirmed\x18\x02 \x03(\tR\vunconfirmed\"q\n" +
+	"\vunconfirmed\x18\x02 \x03(\tR\vunconfirmed\"\xcb\x02\n" +
+	"\rPutKeyRequest\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
+	"\acluster\x18\x02 \x01(\bR\acluster\x122\n" +
+	"\x05grant\x18\x03 \x01(\v2\x14.waystation.v1.GrantB\x06\xe2\xf3\x18\x02 \x01R\x05grant\x12-\n" +
+	"\x06limits\x18\x04 \x01(\v2\x15.waystation.v1.LimitsR\x06limits\x12\x16\n" +
+	"\x06secret\x18\x05 \x01(\tR\x06secret\x12\x1f\n" +
+	"\vsecret_hash\x18\x06 \x01(\tR\n" +
+	"secretHash\x12\"\n" +
+	"\raccess_key_id\x18\a \x01(\tR\vaccessKeyId\x123\n" +
+	"\aoverlap\x18\b \x01(\v2\x19.google.protobuf.DurationR\aoverlap\x12\x17\n" +
+	"\adry_run\x18\t \x01(\bR\x06dryRun\"\xaf\x01\n" +
+	"\x0ePutKeyResponse\x12$\n" +
+	"\x03key\x18\x01 \x01(\v2\x12.waystation.v1.KeyR\x03key\x12.\n" +
+	"\bprevious\x18\x02 \x01(\v2\x12.waystation.v1.KeyR\bprevious\x12%\n" +
+	"\x0esecret_changed\x18\x03 \x01(\bR\rsecretChanged\x12 \n" +
+	"\vunconfirmed\x18\x04 \x03(\tR\vunconfirmed\"\xfe\x01\n" +
+	"\x0eIssuerSettings\x12\x10\n" +
+	"\x03url\x18\x01 \x01(\tR\x03url\x12#\n" +
+	"\tclient_id\x18\x02 \x01(\tB\x06\xe2\xf3\x18\x02\b\x03R\bclientId\x12+\n" +
+	"\rclient_secret\x18\x03 \x01(\tB\x06\xe2\xf3\x18\x02\b\x03R\fclientSecret\x124\n" +
+	"\x12terminal_client_id\x18\x04 \x01(\tB\x06\xe2\xf3\x18\x02\b\x03R\x10terminalClientId\x12\x1e\n" +
+	"\x06scopes\x18\x05 \x03(\tB\x06\xe2\xf3\x18\x02\b\x03R\x06scopes\x12\x16\n" +
+	"\x02ca\x18\x06 \x01(\tB\x06\xe2\xf3\x18\x02\b\x03R\x02ca\x12\x1a\n" +
+	"\x04keys\x18\a \x01(\tB\x06\xe2\xf3\x18\x02\b\x03R\x04keys\"\xa4\x01\n" +
+	"\x06Issuer\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12A\n" +
+	"\bsettings\x18\x02 \x01(\v2\x1d.waystation.v1.IssuerSettingsB\x06\xe2\xf3\x18\x02 \x01R\bsettings\x12*\n" +
+	"\x11has_client_secret\x18\x03 \x01(\bR\x0fhasClientSecret\x12\x17\n" +
+	"\akey_ids\x18\x04 \x03(\tR\x06keyIds\"\x82\x01\n" +
+	"\x10PutIssuerRequest\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12A\n" +
+	"\bsettings\x18\x02 \x01(\v2\x1d.waystation.v1.IssuerSettingsB\x06\xe2\xf3\x18\x02 \x01R\bsettings\x12\x17\n" +
+	"\adry_run\x18\x03 \x01(\bR\x06dryRun\"\xbe\x01\n" +
+	"\x11PutIssuerResponse\x12-\n" +
+	"\x06issuer\x18\x01 \x01(\v2\x15.waystation.v1.IssuerR\x06issuer\x121\n" +
+	"\bprevious\x18\x02 \x01(\v2\x15.waystation.v1.IssuerR\bprevious\x12%\n" +
+	"\x0esecret_changed\x18\x03 \x01(\bR\rsecretChanged\x12 \n" +
+	"\vunconfirmed\x18\x04 \x03(\tR\vunconfirmed\")\n" +
+	"\x13DeleteIssuerRequest\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\"\x16\n" +
+	"\x14DeleteIssuerResponse\"\x14\n" +
+	"\x12ListIssuersRequest\"F\n" +
+	"\x13ListIssuersResponse\x12/\n" +
+	"\aissuers\x18\x01 \x03(\v2\x15.waystation.v1.IssuerR\aissuers\"\xb1\x01\n" +
+	"\fSignInOption\x12\x16\n" +
+	"\x06issuer\x18\x01 \x01(\tR\x06issuer\x12\x1b\n" +
+	"\tclient_id\x18\x02 \x01(\tR\bclientId\x12\x16\n" +
+	"\x06scopes\x18\x03 \x03(\tR\x06scopes\x12<\n" +
+	"\tendpoints\x18\x04 \x01(\v2\x1e.waystation.v1.IssuerEndpointsR\tendpoints\x12\x16\n" +
+	"\x02ca\x18\x05 \x01(\tB\x06\xe2\xf3\x18\x02\b\x03R\x02ca\"\x95\x01\n" +
+	"\x0fIssuerEndpoints\x12$\n" +
+	"\rauthorization\x18\x01 \x01(\tR\rauthorization\x12\x14\n" +
+	"\x05token\x18\x02 \x01(\tR\x05token\x12\x1e\n" +
+	"\x06device\x18\x03 \x01(\tB\x06\xe2\xf3\x18\x02\b\x03R\x06device\x12&\n" +
+	"\n" +
+	"revocation\x18\x04 \x01(\tB\x06\xe2\xf3\x18\x02\b\x03R\n" +
+	"revocation\"\x14\n" +
+	"\x12ListSignInsRequest\"L\n" +
+	"\x13ListSignInsResponse\x125\n" +
+	"\aoptions\x18\x01 \x03(\v2\x1b.waystation.v1.SignInOptionR\aoptions\"O\n" +
+	"\x12BeginSignInRequest\x12\x16\n" +
+	"\x06issuer\x18\x01 \x01(\tR\x06issuer\x12!\n" +
+	"\fredirect_uri\x18\x02 \x01(\tR\vredirectUri\"'\n" +
+	"\x13BeginSignInResponse\x12\x10\n" +
+	"\x03url\x18\x01 \x01(\tR\x03url\"Q\n" +
+	"\x13FinishSignInRequest\x12\x12\n" +
+	"\x04code\x18\x01 \x01(\tR\x04code\x12\x14\n" +
+	"\x05state\x18\x02 \x01(\tR\x05state\x12\x10\n" +
+	"\x03iss\x18\x03 \x01(\tR\x03iss\"p\n" +
+	"\x05Trust\x12\x16\n" +
+	"\x06issuer\x18\x01 \x01(\tR\x06issuer\x12\x1c\n" +
+	"\taudiences\x18\x02 \x03(\tR\taudiences\x121\n" +
+	"\x06claims\x18\x03 \x03(\v2\x19.waystation.v1.ClaimMatchR\x06claims\"8\n" +
+	"\n" +
+	"ClaimMatch\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
+	"\x06values\x18\x02 \x03(\tR\x06values\"\x82\x02\n" +
+	"\x04Rule\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1c\n" +
+	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x122\n" +
+	"\x05trust\x18\x03 \x01(\v2\x14.waystation.v1.TrustB\x06\xe2\xf3\x18\x02 \x01R\x05trust\x122\n" +
+	"\x05grant\x18\x04 \x01(\v2\x14.waystation.v1.GrantB\x06\xe2\xf3\x18\x02 \x01R\x05grant\x129\n" +
+	"\n" +
+	"created_at\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\tcreatedAt\x12%\n" +
+	"\n" +
+	"created_by\x18\x06 \x01(\tB\x06\xe2\xf3\x18\x02\b\x03R\tcreatedBy\"\xbf\x01\n" +
+	"\x0ePutRuleRequest\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
+	"\acluster\x18\x02 \x01(\bR\acluster\x122\n" +
+	"\x05trust\x18\x03 \x01(\v2\x14.waystation.v1.TrustB\x06\xe2\xf3\x18\x02 \x01R\x05trust\x122\n" +
+	"\x05grant\x18\x04 \x01(\v2\x14.waystation.v1.GrantB\x06\xe2\xf3\x18\x02 \x01R\x05grant\x12\x17\n" +
+	"\adry_run\x18\x05 \x01(\bR\x06dryRun\"\x8d\x01\n" +
+	"\x0fPutRuleResponse\x12'\n" +
+	"\x04rule\x18\x01 \x01(\v2\x13.waystation.v1.RuleR\x04rule\x12/\n" +
+	"\bprevious\x18\x02 \x01(\v2\x13.waystation.v1.RuleR\bprevious\x12 \n" +
+	"\vunconfirmed\x18\x03 \x03(\tR\vunconfirmed\"A\n" +
+	"\x11DeleteRuleRequest\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
+	"\acluster\x18\x02 \x01(\bR\acluster\"P\n" +
+	"\x12DeleteRuleResponse\x12\x18\n" +
+	"\adeleted\x18\x01 \x01(\bR\adeleted\x12 \n" +
+	"\vunconfirmed\x18\x02 \x03(\tR\vunconfirmed\",\n" +
+	"\x10ListRulesRequest\x12\x18\n" +
+	"\acluster\x18\x01 \x01(\bR\acluster\">\n" +
+	"\x11ListRulesResponse\x12)\n" +
+	"\x05rules\x18\x01 \x03(\v2\x13.waystation.v1.RuleR\x05rules\"q\n" +
 	"\x0fListKeysRequest\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\bR\acluster\x12\x14\n" +
 	"\x05limit\x18\x02 \x01(\rR\x05limit\x12\x16\n" +
@@ -21531,7 +23224,7 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\x06prefix\x18\x04 \x01(\tR\x06prefix\"Z\n" +
 	"\x10ListKeysResponse\x12&\n" +
 	"\x04keys\x18\x01 \x03(\v2\x12.waystation.v1.KeyR\x04keys\x12\x1e\n" +
-	"\x06cursor\x18\x02 \x01(\tB\x06\xe2\xf3\x18\x02\b\x03R\x06cursor\"\xa9\x03\n" +
+	"\x06cursor\x18\x02 \x01(\tB\x06\xe2\xf3\x18\x02\b\x03R\x06cursor\"\xf6\x03\n" +
 	"\x0eConsoleSession\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x14\n" +
@@ -21549,7 +23242,9 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	" \x01(\tR\x04node\x12\x18\n" +
 	"\aversion\x18\v \x01(\tR\aversion\x126\n" +
 	"\x03now\x18\f \x01(\v2\x1a.google.protobuf.TimestampB\b\xe2\xf3\x18\x04\b\x010\x04R\x03now\x12#\n" +
-	"\ttrace_url\x18\r \x01(\tB\x06\xe2\xf3\x18\x02\b\x03R\btraceUrl\"&\n" +
+	"\ttrace_url\x18\r \x01(\tB\x06\xe2\xf3\x18\x02\b\x03R\btraceUrl\x12\x1e\n" +
+	"\x06issuer\x18\x0e \x01(\tB\x06\xe2\xf3\x18\x02\b\x03R\x06issuer\x12+\n" +
+	"\rper_namespace\x18\x0f \x01(\bB\x06\xe2\xf3\x18\x02\b\x03R\fperNamespace\"&\n" +
 	"\x12RequireKeysRequest\x12\x10\n" +
 	"\x03off\x18\x01 \x01(\bR\x03off\"S\n" +
 	"\x13RequireKeysResponse\x12\x1a\n" +
@@ -21722,7 +23417,7 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\x04DONE\x10\x01\x12\t\n" +
 	"\x05RETRY\x10\x02\x12\b\n" +
 	"\x04DEAD\x10\x03\x12\v\n" +
-	"\aRELEASE\x10\x042\xa6\x83\x01\n" +
+	"\aRELEASE\x10\x042\xbf\x8f\x01\n" +
 	"\n" +
 	"Waystation\x12\x8f\x04\n" +
 	"\aPublish\x12\x1d.waystation.v1.PublishRequest\x1a\x1e.waystation.v1.PublishResponse\"\xc4\x03\xca\xf3\x18\xbf\x03\x12\x04send\x1a\x01\x012!\n" +
@@ -21924,10 +23619,32 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"key revoke\x1a\x01\x05\"\x02\x02\x032@\n" +
 	"\x1eDELETE /v1/keys/{name}?clusterB\x1ewhile a node has not confirmed\x12\x8e\x01\n" +
 	"\bListKeys\x12\x1e.waystation.v1.ListKeysRequest\x1a\x1f.waystation.v1.ListKeysResponse\"A\xca\xf3\x18=\x12\bkey list\x1a\x01\x05\"\x02\x02\x052*\n" +
-	"(GET /v1/keys?cluster&limit&cursor&prefix\x12o\n" +
+	"(GET /v1/keys?cluster&limit&cursor&prefix\x12\x7f\n" +
+	"\x06PutKey\x12\x1c.waystation.v1.PutKeyRequest\x1a\x1d.waystation.v1.PutKeyResponse\"8\xca\xf3\x184\x12\akey put\x1a\x01\x05\"\x02\x02\x032\"\n" +
+	" POST /v1/keys/{name}/put?cluster\x12\x84\x01\n" +
+	"\tPutIssuer\x12\x1f.waystation.v1.PutIssuerRequest\x1a .waystation.v1.PutIssuerResponse\"4\xca\xf3\x180\x12\n" +
+	"issuer put\x1a\x01\x05\"\x04\x01\x02\x03\n" +
+	"2\x19\n" +
+	"\x17POST /v1/issuers/{name}\x12\x92\x01\n" +
+	"\fDeleteIssuer\x12\".waystation.v1.DeleteIssuerRequest\x1a#.waystation.v1.DeleteIssuerResponse\"9\xca\xf3\x185\x12\rissuer delete\x1a\x01\x05\"\x04\x01\x02\x03\n" +
+	"2\x1b\n" +
+	"\x19DELETE /v1/issuers/{name}\x12\x83\x01\n" +
+	"\vListIssuers\x12!.waystation.v1.ListIssuersRequest\x1a\".waystation.v1.ListIssuersResponse\"-\xca\xf3\x18)\x12\vissuer list\x1a\x01\x05\"\x04\x01\x02\x05\n" +
+	"2\x11\n" +
+	"\x0fGET /v1/issuers\x12{\n" +
+	"\vListSignIns\x12!.waystation.v1.ListSignInsRequest\x1a\".waystation.v1.ListSignInsResponse\"%\xca\xf3\x18!\x12\asign in\"\x02\b\n" +
+	"2\x12\n" +
+	"\x10GET /v1/sign-ins\x12\x81\x01\n" +
+	"\aPutRule\x12\x1d.waystation.v1.PutRuleRequest\x1a\x1e.waystation.v1.PutRuleResponse\"7\xca\xf3\x183\x12\brule put\x1a\x01\x05\"\x03\x01\x02\x032\x1f\n" +
+	"\x1dPOST /v1/rules/{name}?cluster\x12\x8e\x01\n" +
+	"\n" +
+	"DeleteRule\x12 .waystation.v1.DeleteRuleRequest\x1a!.waystation.v1.DeleteRuleResponse\";\xca\xf3\x187\x12\vrule delete\x1a\x01\x05\"\x02\x02\x032!\n" +
+	"\x1fDELETE /v1/rules/{name}?cluster\x12\x7f\n" +
+	"\tListRules\x12\x1f.waystation.v1.ListRulesRequest\x1a .waystation.v1.ListRulesResponse\"/\xca\xf3\x18+\x12\trule list\x1a\x01\x05\"\x02\x02\x052\x17\n" +
+	"\x15GET /v1/rules?cluster\x12o\n" +
 	"\vRequireKeys\x12!.waystation.v1.RequireKeysRequest\x1a\".waystation.v1.RequireKeysResponse\"\x19\xca\xf3\x18\x15\x12\vkey require\x1a\x01\x05\"\x03\x01\x02\x03\x12\xa5\x01\n" +
 	"\tListAudit\x12\x1f.waystation.v1.ListAuditRequest\x1a .waystation.v1.ListAuditResponse\"U\xca\xf3\x18Q\x12\x05audit\x1a\x01\x05\"\x01\x052B\n" +
-	"@GET /v1/audit?since&until&key_name&all&limit&cursor&newest_first\x1a\x9e\x13\xc2\xf3\x18\xd2\x01\n" +
+	"@GET /v1/audit?since&until&key_name&all&limit&cursor&newest_first\x1a\x81\x17\xc2\xf3\x18\xd2\x01\n" +
 	"\x06health\x12\fhealth check\"\x01\b2W\n" +
 	"\fGET /healthz\x12\vCheckHealth\x1a8CheckHealth answers 503 if the node should be restarted.P\x012^\n" +
 	"\vGET /readyz\x12\x0eCheckReadiness\x1a=CheckReadiness answers 503 if the node should get no clients.P\x01\xc2\xf3\x18\x8f\x01\n" +
@@ -21947,7 +23664,13 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\x0fGET /v1/session\x12\x11GetConsoleSession\x1ayGetConsoleSession returns who the caller is, and which routes the caller may use. 401 means that the caller must sign in.*\x0eConsoleSession\xc2\xf3\x18\xd5\x01\n" +
 	"\asign in\x12\asign in\"\x01\n" +
 	"2\xbd\x01\n" +
-	"\x10POST /v1/session\x12\x06SignIn\x1a\x90\x01SignIn exchanges the key in the header Authorization for a cookie. The cookie stands for the key in requests with the header Waystation-Console.*\x0eConsoleSession\xc2\xf3\x18\xb8\x01\n" +
+	"\x10POST /v1/session\x12\x06SignIn\x1a\x90\x01SignIn exchanges the key in the header Authorization for a cookie. The cookie stands for the key in requests with the header Waystation-Console.*\x0eConsoleSession\xc2\xf3\x18\xe9\x01\n" +
+	"\rbegin sign in\x12\asign in\"\x02\b\n" +
+	"2\xca\x01\n" +
+	"*POST /v1/begin-sign-in?issuer&redirect_uri\x12\vBeginSignIn\x1afBeginSignIn returns the issuer's page at which a browser signs in, and sets a cookie for FinishSignIn.\"\x12BeginSignInRequest*\x13BeginSignInResponse\xc2\xf3\x18\xf0\x01\n" +
+	"\x0efinish sign in\x12\asign in\"\x01\n" +
+	"2\xd1\x01\n" +
+	"&POST /v1/finish-sign-in?code&state&iss\x12\fFinishSignIn\x1atFinishSignIn exchanges the code with which an issuer has sent the browser back for the cookies of a console session.\"\x13FinishSignInRequest*\x0eConsoleSession\xc2\xf3\x18\xb8\x01\n" +
 	"\bsign out\x12\bsign out\"\x02\b\n" +
 	"2\x9d\x01\n" +
 	"\x12DELETE /v1/session\x12\aSignOut\x1a|SignOut makes the browser delete its cookie. A copy of the cookie stays valid until it expires, or until its key is revoked.`\x02\xc2\xf3\x18\xf5\x02\n" +
@@ -21991,7 +23714,7 @@ func file_waystation_v1_waystation_proto_rawDescGZIP() []byte {
 }
 
 var file_waystation_v1_waystation_proto_enumTypes = make([]protoimpl.EnumInfo, 9)
-var file_waystation_v1_waystation_proto_msgTypes = make([]protoimpl.MessageInfo, 263)
+var file_waystation_v1_waystation_proto_msgTypes = make([]protoimpl.MessageInfo, 289)
 var file_waystation_v1_waystation_proto_goTypes = []any{
 	(Priority)(0),                         // 0: waystation.v1.Priority
 	(ContentEncoding)(0),                  // 1: waystation.v1.ContentEncoding
@@ -22240,47 +23963,73 @@ var file_waystation_v1_waystation_proto_goTypes = []any{
 	(*RotateKeyResponse)(nil),             // 244: waystation.v1.RotateKeyResponse
 	(*RevokeKeyRequest)(nil),              // 245: waystation.v1.RevokeKeyRequest
 	(*RevokeKeyResponse)(nil),             // 246: waystation.v1.RevokeKeyResponse
-	(*ListKeysRequest)(nil),               // 247: waystation.v1.ListKeysRequest
-	(*ListKeysResponse)(nil),              // 248: waystation.v1.ListKeysResponse
-	(*ConsoleSession)(nil),                // 249: waystation.v1.ConsoleSession
-	(*RequireKeysRequest)(nil),            // 250: waystation.v1.RequireKeysRequest
-	(*RequireKeysResponse)(nil),           // 251: waystation.v1.RequireKeysResponse
-	(*ListAuditRequest)(nil),              // 252: waystation.v1.ListAuditRequest
-	(*ListAuditResponse)(nil),             // 253: waystation.v1.ListAuditResponse
-	(*AuditRecord)(nil),                   // 254: waystation.v1.AuditRecord
-	(*CallSpec)(nil),                      // 255: waystation.v1.CallSpec
-	(*HttpRoute)(nil),                     // 256: waystation.v1.HttpRoute
-	(*JsonField)(nil),                     // 257: waystation.v1.JsonField
-	(*JsonKey)(nil),                       // 258: waystation.v1.JsonKey
-	(*Setting)(nil),                       // 259: waystation.v1.Setting
-	nil,                                   // 260: waystation.v1.CodePacket.MetadataEntry
-	nil,                                   // 261: waystation.v1.WorkOpen.MetadataEntry
-	nil,                                   // 262: waystation.v1.Delivery.SupersededMetadataEntry
-	nil,                                   // 263: waystation.v1.GroupSettings.KindResultTtlEntry
-	nil,                                   // 264: waystation.v1.GroupSettings.TenantWeightEntry
-	nil,                                   // 265: waystation.v1.GroupSettings.TenantMaxInFlightEntry
-	nil,                                   // 266: waystation.v1.GroupSettings.TenantRateLimitEntry
-	nil,                                   // 267: waystation.v1.GroupSettings.TenantBudgetEntry
-	nil,                                   // 268: waystation.v1.GroupSettings.LabelsEntry
-	nil,                                   // 269: waystation.v1.Worker.MetadataEntry
-	(*HttpRoute_Header)(nil),              // 270: waystation.v1.HttpRoute.Header
-	(*HttpRoute_Event)(nil),               // 271: waystation.v1.HttpRoute.Event
-	(*durationpb.Duration)(nil),           // 272: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil),         // 273: google.protobuf.Timestamp
-	(*descriptorpb.ServiceOptions)(nil),   // 274: google.protobuf.ServiceOptions
-	(*descriptorpb.MethodOptions)(nil),    // 275: google.protobuf.MethodOptions
-	(*descriptorpb.MessageOptions)(nil),   // 276: google.protobuf.MessageOptions
-	(*descriptorpb.FieldOptions)(nil),     // 277: google.protobuf.FieldOptions
+	(*PutKeyRequest)(nil),                 // 247: waystation.v1.PutKeyRequest
+	(*PutKeyResponse)(nil),                // 248: waystation.v1.PutKeyResponse
+	(*IssuerSettings)(nil),                // 249: waystation.v1.IssuerSettings
+	(*Issuer)(nil),                        // 250: waystation.v1.Issuer
+	(*PutIssuerRequest)(nil),              // 251: waystation.v1.PutIssuerRequest
+	(*PutIssuerResponse)(nil),             // 252: waystation.v1.PutIssuerResponse
+	(*DeleteIssuerRequest)(nil),           // 253: waystation.v1.DeleteIssuerRequest
+	(*DeleteIssuerResponse)(nil),          // 254: waystation.v1.DeleteIssuerResponse
+	(*ListIssuersRequest)(nil),            // 255: waystation.v1.ListIssuersRequest
+	(*ListIssuersResponse)(nil),           // 256: waystation.v1.ListIssuersResponse
+	(*SignInOption)(nil),                  // 257: waystation.v1.SignInOption
+	(*IssuerEndpoints)(nil),               // 258: waystation.v1.IssuerEndpoints
+	(*ListSignInsRequest)(nil),            // 259: waystation.v1.ListSignInsRequest
+	(*ListSignInsResponse)(nil),           // 260: waystation.v1.ListSignInsResponse
+	(*BeginSignInRequest)(nil),            // 261: waystation.v1.BeginSignInRequest
+	(*BeginSignInResponse)(nil),           // 262: waystation.v1.BeginSignInResponse
+	(*FinishSignInRequest)(nil),           // 263: waystation.v1.FinishSignInRequest
+	(*Trust)(nil),                         // 264: waystation.v1.Trust
+	(*ClaimMatch)(nil),                    // 265: waystation.v1.ClaimMatch
+	(*Rule)(nil),                          // 266: waystation.v1.Rule
+	(*PutRuleRequest)(nil),                // 267: waystation.v1.PutRuleRequest
+	(*PutRuleResponse)(nil),               // 268: waystation.v1.PutRuleResponse
+	(*DeleteRuleRequest)(nil),             // 269: waystation.v1.DeleteRuleRequest
+	(*DeleteRuleResponse)(nil),            // 270: waystation.v1.DeleteRuleResponse
+	(*ListRulesRequest)(nil),              // 271: waystation.v1.ListRulesRequest
+	(*ListRulesResponse)(nil),             // 272: waystation.v1.ListRulesResponse
+	(*ListKeysRequest)(nil),               // 273: waystation.v1.ListKeysRequest
+	(*ListKeysResponse)(nil),              // 274: waystation.v1.ListKeysResponse
+	(*ConsoleSession)(nil),                // 275: waystation.v1.ConsoleSession
+	(*RequireKeysRequest)(nil),            // 276: waystation.v1.RequireKeysRequest
+	(*RequireKeysResponse)(nil),           // 277: waystation.v1.RequireKeysResponse
+	(*ListAuditRequest)(nil),              // 278: waystation.v1.ListAuditRequest
+	(*ListAuditResponse)(nil),             // 279: waystation.v1.ListAuditResponse
+	(*AuditRecord)(nil),                   // 280: waystation.v1.AuditRecord
+	(*CallSpec)(nil),                      // 281: waystation.v1.CallSpec
+	(*HttpRoute)(nil),                     // 282: waystation.v1.HttpRoute
+	(*JsonField)(nil),                     // 283: waystation.v1.JsonField
+	(*JsonKey)(nil),                       // 284: waystation.v1.JsonKey
+	(*Setting)(nil),                       // 285: waystation.v1.Setting
+	nil,                                   // 286: waystation.v1.CodePacket.MetadataEntry
+	nil,                                   // 287: waystation.v1.WorkOpen.MetadataEntry
+	nil,                                   // 288: waystation.v1.Delivery.SupersededMetadataEntry
+	nil,                                   // 289: waystation.v1.GroupSettings.KindResultTtlEntry
+	nil,                                   // 290: waystation.v1.GroupSettings.TenantWeightEntry
+	nil,                                   // 291: waystation.v1.GroupSettings.TenantMaxInFlightEntry
+	nil,                                   // 292: waystation.v1.GroupSettings.TenantRateLimitEntry
+	nil,                                   // 293: waystation.v1.GroupSettings.TenantBudgetEntry
+	nil,                                   // 294: waystation.v1.GroupSettings.LabelsEntry
+	nil,                                   // 295: waystation.v1.Worker.MetadataEntry
+	(*HttpRoute_Header)(nil),              // 296: waystation.v1.HttpRoute.Header
+	(*HttpRoute_Event)(nil),               // 297: waystation.v1.HttpRoute.Event
+	(*durationpb.Duration)(nil),           // 298: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil),         // 299: google.protobuf.Timestamp
+	(*descriptorpb.ServiceOptions)(nil),   // 300: google.protobuf.ServiceOptions
+	(*descriptorpb.MethodOptions)(nil),    // 301: google.protobuf.MethodOptions
+	(*descriptorpb.MessageOptions)(nil),   // 302: google.protobuf.MessageOptions
+	(*descriptorpb.FieldOptions)(nil),     // 303: google.protobuf.FieldOptions
 }
 var file_waystation_v1_waystation_proto_depIdxs = []int32{
-	260, // 0: waystation.v1.CodePacket.metadata:type_name -> waystation.v1.CodePacket.MetadataEntry
+	286, // 0: waystation.v1.CodePacket.metadata:type_name -> waystation.v1.CodePacket.MetadataEntry
 	9,   // 1: waystation.v1.CodePacket.position:type_name -> waystation.v1.Position
 	0,   // 2: waystation.v1.CodePacket.priority:type_name -> waystation.v1.Priority
 	1,   // 3: waystation.v1.CodePacket.content_encoding:type_name -> waystation.v1.ContentEncoding
-	272, // 4: waystation.v1.CodePacket.time_to_live:type_name -> google.protobuf.Duration
-	272, // 5: waystation.v1.CodePacket.deliver_after:type_name -> google.protobuf.Duration
-	273, // 6: waystation.v1.CodePacket.created_at:type_name -> google.protobuf.Timestamp
-	272, // 7: waystation.v1.CodePacket.id_window:type_name -> google.protobuf.Duration
+	298, // 4: waystation.v1.CodePacket.time_to_live:type_name -> google.protobuf.Duration
+	298, // 5: waystation.v1.CodePacket.deliver_after:type_name -> google.protobuf.Duration
+	299, // 6: waystation.v1.CodePacket.created_at:type_name -> google.protobuf.Timestamp
+	298, // 7: waystation.v1.CodePacket.id_window:type_name -> google.protobuf.Duration
 	10,  // 8: waystation.v1.PublishRequest.packet:type_name -> waystation.v1.CodePacket
 	11,  // 9: waystation.v1.PublishResponse.receipt:type_name -> waystation.v1.Receipt
 	10,  // 10: waystation.v1.PublishStreamRequest.packets:type_name -> waystation.v1.CodePacket
@@ -22295,18 +24044,18 @@ var file_waystation_v1_waystation_proto_depIdxs = []int32{
 	25,  // 19: waystation.v1.WorkRequest.settlements:type_name -> waystation.v1.Settlement
 	27,  // 20: waystation.v1.WorkRequest.renewals:type_name -> waystation.v1.LeaseRef
 	27,  // 21: waystation.v1.WorkRequest.returns:type_name -> waystation.v1.LeaseRef
-	261, // 22: waystation.v1.WorkOpen.metadata:type_name -> waystation.v1.WorkOpen.MetadataEntry
+	287, // 22: waystation.v1.WorkOpen.metadata:type_name -> waystation.v1.WorkOpen.MetadataEntry
 	24,  // 23: waystation.v1.WorkResponse.deliveries:type_name -> waystation.v1.Delivery
 	26,  // 24: waystation.v1.WorkResponse.settlements:type_name -> waystation.v1.SettlementResult
 	28,  // 25: waystation.v1.WorkResponse.renewals:type_name -> waystation.v1.RenewResult
 	10,  // 26: waystation.v1.Delivery.packet:type_name -> waystation.v1.CodePacket
-	273, // 27: waystation.v1.Delivery.lease_expires_at:type_name -> google.protobuf.Timestamp
-	273, // 28: waystation.v1.Delivery.accepted_at:type_name -> google.protobuf.Timestamp
-	262, // 29: waystation.v1.Delivery.superseded_metadata:type_name -> waystation.v1.Delivery.SupersededMetadataEntry
+	299, // 27: waystation.v1.Delivery.lease_expires_at:type_name -> google.protobuf.Timestamp
+	299, // 28: waystation.v1.Delivery.accepted_at:type_name -> google.protobuf.Timestamp
+	288, // 29: waystation.v1.Delivery.superseded_metadata:type_name -> waystation.v1.Delivery.SupersededMetadataEntry
 	2,   // 30: waystation.v1.Settlement.outcome:type_name -> waystation.v1.Outcome
 	10,  // 31: waystation.v1.Settlement.next:type_name -> waystation.v1.CodePacket
 	12,  // 32: waystation.v1.SettlementResult.error:type_name -> waystation.v1.Error
-	273, // 33: waystation.v1.RenewResult.lease_expires_at:type_name -> google.protobuf.Timestamp
+	299, // 33: waystation.v1.RenewResult.lease_expires_at:type_name -> google.protobuf.Timestamp
 	12,  // 34: waystation.v1.RenewResult.error:type_name -> waystation.v1.Error
 	24,  // 35: waystation.v1.PullResponse.deliveries:type_name -> waystation.v1.Delivery
 	25,  // 36: waystation.v1.SettleRequest.settlements:type_name -> waystation.v1.Settlement
@@ -22317,115 +24066,115 @@ var file_waystation_v1_waystation_proto_depIdxs = []int32{
 	11,  // 41: waystation.v1.CallResponse.receipt:type_name -> waystation.v1.Receipt
 	39,  // 42: waystation.v1.CallResponse.result:type_name -> waystation.v1.PacketResult
 	39,  // 43: waystation.v1.GetResultResponse.result:type_name -> waystation.v1.PacketResult
-	273, // 44: waystation.v1.PacketResult.expires_at:type_name -> google.protobuf.Timestamp
+	299, // 44: waystation.v1.PacketResult.expires_at:type_name -> google.protobuf.Timestamp
 	39,  // 45: waystation.v1.ReadOutputResponse.outcome:type_name -> waystation.v1.PacketResult
 	50,  // 46: waystation.v1.LookupPacketResponse.packet:type_name -> waystation.v1.StoredPacket
 	51,  // 47: waystation.v1.LookupPacketResponse.groups:type_name -> waystation.v1.PacketState
 	49,  // 48: waystation.v1.LookupPacketResponse.preview:type_name -> waystation.v1.ContentPreview
 	10,  // 49: waystation.v1.StoredPacket.packet:type_name -> waystation.v1.CodePacket
-	273, // 50: waystation.v1.StoredPacket.accepted_at:type_name -> google.protobuf.Timestamp
+	299, // 50: waystation.v1.StoredPacket.accepted_at:type_name -> google.protobuf.Timestamp
 	82,  // 51: waystation.v1.PacketState.failures:type_name -> waystation.v1.Failure
 	54,  // 52: waystation.v1.ReadLaneResponse.packets:type_name -> waystation.v1.LanePacket
-	273, // 53: waystation.v1.ReadLaneResponse.now:type_name -> google.protobuf.Timestamp
+	299, // 53: waystation.v1.ReadLaneResponse.now:type_name -> google.protobuf.Timestamp
 	0,   // 54: waystation.v1.LanePacket.priority:type_name -> waystation.v1.Priority
-	273, // 55: waystation.v1.LanePacket.accepted_at:type_name -> google.protobuf.Timestamp
-	273, // 56: waystation.v1.LanePacket.until:type_name -> google.protobuf.Timestamp
+	299, // 55: waystation.v1.LanePacket.accepted_at:type_name -> google.protobuf.Timestamp
+	299, // 56: waystation.v1.LanePacket.until:type_name -> google.protobuf.Timestamp
 	57,  // 57: waystation.v1.SearchRepositoriesResponse.repos:type_name -> waystation.v1.RepositoryMatch
 	60,  // 58: waystation.v1.SearchPacketsResponse.packets:type_name -> waystation.v1.PacketMatch
-	273, // 59: waystation.v1.PacketMatch.accepted_at:type_name -> google.protobuf.Timestamp
+	299, // 59: waystation.v1.PacketMatch.accepted_at:type_name -> google.protobuf.Timestamp
 	50,  // 60: waystation.v1.ReadPacketsResponse.packets:type_name -> waystation.v1.StoredPacket
 	71,  // 61: waystation.v1.GetRepositoryResponse.groups:type_name -> waystation.v1.GroupCursor
 	74,  // 62: waystation.v1.GroupCursor.cursors:type_name -> waystation.v1.Cursors
-	273, // 63: waystation.v1.GroupCursor.leased_until:type_name -> google.protobuf.Timestamp
-	273, // 64: waystation.v1.GroupCursor.ready_at:type_name -> google.protobuf.Timestamp
+	299, // 63: waystation.v1.GroupCursor.leased_until:type_name -> google.protobuf.Timestamp
+	299, // 64: waystation.v1.GroupCursor.ready_at:type_name -> google.protobuf.Timestamp
 	73,  // 65: waystation.v1.GroupCursor.status:type_name -> waystation.v1.LaneStatus
 	72,  // 66: waystation.v1.GroupCursor.unordered:type_name -> waystation.v1.UnorderedPackets
 	73,  // 67: waystation.v1.UnorderedPackets.status:type_name -> waystation.v1.LaneStatus
-	273, // 68: waystation.v1.LaneStatus.since:type_name -> google.protobuf.Timestamp
-	273, // 69: waystation.v1.LaneStatus.until:type_name -> google.protobuf.Timestamp
-	273, // 70: waystation.v1.ListDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
-	273, // 71: waystation.v1.ListDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
+	299, // 68: waystation.v1.LaneStatus.since:type_name -> google.protobuf.Timestamp
+	299, // 69: waystation.v1.LaneStatus.until:type_name -> google.protobuf.Timestamp
+	299, // 70: waystation.v1.ListDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
+	299, // 71: waystation.v1.ListDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
 	81,  // 72: waystation.v1.ListDeadLettersResponse.dead:type_name -> waystation.v1.DeadLetter
-	273, // 73: waystation.v1.CountDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
-	273, // 74: waystation.v1.CountDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
+	299, // 73: waystation.v1.CountDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
+	299, // 74: waystation.v1.CountDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
 	79,  // 75: waystation.v1.CountDeadLettersResponse.error_groups:type_name -> waystation.v1.ErrorGroup
-	273, // 76: waystation.v1.CountDeadLettersResponse.until:type_name -> google.protobuf.Timestamp
-	273, // 77: waystation.v1.ErrorGroup.first_at:type_name -> google.protobuf.Timestamp
-	273, // 78: waystation.v1.ErrorGroup.last_at:type_name -> google.protobuf.Timestamp
-	273, // 79: waystation.v1.DeadLetter.at:type_name -> google.protobuf.Timestamp
+	299, // 76: waystation.v1.CountDeadLettersResponse.until:type_name -> google.protobuf.Timestamp
+	299, // 77: waystation.v1.ErrorGroup.first_at:type_name -> google.protobuf.Timestamp
+	299, // 78: waystation.v1.ErrorGroup.last_at:type_name -> google.protobuf.Timestamp
+	299, // 79: waystation.v1.DeadLetter.at:type_name -> google.protobuf.Timestamp
 	82,  // 80: waystation.v1.DeadLetter.failures:type_name -> waystation.v1.Failure
 	10,  // 81: waystation.v1.DeadLetter.packet:type_name -> waystation.v1.CodePacket
-	273, // 82: waystation.v1.Failure.at:type_name -> google.protobuf.Timestamp
-	273, // 83: waystation.v1.RedriveDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
-	273, // 84: waystation.v1.RedriveDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
+	299, // 82: waystation.v1.Failure.at:type_name -> google.protobuf.Timestamp
+	299, // 83: waystation.v1.RedriveDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
+	299, // 84: waystation.v1.RedriveDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
 	80,  // 85: waystation.v1.RedriveDeadLettersRequest.letters:type_name -> waystation.v1.DeadLetterRef
-	273, // 86: waystation.v1.DiscardDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
-	273, // 87: waystation.v1.DiscardDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
+	299, // 86: waystation.v1.DiscardDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
+	299, // 87: waystation.v1.DiscardDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
 	80,  // 88: waystation.v1.DiscardDeadLettersRequest.letters:type_name -> waystation.v1.DeadLetterRef
-	272, // 89: waystation.v1.GroupSettings.backoff_base:type_name -> google.protobuf.Duration
-	272, // 90: waystation.v1.GroupSettings.backoff_max:type_name -> google.protobuf.Duration
-	272, // 91: waystation.v1.GroupSettings.lease:type_name -> google.protobuf.Duration
-	272, // 92: waystation.v1.GroupSettings.time_to_live:type_name -> google.protobuf.Duration
-	272, // 93: waystation.v1.GroupSettings.result_ttl:type_name -> google.protobuf.Duration
-	263, // 94: waystation.v1.GroupSettings.kind_result_ttl:type_name -> waystation.v1.GroupSettings.KindResultTtlEntry
-	272, // 95: waystation.v1.GroupSettings.debounce:type_name -> google.protobuf.Duration
-	272, // 96: waystation.v1.GroupSettings.debounce_max:type_name -> google.protobuf.Duration
-	272, // 97: waystation.v1.GroupSettings.rate_period:type_name -> google.protobuf.Duration
-	272, // 98: waystation.v1.GroupSettings.budget_period:type_name -> google.protobuf.Duration
-	264, // 99: waystation.v1.GroupSettings.tenant_weight:type_name -> waystation.v1.GroupSettings.TenantWeightEntry
-	265, // 100: waystation.v1.GroupSettings.tenant_max_in_flight:type_name -> waystation.v1.GroupSettings.TenantMaxInFlightEntry
-	266, // 101: waystation.v1.GroupSettings.tenant_rate_limit:type_name -> waystation.v1.GroupSettings.TenantRateLimitEntry
-	267, // 102: waystation.v1.GroupSettings.tenant_budget:type_name -> waystation.v1.GroupSettings.TenantBudgetEntry
-	268, // 103: waystation.v1.GroupSettings.labels:type_name -> waystation.v1.GroupSettings.LabelsEntry
+	298, // 89: waystation.v1.GroupSettings.backoff_base:type_name -> google.protobuf.Duration
+	298, // 90: waystation.v1.GroupSettings.backoff_max:type_name -> google.protobuf.Duration
+	298, // 91: waystation.v1.GroupSettings.lease:type_name -> google.protobuf.Duration
+	298, // 92: waystation.v1.GroupSettings.time_to_live:type_name -> google.protobuf.Duration
+	298, // 93: waystation.v1.GroupSettings.result_ttl:type_name -> google.protobuf.Duration
+	289, // 94: waystation.v1.GroupSettings.kind_result_ttl:type_name -> waystation.v1.GroupSettings.KindResultTtlEntry
+	298, // 95: waystation.v1.GroupSettings.debounce:type_name -> google.protobuf.Duration
+	298, // 96: waystation.v1.GroupSettings.debounce_max:type_name -> google.protobuf.Duration
+	298, // 97: waystation.v1.GroupSettings.rate_period:type_name -> google.protobuf.Duration
+	298, // 98: waystation.v1.GroupSettings.budget_period:type_name -> google.protobuf.Duration
+	290, // 99: waystation.v1.GroupSettings.tenant_weight:type_name -> waystation.v1.GroupSettings.TenantWeightEntry
+	291, // 100: waystation.v1.GroupSettings.tenant_max_in_flight:type_name -> waystation.v1.GroupSettings.TenantMaxInFlightEntry
+	292, // 101: waystation.v1.GroupSettings.tenant_rate_limit:type_name -> waystation.v1.GroupSettings.TenantRateLimitEntry
+	293, // 102: waystation.v1.GroupSettings.tenant_budget:type_name -> waystation.v1.GroupSettings.TenantBudgetEntry
+	294, // 103: waystation.v1.GroupSettings.labels:type_name -> waystation.v1.GroupSettings.LabelsEntry
 	87,  // 104: waystation.v1.Group.settings:type_name -> waystation.v1.GroupSettings
 	89,  // 105: waystation.v1.Group.counts:type_name -> waystation.v1.GroupCounts
 	90,  // 106: waystation.v1.Group.flow:type_name -> waystation.v1.GroupFlow
-	273, // 107: waystation.v1.GroupCounts.oldest_accepted_at:type_name -> google.protobuf.Timestamp
-	273, // 108: waystation.v1.GroupCounts.held_until:type_name -> google.protobuf.Timestamp
-	272, // 109: waystation.v1.GroupCounts.limit_period:type_name -> google.protobuf.Duration
-	272, // 110: waystation.v1.GroupFlow.catch_up:type_name -> google.protobuf.Duration
+	299, // 107: waystation.v1.GroupCounts.oldest_accepted_at:type_name -> google.protobuf.Timestamp
+	299, // 108: waystation.v1.GroupCounts.held_until:type_name -> google.protobuf.Timestamp
+	298, // 109: waystation.v1.GroupCounts.limit_period:type_name -> google.protobuf.Duration
+	298, // 110: waystation.v1.GroupFlow.catch_up:type_name -> google.protobuf.Duration
 	91,  // 111: waystation.v1.GroupFlow.rates:type_name -> waystation.v1.GroupRates
 	92,  // 112: waystation.v1.GroupFlow.variants:type_name -> waystation.v1.VariantFlow
 	91,  // 113: waystation.v1.VariantFlow.rates:type_name -> waystation.v1.GroupRates
 	88,  // 114: waystation.v1.GetGroupHistoryResponse.group:type_name -> waystation.v1.Group
 	95,  // 115: waystation.v1.GetGroupHistoryResponse.minutes:type_name -> waystation.v1.GroupMinute
 	96,  // 116: waystation.v1.GetGroupHistoryResponse.forecast:type_name -> waystation.v1.ForecastMinute
-	273, // 117: waystation.v1.GroupMinute.at:type_name -> google.protobuf.Timestamp
-	273, // 118: waystation.v1.ForecastMinute.at:type_name -> google.protobuf.Timestamp
+	299, // 117: waystation.v1.GroupMinute.at:type_name -> google.protobuf.Timestamp
+	299, // 118: waystation.v1.ForecastMinute.at:type_name -> google.protobuf.Timestamp
 	87,  // 119: waystation.v1.CreateGroupRequest.settings:type_name -> waystation.v1.GroupSettings
 	88,  // 120: waystation.v1.CreateGroupResponse.group:type_name -> waystation.v1.Group
 	87,  // 121: waystation.v1.UpdateGroupRequest.settings:type_name -> waystation.v1.GroupSettings
 	88,  // 122: waystation.v1.UpdateGroupResponse.group:type_name -> waystation.v1.Group
 	101, // 123: waystation.v1.UpdateGroupResponse.resumed:type_name -> waystation.v1.Resumed
-	273, // 124: waystation.v1.Resumed.held_until:type_name -> google.protobuf.Timestamp
+	299, // 124: waystation.v1.Resumed.held_until:type_name -> google.protobuf.Timestamp
 	88,  // 125: waystation.v1.ListGroupsResponse.groups:type_name -> waystation.v1.Group
 	88,  // 126: waystation.v1.ResolveGroupResponse.group:type_name -> waystation.v1.Group
 	112, // 127: waystation.v1.GetGroupActivityResponse.running:type_name -> waystation.v1.RunningPacket
 	113, // 128: waystation.v1.GetGroupActivityResponse.tenants:type_name -> waystation.v1.TenantActivity
-	273, // 129: waystation.v1.RunningPacket.since:type_name -> google.protobuf.Timestamp
-	273, // 130: waystation.v1.Tenant.oldest_accepted_at:type_name -> google.protobuf.Timestamp
+	299, // 129: waystation.v1.RunningPacket.since:type_name -> google.protobuf.Timestamp
+	299, // 130: waystation.v1.Tenant.oldest_accepted_at:type_name -> google.protobuf.Timestamp
 	116, // 131: waystation.v1.Tenant.limits:type_name -> waystation.v1.LimitUse
 	73,  // 132: waystation.v1.Tenant.status:type_name -> waystation.v1.LaneStatus
 	115, // 133: waystation.v1.Tenant.last_failure:type_name -> waystation.v1.TenantFailure
-	273, // 134: waystation.v1.TenantFailure.at:type_name -> google.protobuf.Timestamp
-	272, // 135: waystation.v1.LimitUse.period:type_name -> google.protobuf.Duration
-	273, // 136: waystation.v1.LimitUse.frees_at:type_name -> google.protobuf.Timestamp
+	299, // 134: waystation.v1.TenantFailure.at:type_name -> google.protobuf.Timestamp
+	298, // 135: waystation.v1.LimitUse.period:type_name -> google.protobuf.Duration
+	299, // 136: waystation.v1.LimitUse.frees_at:type_name -> google.protobuf.Timestamp
 	114, // 137: waystation.v1.ListTenantsResponse.tenants:type_name -> waystation.v1.Tenant
 	114, // 138: waystation.v1.GetTenantResponse.tenant:type_name -> waystation.v1.Tenant
-	272, // 139: waystation.v1.GetPositionResponse.wait:type_name -> google.protobuf.Duration
+	298, // 139: waystation.v1.GetPositionResponse.wait:type_name -> google.protobuf.Duration
 	73,  // 140: waystation.v1.GetPositionResponse.limit:type_name -> waystation.v1.LaneStatus
-	273, // 141: waystation.v1.SeekGroupRequest.to:type_name -> google.protobuf.Timestamp
-	272, // 142: waystation.v1.SeekGroupRequest.ago:type_name -> google.protobuf.Duration
-	273, // 143: waystation.v1.SeekGroupResponse.to:type_name -> google.protobuf.Timestamp
-	272, // 144: waystation.v1.SeekGroupResponse.keep:type_name -> google.protobuf.Duration
+	299, // 141: waystation.v1.SeekGroupRequest.to:type_name -> google.protobuf.Timestamp
+	298, // 142: waystation.v1.SeekGroupRequest.ago:type_name -> google.protobuf.Duration
+	299, // 143: waystation.v1.SeekGroupResponse.to:type_name -> google.protobuf.Timestamp
+	298, // 144: waystation.v1.SeekGroupResponse.keep:type_name -> google.protobuf.Duration
 	139, // 145: waystation.v1.ListRepositoriesResponse.repos:type_name -> waystation.v1.RepositorySummary
-	273, // 146: waystation.v1.RepositorySummary.oldest_accepted_at:type_name -> google.protobuf.Timestamp
+	299, // 146: waystation.v1.RepositorySummary.oldest_accepted_at:type_name -> google.protobuf.Timestamp
 	142, // 147: waystation.v1.ListStuckRepositoriesResponse.repos:type_name -> waystation.v1.StuckRepository
-	273, // 148: waystation.v1.StuckRepository.since:type_name -> google.protobuf.Timestamp
+	299, // 148: waystation.v1.StuckRepository.since:type_name -> google.protobuf.Timestamp
 	73,  // 149: waystation.v1.StuckRepository.status:type_name -> waystation.v1.LaneStatus
-	272, // 150: waystation.v1.NamespaceSettings.retention:type_name -> google.protobuf.Duration
-	272, // 151: waystation.v1.NamespaceSettings.dedup_window:type_name -> google.protobuf.Duration
-	272, // 152: waystation.v1.NamespaceSettings.keep:type_name -> google.protobuf.Duration
+	298, // 150: waystation.v1.NamespaceSettings.retention:type_name -> google.protobuf.Duration
+	298, // 151: waystation.v1.NamespaceSettings.dedup_window:type_name -> google.protobuf.Duration
+	298, // 152: waystation.v1.NamespaceSettings.keep:type_name -> google.protobuf.Duration
 	235, // 153: waystation.v1.NamespaceSettings.limits:type_name -> waystation.v1.Limits
 	147, // 154: waystation.v1.Namespace.settings:type_name -> waystation.v1.NamespaceSettings
 	147, // 155: waystation.v1.CreateNamespaceRequest.settings:type_name -> waystation.v1.NamespaceSettings
@@ -22437,8 +24186,8 @@ var file_waystation_v1_waystation_proto_depIdxs = []int32{
 	148, // 161: waystation.v1.ListNamespacesResponse.namespaces:type_name -> waystation.v1.Namespace
 	10,  // 162: waystation.v1.ScheduleDefinition.packet:type_name -> waystation.v1.CodePacket
 	159, // 163: waystation.v1.Schedule.definition:type_name -> waystation.v1.ScheduleDefinition
-	273, // 164: waystation.v1.Schedule.last_at:type_name -> google.protobuf.Timestamp
-	273, // 165: waystation.v1.Schedule.next_at:type_name -> google.protobuf.Timestamp
+	299, // 164: waystation.v1.Schedule.last_at:type_name -> google.protobuf.Timestamp
+	299, // 165: waystation.v1.Schedule.next_at:type_name -> google.protobuf.Timestamp
 	159, // 166: waystation.v1.CreateScheduleRequest.definition:type_name -> waystation.v1.ScheduleDefinition
 	160, // 167: waystation.v1.CreateScheduleResponse.schedule:type_name -> waystation.v1.Schedule
 	159, // 168: waystation.v1.UpdateScheduleRequest.definition:type_name -> waystation.v1.ScheduleDefinition
@@ -22461,13 +24210,13 @@ var file_waystation_v1_waystation_proto_depIdxs = []int32{
 	159, // 185: waystation.v1.CheckSettingsResponse.schedule:type_name -> waystation.v1.ScheduleDefinition
 	169, // 186: waystation.v1.CheckSettingsResponse.shared_limit:type_name -> waystation.v1.SharedLimitSettings
 	186, // 187: waystation.v1.ListFindingsResponse.findings:type_name -> waystation.v1.Finding
-	273, // 188: waystation.v1.ListFindingsResponse.checked_at:type_name -> google.protobuf.Timestamp
-	273, // 189: waystation.v1.Finding.since:type_name -> google.protobuf.Timestamp
-	273, // 190: waystation.v1.GetFiguresRequest.since:type_name -> google.protobuf.Timestamp
+	299, // 188: waystation.v1.ListFindingsResponse.checked_at:type_name -> google.protobuf.Timestamp
+	299, // 189: waystation.v1.Finding.since:type_name -> google.protobuf.Timestamp
+	299, // 190: waystation.v1.GetFiguresRequest.since:type_name -> google.protobuf.Timestamp
 	189, // 191: waystation.v1.GetFiguresResponse.points:type_name -> waystation.v1.FigurePoint
-	273, // 192: waystation.v1.GetFiguresResponse.now:type_name -> google.protobuf.Timestamp
-	273, // 193: waystation.v1.GetFiguresResponse.next_since:type_name -> google.protobuf.Timestamp
-	273, // 194: waystation.v1.FigurePoint.at:type_name -> google.protobuf.Timestamp
+	299, // 192: waystation.v1.GetFiguresResponse.now:type_name -> google.protobuf.Timestamp
+	299, // 193: waystation.v1.GetFiguresResponse.next_since:type_name -> google.protobuf.Timestamp
+	299, // 194: waystation.v1.FigurePoint.at:type_name -> google.protobuf.Timestamp
 	190, // 195: waystation.v1.FigurePoint.receipt_ms:type_name -> waystation.v1.Percentiles
 	190, // 196: waystation.v1.FigurePoint.wait_ms:type_name -> waystation.v1.Percentiles
 	216, // 197: waystation.v1.DescribeClusterResponse.nodes:type_name -> waystation.v1.Node
@@ -22480,238 +24229,275 @@ var file_waystation_v1_waystation_proto_depIdxs = []int32{
 	194, // 204: waystation.v1.Zone.round_trips:type_name -> waystation.v1.RoundTrip
 	201, // 205: waystation.v1.Doubling.nodes:type_name -> waystation.v1.SplitProgress
 	204, // 206: waystation.v1.DoublePartitionsResponse.disks:type_name -> waystation.v1.SplitSpace
-	273, // 207: waystation.v1.Event.at:type_name -> google.protobuf.Timestamp
-	273, // 208: waystation.v1.Operation.at:type_name -> google.protobuf.Timestamp
+	299, // 207: waystation.v1.Event.at:type_name -> google.protobuf.Timestamp
+	299, // 208: waystation.v1.Operation.at:type_name -> google.protobuf.Timestamp
 	218, // 209: waystation.v1.Node.addresses:type_name -> waystation.v1.Addresses
 	217, // 210: waystation.v1.Node.disk:type_name -> waystation.v1.NodeDisk
 	222, // 211: waystation.v1.VerifyClusterResponse.groups:type_name -> waystation.v1.VerifiedGroup
 	223, // 212: waystation.v1.VerifiedGroup.replicas:type_name -> waystation.v1.VerifiedReplica
 	228, // 213: waystation.v1.ExportGroupResponse.head:type_name -> waystation.v1.GroupHead
-	273, // 214: waystation.v1.RecordBackupRequest.started_at:type_name -> google.protobuf.Timestamp
+	299, // 214: waystation.v1.RecordBackupRequest.started_at:type_name -> google.protobuf.Timestamp
 	231, // 215: waystation.v1.ListWorkersResponse.workers:type_name -> waystation.v1.Worker
-	269, // 216: waystation.v1.Worker.metadata:type_name -> waystation.v1.Worker.MetadataEntry
-	273, // 217: waystation.v1.Worker.since:type_name -> google.protobuf.Timestamp
-	273, // 218: waystation.v1.Worker.last_heard:type_name -> google.protobuf.Timestamp
+	295, // 216: waystation.v1.Worker.metadata:type_name -> waystation.v1.Worker.MetadataEntry
+	299, // 217: waystation.v1.Worker.since:type_name -> google.protobuf.Timestamp
+	299, // 218: waystation.v1.Worker.last_heard:type_name -> google.protobuf.Timestamp
 	234, // 219: waystation.v1.ListSlowPacketsResponse.packets:type_name -> waystation.v1.SlowPacket
-	273, // 220: waystation.v1.SlowPacket.settled_at:type_name -> google.protobuf.Timestamp
-	272, // 221: waystation.v1.Limits.burst:type_name -> google.protobuf.Duration
+	299, // 220: waystation.v1.SlowPacket.settled_at:type_name -> google.protobuf.Timestamp
+	298, // 221: waystation.v1.Limits.burst:type_name -> google.protobuf.Duration
 	237, // 222: waystation.v1.Key.grant:type_name -> waystation.v1.Grant
 	235, // 223: waystation.v1.Key.limits:type_name -> waystation.v1.Limits
-	273, // 224: waystation.v1.Key.created_at:type_name -> google.protobuf.Timestamp
-	273, // 225: waystation.v1.Key.expires_at:type_name -> google.protobuf.Timestamp
-	273, // 226: waystation.v1.Key.revoked_at:type_name -> google.protobuf.Timestamp
-	273, // 227: waystation.v1.Key.last_used_at:type_name -> google.protobuf.Timestamp
-	273, // 228: waystation.v1.Key.previous_until:type_name -> google.protobuf.Timestamp
+	299, // 224: waystation.v1.Key.created_at:type_name -> google.protobuf.Timestamp
+	299, // 225: waystation.v1.Key.expires_at:type_name -> google.protobuf.Timestamp
+	299, // 226: waystation.v1.Key.revoked_at:type_name -> google.protobuf.Timestamp
+	299, // 227: waystation.v1.Key.last_used_at:type_name -> google.protobuf.Timestamp
+	299, // 228: waystation.v1.Key.previous_until:type_name -> google.protobuf.Timestamp
 	237, // 229: waystation.v1.CreateKeyRequest.grant:type_name -> waystation.v1.Grant
 	235, // 230: waystation.v1.CreateKeyRequest.limits:type_name -> waystation.v1.Limits
-	272, // 231: waystation.v1.CreateKeyRequest.expires:type_name -> google.protobuf.Duration
+	298, // 231: waystation.v1.CreateKeyRequest.expires:type_name -> google.protobuf.Duration
 	238, // 232: waystation.v1.CreateKeyResponse.key:type_name -> waystation.v1.Key
 	235, // 233: waystation.v1.UpdateKeyRequest.limits:type_name -> waystation.v1.Limits
-	272, // 234: waystation.v1.UpdateKeyRequest.expires:type_name -> google.protobuf.Duration
+	298, // 234: waystation.v1.UpdateKeyRequest.expires:type_name -> google.protobuf.Duration
 	238, // 235: waystation.v1.UpdateKeyResponse.key:type_name -> waystation.v1.Key
-	272, // 236: waystation.v1.RotateKeyRequest.overlap:type_name -> google.protobuf.Duration
-	272, // 237: waystation.v1.RotateKeyRequest.expires:type_name -> google.protobuf.Duration
+	298, // 236: waystation.v1.RotateKeyRequest.overlap:type_name -> google.protobuf.Duration
+	298, // 237: waystation.v1.RotateKeyRequest.expires:type_name -> google.protobuf.Duration
 	238, // 238: waystation.v1.RotateKeyResponse.key:type_name -> waystation.v1.Key
 	238, // 239: waystation.v1.RevokeKeyResponse.key:type_name -> waystation.v1.Key
-	238, // 240: waystation.v1.ListKeysResponse.keys:type_name -> waystation.v1.Key
-	273, // 241: waystation.v1.ConsoleSession.expires_at:type_name -> google.protobuf.Timestamp
-	273, // 242: waystation.v1.ConsoleSession.now:type_name -> google.protobuf.Timestamp
-	273, // 243: waystation.v1.ListAuditRequest.since:type_name -> google.protobuf.Timestamp
-	273, // 244: waystation.v1.ListAuditRequest.until:type_name -> google.protobuf.Timestamp
-	254, // 245: waystation.v1.ListAuditResponse.records:type_name -> waystation.v1.AuditRecord
-	273, // 246: waystation.v1.AuditRecord.at:type_name -> google.protobuf.Timestamp
-	273, // 247: waystation.v1.AuditRecord.first_at:type_name -> google.protobuf.Timestamp
-	3,   // 248: waystation.v1.CallSpec.needs:type_name -> waystation.v1.CallSpec.Permission
-	4,   // 249: waystation.v1.CallSpec.traits:type_name -> waystation.v1.CallSpec.Trait
-	256, // 250: waystation.v1.CallSpec.route:type_name -> waystation.v1.HttpRoute
-	5,   // 251: waystation.v1.HttpRoute.body:type_name -> waystation.v1.HttpRoute.Body
-	271, // 252: waystation.v1.HttpRoute.events:type_name -> waystation.v1.HttpRoute.Event
-	6,   // 253: waystation.v1.HttpRoute.answer:type_name -> waystation.v1.HttpRoute.Answer
-	270, // 254: waystation.v1.HttpRoute.headers:type_name -> waystation.v1.HttpRoute.Header
-	7,   // 255: waystation.v1.JsonField.shown:type_name -> waystation.v1.JsonField.Shown
-	8,   // 256: waystation.v1.JsonField.format:type_name -> waystation.v1.JsonField.Format
-	7,   // 257: waystation.v1.JsonKey.shown:type_name -> waystation.v1.JsonField.Shown
-	272, // 258: waystation.v1.GroupSettings.KindResultTtlEntry.value:type_name -> google.protobuf.Duration
-	274, // 259: waystation.v1.other_call:extendee -> google.protobuf.ServiceOptions
-	275, // 260: waystation.v1.call:extendee -> google.protobuf.MethodOptions
-	276, // 261: waystation.v1.json_key:extendee -> google.protobuf.MessageOptions
-	276, // 262: waystation.v1.json_ignores_null:extendee -> google.protobuf.MessageOptions
-	277, // 263: waystation.v1.json:extendee -> google.protobuf.FieldOptions
-	277, // 264: waystation.v1.setting:extendee -> google.protobuf.FieldOptions
-	255, // 265: waystation.v1.other_call:type_name -> waystation.v1.CallSpec
-	255, // 266: waystation.v1.call:type_name -> waystation.v1.CallSpec
-	258, // 267: waystation.v1.json_key:type_name -> waystation.v1.JsonKey
-	257, // 268: waystation.v1.json:type_name -> waystation.v1.JsonField
-	259, // 269: waystation.v1.setting:type_name -> waystation.v1.Setting
-	13,  // 270: waystation.v1.Waystation.Publish:input_type -> waystation.v1.PublishRequest
-	15,  // 271: waystation.v1.Waystation.PublishStream:input_type -> waystation.v1.PublishStreamRequest
-	21,  // 272: waystation.v1.Waystation.Work:input_type -> waystation.v1.WorkRequest
-	29,  // 273: waystation.v1.Waystation.Pull:input_type -> waystation.v1.PullRequest
-	31,  // 274: waystation.v1.Waystation.Settle:input_type -> waystation.v1.SettleRequest
-	33,  // 275: waystation.v1.Waystation.Renew:input_type -> waystation.v1.RenewRequest
-	35,  // 276: waystation.v1.Waystation.Call:input_type -> waystation.v1.CallRequest
-	37,  // 277: waystation.v1.Waystation.GetResult:input_type -> waystation.v1.GetResultRequest
-	40,  // 278: waystation.v1.Waystation.WriteOutput:input_type -> waystation.v1.WriteOutputRequest
-	42,  // 279: waystation.v1.Waystation.ReadOutput:input_type -> waystation.v1.ReadOutputRequest
-	47,  // 280: waystation.v1.Waystation.LookupPacket:input_type -> waystation.v1.LookupPacketRequest
-	61,  // 281: waystation.v1.Waystation.ReadPackets:input_type -> waystation.v1.ReadPacketsRequest
-	52,  // 282: waystation.v1.Waystation.ReadLane:input_type -> waystation.v1.ReadLaneRequest
-	55,  // 283: waystation.v1.Waystation.SearchRepositories:input_type -> waystation.v1.SearchRepositoriesRequest
-	58,  // 284: waystation.v1.Waystation.SearchPackets:input_type -> waystation.v1.SearchPacketsRequest
-	63,  // 285: waystation.v1.Waystation.OpenProducer:input_type -> waystation.v1.OpenProducerRequest
-	65,  // 286: waystation.v1.Waystation.GetRepository:input_type -> waystation.v1.GetRepositoryRequest
-	67,  // 287: waystation.v1.Waystation.ResolveRepository:input_type -> waystation.v1.ResolveRepositoryRequest
-	69,  // 288: waystation.v1.Waystation.UnparkRepository:input_type -> waystation.v1.UnparkRepositoryRequest
-	75,  // 289: waystation.v1.Waystation.ListDeadLetters:input_type -> waystation.v1.ListDeadLettersRequest
-	77,  // 290: waystation.v1.Waystation.CountDeadLetters:input_type -> waystation.v1.CountDeadLettersRequest
-	83,  // 291: waystation.v1.Waystation.RedriveDeadLetters:input_type -> waystation.v1.RedriveDeadLettersRequest
-	85,  // 292: waystation.v1.Waystation.DiscardDeadLetters:input_type -> waystation.v1.DiscardDeadLettersRequest
-	97,  // 293: waystation.v1.Waystation.CreateGroup:input_type -> waystation.v1.CreateGroupRequest
-	99,  // 294: waystation.v1.Waystation.UpdateGroup:input_type -> waystation.v1.UpdateGroupRequest
-	102, // 295: waystation.v1.Waystation.DeleteGroup:input_type -> waystation.v1.DeleteGroupRequest
-	104, // 296: waystation.v1.Waystation.ListGroups:input_type -> waystation.v1.ListGroupsRequest
-	106, // 297: waystation.v1.Waystation.ResolveGroup:input_type -> waystation.v1.ResolveGroupRequest
-	93,  // 298: waystation.v1.Waystation.GetGroupHistory:input_type -> waystation.v1.GetGroupHistoryRequest
-	110, // 299: waystation.v1.Waystation.GetGroupActivity:input_type -> waystation.v1.GetGroupActivityRequest
-	129, // 300: waystation.v1.Waystation.GetPosition:input_type -> waystation.v1.GetPositionRequest
-	108, // 301: waystation.v1.Waystation.PurgeGroup:input_type -> waystation.v1.PurgeGroupRequest
-	117, // 302: waystation.v1.Waystation.ListTenants:input_type -> waystation.v1.ListTenantsRequest
-	119, // 303: waystation.v1.Waystation.GetTenant:input_type -> waystation.v1.GetTenantRequest
-	121, // 304: waystation.v1.Waystation.PauseTenant:input_type -> waystation.v1.PauseTenantRequest
-	123, // 305: waystation.v1.Waystation.ResumeTenant:input_type -> waystation.v1.ResumeTenantRequest
-	125, // 306: waystation.v1.Waystation.ResetTenant:input_type -> waystation.v1.ResetTenantRequest
-	127, // 307: waystation.v1.Waystation.PurgeTenant:input_type -> waystation.v1.PurgeTenantRequest
-	131, // 308: waystation.v1.Waystation.RetryNow:input_type -> waystation.v1.RetryNowRequest
-	133, // 309: waystation.v1.Waystation.PromoteRepository:input_type -> waystation.v1.PromoteRepositoryRequest
-	135, // 310: waystation.v1.Waystation.SeekGroup:input_type -> waystation.v1.SeekGroupRequest
-	137, // 311: waystation.v1.Waystation.ListRepositories:input_type -> waystation.v1.ListRepositoriesRequest
-	140, // 312: waystation.v1.Waystation.ListStuckRepositories:input_type -> waystation.v1.ListStuckRepositoriesRequest
-	143, // 313: waystation.v1.Waystation.CancelPacket:input_type -> waystation.v1.CancelPacketRequest
-	145, // 314: waystation.v1.Waystation.ErasePacket:input_type -> waystation.v1.ErasePacketRequest
-	149, // 315: waystation.v1.Waystation.CreateNamespace:input_type -> waystation.v1.CreateNamespaceRequest
-	151, // 316: waystation.v1.Waystation.UpdateNamespace:input_type -> waystation.v1.UpdateNamespaceRequest
-	153, // 317: waystation.v1.Waystation.DeleteNamespace:input_type -> waystation.v1.DeleteNamespaceRequest
-	155, // 318: waystation.v1.Waystation.GetNamespace:input_type -> waystation.v1.GetNamespaceRequest
-	157, // 319: waystation.v1.Waystation.ListNamespaces:input_type -> waystation.v1.ListNamespacesRequest
-	161, // 320: waystation.v1.Waystation.CreateSchedule:input_type -> waystation.v1.CreateScheduleRequest
-	163, // 321: waystation.v1.Waystation.UpdateSchedule:input_type -> waystation.v1.UpdateScheduleRequest
-	165, // 322: waystation.v1.Waystation.DeleteSchedule:input_type -> waystation.v1.DeleteScheduleRequest
-	167, // 323: waystation.v1.Waystation.ListSchedules:input_type -> waystation.v1.ListSchedulesRequest
-	172, // 324: waystation.v1.Waystation.CreateSharedLimit:input_type -> waystation.v1.CreateSharedLimitRequest
-	174, // 325: waystation.v1.Waystation.UpdateSharedLimit:input_type -> waystation.v1.UpdateSharedLimitRequest
-	176, // 326: waystation.v1.Waystation.DeleteSharedLimit:input_type -> waystation.v1.DeleteSharedLimitRequest
-	178, // 327: waystation.v1.Waystation.ListSharedLimits:input_type -> waystation.v1.ListSharedLimitsRequest
-	180, // 328: waystation.v1.Waystation.CheckSettings:input_type -> waystation.v1.CheckSettingsRequest
-	182, // 329: waystation.v1.Waystation.UpgradeCluster:input_type -> waystation.v1.UpgradeClusterRequest
-	229, // 330: waystation.v1.Waystation.ListWorkers:input_type -> waystation.v1.ListWorkersRequest
-	232, // 331: waystation.v1.Waystation.ListSlowPackets:input_type -> waystation.v1.ListSlowPacketsRequest
-	184, // 332: waystation.v1.Waystation.ListFindings:input_type -> waystation.v1.ListFindingsRequest
-	187, // 333: waystation.v1.Waystation.GetFigures:input_type -> waystation.v1.GetFiguresRequest
-	191, // 334: waystation.v1.Waystation.DescribeCluster:input_type -> waystation.v1.DescribeClusterRequest
-	212, // 335: waystation.v1.Waystation.DrainNode:input_type -> waystation.v1.DrainNodeRequest
-	214, // 336: waystation.v1.Waystation.RemoveNode:input_type -> waystation.v1.RemoveNodeRequest
-	196, // 337: waystation.v1.Waystation.PreferZones:input_type -> waystation.v1.PreferZonesRequest
-	198, // 338: waystation.v1.Waystation.DrainZone:input_type -> waystation.v1.DrainZoneRequest
-	202, // 339: waystation.v1.Waystation.DoublePartitions:input_type -> waystation.v1.DoublePartitionsRequest
-	205, // 340: waystation.v1.Waystation.StopDoubling:input_type -> waystation.v1.StopDoublingRequest
-	207, // 341: waystation.v1.Waystation.SetAutoDoubling:input_type -> waystation.v1.SetAutoDoublingRequest
-	220, // 342: waystation.v1.Waystation.VerifyCluster:input_type -> waystation.v1.VerifyClusterRequest
-	224, // 343: waystation.v1.Waystation.ExportGroup:input_type -> waystation.v1.ExportGroupRequest
-	226, // 344: waystation.v1.Waystation.RecordBackup:input_type -> waystation.v1.RecordBackupRequest
-	239, // 345: waystation.v1.Waystation.CreateKey:input_type -> waystation.v1.CreateKeyRequest
-	241, // 346: waystation.v1.Waystation.UpdateKey:input_type -> waystation.v1.UpdateKeyRequest
-	243, // 347: waystation.v1.Waystation.RotateKey:input_type -> waystation.v1.RotateKeyRequest
-	245, // 348: waystation.v1.Waystation.RevokeKey:input_type -> waystation.v1.RevokeKeyRequest
-	247, // 349: waystation.v1.Waystation.ListKeys:input_type -> waystation.v1.ListKeysRequest
-	250, // 350: waystation.v1.Waystation.RequireKeys:input_type -> waystation.v1.RequireKeysRequest
-	252, // 351: waystation.v1.Waystation.ListAudit:input_type -> waystation.v1.ListAuditRequest
-	14,  // 352: waystation.v1.Waystation.Publish:output_type -> waystation.v1.PublishResponse
-	16,  // 353: waystation.v1.Waystation.PublishStream:output_type -> waystation.v1.PublishStreamResponse
-	23,  // 354: waystation.v1.Waystation.Work:output_type -> waystation.v1.WorkResponse
-	30,  // 355: waystation.v1.Waystation.Pull:output_type -> waystation.v1.PullResponse
-	32,  // 356: waystation.v1.Waystation.Settle:output_type -> waystation.v1.SettleResponse
-	34,  // 357: waystation.v1.Waystation.Renew:output_type -> waystation.v1.RenewResponse
-	36,  // 358: waystation.v1.Waystation.Call:output_type -> waystation.v1.CallResponse
-	38,  // 359: waystation.v1.Waystation.GetResult:output_type -> waystation.v1.GetResultResponse
-	41,  // 360: waystation.v1.Waystation.WriteOutput:output_type -> waystation.v1.WriteOutputResponse
-	43,  // 361: waystation.v1.Waystation.ReadOutput:output_type -> waystation.v1.ReadOutputResponse
-	48,  // 362: waystation.v1.Waystation.LookupPacket:output_type -> waystation.v1.LookupPacketResponse
-	62,  // 363: waystation.v1.Waystation.ReadPackets:output_type -> waystation.v1.ReadPacketsResponse
-	53,  // 364: waystation.v1.Waystation.ReadLane:output_type -> waystation.v1.ReadLaneResponse
-	56,  // 365: waystation.v1.Waystation.SearchRepositories:output_type -> waystation.v1.SearchRepositoriesResponse
-	59,  // 366: waystation.v1.Waystation.SearchPackets:output_type -> waystation.v1.SearchPacketsResponse
-	64,  // 367: waystation.v1.Waystation.OpenProducer:output_type -> waystation.v1.OpenProducerResponse
-	66,  // 368: waystation.v1.Waystation.GetRepository:output_type -> waystation.v1.GetRepositoryResponse
-	68,  // 369: waystation.v1.Waystation.ResolveRepository:output_type -> waystation.v1.ResolveRepositoryResponse
-	70,  // 370: waystation.v1.Waystation.UnparkRepository:output_type -> waystation.v1.UnparkRepositoryResponse
-	76,  // 371: waystation.v1.Waystation.ListDeadLetters:output_type -> waystation.v1.ListDeadLettersResponse
-	78,  // 372: waystation.v1.Waystation.CountDeadLetters:output_type -> waystation.v1.CountDeadLettersResponse
-	84,  // 373: waystation.v1.Waystation.RedriveDeadLetters:output_type -> waystation.v1.RedriveDeadLettersResponse
-	86,  // 374: waystation.v1.Waystation.DiscardDeadLetters:output_type -> waystation.v1.DiscardDeadLettersResponse
-	98,  // 375: waystation.v1.Waystation.CreateGroup:output_type -> waystation.v1.CreateGroupResponse
-	100, // 376: waystation.v1.Waystation.UpdateGroup:output_type -> waystation.v1.UpdateGroupResponse
-	103, // 377: waystation.v1.Waystation.DeleteGroup:output_type -> waystation.v1.DeleteGroupResponse
-	105, // 378: waystation.v1.Waystation.ListGroups:output_type -> waystation.v1.ListGroupsResponse
-	107, // 379: waystation.v1.Waystation.ResolveGroup:output_type -> waystation.v1.ResolveGroupResponse
-	94,  // 380: waystation.v1.Waystation.GetGroupHistory:output_type -> waystation.v1.GetGroupHistoryResponse
-	111, // 381: waystation.v1.Waystation.GetGroupActivity:output_type -> waystation.v1.GetGroupActivityResponse
-	130, // 382: waystation.v1.Waystation.GetPosition:output_type -> waystation.v1.GetPositionResponse
-	109, // 383: waystation.v1.Waystation.PurgeGroup:output_type -> waystation.v1.PurgeGroupResponse
-	118, // 384: waystation.v1.Waystation.ListTenants:output_type -> waystation.v1.ListTenantsResponse
-	120, // 385: waystation.v1.Waystation.GetTenant:output_type -> waystation.v1.GetTenantResponse
-	122, // 386: waystation.v1.Waystation.PauseTenant:output_type -> waystation.v1.PauseTenantResponse
-	124, // 387: waystation.v1.Waystation.ResumeTenant:output_type -> waystation.v1.ResumeTenantResponse
-	126, // 388: waystation.v1.Waystation.ResetTenant:output_type -> waystation.v1.ResetTenantResponse
-	128, // 389: waystation.v1.Waystation.PurgeTenant:output_type -> waystation.v1.PurgeTenantResponse
-	132, // 390: waystation.v1.Waystation.RetryNow:output_type -> waystation.v1.RetryNowResponse
-	134, // 391: waystation.v1.Waystation.PromoteRepository:output_type -> waystation.v1.PromoteRepositoryResponse
-	136, // 392: waystation.v1.Waystation.SeekGroup:output_type -> waystation.v1.SeekGroupResponse
-	138, // 393: waystation.v1.Waystation.ListRepositories:output_type -> waystation.v1.ListRepositoriesResponse
-	141, // 394: waystation.v1.Waystation.ListStuckRepositories:output_type -> waystation.v1.ListStuckRepositoriesResponse
-	144, // 395: waystation.v1.Waystation.CancelPacket:output_type -> waystation.v1.CancelPacketResponse
-	146, // 396: waystation.v1.Waystation.ErasePacket:output_type -> waystation.v1.ErasePacketResponse
-	150, // 397: waystation.v1.Waystation.CreateNamespace:output_type -> waystation.v1.CreateNamespaceResponse
-	152, // 398: waystation.v1.Waystation.UpdateNamespace:output_type -> waystation.v1.UpdateNamespaceResponse
-	154, // 399: waystation.v1.Waystation.DeleteNamespace:output_type -> waystation.v1.DeleteNamespaceResponse
-	156, // 400: waystation.v1.Waystation.GetNamespace:output_type -> waystation.v1.GetNamespaceResponse
-	158, // 401: waystation.v1.Waystation.ListNamespaces:output_type -> waystation.v1.ListNamespacesResponse
-	162, // 402: waystation.v1.Waystation.CreateSchedule:output_type -> waystation.v1.CreateScheduleResponse
-	164, // 403: waystation.v1.Waystation.UpdateSchedule:output_type -> waystation.v1.UpdateScheduleResponse
-	166, // 404: waystation.v1.Waystation.DeleteSchedule:output_type -> waystation.v1.DeleteScheduleResponse
-	168, // 405: waystation.v1.Waystation.ListSchedules:output_type -> waystation.v1.ListSchedulesResponse
-	173, // 406: waystation.v1.Waystation.CreateSharedLimit:output_type -> waystation.v1.CreateSharedLimitResponse
-	175, // 407: waystation.v1.Waystation.UpdateSharedLimit:output_type -> waystation.v1.UpdateSharedLimitResponse
-	177, // 408: waystation.v1.Waystation.DeleteSharedLimit:output_type -> waystation.v1.DeleteSharedLimitResponse
-	179, // 409: waystation.v1.Waystation.ListSharedLimits:output_type -> waystation.v1.ListSharedLimitsResponse
-	181, // 410: waystation.v1.Waystation.CheckSettings:output_type -> waystation.v1.CheckSettingsResponse
-	183, // 411: waystation.v1.Waystation.UpgradeCluster:output_type -> waystation.v1.UpgradeClusterResponse
-	230, // 412: waystation.v1.Waystation.ListWorkers:output_type -> waystation.v1.ListWorkersResponse
-	233, // 413: waystation.v1.Waystation.ListSlowPackets:output_type -> waystation.v1.ListSlowPacketsResponse
-	185, // 414: waystation.v1.Waystation.ListFindings:output_type -> waystation.v1.ListFindingsResponse
-	188, // 415: waystation.v1.Waystation.GetFigures:output_type -> waystation.v1.GetFiguresResponse
-	192, // 416: waystation.v1.Waystation.DescribeCluster:output_type -> waystation.v1.DescribeClusterResponse
-	213, // 417: waystation.v1.Waystation.DrainNode:output_type -> waystation.v1.DrainNodeResponse
-	215, // 418: waystation.v1.Waystation.RemoveNode:output_type -> waystation.v1.RemoveNodeResponse
-	197, // 419: waystation.v1.Waystation.PreferZones:output_type -> waystation.v1.PreferZonesResponse
-	199, // 420: waystation.v1.Waystation.DrainZone:output_type -> waystation.v1.DrainZoneResponse
-	203, // 421: waystation.v1.Waystation.DoublePartitions:output_type -> waystation.v1.DoublePartitionsResponse
-	206, // 422: waystation.v1.Waystation.StopDoubling:output_type -> waystation.v1.StopDoublingResponse
-	208, // 423: waystation.v1.Waystation.SetAutoDoubling:output_type -> waystation.v1.SetAutoDoublingResponse
-	221, // 424: waystation.v1.Waystation.VerifyCluster:output_type -> waystation.v1.VerifyClusterResponse
-	225, // 425: waystation.v1.Waystation.ExportGroup:output_type -> waystation.v1.ExportGroupResponse
-	227, // 426: waystation.v1.Waystation.RecordBackup:output_type -> waystation.v1.RecordBackupResponse
-	240, // 427: waystation.v1.Waystation.CreateKey:output_type -> waystation.v1.CreateKeyResponse
-	242, // 428: waystation.v1.Waystation.UpdateKey:output_type -> waystation.v1.UpdateKeyResponse
-	244, // 429: waystation.v1.Waystation.RotateKey:output_type -> waystation.v1.RotateKeyResponse
-	246, // 430: waystation.v1.Waystation.RevokeKey:output_type -> waystation.v1.RevokeKeyResponse
-	248, // 431: waystation.v1.Waystation.ListKeys:output_type -> waystation.v1.ListKeysResponse
-	251, // 432: waystation.v1.Waystation.RequireKeys:output_type -> waystation.v1.RequireKeysResponse
-	253, // 433: waystation.v1.Waystation.ListAudit:output_type -> waystation.v1.ListAuditResponse
-	352, // [352:434] is the sub-list for method output_type
-	270, // [270:352] is the sub-list for method input_type
-	265, // [265:270] is the sub-list for extension type_name
-	259, // [259:265] is the sub-list for extension extendee
-	0,   // [0:259] is the sub-list for field type_name
+	237, // 240: waystation.v1.PutKeyRequest.grant:type_name -> waystation.v1.Grant
+	235, // 241: waystation.v1.PutKeyRequest.limits:type_name -> waystation.v1.Limits
+	298, // 242: waystation.v1.PutKeyRequest.overlap:type_name -> google.protobuf.Duration
+	238, // 243: waystation.v1.PutKeyResponse.key:type_name -> waystation.v1.Key
+	238, // 244: waystation.v1.PutKeyResponse.previous:type_name -> waystation.v1.Key
+	249, // 245: waystation.v1.Issuer.settings:type_name -> waystation.v1.IssuerSettings
+	249, // 246: waystation.v1.PutIssuerRequest.settings:type_name -> waystation.v1.IssuerSettings
+	250, // 247: waystation.v1.PutIssuerResponse.issuer:type_name -> waystation.v1.Issuer
+	250, // 248: waystation.v1.PutIssuerResponse.previous:type_name -> waystation.v1.Issuer
+	250, // 249: waystation.v1.ListIssuersResponse.issuers:type_name -> waystation.v1.Issuer
+	258, // 250: waystation.v1.SignInOption.endpoints:type_name -> waystation.v1.IssuerEndpoints
+	257, // 251: waystation.v1.ListSignInsResponse.options:type_name -> waystation.v1.SignInOption
+	265, // 252: waystation.v1.Trust.claims:type_name -> waystation.v1.ClaimMatch
+	264, // 253: waystation.v1.Rule.trust:type_name -> waystation.v1.Trust
+	237, // 254: waystation.v1.Rule.grant:type_name -> waystation.v1.Grant
+	299, // 255: waystation.v1.Rule.created_at:type_name -> google.protobuf.Timestamp
+	264, // 256: waystation.v1.PutRuleRequest.trust:type_name -> waystation.v1.Trust
+	237, // 257: waystation.v1.PutRuleRequest.grant:type_name -> waystation.v1.Grant
+	266, // 258: waystation.v1.PutRuleResponse.rule:type_name -> waystation.v1.Rule
+	266, // 259: waystation.v1.PutRuleResponse.previous:type_name -> waystation.v1.Rule
+	266, // 260: waystation.v1.ListRulesResponse.rules:type_name -> waystation.v1.Rule
+	238, // 261: waystation.v1.ListKeysResponse.keys:type_name -> waystation.v1.Key
+	299, // 262: waystation.v1.ConsoleSession.expires_at:type_name -> google.protobuf.Timestamp
+	299, // 263: waystation.v1.ConsoleSession.now:type_name -> google.protobuf.Timestamp
+	299, // 264: waystation.v1.ListAuditRequest.since:type_name -> google.protobuf.Timestamp
+	299, // 265: waystation.v1.ListAuditRequest.until:type_name -> google.protobuf.Timestamp
+	280, // 266: waystation.v1.ListAuditResponse.records:type_name -> waystation.v1.AuditRecord
+	299, // 267: waystation.v1.AuditRecord.at:type_name -> google.protobuf.Timestamp
+	299, // 268: waystation.v1.AuditRecord.first_at:type_name -> google.protobuf.Timestamp
+	3,   // 269: waystation.v1.CallSpec.needs:type_name -> waystation.v1.CallSpec.Permission
+	4,   // 270: waystation.v1.CallSpec.traits:type_name -> waystation.v1.CallSpec.Trait
+	282, // 271: waystation.v1.CallSpec.route:type_name -> waystation.v1.HttpRoute
+	5,   // 272: waystation.v1.HttpRoute.body:type_name -> waystation.v1.HttpRoute.Body
+	297, // 273: waystation.v1.HttpRoute.events:type_name -> waystation.v1.HttpRoute.Event
+	6,   // 274: waystation.v1.HttpRoute.answer:type_name -> waystation.v1.HttpRoute.Answer
+	296, // 275: waystation.v1.HttpRoute.headers:type_name -> waystation.v1.HttpRoute.Header
+	7,   // 276: waystation.v1.JsonField.shown:type_name -> waystation.v1.JsonField.Shown
+	8,   // 277: waystation.v1.JsonField.format:type_name -> waystation.v1.JsonField.Format
+	7,   // 278: waystation.v1.JsonKey.shown:type_name -> waystation.v1.JsonField.Shown
+	298, // 279: waystation.v1.GroupSettings.KindResultTtlEntry.value:type_name -> google.protobuf.Duration
+	300, // 280: waystation.v1.other_call:extendee -> google.protobuf.ServiceOptions
+	301, // 281: waystation.v1.call:extendee -> google.protobuf.MethodOptions
+	302, // 282: waystation.v1.json_key:extendee -> google.protobuf.MessageOptions
+	302, // 283: waystation.v1.json_ignores_null:extendee -> google.protobuf.MessageOptions
+	303, // 284: waystation.v1.json:extendee -> google.protobuf.FieldOptions
+	303, // 285: waystation.v1.setting:extendee -> google.protobuf.FieldOptions
+	281, // 286: waystation.v1.other_call:type_name -> waystation.v1.CallSpec
+	281, // 287: waystation.v1.call:type_name -> waystation.v1.CallSpec
+	284, // 288: waystation.v1.json_key:type_name -> waystation.v1.JsonKey
+	283, // 289: waystation.v1.json:type_name -> waystation.v1.JsonField
+	285, // 290: waystation.v1.setting:type_name -> waystation.v1.Setting
+	13,  // 291: waystation.v1.Waystation.Publish:input_type -> waystation.v1.PublishRequest
+	15,  // 292: waystation.v1.Waystation.PublishStream:input_type -> waystation.v1.PublishStreamRequest
+	21,  // 293: waystation.v1.Waystation.Work:input_type -> waystation.v1.WorkRequest
+	29,  // 294: waystation.v1.Waystation.Pull:input_type -> waystation.v1.PullRequest
+	31,  // 295: waystation.v1.Waystation.Settle:input_type -> waystation.v1.SettleRequest
+	33,  // 296: waystation.v1.Waystation.Renew:input_type -> waystation.v1.RenewRequest
+	35,  // 297: waystation.v1.Waystation.Call:input_type -> waystation.v1.CallRequest
+	37,  // 298: waystation.v1.Waystation.GetResult:input_type -> waystation.v1.GetResultRequest
+	40,  // 299: waystation.v1.Waystation.WriteOutput:input_type -> waystation.v1.WriteOutputRequest
+	42,  // 300: waystation.v1.Waystation.ReadOutput:input_type -> waystation.v1.ReadOutputRequest
+	47,  // 301: waystation.v1.Waystation.LookupPacket:input_type -> waystation.v1.LookupPacketRequest
+	61,  // 302: waystation.v1.Waystation.ReadPackets:input_type -> waystation.v1.ReadPacketsRequest
+	52,  // 303: waystation.v1.Waystation.ReadLane:input_type -> waystation.v1.ReadLaneRequest
+	55,  // 304: waystation.v1.Waystation.SearchRepositories:input_type -> waystation.v1.SearchRepositoriesRequest
+	58,  // 305: waystation.v1.Waystation.SearchPackets:input_type -> waystation.v1.SearchPacketsRequest
+	63,  // 306: waystation.v1.Waystation.OpenProducer:input_type -> waystation.v1.OpenProducerRequest
+	65,  // 307: waystation.v1.Waystation.GetRepository:input_type -> waystation.v1.GetRepositoryRequest
+	67,  // 308: waystation.v1.Waystation.ResolveRepository:input_type -> waystation.v1.ResolveRepositoryRequest
+	69,  // 309: waystation.v1.Waystation.UnparkRepository:input_type -> waystation.v1.UnparkRepositoryRequest
+	75,  // 310: waystation.v1.Waystation.ListDeadLetters:input_type -> waystation.v1.ListDeadLettersRequest
+	77,  // 311: waystation.v1.Waystation.CountDeadLetters:input_type -> waystation.v1.CountDeadLettersRequest
+	83,  // 312: waystation.v1.Waystation.RedriveDeadLetters:input_type -> waystation.v1.RedriveDeadLettersRequest
+	85,  // 313: waystation.v1.Waystation.DiscardDeadLetters:input_type -> waystation.v1.DiscardDeadLettersRequest
+	97,  // 314: waystation.v1.Waystation.CreateGroup:input_type -> waystation.v1.CreateGroupRequest
+	99,  // 315: waystation.v1.Waystation.UpdateGroup:input_type -> waystation.v1.UpdateGroupRequest
+	102, // 316: waystation.v1.Waystation.DeleteGroup:input_type -> waystation.v1.DeleteGroupRequest
+	104, // 317: waystation.v1.Waystation.ListGroups:input_type -> waystation.v1.ListGroupsRequest
+	106, // 318: waystation.v1.Waystation.ResolveGroup:input_type -> waystation.v1.ResolveGroupRequest
+	93,  // 319: waystation.v1.Waystation.GetGroupHistory:input_type -> waystation.v1.GetGroupHistoryRequest
+	110, // 320: waystation.v1.Waystation.GetGroupActivity:input_type -> waystation.v1.GetGroupActivityRequest
+	129, // 321: waystation.v1.Waystation.GetPosition:input_type -> waystation.v1.GetPositionRequest
+	108, // 322: waystation.v1.Waystation.PurgeGroup:input_type -> waystation.v1.PurgeGroupRequest
+	117, // 323: waystation.v1.Waystation.ListTenants:input_type -> waystation.v1.ListTenantsRequest
+	119, // 324: waystation.v1.Waystation.GetTenant:input_type -> waystation.v1.GetTenantRequest
+	121, // 325: waystation.v1.Waystation.PauseTenant:input_type -> waystation.v1.PauseTenantRequest
+	123, // 326: waystation.v1.Waystation.ResumeTenant:input_type -> waystation.v1.ResumeTenantRequest
+	125, // 327: waystation.v1.Waystation.ResetTenant:input_type -> waystation.v1.ResetTenantRequest
+	127, // 328: waystation.v1.Waystation.PurgeTenant:input_type -> waystation.v1.PurgeTenantRequest
+	131, // 329: waystation.v1.Waystation.RetryNow:input_type -> waystation.v1.RetryNowRequest
+	133, // 330: waystation.v1.Waystation.PromoteRepository:input_type -> waystation.v1.PromoteRepositoryRequest
+	135, // 331: waystation.v1.Waystation.SeekGroup:input_type -> waystation.v1.SeekGroupRequest
+	137, // 332: waystation.v1.Waystation.ListRepositories:input_type -> waystation.v1.ListRepositoriesRequest
+	140, // 333: waystation.v1.Waystation.ListStuckRepositories:input_type -> waystation.v1.ListStuckRepositoriesRequest
+	143, // 334: waystation.v1.Waystation.CancelPacket:input_type -> waystation.v1.CancelPacketRequest
+	145, // 335: waystation.v1.Waystation.ErasePacket:input_type -> waystation.v1.ErasePacketRequest
+	149, // 336: waystation.v1.Waystation.CreateNamespace:input_type -> waystation.v1.CreateNamespaceRequest
+	151, // 337: waystation.v1.Waystation.UpdateNamespace:input_type -> waystation.v1.UpdateNamespaceRequest
+	153, // 338: waystation.v1.Waystation.DeleteNamespace:input_type -> waystation.v1.DeleteNamespaceRequest
+	155, // 339: waystation.v1.Waystation.GetNamespace:input_type -> waystation.v1.GetNamespaceRequest
+	157, // 340: waystation.v1.Waystation.ListNamespaces:input_type -> waystation.v1.ListNamespacesRequest
+	161, // 341: waystation.v1.Waystation.CreateSchedule:input_type -> waystation.v1.CreateScheduleRequest
+	163, // 342: waystation.v1.Waystation.UpdateSchedule:input_type -> waystation.v1.UpdateScheduleRequest
+	165, // 343: waystation.v1.Waystation.DeleteSchedule:input_type -> waystation.v1.DeleteScheduleRequest
+	167, // 344: waystation.v1.Waystation.ListSchedules:input_type -> waystation.v1.ListSchedulesRequest
+	172, // 345: waystation.v1.Waystation.CreateSharedLimit:input_type -> waystation.v1.CreateSharedLimitRequest
+	174, // 346: waystation.v1.Waystation.UpdateSharedLimit:input_type -> waystation.v1.UpdateSharedLimitRequest
+	176, // 347: waystation.v1.Waystation.DeleteSharedLimit:input_type -> waystation.v1.DeleteSharedLimitRequest
+	178, // 348: waystation.v1.Waystation.ListSharedLimits:input_type -> waystation.v1.ListSharedLimitsRequest
+	180, // 349: waystation.v1.Waystation.CheckSettings:input_type -> waystation.v1.CheckSettingsRequest
+	182, // 350: waystation.v1.Waystation.UpgradeCluster:input_type -> waystation.v1.UpgradeClusterRequest
+	229, // 351: waystation.v1.Waystation.ListWorkers:input_type -> waystation.v1.ListWorkersRequest
+	232, // 352: waystation.v1.Waystation.ListSlowPackets:input_type -> waystation.v1.ListSlowPacketsRequest
+	184, // 353: waystation.v1.Waystation.ListFindings:input_type -> waystation.v1.ListFindingsRequest
+	187, // 354: waystation.v1.Waystation.GetFigures:input_type -> waystation.v1.GetFiguresRequest
+	191, // 355: waystation.v1.Waystation.DescribeCluster:input_type -> waystation.v1.DescribeClusterRequest
+	212, // 356: waystation.v1.Waystation.DrainNode:input_type -> waystation.v1.DrainNodeRequest
+	214, // 357: waystation.v1.Waystation.RemoveNode:input_type -> waystation.v1.RemoveNodeRequest
+	196, // 358: waystation.v1.Waystation.PreferZones:input_type -> waystation.v1.PreferZonesRequest
+	198, // 359: waystation.v1.Waystation.DrainZone:input_type -> waystation.v1.DrainZoneRequest
+	202, // 360: waystation.v1.Waystation.DoublePartitions:input_type -> waystation.v1.DoublePartitionsRequest
+	205, // 361: waystation.v1.Waystation.StopDoubling:input_type -> waystation.v1.StopDoublingRequest
+	207, // 362: waystation.v1.Waystation.SetAutoDoubling:input_type -> waystation.v1.SetAutoDoublingRequest
+	220, // 363: waystation.v1.Waystation.VerifyCluster:input_type -> waystation.v1.VerifyClusterRequest
+	224, // 364: waystation.v1.Waystation.ExportGroup:input_type -> waystation.v1.ExportGroupRequest
+	226, // 365: waystation.v1.Waystation.RecordBackup:input_type -> waystation.v1.RecordBackupRequest
+	239, // 366: waystation.v1.Waystation.CreateKey:input_type -> waystation.v1.CreateKeyRequest
+	241, // 367: waystation.v1.Waystation.UpdateKey:input_type -> waystation.v1.UpdateKeyRequest
+	243, // 368: waystation.v1.Waystation.RotateKey:input_type -> waystation.v1.RotateKeyRequest
+	245, // 369: waystation.v1.Waystation.RevokeKey:input_type -> waystation.v1.RevokeKeyRequest
+	273, // 370: waystation.v1.Waystation.ListKeys:input_type -> waystation.v1.ListKeysRequest
+	247, // 371: waystation.v1.Waystation.PutKey:input_type -> waystation.v1.PutKeyRequest
+	251, // 372: waystation.v1.Waystation.PutIssuer:input_type -> waystation.v1.PutIssuerRequest
+	253, // 373: waystation.v1.Waystation.DeleteIssuer:input_type -> waystation.v1.DeleteIssuerRequest
+	255, // 374: waystation.v1.Waystation.ListIssuers:input_type -> waystation.v1.ListIssuersRequest
+	259, // 375: waystation.v1.Waystation.ListSignIns:input_type -> waystation.v1.ListSignInsRequest
+	267, // 376: waystation.v1.Waystation.PutRule:input_type -> waystation.v1.PutRuleRequest
+	269, // 377: waystation.v1.Waystation.DeleteRule:input_type -> waystation.v1.DeleteRuleRequest
+	271, // 378: waystation.v1.Waystation.ListRules:input_type -> waystation.v1.ListRulesRequest
+	276, // 379: waystation.v1.Waystation.RequireKeys:input_type -> waystation.v1.RequireKeysRequest
+	278, // 380: waystation.v1.Waystation.ListAudit:input_type -> waystation.v1.ListAuditRequest
+	14,  // 381: waystation.v1.Waystation.Publish:output_type -> waystation.v1.PublishResponse
+	16,  // 382: waystation.v1.Waystation.PublishStream:output_type -> waystation.v1.PublishStreamResponse
+	23,  // 383: waystation.v1.Waystation.Work:output_type -> waystation.v1.WorkResponse
+	30,  // 384: waystation.v1.Waystation.Pull:output_type -> waystation.v1.PullResponse
+	32,  // 385: waystation.v1.Waystation.Settle:output_type -> waystation.v1.SettleResponse
+	34,  // 386: waystation.v1.Waystation.Renew:output_type -> waystation.v1.RenewResponse
+	36,  // 387: waystation.v1.Waystation.Call:output_type -> waystation.v1.CallResponse
+	38,  // 388: waystation.v1.Waystation.GetResult:output_type -> waystation.v1.GetResultResponse
+	41,  // 389: waystation.v1.Waystation.WriteOutput:output_type -> waystation.v1.WriteOutputResponse
+	43,  // 390: waystation.v1.Waystation.ReadOutput:output_type -> waystation.v1.ReadOutputResponse
+	48,  // 391: waystation.v1.Waystation.LookupPacket:output_type -> waystation.v1.LookupPacketResponse
+	62,  // 392: waystation.v1.Waystation.ReadPackets:output_type -> waystation.v1.ReadPacketsResponse
+	53,  // 393: waystation.v1.Waystation.ReadLane:output_type -> waystation.v1.ReadLaneResponse
+	56,  // 394: waystation.v1.Waystation.SearchRepositories:output_type -> waystation.v1.SearchRepositoriesResponse
+	59,  // 395: waystation.v1.Waystation.SearchPackets:output_type -> waystation.v1.SearchPacketsResponse
+	64,  // 396: waystation.v1.Waystation.OpenProducer:output_type -> waystation.v1.OpenProducerResponse
+	66,  // 397: waystation.v1.Waystation.GetRepository:output_type -> waystation.v1.GetRepositoryResponse
+	68,  // 398: waystation.v1.Waystation.ResolveRepository:output_type -> waystation.v1.ResolveRepositoryResponse
+	70,  // 399: waystation.v1.Waystation.UnparkRepository:output_type -> waystation.v1.UnparkRepositoryResponse
+	76,  // 400: waystation.v1.Waystation.ListDeadLetters:output_type -> waystation.v1.ListDeadLettersResponse
+	78,  // 401: waystation.v1.Waystation.CountDeadLetters:output_type -> waystation.v1.CountDeadLettersResponse
+	84,  // 402: waystation.v1.Waystation.RedriveDeadLetters:output_type -> waystation.v1.RedriveDeadLettersResponse
+	86,  // 403: waystation.v1.Waystation.DiscardDeadLetters:output_type -> waystation.v1.DiscardDeadLettersResponse
+	98,  // 404: waystation.v1.Waystation.CreateGroup:output_type -> waystation.v1.CreateGroupResponse
+	100, // 405: waystation.v1.Waystation.UpdateGroup:output_type -> waystation.v1.UpdateGroupResponse
+	103, // 406: waystation.v1.Waystation.DeleteGroup:output_type -> waystation.v1.DeleteGroupResponse
+	105, // 407: waystation.v1.Waystation.ListGroups:output_type -> waystation.v1.ListGroupsResponse
+	107, // 408: waystation.v1.Waystation.ResolveGroup:output_type -> waystation.v1.ResolveGroupResponse
+	94,  // 409: waystation.v1.Waystation.GetGroupHistory:output_type -> waystation.v1.GetGroupHistoryResponse
+	111, // 410: waystation.v1.Waystation.GetGroupActivity:output_type -> waystation.v1.GetGroupActivityResponse
+	130, // 411: waystation.v1.Waystation.GetPosition:output_type -> waystation.v1.GetPositionResponse
+	109, // 412: waystation.v1.Waystation.PurgeGroup:output_type -> waystation.v1.PurgeGroupResponse
+	118, // 413: waystation.v1.Waystation.ListTenants:output_type -> waystation.v1.ListTenantsResponse
+	120, // 414: waystation.v1.Waystation.GetTenant:output_type -> waystation.v1.GetTenantResponse
+	122, // 415: waystation.v1.Waystation.PauseTenant:output_type -> waystation.v1.PauseTenantResponse
+	124, // 416: waystation.v1.Waystation.ResumeTenant:output_type -> waystation.v1.ResumeTenantResponse
+	126, // 417: waystation.v1.Waystation.ResetTenant:output_type -> waystation.v1.ResetTenantResponse
+	128, // 418: waystation.v1.Waystation.PurgeTenant:output_type -> waystation.v1.PurgeTenantResponse
+	132, // 419: waystation.v1.Waystation.RetryNow:output_type -> waystation.v1.RetryNowResponse
+	134, // 420: waystation.v1.Waystation.PromoteRepository:output_type -> waystation.v1.PromoteRepositoryResponse
+	136, // 421: waystation.v1.Waystation.SeekGroup:output_type -> waystation.v1.SeekGroupResponse
+	138, // 422: waystation.v1.Waystation.ListRepositories:output_type -> waystation.v1.ListRepositoriesResponse
+	141, // 423: waystation.v1.Waystation.ListStuckRepositories:output_type -> waystation.v1.ListStuckRepositoriesResponse
+	144, // 424: waystation.v1.Waystation.CancelPacket:output_type -> waystation.v1.CancelPacketResponse
+	146, // 425: waystation.v1.Waystation.ErasePacket:output_type -> waystation.v1.ErasePacketResponse
+	150, // 426: waystation.v1.Waystation.CreateNamespace:output_type -> waystation.v1.CreateNamespaceResponse
+	152, // 427: waystation.v1.Waystation.UpdateNamespace:output_type -> waystation.v1.UpdateNamespaceResponse
+	154, // 428: waystation.v1.Waystation.DeleteNamespace:output_type -> waystation.v1.DeleteNamespaceResponse
+	156, // 429: waystation.v1.Waystation.GetNamespace:output_type -> waystation.v1.GetNamespaceResponse
+	158, // 430: waystation.v1.Waystation.ListNamespaces:output_type -> waystation.v1.ListNamespacesResponse
+	162, // 431: waystation.v1.Waystation.CreateSchedule:output_type -> waystation.v1.CreateScheduleResponse
+	164, // 432: waystation.v1.Waystation.UpdateSchedule:output_type -> waystation.v1.UpdateScheduleResponse
+	166, // 433: waystation.v1.Waystation.DeleteSchedule:output_type -> waystation.v1.DeleteScheduleResponse
+	168, // 434: waystation.v1.Waystation.ListSchedules:output_type -> waystation.v1.ListSchedulesResponse
+	173, // 435: waystation.v1.Waystation.CreateSharedLimit:output_type -> waystation.v1.CreateSharedLimitResponse
+	175, // 436: waystation.v1.Waystation.UpdateSharedLimit:output_type -> waystation.v1.UpdateSharedLimitResponse
+	177, // 437: waystation.v1.Waystation.DeleteSharedLimit:output_type -> waystation.v1.DeleteSharedLimitResponse
+	179, // 438: waystation.v1.Waystation.ListSharedLimits:output_type -> waystation.v1.ListSharedLimitsResponse
+	181, // 439: waystation.v1.Waystation.CheckSettings:output_type -> waystation.v1.CheckSettingsResponse
+	183, // 440: waystation.v1.Waystation.UpgradeCluster:output_type -> waystation.v1.UpgradeClusterResponse
+	230, // 441: waystation.v1.Waystation.ListWorkers:output_type -> waystation.v1.ListWorkersResponse
+	233, // 442: waystation.v1.Waystation.ListSlowPackets:output_type -> waystation.v1.ListSlowPacketsResponse
+	185, // 443: waystation.v1.Waystation.ListFindings:output_type -> waystation.v1.ListFindingsResponse
+	188, // 444: waystation.v1.Waystation.GetFigures:output_type -> waystation.v1.GetFiguresResponse
+	192, // 445: waystation.v1.Waystation.DescribeCluster:output_type -> waystation.v1.DescribeClusterResponse
+	213, // 446: waystation.v1.Waystation.DrainNode:output_type -> waystation.v1.DrainNodeResponse
+	215, // 447: waystation.v1.Waystation.RemoveNode:output_type -> waystation.v1.RemoveNodeResponse
+	197, // 448: waystation.v1.Waystation.PreferZones:output_type -> waystation.v1.PreferZonesResponse
+	199, // 449: waystation.v1.Waystation.DrainZone:output_type -> waystation.v1.DrainZoneResponse
+	203, // 450: waystation.v1.Waystation.DoublePartitions:output_type -> waystation.v1.DoublePartitionsResponse
+	206, // 451: waystation.v1.Waystation.StopDoubling:output_type -> waystation.v1.StopDoublingResponse
+	208, // 452: waystation.v1.Waystation.SetAutoDoubling:output_type -> waystation.v1.SetAutoDoublingResponse
+	221, // 453: waystation.v1.Waystation.VerifyCluster:output_type -> waystation.v1.VerifyClusterResponse
+	225, // 454: waystation.v1.Waystation.ExportGroup:output_type -> waystation.v1.ExportGroupResponse
+	227, // 455: waystation.v1.Waystation.RecordBackup:output_type -> waystation.v1.RecordBackupResponse
+	240, // 456: waystation.v1.Waystation.CreateKey:output_type -> waystation.v1.CreateKeyResponse
+	242, // 457: waystation.v1.Waystation.UpdateKey:output_type -> waystation.v1.UpdateKeyResponse
+	244, // 458: waystation.v1.Waystation.RotateKey:output_type -> waystation.v1.RotateKeyResponse
+	246, // 459: waystation.v1.Waystation.RevokeKey:output_type -> waystation.v1.RevokeKeyResponse
+	274, // 460: waystation.v1.Waystation.ListKeys:output_type -> waystation.v1.ListKeysResponse
+	248, // 461: waystation.v1.Waystation.PutKey:output_type -> waystation.v1.PutKeyResponse
+	252, // 462: waystation.v1.Waystation.PutIssuer:output_type -> waystation.v1.PutIssuerResponse
+	254, // 463: waystation.v1.Waystation.DeleteIssuer:output_type -> waystation.v1.DeleteIssuerResponse
+	256, // 464: waystation.v1.Waystation.ListIssuers:output_type -> waystation.v1.ListIssuersResponse
+	260, // 465: waystation.v1.Waystation.ListSignIns:output_type -> waystation.v1.ListSignInsResponse
+	268, // 466: waystation.v1.Waystation.PutRule:output_type -> waystation.v1.PutRuleResponse
+	270, // 467: waystation.v1.Waystation.DeleteRule:output_type -> waystation.v1.DeleteRuleResponse
+	272, // 468: waystation.v1.Waystation.ListRules:output_type -> waystation.v1.ListRulesResponse
+	277, // 469: waystation.v1.Waystation.RequireKeys:output_type -> waystation.v1.RequireKeysResponse
+	279, // 470: waystation.v1.Waystation.ListAudit:output_type -> waystation.v1.ListAuditResponse
+	381, // [381:471] is the sub-list for method output_type
+	291, // [291:381] is the sub-list for method input_type
+	286, // [286:291] is the sub-list for extension type_name
+	280, // [280:286] is the sub-list for extension extendee
+	0,   // [0:280] is the sub-list for field type_name
 }
 
 func init() { file_waystation_v1_waystation_proto_init() }
@@ -22741,14 +24527,14 @@ func file_waystation_v1_waystation_proto_init() {
 	file_waystation_v1_waystation_proto_msgTypes[207].OneofWrappers = []any{}
 	file_waystation_v1_waystation_proto_msgTypes[225].OneofWrappers = []any{}
 	file_waystation_v1_waystation_proto_msgTypes[226].OneofWrappers = []any{}
-	file_waystation_v1_waystation_proto_msgTypes[250].OneofWrappers = []any{}
+	file_waystation_v1_waystation_proto_msgTypes[276].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_waystation_v1_waystation_proto_rawDesc), len(file_waystation_v1_waystation_proto_rawDesc)),
 			NumEnums:      9,
-			NumMessages:   263,
+			NumMessages:   289,
 			NumExtensions: 6,
 			NumServices:   1,
 		},

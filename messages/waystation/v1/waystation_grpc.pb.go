@@ -102,6 +102,14 @@ const (
 	Waystation_RotateKey_FullMethodName             = "/waystation.v1.Waystation/RotateKey"
 	Waystation_RevokeKey_FullMethodName             = "/waystation.v1.Waystation/RevokeKey"
 	Waystation_ListKeys_FullMethodName              = "/waystation.v1.Waystation/ListKeys"
+	Waystation_PutKey_FullMethodName                = "/waystation.v1.Waystation/PutKey"
+	Waystation_PutIssuer_FullMethodName             = "/waystation.v1.Waystation/PutIssuer"
+	Waystation_DeleteIssuer_FullMethodName          = "/waystation.v1.Waystation/DeleteIssuer"
+	Waystation_ListIssuers_FullMethodName           = "/waystation.v1.Waystation/ListIssuers"
+	Waystation_ListSignIns_FullMethodName           = "/waystation.v1.Waystation/ListSignIns"
+	Waystation_PutRule_FullMethodName               = "/waystation.v1.Waystation/PutRule"
+	Waystation_DeleteRule_FullMethodName            = "/waystation.v1.Waystation/DeleteRule"
+	Waystation_ListRules_FullMethodName             = "/waystation.v1.Waystation/ListRules"
 	Waystation_RequireKeys_FullMethodName           = "/waystation.v1.Waystation/RequireKeys"
 	Waystation_ListAudit_FullMethodName             = "/waystation.v1.Waystation/ListAudit"
 )
@@ -114,7 +122,9 @@ const (
 // Any node accepts any call.
 //
 // The metadata waystation-namespace names the namespace of a call. The default is the namespace
-// of the call's key, or "default". The metadata authorization has the key, as "Bearer KEY".
+// of the call's key, or "default". The metadata authorization has the key, as "Bearer KEY",
+// or a token of one of the cluster's issuers. A client that renews its token adds the metadata
+// waystation-token-renews, and then gets UNAVAILABLE instead of UNAUTHENTICATED for an expired token.
 //
 // Errors are gRPC statuses. A status about one field carries a google.rpc.BadRequest. A status that
 // may be retried carries a google.rpc.RetryInfo.
@@ -327,6 +337,24 @@ type WaystationClient interface {
 	RevokeKey(ctx context.Context, in *RevokeKeyRequest, opts ...grpc.CallOption) (*RevokeKeyResponse, error)
 	// ListKeys lists either a namespace's keys or the cluster-wide keys. The list is sorted by name.
 	ListKeys(ctx context.Context, in *ListKeysRequest, opts ...grpc.CallOption) (*ListKeysResponse, error)
+	// PutKey makes a key match a declaration, with a secret that the caller supplies. It creates the key, changes its
+	// permissions and limits, or rotates it. It needs feature level 18.
+	PutKey(ctx context.Context, in *PutKeyRequest, opts ...grpc.CallOption) (*PutKeyResponse, error)
+	// PutIssuer adds or replaces an OpenID Connect provider whose tokens the rules may accept. It needs feature level 18.
+	PutIssuer(ctx context.Context, in *PutIssuerRequest, opts ...grpc.CallOption) (*PutIssuerResponse, error)
+	// DeleteIssuer deletes an issuer that no rule names.
+	DeleteIssuer(ctx context.Context, in *DeleteIssuerRequest, opts ...grpc.CallOption) (*DeleteIssuerResponse, error)
+	// ListIssuers lists the issuers by name, without their secrets.
+	ListIssuers(ctx context.Context, in *ListIssuersRequest, opts ...grpc.CallOption) (*ListIssuersResponse, error)
+	// ListSignIns lists the issuers at which people can sign in.
+	ListSignIns(ctx context.Context, in *ListSignInsRequest, opts ...grpc.CallOption) (*ListSignInsResponse, error)
+	// PutRule adds or replaces a rule, which gives permissions to the holders of certain tokens. Only an administrator
+	// of the whole cluster may, because a rule in one namespace could otherwise attract the tokens of another.
+	PutRule(ctx context.Context, in *PutRuleRequest, opts ...grpc.CallOption) (*PutRuleResponse, error)
+	// DeleteRule deletes a rule, and ends the open calls that it has admitted.
+	DeleteRule(ctx context.Context, in *DeleteRuleRequest, opts ...grpc.CallOption) (*DeleteRuleResponse, error)
+	// ListRules lists either a namespace's rules or the cluster-wide rules, by name.
+	ListRules(ctx context.Context, in *ListRulesRequest, opts ...grpc.CallOption) (*ListRulesResponse, error)
 	// RequireKeys sets whether all nodes refuse calls without a key.
 	RequireKeys(ctx context.Context, in *RequireKeysRequest, opts ...grpc.CallOption) (*RequireKeysResponse, error)
 	// ListAudit lists the audit records. By default, the oldest record comes first.
@@ -1156,6 +1184,86 @@ func (c *waystationClient) ListKeys(ctx context.Context, in *ListKeysRequest, op
 	return out, nil
 }
 
+func (c *waystationClient) PutKey(ctx context.Context, in *PutKeyRequest, opts ...grpc.CallOption) (*PutKeyResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(PutKeyResponse)
+	err := c.cc.Invoke(ctx, Waystation_PutKey_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *waystationClient) PutIssuer(ctx context.Context, in *PutIssuerRequest, opts ...grpc.CallOption) (*PutIssuerResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(PutIssuerResponse)
+	err := c.cc.Invoke(ctx, Waystation_PutIssuer_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *waystationClient) DeleteIssuer(ctx context.Context, in *DeleteIssuerRequest, opts ...grpc.CallOption) (*DeleteIssuerResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(DeleteIssuerResponse)
+	err := c.cc.Invoke(ctx, Waystation_DeleteIssuer_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *waystationClient) ListIssuers(ctx context.Context, in *ListIssuersRequest, opts ...grpc.CallOption) (*ListIssuersResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ListIssuersResponse)
+	err := c.cc.Invoke(ctx, Waystation_ListIssuers_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *waystationClient) ListSignIns(ctx context.Context, in *ListSignInsRequest, opts ...grpc.CallOption) (*ListSignInsResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ListSignInsResponse)
+	err := c.cc.Invoke(ctx, Waystation_ListSignIns_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *waystationClient) PutRule(ctx context.Context, in *PutRuleRequest, opts ...grpc.CallOption) (*PutRuleResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(PutRuleResponse)
+	err := c.cc.Invoke(ctx, Waystation_PutRule_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *waystationClient) DeleteRule(ctx context.Context, in *DeleteRuleRequest, opts ...grpc.CallOption) (*DeleteRuleResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(DeleteRuleResponse)
+	err := c.cc.Invoke(ctx, Waystation_DeleteRule_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *waystationClient) ListRules(ctx context.Context, in *ListRulesRequest, opts ...grpc.CallOption) (*ListRulesResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ListRulesResponse)
+	err := c.cc.Invoke(ctx, Waystation_ListRules_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *waystationClient) RequireKeys(ctx context.Context, in *RequireKeysRequest, opts ...grpc.CallOption) (*RequireKeysResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(RequireKeysResponse)
@@ -1184,7 +1292,9 @@ func (c *waystationClient) ListAudit(ctx context.Context, in *ListAuditRequest, 
 // Any node accepts any call.
 //
 // The metadata waystation-namespace names the namespace of a call. The default is the namespace
-// of the call's key, or "default". The metadata authorization has the key, as "Bearer KEY".
+// of the call's key, or "default". The metadata authorization has the key, as "Bearer KEY",
+// or a token of one of the cluster's issuers. A client that renews its token adds the metadata
+// waystation-token-renews, and then gets UNAVAILABLE instead of UNAUTHENTICATED for an expired token.
 //
 // Errors are gRPC statuses. A status about one field carries a google.rpc.BadRequest. A status that
 // may be retried carries a google.rpc.RetryInfo.
@@ -1397,6 +1507,24 @@ type WaystationServer interface {
 	RevokeKey(context.Context, *RevokeKeyRequest) (*RevokeKeyResponse, error)
 	// ListKeys lists either a namespace's keys or the cluster-wide keys. The list is sorted by name.
 	ListKeys(context.Context, *ListKeysRequest) (*ListKeysResponse, error)
+	// PutKey makes a key match a declaration, with a secret that the caller supplies. It creates the key, changes its
+	// permissions and limits, or rotates it. It needs feature level 18.
+	PutKey(context.Context, *PutKeyRequest) (*PutKeyResponse, error)
+	// PutIssuer adds or replaces an OpenID Connect provider whose tokens the rules may accept. It needs feature level 18.
+	PutIssuer(context.Context, *PutIssuerRequest) (*PutIssuerResponse, error)
+	// DeleteIssuer deletes an issuer that no rule names.
+	DeleteIssuer(context.Context, *DeleteIssuerRequest) (*DeleteIssuerResponse, error)
+	// ListIssuers lists the issuers by name, without their secrets.
+	ListIssuers(context.Context, *ListIssuersRequest) (*ListIssuersResponse, error)
+	// ListSignIns lists the issuers at which people can sign in.
+	ListSignIns(context.Context, *ListSignInsRequest) (*ListSignInsResponse, error)
+	// PutRule adds or replaces a rule, which gives permissions to the holders of certain tokens. Only an administrator
+	// of the whole cluster may, because a rule in one namespace could otherwise attract the tokens of another.
+	PutRule(context.Context, *PutRuleRequest) (*PutRuleResponse, error)
+	// DeleteRule deletes a rule, and ends the open calls that it has admitted.
+	DeleteRule(context.Context, *DeleteRuleRequest) (*DeleteRuleResponse, error)
+	// ListRules lists either a namespace's rules or the cluster-wide rules, by name.
+	ListRules(context.Context, *ListRulesRequest) (*ListRulesResponse, error)
 	// RequireKeys sets whether all nodes refuse calls without a key.
 	RequireKeys(context.Context, *RequireKeysRequest) (*RequireKeysResponse, error)
 	// ListAudit lists the audit records. By default, the oldest record comes first.
@@ -1650,6 +1778,30 @@ func (UnimplementedWaystationServer) RevokeKey(context.Context, *RevokeKeyReques
 }
 func (UnimplementedWaystationServer) ListKeys(context.Context, *ListKeysRequest) (*ListKeysResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ListKeys not implemented")
+}
+func (UnimplementedWaystationServer) PutKey(context.Context, *PutKeyRequest) (*PutKeyResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method PutKey not implemented")
+}
+func (UnimplementedWaystationServer) PutIssuer(context.Context, *PutIssuerRequest) (*PutIssuerResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method PutIssuer not implemented")
+}
+func (UnimplementedWaystationServer) DeleteIssuer(context.Context, *DeleteIssuerRequest) (*DeleteIssuerResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method DeleteIssuer not implemented")
+}
+func (UnimplementedWaystationServer) ListIssuers(context.Context, *ListIssuersRequest) (*ListIssuersResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ListIssuers not implemented")
+}
+func (UnimplementedWaystationServer) ListSignIns(context.Context, *ListSignInsRequest) (*ListSignInsResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ListSignIns not implemented")
+}
+func (UnimplementedWaystationServer) PutRule(context.Context, *PutRuleRequest) (*PutRuleResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method PutRule not implemented")
+}
+func (UnimplementedWaystationServer) DeleteRule(context.Context, *DeleteRuleRequest) (*DeleteRuleResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method DeleteRule not implemented")
+}
+func (UnimplementedWaystationServer) ListRules(context.Context, *ListRulesRequest) (*ListRulesResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ListRules not implemented")
 }
 func (UnimplementedWaystationServer) RequireKeys(context.Context, *RequireKeysRequest) (*RequireKeysResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method RequireKeys not implemented")
@@ -3089,6 +3241,150 @@ func _Waystation_ListKeys_Handler(srv interface{}, ctx context.Context, dec func
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Waystation_PutKey_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(PutKeyRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(WaystationServer).PutKey(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Waystation_PutKey_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(WaystationServer).PutKey(ctx, req.(*PutKeyRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Waystation_PutIssuer_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(PutIssuerRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(WaystationServer).PutIssuer(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Waystation_PutIssuer_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(WaystationServer).PutIssuer(ctx, req.(*PutIssuerRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Waystation_DeleteIssuer_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(DeleteIssuerRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(WaystationServer).DeleteIssuer(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Waystation_DeleteIssuer_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(WaystationServer).DeleteIssuer(ctx, req.(*DeleteIssuerRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Waystation_ListIssuers_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ListIssuersRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(WaystationServer).ListIssuers(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Waystation_ListIssuers_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(WaystationServer).ListIssuers(ctx, req.(*ListIssuersRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Waystation_ListSignIns_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ListSignInsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(WaystationServer).ListSignIns(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Waystation_ListSignIns_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(WaystationServer).ListSignIns(ctx, req.(*ListSignInsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Waystation_PutRule_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(PutRuleRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(WaystationServer).PutRule(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Waystation_PutRule_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(WaystationServer).PutRule(ctx, req.(*PutRuleRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Waystation_DeleteRule_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(DeleteRuleRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(WaystationServer).DeleteRule(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Waystation_DeleteRule_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(WaystationServer).DeleteRule(ctx, req.(*DeleteRuleRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Waystation_ListRules_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ListRulesRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(WaystationServer).ListRules(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Waystation_ListRules_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(WaystationServer).ListRules(ctx, req.(*ListRulesRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _Waystation_RequireKeys_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(RequireKeysRequest)
 	if err := dec(in); err != nil {
@@ -3439,6 +3735,38 @@ var Waystation_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "ListKeys",
 			Handler:    _Waystation_ListKeys_Handler,
+		},
+		{
+			MethodName: "PutKey",
+			Handler:    _Waystation_PutKey_Handler,
+		},
+		{
+			MethodName: "PutIssuer",
+			Handler:    _Waystation_PutIssuer_Handler,
+		},
+		{
+			MethodName: "DeleteIssuer",
+			Handler:    _Waystation_DeleteIssuer_Handler,
+		},
+		{
+			MethodName: "ListIssuers",
+			Handler:    _Waystation_ListIssuers_Handler,
+		},
+		{
+			MethodName: "ListSignIns",
+			Handler:    _Waystation_ListSignIns_Handler,
+		},
+		{
+			MethodName: "PutRule",
+			Handler:    _Waystation_PutRule_Handler,
+		},
+		{
+			MethodName: "DeleteRule",
+			Handler:    _Waystation_DeleteRule_Handler,
+		},
+		{
+			MethodName: "ListRules",
+			Handler:    _Waystation_ListRules_Handler,
 		},
 		{
 			MethodName: "RequireKeys",

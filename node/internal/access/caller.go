@@ -2,6 +2,7 @@ package access
 
 import (
 	"context"
+	"fmt"
 	"net/netip"
 	"strings"
 	"sync/atomic"
@@ -26,6 +27,10 @@ type Caller struct {
 	life       *lifetime
 	ns         namespace.Ref
 	sessionEnd time.Time // when the caller's console session ends; zero if the caller has no session
+
+	holder     *holder // nil if the call has no token
+	holderName string  // is also set for a verified token that no rule accepts
+	renews     bool    // see RenewsToken
 
 	deadline     time.Time // a call that exceeds a limit may wait until this time; WaitUntil sets it
 	share        quota.Share
@@ -77,6 +82,8 @@ func (c *Caller) KeyID() KeyID {
 		return NodeKey
 	case c.key == nil:
 		return NoKey
+	case c.key.ofToken:
+		return c.key.ID | ofRule
 	}
 	return c.key.ID
 }
@@ -144,16 +151,27 @@ func (c *Caller) checkRule() *denial {
 }
 
 func (c *Caller) lacks(p Permissions) *denial {
-	return denied(reasonPermission, "", "%s needs the permission %s, and the key %s has only %s",
-		c.rule.Action, strings.Join(p.Names(), " or "), c.key.Name, strings.Join(c.key.allow.Names(), ", "))
+	return denied(reasonPermission, "", "%s needs the permission %s, and %s has only %s%s",
+		c.rule.Action, strings.Join(p.Names(), " or "), c.key.Title(), strings.Join(c.key.allow.Names(), ", "), c.elsewhere())
+}
+
+// elsewhere tells a token's holder that other namespaces may allow more.
+func (c *Caller) elsewhere() string {
+	if c.holder == nil || len(c.holder.namespaces) == 0 || len(c.holder.namespaces) == 1 && !c.key.Cluster {
+		return ""
+	}
+	return fmt.Sprintf(" here: it has rules in the namespaces %.200s", strings.Join(c.Namespaces(), ", "))
 }
 
 func (c *Caller) needsCluster() *denial {
-	return denied(reasonPermission, "", "%s needs the permission %s for the whole cluster (`key create --cluster`), and the key %s belongs to the namespace %s",
-		c.rule.Action, strings.Join(c.rule.Needs.Names(), " or "), c.key.Name, c.key.Namespace.Name)
+	return denied(reasonPermission, "", "%s needs the permission %s for the whole cluster (`key create --cluster`), and %s belongs to the namespace %s",
+		c.rule.Action, strings.Join(c.rule.Needs.Names(), " or "), c.key.Title(), c.key.Namespace.Name)
 }
 
 func (c *Caller) otherNamespace() *denial {
+	if c.holder != nil {
+		return denied(reasonNamespace, "namespace", "%s has no rule in this namespace, only in %.200s", c.key.Title(), strings.Join(c.Namespaces(), ", "))
+	}
 	return denied(reasonNamespace, "namespace", "the key %s belongs to the namespace %s: to use another namespace, use one of that namespace's keys", c.key.Name, c.key.Namespace.Name)
 }
 
@@ -161,7 +179,7 @@ func (c *Caller) otherNamespace() *denial {
 // client that does not read, so its connection is then closed, unless the connection is a proxy's.
 const stuckCallWait = 500 * time.Millisecond
 
-// watchLife makes a long-lived call, such as a stream, end when the caller's key or console session stops being valid.
+// watchLife makes a long-lived call, such as a stream, end when the caller's key, token or console session stops being valid.
 func (c *Caller) watchLife(ctx context.Context) context.Context {
 	if !c.rule.Is(Lasts) || c.life == nil {
 		return ctx
@@ -250,6 +268,7 @@ func (g *Gate) Forwarded(ctx context.Context, rule *Rule, id KeyID, ns namespace
 		return ctx, nil, nil
 	}
 	t := g.current()
+	hasToken, id := id&ofRule != 0, id&^ofRule
 	c := &Caller{gate: g, rule: rule, forwarded: true, key: t.byID[id], life: t.lives[lifeID{key: id}], ns: namespace.Ref{ID: ns}}
 	var d *denial
 	switch {
@@ -258,6 +277,8 @@ func (g *Gate) Forwarded(ctx context.Context, rule *Rule, id KeyID, ns namespace
 	case id == NoKey:
 	case c.key == nil && id > t.revision:
 		return ctx, nil, errKeyPending
+	case c.key == nil && hasToken:
+		return ctx, nil, errRegranted
 	case c.key == nil:
 		d = unauthenticated(reasonUnknown, "the key no longer exists: ask for a new one")
 	default:

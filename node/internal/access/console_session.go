@@ -12,6 +12,7 @@ import (
 
 	"github.com/waystation/waystation/cluster/meta"
 	"github.com/waystation/waystation/internal/protocol/apikey"
+	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 	"github.com/waystation/waystation/node/internal/access/audit"
 )
 
@@ -105,8 +106,11 @@ func (c *Caller) findHash(ctx context.Context, tag hashTag) (apikey.Hash, error)
 	return hash, nil
 }
 
-// limitLifeToSession ensures that the call ends when its console session expires. It does nothing if the call has no session.
+// limitLifeToSession ensures that the call ends when its console session or token expires. It does nothing if the call has neither.
 func (c *Caller) limitLifeToSession() (release func()) {
+	if c.holder != nil {
+		return c.limitLifeToToken()
+	}
 	if c.sessionEnd.IsZero() {
 		return func() {}
 	}
@@ -148,19 +152,29 @@ func (c *Caller) SessionEnd() time.Time {
 	return c.sessionEnd
 }
 
-// Permissions returns the caller's permissions. A caller without a key has every permission.
-func (c *Caller) Permissions() Permissions {
-	if c.Key() == nil {
-		return allPermissions
+// Rights describes who the caller is, and what it may do in its namespace. A caller without a key has every permission.
+func (c *Caller) Rights() *waystationv1.ConsoleSession {
+	k, out := c.Key(), &waystationv1.ConsoleSession{}
+	if k == nil {
+		out.Allow = allPermissions.Names()
+		return out
 	}
-	return c.key.allow
+	out.Key, out.Namespace = k.Name, k.Namespace.Name
+	if h := c.holder; h != nil {
+		k, out.Issuer, out.PerNamespace = h.keyIn(c.ns.Name), h.issuer.name, len(h.namespaces) > 1 || len(h.namespaces) == 1 && h.cluster != nil
+	}
+	out.Allow, out.Repos, out.Groups = k.allow.Names(), k.Stored.GetGrant().GetRepos(), k.Stored.GetGrant().GetGroups()
+	return out
 }
 
 // May reports whether the caller's key satisfies the given rule in the caller's namespace.
 func (c *Caller) May(rule *Rule) bool {
-	if rule.Needs == Publish && rule.Is(Reads) && !c.Has(Read) { // a publish that returns the packet's result also needs the read permission
+	other := Caller{rule: rule, key: c.key, ns: c.ns}
+	if c.holder != nil {
+		other.key = c.holder.keyFor(rule, c.ns.Name)
+	}
+	if rule.Needs == Publish && rule.Is(Reads) && !other.Has(Read) { // a publish that returns the packet's result also needs the read permission
 		return false
 	}
-	other := Caller{rule: rule, key: c.key, ns: c.ns}
 	return other.checkRule() == nil
 }

@@ -10,7 +10,8 @@
 // releases the request slot and writes the audit record.
 //
 // A browser sends the key inside the token of a console session: see console_session.go. The autoscaler KEDA sends the key inside the
-// request, so package api reads KEDA's request first. A client of SQS signs with its key: see signer.go. The other steps are the same.
+// request, so package api reads KEDA's request first. A client of SQS signs with its key: see signer.go. A caller may also send an
+// issuer's token: see token.go, and company_login.go for the console. The other steps are the same.
 //
 // Until the cluster requires keys, a call without a key has all permissions except one: it cannot manage keys. Otherwise anybody could
 // create a key that stays valid after keys are required.

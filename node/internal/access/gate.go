@@ -66,6 +66,8 @@ type Gate struct {
 	refusals  *prometheus.CounterVec
 	limited   *prometheus.CounterVec
 
+	issuerCalls atomic.Int32 // see callIssuer
+
 	running atomic.Bool
 	fileKey atomic.Pointer[apikey.Hash]
 	table   atomic.Pointer[table]
@@ -83,6 +85,8 @@ func New(cfg Config) (*Gate, error) {
 		Name: "waystation_access_limited_total", Help: "Times that a limit of a key or a namespace has delayed or refused something.",
 	}, []string{"namespace", "limit"}))
 	metric.Add(&s, newExpiryCollector(g))
+	s.GaugeFunc("waystation_access_unreachable_issuers", "Issuers whose signing keys this node could not fetch at its last try.",
+		func() float64 { return float64(len(g.IssuerOutages())) })
 	g.limited.WithLabelValues(namespace.DefaultName, "packets")
 	g.table.Store(buildTable(&table{}, &meta.View{}, nil, cfg.RequireKeys, cfg.Logger))
 	return g, s.Register(cfg.Registerer)
@@ -171,6 +175,7 @@ func (g *Gate) Run(ctx context.Context) {
 	wake := make(chan struct{}, 1)
 	tasks.Go(func() { g.ledger.Run(ctx) })
 	tasks.Go(func() { g.maintain(ctx, wake) })
+	tasks.Go(func() { g.followIssuers(ctx) })
 	for {
 		var stale <-chan time.Time
 		if at := g.current().staleAt; !at.IsZero() {

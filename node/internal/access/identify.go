@@ -48,7 +48,7 @@ func HasKey(authorization []string) bool {
 	return slices.ContainsFunc(authorization, func(value string) bool { return strings.Contains(value, apikey.Prefix) })
 }
 
-// Identify checks the connection, and finds the caller's key in the values of the Authorization header.
+// Identify checks the connection, and finds the caller's key or token in the values of the Authorization header.
 // It blocks briefly for a key that the node does not know.
 func (c *Caller) Identify(ctx context.Context, authorization []string) error {
 	if err := c.checkConn(true); err != nil {
@@ -60,7 +60,7 @@ func (c *Caller) Identify(ctx context.Context, authorization []string) error {
 	}
 	caughtUp := c.gate.cfg.Cluster.CaughtUp() // before the table is read, which is then at least as new
 	t := c.gate.current()
-	if open := t.lives[lifeID{key: NoKey}]; open != nil && !HasKey(authorization) {
+	if open := t.lives[lifeID{key: NoKey}]; open != nil && !HasKey(authorization) && !c.gate.HasToken(authorization) {
 		if len(t.byID) > 0 && !caughtUp { // keys may have become required meanwhile
 			return errStarting
 		}
@@ -72,10 +72,16 @@ func (c *Caller) Identify(ctx context.Context, authorization []string) error {
 	}
 	text, d := bearer(authorization)
 	if d != nil {
+		if d.reason == reasonNoKey && len(t.issuers) > 0 {
+			d.Message += "; or sign in with `waystation login`"
+		}
 		return c.deny(d)
 	}
+	if apikey.IsToken(text) {
+		return c.identifyToken(ctx, text)
+	}
 	hash := apikey.HashOf(text)
-	if _, known := t.byHash[hash]; !known {
+	if _, known := t.byHash[hash]; !known || len(text) != apikey.Len { // a declared hash may be that of a weak password
 		if err := apikey.Check(text); err != nil {
 			return c.deny(unauthenticated(reasonMalformed, "%v", err))
 		}

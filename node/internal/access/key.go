@@ -12,12 +12,13 @@ import (
 	"github.com/waystation/waystation/cluster/meta"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
+	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
 // The plain names of meta's access records.
 const (
-	keyPrefix        = "key "
-	clusterKeyPrefix = meta.ClusterAccessPrefix + keyPrefix
+	keyPrefix  = "key "
+	rulePrefix = "rule "
 	// LimitsRecord has a namespace's limits, as a waystation.v1.Limits.
 	LimitsRecord = meta.LimitsAccessName
 	// RequireKeysRecord exists while the cluster requires keys. Its data is one byte, 1.
@@ -35,9 +36,11 @@ const (
 	NoKey KeyID = 0
 	// NodeKey stands for a node's own call, and for the key of its --admin-key-file until meta has that.
 	NodeKey KeyID = 1
+	// ofRule is added to the id of a rule, for a call with a token.
+	ofRule KeyID = 1 << 63
 )
 
-// Key is a decoded key. It is immutable.
+// Key is a decoded key or rule, or stands for the rules that accept a token. It is immutable.
 type Key struct {
 	ID   KeyID
 	Name string
@@ -45,48 +48,89 @@ type Key struct {
 	Namespace namespace.Ref
 	Cluster   bool
 	Stored    *peerv1.StoredKey
-	Record    *meta.AccessRecord // nil for NodeKey
+	Record    *meta.AccessRecord // nil for NodeKey and for a token
 
-	allow         Permissions
-	repos, groups repository.Filter // both use Repos
-	use           *keyUse
+	allow                    Permissions
+	publishes, reads, groups repository.Filter // all use Repos
+	use                      *keyUse
+	ofToken                  bool
+	lives                    []*lifetime // of a token's rules
 }
 
 // RecordName returns the stored name of the record of a namespace's key, or of a key of the cluster.
 func RecordName(ns namespace.ID, cluster bool, name string) string {
+	return recordName(ns, cluster, keyPrefix+name)
+}
+
+// RuleRecordName is RecordName for a rule.
+func RuleRecordName(ns namespace.ID, cluster bool, name string) string {
+	return recordName(ns, cluster, rulePrefix+name)
+}
+
+func recordName(ns namespace.ID, cluster bool, plain string) string {
 	if cluster {
-		return clusterKeyPrefix + name
+		return meta.ClusterAccessPrefix + plain
 	}
-	return ns.Qualify(keyPrefix + name)
+	return ns.Qualify(plain)
 }
 
 // DecodeKey returns the key in an access record, or nil if the record is of another kind. nsName is the
 // name of the record's namespace.
 func DecodeKey(r *meta.AccessRecord, nsName string) (*Key, error) {
-	id, plain := namespace.Split(r.Name)
-	k := &Key{ID: r.ID, Record: r, Stored: &peerv1.StoredKey{}, use: new(keyUse)}
-	if k.Name, k.Cluster = strings.CutPrefix(plain, clusterKeyPrefix); !k.Cluster {
-		var isKey bool
-		if k.Name, isKey = strings.CutPrefix(plain, keyPrefix); !isKey {
-			return nil, nil
-		}
-		k.Namespace = namespace.Ref{ID: id, Name: nsName}
-	}
-	if err := proto.Unmarshal(r.Data, k.Stored); err != nil {
-		return nil, fmt.Errorf("decode key %s: %w", k.Name, err)
-	}
-	grant := k.Stored.GetGrant()
-	k.repos.Repos, k.groups.Repos = grant.GetRepos(), grant.GetGroups()
-	var err error
-	if k.allow, err = ParsePermissions(grant.GetAllow()); k.allow&Admin != 0 {
-		k.allow = allPermissions
+	return decode(keyPrefix, r, nsName)
+}
+
+// DecodeRule is DecodeKey for a rule. As a caller's key, the result allows everything in its namespace. It serves only for
+// forwarded calls, whose entry node has checked the permissions: those depend on the token, which stays on that node.
+func DecodeRule(r *meta.AccessRecord, nsName string) (*Key, error) {
+	k, err := decode(rulePrefix, r, nsName)
+	if k != nil {
+		k.ofToken, k.allow = true, allPermissions
+		k.publishes.Repos, k.reads.Repos, k.groups.Repos = nil, nil, nil
 	}
 	return k, err
 }
 
+func decode(prefix string, r *meta.AccessRecord, nsName string) (*Key, error) {
+	id, plain := namespace.Split(r.Name)
+	k := &Key{ID: r.ID, Record: r, Stored: &peerv1.StoredKey{}, use: new(keyUse)}
+	plain, k.Cluster = strings.CutPrefix(plain, meta.ClusterAccessPrefix)
+	var wanted bool
+	if k.Name, wanted = strings.CutPrefix(plain, prefix); !wanted {
+		return nil, nil
+	}
+	if !k.Cluster {
+		k.Namespace = namespace.Ref{ID: id, Name: nsName}
+	}
+	if err := proto.Unmarshal(r.Data, k.Stored); err != nil {
+		return nil, fmt.Errorf("decode %s: %w", plain, err)
+	}
+	grant := k.Stored.GetGrant()
+	k.allow, k.publishes.Repos, k.reads.Repos, k.groups.Repos = grantedBy(grant), grant.GetRepos(), grant.GetRepos(), grant.GetGroups()
+	_, err := ParsePermissions(grant.GetAllow())
+	return k, err
+}
+
+// grantedBy returns a grant's permissions, with those that admin implies.
+func grantedBy(g *waystationv1.Grant) Permissions {
+	allow, _ := ParsePermissions(g.GetAllow()) // decode reports an error
+	if allow&Admin != 0 {
+		return allPermissions
+	}
+	return allow
+}
+
+// Title names the key in a message.
+func (k *Key) Title() string {
+	if k.ofToken {
+		return "the token of " + k.Name
+	}
+	return "the key " + k.Name
+}
+
 // AuditName marks a key of the cluster, because a namespace may have a key of the same name.
 func (k *Key) AuditName() string {
-	if k.Cluster {
+	if k.Cluster && !k.ofToken {
 		return "cluster/" + k.Name
 	}
 	return k.Name
@@ -147,12 +191,17 @@ const (
 	reasonCertificate = "certificate"
 	reasonSignature   = "signature"
 	reasonSession     = "console_session"
+
+	reasonToken        = "invalid_token"
+	reasonExpiredToken = "expired_token"
+	reasonNoRule       = "no_rule"
 )
 
 func reasons() []string {
 	return []string{
 		reasonNoKey, reasonMalformed, reasonUnknown, reasonExpired, reasonRevoked, reasonReplaced, reasonPermission,
 		reasonNamespace, reasonRepository, reasonGroup, reasonTLS, reasonCertificate, reasonSignature, reasonSession,
+		reasonToken, reasonExpiredToken, reasonNoRule,
 	}
 }
 

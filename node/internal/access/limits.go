@@ -225,7 +225,7 @@ func (c *Caller) overLimit(ofKey bool, limit string, retryAfter time.Duration, f
 	c.CountLimited(limit)
 	owner := "the namespace " + c.ns.Name
 	if ofKey {
-		owner = "the key " + c.key.Name
+		owner = c.key.Title()
 	}
 	return &refuse.Refusal{
 		Code: refuse.CodeResourceExhausted, RetryAfter: max(retryAfter.Round(time.Millisecond), time.Millisecond),

@@ -28,7 +28,7 @@ const (
 	maxFormerKeys = 256
 )
 
-// maintainer stores in meta what the node's flags ask for, and the keys' last uses.
+// maintainer stores in meta what the node's flags ask for, the issuers' signing keys, and the keys' last uses.
 type maintainer struct {
 	*Gate
 	warned     string // the last warning
@@ -42,6 +42,7 @@ func (g *Gate) maintain(ctx context.Context, wake <-chan struct{}) {
 		if !m.storeFlags(ctx) {
 			again = time.After(flagRetryDelay)
 		} else if len(g.current().byID) > 0 {
+			m.storeSigningKeys(ctx)
 			m.storeUses(ctx)
 			again = time.After(useInterval)
 		}

@@ -43,10 +43,19 @@ func NoteOutcome(ctx context.Context, result proto.Message) {
 	}
 }
 
+// declaration is a request that puts a key, a rule or an issuer.
+type declaration interface {
+	GetName() string
+	GetDryRun() bool
+}
+
 // recordChange writes the call's audit record, unless the call has certainly changed nothing.
 func (c *Caller) recordChange(failure *Failure) {
 	if purge, ok := c.change.request.(*waystationv1.PurgeGroupRequest); c.change.request == nil || ok && purge.GetMark() == "" {
 		return // refused before its request was read, or only a count
+	}
+	if q, ok := c.change.request.(declaration); ok && q.GetDryRun() {
+		return
 	}
 	r := &waystationv1.AuditRecord{
 		At: timestamppb.Now(), Address: c.address(), Action: c.rule.Action, Detail: compactJSON(withoutSecrets(c.change.request)), Outcome: c.change.outcome,
@@ -74,6 +83,12 @@ func withoutSecrets(request proto.Message) proto.Message {
 		q.WebhookSecret = ""
 	case *waystationv1.RotateKeyRequest:
 		q.WebhookSecret = ""
+	case *waystationv1.PutKeyRequest:
+		q.Secret, q.SecretHash, q.AccessKeyId = "", "", ""
+	case *waystationv1.PutIssuerRequest:
+		if s := q.GetSettings(); s != nil {
+			s.ClientSecret, s.Ca, s.Keys = "", "", "" // the last two would fill the record
+		}
 	case interface {
 		GetDefinition() *waystationv1.ScheduleDefinition
 	}:
@@ -95,10 +110,11 @@ func compactJSON(m proto.Message) string {
 
 // auditNamespace returns the namespace to whose audit the call belongs.
 func (c *Caller) auditNamespace() namespace.Ref {
+	_, putsRule := c.change.request.(*waystationv1.PutRuleRequest) // a namespace must see who is let in
 	switch {
 	case c.Confined():
 		return c.key.Namespace
-	case c.ns.Name == "", c.rule.Is(OfCluster), c.change.ofCluster:
+	case c.ns.Name == "", c.rule.Is(OfCluster) && !putsRule, c.change.ofCluster:
 		return namespace.Ref{ID: meta.AuditOfCluster}
 	}
 	return c.ns
@@ -106,7 +122,7 @@ func (c *Caller) auditNamespace() namespace.Ref {
 
 func (c *Caller) keyName() string {
 	if c.key == nil {
-		return ""
+		return c.holderName
 	}
 	return c.key.AuditName()
 }
@@ -120,6 +136,9 @@ func (c *Caller) address() string {
 
 // deny counts a denial, and returns its refusal.
 func (c *Caller) deny(d *denial) *refuse.Refusal {
+	if c.awaitsRules(d) {
+		d.makeTemporary()
+	}
 	c.refused.Store(true)
 	c.key.noteDenial(d.reason)
 	c.gate.refusals.WithLabelValues(d.reason).Inc()

@@ -21,19 +21,39 @@ func composed(repo string) string {
 	return norm.NFC.String(repo)
 }
 
+// repos returns the patterns that apply to the call. Only a token with several rules has other patterns for publishing than for reading.
+func (c *Caller) repos() *repository.Filter {
+	if c.rule.Needs&Publish != 0 {
+		return &c.key.publishes
+	}
+	return &c.key.reads
+}
+
+// RepoPatterns returns the patterns of a caller for which LimitsRepos is true.
+func (c *Caller) RepoPatterns() []string { return c.repos().Repos }
+
 // LimitsRepos reports whether the caller may publish to and read only some repositories.
-func (c *Caller) LimitsRepos() bool { return c.Key() != nil && len(c.key.repos.Repos) > 0 }
+func (c *Caller) LimitsRepos() bool { return c.Key() != nil && len(c.repos().Repos) > 0 }
 
 // Reaches reports whether the caller's patterns include a repository.
 func (c *Caller) Reaches(repo string) bool {
-	return !c.LimitsRepos() || c.key.repos.TakesRepo(composed(repo))
+	return !c.LimitsRepos() || c.repos().TakesRepo(composed(repo))
 }
 
 // RefuseRepo returns the refusal for a repository that the caller does not reach.
-func (c *Caller) RefuseRepo(repo string) *refuse.Refusal {
-	patterns := c.key.repos.Repos
-	return c.deny(denied(reasonRepository, "repo_id", "the key %s does not reach %.80q, only %.200s%s",
-		c.key.Name, repo, strings.Join(patterns, ", "), nearMiss(patterns, composed(wire.BaseRepo(repo)))))
+func (c *Caller) RefuseRepo(repo string) *refuse.Refusal { return c.refuseRepo(c.RepoPatterns(), repo) }
+
+// checkRepo refuses a repository that the patterns do not include.
+func (c *Caller) checkRepo(f *repository.Filter, repo string) error {
+	if len(f.Repos) > 0 && !f.TakesRepo(composed(repo)) {
+		return c.refuseRepo(f.Repos, repo)
+	}
+	return nil
+}
+
+func (c *Caller) refuseRepo(patterns []string, repo string) *refuse.Refusal {
+	return c.deny(denied(reasonRepository, "repo_id", "%s does not reach %.80q, only %.200s%s",
+		c.key.Title(), repo, strings.Join(patterns, ", "), nearMiss(patterns, composed(wire.BaseRepo(repo)))))
 }
 
 // nearMiss explains a name that looks as if patterns included it.
@@ -55,12 +75,15 @@ func nearMiss(patterns []string, name string) string {
 // for all repositories.
 func (c *Caller) CheckRead(repo string) error {
 	switch {
+	case c.Key() == nil:
+		return nil
 	case !c.Has(Read):
 		return c.deny(c.lacks(Read))
-	case repo == "" && c.LimitsRepos():
-		return c.deny(denied(reasonRepository, "repo_id", "the key %s reaches only %.200s: name one repository", c.key.Name, strings.Join(c.key.repos.Repos, ", ")))
-	case !c.Reaches(repo):
-		return c.RefuseRepo(repo)
+	case repo == "" && len(c.key.reads.Repos) > 0:
+		return c.deny(denied(reasonRepository, "repo_id", "%s reaches only %.200s: name one repository", c.key.Title(), strings.Join(c.key.reads.Repos, ", ")))
+	}
+	if err := c.checkRepo(&c.key.reads, repo); err != nil {
+		return err
 	}
 	c.countRead(repo)
 	return nil
@@ -69,13 +92,13 @@ func (c *Caller) CheckRead(repo string) error {
 // CheckNext checks that the caller may publish to the repository. It is for the follow-up packets that a worker attaches to a settlement.
 func (c *Caller) CheckNext(repo string) error {
 	switch {
+	case c.Key() == nil:
+		return nil
 	case !c.Has(Publish):
-		return c.deny(denied(reasonPermission, "next", "next packets need the permission publish, and the key %s has only %s",
-			c.key.Name, strings.Join(c.key.allow.Names(), ", ")))
-	case !c.Reaches(repo):
-		return c.RefuseRepo(repo)
+		return c.deny(denied(reasonPermission, "next", "next packets need the permission publish, and %s has only %s",
+			c.key.Title(), strings.Join(c.key.allow.Names(), ", ")))
 	}
-	return nil
+	return c.checkRepo(&c.key.publishes, repo)
 }
 
 // WorksFor reports whether the caller may work for a group.
@@ -87,8 +110,8 @@ func (c *Caller) WorksFor(group string) bool {
 func (c *Caller) CheckGroup(group string) error {
 	if !c.WorksFor(group) {
 		patterns := c.key.groups.Repos
-		return c.deny(denied(reasonGroup, "group", "the key %s has the permission work only for %.200s, not for %.80q%s",
-			c.key.Name, strings.Join(patterns, ", "), group, nearMiss(patterns, group)))
+		return c.deny(denied(reasonGroup, "group", "%s has the permission work only for %.200s, not for %.80q%s",
+			c.key.Title(), strings.Join(patterns, ", "), group, nearMiss(patterns, group)))
 	}
 	c.countRead(group)
 	return nil
@@ -96,11 +119,11 @@ func (c *Caller) CheckGroup(group string) error {
 
 // CheckReachesGroup refuses a call about a group, unless the caller reaches a repository that matches the group's patterns.
 func (c *Caller) CheckReachesGroup(group string, repos []string) error {
-	if !c.LimitsRepos() || repository.PatternsOverlap(c.key.repos.Repos, repos) {
+	if !c.LimitsRepos() || repository.PatternsOverlap(c.RepoPatterns(), repos) {
 		return nil
 	}
-	return c.deny(denied(reasonGroup, "group", "the key %s reaches only %.200s, and the group %.80q takes none of these repositories",
-		c.key.Name, strings.Join(c.key.repos.Repos, ", "), group))
+	return c.deny(denied(reasonGroup, "group", "%s reaches only %.200s, and the group %.80q takes none of these repositories",
+		c.key.Title(), strings.Join(c.RepoPatterns(), ", "), group))
 }
 
 // CheckCluster refuses a call that concerns the whole cluster, unless the caller's key does. The call's audit

@@ -3,7 +3,6 @@ package access
 import (
 	"context"
 	"crypto/cipher"
-	"crypto/rand"
 	"crypto/sha256"
 	"strings"
 
@@ -15,16 +14,13 @@ import (
 // signature, a node needs the key itself, and not just its hash. So the key is stored encrypted, with a secret that is derived from
 // the access key id. That id is random, and only its hash is stored. Neither the stored record nor the id alone reveals the key.
 
-const accessKeyIDPrefix = "WSAK"
-
 // IsAccessKeyID reports whether an access key id is meant for Waystation. A cluster that requires no keys ignores other ids.
-func IsAccessKeyID(id string) bool { return strings.HasPrefix(id, accessKeyIDPrefix) }
+func IsAccessKeyID(id string) bool { return strings.HasPrefix(id, apikey.AccessKeyIDPrefix) }
 
-// NewSigner returns a new access key id for a key, and what the cluster stores of the two.
-func NewSigner(key string) (accessKeyID string, _ *peerv1.StoredSigner) {
-	accessKeyID = accessKeyIDPrefix + rand.Text()
+// NewSigner returns what the cluster stores of a key and its access key id.
+func NewSigner(key, accessKeyID string) *peerv1.StoredSigner {
 	hash := sha256.Sum256([]byte(accessKeyID))
-	return accessKeyID, &peerv1.StoredSigner{IdHash: hash[:], SealedKey: signerCipher(accessKeyID).Seal(nil, nil, []byte(key), nil)}
+	return &peerv1.StoredSigner{IdHash: hash[:], SealedKey: signerCipher(accessKeyID).Seal(nil, nil, []byte(key), nil)}
 }
 
 func signerCipher(accessKeyID string) cipher.AEAD {
@@ -47,7 +43,7 @@ func (c *Caller) SigningKey(ctx context.Context, accessKeyID string) (key string
 		return "", c.deny(unauthenticated(reasonMalformed, "the access key id is a secret key, which was now sent unprotected: rotate that key, and give it as the secret access key"))
 	}
 	if !IsAccessKeyID(accessKeyID) {
-		return "", c.deny(unauthenticated(reasonMalformed, "this cluster requires a key, and its access key ids begin with %s: use the pair that `key create --sqs` prints", accessKeyIDPrefix))
+		return "", c.deny(unauthenticated(reasonMalformed, "this cluster requires a key, and its access key ids begin with %s: use the pair that `key create --sqs` prints", apikey.AccessKeyIDPrefix))
 	}
 	hash := sha256.Sum256([]byte(accessKeyID))
 	if c.gate.current().sealedKeys[hash] == nil {

@@ -5,7 +5,9 @@ import (
 	"context"
 	"crypto/sha256"
 	"log/slog"
+	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -36,6 +38,12 @@ type table struct {
 	lives    map[lifeID]*lifetime // of the valid secrets and keys, and of NoKey while that is admitted
 
 	sealedKeys map[[sha256.Size]byte][]byte // by the hash of the access key id; see signer.go
+
+	issuers map[string]*issuer // by URL
+	rules   map[string][]*Key  // by their issuer's URL; they are also in byID
+	holders holderCache
+	// rulesChanged is when this node last saw a rule appear, change or disappear.
+	rulesChanged time.Time
 }
 
 // secret is a key's current secret, or its previous secret after a rotation.
@@ -69,12 +77,15 @@ type builder struct {
 	*table
 	old *table
 	now time.Time
+	// regranted has the keys and rules that allow something else than in old. Their open calls end, and are admitted anew.
+	regranted map[KeyID]bool
 }
 
 func buildTable(old *table, v *meta.View, fileKey *apikey.Hash, flagRequires bool, logger *slog.Logger) *table {
-	b := builder{old: old, now: time.Now(), table: &table{
+	b := builder{old: old, now: time.Now(), regranted: map[KeyID]bool{}, table: &table{
 		revision: v.Access.Revision, fileKey: fileKey, byHash: map[apikey.Hash]secret{}, byTag: map[hashTag]apikey.Hash{}, byID: map[KeyID]*Key{},
 		webhooks: map[string][]*Key{}, limits: map[quota.AccountID]quota.Limits{}, lives: map[lifeID]*lifetime{}, sealedKeys: map[[sha256.Size]byte][]byte{},
+		issuers: map[string]*issuer{}, rules: map[string][]*Key{},
 	}}
 	for _, r := range v.Access.List {
 		if err := b.addRecord(r, v); err != nil { // it then admits nobody
@@ -82,13 +93,16 @@ func buildTable(old *table, v *meta.View, fileKey *apikey.Hash, flagRequires boo
 		}
 	}
 	b.addFileKey(v)
+	if b.rulesChanged = old.rulesChanged; !maps.EqualFunc(b.rules, old.rules, slices.Equal) { // an unchanged rule keeps its *Key
+		b.rulesChanged = b.now
+	}
 	if !b.required && !flagRequires {
-		b.keepAlive(lifeID{key: NoKey})
+		b.keepAlive(lifeID{key: NoKey}, NoKey)
 	}
 	for hash, s := range b.byHash {
 		b.byTag[tagOf(hash)] = hash
 		if s.fault(b.now) == nil {
-			b.keepAlive(lifeID{hash: hash})
+			b.keepAlive(lifeID{hash: hash}, s.key.ID)
 		}
 	}
 	return b.table
@@ -105,15 +119,21 @@ func (b *builder) addRecord(r *meta.AccessRecord, v *meta.View) (err error) {
 		err := proto.Unmarshal(r.Data, &limits)
 		b.limits[quota.AccountID{Namespace: id}] = quota.FromProto(&limits)
 		return err
+	case strings.HasPrefix(r.Name, IssuerPrefix):
+		return b.addIssuer(r)
 	}
 	k := b.old.byID[r.ID]
 	if was := k; was == nil || was.Record.Version != r.Version {
 		ns, _ := v.NamespaceByID(id)
-		if k, err = DecodeKey(r, ns.Name); k == nil || err != nil {
+		if k, err = DecodeKey(r, ns.Name); k == nil && err == nil {
+			k, err = DecodeRule(r, ns.Name)
+		}
+		if k == nil || err != nil {
 			return err
 		}
 		if was != nil {
 			k.use = was.use
+			b.regranted[k.ID] = !proto.Equal(k.Stored.GetGrant(), was.Stored.GetGrant()) || !proto.Equal(k.Stored.GetTrust(), was.Stored.GetTrust())
 		}
 	}
 	b.addKey(k)
@@ -127,17 +147,23 @@ func (b *builder) addKey(k *Key) {
 		b.limits[quota.AccountID{Key: k.ID}] = quota.FromProto(s.GetLimits())
 	}
 	if k.fault(false, b.now) == nil {
-		b.keepAlive(lifeID{key: k.ID})
+		b.keepAlive(lifeID{key: k.ID}, k.ID)
 		b.noteExpiry(s.GetExpiresMs())
 		b.noteExpiry(s.GetPreviousUntilMs())
+	}
+	if url := s.GetTrust().GetIssuer(); k.ofToken {
+		b.rules[url] = append(b.rules[url], k)
+		return
 	}
 	if s.GetGrant().GetWebhook() != "" {
 		repo := k.webhookRepository()
 		b.webhooks[repo] = append(b.webhooks[repo], k)
 		return
 	}
-	for _, former := range s.GetFormer() {
-		b.addSecret(former, secret{})
+	if k.Cluster && k.Name == AdminKeyName {
+		for _, former := range s.GetFormer() {
+			b.addSecret(former, secret{})
+		}
 	}
 	b.addSecret(s.GetPrevious(), secret{k, true})
 	b.addSecret(s.GetSecret(), secret{k, false})
@@ -182,9 +208,9 @@ func (b *builder) noteExpiry(unixMs int64) {
 	}
 }
 
-func (b *builder) keepAlive(id lifeID) {
+func (b *builder) keepAlive(id lifeID, of KeyID) {
 	life := b.old.lives[id]
-	if life == nil {
+	if life == nil || b.regranted[of] {
 		life = &lifetime{}
 		life.ctx, life.end = context.WithCancelCause(context.Background())
 	}
@@ -196,10 +222,19 @@ var errReplaced = &refuse.Refusal{
 	Code: refuse.CodeUnavailable, RetryAfter: refuse.RetrySoon, Message: "the secret with which this call began has been replaced; call again with the new one",
 }
 
+// errRegranted ends a call whose permissions have changed. The client's next call gets the exact refusal, if there is one.
+var errRegranted = &refuse.Refusal{
+	Code: refuse.CodeUnavailable, RetryAfter: refuse.RetrySoon, Message: "the key or rule that admitted this call has changed or was deleted; call again",
+}
+
 // endLives ends the lifetimes of old that t has not kept.
 func (t *table) endLives(old *table, now time.Time) {
 	for id, life := range old.lives {
-		if t.lives[id] == nil {
+		switch was := old.byID[id.key]; {
+		case t.lives[id] == life:
+		case t.lives[id] != nil, was != nil && was.ofToken: // another rule may still accept the token
+			life.end(errRegranted)
+		default:
 			life.end(t.whyEnded(id, now))
 		}
 	}
@@ -226,4 +261,21 @@ func (t *table) whyEnded(id lifeID, now time.Time) *refuse.Refusal {
 // isVoid reports whether a hash is that of an earlier key of --admin-key-file.
 func isVoid(stored *peerv1.StoredKey, hash apikey.Hash) bool {
 	return slices.ContainsFunc(stored.GetFormer(), func(h []byte) bool { return bytes.Equal(h, hash[:]) })
+}
+
+// SecretTaken reports whether a new secret or access key id, given by their hashes, could be mistaken for those of another key than own.
+// Whoever knows a hash could otherwise declare it, and take over or lock out the key's callers.
+func (g *Gate) SecretTaken(hash apikey.Hash, signer *peerv1.StoredSigner, own KeyID) bool {
+	t := g.current()
+	if other, known := t.byTag[tagOf(hash)]; known && (t.byHash[other].key == nil || t.byHash[other].key.ID != own) {
+		return true
+	}
+	for _, k := range t.byID {
+		for _, other := range []*peerv1.StoredSigner{k.Stored.GetSigner(), k.Stored.GetPreviousSigner()} {
+			if k.ID != own && signer != nil && bytes.Equal(other.GetIdHash(), signer.GetIdHash()) {
+				return true
+			}
+		}
+	}
+	return false
 }

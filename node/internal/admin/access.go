@@ -7,7 +7,9 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/waystation/waystation/cluster/meta"
+	"github.com/waystation/waystation/internal/protocol/apikey"
 	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
+	"github.com/waystation/waystation/node/internal/access"
 	"github.com/waystation/waystation/node/internal/member/peers"
 )
 
@@ -34,6 +36,16 @@ func (x *Access) PutAccess(ctx context.Context, p meta.PutAccess) (revision uint
 // AllowSigners implements keys.Cluster.
 func (x *Access) AllowSigners(ctx context.Context) error {
 	return x.admin.raiseClusterLevel(ctx, meta.FeatureQueues, "a key for SQS")
+}
+
+// AllowDeclarations implements keys.Cluster.
+func (x *Access) AllowDeclarations(ctx context.Context) error {
+	return x.admin.raiseClusterLevel(ctx, meta.FeatureProgress, "an issuer, a rule or a declared key")
+}
+
+// SecretTaken implements keys.Cluster.
+func (x *Access) SecretTaken(hash apikey.Hash, signer *peerv1.StoredSigner, own access.KeyID) bool {
+	return x.admin.Gate.SecretTaken(hash, signer, own)
 }
 
 // NoteAccessUse implements access.Cluster.

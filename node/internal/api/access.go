@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/peer"
 
 	"github.com/waystation/waystation/actors/refuse"
+	"github.com/waystation/waystation/internal/protocol/apikey"
 	"github.com/waystation/waystation/internal/protocol/externalscaler"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	"github.com/waystation/waystation/internal/protocol/nsmeta"
@@ -40,6 +41,9 @@ func NewCaller(g *access.Gate, rule *access.Rule, local net.Addr, forwardedFor [
 // Enter admits an authenticated caller to its namespace, and returns the call's context. The argument `named` holds the values of the
 // namespace header. For a cluster-wide call, an unknown namespace is not an error. c may be nil if the call names no namespace.
 func (c *Calls) Enter(ctx context.Context, caller *access.Caller, named []string, clusterWide bool) (_ context.Context, err error) {
+	if err := caller.ChooseKey(named); err != nil {
+		return ctx, err
+	}
 	if caller.Confined() { // before any lookup, which would show what other namespaces exist
 		ref, err := caller.OwnNamespace(named...)
 		if err != nil {
@@ -122,6 +126,9 @@ func (c *Calls) admitGRPC(ctx context.Context, rule *access.Rule, credentials cr
 	}
 	authorization, namespaces := credentials(ctx)
 	if caller != nil {
+		if metadata.ValueFromIncomingContext(ctx, apikey.RenewsMetadataKey) != nil {
+			caller.RenewsToken()
+		}
 		if err := caller.Identify(ctx, authorization); err != nil {
 			return ctx, caller, err
 		}

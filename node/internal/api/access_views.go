@@ -132,16 +132,32 @@ func (s managedService) GetNamespace(ctx context.Context, q *waystationv1.GetNam
 	return s.management.GetNamespace(ctx, q)
 }
 
-// ListNamespaces returns the namespaces, sorted by name. A key limited to one namespace sees only that namespace.
+// ListNamespaces returns the namespaces, sorted by name. A confined caller sees only those that it may use.
 func (s managedService) ListNamespaces(ctx context.Context, q *waystationv1.ListNamespacesRequest) (*waystationv1.ListNamespacesResponse, error) {
-	if !access.FromContext(ctx).Confined() {
+	caller, out := access.FromContext(ctx), &waystationv1.ListNamespacesResponse{}
+	if !caller.Confined() {
 		return s.management.ListNamespaces(ctx, q)
 	}
-	if !strings.HasPrefix(namespace.FromContext(ctx).Name, q.GetPrefix()) {
-		return &waystationv1.ListNamespacesResponse{}, nil
+	for _, name := range caller.Namespaces() {
+		if !strings.HasPrefix(name, q.GetPrefix()) {
+			continue
+		}
+		own, err := s.management.GetNamespace(ctx, &waystationv1.GetNamespaceRequest{Name: name})
+		if err != nil {
+			return nil, err
+		}
+		out.Namespaces = append(out.Namespaces, own.GetNamespace())
 	}
-	own, err := s.management.GetNamespace(ctx, &waystationv1.GetNamespaceRequest{Name: namespace.FromContext(ctx).Name})
-	return &waystationv1.ListNamespacesResponse{Namespaces: []*waystationv1.Namespace{own.GetNamespace()}}, err
+	return out, nil
+}
+
+// ListSignIns returns the issuers at which people can sign in.
+func (c *Calls) ListSignIns(context.Context, *waystationv1.ListSignInsRequest) (_ *waystationv1.ListSignInsResponse, err error) {
+	out := &waystationv1.ListSignInsResponse{}
+	if c.gate != nil {
+		out.Options, err = c.gate.SignInOptions()
+	}
+	return out, err
 }
 
 // ListAudit returns a page of audit records.
@@ -161,7 +177,7 @@ func (c *Calls) ListGroups(ctx context.Context, q *waystationv1.ListGroupsReques
 	}
 	if c.management != nil && (q.GetCounts() || SelectsGroupsPage(q)) {
 		if caller := access.FromContext(ctx); q.GetCounts() && !caller.Has(access.Monitor|access.Work) {
-			return nil, caller.Deny("counts", "need the permission monitor, which the key %s lacks", caller.Key().Name)
+			return nil, caller.Deny("counts", "need the permission monitor, which %s lacks", caller.Key().Title())
 		}
 		resp, err := c.management.ListGroups(ctx, q)
 		if err == nil && !SelectsGroupsPage(q) { // a paged response already contains only the visible groups

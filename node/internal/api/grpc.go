@@ -55,6 +55,8 @@ func (g *GRPC) Register(r grpc.ServiceRegistrar) {
 			handler = g.unary(call)
 		}
 		switch handler = g.calls.admitStream("/"+desc.ServiceName+"/"+call.Name, headerCredentials, handler); {
+		case call.Name == "ListSignIns":
+			handler = g.listSignIns
 		case call.Method.IsStreamingClient():
 		case call.Name == "Publish", call.Name == "Call":
 			handler = g.publishPermits.limitHandler(handler)
@@ -94,6 +96,15 @@ func encoded[Q proto.Message](call func(context.Context, Q) (*codec.Raw, error))
 		}
 		return stream.SendMsg(response)
 	}
+}
+
+// listSignIns serves ListSignIns to anybody. It does not read the request, which is empty, because a stranger could send a large one.
+func (g *GRPC) listSignIns(_ any, stream grpc.ServerStream) error {
+	response, err := g.calls.ListSignIns(stream.Context(), nil)
+	if err != nil {
+		return GRPCError(err)
+	}
+	return stream.SendMsg(response)
 }
 
 // pull serves Pull. Its packets count as handed out once gRPC has accepted the response.

@@ -192,12 +192,16 @@ func TestEveryMethodIsRegisteredAndReadsUnderItsPermit(t *testing.T) {
 			name := string(m.Name())
 			desc := registered[name]
 			testkit.Equal(t, name, []any{len(registered), desc.Handler != nil, desc.ClientStreams, desc.ServerStreams}, []any{methods.Len(), true, m.IsStreamingClient(), true})
-			want, ok := map[string][]int{"Publish": {1, 0}, "Call": {1, 0}, "PublishStream": {0, 0}, "Work": {0, 0}}[name]
+			want, ok := map[string][]int{"Publish": {1, 0}, "Call": {1, 0}, "PublishStream": {0, 0}, "Work": {0, 0}, "ListSignIns": {0, 0}}[name]
 			if !ok {
 				want = []int{0, 1}
 			}
 			s := startStream(t, g, desc.Handler)
 			testkit.Equal(t, name+": permits for packets and for other requests", []int{len(g.publishPermits.taken), len(g.otherPermits.taken)}, want)
+			if name == "ListSignIns" { // anybody may call it, so it answers without reading a request
+				testkit.Equal(t, "error of "+name, s.err, nil)
+				return
+			}
 			s.requests <- []byte{0xff}
 			synctest.Wait()
 			testkit.Equal(t, name+": status of an undecodable request", status.Code(s.err), codes.InvalidArgument)

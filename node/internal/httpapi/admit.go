@@ -60,7 +60,7 @@ func (h *Handler) serveAdmitted(w http.ResponseWriter, r *http.Request, m *pathE
 	return err
 }
 
-// admit adds the caller and the namespace to the context. It removes the namespace and console headers, so they do not become packet fields.
+// admit adds the caller and the namespace to the context. It removes the headers that it has read, so they do not become packet fields.
 func (h *Handler) admit(w http.ResponseWriter, r *http.Request, caller *access.Caller, m *pathEndpoints, rule *access.Rule, p requestParams) (*http.Request, error) {
 	named := r.Header[namespace.Header]
 	switch {
@@ -83,10 +83,13 @@ func (h *Handler) admit(w http.ResponseWriter, r *http.Request, caller *access.C
 	if err != nil {
 		return nil, err
 	}
-	if r = r.WithContext(ctx); r.Header[namespace.Header] != nil || isFromConsole(r) {
+	if r = r.WithContext(ctx); r.Header[namespace.Header] != nil || isFromConsole(r) || r.Header[apikey.RenewsHeader] != nil {
 		r.Header = r.Header.Clone()
 		delete(r.Header, namespace.Header)
-		delete(r.Header, consoleHeader)
+		delete(r.Header, apikey.RenewsHeader)
+		if !isRoute(p.route, "BeginSignIn") && !isRoute(p.route, "SignOut") { // these have no caller, and check it themselves
+			delete(r.Header, consoleHeader)
+		}
 	}
 	return r, nil
 }
@@ -100,8 +103,19 @@ func (h *Handler) identify(w http.ResponseWriter, r *http.Request, caller *acces
 	if isRoute(p.route, "SignIn") {
 		return caller.IdentifyToSignIn(r.Context(), authorization)
 	}
-	if token := h.sessionToken(r); token != "" && !isRoute(p.route, "ServeMCP") {
-		return h.identifySession(w, r, caller, p.route, token)
+	if isRoute(p.route, "FinishSignIn") {
+		return h.identifyByCode(w, r, caller)
+	}
+	if h.usesCookies(r) && !isRoute(p.route, "ServeMCP") {
+		if token := cookieValue(r, h.cfg.Gate.SessionCookie()); token != "" {
+			return h.identifySession(w, r, caller, p.route, token)
+		}
+		if tokens := h.sessionTokens(r); tokens.ID != "" {
+			return h.identifyTokenSession(w, r, caller, p.route, tokens)
+		}
+	}
+	if r.Header[apikey.RenewsHeader] != nil {
+		caller.RenewsToken()
 	}
 	if !isWebhook || access.HasKey(authorization) {
 		return caller.Identify(r.Context(), authorization)
@@ -113,6 +127,9 @@ func (h *Handler) identify(w http.ResponseWriter, r *http.Request, caller *acces
 			return err
 		}
 		keys = h.cfg.Gate.WebhookKeys(ns, repo)
+	}
+	if len(keys) == 0 && h.cfg.Gate.HasToken(authorization) {
+		return caller.Identify(r.Context(), authorization)
 	}
 	if len(keys) == 0 {
 		return withWebhookHint(caller.Identify(r.Context(), nil))

@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"errors"
+	"math"
 	"net"
 	"net/http"
 	"strings"
@@ -11,7 +12,7 @@ import (
 
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/internal/protocol/apispec"
-	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
+	"github.com/waystation/waystation/internal/protocol/openid"
 	"github.com/waystation/waystation/node/config"
 	"github.com/waystation/waystation/node/internal/access"
 	"github.com/waystation/waystation/node/internal/access/edge"
@@ -52,17 +53,17 @@ func connOf(r *http.Request) *edge.Conn {
 	return edge.Of(local)
 }
 
-// sessionToken returns the request's console session token, or "". A key in the Authorization header takes precedence.
-// Other credentials in that header are ignored, because they may be meant for a proxy.
-func (h *Handler) sessionToken(r *http.Request) string {
-	if !isFromConsole(r) || h.calls == nil || access.HasKey(r.Header["Authorization"]) {
-		return ""
+// usesCookies reports whether the request's cookies count. A key in the Authorization header takes precedence.
+// Other credentials in that header do not, because they may be meant for a proxy.
+func (h *Handler) usesCookies(r *http.Request) bool {
+	return isFromConsole(r) && h.calls != nil && !access.HasKey(r.Header["Authorization"])
+}
+
+func cookieValue(r *http.Request, name string) string {
+	if cookie, err := r.Cookie(name); err == nil {
+		return cookie.Value
 	}
-	cookie, err := r.Cookie(h.cfg.Gate.SessionCookie())
-	if err != nil {
-		return ""
-	}
-	return cookie.Value
+	return ""
 }
 
 // identifySession authenticates a browser by its session cookie. An invalid cookie is deleted; otherwise it would lock the user out even if
@@ -72,10 +73,15 @@ func (h *Handler) identifySession(w http.ResponseWriter, r *http.Request, caller
 		return err
 	}
 	err := caller.IdentifySession(r.Context(), token)
-	if refusal, ok := errors.AsType[*refuse.Refusal](err); ok && refusal.Code == refuse.CodeUnauthenticated && isRoute(route, "GetConsoleSession") {
-		h.setCookie(w, r, "", -1)
+	if endsSession(route, err) {
+		setCookie(w, r, h.cfg.Gate.SessionCookie(), "", -1)
 	}
 	return err
+}
+
+func endsSession(route *apispec.Route, err error) bool {
+	refusal, ok := errors.AsType[*refuse.Refusal](err)
+	return ok && refusal.Code == refuse.CodeUnauthenticated && isRoute(route, "GetConsoleSession")
 }
 
 func isRoute(route *apispec.Route, name string) bool { return route != nil && route.Name == name }
@@ -90,20 +96,23 @@ func (h *Handler) ifConsole(handle httpHandler) httpHandler {
 
 func (h *Handler) signIn(w http.ResponseWriter, r *http.Request, p requestParams) error {
 	token := access.FromContext(r.Context()).SignIn(r.Header["Authorization"])
-	h.setCookie(w, r, token, int(access.SessionLifetime/time.Second))
+	setCookie(w, r, h.cfg.Gate.SessionCookie(), token, access.SessionLifetime)
+	h.setSessionTokens(w, r, openid.Tokens{})
 	return h.consoleSession(w, r, p)
 }
 
 func (h *Handler) signOut(w http.ResponseWriter, r *http.Request, _ requestParams) error {
-	h.setCookie(w, r, "", -1)
+	setCookie(w, r, h.cfg.Gate.SessionCookie(), "", -1)
+	h.endTokenSession(w, r)
 	w.WriteHeader(http.StatusNoContent)
 	return nil
 }
 
-// setCookie sets the session cookie without a path. The browser then limits the cookie to /v1, including any path prefix of a proxy.
-func (h *Handler) setCookie(w http.ResponseWriter, r *http.Request, token string, maxAgeSeconds int) {
+// setCookie sets a cookie without a path. The browser then limits the cookie to the route's folder, including any path prefix of a proxy.
+// A negative lifetime deletes the cookie.
+func setCookie(w http.ResponseWriter, r *http.Request, name, value string, lifetime time.Duration) {
 	http.SetCookie(w, &http.Cookie{
-		Name: h.cfg.Gate.SessionCookie(), Value: token, MaxAge: maxAgeSeconds, HttpOnly: true, SameSite: http.SameSiteStrictMode, Secure: browserUsesTLS(r),
+		Name: name, Value: value, MaxAge: int(math.Floor(lifetime.Seconds())), HttpOnly: true, SameSite: http.SameSiteStrictMode, Secure: browserUsesTLS(r),
 	})
 }
 
@@ -123,13 +132,9 @@ func clientUsesTLS(r *http.Request) bool {
 
 func (h *Handler) consoleSession(w http.ResponseWriter, r *http.Request, _ requestParams) error {
 	caller := access.FromContext(r.Context())
-	out := &waystationv1.ConsoleSession{
-		Allow: caller.Permissions().Names(), KeysRequired: h.cfg.Gate.Required(),
-		Cluster: h.cfg.Cluster, Node: h.cfg.Node, Version: config.Version(), Now: timestamppb.Now(), TraceUrl: h.cfg.TraceURL,
-	}
-	if k := caller.Key(); k != nil {
-		out.Key, out.Namespace, out.Repos, out.Groups = k.Name, k.Namespace.Name, k.Stored.GetGrant().GetRepos(), k.Stored.GetGrant().GetGroups()
-	}
+	out := caller.Rights()
+	out.KeysRequired, out.Cluster, out.Node = h.cfg.Gate.Required(), h.cfg.Cluster, h.cfg.Node
+	out.Version, out.Now, out.TraceUrl = config.Version(), timestamppb.Now(), h.cfg.TraceURL
 	if end := caller.SessionEnd(); !end.IsZero() {
 		out.ExpiresAt = timestamppb.New(end.Truncate(time.Second))
 	}

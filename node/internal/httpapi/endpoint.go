@@ -81,7 +81,7 @@ func (h *Handler) checkRequest(w http.ResponseWriter, r *http.Request, e *endpoi
 	}
 	if e.reads != readsPacket {
 		for name := range r.Header {
-			if strings.HasPrefix(name, headerPrefix) && !slices.Contains(e.headers, name) {
+			if strings.HasPrefix(name, headerPrefix) && name != consoleHeader && !slices.Contains(e.headers, name) {
 				return nil, refuse.Invalid(name, "is not read by this call: the packets' fields are in the JSON body")
 			}
 		}

@@ -155,7 +155,7 @@ func (x *protocolRequest) identify(signature plug.Signature) error {
 			return err
 		}
 		x.authorization = []string{"Bearer " + key}
-	case signature == nil && access.HasKey(header):
+	case signature == nil && (access.HasKey(header) || x.h.cfg.Gate.HasToken(header)):
 		x.authorization = header
 	}
 	err := x.caller.Identify(ctx, x.authorization)

@@ -64,6 +64,7 @@ func (h *Handler) ownHandlers() map[string]httpHandler {
 		"CheckHealth": h.healthz, "CheckReadiness": h.readyz, "GetMetrics": h.metrics, "GetGroupMetrics": h.groupMetrics, "GetOpenAPI": h.openAPI,
 		"ListMetricsTargets": h.metricsTargets,
 		"GetConsoleSession":  h.ifConsole(h.consoleSession), "SignIn": h.ifConsole(h.signIn), "SignOut": h.ifConsole(h.signOut),
+		"BeginSignIn": h.ifConsole(h.beginSignIn), "FinishSignIn": h.ifConsole(h.consoleSession),
 	}
 }
 

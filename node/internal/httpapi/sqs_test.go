@@ -242,7 +242,8 @@ func newSigningKey(gate *apitest.Gate) (pair credentials.Credentials, revoke fun
 	pair.SecretAccessKey = apikey.New()
 	hash, record := apikey.HashOf(pair.SecretAccessKey), access.RecordName(namespace.Default, false, "k")
 	stored := &peerv1.StoredKey{Secret: hash[:], Grant: &waystationv1.Grant{Allow: []string{"publish"}, Repos: []string{"*", "!other"}, Sqs: true}}
-	pair.AccessKeyID, stored.Signer = access.NewSigner(pair.SecretAccessKey)
+	pair.AccessKeyID = apikey.NewAccessKeyID()
+	stored.Signer = access.NewSigner(pair.SecretAccessKey, pair.AccessKeyID)
 	gate.Put(record, stored)
 	return pair, func() {
 		stored.RevokedMs = time.Now().UnixMilli()

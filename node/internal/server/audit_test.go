@@ -69,11 +69,18 @@ func changesOfATeam(mark string) []auditedChange {
 		},
 		{"UpdateKey", `{"name":"k","limits":{"requests":7}}`, "POST /v1/keys/k", `{"limits":{"requests":7}}`, `{"name":"k","limits":{"requests":"7"}}`, "ok"},
 		{"RotateKey", `{"name":"k","webhook_secret":"` + auditedSecret + `2"}`, "POST /v1/keys/k/rotate", `{"webhook_secret":"` + auditedSecret + `2"}`, `{"name":"k"}`, "ok"},
+		{
+			"PutKey", `{"name":"d","grant":{"repos":["b"],"webhook":"github"},"secret":"` + auditedSecret + `"}`,
+			"POST /v1/keys/d/put", `{"repos":["b"],"webhook":"github","secret":"` + auditedSecret + `"}`, `{"name":"d","grant":{"repos":["b"],"webhook":"github"}}`, "ok",
+		},
 		{"RevokeKey", `{"name":"k"}`, "DELETE /v1/keys/k", "", `{"name":"k"}`, "ok"},
 	}
 }
 
 func changesOfAnOperator() []auditedChange {
+	const issuer = `"url":"https://issuer.invalid","keys":"{\"keys\":[{\"kty\":\"OKP\",\"crv\":\"Ed25519\",\"x\":\"11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo\"}]}"`
+	const trust = `"issuer":"i","audiences":["w"],"claims":[{"name":"sub","values":["a"]}]`
+	const rule = `{"name":"r","cluster":true,"trust":{` + trust + `},"grant":{"allow":["monitor"]}}`
 	return []auditedChange{
 		{"CreateNamespace", `{"name":"x","settings":{}}`, "POST /v1/namespaces", `{"name":"x"}`, `{"name":"x","settings":{}}`, "ok"},
 		{
@@ -86,6 +93,10 @@ func changesOfAnOperator() []auditedChange {
 			`{"name":"m","cluster":true,"grant":{"allow":["monitor"]}}`, "ok",
 		},
 		{"RevokeKey", `{"name":"m","cluster":true}`, "DELETE /v1/keys/m?cluster=true", "", `{"name":"m","cluster":true}`, "ok"},
+		{"PutIssuer", `{"name":"i","settings":{` + issuer + `}}`, "POST /v1/issuers/i", "{" + issuer + "}", `{"name":"i","settings":{"url":"https://issuer.invalid"}}`, "ok"},
+		{"PutRule", rule, "POST /v1/rules/r?cluster=true", "{" + trust + `,"allow":["monitor"]}`, rule, "ok"},
+		{"DeleteRule", `{"name":"r","cluster":true}`, "DELETE /v1/rules/r?cluster=true", "", `{"name":"r","cluster":true}`, "ok"},
+		{"DeleteIssuer", `{"name":"i"}`, "DELETE /v1/issuers/i", "", `{"name":"i"}`, "ok"},
 		{"RequireKeys", `{}`, "", "", `{}`, "ok"},
 		{"RecordBackup", `{"started_at":"2026-01-01T00:00:00Z"}`, "", "", `{"started_at":"2026-01-01T00:00:00Z"}`, "ok"},
 		{"PreferZones", `{"zones":["a","b"]}`, "POST /v1/zones/prefer", `{"zones":["a","b"]}`, `{"zones":["a","b"]}`, "ok"},

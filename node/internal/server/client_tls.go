@@ -44,7 +44,9 @@ func loadClientTLS(cfg *config.Config, now time.Time) (*edge.TLSFiles, error) {
 	if err != nil {
 		return nil, cfg.SettingError("tls-cert", s.TLSCert, err)
 	}
-	files := &edge.TLSFiles{Certificate: cert, ChainExpiry: pemfile.Expiry(chainOf(&cert))}
+	files := &edge.TLSFiles{
+		Certificate: cert, ChainExpiry: pemfile.Expiry(chainOf(&cert)), OnlyTLS13: cfg.Security.TLSMinVersion == "1.3", LegacySuites: cfg.Security.TLSLegacySuites,
+	}
 	if s.TLSClientCA == "" {
 		return files, nil
 	}

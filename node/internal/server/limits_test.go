@@ -92,7 +92,7 @@ func limitsApply(nodes [3]*node, limits string, want *waystationv1.Limits) {
 	if limits != "" {
 		limits = "limits: " + limits + ", "
 	}
-	file, err := apply.Parse("limits.yaml", []byte("namespaces: {team: {"+limits+"groups: {ci: {}}}}"), nil)
+	file, err := apply.Parse("limits.yaml", []byte("namespaces: {team: {"+limits+"groups: {ci: {}}}}"), apply.Sources{})
 	testkit.NoError(n.t, err)
 	var plan *apply.Plan
 	await(n.t, "a plan without changes", func() bool {

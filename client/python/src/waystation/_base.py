@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import os
 import ssl
-from collections.abc import Coroutine, Iterable, Mapping, Sequence
+from collections.abc import Callable, Coroutine, Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
 from . import _results, _runtime
@@ -35,6 +35,7 @@ class BaseClient:
         *,
         key: str | None = None,
         key_file: StrPath | None = None,
+        token: Callable[[], str] | None = None,
         namespace: str | None = None,
         tls: bool | TLS | ssl.SSLContext | None = None,
         producer: str | None = None,
@@ -50,6 +51,9 @@ class BaseClient:
         address: the HTTP addresses of nodes, as a list or separated by commas. The default is WAYSTATION_ADDR, or else
             127.0.0.1:7401. The client finds the other nodes by itself.
         key, key_file: the default is WAYSTATION_KEY or WAYSTATION_KEY_FILE. The client rereads the file regularly.
+            Both may have a token of an OpenID Connect provider instead of a key.
+        token: a function that returns such a token. It is called now, and then on another thread at most once a
+            second, so it should cache its token.
         namespace: the default is WAYSTATION_NAMESPACE, or else the key's namespace.
         tls: the default comes from WAYSTATION_TLS*. TLS is used for https://, and to send a key to another host.
         producer: a stable name. After this client's first publish, the cluster refuses packets from earlier processes
@@ -61,7 +65,7 @@ class BaseClient:
         tracing: pass an OpenTelemetry TracerProvider to create spans, or True to use the global provider. The package
             must be installed with the extra `otel`.
         """
-        settings = Settings(address, key=key, key_file=key_file, namespace=namespace, tls=tls)
+        settings = Settings(address, key=key, key_file=key_file, token=token, namespace=namespace, tls=tls)
         if compression:
             compressor(compression)
         if not isinstance(wire_compression, bool | None):

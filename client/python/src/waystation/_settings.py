@@ -8,11 +8,12 @@ import os
 import re
 import ssl
 import time
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
 from ._errors import InvalidArgumentError
+from ._tokens import Tokens
 
 StrPath = str | os.PathLike[str]
 
@@ -42,6 +43,7 @@ class Settings:
         *,
         key: str | None = None,
         key_file: StrPath | None = None,
+        token: Callable[[], str] | None = None,
         namespace: str | None = None,
         tls: bool | TLS | ssl.SSLContext | None = None,
     ) -> None:
@@ -54,7 +56,12 @@ class Settings:
             remedy = "use lower-case letters, digits, '-', '_' or '.', and begin with a letter or digit"
             raise InvalidArgumentError(f"{self.namespace!r} is not valid: {remedy}", field="namespace")
 
-        if key is None and key_file is None:
+        if token is not None and (key or key_file):
+            raise InvalidArgumentError("both a key and a function for tokens are set: remove one", field="token")
+        self.tokens = None if token is None else Tokens(token, _check_key)
+        if self.tokens:
+            key = self.tokens.current
+        elif key is None and key_file is None:
             key, key_file = os.environ.get("WAYSTATION_KEY"), os.environ.get("WAYSTATION_KEY_FILE")
         if key and key_file:
             raise InvalidArgumentError("both a key and a key file are set: remove one", field="key")
@@ -79,7 +86,10 @@ class Settings:
             if os.path.isfile(self._key_file):  # a pipe can be read only once
                 with contextlib.suppress(InvalidArgumentError):  # keep the old key while the file is being replaced
                     self._key = _read_key(self._key_file)
-        headers = {"Authorization": "Bearer " + self._key} if self._key else {}
+        key = self.tokens.current if self.tokens else self._key
+        headers = {"Authorization": "Bearer " + key} if key else {}
+        if key.startswith("e") and (self.tokens or self._key_file):  # a token: a refusal may pass with the next one
+            headers["Waystation-Token-Renews"] = "true"
         if self.namespace:
             headers["Waystation-Namespace"] = self.namespace
         return headers

@@ -233,6 +233,8 @@ class Transport:
         return response.status, time.monotonic() - began
 
     async def _send(self, address: str, method: str, path: str, body: bytes, headers: Mapping[str, str]) -> Connection:
+        if self.settings.tokens:
+            await self.settings.tokens.refresh()
         fields = {"Host": address, **self.settings.headers(), **headers}
         if method == "POST" or body:
             fields["Content-Length"] = str(len(body))

@@ -2392,6 +2392,146 @@ class Key(TypedDict):
     """PreviousUntil is set while the secret from before a rotation is still valid."""
 
 
+class PutKeyResponse(TypedDict):
+    """An object of the API."""
+    key: NotRequired[Key]
+    previous: NotRequired[Key]
+    """Previous is the key before the call. It is absent if the key is new."""
+    secret_changed: bool
+    unconfirmed: list[str]
+
+
+class PutIssuerResponse(TypedDict):
+    """An object of the API."""
+    issuer: NotRequired[Issuer]
+    previous: NotRequired[Issuer]
+    """Previous is the issuer before the call. It is absent if the issuer is new."""
+    secret_changed: bool
+    unconfirmed: list[str]
+
+
+class Issuer(TypedDict):
+    """Issuer is a provider whose tokens the rules may accept."""
+    name: str
+    url: str
+    """URL is the claim iss of its tokens. It begins with https://, unless its host is a loopback address."""
+    client_id: NotRequired[str]
+    """ClientID lets people sign in. It is the id under which the issuer knows the console and the command line."""
+    client_secret: NotRequired[str]
+    """ClientSecret is for an issuer that requires one from the console. It is never returned."""
+    terminal_client_id: NotRequired[str]
+    """TerminalClientID is a client without a secret, for `waystation login`. The default is client_id, if that
+    has no secret."""
+    scopes: NotRequired[list[str]]
+    """Scopes are requested at a sign-in, in addition to openid, profile and email."""
+    ca: NotRequired[str]
+    """CA has the PEM certificates to trust for the issuer, instead of the system's."""
+    keys: NotRequired[str]
+    """Keys is the issuer's JSON Web Key Set. If it is set, the nodes never contact the issuer."""
+    has_client_secret: bool
+    key_ids: list[str]
+    """KeyIDs are the ids of the signing keys that the cluster has stored."""
+
+
+class DeleteIssuerResponse(TypedDict):
+    """An object of the API."""
+
+
+class ListIssuersResponse(TypedDict):
+    """An object of the API."""
+    issuers: list[Issuer]
+
+
+class ListSignInsResponse(TypedDict):
+    """An object of the API."""
+    options: list[SignInOption]
+
+
+class SignInOption(TypedDict):
+    """SignInOption has what a client needs to sign in at an issuer. None of it is secret."""
+    issuer: str
+    """Issuer is the issuer's name."""
+    client_id: str
+    """ClientID is for a terminal. It is empty if only the console can sign in."""
+    scopes: list[str]
+    endpoints: NotRequired[IssuerEndpoints]
+    ca: NotRequired[str]
+    """CA is as in IssuerSettings."""
+
+
+class IssuerEndpoints(TypedDict):
+    """IssuerEndpoints are URLs from an issuer's discovery document."""
+    authorization: str
+    token: str
+    device: NotRequired[str]
+    revocation: NotRequired[str]
+
+
+class PutRuleResponse(TypedDict):
+    """An object of the API."""
+    rule: NotRequired[Rule]
+    previous: NotRequired[Rule]
+    """Previous is the rule before the call. It is absent if the rule is new."""
+    unconfirmed: list[str]
+
+
+class Rule(TypedDict):
+    """Rule gives permissions to the holders of certain tokens."""
+    name: str
+    namespace: str
+    """Namespace is empty for a rule of the whole cluster."""
+    issuer: str
+    """Issuer is an issuer's URL. A request may also give its name."""
+    audiences: list[str]
+    """Audiences must include one value of the token's claim aud."""
+    claims: list[ClaimMatch]
+    """Claims must all match."""
+    allow: list[str]
+    """Allow lists permissions: publish, work, read, monitor or admin. Admin includes the others."""
+    repos: NotRequired[list[str]]
+    """Repos limits publish and read to these repositories, with the patterns of GroupSettings.repos."""
+    groups: NotRequired[list[str]]
+    """Groups names the groups for work, with the same kind of patterns. Work requires it."""
+    webhook: NotRequired[str]
+    """Webhook is github, gitlab, stripe or standard for a key whose secret signs that provider's webhooks. Such
+    a key publishes to one repository."""
+    sqs: NotRequired[bool]
+    """If `sqs` is true, the key also has an access key id, so that clients of SQS can sign requests with it."""
+    created_at: NotRequired[datetime]
+    created_by: NotRequired[str]
+
+
+class ClaimMatch(TypedDict):
+    """ClaimMatch is a condition on one claim of a token."""
+    name: str
+    """Name is the claim's name. Dots lead into objects, as in realm_access.roles."""
+    values: list[str]
+    """Values are exact texts, or prefixes that end in *. One must match the claim, or an item of it if it is a
+    list."""
+
+
+class ClaimMatchInput(TypedDict):
+    """ClaimMatch is a condition on one claim of a token."""
+    name: NotRequired[str]
+    """Name is the claim's name. Dots lead into objects, as in realm_access.roles."""
+    values: NotRequired[Sequence[str]]
+    """Values are exact texts, or prefixes that end in *. One must match the claim, or an item of it if it is a
+    list."""
+
+
+class DeleteRuleResponse(TypedDict):
+    """An object of the API."""
+    deleted: bool
+    """Deleted is false if there was no such rule."""
+    unconfirmed: list[str]
+    """Unconfirmed names the nodes that may still follow the rule."""
+
+
+class ListRulesResponse(TypedDict):
+    """An object of the API."""
+    rules: list[Rule]
+
+
 class ListAuditResponse(TypedDict):
     """An object of the API."""
     records: list[AuditRecord]
@@ -2409,7 +2549,8 @@ class AuditRecord(TypedDict):
     namespace: str
     """Namespace is empty for the cluster itself."""
     key: str
-    """Key is the name of the caller's key, or empty."""
+    """Key is the name of the caller's key, or ISSUER:NAME for the holder of a token. It is empty for a caller
+    with neither."""
     address: str
     node: str
     """Node is the name of the node that was called."""
@@ -3756,6 +3897,159 @@ class Admin:
         """
         request = Request("GET", "/v1/keys", (), {"cluster": cluster, "limit": limit, "cursor": cursor, "prefix": prefix}, None, "ListKeysRequest", "ListKeysResponse", True, False)
         return cast(ListKeysResponse, self._send(request))
+
+    def put_key(
+        self,
+        name: str,
+        *,
+        allow: Sequence[str] | None = None,
+        repos: Sequence[str] | None = None,
+        groups: Sequence[str] | None = None,
+        webhook: str | None = None,
+        sqs: bool | None = None,
+        limits: LimitsInput | None = None,
+        secret: str | None = None,
+        secret_hash: str | None = None,
+        access_key_id: str | None = None,
+        overlap: float | str | None = None,
+        dry_run: bool | None = None,
+        cluster: bool | None = None,
+    ) -> PutKeyResponse:
+        """PutKey makes a key match a declaration, with a secret that the caller supplies. It creates the key,
+        changes its permissions and limits, or rotates it. It needs feature level 18.
+
+        allow: Allow lists permissions: publish, work, read, monitor or admin. Admin includes the others.
+        repos: Repos limits publish and read to these repositories, with the patterns of
+            GroupSettings.repos.
+        groups: Groups names the groups for work, with the same kind of patterns. Work requires it.
+        webhook: Webhook is github, gitlab, stripe or standard for a key whose secret signs that
+            provider's webhooks. Such a key publishes to one repository.
+        sqs: If `sqs` is true, the key also has an access key id, so that clients of SQS can sign
+            requests with it.
+        secret: Secret is a key from `key generate`, or a webhook's secret. Set it or secret_hash.
+        secret_hash: SecretHash is the SHA-256 of the key, in hexadecimal. It is not enough for a webhook
+            or for SQS.
+        access_key_id: AccessKeyID is for a key with Grant.sqs. `key generate --sqs` prints one.
+        overlap: Overlap is as in RotateKeyRequest. It applies if the secret changes.
+        dry_run: DryRun checks the request and returns its answer, but changes nothing.
+        """
+        request = Request("POST", "/v1/keys/{}/put", (name,), {"cluster": cluster}, {"allow": allow, "repos": repos, "groups": groups, "webhook": webhook, "sqs": sqs, "limits": limits, "secret": secret, "secret_hash": secret_hash, "access_key_id": access_key_id, "overlap": overlap, "dry_run": dry_run}, "PutKeyRequest", "PutKeyResponse", False, False)
+        return cast(PutKeyResponse, self._send(request))
+
+    def put_issuer(
+        self,
+        name: str,
+        *,
+        url: str | None = None,
+        client_id: str | None = None,
+        client_secret: str | None = None,
+        terminal_client_id: str | None = None,
+        scopes: Sequence[str] | None = None,
+        ca: str | None = None,
+        keys: str | None = None,
+        dry_run: bool | None = None,
+    ) -> PutIssuerResponse:
+        """PutIssuer adds or replaces an OpenID Connect provider whose tokens the rules may accept. It needs
+        feature level 18.
+
+        url: URL is the claim iss of its tokens. It begins with https://, unless its host is a loopback
+            address.
+        client_id: ClientID lets people sign in. It is the id under which the issuer knows the console
+            and the command line.
+        client_secret: ClientSecret is for an issuer that requires one from the console. It is never
+            returned.
+        terminal_client_id: TerminalClientID is a client without a secret, for `waystation login`. The
+            default is client_id, if that has no secret.
+        scopes: Scopes are requested at a sign-in, in addition to openid, profile and email.
+        ca: CA has the PEM certificates to trust for the issuer, instead of the system's.
+        keys: Keys is the issuer's JSON Web Key Set. If it is set, the nodes never contact the issuer.
+        dry_run: DryRun is as in PutKeyRequest.
+        """
+        request = Request("POST", "/v1/issuers/{}", (name,), {}, {"url": url, "client_id": client_id, "client_secret": client_secret, "terminal_client_id": terminal_client_id, "scopes": scopes, "ca": ca, "keys": keys, "dry_run": dry_run}, "PutIssuerRequest", "PutIssuerResponse", False, False)
+        return cast(PutIssuerResponse, self._send(request))
+
+    def delete_issuer(
+        self,
+        name: str,
+    ) -> DeleteIssuerResponse:
+        """DeleteIssuer deletes an issuer that no rule names.
+        """
+        request = Request("DELETE", "/v1/issuers/{}", (name,), {}, None, "DeleteIssuerRequest", "DeleteIssuerResponse", False, False)
+        return cast(DeleteIssuerResponse, self._send(request))
+
+    def list_issuers(
+        self,
+    ) -> ListIssuersResponse:
+        """ListIssuers lists the issuers by name, without their secrets.
+        """
+        request = Request("GET", "/v1/issuers", (), {}, None, "ListIssuersRequest", "ListIssuersResponse", True, False)
+        return cast(ListIssuersResponse, self._send(request))
+
+    def list_sign_ins(
+        self,
+    ) -> ListSignInsResponse:
+        """ListSignIns lists the issuers at which people can sign in.
+        """
+        request = Request("GET", "/v1/sign-ins", (), {}, None, "ListSignInsRequest", "ListSignInsResponse", True, False)
+        return cast(ListSignInsResponse, self._send(request))
+
+    def put_rule(
+        self,
+        name: str,
+        *,
+        issuer: str | None = None,
+        audiences: Sequence[str] | None = None,
+        claims: Sequence[ClaimMatchInput] | None = None,
+        allow: Sequence[str] | None = None,
+        repos: Sequence[str] | None = None,
+        groups: Sequence[str] | None = None,
+        webhook: str | None = None,
+        sqs: bool | None = None,
+        dry_run: bool | None = None,
+        cluster: bool | None = None,
+    ) -> PutRuleResponse:
+        """PutRule adds or replaces a rule, which gives permissions to the holders of certain tokens. Only an
+        administrator of the whole cluster may, because a rule in one namespace could otherwise attract the
+        tokens of another.
+
+        issuer: Issuer is an issuer's URL. A request may also give its name.
+        audiences: Audiences must include one value of the token's claim aud.
+        claims: Claims must all match.
+        allow: Allow lists permissions: publish, work, read, monitor or admin. Admin includes the others.
+        repos: Repos limits publish and read to these repositories, with the patterns of
+            GroupSettings.repos.
+        groups: Groups names the groups for work, with the same kind of patterns. Work requires it.
+        webhook: Webhook is github, gitlab, stripe or standard for a key whose secret signs that
+            provider's webhooks. Such a key publishes to one repository.
+        sqs: If `sqs` is true, the key also has an access key id, so that clients of SQS can sign
+            requests with it.
+        dry_run: DryRun is as in PutKeyRequest. It also accepts the URL of an issuer that does not exist
+            yet.
+        cluster: Cluster is as in CreateKeyRequest.
+        """
+        request = Request("POST", "/v1/rules/{}", (name,), {"cluster": cluster}, {"issuer": issuer, "audiences": audiences, "claims": claims, "allow": allow, "repos": repos, "groups": groups, "webhook": webhook, "sqs": sqs, "dry_run": dry_run}, "PutRuleRequest", "PutRuleResponse", False, False)
+        return cast(PutRuleResponse, self._send(request))
+
+    def delete_rule(
+        self,
+        name: str,
+        *,
+        cluster: bool | None = None,
+    ) -> DeleteRuleResponse:
+        """DeleteRule deletes a rule, and ends the open calls that it has admitted.
+        """
+        request = Request("DELETE", "/v1/rules/{}", (name,), {"cluster": cluster}, None, "DeleteRuleRequest", "DeleteRuleResponse", False, False)
+        return cast(DeleteRuleResponse, self._send(request))
+
+    def list_rules(
+        self,
+        *,
+        cluster: bool | None = None,
+    ) -> ListRulesResponse:
+        """ListRules lists either a namespace's rules or the cluster-wide rules, by name.
+        """
+        request = Request("GET", "/v1/rules", (), {"cluster": cluster}, None, "ListRulesRequest", "ListRulesResponse", True, False)
+        return cast(ListRulesResponse, self._send(request))
 
     def list_audit(
         self,
@@ -5114,6 +5408,159 @@ class AsyncAdmin:
         request = Request("GET", "/v1/keys", (), {"cluster": cluster, "limit": limit, "cursor": cursor, "prefix": prefix}, None, "ListKeysRequest", "ListKeysResponse", True, False)
         return cast(ListKeysResponse, await self._send(request))
 
+    async def put_key(
+        self,
+        name: str,
+        *,
+        allow: Sequence[str] | None = None,
+        repos: Sequence[str] | None = None,
+        groups: Sequence[str] | None = None,
+        webhook: str | None = None,
+        sqs: bool | None = None,
+        limits: LimitsInput | None = None,
+        secret: str | None = None,
+        secret_hash: str | None = None,
+        access_key_id: str | None = None,
+        overlap: float | str | None = None,
+        dry_run: bool | None = None,
+        cluster: bool | None = None,
+    ) -> PutKeyResponse:
+        """PutKey makes a key match a declaration, with a secret that the caller supplies. It creates the key,
+        changes its permissions and limits, or rotates it. It needs feature level 18.
+
+        allow: Allow lists permissions: publish, work, read, monitor or admin. Admin includes the others.
+        repos: Repos limits publish and read to these repositories, with the patterns of
+            GroupSettings.repos.
+        groups: Groups names the groups for work, with the same kind of patterns. Work requires it.
+        webhook: Webhook is github, gitlab, stripe or standard for a key whose secret signs that
+            provider's webhooks. Such a key publishes to one repository.
+        sqs: If `sqs` is true, the key also has an access key id, so that clients of SQS can sign
+            requests with it.
+        secret: Secret is a key from `key generate`, or a webhook's secret. Set it or secret_hash.
+        secret_hash: SecretHash is the SHA-256 of the key, in hexadecimal. It is not enough for a webhook
+            or for SQS.
+        access_key_id: AccessKeyID is for a key with Grant.sqs. `key generate --sqs` prints one.
+        overlap: Overlap is as in RotateKeyRequest. It applies if the secret changes.
+        dry_run: DryRun checks the request and returns its answer, but changes nothing.
+        """
+        request = Request("POST", "/v1/keys/{}/put", (name,), {"cluster": cluster}, {"allow": allow, "repos": repos, "groups": groups, "webhook": webhook, "sqs": sqs, "limits": limits, "secret": secret, "secret_hash": secret_hash, "access_key_id": access_key_id, "overlap": overlap, "dry_run": dry_run}, "PutKeyRequest", "PutKeyResponse", False, False)
+        return cast(PutKeyResponse, await self._send(request))
+
+    async def put_issuer(
+        self,
+        name: str,
+        *,
+        url: str | None = None,
+        client_id: str | None = None,
+        client_secret: str | None = None,
+        terminal_client_id: str | None = None,
+        scopes: Sequence[str] | None = None,
+        ca: str | None = None,
+        keys: str | None = None,
+        dry_run: bool | None = None,
+    ) -> PutIssuerResponse:
+        """PutIssuer adds or replaces an OpenID Connect provider whose tokens the rules may accept. It needs
+        feature level 18.
+
+        url: URL is the claim iss of its tokens. It begins with https://, unless its host is a loopback
+            address.
+        client_id: ClientID lets people sign in. It is the id under which the issuer knows the console
+            and the command line.
+        client_secret: ClientSecret is for an issuer that requires one from the console. It is never
+            returned.
+        terminal_client_id: TerminalClientID is a client without a secret, for `waystation login`. The
+            default is client_id, if that has no secret.
+        scopes: Scopes are requested at a sign-in, in addition to openid, profile and email.
+        ca: CA has the PEM certificates to trust for the issuer, instead of the system's.
+        keys: Keys is the issuer's JSON Web Key Set. If it is set, the nodes never contact the issuer.
+        dry_run: DryRun is as in PutKeyRequest.
+        """
+        request = Request("POST", "/v1/issuers/{}", (name,), {}, {"url": url, "client_id": client_id, "client_secret": client_secret, "terminal_client_id": terminal_client_id, "scopes": scopes, "ca": ca, "keys": keys, "dry_run": dry_run}, "PutIssuerRequest", "PutIssuerResponse", False, False)
+        return cast(PutIssuerResponse, await self._send(request))
+
+    async def delete_issuer(
+        self,
+        name: str,
+    ) -> DeleteIssuerResponse:
+        """DeleteIssuer deletes an issuer that no rule names.
+        """
+        request = Request("DELETE", "/v1/issuers/{}", (name,), {}, None, "DeleteIssuerRequest", "DeleteIssuerResponse", False, False)
+        return cast(DeleteIssuerResponse, await self._send(request))
+
+    async def list_issuers(
+        self,
+    ) -> ListIssuersResponse:
+        """ListIssuers lists the issuers by name, without their secrets.
+        """
+        request = Request("GET", "/v1/issuers", (), {}, None, "ListIssuersRequest", "ListIssuersResponse", True, False)
+        return cast(ListIssuersResponse, await self._send(request))
+
+    async def list_sign_ins(
+        self,
+    ) -> ListSignInsResponse:
+        """ListSignIns lists the issuers at which people can sign in.
+        """
+        request = Request("GET", "/v1/sign-ins", (), {}, None, "ListSignInsRequest", "ListSignInsResponse", True, False)
+        return cast(ListSignInsResponse, await self._send(request))
+
+    async def put_rule(
+        self,
+        name: str,
+        *,
+        issuer: str | None = None,
+        audiences: Sequence[str] | None = None,
+        claims: Sequence[ClaimMatchInput] | None = None,
+        allow: Sequence[str] | None = None,
+        repos: Sequence[str] | None = None,
+        groups: Sequence[str] | None = None,
+        webhook: str | None = None,
+        sqs: bool | None = None,
+        dry_run: bool | None = None,
+        cluster: bool | None = None,
+    ) -> PutRuleResponse:
+        """PutRule adds or replaces a rule, which gives permissions to the holders of certain tokens. Only an
+        administrator of the whole cluster may, because a rule in one namespace could otherwise attract the
+        tokens of another.
+
+        issuer: Issuer is an issuer's URL. A request may also give its name.
+        audiences: Audiences must include one value of the token's claim aud.
+        claims: Claims must all match.
+        allow: Allow lists permissions: publish, work, read, monitor or admin. Admin includes the others.
+        repos: Repos limits publish and read to these repositories, with the patterns of
+            GroupSettings.repos.
+        groups: Groups names the groups for work, with the same kind of patterns. Work requires it.
+        webhook: Webhook is github, gitlab, stripe or standard for a key whose secret signs that
+            provider's webhooks. Such a key publishes to one repository.
+        sqs: If `sqs` is true, the key also has an access key id, so that clients of SQS can sign
+            requests with it.
+        dry_run: DryRun is as in PutKeyRequest. It also accepts the URL of an issuer that does not exist
+            yet.
+        cluster: Cluster is as in CreateKeyRequest.
+        """
+        request = Request("POST", "/v1/rules/{}", (name,), {"cluster": cluster}, {"issuer": issuer, "audiences": audiences, "claims": claims, "allow": allow, "repos": repos, "groups": groups, "webhook": webhook, "sqs": sqs, "dry_run": dry_run}, "PutRuleRequest", "PutRuleResponse", False, False)
+        return cast(PutRuleResponse, await self._send(request))
+
+    async def delete_rule(
+        self,
+        name: str,
+        *,
+        cluster: bool | None = None,
+    ) -> DeleteRuleResponse:
+        """DeleteRule deletes a rule, and ends the open calls that it has admitted.
+        """
+        request = Request("DELETE", "/v1/rules/{}", (name,), {"cluster": cluster}, None, "DeleteRuleRequest", "DeleteRuleResponse", False, False)
+        return cast(DeleteRuleResponse, await self._send(request))
+
+    async def list_rules(
+        self,
+        *,
+        cluster: bool | None = None,
+    ) -> ListRulesResponse:
+        """ListRules lists either a namespace's rules or the cluster-wide rules, by name.
+        """
+        request = Request("GET", "/v1/rules", (), {"cluster": cluster}, None, "ListRulesRequest", "ListRulesResponse", True, False)
+        return cast(ListRulesResponse, await self._send(request))
+
     async def list_audit(
         self,
         *,
@@ -5239,6 +5686,14 @@ _SHAPES: Shapes = {
     "RevokeKeyResponse": {"limits": "Limits", "created_at": "time", "expires_at": "time", "revoked_at": "time", "last_used_at": "time", "previous_until": "time"},
     "ListKeysResponse": {"keys": "Key"},
     "Key": {"limits": "Limits", "created_at": "time", "expires_at": "time", "revoked_at": "time", "last_used_at": "time", "previous_until": "time"},
+    "PutKeyResponse": {"key": "Key", "previous": "Key"},
+    "PutIssuerResponse": {"issuer": "Issuer", "previous": "Issuer"},
+    "ListIssuersResponse": {"issuers": "Issuer"},
+    "ListSignInsResponse": {"options": "SignInOption"},
+    "SignInOption": {"endpoints": "IssuerEndpoints"},
+    "PutRuleResponse": {"rule": "Rule", "previous": "Rule"},
+    "Rule": {"claims": "ClaimMatch", "created_at": "time"},
+    "ListRulesResponse": {"rules": "Rule"},
     "ListAuditResponse": {"records": "AuditRecord"},
     "AuditRecord": {"at": "time", "first_at": "time", "count": "int64"},
     "ReadPacketsRequest": {"from": "int64"},
@@ -5259,5 +5714,7 @@ _SHAPES: Shapes = {
     "CreateKeyRequest": {"limits": "LimitsInput", "expires": "duration"},
     "UpdateKeyRequest": {"limits": "LimitsInput", "expires": "duration"},
     "RotateKeyRequest": {"overlap": "duration", "expires": "duration"},
+    "PutKeyRequest": {"limits": "LimitsInput", "overlap": "duration"},
+    "PutRuleRequest": {"claims": "ClaimMatchInput"},
     "ListAuditRequest": {"since": "time", "until": "time"},
 }

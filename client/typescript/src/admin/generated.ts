@@ -2861,6 +2861,148 @@ export interface Key {
   previousUntil?: Date;
 }
 
+export interface PutKeyResponse {
+  key?: Key;
+  /** Previous is the key before the call. It is absent if the key is new. */
+  previous?: Key;
+  secretChanged: boolean;
+  unconfirmed: string[];
+}
+
+export interface PutIssuerResponse {
+  issuer?: Issuer;
+  /** Previous is the issuer before the call. It is absent if the issuer is new. */
+  previous?: Issuer;
+  secretChanged: boolean;
+  unconfirmed: string[];
+}
+
+/** Issuer is a provider whose tokens the rules may accept. */
+export interface Issuer {
+  name: string;
+  /** URL is the claim iss of its tokens. It begins with https://, unless its host is a loopback address. */
+  url: string;
+  /**
+   * ClientID lets people sign in. It is the id under which the issuer knows the console and the command
+   * line.
+   */
+  clientId?: string;
+  /** ClientSecret is for an issuer that requires one from the console. It is never returned. */
+  clientSecret?: string;
+  /**
+   * TerminalClientID is a client without a secret, for `waystation login`. The default is client_id, if that
+   * has no secret.
+   */
+  terminalClientId?: string;
+  /** Scopes are requested at a sign-in, in addition to openid, profile and email. */
+  scopes?: string[];
+  /** CA has the PEM certificates to trust for the issuer, instead of the system's. */
+  ca?: string;
+  /** Keys is the issuer's JSON Web Key Set. If it is set, the nodes never contact the issuer. */
+  keys?: string;
+  hasClientSecret: boolean;
+  /** KeyIDs are the ids of the signing keys that the cluster has stored. */
+  keyIds: string[];
+}
+
+export type DeleteIssuerResponse = Record<string, never>;
+
+export interface ListIssuersResponse {
+  issuers: Issuer[];
+}
+
+export interface ListSignInsResponse {
+  options: SignInOption[];
+}
+
+/** SignInOption has what a client needs to sign in at an issuer. None of it is secret. */
+export interface SignInOption {
+  /** Issuer is the issuer's name. */
+  issuer: string;
+  /** ClientID is for a terminal. It is empty if only the console can sign in. */
+  clientId: string;
+  scopes: string[];
+  endpoints?: IssuerEndpoints;
+  /** CA is as in IssuerSettings. */
+  ca?: string;
+}
+
+/** IssuerEndpoints are URLs from an issuer's discovery document. */
+export interface IssuerEndpoints {
+  authorization: string;
+  token: string;
+  device?: string;
+  revocation?: string;
+}
+
+export interface PutRuleResponse {
+  rule?: Rule;
+  /** Previous is the rule before the call. It is absent if the rule is new. */
+  previous?: Rule;
+  unconfirmed: string[];
+}
+
+/** Rule gives permissions to the holders of certain tokens. */
+export interface Rule {
+  name: string;
+  /** Namespace is empty for a rule of the whole cluster. */
+  namespace: string;
+  /** Issuer is an issuer's URL. A request may also give its name. */
+  issuer: string;
+  /** Audiences must include one value of the token's claim aud. */
+  audiences: string[];
+  /** Claims must all match. */
+  claims: ClaimMatch[];
+  /** Allow lists permissions: publish, work, read, monitor or admin. Admin includes the others. */
+  allow: string[];
+  /** Repos limits publish and read to these repositories, with the patterns of GroupSettings.repos. */
+  repos?: string[];
+  /** Groups names the groups for work, with the same kind of patterns. Work requires it. */
+  groups?: string[];
+  /**
+   * Webhook is github, gitlab, stripe or standard for a key whose secret signs that provider's webhooks.
+   * Such a key publishes to one repository.
+   */
+  webhook?: string;
+  /** If `sqs` is true, the key also has an access key id, so that clients of SQS can sign requests with it. */
+  sqs?: boolean;
+  createdAt?: Date;
+  createdBy?: string;
+}
+
+/** ClaimMatch is a condition on one claim of a token. */
+export interface ClaimMatch {
+  /** Name is the claim's name. Dots lead into objects, as in realm_access.roles. */
+  name: string;
+  /**
+   * Values are exact texts, or prefixes that end in *. One must match the claim, or an item of it if it is a
+   * list.
+   */
+  values: string[];
+}
+
+/** ClaimMatch is a condition on one claim of a token. */
+export interface ClaimMatchInput {
+  /** Name is the claim's name. Dots lead into objects, as in realm_access.roles. */
+  name?: string | undefined;
+  /**
+   * Values are exact texts, or prefixes that end in *. One must match the claim, or an item of it if it is a
+   * list.
+   */
+  values?: readonly string[] | undefined;
+}
+
+export interface DeleteRuleResponse {
+  /** Deleted is false if there was no such rule. */
+  deleted: boolean;
+  /** Unconfirmed names the nodes that may still follow the rule. */
+  unconfirmed: string[];
+}
+
+export interface ListRulesResponse {
+  rules: Rule[];
+}
+
 export interface ListAuditResponse {
   records: AuditRecord[];
   /** Cursor continues the listing, also after a page without records. It is empty at the end. */
@@ -2876,7 +3018,10 @@ export interface AuditRecord {
   kind: string;
   /** Namespace is empty for the cluster itself. */
   namespace: string;
-  /** Key is the name of the caller's key, or empty. */
+  /**
+   * Key is the name of the caller's key, or ISSUER:NAME for the holder of a token. It is empty for a caller
+   * with neither.
+   */
   key: string;
   address: string;
   /** Node is the name of the node that was called. */
@@ -3752,6 +3897,93 @@ export interface ListKeysRequest {
   prefix?: string | undefined;
 }
 
+export interface PutKeyRequest {
+  /** Allow lists permissions: publish, work, read, monitor or admin. Admin includes the others. */
+  allow?: readonly string[] | undefined;
+  /** Repos limits publish and read to these repositories, with the patterns of GroupSettings.repos. */
+  repos?: readonly string[] | undefined;
+  /** Groups names the groups for work, with the same kind of patterns. Work requires it. */
+  groups?: readonly string[] | undefined;
+  /**
+   * Webhook is github, gitlab, stripe or standard for a key whose secret signs that provider's webhooks.
+   * Such a key publishes to one repository.
+   */
+  webhook?: string | undefined;
+  /** If `sqs` is true, the key also has an access key id, so that clients of SQS can sign requests with it. */
+  sqs?: boolean | undefined;
+  limits?: LimitsInput | undefined;
+  /** Secret is a key from `key generate`, or a webhook's secret. Set it or secret_hash. */
+  secret?: string | undefined;
+  /** SecretHash is the SHA-256 of the key, in hexadecimal. It is not enough for a webhook or for SQS. */
+  secretHash?: string | undefined;
+  /** AccessKeyID is for a key with Grant.sqs. `key generate --sqs` prints one. */
+  accessKeyId?: string | undefined;
+  /** Overlap is as in RotateKeyRequest. It applies if the secret changes. */
+  overlapMs?: number | undefined;
+  /** DryRun checks the request and returns its answer, but changes nothing. */
+  dryRun?: boolean | undefined;
+  cluster?: boolean | undefined;
+}
+
+export interface PutIssuerRequest {
+  /** URL is the claim iss of its tokens. It begins with https://, unless its host is a loopback address. */
+  url?: string | undefined;
+  /**
+   * ClientID lets people sign in. It is the id under which the issuer knows the console and the command
+   * line.
+   */
+  clientId?: string | undefined;
+  /** ClientSecret is for an issuer that requires one from the console. It is never returned. */
+  clientSecret?: string | undefined;
+  /**
+   * TerminalClientID is a client without a secret, for `waystation login`. The default is client_id, if that
+   * has no secret.
+   */
+  terminalClientId?: string | undefined;
+  /** Scopes are requested at a sign-in, in addition to openid, profile and email. */
+  scopes?: readonly string[] | undefined;
+  /** CA has the PEM certificates to trust for the issuer, instead of the system's. */
+  ca?: string | undefined;
+  /** Keys is the issuer's JSON Web Key Set. If it is set, the nodes never contact the issuer. */
+  keys?: string | undefined;
+  /** DryRun is as in PutKeyRequest. */
+  dryRun?: boolean | undefined;
+}
+
+export interface PutRuleRequest {
+  /** Issuer is an issuer's URL. A request may also give its name. */
+  issuer?: string | undefined;
+  /** Audiences must include one value of the token's claim aud. */
+  audiences?: readonly string[] | undefined;
+  /** Claims must all match. */
+  claims?: readonly ClaimMatchInput[] | undefined;
+  /** Allow lists permissions: publish, work, read, monitor or admin. Admin includes the others. */
+  allow?: readonly string[] | undefined;
+  /** Repos limits publish and read to these repositories, with the patterns of GroupSettings.repos. */
+  repos?: readonly string[] | undefined;
+  /** Groups names the groups for work, with the same kind of patterns. Work requires it. */
+  groups?: readonly string[] | undefined;
+  /**
+   * Webhook is github, gitlab, stripe or standard for a key whose secret signs that provider's webhooks.
+   * Such a key publishes to one repository.
+   */
+  webhook?: string | undefined;
+  /** If `sqs` is true, the key also has an access key id, so that clients of SQS can sign requests with it. */
+  sqs?: boolean | undefined;
+  /** DryRun is as in PutKeyRequest. It also accepts the URL of an issuer that does not exist yet. */
+  dryRun?: boolean | undefined;
+  /** Cluster is as in CreateKeyRequest. */
+  cluster?: boolean | undefined;
+}
+
+export interface DeleteRuleRequest {
+  cluster?: boolean | undefined;
+}
+
+export interface ListRulesRequest {
+  cluster?: boolean | undefined;
+}
+
 export interface ListAuditRequest {
   since?: Date | undefined;
   until?: Date | undefined;
@@ -3894,6 +4126,20 @@ const shapes: Shapes = {
   RevokeKeyResponse: [["name", "name", ""], ["namespace", "namespace", ""], ["state", "state", ""], ["allow", "allow", ""], ["repos", "repos", ""], ["groups", "groups", ""], ["webhook", "webhook", ""], ["sqs", "sqs", ""], ["limits", "limits", "Limits"], ["createdAt", "created_at", "time"], ["createdBy", "created_by", ""], ["expiresAt", "expires_at", "time"], ["revokedAt", "revoked_at", "time"], ["lastUsedAt", "last_used_at", "time"], ["previousUntil", "previous_until", "time"], ["unconfirmed", "unconfirmed", ""]],
   ListKeysResponse: [["keys", "keys", "Key"], ["cursor", "cursor", ""]],
   Key: [["name", "name", ""], ["namespace", "namespace", ""], ["state", "state", ""], ["allow", "allow", ""], ["repos", "repos", ""], ["groups", "groups", ""], ["webhook", "webhook", ""], ["sqs", "sqs", ""], ["limits", "limits", "Limits"], ["createdAt", "created_at", "time"], ["createdBy", "created_by", ""], ["expiresAt", "expires_at", "time"], ["revokedAt", "revoked_at", "time"], ["lastUsedAt", "last_used_at", "time"], ["previousUntil", "previous_until", "time"]],
+  PutKeyResponse: [["key", "key", "Key"], ["previous", "previous", "Key"], ["secretChanged", "secret_changed", ""], ["unconfirmed", "unconfirmed", ""]],
+  PutIssuerResponse: [["issuer", "issuer", "Issuer"], ["previous", "previous", "Issuer"], ["secretChanged", "secret_changed", ""], ["unconfirmed", "unconfirmed", ""]],
+  Issuer: [["name", "name", ""], ["url", "url", ""], ["clientId", "client_id", ""], ["clientSecret", "client_secret", ""], ["terminalClientId", "terminal_client_id", ""], ["scopes", "scopes", ""], ["ca", "ca", ""], ["keys", "keys", ""], ["hasClientSecret", "has_client_secret", ""], ["keyIds", "key_ids", ""]],
+  DeleteIssuerResponse: [],
+  ListIssuersResponse: [["issuers", "issuers", "Issuer"]],
+  ListSignInsResponse: [["options", "options", "SignInOption"]],
+  SignInOption: [["issuer", "issuer", ""], ["clientId", "client_id", ""], ["scopes", "scopes", ""], ["endpoints", "endpoints", "IssuerEndpoints"], ["ca", "ca", ""]],
+  IssuerEndpoints: [["authorization", "authorization", ""], ["token", "token", ""], ["device", "device", ""], ["revocation", "revocation", ""]],
+  PutRuleResponse: [["rule", "rule", "Rule"], ["previous", "previous", "Rule"], ["unconfirmed", "unconfirmed", ""]],
+  Rule: [["name", "name", ""], ["namespace", "namespace", ""], ["issuer", "issuer", ""], ["audiences", "audiences", ""], ["claims", "claims", "ClaimMatch"], ["allow", "allow", ""], ["repos", "repos", ""], ["groups", "groups", ""], ["webhook", "webhook", ""], ["sqs", "sqs", ""], ["createdAt", "created_at", "time"], ["createdBy", "created_by", ""]],
+  ClaimMatch: [["name", "name", ""], ["values", "values", ""]],
+  ClaimMatchInput: [["name", "name", ""], ["values", "values", ""]],
+  DeleteRuleResponse: [["deleted", "deleted", ""], ["unconfirmed", "unconfirmed", ""]],
+  ListRulesResponse: [["rules", "rules", "Rule"]],
   ListAuditResponse: [["records", "records", "AuditRecord"], ["cursor", "cursor", ""]],
   AuditRecord: [["at", "at", "time"], ["firstAt", "first_at", "time"], ["kind", "kind", ""], ["namespace", "namespace", ""], ["key", "key", ""], ["address", "address", ""], ["node", "node", ""], ["action", "action", ""], ["detail", "detail", ""], ["outcome", "outcome", ""], ["count", "count", "int64"]],
   LookupPacketRequest: [["group", "group", ""], ["preview", "preview", ""]],
@@ -3948,6 +4194,11 @@ const shapes: Shapes = {
   RotateKeyRequest: [["overlapMs", "overlap", "duration"], ["expiresMs", "expires", "duration"], ["webhookSecret", "webhook_secret", ""], ["cluster", "cluster", ""]],
   RevokeKeyRequest: [["cluster", "cluster", ""]],
   ListKeysRequest: [["cluster", "cluster", ""], ["limit", "limit", ""], ["cursor", "cursor", ""], ["prefix", "prefix", ""]],
+  PutKeyRequest: [["allow", "allow", ""], ["repos", "repos", ""], ["groups", "groups", ""], ["webhook", "webhook", ""], ["sqs", "sqs", ""], ["limits", "limits", "LimitsInput"], ["secret", "secret", ""], ["secretHash", "secret_hash", ""], ["accessKeyId", "access_key_id", ""], ["overlapMs", "overlap", "duration"], ["dryRun", "dry_run", ""], ["cluster", "cluster", ""]],
+  PutIssuerRequest: [["url", "url", ""], ["clientId", "client_id", ""], ["clientSecret", "client_secret", ""], ["terminalClientId", "terminal_client_id", ""], ["scopes", "scopes", ""], ["ca", "ca", ""], ["keys", "keys", ""], ["dryRun", "dry_run", ""]],
+  PutRuleRequest: [["issuer", "issuer", ""], ["audiences", "audiences", ""], ["claims", "claims", "ClaimMatchInput"], ["allow", "allow", ""], ["repos", "repos", ""], ["groups", "groups", ""], ["webhook", "webhook", ""], ["sqs", "sqs", ""], ["dryRun", "dry_run", ""], ["cluster", "cluster", ""]],
+  DeleteRuleRequest: [["cluster", "cluster", ""]],
+  ListRulesRequest: [["cluster", "cluster", ""]],
   ListAuditRequest: [["since", "since", "time"], ["until", "until", "time"], ["keyName", "key_name", ""], ["all", "all", ""], ["limit", "limit", ""], ["cursor", "cursor", ""], ["newestFirst", "newest_first", ""]],
 };
 
@@ -4497,6 +4748,64 @@ export class Admin {
   listKeys(request: ListKeysRequest = {}, options?: AdminOptions): Promise<ListKeysResponse> {
     const route = { method: "GET", path: "/v1/keys", fixed: "", query: ["cluster", "limit", "cursor", "prefix"], request: "ListKeysRequest", answer: "ListKeysResponse", idempotent: true, lasts: false };
     return invoke(this.#send, shapes, route, [], request, options) as Promise<ListKeysResponse>;
+  }
+
+  /**
+   * PutKey makes a key match a declaration, with a secret that the caller supplies. It creates the key,
+   * changes its permissions and limits, or rotates it. It needs feature level 18.
+   */
+  putKey(name: string, request: PutKeyRequest = {}, options?: AdminOptions): Promise<PutKeyResponse> {
+    const route = { method: "POST", path: "/v1/keys/{name}/put", fixed: "", query: ["cluster"], request: "PutKeyRequest", answer: "PutKeyResponse", idempotent: false, lasts: false };
+    return invoke(this.#send, shapes, route, [name], request, options) as Promise<PutKeyResponse>;
+  }
+
+  /**
+   * PutIssuer adds or replaces an OpenID Connect provider whose tokens the rules may accept. It needs
+   * feature level 18.
+   */
+  putIssuer(name: string, request: PutIssuerRequest = {}, options?: AdminOptions): Promise<PutIssuerResponse> {
+    const route = { method: "POST", path: "/v1/issuers/{name}", fixed: "", query: [], request: "PutIssuerRequest", answer: "PutIssuerResponse", idempotent: false, lasts: false };
+    return invoke(this.#send, shapes, route, [name], request, options) as Promise<PutIssuerResponse>;
+  }
+
+  /** DeleteIssuer deletes an issuer that no rule names. */
+  deleteIssuer(name: string, options?: AdminOptions): Promise<DeleteIssuerResponse> {
+    const route = { method: "DELETE", path: "/v1/issuers/{name}", fixed: "", query: [], request: "DeleteIssuerRequest", answer: "DeleteIssuerResponse", idempotent: false, lasts: false };
+    return invoke(this.#send, shapes, route, [name], {}, options) as Promise<DeleteIssuerResponse>;
+  }
+
+  /** ListIssuers lists the issuers by name, without their secrets. */
+  listIssuers(options?: AdminOptions): Promise<ListIssuersResponse> {
+    const route = { method: "GET", path: "/v1/issuers", fixed: "", query: [], request: "ListIssuersRequest", answer: "ListIssuersResponse", idempotent: true, lasts: false };
+    return invoke(this.#send, shapes, route, [], {}, options) as Promise<ListIssuersResponse>;
+  }
+
+  /** ListSignIns lists the issuers at which people can sign in. */
+  listSignIns(options?: AdminOptions): Promise<ListSignInsResponse> {
+    const route = { method: "GET", path: "/v1/sign-ins", fixed: "", query: [], request: "ListSignInsRequest", answer: "ListSignInsResponse", idempotent: true, lasts: false };
+    return invoke(this.#send, shapes, route, [], {}, options) as Promise<ListSignInsResponse>;
+  }
+
+  /**
+   * PutRule adds or replaces a rule, which gives permissions to the holders of certain tokens. Only an
+   * administrator of the whole cluster may, because a rule in one namespace could otherwise attract the
+   * tokens of another.
+   */
+  putRule(name: string, request: PutRuleRequest = {}, options?: AdminOptions): Promise<PutRuleResponse> {
+    const route = { method: "POST", path: "/v1/rules/{name}", fixed: "", query: ["cluster"], request: "PutRuleRequest", answer: "PutRuleResponse", idempotent: false, lasts: false };
+    return invoke(this.#send, shapes, route, [name], request, options) as Promise<PutRuleResponse>;
+  }
+
+  /** DeleteRule deletes a rule, and ends the open calls that it has admitted. */
+  deleteRule(name: string, request: DeleteRuleRequest = {}, options?: AdminOptions): Promise<DeleteRuleResponse> {
+    const route = { method: "DELETE", path: "/v1/rules/{name}", fixed: "", query: ["cluster"], request: "DeleteRuleRequest", answer: "DeleteRuleResponse", idempotent: false, lasts: false };
+    return invoke(this.#send, shapes, route, [name], request, options) as Promise<DeleteRuleResponse>;
+  }
+
+  /** ListRules lists either a namespace's rules or the cluster-wide rules, by name. */
+  listRules(request: ListRulesRequest = {}, options?: AdminOptions): Promise<ListRulesResponse> {
+    const route = { method: "GET", path: "/v1/rules", fixed: "", query: ["cluster"], request: "ListRulesRequest", answer: "ListRulesResponse", idempotent: true, lasts: false };
+    return invoke(this.#send, shapes, route, [], request, options) as Promise<ListRulesResponse>;
   }
 
   /** ListAudit lists the audit records. By default, the oldest record comes first. */

@@ -140,6 +140,7 @@ export class Connection {
    */
   async stream(address: string, request: Request): Promise<HttpResponse> {
     const { method, path, body, signal, silenceMs = SILENCE_MS, headMs = silenceMs } = request;
+    if (this.settings.tokens) await this.settings.tokens.refresh();
     throwIfAborted(signal);
     throwIfAborted(this.closed);
     const headers = Object.assign(this.settings.headers(), request.headers);

@@ -2,12 +2,18 @@
 import { checkOptions, checkText } from "../check.js";
 import { invalid, messageOf } from "../errors.js";
 import type { Platform, TlsOptions } from "./platform.js";
+import { Tokens, type TokenFunction } from "./tokens.js";
 
 export interface AccessOptions {
   /** The key that `waystation key create` has printed. Pass "" to use no key. Default: `WAYSTATION_KEY_FILE`, or else `WAYSTATION_KEY`. */
   key?: string | undefined;
-  /** A file with the key. It is read again every second, so a rotated key needs no restart. */
+  /** A file with the key, or with a token. It is read again every second, so a rotated key or a renewed token needs no restart. */
   keyFile?: string | undefined;
+  /**
+   * Returns a token of an OpenID Connect provider, to send instead of a key. The client calls it at most once a second,
+   * so it should cache its token. If it fails, the previous token stays in use.
+   */
+  token?: TokenFunction | undefined;
   /** Default: `WAYSTATION_NAMESPACE`, or else the key's namespace, or else `default`. */
   namespace?: string | undefined;
   /**
@@ -19,12 +25,15 @@ export interface AccessOptions {
 
 const TLS_OPTIONS = new Set(["ca", "caFile", "cert", "certFile", "key", "keyFile"]);
 const KEY_FILE_TTL_MS = 1000;
+const MAX_TOKEN_BYTES = 16 << 10;
 
 export class Settings {
   /** The configured addresses, in the form `http://127.0.0.1:7401`. */
   readonly addresses: readonly string[];
   readonly namespace: string;
   readonly certificates: TlsOptions;
+  /** If set, it must be refreshed before `headers` is called for a new request. */
+  readonly tokens: Tokens | undefined;
   /** Whether to use TLS. If undefined, this is decided separately for each address. */
   private readonly tls: boolean | undefined;
   private readonly keyFile: string | undefined;
@@ -34,8 +43,12 @@ export class Settings {
   constructor(address: string | readonly string[] | undefined, options: AccessOptions, private readonly platform: Platform) {
     const env = (name: string) => platform.env[`WAYSTATION_${name}`] || undefined;
     if (options.key && options.keyFile) throw invalid("keyFile", "is set together with key: remove one of them");
-    this.keyFile = options.keyFile ?? (options.key === undefined ? env("KEY_FILE") : undefined);
-    this.key = this.keyFile ? this.readKey(this.keyFile) : checkKey("key", options.key ?? env("KEY") ?? "");
+    const { token, key = token && "" } = options;
+    if (token !== undefined && typeof token !== "function") throw invalid("token", "must be a function: pass a fixed token as key");
+    if (token && (key || options.keyFile)) throw invalid("token", "is set together with a key: remove one of them");
+    this.tokens = token && new Tokens(token, (text) => checkKey("token", text));
+    this.keyFile = options.keyFile ?? (key === undefined ? env("KEY_FILE") : undefined);
+    this.key = this.keyFile ? this.readKey(this.keyFile) : checkKey("key", key ?? env("KEY") ?? "");
     this.namespace = checkNamespace(options.namespace ?? env("NAMESPACE") ?? "");
 
     const { tls = parseSwitch(env("TLS")) } = options;
@@ -60,7 +73,7 @@ export class Settings {
       const shown = address.replace(/[^/]*@/, "…@");
       throw invalid("address", `${JSON.stringify(shown)} is not valid: write HOST:PORT or https://HOST:PORT, without a path or a key`);
     }
-    const exposesKey = this.key !== "" && !isLoopback(`http://${host}`);
+    const exposesKey = (this.key !== "" || this.tokens !== undefined) && !isLoopback(`http://${host}`);
     const secure = scheme === undefined ? (this.tls ?? exposesKey) : scheme.toLowerCase() === "https";
     if (!secure && (this.tls ?? exposesKey)) {
       throw invalid("address", `${address} has no TLS, which the key or the TLS settings need: write https://, or set tls to false`);
@@ -80,7 +93,10 @@ export class Settings {
       }
     }
     const headers: Record<string, string> = {};
-    if (this.key) headers.authorization = `Bearer ${this.key}`;
+    const key = this.tokens?.current ?? this.key;
+    if (key) headers.authorization = `Bearer ${key}`;
+    // A token begins with "e". The nodes then treat a refusal that the next token may end as a temporary failure.
+    if ((this.tokens ?? this.keyFile) && key.startsWith("e")) headers["waystation-token-renews"] = "true";
     if (this.namespace) headers["waystation-namespace"] = this.namespace;
     return headers;
   }
@@ -105,7 +121,7 @@ export function isLoopback(origin: string): boolean {
 }
 
 function checkKey(field: string, key: string): string {
-  const trimmed = checkText(field, key, 1024).trim();
+  const trimmed = checkText(field, key, MAX_TOKEN_BYTES).trim();
   if (!/^[!-~]*$/.test(trimmed)) throw invalid(field, "has characters that no key has: use the key as `waystation key create` prints it");
   return trimmed;
 }

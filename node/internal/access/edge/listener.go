@@ -35,12 +35,23 @@ type TLSFiles struct {
 	ClientCAs *x509.CertPool
 	// ChainExpiry is the earliest expiry in the certificate chain, and ClientCAExpiry is the earliest expiry among the client CAs.
 	ChainExpiry, ClientCAExpiry time.Time
+	// OnlyTLS13 refuses TLS 1.2. LegacySuites allows its suites with CBC and SHA-1.
+	OnlyTLS13, LegacySuites bool
 }
 
 func (f *TLSFiles) serverConfig(protocol string) *tls.Config {
 	c := &tls.Config{
 		MinVersion: tls.VersionTLS12, Certificates: []tls.Certificate{f.Certificate}, NextProtos: []string{protocol},
 		SessionTicketsDisabled: true, // a resumed session would keep the certificates that it began with
+	}
+	if f.OnlyTLS13 {
+		c.MinVersion = tls.VersionTLS13
+	}
+	if !f.LegacySuites {
+		c.CipherSuites = []uint16{
+			tls.TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256, tls.TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384, tls.TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305_SHA256,
+			tls.TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256, tls.TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384, tls.TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305_SHA256,
+		}
 	}
 	if f.ClientCAs != nil {
 		c.ClientAuth = tls.RequestClientCert // the handshake proves that the client has the certificate's key; verifyClient checks the rest

@@ -94,3 +94,22 @@ func TestTLSRecordsShareASystemCall(t *testing.T) {
 		t.Error("a write to a closed connection has succeeded")
 	}
 }
+
+func TestOldSuitesAndVersionsNeedASetting(t *testing.T) {
+	public, private, _ := ed25519.GenerateKey(nil)
+	der := testkit.Must(x509.CreateCertificate(rand.Reader, &x509.Certificate{}, &x509.Certificate{}, public, private))
+	connects := func(files TLSFiles, version uint16, suites ...uint16) bool {
+		files.Certificate = tls.Certificate{Certificate: [][]byte{der}, PrivateKey: private}
+		near, far := net.Pipe()
+		cfg := Config{TLS: func() *TLSFiles { return &files }, Strangers: NewStrangers(func(netip.Addr) bool { return false })}
+		accepted, _ := NewListener(onePipe{conn: &countedWrites{Conn: near}}, cfg).Accept()
+		defer accepted.Close()
+		defer far.Close()
+		go accepted.Read(make([]byte, 1))
+		return tls.Client(far, &tls.Config{InsecureSkipVerify: true, MaxVersion: version, CipherSuites: suites}).Handshake() == nil //nolint:gosec // an old client
+	}
+	const cbc, gcm = tls.TLS_ECDHE_ECDSA_WITH_AES_128_CBC_SHA, tls.TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256
+	testkit.Prints(t, "by default", "true false", connects(TLSFiles{}, tls.VersionTLS12, gcm), connects(TLSFiles{}, tls.VersionTLS12, cbc))
+	testkit.Equal(t, "with legacy suites", connects(TLSFiles{LegacySuites: true}, tls.VersionTLS12, cbc), true)
+	testkit.Prints(t, "only 1.3", "false true", connects(TLSFiles{OnlyTLS13: true}, tls.VersionTLS12, gcm), connects(TLSFiles{OnlyTLS13: true}, tls.VersionTLS13))
+}

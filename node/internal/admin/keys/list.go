@@ -19,15 +19,7 @@ import (
 
 // ListKeys lists either a namespace's keys or the cluster-wide keys, sorted by name.
 func (s *Service) ListKeys(ctx context.Context, q *waystationv1.ListKeysRequest) (*waystationv1.ListKeysResponse, error) {
-	if q.GetCluster() {
-		if err := access.FromContext(ctx).CheckCluster(); err != nil {
-			return nil, err
-		}
-	}
-	if err := s.cluster.Confirm(ctx); err != nil {
-		return nil, err
-	}
-	list, err := s.keysIn(ctx, q.GetCluster())
+	list, err := s.list(ctx, q.GetCluster(), access.DecodeKey)
 	if err != nil {
 		return nil, err
 	}
@@ -58,14 +50,30 @@ func (s *Service) ListKeys(ctx context.Context, q *waystationv1.ListKeysRequest)
 	return out, nil
 }
 
-// keysIn returns the keys of the call's namespace, or those of the cluster.
-func (s *Service) keysIn(ctx context.Context, cluster bool) (list []*access.Key, _ error) {
+// decoder is access.DecodeKey or access.DecodeRule.
+type decoder func(r *meta.AccessRecord, nsName string) (*access.Key, error)
+
+// list is keysIn for a caller who asks for the list.
+func (s *Service) list(ctx context.Context, cluster bool, decode decoder) ([]*access.Key, error) {
+	if cluster {
+		if err := access.FromContext(ctx).CheckCluster(); err != nil {
+			return nil, err
+		}
+	}
+	if err := s.cluster.Confirm(ctx); err != nil {
+		return nil, err
+	}
+	return s.keysIn(ctx, cluster, decode)
+}
+
+// keysIn returns the keys or rules of the call's namespace, or those of the cluster.
+func (s *Service) keysIn(ctx context.Context, cluster bool, decode decoder) (list []*access.Key, _ error) {
 	ns := namespace.FromContext(ctx)
 	if cluster {
 		ns.ID = namespace.Default // their records are stored there
 	}
 	for _, r := range s.cluster.View().Access.In(ns.ID) {
-		k, err := access.DecodeKey(r, ns.Name)
+		k, err := decode(r, ns.Name)
 		if err != nil {
 			return nil, err
 		}
@@ -83,7 +91,7 @@ func revokedLongAgo(k *access.Key, now time.Time) bool {
 // dropRevoked makes room for a new key by deleting the key that was revoked first. It does so only after
 // revokedKept, or if the namespace's keys have reached half of their limit in number or bytes.
 func (s *Service) dropRevoked(ctx context.Context, q keyName) error {
-	list, err := s.keysIn(ctx, q.GetCluster())
+	list, err := s.keysIn(ctx, q.GetCluster(), access.DecodeKey)
 	var oldest *access.Key
 	bytes := 0
 	for _, k := range list {
@@ -106,7 +114,7 @@ func (s *Service) dropRevoked(ctx context.Context, q keyName) error {
 }
 
 func (s *Service) notFound(ctx context.Context, q keyName) error {
-	list, _ := s.keysIn(ctx, q.GetCluster()) // only for a suggestion
+	list, _ := s.keysIn(ctx, q.GetCluster(), access.DecodeKey) // only for a suggestion
 	var names []string
 	for _, k := range list {
 		names = append(names, k.Name)

@@ -1,4 +1,4 @@
-// Package keys creates, changes and lists keys, and sets the limits of namespaces. It writes the records
+// Package keys creates, changes and lists keys, issuers and rules, and sets the limits of namespaces. It writes the records
 // that package access enforces. Start with service.go.
 package keys
 
@@ -14,6 +14,7 @@ import (
 
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/cluster/meta"
+	"github.com/waystation/waystation/internal/protocol/apikey"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
@@ -31,6 +32,10 @@ type Cluster interface {
 	PutAccess(ctx context.Context, p meta.PutAccess) (revision uint64, err error)
 	// AllowSigners raises the feature level, so that every node can check the signatures of SQS.
 	AllowSigners(ctx context.Context) error
+	// AllowDeclarations raises the feature level, so that every node knows issuers and rules, and follows a key's changed permissions.
+	AllowDeclarations(ctx context.Context) error
+	// SecretTaken is as in access.Gate.
+	SecretTaken(hash apikey.Hash, signer *peerv1.StoredSigner, own access.KeyID) bool
 	// AskNodes makes a call to all nodes, this one included, and waits briefly. It returns the answers by the
 	// nodes' names, with nil for a node that has not answered.
 	AskNodes(ctx context.Context, q *peerv1.AwaitAccessRequest) map[string]*peerv1.AwaitAccessResponse
@@ -99,12 +104,9 @@ func (s *Service) UpdateKey(ctx context.Context, q *waystationv1.UpdateKeyReques
 
 // RotateKey gives a key a new secret. The previous secret stays valid for a while, and any older secret stops being valid at once.
 func (s *Service) RotateKey(ctx context.Context, q *waystationv1.RotateKeyRequest) (*waystationv1.RotateKeyResponse, error) {
-	overlap := defaultOverlap
-	if q.GetOverlap() != nil {
-		overlap = q.GetOverlap().AsDuration()
-	}
-	if overlap < 0 || overlap > maxOverlap {
-		return nil, refuse.Invalid("overlap", "must be 0 to 90 days")
+	overlap, err := overlapOf(q.GetOverlap())
+	if err != nil {
+		return nil, err
 	}
 	var secret, accessKeyID string
 	key, unconfirmed, err := s.change(ctx, q, false, func(old *access.Key) (*peerv1.StoredKey, error) {
@@ -115,6 +117,7 @@ func (s *Service) RotateKey(ctx context.Context, q *waystationv1.RotateKeyReques
 		if old.State(time.Now()) == access.StateExpired { // a new expiry must not revive the old secret
 			overlap = 0
 		}
+		next.Former = formerWith(next, next.GetPrevious())
 		next.Previous, next.PreviousUntilMs = next.GetSecret(), time.Now().Add(overlap).UnixMilli()
 		if secret, err = setSecret(s.webhooks, next, q.GetWebhookSecret()); err != nil {
 			return nil, err

@@ -22,6 +22,7 @@ func TestMain(m *testing.M) { testkit.Main(m) }
 
 // oneRecord is a cluster that keeps only the latest record.
 type oneRecord struct {
+	Cluster
 	view   meta.View
 	tooOld error
 }

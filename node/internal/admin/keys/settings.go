@@ -113,8 +113,8 @@ func setSecret(webhooks plug.Webhooks, k *peerv1.StoredKey, given string) (text 
 // setSigner gives the new secret of a key for SQS an access key id, and returns the id. It does nothing for other keys.
 func setSigner(k *peerv1.StoredKey, secret string) (accessKeyID string) {
 	if k.GetGrant().GetSqs() {
-		k.PreviousSigner = k.GetSigner()
-		accessKeyID, k.Signer = access.NewSigner(secret)
+		accessKeyID = apikey.NewAccessKeyID()
+		k.PreviousSigner, k.Signer = k.GetSigner(), access.NewSigner(secret, accessKeyID)
 	}
 	return accessKeyID
 }
@@ -148,6 +148,17 @@ func applySettings(caller *access.Caller, k *peerv1.StoredKey, change *waystatio
 		return caller.Deny("limits."+field, "the key %s has a lower limit, and cannot grant more than it holds", own.Name)
 	}
 	return nil
+}
+
+// overlapOf returns how long the previous secret stays valid after a rotation.
+func overlapOf(given *durationpb.Duration) (time.Duration, error) {
+	if given == nil {
+		return defaultOverlap, nil
+	}
+	if d := given.AsDuration(); d >= 0 && d <= maxOverlap {
+		return d, nil
+	}
+	return 0, refuse.Invalid("overlap", "must be 0 to 90 days")
 }
 
 // previousUntilMs returns when the previous secret of a rotated key expires. That is never later than the key's own expiry.

@@ -66,14 +66,14 @@ func searchRequest(ctx context.Context, q *waystationv1.SearchRepositoriesReques
 	case q.GetLimit() > maxReposPage:
 		return nil, refuse.Invalid("limit", "must be at most 1,000")
 	case q.GetPacketId() != "" && !caller.Has(access.Read):
-		return nil, caller.Deny("packet_id", "needs the permission read, which the key %s lacks", caller.Key().Name)
+		return nil, caller.Deny("packet_id", "needs the permission read, which %s lacks", caller.Key().Title())
 	}
 	req := &peerv1.SearchReposRequest{
 		Namespace: uint32(namespace.FromContext(ctx).ID), Prefix: q.GetPrefix(), Contains: q.GetContains(), PacketId: q.GetPacketId(),
 		After: string(after), Limit: cmp.Or(q.GetLimit(), defaultReposPage),
 	}
 	if caller.LimitsRepos() && (q.GetPacketId() != "" || !caller.Has(access.Monitor)) { // the monitor permission reveals all repository names
-		req.Patterns = caller.Key().Stored.GetGrant().GetRepos()
+		req.Patterns = caller.RepoPatterns()
 	}
 	return req, nil
 }

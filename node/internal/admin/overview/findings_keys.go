@@ -23,6 +23,15 @@ func (o *Overview) keyFindings() (list []*waystationv1.Finding) {
 	return list
 }
 
+func (o *Overview) issuerFindings() (list []*waystationv1.Finding) {
+	for _, x := range o.cfg.Gate.IssuerOutages() {
+		f := NewFinding(issuerUnreachable, fmt.Sprintf("the signing keys of the issuer %s cannot be fetched: %v", x.Name, x.Cause), "issuer list")
+		f.Node, f.Since = o.cfg.Member.NameOf(o.cfg.Self), wire.TimestampOf(x.Since.UnixMilli())
+		list = append(list, f)
+	}
+	return list
+}
+
 func keyFinding(x access.Expiry) (f *waystationv1.Finding) {
 	k, at := x.Key, x.At.UTC().Format("2006-01-02 15:04 MST")
 	name, extend, callers := k.Name, "key set "+k.Name+" --expires 90d", "audit --key-name "+k.AuditName()+" --since 1h"

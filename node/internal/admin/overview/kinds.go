@@ -60,6 +60,8 @@ const (
 	tenantHeld        Kind = "tenant_held"
 	tenantPaused      Kind = "tenant_paused"
 
+	issuerUnreachable Kind = "issuer_unreachable"
+
 	keyExpired  Kind = "key_expired"
 	keyExpiring Kind = "key_expiring"
 	limitNear   Kind = "limit_near"
@@ -98,6 +100,7 @@ var kinds = []kindInfo{
 	{zoneRisk, warning, "The loss of a zone would stop the cluster", "Run nodes in at least three zones, give each node its --zone, and use --replication 3 or more."},
 	{ReplicaDamaged, warning, "A replica is damaged or stopped", "Check the disk. A damaged replica is rebuilt if other nodes have copies. If a replica has stopped, restart the node."},
 	{nodeProblem, warning, "A node reports a problem", "Read the node's log."},
+	{issuerUnreachable, warning, "An issuer of tokens cannot be reached", "Repair the issuer, or the network to it. Keys and valid tokens keep working meanwhile, but people cannot sign in, and tokens may not be renewed."},
 	{Refusals, warning, "Packets or requests are refused", "Raise the limit that the refusal names, free disk space or add memory if it names those, or limit the sender."},
 	{serviceFailing, warning, "The service that the workers call is failing", "Repair that service, or wait for its provider. The packets are not at fault, and are retried automatically."},
 	{groupHeld, notice, "A group is held, because its service is failing", "Repair the service that the workers call, or wait for its provider. The group resumes by itself once a trial packet succeeds. After a repair, resume it to skip the wait."},

@@ -2734,6 +2734,134 @@ export interface Key {
     /** PreviousUntil is set while the secret from before a rotation is still valid. */
     previousUntil?: Date;
 }
+export interface PutKeyResponse {
+    key?: Key;
+    /** Previous is the key before the call. It is absent if the key is new. */
+    previous?: Key;
+    secretChanged: boolean;
+    unconfirmed: string[];
+}
+export interface PutIssuerResponse {
+    issuer?: Issuer;
+    /** Previous is the issuer before the call. It is absent if the issuer is new. */
+    previous?: Issuer;
+    secretChanged: boolean;
+    unconfirmed: string[];
+}
+/** Issuer is a provider whose tokens the rules may accept. */
+export interface Issuer {
+    name: string;
+    /** URL is the claim iss of its tokens. It begins with https://, unless its host is a loopback address. */
+    url: string;
+    /**
+     * ClientID lets people sign in. It is the id under which the issuer knows the console and the command
+     * line.
+     */
+    clientId?: string;
+    /** ClientSecret is for an issuer that requires one from the console. It is never returned. */
+    clientSecret?: string;
+    /**
+     * TerminalClientID is a client without a secret, for `waystation login`. The default is client_id, if that
+     * has no secret.
+     */
+    terminalClientId?: string;
+    /** Scopes are requested at a sign-in, in addition to openid, profile and email. */
+    scopes?: string[];
+    /** CA has the PEM certificates to trust for the issuer, instead of the system's. */
+    ca?: string;
+    /** Keys is the issuer's JSON Web Key Set. If it is set, the nodes never contact the issuer. */
+    keys?: string;
+    hasClientSecret: boolean;
+    /** KeyIDs are the ids of the signing keys that the cluster has stored. */
+    keyIds: string[];
+}
+export type DeleteIssuerResponse = Record<string, never>;
+export interface ListIssuersResponse {
+    issuers: Issuer[];
+}
+export interface ListSignInsResponse {
+    options: SignInOption[];
+}
+/** SignInOption has what a client needs to sign in at an issuer. None of it is secret. */
+export interface SignInOption {
+    /** Issuer is the issuer's name. */
+    issuer: string;
+    /** ClientID is for a terminal. It is empty if only the console can sign in. */
+    clientId: string;
+    scopes: string[];
+    endpoints?: IssuerEndpoints;
+    /** CA is as in IssuerSettings. */
+    ca?: string;
+}
+/** IssuerEndpoints are URLs from an issuer's discovery document. */
+export interface IssuerEndpoints {
+    authorization: string;
+    token: string;
+    device?: string;
+    revocation?: string;
+}
+export interface PutRuleResponse {
+    rule?: Rule;
+    /** Previous is the rule before the call. It is absent if the rule is new. */
+    previous?: Rule;
+    unconfirmed: string[];
+}
+/** Rule gives permissions to the holders of certain tokens. */
+export interface Rule {
+    name: string;
+    /** Namespace is empty for a rule of the whole cluster. */
+    namespace: string;
+    /** Issuer is an issuer's URL. A request may also give its name. */
+    issuer: string;
+    /** Audiences must include one value of the token's claim aud. */
+    audiences: string[];
+    /** Claims must all match. */
+    claims: ClaimMatch[];
+    /** Allow lists permissions: publish, work, read, monitor or admin. Admin includes the others. */
+    allow: string[];
+    /** Repos limits publish and read to these repositories, with the patterns of GroupSettings.repos. */
+    repos?: string[];
+    /** Groups names the groups for work, with the same kind of patterns. Work requires it. */
+    groups?: string[];
+    /**
+     * Webhook is github, gitlab, stripe or standard for a key whose secret signs that provider's webhooks.
+     * Such a key publishes to one repository.
+     */
+    webhook?: string;
+    /** If `sqs` is true, the key also has an access key id, so that clients of SQS can sign requests with it. */
+    sqs?: boolean;
+    createdAt?: Date;
+    createdBy?: string;
+}
+/** ClaimMatch is a condition on one claim of a token. */
+export interface ClaimMatch {
+    /** Name is the claim's name. Dots lead into objects, as in realm_access.roles. */
+    name: string;
+    /**
+     * Values are exact texts, or prefixes that end in *. One must match the claim, or an item of it if it is a
+     * list.
+     */
+    values: string[];
+}
+/** ClaimMatch is a condition on one claim of a token. */
+export interface ClaimMatchInput {
+    /** Name is the claim's name. Dots lead into objects, as in realm_access.roles. */
+    name?: string | undefined;
+    /**
+     * Values are exact texts, or prefixes that end in *. One must match the claim, or an item of it if it is a
+     * list.
+     */
+    values?: readonly string[] | undefined;
+}
+export interface DeleteRuleResponse {
+    /** Deleted is false if there was no such rule. */
+    deleted: boolean;
+    /** Unconfirmed names the nodes that may still follow the rule. */
+    unconfirmed: string[];
+}
+export interface ListRulesResponse {
+    rules: Rule[];
+}
 export interface ListAuditResponse {
     records: AuditRecord[];
     /** Cursor continues the listing, also after a page without records. It is empty at the end. */
@@ -2748,7 +2876,10 @@ export interface AuditRecord {
     kind: string;
     /** Namespace is empty for the cluster itself. */
     namespace: string;
-    /** Key is the name of the caller's key, or empty. */
+    /**
+     * Key is the name of the caller's key, or ISSUER:NAME for the holder of a token. It is empty for a caller
+     * with neither.
+     */
     key: string;
     address: string;
     /** Node is the name of the node that was called. */
@@ -3571,6 +3702,88 @@ export interface ListKeysRequest {
     /** Prefix selects the keys whose names begin with it. */
     prefix?: string | undefined;
 }
+export interface PutKeyRequest {
+    /** Allow lists permissions: publish, work, read, monitor or admin. Admin includes the others. */
+    allow?: readonly string[] | undefined;
+    /** Repos limits publish and read to these repositories, with the patterns of GroupSettings.repos. */
+    repos?: readonly string[] | undefined;
+    /** Groups names the groups for work, with the same kind of patterns. Work requires it. */
+    groups?: readonly string[] | undefined;
+    /**
+     * Webhook is github, gitlab, stripe or standard for a key whose secret signs that provider's webhooks.
+     * Such a key publishes to one repository.
+     */
+    webhook?: string | undefined;
+    /** If `sqs` is true, the key also has an access key id, so that clients of SQS can sign requests with it. */
+    sqs?: boolean | undefined;
+    limits?: LimitsInput | undefined;
+    /** Secret is a key from `key generate`, or a webhook's secret. Set it or secret_hash. */
+    secret?: string | undefined;
+    /** SecretHash is the SHA-256 of the key, in hexadecimal. It is not enough for a webhook or for SQS. */
+    secretHash?: string | undefined;
+    /** AccessKeyID is for a key with Grant.sqs. `key generate --sqs` prints one. */
+    accessKeyId?: string | undefined;
+    /** Overlap is as in RotateKeyRequest. It applies if the secret changes. */
+    overlapMs?: number | undefined;
+    /** DryRun checks the request and returns its answer, but changes nothing. */
+    dryRun?: boolean | undefined;
+    cluster?: boolean | undefined;
+}
+export interface PutIssuerRequest {
+    /** URL is the claim iss of its tokens. It begins with https://, unless its host is a loopback address. */
+    url?: string | undefined;
+    /**
+     * ClientID lets people sign in. It is the id under which the issuer knows the console and the command
+     * line.
+     */
+    clientId?: string | undefined;
+    /** ClientSecret is for an issuer that requires one from the console. It is never returned. */
+    clientSecret?: string | undefined;
+    /**
+     * TerminalClientID is a client without a secret, for `waystation login`. The default is client_id, if that
+     * has no secret.
+     */
+    terminalClientId?: string | undefined;
+    /** Scopes are requested at a sign-in, in addition to openid, profile and email. */
+    scopes?: readonly string[] | undefined;
+    /** CA has the PEM certificates to trust for the issuer, instead of the system's. */
+    ca?: string | undefined;
+    /** Keys is the issuer's JSON Web Key Set. If it is set, the nodes never contact the issuer. */
+    keys?: string | undefined;
+    /** DryRun is as in PutKeyRequest. */
+    dryRun?: boolean | undefined;
+}
+export interface PutRuleRequest {
+    /** Issuer is an issuer's URL. A request may also give its name. */
+    issuer?: string | undefined;
+    /** Audiences must include one value of the token's claim aud. */
+    audiences?: readonly string[] | undefined;
+    /** Claims must all match. */
+    claims?: readonly ClaimMatchInput[] | undefined;
+    /** Allow lists permissions: publish, work, read, monitor or admin. Admin includes the others. */
+    allow?: readonly string[] | undefined;
+    /** Repos limits publish and read to these repositories, with the patterns of GroupSettings.repos. */
+    repos?: readonly string[] | undefined;
+    /** Groups names the groups for work, with the same kind of patterns. Work requires it. */
+    groups?: readonly string[] | undefined;
+    /**
+     * Webhook is github, gitlab, stripe or standard for a key whose secret signs that provider's webhooks.
+     * Such a key publishes to one repository.
+     */
+    webhook?: string | undefined;
+    /** If `sqs` is true, the key also has an access key id, so that clients of SQS can sign requests with it. */
+    sqs?: boolean | undefined;
+    /** DryRun is as in PutKeyRequest. It also accepts the URL of an issuer that does not exist yet. */
+    dryRun?: boolean | undefined;
+    /** Cluster is as in CreateKeyRequest. */
+    cluster?: boolean | undefined;
+}
+export interface DeleteRuleRequest {
+    cluster?: boolean | undefined;
+}
+export interface ListRulesRequest {
+    cluster?: boolean | undefined;
+}
 export interface ListAuditRequest {
     since?: Date | undefined;
     until?: Date | undefined;
@@ -3851,6 +4064,32 @@ export declare class Admin {
     revokeKey(name: string, request?: RevokeKeyRequest, options?: AdminOptions): Promise<RevokeKeyResponse>;
     /** ListKeys lists either a namespace's keys or the cluster-wide keys. The list is sorted by name. */
     listKeys(request?: ListKeysRequest, options?: AdminOptions): Promise<ListKeysResponse>;
+    /**
+     * PutKey makes a key match a declaration, with a secret that the caller supplies. It creates the key,
+     * changes its permissions and limits, or rotates it. It needs feature level 18.
+     */
+    putKey(name: string, request?: PutKeyRequest, options?: AdminOptions): Promise<PutKeyResponse>;
+    /**
+     * PutIssuer adds or replaces an OpenID Connect provider whose tokens the rules may accept. It needs
+     * feature level 18.
+     */
+    putIssuer(name: string, request?: PutIssuerRequest, options?: AdminOptions): Promise<PutIssuerResponse>;
+    /** DeleteIssuer deletes an issuer that no rule names. */
+    deleteIssuer(name: string, options?: AdminOptions): Promise<DeleteIssuerResponse>;
+    /** ListIssuers lists the issuers by name, without their secrets. */
+    listIssuers(options?: AdminOptions): Promise<ListIssuersResponse>;
+    /** ListSignIns lists the issuers at which people can sign in. */
+    listSignIns(options?: AdminOptions): Promise<ListSignInsResponse>;
+    /**
+     * PutRule adds or replaces a rule, which gives permissions to the holders of certain tokens. Only an
+     * administrator of the whole cluster may, because a rule in one namespace could otherwise attract the
+     * tokens of another.
+     */
+    putRule(name: string, request?: PutRuleRequest, options?: AdminOptions): Promise<PutRuleResponse>;
+    /** DeleteRule deletes a rule, and ends the open calls that it has admitted. */
+    deleteRule(name: string, request?: DeleteRuleRequest, options?: AdminOptions): Promise<DeleteRuleResponse>;
+    /** ListRules lists either a namespace's rules or the cluster-wide rules, by name. */
+    listRules(request?: ListRulesRequest, options?: AdminOptions): Promise<ListRulesResponse>;
     /** ListAudit lists the audit records. By default, the oldest record comes first. */
     listAudit(request?: ListAuditRequest, options?: AdminOptions): Promise<ListAuditResponse>;
 }

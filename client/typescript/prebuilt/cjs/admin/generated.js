@@ -128,6 +128,20 @@ const shapes = {
     RevokeKeyResponse: [["name", "name", ""], ["namespace", "namespace", ""], ["state", "state", ""], ["allow", "allow", ""], ["repos", "repos", ""], ["groups", "groups", ""], ["webhook", "webhook", ""], ["sqs", "sqs", ""], ["limits", "limits", "Limits"], ["createdAt", "created_at", "time"], ["createdBy", "created_by", ""], ["expiresAt", "expires_at", "time"], ["revokedAt", "revoked_at", "time"], ["lastUsedAt", "last_used_at", "time"], ["previousUntil", "previous_until", "time"], ["unconfirmed", "unconfirmed", ""]],
     ListKeysResponse: [["keys", "keys", "Key"], ["cursor", "cursor", ""]],
     Key: [["name", "name", ""], ["namespace", "namespace", ""], ["state", "state", ""], ["allow", "allow", ""], ["repos", "repos", ""], ["groups", "groups", ""], ["webhook", "webhook", ""], ["sqs", "sqs", ""], ["limits", "limits", "Limits"], ["createdAt", "created_at", "time"], ["createdBy", "created_by", ""], ["expiresAt", "expires_at", "time"], ["revokedAt", "revoked_at", "time"], ["lastUsedAt", "last_used_at", "time"], ["previousUntil", "previous_until", "time"]],
+    PutKeyResponse: [["key", "key", "Key"], ["previous", "previous", "Key"], ["secretChanged", "secret_changed", ""], ["unconfirmed", "unconfirmed", ""]],
+    PutIssuerResponse: [["issuer", "issuer", "Issuer"], ["previous", "previous", "Issuer"], ["secretChanged", "secret_changed", ""], ["unconfirmed", "unconfirmed", ""]],
+    Issuer: [["name", "name", ""], ["url", "url", ""], ["clientId", "client_id", ""], ["clientSecret", "client_secret", ""], ["terminalClientId", "terminal_client_id", ""], ["scopes", "scopes", ""], ["ca", "ca", ""], ["keys", "keys", ""], ["hasClientSecret", "has_client_secret", ""], ["keyIds", "key_ids", ""]],
+    DeleteIssuerResponse: [],
+    ListIssuersResponse: [["issuers", "issuers", "Issuer"]],
+    ListSignInsResponse: [["options", "options", "SignInOption"]],
+    SignInOption: [["issuer", "issuer", ""], ["clientId", "client_id", ""], ["scopes", "scopes", ""], ["endpoints", "endpoints", "IssuerEndpoints"], ["ca", "ca", ""]],
+    IssuerEndpoints: [["authorization", "authorization", ""], ["token", "token", ""], ["device", "device", ""], ["revocation", "revocation", ""]],
+    PutRuleResponse: [["rule", "rule", "Rule"], ["previous", "previous", "Rule"], ["unconfirmed", "unconfirmed", ""]],
+    Rule: [["name", "name", ""], ["namespace", "namespace", ""], ["issuer", "issuer", ""], ["audiences", "audiences", ""], ["claims", "claims", "ClaimMatch"], ["allow", "allow", ""], ["repos", "repos", ""], ["groups", "groups", ""], ["webhook", "webhook", ""], ["sqs", "sqs", ""], ["createdAt", "created_at", "time"], ["createdBy", "created_by", ""]],
+    ClaimMatch: [["name", "name", ""], ["values", "values", ""]],
+    ClaimMatchInput: [["name", "name", ""], ["values", "values", ""]],
+    DeleteRuleResponse: [["deleted", "deleted", ""], ["unconfirmed", "unconfirmed", ""]],
+    ListRulesResponse: [["rules", "rules", "Rule"]],
     ListAuditResponse: [["records", "records", "AuditRecord"], ["cursor", "cursor", ""]],
     AuditRecord: [["at", "at", "time"], ["firstAt", "first_at", "time"], ["kind", "kind", ""], ["namespace", "namespace", ""], ["key", "key", ""], ["address", "address", ""], ["node", "node", ""], ["action", "action", ""], ["detail", "detail", ""], ["outcome", "outcome", ""], ["count", "count", "int64"]],
     LookupPacketRequest: [["group", "group", ""], ["preview", "preview", ""]],
@@ -182,6 +196,11 @@ const shapes = {
     RotateKeyRequest: [["overlapMs", "overlap", "duration"], ["expiresMs", "expires", "duration"], ["webhookSecret", "webhook_secret", ""], ["cluster", "cluster", ""]],
     RevokeKeyRequest: [["cluster", "cluster", ""]],
     ListKeysRequest: [["cluster", "cluster", ""], ["limit", "limit", ""], ["cursor", "cursor", ""], ["prefix", "prefix", ""]],
+    PutKeyRequest: [["allow", "allow", ""], ["repos", "repos", ""], ["groups", "groups", ""], ["webhook", "webhook", ""], ["sqs", "sqs", ""], ["limits", "limits", "LimitsInput"], ["secret", "secret", ""], ["secretHash", "secret_hash", ""], ["accessKeyId", "access_key_id", ""], ["overlapMs", "overlap", "duration"], ["dryRun", "dry_run", ""], ["cluster", "cluster", ""]],
+    PutIssuerRequest: [["url", "url", ""], ["clientId", "client_id", ""], ["clientSecret", "client_secret", ""], ["terminalClientId", "terminal_client_id", ""], ["scopes", "scopes", ""], ["ca", "ca", ""], ["keys", "keys", ""], ["dryRun", "dry_run", ""]],
+    PutRuleRequest: [["issuer", "issuer", ""], ["audiences", "audiences", ""], ["claims", "claims", "ClaimMatchInput"], ["allow", "allow", ""], ["repos", "repos", ""], ["groups", "groups", ""], ["webhook", "webhook", ""], ["sqs", "sqs", ""], ["dryRun", "dry_run", ""], ["cluster", "cluster", ""]],
+    DeleteRuleRequest: [["cluster", "cluster", ""]],
+    ListRulesRequest: [["cluster", "cluster", ""]],
     ListAuditRequest: [["since", "since", "time"], ["until", "until", "time"], ["keyName", "key_name", ""], ["all", "all", ""], ["limit", "limit", ""], ["cursor", "cursor", ""], ["newestFirst", "newest_first", ""]],
 };
 /** Inspects and manages a cluster. A packet is named by its sequence as a number, or by its id as a string. */
@@ -658,6 +677,56 @@ class Admin {
     /** ListKeys lists either a namespace's keys or the cluster-wide keys. The list is sorted by name. */
     listKeys(request = {}, options) {
         const route = { method: "GET", path: "/v1/keys", fixed: "", query: ["cluster", "limit", "cursor", "prefix"], request: "ListKeysRequest", answer: "ListKeysResponse", idempotent: true, lasts: false };
+        return (0, convert_js_1.invoke)(this.#send, shapes, route, [], request, options);
+    }
+    /**
+     * PutKey makes a key match a declaration, with a secret that the caller supplies. It creates the key,
+     * changes its permissions and limits, or rotates it. It needs feature level 18.
+     */
+    putKey(name, request = {}, options) {
+        const route = { method: "POST", path: "/v1/keys/{name}/put", fixed: "", query: ["cluster"], request: "PutKeyRequest", answer: "PutKeyResponse", idempotent: false, lasts: false };
+        return (0, convert_js_1.invoke)(this.#send, shapes, route, [name], request, options);
+    }
+    /**
+     * PutIssuer adds or replaces an OpenID Connect provider whose tokens the rules may accept. It needs
+     * feature level 18.
+     */
+    putIssuer(name, request = {}, options) {
+        const route = { method: "POST", path: "/v1/issuers/{name}", fixed: "", query: [], request: "PutIssuerRequest", answer: "PutIssuerResponse", idempotent: false, lasts: false };
+        return (0, convert_js_1.invoke)(this.#send, shapes, route, [name], request, options);
+    }
+    /** DeleteIssuer deletes an issuer that no rule names. */
+    deleteIssuer(name, options) {
+        const route = { method: "DELETE", path: "/v1/issuers/{name}", fixed: "", query: [], request: "DeleteIssuerRequest", answer: "DeleteIssuerResponse", idempotent: false, lasts: false };
+        return (0, convert_js_1.invoke)(this.#send, shapes, route, [name], {}, options);
+    }
+    /** ListIssuers lists the issuers by name, without their secrets. */
+    listIssuers(options) {
+        const route = { method: "GET", path: "/v1/issuers", fixed: "", query: [], request: "ListIssuersRequest", answer: "ListIssuersResponse", idempotent: true, lasts: false };
+        return (0, convert_js_1.invoke)(this.#send, shapes, route, [], {}, options);
+    }
+    /** ListSignIns lists the issuers at which people can sign in. */
+    listSignIns(options) {
+        const route = { method: "GET", path: "/v1/sign-ins", fixed: "", query: [], request: "ListSignInsRequest", answer: "ListSignInsResponse", idempotent: true, lasts: false };
+        return (0, convert_js_1.invoke)(this.#send, shapes, route, [], {}, options);
+    }
+    /**
+     * PutRule adds or replaces a rule, which gives permissions to the holders of certain tokens. Only an
+     * administrator of the whole cluster may, because a rule in one namespace could otherwise attract the
+     * tokens of another.
+     */
+    putRule(name, request = {}, options) {
+        const route = { method: "POST", path: "/v1/rules/{name}", fixed: "", query: ["cluster"], request: "PutRuleRequest", answer: "PutRuleResponse", idempotent: false, lasts: false };
+        return (0, convert_js_1.invoke)(this.#send, shapes, route, [name], request, options);
+    }
+    /** DeleteRule deletes a rule, and ends the open calls that it has admitted. */
+    deleteRule(name, request = {}, options) {
+        const route = { method: "DELETE", path: "/v1/rules/{name}", fixed: "", query: ["cluster"], request: "DeleteRuleRequest", answer: "DeleteRuleResponse", idempotent: false, lasts: false };
+        return (0, convert_js_1.invoke)(this.#send, shapes, route, [name], request, options);
+    }
+    /** ListRules lists either a namespace's rules or the cluster-wide rules, by name. */
+    listRules(request = {}, options) {
+        const route = { method: "GET", path: "/v1/rules", fixed: "", query: ["cluster"], request: "ListRulesRequest", answer: "ListRulesResponse", idempotent: true, lasts: false };
         return (0, convert_js_1.invoke)(this.#send, shapes, route, [], request, options);
     }
     /** ListAudit lists the audit records. By default, the oldest record comes first. */

@@ -109,6 +109,8 @@ class Connection {
      */
     async stream(address, request) {
         const { method, path, body, signal, silenceMs = exports.SILENCE_MS, headMs = silenceMs } = request;
+        if (this.settings.tokens)
+            await this.settings.tokens.refresh();
         (0, timing_js_1.throwIfAborted)(signal);
         (0, timing_js_1.throwIfAborted)(this.closed);
         const headers = Object.assign(this.settings.headers(), request.headers);

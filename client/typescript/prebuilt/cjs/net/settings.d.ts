@@ -1,9 +1,15 @@
 import type { Platform, TlsOptions } from "./platform.js";
+import { Tokens, type TokenFunction } from "./tokens.js";
 export interface AccessOptions {
     /** The key that `waystation key create` has printed. Pass "" to use no key. Default: `WAYSTATION_KEY_FILE`, or else `WAYSTATION_KEY`. */
     key?: string | undefined;
-    /** A file with the key. It is read again every second, so a rotated key needs no restart. */
+    /** A file with the key, or with a token. It is read again every second, so a rotated key or a renewed token needs no restart. */
     keyFile?: string | undefined;
+    /**
+     * Returns a token of an OpenID Connect provider, to send instead of a key. The client calls it at most once a second,
+     * so it should cache its token. If it fails, the previous token stays in use.
+     */
+    token?: TokenFunction | undefined;
     /** Default: `WAYSTATION_NAMESPACE`, or else the key's namespace, or else `default`. */
     namespace?: string | undefined;
     /**
@@ -18,6 +24,8 @@ export declare class Settings {
     readonly addresses: readonly string[];
     readonly namespace: string;
     readonly certificates: TlsOptions;
+    /** If set, it must be refreshed before `headers` is called for a new request. */
+    readonly tokens: Tokens | undefined;
     /** Whether to use TLS. If undefined, this is decided separately for each address. */
     private readonly tls;
     private readonly keyFile;

@@ -5,14 +5,18 @@ exports.isLoopback = isLoopback;
 // The settings for addresses, key, TLS and namespace. The client reads the same environment variables as the command line.
 const check_js_1 = require("../check.js");
 const errors_js_1 = require("../errors.js");
+const tokens_js_1 = require("./tokens.js");
 const TLS_OPTIONS = new Set(["ca", "caFile", "cert", "certFile", "key", "keyFile"]);
 const KEY_FILE_TTL_MS = 1000;
+const MAX_TOKEN_BYTES = 16 << 10;
 class Settings {
     platform;
     /** The configured addresses, in the form `http://127.0.0.1:7401`. */
     addresses;
     namespace;
     certificates;
+    /** If set, it must be refreshed before `headers` is called for a new request. */
+    tokens;
     /** Whether to use TLS. If undefined, this is decided separately for each address. */
     tls;
     keyFile;
@@ -23,8 +27,14 @@ class Settings {
         const env = (name) => platform.env[`WAYSTATION_${name}`] || undefined;
         if (options.key && options.keyFile)
             throw (0, errors_js_1.invalid)("keyFile", "is set together with key: remove one of them");
-        this.keyFile = options.keyFile ?? (options.key === undefined ? env("KEY_FILE") : undefined);
-        this.key = this.keyFile ? this.readKey(this.keyFile) : checkKey("key", options.key ?? env("KEY") ?? "");
+        const { token, key = token && "" } = options;
+        if (token !== undefined && typeof token !== "function")
+            throw (0, errors_js_1.invalid)("token", "must be a function: pass a fixed token as key");
+        if (token && (key || options.keyFile))
+            throw (0, errors_js_1.invalid)("token", "is set together with a key: remove one of them");
+        this.tokens = token && new tokens_js_1.Tokens(token, (text) => checkKey("token", text));
+        this.keyFile = options.keyFile ?? (key === undefined ? env("KEY_FILE") : undefined);
+        this.key = this.keyFile ? this.readKey(this.keyFile) : checkKey("key", key ?? env("KEY") ?? "");
         this.namespace = checkNamespace(options.namespace ?? env("NAMESPACE") ?? "");
         const { tls = parseSwitch(env("TLS")) } = options;
         if (typeof tls === "boolean" || tls === undefined) {
@@ -48,7 +58,7 @@ class Settings {
             const shown = address.replace(/[^/]*@/, "…@");
             throw (0, errors_js_1.invalid)("address", `${JSON.stringify(shown)} is not valid: write HOST:PORT or https://HOST:PORT, without a path or a key`);
         }
-        const exposesKey = this.key !== "" && !isLoopback(`http://${host}`);
+        const exposesKey = (this.key !== "" || this.tokens !== undefined) && !isLoopback(`http://${host}`);
         const secure = scheme === undefined ? (this.tls ?? exposesKey) : scheme.toLowerCase() === "https";
         if (!secure && (this.tls ?? exposesKey)) {
             throw (0, errors_js_1.invalid)("address", `${address} has no TLS, which the key or the TLS settings need: write https://, or set tls to false`);
@@ -68,8 +78,12 @@ class Settings {
             }
         }
         const headers = {};
-        if (this.key)
-            headers.authorization = `Bearer ${this.key}`;
+        const key = this.tokens?.current ?? this.key;
+        if (key)
+            headers.authorization = `Bearer ${key}`;
+        // A token begins with "e". The nodes then treat a refusal that the next token may end as a temporary failure.
+        if ((this.tokens ?? this.keyFile) && key.startsWith("e"))
+            headers["waystation-token-renews"] = "true";
         if (this.namespace)
             headers["waystation-namespace"] = this.namespace;
         return headers;
@@ -95,7 +109,7 @@ function isLoopback(origin) {
     return /^(localhost|127(\.\d+){3}|\[::1\])$/.test(new URL(origin).hostname);
 }
 function checkKey(field, key) {
-    const trimmed = (0, check_js_1.checkText)(field, key, 1024).trim();
+    const trimmed = (0, check_js_1.checkText)(field, key, MAX_TOKEN_BYTES).trim();
     if (!/^[!-~]*$/.test(trimmed))
         throw (0, errors_js_1.invalid)(field, "has characters that no key has: use the key as `waystation key create` prints it");
     return trimmed;

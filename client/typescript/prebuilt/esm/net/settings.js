@@ -1,14 +1,18 @@
 // The settings for addresses, key, TLS and namespace. The client reads the same environment variables as the command line.
 import { checkOptions, checkText } from "../check.js";
 import { invalid, messageOf } from "../errors.js";
+import { Tokens } from "./tokens.js";
 const TLS_OPTIONS = new Set(["ca", "caFile", "cert", "certFile", "key", "keyFile"]);
 const KEY_FILE_TTL_MS = 1000;
+const MAX_TOKEN_BYTES = 16 << 10;
 export class Settings {
     platform;
     /** The configured addresses, in the form `http://127.0.0.1:7401`. */
     addresses;
     namespace;
     certificates;
+    /** If set, it must be refreshed before `headers` is called for a new request. */
+    tokens;
     /** Whether to use TLS. If undefined, this is decided separately for each address. */
     tls;
     keyFile;
@@ -19,8 +23,14 @@ export class Settings {
         const env = (name) => platform.env[`WAYSTATION_${name}`] || undefined;
         if (options.key && options.keyFile)
             throw invalid("keyFile", "is set together with key: remove one of them");
-        this.keyFile = options.keyFile ?? (options.key === undefined ? env("KEY_FILE") : undefined);
-        this.key = this.keyFile ? this.readKey(this.keyFile) : checkKey("key", options.key ?? env("KEY") ?? "");
+        const { token, key = token && "" } = options;
+        if (token !== undefined && typeof token !== "function")
+            throw invalid("token", "must be a function: pass a fixed token as key");
+        if (token && (key || options.keyFile))
+            throw invalid("token", "is set together with a key: remove one of them");
+        this.tokens = token && new Tokens(token, (text) => checkKey("token", text));
+        this.keyFile = options.keyFile ?? (key === undefined ? env("KEY_FILE") : undefined);
+        this.key = this.keyFile ? this.readKey(this.keyFile) : checkKey("key", key ?? env("KEY") ?? "");
         this.namespace = checkNamespace(options.namespace ?? env("NAMESPACE") ?? "");
         const { tls = parseSwitch(env("TLS")) } = options;
         if (typeof tls === "boolean" || tls === undefined) {
@@ -44,7 +54,7 @@ export class Settings {
             const shown = address.replace(/[^/]*@/, "…@");
             throw invalid("address", `${JSON.stringify(shown)} is not valid: write HOST:PORT or https://HOST:PORT, without a path or a key`);
         }
-        const exposesKey = this.key !== "" && !isLoopback(`http://${host}`);
+        const exposesKey = (this.key !== "" || this.tokens !== undefined) && !isLoopback(`http://${host}`);
         const secure = scheme === undefined ? (this.tls ?? exposesKey) : scheme.toLowerCase() === "https";
         if (!secure && (this.tls ?? exposesKey)) {
             throw invalid("address", `${address} has no TLS, which the key or the TLS settings need: write https://, or set tls to false`);
@@ -64,8 +74,12 @@ export class Settings {
             }
         }
         const headers = {};
-        if (this.key)
-            headers.authorization = `Bearer ${this.key}`;
+        const key = this.tokens?.current ?? this.key;
+        if (key)
+            headers.authorization = `Bearer ${key}`;
+        // A token begins with "e". The nodes then treat a refusal that the next token may end as a temporary failure.
+        if ((this.tokens ?? this.keyFile) && key.startsWith("e"))
+            headers["waystation-token-renews"] = "true";
         if (this.namespace)
             headers["waystation-namespace"] = this.namespace;
         return headers;
@@ -90,7 +104,7 @@ export function isLoopback(origin) {
     return /^(localhost|127(\.\d+){3}|\[::1\])$/.test(new URL(origin).hostname);
 }
 function checkKey(field, key) {
-    const trimmed = checkText(field, key, 1024).trim();
+    const trimmed = checkText(field, key, MAX_TOKEN_BYTES).trim();
     if (!/^[!-~]*$/.test(trimmed))
         throw invalid(field, "has characters that no key has: use the key as `waystation key create` prints it");
     return trimmed;

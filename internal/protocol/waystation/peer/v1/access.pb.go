@@ -321,13 +321,15 @@ type StoredKey struct {
 	CreatedBy       string `protobuf:"bytes,7,opt,name=created_by,json=createdBy,proto3" json:"created_by,omitempty"`
 	ExpiresMs       int64  `protobuf:"varint,8,opt,name=expires_ms,json=expiresMs,proto3" json:"expires_ms,omitempty"`
 	RevokedMs       int64  `protobuf:"varint,9,opt,name=revoked_ms,json=revokedMs,proto3" json:"revoked_ms,omitempty"`
-	// Former has the hashes of earlier keys of --admin-key-file, oldest first.
+	// Former has the hashes of earlier keys of --admin-key-file, or of the replaced and revoked secrets of another key, oldest first.
 	Former [][]byte `protobuf:"bytes,10,rep,name=former,proto3" json:"former,omitempty"`
 	// Signer belongs to secret, and previous_signer to previous. Only keys with Grant.sqs have them.
 	Signer         *StoredSigner `protobuf:"bytes,11,opt,name=signer,proto3" json:"signer,omitempty"`
 	PreviousSigner *StoredSigner `protobuf:"bytes,12,opt,name=previous_signer,json=previousSigner,proto3" json:"previous_signer,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// Trust is set in the record of a rule, which has no secret.
+	Trust         *v1.Trust `protobuf:"bytes,13,opt,name=trust,proto3" json:"trust,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *StoredKey) Reset() {
@@ -444,6 +446,129 @@ func (x *StoredKey) GetPreviousSigner() *StoredSigner {
 	return nil
 }
 
+func (x *StoredKey) GetTrust() *v1.Trust {
+	if x != nil {
+		return x.Trust
+	}
+	return nil
+}
+
+// StoredIssuer is the data of an issuer's access record.
+type StoredIssuer struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Settings      *v1.IssuerSettings     `protobuf:"bytes,1,opt,name=settings,proto3" json:"settings,omitempty"`
+	Documents     *IssuerDocuments       `protobuf:"bytes,2,opt,name=documents,proto3" json:"documents,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StoredIssuer) Reset() {
+	*x = StoredIssuer{}
+	mi := &file_waystation_peer_v1_access_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StoredIssuer) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StoredIssuer) ProtoMessage() {}
+
+func (x *StoredIssuer) ProtoReflect() protoreflect.Message {
+	mi := &file_waystation_peer_v1_access_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StoredIssuer.ProtoReflect.Descriptor instead.
+func (*StoredIssuer) Descriptor() ([]byte, []int) {
+	return file_waystation_peer_v1_access_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *StoredIssuer) GetSettings() *v1.IssuerSettings {
+	if x != nil {
+		return x.Settings
+	}
+	return nil
+}
+
+func (x *StoredIssuer) GetDocuments() *IssuerDocuments {
+	if x != nil {
+		return x.Documents
+	}
+	return nil
+}
+
+// IssuerDocuments is what an issuer has published.
+type IssuerDocuments struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// FetchedMs is when a node first saw this content.
+	FetchedMs int64               `protobuf:"varint,1,opt,name=fetched_ms,json=fetchedMs,proto3" json:"fetched_ms,omitempty"`
+	Endpoints *v1.IssuerEndpoints `protobuf:"bytes,2,opt,name=endpoints,proto3" json:"endpoints,omitempty"`
+	// Keys is a JSON Web Key Set with the public keys for signatures, sorted.
+	Keys          []byte `protobuf:"bytes,3,opt,name=keys,proto3" json:"keys,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *IssuerDocuments) Reset() {
+	*x = IssuerDocuments{}
+	mi := &file_waystation_peer_v1_access_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *IssuerDocuments) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*IssuerDocuments) ProtoMessage() {}
+
+func (x *IssuerDocuments) ProtoReflect() protoreflect.Message {
+	mi := &file_waystation_peer_v1_access_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use IssuerDocuments.ProtoReflect.Descriptor instead.
+func (*IssuerDocuments) Descriptor() ([]byte, []int) {
+	return file_waystation_peer_v1_access_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *IssuerDocuments) GetFetchedMs() int64 {
+	if x != nil {
+		return x.FetchedMs
+	}
+	return 0
+}
+
+func (x *IssuerDocuments) GetEndpoints() *v1.IssuerEndpoints {
+	if x != nil {
+		return x.Endpoints
+	}
+	return nil
+}
+
+func (x *IssuerDocuments) GetKeys() []byte {
+	if x != nil {
+		return x.Keys
+	}
+	return nil
+}
+
 // StoredSigner lets a node check a key's signatures, but only for a request that carries the key's access key id.
 type StoredSigner struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -457,7 +582,7 @@ type StoredSigner struct {
 
 func (x *StoredSigner) Reset() {
 	*x = StoredSigner{}
-	mi := &file_waystation_peer_v1_access_proto_msgTypes[6]
+	mi := &file_waystation_peer_v1_access_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -469,7 +594,7 @@ func (x *StoredSigner) String() string {
 func (*StoredSigner) ProtoMessage() {}
 
 func (x *StoredSigner) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_peer_v1_access_proto_msgTypes[6]
+	mi := &file_waystation_peer_v1_access_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -482,7 +607,7 @@ func (x *StoredSigner) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoredSigner.ProtoReflect.Descriptor instead.
 func (*StoredSigner) Descriptor() ([]byte, []int) {
-	return file_waystation_peer_v1_access_proto_rawDescGZIP(), []int{6}
+	return file_waystation_peer_v1_access_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *StoredSigner) GetIdHash() []byte {
@@ -520,7 +645,7 @@ const file_waystation_peer_v1_access_proto_rawDesc = "" +
 	"\apackets\x18\x03 \x01(\x04R\apackets\x12\x14\n" +
 	"\x05bytes\x18\x04 \x01(\x04R\x05bytes\x12 \n" +
 	"\vconnections\x18\x05 \x01(\x04R\vconnections\x12\x1a\n" +
-	"\brequests\x18\x06 \x01(\x04R\brequests\"\xdf\x03\n" +
+	"\brequests\x18\x06 \x01(\x04R\brequests\"\x8b\x04\n" +
 	"\tStoredKey\x12*\n" +
 	"\x05grant\x18\x01 \x01(\v2\x14.waystation.v1.GrantR\x05grant\x12-\n" +
 	"\x06limits\x18\x02 \x01(\v2\x15.waystation.v1.LimitsR\x06limits\x12\x16\n" +
@@ -538,7 +663,16 @@ const file_waystation_peer_v1_access_proto_rawDesc = "" +
 	"\x06former\x18\n" +
 	" \x03(\fR\x06former\x128\n" +
 	"\x06signer\x18\v \x01(\v2 .waystation.peer.v1.StoredSignerR\x06signer\x12I\n" +
-	"\x0fprevious_signer\x18\f \x01(\v2 .waystation.peer.v1.StoredSignerR\x0epreviousSigner\"F\n" +
+	"\x0fprevious_signer\x18\f \x01(\v2 .waystation.peer.v1.StoredSignerR\x0epreviousSigner\x12*\n" +
+	"\x05trust\x18\r \x01(\v2\x14.waystation.v1.TrustR\x05trust\"\x8c\x01\n" +
+	"\fStoredIssuer\x129\n" +
+	"\bsettings\x18\x01 \x01(\v2\x1d.waystation.v1.IssuerSettingsR\bsettings\x12A\n" +
+	"\tdocuments\x18\x02 \x01(\v2#.waystation.peer.v1.IssuerDocumentsR\tdocuments\"\x82\x01\n" +
+	"\x0fIssuerDocuments\x12\x1d\n" +
+	"\n" +
+	"fetched_ms\x18\x01 \x01(\x03R\tfetchedMs\x12<\n" +
+	"\tendpoints\x18\x02 \x01(\v2\x1e.waystation.v1.IssuerEndpointsR\tendpoints\x12\x12\n" +
+	"\x04keys\x18\x03 \x01(\fR\x04keys\"F\n" +
 	"\fStoredSigner\x12\x17\n" +
 	"\aid_hash\x18\x01 \x01(\fR\x06idHash\x12\x1d\n" +
 	"\n" +
@@ -556,7 +690,7 @@ func file_waystation_peer_v1_access_proto_rawDescGZIP() []byte {
 	return file_waystation_peer_v1_access_proto_rawDescData
 }
 
-var file_waystation_peer_v1_access_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
+var file_waystation_peer_v1_access_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
 var file_waystation_peer_v1_access_proto_goTypes = []any{
 	(*AwaitAccessRequest)(nil),  // 0: waystation.peer.v1.AwaitAccessRequest
 	(*AwaitAccessResponse)(nil), // 1: waystation.peer.v1.AwaitAccessResponse
@@ -564,21 +698,30 @@ var file_waystation_peer_v1_access_proto_goTypes = []any{
 	(*ShareUsageResponse)(nil),  // 3: waystation.peer.v1.ShareUsageResponse
 	(*AccountUsage)(nil),        // 4: waystation.peer.v1.AccountUsage
 	(*StoredKey)(nil),           // 5: waystation.peer.v1.StoredKey
-	(*StoredSigner)(nil),        // 6: waystation.peer.v1.StoredSigner
-	(*v1.Grant)(nil),            // 7: waystation.v1.Grant
-	(*v1.Limits)(nil),           // 8: waystation.v1.Limits
+	(*StoredIssuer)(nil),        // 6: waystation.peer.v1.StoredIssuer
+	(*IssuerDocuments)(nil),     // 7: waystation.peer.v1.IssuerDocuments
+	(*StoredSigner)(nil),        // 8: waystation.peer.v1.StoredSigner
+	(*v1.Grant)(nil),            // 9: waystation.v1.Grant
+	(*v1.Limits)(nil),           // 10: waystation.v1.Limits
+	(*v1.Trust)(nil),            // 11: waystation.v1.Trust
+	(*v1.IssuerSettings)(nil),   // 12: waystation.v1.IssuerSettings
+	(*v1.IssuerEndpoints)(nil),  // 13: waystation.v1.IssuerEndpoints
 }
 var file_waystation_peer_v1_access_proto_depIdxs = []int32{
-	4, // 0: waystation.peer.v1.ShareUsageRequest.accounts:type_name -> waystation.peer.v1.AccountUsage
-	7, // 1: waystation.peer.v1.StoredKey.grant:type_name -> waystation.v1.Grant
-	8, // 2: waystation.peer.v1.StoredKey.limits:type_name -> waystation.v1.Limits
-	6, // 3: waystation.peer.v1.StoredKey.signer:type_name -> waystation.peer.v1.StoredSigner
-	6, // 4: waystation.peer.v1.StoredKey.previous_signer:type_name -> waystation.peer.v1.StoredSigner
-	5, // [5:5] is the sub-list for method output_type
-	5, // [5:5] is the sub-list for method input_type
-	5, // [5:5] is the sub-list for extension type_name
-	5, // [5:5] is the sub-list for extension extendee
-	0, // [0:5] is the sub-list for field type_name
+	4,  // 0: waystation.peer.v1.ShareUsageRequest.accounts:type_name -> waystation.peer.v1.AccountUsage
+	9,  // 1: waystation.peer.v1.StoredKey.grant:type_name -> waystation.v1.Grant
+	10, // 2: waystation.peer.v1.StoredKey.limits:type_name -> waystation.v1.Limits
+	8,  // 3: waystation.peer.v1.StoredKey.signer:type_name -> waystation.peer.v1.StoredSigner
+	8,  // 4: waystation.peer.v1.StoredKey.previous_signer:type_name -> waystation.peer.v1.StoredSigner
+	11, // 5: waystation.peer.v1.StoredKey.trust:type_name -> waystation.v1.Trust
+	12, // 6: waystation.peer.v1.StoredIssuer.settings:type_name -> waystation.v1.IssuerSettings
+	7,  // 7: waystation.peer.v1.StoredIssuer.documents:type_name -> waystation.peer.v1.IssuerDocuments
+	13, // 8: waystation.peer.v1.IssuerDocuments.endpoints:type_name -> waystation.v1.IssuerEndpoints
+	9,  // [9:9] is the sub-list for method output_type
+	9,  // [9:9] is the sub-list for method input_type
+	9,  // [9:9] is the sub-list for extension type_name
+	9,  // [9:9] is the sub-list for extension extendee
+	0,  // [0:9] is the sub-list for field type_name
 }
 
 func init() { file_waystation_peer_v1_access_proto_init() }
@@ -592,7 +735,7 @@ func file_waystation_peer_v1_access_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_waystation_peer_v1_access_proto_rawDesc), len(file_waystation_peer_v1_access_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   7,
+			NumMessages:   9,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -1,0 +1,45 @@
+"""Tests of a client whose token expires."""
+
+import threading
+import time
+
+import pytest
+from production import User
+
+from waystation import UnauthenticatedError
+
+
+@pytest.mark.parametrize("source", ["key_file", "token"])
+def test_a_worker_keeps_its_lease_until_it_has_a_new_token(team, tmp_path, source):
+    team.request("POST", "/v1/groups", {"name": "g"})
+    file, first, runs = tmp_path / "token", team.token(5), []
+    stop = threading.Event()
+    file.write_text(first)
+    client = team.client(key=None, **{source: file if source == "key_file" else file.read_text})
+
+    def handler(packet):
+        runs.append((packet.sequence, packet.attempt))
+        if packet.sequence > 1:
+            stop.set()
+            return
+        with User(team.http, ca=team.ca, key=first).client() as fixed, pytest.raises(UnauthenticatedError, match="exp"):
+            while fixed.admin.list_groups():
+                time.sleep(0.2)
+        time.sleep(1)  # the worker tries to reconnect with the expired token
+        file.write_text(team.token(600))
+        client.publish("r", "second")
+
+    with client:
+        client.publish("r", "first")
+        client.work("g", handler, stop=stop)
+    assert runs == [(1, 1), (2, 1)]
+
+
+def test_a_function_that_hangs_is_called_again(team, monkeypatch, caplog):
+    monkeypatch.setattr("waystation._tokens._TIMEOUT", 1.5)
+    released = threading.Event()
+    answers = iter([lambda: team.token(-1), lambda: released.wait() and "late"])
+    with team.client(key=None, token=lambda: next(answers, lambda: team.token(600))()) as client:
+        assert client.publish("r", "text").sequence == 1
+    released.set()
+    assert "has not returned" in caplog.text

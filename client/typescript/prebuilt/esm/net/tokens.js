@@ -1,0 +1,52 @@
+// Gets tokens from the application's function.
+import { errorOf, messageOf } from "../errors.js";
+import { watchdog } from "../timing.js";
+/** How long a result of the function is used. */
+const INTERVAL_MS = 1000;
+/** How long requests wait for a new token if there is an older one. That one may still be valid while its issuer is down. */
+const PATIENCE_MS = 1000;
+const TIMEOUT_MS = 30_000;
+export class Tokens {
+    source;
+    check;
+    current = "";
+    nextAt = -Infinity;
+    running = false;
+    /** Resolves when requests should no longer wait for the last call of the function. */
+    waited = Promise.resolve();
+    failure;
+    constructor(source, check) {
+        this.source = source;
+        this.check = check;
+    }
+    /** Renews `current` if that is due. It throws only if there has never been a token. */
+    async refresh() {
+        if (!this.running && performance.now() >= this.nextAt) {
+            this.running = true;
+            const renewed = this.renew();
+            this.waited = this.current === "" ? renewed : within(PATIENCE_MS, renewed).catch(() => undefined);
+        }
+        await this.waited;
+        if (this.current === "")
+            throw errorOf("UNAVAILABLE", `get a token: ${this.failure ?? "the function returned an empty one"}`);
+    }
+    async renew() {
+        try {
+            this.current = this.check(await within(TIMEOUT_MS, Promise.resolve().then(this.source))) || this.current;
+            this.failure = undefined;
+        }
+        catch (error) {
+            if (this.failure === undefined && this.current !== "")
+                console.warn(`waystation: the token cannot be renewed, so the previous one stays in use: ${messageOf(error)}`);
+            this.failure = messageOf(error);
+        }
+        this.nextAt = performance.now() + INTERVAL_MS;
+        this.running = false;
+    }
+}
+function within(ms, promise) {
+    return new Promise((resolve, reject) => {
+        const cancel = watchdog(ms, () => reject(new Error(`the function has not answered for ${ms / 1000} s`)));
+        void promise.then(resolve, reject).finally(cancel);
+    });
+}

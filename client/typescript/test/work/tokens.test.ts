@@ -1,0 +1,43 @@
+import assert from "node:assert/strict";
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { describe, it } from "node:test";
+import { setTimeout as sleep } from "node:timers/promises";
+import { useTeam } from "../production.js";
+import { eventually, LIMIT } from "./support.js";
+
+describe("a client whose token expires", { concurrency: true }, () => {
+  const team = useTeam();
+
+  for (const source of ["keyFile", "token"]) {
+    it(`keeps its lease until its ${source} has a new one`, LIMIT, async (t) => {
+      const folder = mkdtempSync(join(tmpdir(), "waystation-token-"));
+      t.after(() => rmSync(folder, { recursive: true }));
+      await team().client().admin.createGroup({ name: source.toLowerCase(), repos: [source] });
+      const file = join(folder, "token");
+      const first = await team().token(5);
+      writeFileSync(file, first);
+      const client = team().client({ key: undefined, ...(source === "token" ? { token: () => Promise.resolve(readFileSync(file, "utf8")) } : { keyFile: file }) });
+      const runs: string[] = [];
+      const stop = new AbortController();
+      await client.publish(source, "first");
+      await client.work(source.toLowerCase(), async (packet) => {
+        runs.push(`${packet.text} ${packet.attempt}`);
+        if (packet.text !== "first") return;
+        await eventually(async () => (await fetch(`${team().address}/v1/cluster`, { headers: { authorization: `Bearer ${first}` } })).status === 401);
+        await sleep(1000); // the worker tries to reconnect with the expired token
+        writeFileSync(file, await team().token(600));
+        await client.publish(source, "second");
+      }, { signal: stop.signal, onSettled: () => {
+        if (runs.length === 2) stop.abort();
+      }, onWarning: () => undefined });
+      assert.deepEqual(runs, ["first 1", "second 1"]);
+    });
+  }
+
+  it("says why it has no token", LIMIT, async () => {
+    const client = team().client({ key: undefined, timeoutMs: 500, token: () => Promise.reject(new Error("the vault is sealed")) });
+    await assert.rejects(client.admin.listGroups(), /get a token: the vault is sealed/);
+  });
+});

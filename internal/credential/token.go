@@ -1,0 +1,114 @@
+package credential
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/waystation/waystation/internal/protocol/apikey"
+)
+
+// TokenFunc returns the current token. Like a file, it is read at most every rereadInterval.
+type TokenFunc = func(context.Context) (string, error)
+
+const (
+	// tokenPatience is how long calls wait for a new token if there is an older one. That one may still be valid while its issuer is down.
+	tokenPatience = time.Second
+	tokenTimeout  = 30 * time.Second
+)
+
+// tokenSource calls a TokenFunc when a call needs a token, never concurrently.
+type tokenSource struct {
+	fetch TokenFunc
+	warn  func(error)
+
+	mu       sync.Mutex
+	token    string
+	err      error         // of the last fetch
+	running  chan struct{} // nil, or closed when the fetch has ended
+	began    time.Time     // of the last fetch
+	nextFrom time.Time
+}
+
+// UseTokens makes the client send the tokens of a function. warn is called when the function begins to fail after it has returned a token.
+func (c *Config) UseTokens(fetch TokenFunc, warn func(error)) {
+	s := &tokenSource{fetch: fetch, warn: warn}
+	c.tokens, c.Key = s, func() string {
+		token, _ := s.get(context.Background()) // Current reports the error
+		return token
+	}
+}
+
+// UseKey makes the client send the result of a function that does not block. If it is nil, the client sends nothing.
+func (c *Config) UseKey(key func() string) { c.Key, c.tokens = key, nil }
+
+// Current returns the key or token for a call, or "" if there is none. It may block for a token.
+func (c *Config) Current(ctx context.Context) (string, error) {
+	switch {
+	case c.tokens != nil:
+		return c.tokens.get(ctx)
+	case c.Key != nil:
+		return c.Key(), nil
+	}
+	return "", nil
+}
+
+// Tokens returns the function that UseTokens has set, or nil.
+func (c *Config) Tokens() TokenFunc {
+	if c.tokens == nil {
+		return nil
+	}
+	return c.tokens.fetch
+}
+
+func (s *tokenSource) get(ctx context.Context) (string, error) {
+	s.mu.Lock()
+	if s.running == nil && !time.Now().Before(s.nextFrom) {
+		s.running, s.began = make(chan struct{}), time.Now()
+		go s.run() // it ends within tokenTimeout, and outlives the call because other calls share it
+	}
+	running, impatient := s.running, (<-chan time.Time)(nil)
+	if running != nil && s.token != "" {
+		impatient = time.After(tokenPatience - time.Since(s.began))
+	}
+	s.mu.Unlock()
+	if running != nil {
+		select {
+		case <-running:
+		case <-impatient:
+		case <-ctx.Done():
+			return "", ctx.Err()
+		}
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.token != "" {
+		return s.token, nil
+	}
+	return "", s.err
+}
+
+func (s *tokenSource) run() {
+	ctx, cancel := context.WithTimeout(context.Background(), tokenTimeout)
+	defer cancel()
+	token, err := s.fetch(ctx)
+	if token = strings.TrimSpace(token); err == nil {
+		err = apikey.CheckKeyOrToken(token)
+	}
+	s.mu.Lock()
+	beginsToFail := err != nil && s.err == nil && s.token != ""
+	if s.err = nil; err == nil {
+		s.token = token
+	} else {
+		s.err = fmt.Errorf("get a token: %w", err)
+	}
+	s.nextFrom = time.Now().Add(rereadInterval)
+	close(s.running)
+	s.running = nil
+	s.mu.Unlock()
+	if beginsToFail {
+		s.warn(err)
+	}
+}

@@ -1,0 +1,209 @@
+//go:build unix
+
+package tokens
+
+import (
+	"encoding/json"
+	"fmt"
+	"maps"
+	"net/http"
+	"net/url"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/waystation/waystation/internal/testkit"
+	"github.com/waystation/waystation/systemtest/production"
+)
+
+// browser makes the console's requests, each to another node.
+type browser struct {
+	*team
+	origin   string
+	jar      map[string]*http.Cookie
+	requests int
+}
+
+func (x *team) newBrowser() *browser {
+	return &browser{team: x, origin: "https://queue.example.com", jar: map[string]*http.Cookie{}}
+}
+
+func (b *browser) cookies() []*http.Cookie { return slices.Collect(maps.Values(b.jar)) }
+
+func (b *browser) copied() *browser { return &browser{b.team, b.origin, maps.Clone(b.jar), 0} }
+
+func (b *browser) do(method, path string) string {
+	var sent []string
+	for _, c := range b.jar {
+		sent = append(sent, c.Name+"="+c.Value)
+	}
+	b.requests++
+	answer, resp := b.call(b.requests%production.Nodes, method, path, "", "Waystation-Console", "1", "Origin", b.origin, "Sec-Fetch-Site", "same-origin", "Cookie", strings.Join(sent, "; "))
+	for _, c := range resp.Cookies() {
+		if b.jar[c.Name] = c; c.MaxAge < 0 || len(c.Name)+len(c.Value) > 4096 {
+			delete(b.jar, c.Name)
+		}
+		if !c.HttpOnly || !c.Secure || c.SameSite != http.SameSiteStrictMode {
+			b.t.Errorf("the cookie %s is not protected", c.Name)
+		}
+	}
+	return answer
+}
+
+// begin returns the query with which the issuer sends the browser back, or the node's refusal.
+func (b *browser) begin(redirect string) string {
+	answer := b.do("POST", "/v1/begin-sign-in?"+url.Values{"issuer": {b.name}, "redirect_uri": {redirect}}.Encode())
+	var begun struct{ URL string }
+	if json.Unmarshal([]byte(answer[4:]), &begun); begun.URL == "" {
+		return answer
+	}
+	return b.visit(begun.URL).Header.Get("Location")[len(redirect)+1:]
+}
+
+func (x *team) visit(page string) *http.Response {
+	resp := testkit.Must(x.web.Do(testkit.Must(http.NewRequestWithContext(x.t.Context(), http.MethodGet, page, http.NoBody))))
+	resp.Body.Close()
+	return resp
+}
+
+func (b *browser) finish(query string) string { return b.do("POST", "/v1/finish-sign-in?"+query) }
+
+func (b *browser) signIn() string { return b.finish(b.begin(b.origin + "/")) }
+
+// newCompany returns a team whose person gets tokens that were issued long ago, and are therefore renewed early.
+func newCompany(t *testing.T, life time.Duration) *team {
+	x := newTeam(t)
+	x.rule("viewers", "--claim groups=viewers --allow monitor,publish")
+	x.issuer.SetPerson(claims{"iat": 1, "email": "ada@example.com", "groups": []string{"viewers", strings.Repeat("many-groups ", 700)}}, life)
+	return x
+}
+
+func TestSignInNeedsItsOwnStateAndAnUnusedCode(t *testing.T) {
+	t.Parallel()
+	x := newCompany(t, time.Hour)
+	victim, attacker := x.newBrowser(), x.newBrowser()
+	foreign := attacker.begin(attacker.origin + "/")
+	has(t, victim.finish(foreign), "401", "this state")
+	has(t, victim.finish("code=x&state="), "401", "this state")
+	victim.begin(victim.origin + "/")
+	has(t, victim.finish(foreign), "401", "this state")
+	own := testkit.Must(url.ParseQuery(victim.begin(victim.origin + "/")))
+	has(t, victim.copied().finish("state="+own.Get("state")+"&code="+testkit.Must(url.ParseQuery(foreign)).Get("code")), "401", "invalid_grant")
+	has(t, victim.copied().finish("iss=https://other.example.com&state="+own.Get("state")+"&code="+own.Get("code")), "401", "(iss)")
+	has(t, victim.do("GET", "/v1/session"), "401")
+
+	replay := victim.copied()
+	has(t, victim.finish(own.Encode()), "200", x.name+":ada@example.com")
+	has(t, replay.finish(own.Encode()), "401", "invalid_grant")
+	has(t, replay.do("GET", "/v1/session"), "401")
+	has(t, victim.do("GET", "/v1/groups"), "200")
+	has(t, victim.do("DELETE", "/v1/groups/g"), "403", "permission admin")
+	has(t, victim.do("POST", "/mcp"), "401")
+
+	x.issuer.SetPerson(claims{"groups": "viewers", "nonce": "of another sign-in"}, time.Hour)
+	has(t, attacker.signIn(), "401", "nonce")
+	x.issuer.SetPerson(claims{"groups": "guests"}, time.Hour)
+	has(t, attacker.signIn(), "401", "claim groups")
+	testkit.Equal(t, "cookies after a refusal", len(attacker.jar), 0)
+}
+
+func TestSignInRedirectsOnlyToTheConsole(t *testing.T) {
+	t.Parallel()
+	x := newCompany(t, time.Hour)
+	b := x.newBrowser()
+	for _, target := range []string{
+		"https://evil.example.com/", "//evil.example.com/", "https://queue.example.com.evil.example.com/", "https://queue.example.com@evil.example.com/",
+		"https://queue.example.com/\\evil.example.com", "https://queue.example.com/?next=https://evil.example.com", "http://queue.example.com/", "javascript:alert(1)", "",
+	} {
+		has(t, target+" "+b.begin(target), " 400", "redirect_uri")
+	}
+	fromElsewhere, _ := x.call(0, "POST", "/v1/begin-sign-in?issuer="+x.name+"&redirect_uri=https://evil.example.com/", "",
+		"Waystation-Console", "1", "Origin", "https://evil.example.com", "Sec-Fetch-Site", "cross-site")
+	has(t, fromElsewhere, "403")
+	has(t, b.finish(b.begin(b.origin+"/behind/a/proxy/")), "200")
+}
+
+func TestConsoleSessionIsRenewedUntilItEnds(t *testing.T) {
+	t.Parallel()
+	x := newCompany(t, 3*time.Second)
+	b, session := x.newBrowser(), "/v1/session"
+	awaitExpiry := func(b *browser) {
+		testkit.Until(t, time.Minute, 200*time.Millisecond, "the token's expiry", func() bool { return strings.Contains(b.do("GET", "/v1/groups"), "claim exp") })
+	}
+	has(t, b.signIn(), "200")
+	awaitExpiry(b)
+	has(t, b.do("GET", session)[:3]+b.do("GET", "/v1/groups")[:3], "200200")
+
+	stolen := b.copied()
+	has(t, b.do("DELETE", session), "204")
+	testkit.Equal(t, "cookies after signing out", len(b.jar), 0)
+	awaitExpiry(stolen)
+	has(t, stolen.do("GET", session), "401", "invalid_grant")
+
+	x.issuer.SetPerson(claims{"iat": 1, "groups": "viewers"}, 40*time.Second)
+	has(t, b.signIn(), "200")
+	x.issuer.SetDown(true)
+	has(t, b.do("GET", session), "200")
+	x.root("rule delete viewers --namespace %s", x.name)
+	has(t, b.do("GET", session), "401", "no rule")
+}
+
+// login runs the command, and plays the browser. First a web page sends the terminal a foreign answer.
+func (x *team) login(flags string) string {
+	var out testkit.Buffer
+	cmd := x.command(nil, "login --issuer "+x.name+flags)
+	cmd.Stdout, cmd.Stderr = &out, &out
+	testkit.NoError(x.t, cmd.Start())
+	page := regexp.MustCompile(`http\S+/authorize\S+\n`)
+	testkit.Until(x.t, time.Minute, 10*time.Millisecond, "the issuer's page", func() bool { return page.MatchString(out.String()) || strings.Contains(out.String(), "waystation:") })
+	if found := strings.TrimSpace(page.FindString(out.String())); found != "" {
+		back := x.visit(found).Header.Get("Location")
+		testkit.Equal(x.t, "status for a foreign state", x.visit(strings.Replace(back, "state=", "state=x", 1)).StatusCode, http.StatusBadRequest)
+		x.visit(back)
+	}
+	_ = cmd.Wait()
+	return fmt.Sprintf("%sexit %d", out.String(), cmd.ProcessState.ExitCode())
+}
+
+func TestTerminalSignsInRenewsAndSignsOut(t *testing.T) {
+	t.Parallel()
+	x := newCompany(t, 40*time.Second) // so that each command renews the token
+	has(t, x.run("status"), "waystation login", "exit 1")
+	out := x.login("")
+	has(t, out, "namespaces: "+x.name, "exit 0")
+	lacks(t, out, "eyJ")
+	file := testkit.Must(filepath.Glob(filepath.Join(x.dir, "waystation/logins/*.json")))[0]
+	testkit.Prints(t, "modes", "-rw------- -rwx------", testkit.Must(os.Stat(file)).Mode(), testkit.Must(os.Stat(filepath.Dir(file))).Mode().Perm())
+
+	var commands sync.WaitGroup
+	for range 4 {
+		commands.Go(func() { has(t, x.run("send --repo r"), "exit 0") })
+	}
+	commands.Wait()
+	has(t, x.run("group delete g --yes"), "the token of "+x.name+":ada@example.com", "exit 1")
+	has(t, x.run("status --addr "+strings.Replace(x.admin.GRPC, "127.0.0.1", "localhost", 1)), "requires a key")
+	has(t, x.run("send --repo boxed --outbox box"), "exit 0")
+	has(t, x.run("outbox flush box"), "exit 0")
+	has(t, x.root("repo boxed --namespace %s", x.name), "boxed")
+	before := x.run("login --print")
+	has(t, x.publish(strings.Fields(before)[0], "r"), "200")
+	lacks(t, x.run("login --print"), strings.Fields(before)[0])
+
+	x.issuer.SetDown(true)
+	has(t, x.run("send --repo r"), "exit 0")
+	x.issuer.SetDown(false)
+	x.issuer.SetPerson(claims{"groups": "viewers"}, 2*time.Second)
+	token, saved := strings.Fields(x.run("login --print"))[0], testkit.Must(os.ReadFile(file))
+	has(t, x.run("logout")+x.run("status"), "signed out", "requires a key")
+	testkit.NoError(t, os.WriteFile(file, saved, 0o600))
+	x.awaitExpiry(token)
+	has(t, x.run("status"), "your sign-in has ended", "exit 1")
+
+	x.issuer.SetPerson(claims{"groups": "guests"}, time.Hour)
+	has(t, x.login(" --addr "+x.admin.HTTP[0]), "claim groups", "exit 1")
+}
