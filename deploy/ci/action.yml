@@ -6,6 +6,8 @@ inputs:
   group:
     description: The consumer group whose worker checks the change.
     required: true
+  audience:
+    description: "Send the job's own token with this audience, instead of a key. The job needs the permission id-token: write."
   repo:
     description: The repository's name in Waystation. The default is OWNER/NAME of this repository.
   wait:
@@ -35,6 +37,7 @@ runs:
       run: exec bash "$GITHUB_ACTION_PATH/call.sh"
       env:
         WAYSTATION_CI_GROUP: ${{ inputs.group }}
+        WAYSTATION_CI_AUDIENCE: ${{ inputs.audience }}
         WAYSTATION_CI_REPO: ${{ inputs.repo }}
         WAYSTATION_CI_WAIT: ${{ inputs.wait }}
         WAYSTATION_CI_BASE: ${{ inputs.base }}

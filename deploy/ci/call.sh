@@ -87,11 +87,22 @@ read_working_copy() {
 	ref=$(git symbolic-ref --quiet HEAD || true) commit=$(git rev-parse --quiet --verify HEAD || true)
 }
 
+# GitHub's tokens last only minutes, so waystation runs this command whenever it needs one.
+use_github_token() {
+	[ -n "${ACTIONS_ID_TOKEN_REQUEST_URL:-}" ] ||
+		misconfigured 'the job cannot get a token: give it the permission id-token: write, which a request from a fork never has'
+	# shellcheck disable=SC2016 # the command's own shell expands the variables, and printf keeps the secret out of the process list
+	export WAYSTATION_TOKEN_COMMAND='printf "Authorization: Bearer %s\n" "$ACTIONS_ID_TOKEN_REQUEST_TOKEN" |
+		curl -sSf --retry 3 -H @- -G --data-urlencode "audience=$WAYSTATION_CI_AUDIENCE" "$ACTIONS_ID_TOKEN_REQUEST_URL" |
+		sed -n "s/.*\"value\" *: *\"\([^\"]*\)\".*/\1/p" | grep .'
+}
+
 read_settings() {
 	local name
 	group=${WAYSTATION_CI_GROUP:-} repo=${WAYSTATION_CI_REPO:-$repo} max_bytes=${WAYSTATION_CI_MAX_BYTES:-8388608}
 	[ -z "${WAYSTATION_CI_BASE:-}" ] || base='' target=$WAYSTATION_CI_BASE
-	[ -z "$fork" ] || [ -n "${WAYSTATION_KEY:-}${WAYSTATION_KEY_FILE:-}" ] ||
+	[ -z "${WAYSTATION_CI_AUDIENCE:-}" ] || use_github_token
+	[ -z "$fork" ] || [ -n "${WAYSTATION_KEY:-}${WAYSTATION_KEY_FILE:-}${WAYSTATION_TOKEN_COMMAND:-}" ] ||
 		misconfigured 'this request is from a fork, and its job has no key: see "Forks" in docs/integrations/ci.md of Waystation'
 	[ -n "${WAYSTATION_ADDR:-}" ] || misconfigured 'set the variable WAYSTATION_ADDR to the address of a node'
 	[ -n "$group" ] || misconfigured 'name the consumer group: the input group, or the variable WAYSTATION_CI_GROUP'
@@ -269,7 +280,7 @@ conclude() { # EXIT_CODE of waystation
 	*:rejected) finish 1 rejected "the group $group has rejected the change: see the output above" ;;
 	*:pending | *:passed) finish 5 timeout "no verdict in time. The packet stays with the group $group: run the job again to go on waiting" ;;
 	*:no-verdict) finish 5 failed "the group $group gave no verdict: mend the cause above, then run the job again" ;;
-	*) misconfigured "the request failed: see above. The group $group must exist, and the job needs a key in WAYSTATION_KEY with publish and read, if the cluster requires keys" ;;
+	*) misconfigured "the request failed: see above. The group $group must exist, and the job needs a key in WAYSTATION_KEY, or a rule for its token, with publish and read, if the cluster requires keys" ;;
 	esac
 }
 

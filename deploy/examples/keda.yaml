@@ -32,4 +32,4 @@ spec:
         concurrency: "16" # of one worker
         # Workers that need minutes to warm up start this long before an expected peak. Remove it for quick ones.
         forecast: "5m"
-        keyFromEnv: WAYSTATION_KEY
+        keyFromEnv: KEDA_KEY

@@ -1,6 +1,11 @@
 # Workers of the group reviewers. Scale them with keda.yaml or with hpa.yaml: see docs/operate/scaling.md.
 # It assumes the Helm release waystation in the namespace waystation, and Kubernetes 1.29 or later for the sidecar.
-# Apply it in another namespace.
+# Apply it in another namespace. The workers need no secret: a rule accepts their service account's token, as in docs/operate/tokens.md.
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  name: reviewers
+---
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -15,6 +20,7 @@ spec:
     spec:
       # The worker's --drain-timeout of 25 s, and time for both containers to exit.
       terminationGracePeriodSeconds: 40
+      serviceAccountName: reviewers
       automountServiceAccountToken: false
       enableServiceLinks: false
       initContainers:
@@ -34,12 +40,13 @@ spec:
           env:
             - {name: WAYSTATION_ADDR, value: "waystation.waystation.svc.cluster.local:7400"}
             - {name: WAYSTATION_TLS_CA, value: /etc/waystation/ca.crt}
-            # A variable and not a file, because KEDA reads it too.
-            - name: WAYSTATION_KEY
+            - {name: WAYSTATION_KEY_FILE, value: /etc/waystation/token}
+            # Only for keda.yaml. KEDA cannot send a pod's token, and reads its key from this container's variables.
+            - name: KEDA_KEY
               valueFrom:
-                secretKeyRef: {name: reviewers-waystation, key: key}
+                secretKeyRef: {name: reviewers-waystation, key: key, optional: true}
           volumeMounts:
-            - {name: ca, mountPath: /etc/waystation, readOnly: true}
+            - {name: waystation, mountPath: /etc/waystation, readOnly: true}
           resources:
             requests: {cpu: 50m, memory: 64Mi}
           securityContext:
@@ -49,7 +56,9 @@ spec:
             capabilities: {drop: [ALL]}
             seccompProfile: {type: RuntimeDefault}
       volumes:
-        - name: ca
-          secret:
-            secretName: reviewers-waystation
-            items: [{key: ca.crt, path: ca.crt}]
+        - name: waystation
+          projected:
+            sources:
+              - configMap: {name: waystation-ca}
+              # Kubernetes renews the token in time, and the worker reads the file again.
+              - serviceAccountToken: {path: token, audience: waystation, expirationSeconds: 3600}
