@@ -78,6 +78,10 @@ lint: ## Run golangci-lint and lint the .proto files; MODULES=. leaves out the m
 		(cd $$module && go tool -modfile="$(CURDIR)/internal/tools/lint/go.mod" golangci-lint run --allow-serial-runners ./...) || exit 1; done
 	$(MAKE) lint-proto
 
+.PHONY: vulnerabilities
+vulnerabilities: ## Run govulncheck and the audits of npm and pip, where their databases can be reached; REQUIRE=1 fails if one cannot
+	REQUIRE=$(REQUIRE) bash systemtest/docs/vulnerabilities.sh
+
 .PHONY: lint-ci
 lint-ci: ## Check our workflows and the example ones with actionlint, and the scripts of CI and the Git hook with shellcheck
 	bash systemtest/docs/workflows.sh

@@ -23,3 +23,14 @@ jobs:
         with:
           go-version-file: go.mod
       - run: ${{ matrix.command }}
+  vulnerabilities:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/setup-go@v6
+        with:
+          go-version-file: go.mod
+      - run: make vulnerabilities REQUIRE=1

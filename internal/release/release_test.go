@@ -6,9 +6,11 @@ import (
 	"bytes"
 	"compress/gzip"
 	"crypto/sha256"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"path/filepath"
 	"runtime/debug"
@@ -144,6 +146,13 @@ func TestSBOMDescribesItsBinary(t *testing.T) {
 	want := []string{
 		fmt.Sprintf("%x", sha256.Sum256(b.data)), "pkg:golang/github.com/waystation/waystation@v1.2.3",
 		"pkg:golang/stdlib@1.26.0", "pkg:golang/example.com/darwin@v2.0.0%2Bincompatible",
+	}
+	var console struct{ Dependencies map[string]string }
+	if err := json.Unmarshal(must(os.ReadFile("../../console/package.json")), &console); err != nil {
+		t.Fatal(err)
+	}
+	for _, name := range slices.Sorted(maps.Keys(console.Dependencies)) {
+		want = append(want, "pkg:npm/"+name+"@"+console.Dependencies[name])
 	}
 	if !slices.Equal(got, want) {
 		t.Errorf("%q, want %q", got, want)

@@ -3,14 +3,19 @@ package main
 import (
 	"bytes"
 	"crypto/sha256"
+	"encoding/json"
 	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
 	cdx "github.com/CycloneDX/cyclonedx-go"
 )
 
-// sbom lists the modules that the linker recorded in a binary, in the CycloneDX format.
+// sbom lists the modules that the linker recorded in a binary, and the packages of the console in it, in the CycloneDX format.
 func (r *release) sbom(t target, b binary) ([]byte, error) {
 	program := component(b.info.Main.Path, b.info.Main.Version)
 	program.Type = cdx.ComponentTypeApplication
@@ -24,6 +29,11 @@ func (r *release) sbom(t target, b binary) ([]byte, error) {
 		c.Properties = &[]cdx.Property{{Name: "waystation:go.sum", Value: m.Sum}} // a hash of a file tree, which CycloneDX has no name for
 		modules = append(modules, c)
 	}
+	packages, err := r.consolePackages()
+	if err != nil {
+		return nil, fmt.Errorf("list the console's packages: %w", err)
+	}
+	modules = append(modules, packages...)
 	refs := make([]string, len(modules))
 	for i := range modules {
 		refs[i] = modules[i].BOMRef
@@ -35,8 +45,40 @@ func (r *release) sbom(t target, b binary) ([]byte, error) {
 	bom.Components = &modules
 	bom.Dependencies = &[]cdx.Dependency{{Ref: program.BOMRef, Dependencies: &refs}}
 	var out bytes.Buffer
-	err := cdx.NewBOMEncoder(&out, cdx.BOMFileFormatJSON).SetPretty(true).EncodeVersion(bom, cdx.SpecVersion1_6)
+	err = cdx.NewBOMEncoder(&out, cdx.BOMFileFormatJSON).SetPretty(true).EncodeVersion(bom, cdx.SpecVersion1_6)
 	return out.Bytes(), err
+}
+
+// consolePackages returns the npm packages that the console's build may bundle: those in its lock file that are not only for development.
+func (r *release) consolePackages() (list []cdx.Component, _ error) {
+	data, err := os.ReadFile(filepath.Join(r.root, "console", "package-lock.json"))
+	if err != nil {
+		return nil, err
+	}
+	var lock struct {
+		Packages map[string]struct {
+			Version, License, Integrity string
+			Dev                         bool
+		}
+	}
+	if err := json.Unmarshal(data, &lock); err != nil {
+		return nil, err
+	}
+	for _, path := range slices.Sorted(maps.Keys(lock.Packages)) {
+		p, folders := lock.Packages[path], strings.Split(path, "node_modules/")
+		if p.Dev || path == "" { // the empty path is the console itself
+			continue
+		}
+		name := folders[len(folders)-1]
+		url := "pkg:npm/" + strings.ReplaceAll(name, "@", "%40") + "@" + p.Version
+		c := cdx.Component{BOMRef: url, Type: cdx.ComponentTypeLibrary, Name: name, Version: p.Version, PackageURL: url}
+		c.Properties = &[]cdx.Property{{Name: "waystation:npm.integrity", Value: p.Integrity}}
+		if p.License != "" {
+			c.Licenses = &cdx.Licenses{{Expression: p.License}}
+		}
+		list = append(list, c)
+	}
+	return list, nil
 }
 
 func component(path, version string) cdx.Component {
