@@ -83,7 +83,7 @@ func TestSameBytesFromAnotherFolderAtAnotherTime(t *testing.T) {
 	first := written(t, testRelease("1.2.3"), t.TempDir())
 	r := testRelease("1.2.3")
 	r.root = t.TempDir()
-	for _, name := range append(must(filepath.Glob("../../deploy/systemd/*")), "../../LICENSE", "../../README.md", "../../CHANGELOG.md") {
+	for _, name := range append(must(filepath.Glob("../../deploy/systemd/*")), "../../LICENSE", "../../README.md", "../../CHANGELOG.md", "../../console/package-lock.json") {
 		path := filepath.Join(r.root, strings.TrimPrefix(name, "../../"))
 		if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, must(os.ReadFile(name)), 0o600)); err != nil {
 			t.Fatal(err)
