@@ -129,7 +129,7 @@ func (d *deliveryHarness) auditSessions(g *consumerGroup, idle bool) {
 			d.require(s.inVariant() == (h.variant != ""), "a session is of its worker's variant")
 			p := here[h.variant]
 			here[h.variant] = variantPresence{connected: p.connected + 1, silent: p.silent + oneIf(h.silent)}
-			if wants := s.credit.Free() > 0 || s.onDemand.enabled && !s.onDemand.readySignalled; wants && idle && !s.draining && !limited {
+			if wants := s.credit.Free() > 0 || s.onDemand.enabled && !s.onDemand.readySignalled; wants && idle && s.takesGrants() && !limited {
 				d.require(s.waiting, "a session with credit waits for lanes")
 				d.require(!prompt || s.readyLanes() == 0, "no lane waits while a session has credit")
 			}

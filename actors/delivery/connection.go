@@ -23,6 +23,7 @@ type Connection struct {
 	direct      bool            // the worker is connected to this node
 	released    bool            // the worker called Release; guarded by s.mu
 	silent      bool            // see markSilent; guarded by s.mu
+	clogged     bool            // a lease has expired with packets that were not taken, and Take was not called since; guarded by s.mu
 	variant     string
 	concurrency int       // copied from SessionConfig.Concurrency
 	handouts    *Handouts // copied from SessionConfig.Handouts
@@ -89,7 +90,7 @@ func (h *Connection) Ask(n uint32) {
 	s.markResponsiveLocked()
 	s.onDemand.open += int(min(n, uint32(s.g.service.cfg.MaxCredit)))
 	s.onDemand.readySignalled = n == 0
-	if s.draining {
+	if !s.takesGrants() {
 		s.onDemand.returnOpen() // the pump signals it
 	}
 	s.mu.Unlock()

@@ -127,6 +127,10 @@ func (h *Connection) dequeue(limit, maxBytes int, list []handout) []handout {
 		s.mu.Unlock()
 		return list
 	}
+	if h.clogged {
+		h.clogged = false
+		defer s.wake()
+	}
 	var late leaseHolds
 	for len(list) < limit && s.queue.Len() > 0 && size < maxBytes {
 		l := s.queue.Peek(0)

@@ -151,7 +151,7 @@ func (s *session) reserveEarly(n int) (got int, more bool, requester *Connection
 	if s.onDemand.enabled || s.inVariant() {
 		return 0, true, nil, 0
 	}
-	if s.conn == nil || s.draining {
+	if !s.takesGrants() {
 		return 0, false, nil, 0
 	}
 	if got = s.credit.Reserve(min(n, int(s.batchSize()))); got > 0 {

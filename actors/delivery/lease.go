@@ -240,8 +240,16 @@ func (l *openLease) endWith(why *refuse.Refusal, expired bool) {
 		s.credit.MarkExpired(held)
 		freed = unseen
 	}
+	h := s.conn
+	clogged := expired && unseen > 0 && h != nil
+	if clogged {
+		h.clogged = true
+	}
 	s.releaseCredit(l, freed, unseen)
 	s.mu.Unlock()
+	if clogged {
+		h.signal() // so that Take is called as soon as the stream has room
+	}
 	if expired && held > 0 {
 		s.markSilent()
 	}

@@ -321,3 +321,20 @@ func TestShortGrantsCostNoTokens(t *testing.T) {
 		}
 	}
 }
+
+// The stream of a worker that does not read has no room, so nobody takes its packets.
+func TestWorkerThatTakesNothingIsPassedOverUntilItDoes(t *testing.T) {
+	actorstest.Bubble(t, func(t *testing.T) {
+		d := newDeliveryHarness(t, nil)
+		d.group("g", func(c *repository.GroupConfig) { c.LeaseMs = 1000 })
+		hung := d.open(SessionConfig{Worker: "hung"})
+		d.send("r", 1)
+		<-hung.Ready()
+		actorstest.Pass(1500 * time.Millisecond)
+		other := d.open(SessionConfig{Worker: "other", Credit: 1})
+		testkit.Equal(t, "packets for the other worker", len(other.atOnce()), 1)
+		d.send("s", 1)
+		testkit.Equal(t, "signals that ask for a Take", len(hung.Ready()), 1)
+		testkit.Equal(t, "the attempt once it reads again", hung.take(1)[0].Attempt, 1)
+	})
+}

@@ -57,7 +57,7 @@ func (s *session) refundAsk(requester *Connection, n int) {
 		return
 	}
 	s.onDemand.open += n
-	if s.draining {
+	if !s.takesGrants() {
 		s.onDemand.returnOpen()
 	}
 }
@@ -123,7 +123,7 @@ func (s *session) signalReturned() {
 func (s *session) wantsReadySignal() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.onDemand.enabled && !s.onDemand.readySignalled && s.conn != nil && !s.draining
+	return s.onDemand.enabled && !s.onDemand.readySignalled && s.takesGrants()
 }
 
 // signalReady tells an on-demand session that lanes are ready, once between two calls of Ask. If it
@@ -131,7 +131,7 @@ func (s *session) wantsReadySignal() bool {
 func (s *session) signalReady() bool {
 	s.mu.Lock()
 	h := s.conn
-	if !s.onDemand.enabled || s.onDemand.readySignalled || h == nil || s.draining {
+	if !s.onDemand.enabled || s.onDemand.readySignalled || !s.takesGrants() {
 		s.mu.Unlock()
 		return false
 	}

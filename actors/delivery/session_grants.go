@@ -32,7 +32,7 @@ func (s *session) requestGrants(cb *commandBatch) {
 	for {
 		s.mu.Lock()
 		budget, size, leaseMs, requester := 0, s.leaseSize(s.g.cfg.Load().MaxBatch), s.leaseMs, s.conn
-		if s.conn != nil && !s.draining {
+		if s.takesGrants() {
 			budget = s.reserve(s.g.service.cfg.MaxCredit)
 		}
 		s.reserved += budget
@@ -69,6 +69,10 @@ func (s *session) requestGrants(cb *commandBatch) {
 		}
 	}
 }
+
+// takesGrants reports whether the session may get new leases. A clogged connection may not: its leases would expire
+// without using an attempt or its credit, so it could keep packets from other workers without end. The caller holds s.mu.
+func (s *session) takesGrants() bool { return s.conn != nil && !s.draining && !s.conn.clogged }
 
 // passOnWakeup handles a wake-up of a session that has no credit. If the session must request its credit from the worker's entry node,
 // passOnWakeup tells that node that there is work. Otherwise it wakes another session to take the ready lanes.
@@ -196,7 +200,7 @@ func (s *session) continueLane(cb *commandBatch, l *openLease) {
 	pl := l.leader
 	s.mu.Lock()
 	n, size, leaseMs, requester := 0, s.leaseSize(s.g.cfg.Load().MaxBatch), s.leaseMs, s.conn
-	if s.conn != nil && !s.draining {
+	if s.takesGrants() {
 		n = s.reserve(size.Credit(size.Lease, s.freeCredit(), 0))
 	}
 	s.reserved += n

@@ -77,7 +77,7 @@ func (s *session) hasGrowthOffers() bool {
 func (s *session) growLeases(cb *commandBatch) {
 	for {
 		s.mu.Lock()
-		if len(s.growable) == 0 || s.conn == nil || s.draining || s.freeCredit() == 0 {
+		if len(s.growable) == 0 || !s.takesGrants() || s.freeCredit() == 0 {
 			s.mu.Unlock()
 			return
 		}
