@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from ._errors import InvalidArgumentError
-from ._tokens import Tokens
+from ._tokens import Tokens, check_successor
 
 StrPath = str | os.PathLike[str]
 
@@ -85,7 +85,7 @@ class Settings:
             self._key_read_at = time.monotonic()
             if os.path.isfile(self._key_file):  # a pipe can be read only once
                 with contextlib.suppress(InvalidArgumentError):  # keep the old key while the file is being replaced
-                    self._key = _read_key(self._key_file)
+                    self._key = check_successor(self._key, _read_key(self._key_file))
         key = self.tokens.current if self.tokens else self._key
         headers = {"Authorization": "Bearer " + key} if key else {}
         if key.startswith("e") and (self.tokens or self._key_file):  # a token: a refusal may pass with the next one

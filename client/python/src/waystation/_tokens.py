@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import logging
 import os
+import re
 import threading
 import time
 from collections.abc import Callable
@@ -16,6 +17,13 @@ log = logging.getLogger("waystation")
 _INTERVAL = 1.0  # for which a result is used
 _PATIENCE = 1.0  # for which requests wait for a new token; the old one may still be valid while its issuer is down
 _TIMEOUT = 30.0  # after which a call that hangs is abandoned
+
+
+def check_successor(old: str, new: str) -> str:
+    """Return the text that replaces a token. Refuse what is neither token nor key, such as a script's error."""
+    if old.startswith("e") and not re.fullmatch(r"wsk_.+|e[^.]*\.[^.]*\.[^.]*", new):
+        raise InvalidArgumentError("this is not a token, which has three parts with dots between them", field="token")
+    return new
 
 
 class Tokens:
@@ -51,7 +59,7 @@ class Tokens:
 
     def _renew(self, call: tuple[int, float]) -> None:
         try:
-            token = self._fetch()
+            token = check_successor(self.current, self._fetch())
             if self._call is call:  # an abandoned call may return an older token
                 self.current, self._failing = token, False
         except Exception as error:

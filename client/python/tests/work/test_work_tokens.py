@@ -25,7 +25,8 @@ def test_a_worker_keeps_its_lease_until_it_has_a_new_token(team, tmp_path, sourc
         with User(team.http, ca=team.ca, key=first).client() as fixed, pytest.raises(UnauthenticatedError, match="exp"):
             while fixed.admin.list_groups():
                 time.sleep(0.2)
-        time.sleep(1)  # the worker tries to reconnect with the expired token
+        file.write_text("null")  # as from a script whose issuer is down
+        time.sleep(3)  # the worker tries to reconnect with the expired token
         file.write_text(team.token(600))
         client.publish("r", "second")
 

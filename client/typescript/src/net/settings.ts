@@ -2,7 +2,7 @@
 import { checkOptions, checkText } from "../check.js";
 import { invalid, messageOf } from "../errors.js";
 import type { Platform, TlsOptions } from "./platform.js";
-import { Tokens, type TokenFunction } from "./tokens.js";
+import { checkSuccessor, Tokens, type TokenFunction } from "./tokens.js";
 
 export interface AccessOptions {
   /** The key that `waystation key create` has printed. Pass "" to use no key. Default: `WAYSTATION_KEY_FILE`, or else `WAYSTATION_KEY`. */
@@ -87,7 +87,7 @@ export class Settings {
     if (this.keyFile && performance.now() - this.keyReadAt > KEY_FILE_TTL_MS) {
       this.keyReadAt = performance.now();
       try {
-        this.key = this.readKey(this.keyFile);
+        this.key = checkSuccessor(this.key, this.readKey(this.keyFile));
       } catch {
         // The key file may be in the middle of an update. Keep the previous key, which stays valid for a while after a rotation.
       }

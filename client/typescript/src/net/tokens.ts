@@ -10,6 +10,12 @@ const INTERVAL_MS = 1000;
 const PATIENCE_MS = 1000;
 const TIMEOUT_MS = 30_000;
 
+/** Returns the text that replaces a token. It refuses what is neither a token nor a key, such as a script's error. */
+export function checkSuccessor(old: string, next: string): string {
+  if (old.startsWith("e") && !/^(wsk_.+|e[^.]*\.[^.]*\.[^.]*)$/.test(next)) throw new Error("this is not a token, which has three parts with dots between them");
+  return next;
+}
+
 export class Tokens {
   current = "";
   private nextAt = -Infinity;
@@ -33,7 +39,8 @@ export class Tokens {
 
   private async renew(): Promise<void> {
     try {
-      this.current = this.check(await within(TIMEOUT_MS, Promise.resolve().then(this.source))) || this.current;
+      const token = this.check(await within(TIMEOUT_MS, Promise.resolve().then(this.source)));
+      this.current = checkSuccessor(this.current, token) || this.current;
       this.failure = undefined;
     } catch (error) {
       if (this.failure === undefined && this.current !== "") console.warn(`waystation: the token cannot be renewed, so the previous one stays in use: ${messageOf(error)}`);

@@ -26,7 +26,8 @@ describe("a client whose token expires", { concurrency: true }, () => {
         runs.push(`${packet.text} ${packet.attempt}`);
         if (packet.text !== "first") return;
         await eventually(async () => (await fetch(`${team().address}/v1/cluster`, { headers: { authorization: `Bearer ${first}` } })).status === 401);
-        await sleep(1000); // the worker tries to reconnect with the expired token
+        writeFileSync(file, "null"); // as from a script whose issuer is down
+        await sleep(3000); // the worker tries to reconnect with the expired token
         writeFileSync(file, await team().token(600));
         await client.publish(source, "second");
       }, { signal: stop.signal, onSettled: () => {

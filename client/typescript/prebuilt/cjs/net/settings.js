@@ -71,7 +71,7 @@ class Settings {
         if (this.keyFile && performance.now() - this.keyReadAt > KEY_FILE_TTL_MS) {
             this.keyReadAt = performance.now();
             try {
-                this.key = this.readKey(this.keyFile);
+                this.key = (0, tokens_js_1.checkSuccessor)(this.key, this.readKey(this.keyFile));
             }
             catch {
                 // The key file may be in the middle of an update. Keep the previous key, which stays valid for a while after a rotation.

@@ -1,4 +1,6 @@
 export type TokenFunction = () => string | Promise<string>;
+/** Returns the text that replaces a token. It refuses what is neither a token nor a key, such as a script's error. */
+export declare function checkSuccessor(old: string, next: string): string;
 export declare class Tokens {
     private readonly source;
     private readonly check;

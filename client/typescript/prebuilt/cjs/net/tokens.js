@@ -1,6 +1,7 @@
 "use strict";
 Object.defineProperty(exports, "__esModule", { value: true });
 exports.Tokens = void 0;
+exports.checkSuccessor = checkSuccessor;
 // Gets tokens from the application's function.
 const errors_js_1 = require("../errors.js");
 const timing_js_1 = require("../timing.js");
@@ -9,6 +10,12 @@ const INTERVAL_MS = 1000;
 /** How long requests wait for a new token if there is an older one. That one may still be valid while its issuer is down. */
 const PATIENCE_MS = 1000;
 const TIMEOUT_MS = 30_000;
+/** Returns the text that replaces a token. It refuses what is neither a token nor a key, such as a script's error. */
+function checkSuccessor(old, next) {
+    if (old.startsWith("e") && !/^(wsk_.+|e[^.]*\.[^.]*\.[^.]*)$/.test(next))
+        throw new Error("this is not a token, which has three parts with dots between them");
+    return next;
+}
 class Tokens {
     source;
     check;
@@ -35,7 +42,8 @@ class Tokens {
     }
     async renew() {
         try {
-            this.current = this.check(await within(TIMEOUT_MS, Promise.resolve().then(this.source))) || this.current;
+            const token = this.check(await within(TIMEOUT_MS, Promise.resolve().then(this.source)));
+            this.current = checkSuccessor(this.current, token) || this.current;
             this.failure = undefined;
         }
         catch (error) {

@@ -1,7 +1,7 @@
 // The settings for addresses, key, TLS and namespace. The client reads the same environment variables as the command line.
 import { checkOptions, checkText } from "../check.js";
 import { invalid, messageOf } from "../errors.js";
-import { Tokens } from "./tokens.js";
+import { checkSuccessor, Tokens } from "./tokens.js";
 const TLS_OPTIONS = new Set(["ca", "caFile", "cert", "certFile", "key", "keyFile"]);
 const KEY_FILE_TTL_MS = 1000;
 const MAX_TOKEN_BYTES = 16 << 10;
@@ -67,7 +67,7 @@ export class Settings {
         if (this.keyFile && performance.now() - this.keyReadAt > KEY_FILE_TTL_MS) {
             this.keyReadAt = performance.now();
             try {
-                this.key = this.readKey(this.keyFile);
+                this.key = checkSuccessor(this.key, this.readKey(this.keyFile));
             }
             catch {
                 // The key file may be in the middle of an update. Keep the previous key, which stays valid for a while after a rotation.
