@@ -118,7 +118,7 @@ func portOwner(addr string) string {
 	for _, e := range config.FindEndpoints(".") {
 		a := e.Addresses
 		if a.GRPC == addr || a.HTTP == addr || a.Peer == addr || a.Gossip == addr {
-			return fmt.Sprintf(" by the node with PID %d on %s", e.PID, e.DataDir)
+			return fmt.Sprintf(" by the node with PID %d on %s, unless that node was killed", e.PID, e.DataDir)
 		}
 	}
 	return ""

@@ -77,7 +77,7 @@ func TestPortErrorSaysWhatToDo(t *testing.T) {
 		}
 	}
 	for _, addr := range []string{"a:1", "a:2", "a:3", "a:4"} {
-		check(addr, syscall.EADDRINUSE, "is in use by the node with PID 77 on "+dir+"; stop")
+		check(addr, syscall.EADDRINUSE, "is in use by the node with PID 77 on "+dir+", unless that node was killed; stop")
 	}
 	check("a:5", syscall.EADDRINUSE, "is in use; stop")
 	check("a:1", syscall.EACCES, "not permitted; choose a port above 1023")
