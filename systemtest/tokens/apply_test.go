@@ -119,8 +119,9 @@ func (x *team) listQueues(id, secret string) string {
 	testkit.NoError(x.t, sigv4.New().SignRequest(&sigv4.SignRequestInput{
 		Request: req, PayloadHash: sum[:], Credentials: credentials.Credentials{AccessKeyID: id, SecretAccessKey: secret}, Service: "sqs", Region: "any",
 	}))
-	resp := testkit.Must(x.web.Do(req))
-	resp.Body.Close()
+	resp, err := x.web.Do(req)
+	testkit.NoError(x.t, err)
+	defer resp.Body.Close()
 	return fmt.Sprint(resp.StatusCode)
 }
 

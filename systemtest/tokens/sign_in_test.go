@@ -43,8 +43,8 @@ func (b *browser) do(method, path string) string {
 		sent = append(sent, c.Name+"="+c.Value)
 	}
 	b.requests++
-	answer, resp := b.call(b.requests%production.Nodes, method, path, "", "Waystation-Console", "1", "Origin", b.origin, "Sec-Fetch-Site", "same-origin", "Cookie", strings.Join(sent, "; "))
-	for _, c := range resp.Cookies() {
+	answer, cookies := b.call(b.requests%production.Nodes, method, path, "", "Waystation-Console", "1", "Origin", b.origin, "Sec-Fetch-Site", "same-origin", "Cookie", strings.Join(sent, "; "))
+	for _, c := range cookies {
 		if b.jar[c.Name] = c; c.MaxAge < 0 || len(c.Name)+len(c.Value) > 4096 {
 			delete(b.jar, c.Name)
 		}

@@ -103,14 +103,15 @@ func (x *team) run(line string, variables ...string) string {
 }
 
 // call makes an HTTP request to a node, and returns the status and the body as one text. header has names and values in turn.
-func (x *team) call(node int, method, path, body string, header ...string) (string, *http.Response) {
+func (x *team) call(node int, method, path, body string, header ...string) (string, []*http.Cookie) {
 	req := testkit.Must(http.NewRequestWithContext(x.t.Context(), method, "https://"+x.admin.HTTP[node]+path, strings.NewReader(body)))
 	for i := 0; i < len(header); i += 2 {
 		req.Header.Set(header[i], header[i+1])
 	}
-	resp := testkit.Must(x.web.Do(req))
+	resp, err := x.web.Do(req)
+	testkit.NoError(x.t, err)
 	defer resp.Body.Close()
-	return fmt.Sprintf("%d %s", resp.StatusCode, testkit.Must(io.ReadAll(resp.Body))), resp
+	return fmt.Sprintf("%d %s", resp.StatusCode, testkit.Must(io.ReadAll(resp.Body))), resp.Cookies()
 }
 
 // publish sends a packet to every node, of which two must forward it. It returns the first answer that is no receipt, or else "200".

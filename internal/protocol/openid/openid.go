@@ -127,7 +127,8 @@ func (c *Client) Revoke(ctx context.Context, t Tokens) error {
 	if err != nil {
 		return err
 	}
-	if resp.Body.Close(); resp.StatusCode != http.StatusOK {
+	defer resp.Body.Close()
+	if resp.StatusCode != http.StatusOK {
 		return fmt.Errorf("the issuer answers %s", resp.Status)
 	}
 	return nil

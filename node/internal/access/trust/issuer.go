@@ -161,7 +161,7 @@ func signingKeys(published []byte) ([]byte, error) {
 		Keys []json.RawMessage `json:"keys"`
 	}
 	if json.Unmarshal(published, &all) != nil {
-		return nil, errors.New(`its keys are not a JSON Web Key Set, which begins with {"keys":`)
+		return nil, errors.New(`its keys are not a JSON Web Key Set, which is an object with the field "keys"`)
 	}
 	for _, text := range all.Keys {
 		var k jose.JSONWebKey
