@@ -62,13 +62,15 @@ func (b *browser) begin(redirect string) string {
 	if json.Unmarshal([]byte(answer[4:]), &begun); begun.URL == "" {
 		return answer
 	}
-	return b.visit(begun.URL).Header.Get("Location")[len(redirect)+1:]
+	_, back := b.visit(begun.URL)
+	return back[len(redirect)+1:]
 }
 
-func (x *team) visit(page string) *http.Response {
-	resp := testkit.Must(x.web.Do(testkit.Must(http.NewRequestWithContext(x.t.Context(), http.MethodGet, page, http.NoBody))))
-	resp.Body.Close()
-	return resp
+func (x *team) visit(page string) (status int, location string) {
+	resp, err := x.web.Do(testkit.Must(http.NewRequestWithContext(x.t.Context(), http.MethodGet, page, http.NoBody)))
+	testkit.NoError(x.t, err)
+	defer resp.Body.Close()
+	return resp.StatusCode, resp.Header.Get("Location")
 }
 
 func (b *browser) finish(query string) string { return b.do("POST", "/v1/finish-sign-in?"+query) }
@@ -162,8 +164,9 @@ func (x *team) login(flags string) string {
 	page := regexp.MustCompile(`http\S+/authorize\S+\n`)
 	testkit.Until(x.t, time.Minute, 10*time.Millisecond, "the issuer's page", func() bool { return page.MatchString(out.String()) || strings.Contains(out.String(), "waystation:") })
 	if found := strings.TrimSpace(page.FindString(out.String())); found != "" {
-		back := x.visit(found).Header.Get("Location")
-		testkit.Equal(x.t, "status for a foreign state", x.visit(strings.Replace(back, "state=", "state=x", 1)).StatusCode, http.StatusBadRequest)
+		_, back := x.visit(found)
+		refused, _ := x.visit(strings.Replace(back, "state=", "state=x", 1))
+		testkit.Equal(x.t, "status for a foreign state", refused, http.StatusBadRequest)
 		x.visit(back)
 	}
 	_ = cmd.Wait()
