@@ -16,5 +16,6 @@
 - {want: "auto, always or never", pattern: "(?i)^(auto|always|never)$", flags: [compression]}
 - {want: text or json, pattern: "(?i)^(text|json)$", flags: [log-format]}
 - {want: "accept, connect or require", pattern: "^(accept|connect|require)$", flags: [peer-tls]}
-- {want: true or false, pattern: "(?i)^(true|false|[tf01])$", flags: [tls-optional, console, replace]}
+- {want: 1.2 or 1.3, pattern: "^1[.][23]$", flags: [tls-min-version]}
+- {want: true or false, pattern: "(?i)^(true|false|[tf01])$", flags: [tls-optional, tls-legacy-suites, console, replace]}
 - {want: any text, pattern: "", flags: [config, webhook-secrets, cluster-name, zone, tls-client-ca, trusted-proxies, trusted-origins, audit-file, otlp-endpoint, trace-url]}
