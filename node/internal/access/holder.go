@@ -40,7 +40,7 @@ func (h *holder) collect(t *table, token *trust.Token) error {
 	var closest *trust.Mismatch
 	matches := map[string][]match{} // by the namespace's name, which is empty for the cluster
 	for _, rule := range t.rules[h.issuer.Settings.GetUrl()] {
-		if !rule.Cluster && rule.Namespace.Name == "" { // its namespace is gone
+		if !rule.Cluster && rule.Namespace.Name == "" { // the rule's namespace was deleted
 			continue
 		}
 		if grant, why := trust.Match(token, rule.Stored.GetTrust(), rule.Stored.GetGrant()); why == nil {

@@ -110,7 +110,7 @@ func compactJSON(m proto.Message) string {
 
 // auditNamespace returns the namespace to whose audit the call belongs.
 func (c *Caller) auditNamespace() namespace.Ref {
-	_, putsRule := c.change.request.(*waystationv1.PutRuleRequest) // a namespace must see who is let in
+	_, putsRule := c.change.request.(*waystationv1.PutRuleRequest) // a namespace's rules are recorded in its own audit
 	switch {
 	case c.Confined():
 		return c.key.Namespace

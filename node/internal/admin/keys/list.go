@@ -53,7 +53,7 @@ func (s *Service) ListKeys(ctx context.Context, q *waystationv1.ListKeysRequest)
 // decoder is access.DecodeKey or access.DecodeRule.
 type decoder func(r *meta.AccessRecord, nsName string) (*access.Key, error)
 
-// list is keysIn for a caller who asks for the list.
+// list returns the keys or rules for a list request, by calling keysIn.
 func (s *Service) list(ctx context.Context, cluster bool, decode decoder) ([]*access.Key, error) {
 	if cluster {
 		if err := access.FromContext(ctx).CheckCluster(); err != nil {
