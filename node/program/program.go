@@ -27,8 +27,8 @@ func Main() {
 }
 
 // Run runs a command line inside this process, without environment variables, and returns its exit
-// code. Both of its outputs go to out. A node runs until ctx ends.
-func Run(ctx context.Context, in io.Reader, out io.Writer, args []string) int {
+// code. A node runs until ctx ends.
+func Run(ctx context.Context, in io.Reader, stdout, stderr io.Writer, args []string) int {
 	noVariables := func(string) (string, bool) { return "", false }
-	return commandLine().Main(ctx, command.Streams{In: in, Out: out, Err: out, Getenv: noVariables}, args)
+	return commandLine().Main(ctx, command.Streams{In: in, Out: stdout, Err: stderr, Getenv: noVariables}, args)
 }

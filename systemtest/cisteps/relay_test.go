@@ -6,6 +6,7 @@ import (
 	"context"
 	"encoding/json"
 	"flag"
+	"io"
 	"os"
 	"path/filepath"
 	"slices"
@@ -69,7 +70,7 @@ func (r *relay) start(line string, more ...string) (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	args := slices.Concat(strings.Fields(line), r.admin.Flags(), more)
 	var running sync.WaitGroup
-	running.Go(func() { program.Run(ctx, strings.NewReader(""), &testkit.Buffer{}, args) })
+	running.Go(func() { program.Run(ctx, strings.NewReader(""), io.Discard, io.Discard, args) })
 	stop = func() { cancel(); running.Wait() }
 	r.t.Cleanup(stop)
 	return stop

@@ -18,7 +18,7 @@ import (
 func noVariables(string) (string, bool) { return "", false }
 
 func run(ctx context.Context, out io.Writer, args []string) int {
-	return program.Run(ctx, strings.NewReader("content"), out, args)
+	return program.Run(ctx, strings.NewReader("content"), out, out, args)
 }
 
 // command runs a command line, and returns its exit code and both its outputs.

@@ -121,17 +121,21 @@ func RunIfNode() {
 		stop()
 	}()
 	at := spec.Addresses
-	os.Exit(program.Run(ctx, nil, os.Stderr, slices.Concat([]string{
+	os.Exit(program.Run(ctx, nil, os.Stderr, os.Stderr, slices.Concat([]string{
 		"--name", spec.Name, "--cluster-name", spec.Cluster, "--data-dir", spec.DataDir, "--join", spec.Join,
 		"--listen", at.GRPC, "--http", at.HTTP, "--gossip", at.Gossip, "--peer", at.Peer,
 	}, spec.Flags)))
 }
 
 // run runs a command line in this process, and returns its combined standard output and standard error.
+// After a success with --output json it returns only the JSON, because a slow node can cause a warning.
 func run(ctx context.Context, args []string) (string, error) {
-	var out testkit.Buffer
-	if code := program.Run(ctx, strings.NewReader(""), &out, args); code != 0 {
+	var out, stdout testkit.Buffer
+	if code := program.Run(ctx, strings.NewReader(""), io.MultiWriter(&out, &stdout), &out, args); code != 0 {
 		return out.String(), fmt.Errorf("waystation %q: exit code %d: %s", args, code, out.String())
+	}
+	if strings.Contains(strings.Join(args, " "), "--output json") {
+		return stdout.String(), nil
 	}
 	return out.String(), nil
 }

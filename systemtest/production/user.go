@@ -40,7 +40,7 @@ func (u User) Variables() []string {
 	return []string{"WAYSTATION_ADDR=" + u.GRPC, "WAYSTATION_TLS_CA=" + u.CA, "WAYSTATION_KEY=" + u.Key}
 }
 
-// Run runs a command in this process, and returns its combined standard output and standard error. A non-zero exit code is an error.
+// Run runs a command in this process, and returns its standard output and standard error, or only its JSON. A non-zero exit code is an error.
 func (u User) Run(ctx context.Context, args ...string) (string, error) {
 	return run(ctx, slices.Concat(args, u.Flags()))
 }

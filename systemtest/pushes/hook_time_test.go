@@ -6,6 +6,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"io"
 	"net"
 	"slices"
 	"strings"
@@ -83,13 +84,13 @@ func startNodeInProcess(t *testing.T) string {
 	testkit.NoError(t, l.Close())
 	go func() {
 		defer close(ended)
-		program.Run(t.Context(), nil, &testkit.Buffer{}, []string{
+		program.Run(t.Context(), nil, io.Discard, io.Discard, []string{
 			"--data-dir", dir, "--listen", addr, "--http", "127.0.0.1:0", "--gossip", "127.0.0.1:0", "--peer", "127.0.0.1:0", "--join", "none", "--partitions", "1",
 		})
 	}()
 	t.Cleanup(func() { <-ended })
 	testkit.Until(t, time.Minute, 100*time.Millisecond, "the node", func() bool {
-		return program.Run(t.Context(), strings.NewReader(""), &testkit.Buffer{}, []string{"send", "--addr", addr, "--repo", "timed"}) == 0
+		return program.Run(t.Context(), strings.NewReader(""), io.Discard, io.Discard, []string{"send", "--addr", addr, "--repo", "timed"}) == 0
 	})
 	return addr
 }
