@@ -10,11 +10,30 @@ import (
 // reasonSuffix is the suffix of the file that records why a packet was set aside.
 const reasonSuffix = ".reason"
 
+// barredPrefix begins the reason of a packet whose repository the key or rule does not reach. Such a packet keeps its place in the
+// repository's order: the sender tries it again before any later packet.
+const barredPrefix = "no access: "
+
 // setAside moves a refused packet out of the queue. If a power failure undoes the move, the packet is only sent and refused again.
+// For a packet that is already set aside, it replaces the reason and returns fs.ErrNotExist.
 func (o *Outbox) setAside(number int64, reason string) error {
 	path := o.packetPath(asideDir, number)
 	_ = o.replace(path+reasonSuffix, []byte(reason+"\n"), o.permissions(0o6), true) // ignore errors, so that a full disk does not block the queue
 	return os.Rename(o.packetPath(waitingDir, number), path)
+}
+
+// listBarred returns the set-aside packets that keep their place, by repository and oldest first.
+func (o *Outbox) listBarred() (map[string][]entry, error) {
+	aside, err := o.list(asideDir)
+	byRepo := make(map[string][]entry)
+	for _, e := range aside {
+		path := o.packetPath(asideDir, e.number)
+		if start, _ := readStart(path+reasonSuffix, len(barredPrefix)); string(start) == barredPrefix { // a reason may be missing
+			repo := peekRepo(path)
+			byRepo[repo] = append(byRepo[repo], e)
+		}
+	}
+	return byRepo, err
 }
 
 // HasSetAside reports whether any packet was set aside. It does not need to list all such packets.

@@ -33,6 +33,7 @@ type verdict int
 const (
 	accepted    verdict = iota // the node has the packet
 	vanished                   // the packet's file was deleted
+	barred                     // the key or rule does not reach the packet's repository
 	refused                    // the packet can never be accepted
 	deferred                   // the packet's repository must wait before a retry
 	undecided                  // the repository must wait, but a retry on another node may succeed
@@ -48,10 +49,17 @@ type outcome struct {
 	retryAfter time.Duration
 }
 
+// turn names the packet that a repository sends next.
+type turn struct {
+	entry
+	repo, dir string
+	barredFor string // see queue.barredFor
+}
+
 // attempt sends the oldest packet of a repository. It then removes the file or sets it aside, if the outcome is
 // final. Attempts of different repositories run concurrently.
-func (s *sender) attempt(ctx context.Context, conn *grpc.ClientConn, repo string, e entry) outcome {
-	path := s.outbox.packetPath(waitingDir, e.number)
+func (s *sender) attempt(ctx context.Context, conn *grpc.ClientConn, e turn) outcome {
+	path := s.outbox.packetPath(e.dir, e.number)
 	packet, ifTooLarge, err := readPacket(path)
 	var result outcome
 	switch {
@@ -59,8 +67,10 @@ func (s *sender) attempt(ctx context.Context, conn *grpc.ClientConn, repo string
 		result.verdict = vanished
 	case err != nil:
 		result = outcome{verdict: refused, reason: err.Error()}
-	case composed(packet.GetRepoId()) != repo:
+	case composed(packet.GetRepoId()) != e.repo:
 		result = outcome{verdict: refused, reason: "the file could not be read at its turn: retry it"}
+	case e.barredFor != "":
+		result = outcome{verdict: barred, reason: e.barredFor}
 	default:
 		if result = s.checkSupport(ctx, conn, packet); result.verdict == accepted {
 			result = publish(ctx, conn, packet, callTimeout+time.Duration(e.size/slowestBytesPerSecond)*time.Second)
@@ -76,10 +86,15 @@ func (s *sender) attempt(ctx context.Context, conn *grpc.ClientConn, repo string
 		return result
 	case !s.outbox.ownsLock(s.lock): // the folder was replaced, so path may name another packet
 		err = errGone
+	case result.verdict == barred:
+		err = s.outbox.setAside(e.number, barredPrefix+result.reason)
 	case result.verdict == refused:
 		err = s.outbox.setAside(e.number, result.reason)
 	default:
 		err = os.Remove(path) // not synced: if a power failure restores the file, the node recognises the resend
+		if err == nil && e.dir == asideDir {
+			err = os.Remove(path + reasonSuffix)
+		}
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return outcome{verdict: deferred, reason: err.Error()}
@@ -157,7 +172,7 @@ func judge(refusal *waystationv1.Error) verdict {
 		return refused
 	case client.CodePermissionDenied:
 		if field == "repo_id" {
-			return refused
+			return barred
 		}
 		return denied
 	case client.CodeFenced:

@@ -106,7 +106,7 @@ func TestRefusedPacketsAreSetAsideRetriedAndDropped(t *testing.T) {
 	t.Parallel()
 	n := startNode(t)
 	n.answerWith(func(_ context.Context, p *waystationv1.CodePacket) error {
-		return map[string]error{"1": refusal(client.CodeInvalidArgument, "content"), "3": refusal(client.CodePermissionDenied, "repo_id")}[string(p.GetContent())]
+		return map[string]error{"1": refusal(client.CodeInvalidArgument, "content"), "3": refusal(client.CodeFenced, "producer")}[string(p.GetContent())]
 	})
 	o := newOutbox(t, n.addr)
 	store(t, o, "r", numbers(5)...)
@@ -116,7 +116,7 @@ func TestRefusedPacketsAreSetAsideRetriedAndDropped(t *testing.T) {
 	for _, p := range testkit.Must(o.Status()).SetAside {
 		aside = append(aside, fmt.Sprint(p.Number, " ", p.Repo, " ", p.Reason))
 	}
-	testkit.Equal(t, "set aside", aside, []string{"2 r INVALID_ARGUMENT content", "4 r PERMISSION_DENIED repo_id"})
+	testkit.Equal(t, "set aside", aside, []string{"2 r INVALID_ARGUMENT content", "4 r FENCED producer"})
 
 	n.answerWith(nil)
 	testkit.Equal(t, "a wrong number is refused", testkit.ErrorOf(o.Drop([]int64{2, 3})) != nil, true)
@@ -125,6 +125,34 @@ func TestRefusedPacketsAreSetAsideRetriedAndDropped(t *testing.T) {
 	testkit.Equal(t, "retried", testkit.Must(o.Retry(nil)), 1)
 	flush(t, o)
 	testkit.Equal(t, "sent", n.contents("r"), []string{"0", "2", "4", "5", "1"})
+	testkit.Equal(t, "still set aside", o.HasSetAside(), false)
+}
+
+func TestNoPacketOvertakesThoseThatWereSetAsideForLackOfAccess(t *testing.T) {
+	t.Parallel()
+	n := startNode(t)
+	var refusals atomic.Int32 // access is granted as soon as these are used up
+	n.answerWith(func(_ context.Context, p *waystationv1.CodePacket) error {
+		if p.GetRepoId() == "r" && refusals.Add(-1) >= 0 {
+			return refusal(client.CodePermissionDenied, "repo_id")
+		}
+		return nil
+	})
+	o := newOutbox(t, n.addr)
+	for _, contents := range [][]string{{"0", "dropped", "1"}, {"2"}} {
+		refusals.Store(1)
+		store(t, o, "r", contents...)
+		store(t, o, "other", contents...)
+		flush(t, o)
+	}
+	s := testkit.Must(o.Status())
+	testkit.Equal(t, "sent", []int{len(n.contents("r")), len(n.contents("other"))}, []int{0, 4})
+	testkit.Equal(t, "set aside", []any{len(s.SetAside), s.SetAside[3].Reason}, []any{4, "no access: PERMISSION_DENIED repo_id"})
+
+	testkit.Must(o.Drop([]int64{2}))
+	store(t, o, "r", "3")
+	flush(t, o)
+	testkit.Equal(t, "sent with access", n.contents("r"), numbers(4))
 	testkit.Equal(t, "still set aside", o.HasSetAside(), false)
 }
 

@@ -39,6 +39,9 @@ type queue struct {
 	packets  []entry
 	failures int // number of consecutive failed attempts
 	retryAt  time.Time
+	// barredFor is the reason for which the node has barred a packet. The rest of the queue is then set aside without a call,
+	// because a later packet would overtake it if access were granted just then.
+	barredFor string
 }
 
 // sender sends an outbox's packets to one destination, while its process has the sender's lock. One goroutine owns its state. Each
@@ -55,6 +58,7 @@ type sender struct {
 	queues  map[string]*queue
 	ready   []*queue
 	delayed []*queue
+	barred  map[string][]entry // see Outbox.listBarred
 
 	link     *link
 	dialing  bool
@@ -113,6 +117,9 @@ func (s *sender) load() error {
 	s.outbox.removeAbandoned()
 	seen, waiting, err := s.outbox.recount()
 	if err != nil {
+		return err
+	}
+	if s.barred, err = s.outbox.listBarred(); err != nil {
 		return err
 	}
 	settings, err := s.outbox.readSettings() // read after listing the packets, so that a new packet never goes to an old address
@@ -208,15 +215,15 @@ func (s *sender) nextPoll(busyAt time.Time) time.Duration {
 func (s *sender) launch(ctx context.Context) {
 	for s.link != nil && len(s.ready) > 0 && s.inFlight.Packets < maxCalls && s.inFlight.Bytes < maxCallBytes {
 		q, l := s.ready[0], s.link
-		e := q.packets[0]
+		e := s.nextTurn(q)
 		s.ready, s.inFlight = s.ready[1:], s.inFlight.plus(usage{1, e.size})
 		l.users++
 		s.background(func() func() {
-			result := s.attempt(ctx, l.conn, q.repo, e)
+			result := s.attempt(ctx, l.conn, e)
 			return func() {
 				s.inFlight = s.inFlight.minus(usage{1, e.size})
 				if result.verdict <= refused {
-					s.advance(q, result)
+					s.advance(q, e, result)
 				} else if ctx.Err() == nil {
 					s.hold(q, l, result)
 				}
@@ -224,6 +231,13 @@ func (s *sender) launch(ctx context.Context) {
 			}
 		})
 	}
+}
+
+func (s *sender) nextTurn(q *queue) turn {
+	if aside := s.barred[q.repo]; len(aside) > 0 && q.barredFor == "" {
+		return turn{aside[0], q.repo, asideDir, ""}
+	}
+	return turn{q.packets[0], q.repo, waitingDir, q.barredFor}
 }
 
 func (s *sender) background(work func() (apply func())) {
@@ -237,15 +251,26 @@ func (s *sender) background(work func() (apply func())) {
 	}()
 }
 
-func (s *sender) advance(q *queue, result outcome) {
-	if result.verdict != refused {
-		s.removed = s.removed.plus(usage{1, q.packets[0].size})
+func (s *sender) advance(q *queue, e turn, result outcome) {
+	if result.verdict == accepted || result.verdict == vanished && e.dir == waitingDir { // Retry and Drop count what they take
+		s.removed = s.removed.plus(usage{1, e.size})
 	}
-	if result.verdict == accepted {
+	switch result.verdict {
+	case accepted:
 		s.failures, s.report.Problem, s.report.Unreachable = 0, "", false
+	case barred:
+		q.barredFor = result.reason
+	}
+	switch {
+	case e.dir == waitingDir:
+		if q.packets = q.packets[1:]; result.verdict == barred {
+			s.barred[q.repo] = append(s.barred[q.repo], e.entry)
+		}
+	case result.verdict != barred:
+		s.barred[q.repo] = s.barred[q.repo][1:]
 	}
 	delete(s.report.Repos, q.repo)
-	if q.packets, q.failures = q.packets[1:], 0; len(q.packets) > 0 {
+	if q.failures = 0; len(q.packets) > 0 {
 		s.ready = append(s.ready, q)
 	} else {
 		delete(s.queues, q.repo)
