@@ -110,6 +110,8 @@ func (p Program) Main(ctx context.Context, s command.Streams, args []string) int
 	if s.OfProcess {
 		s.Hangups = host.WatchHangups()
 		defer s.Hangups.Stop()
+		s.Renewals = new(command.Renewals)
+		defer s.Renewals.Finish()
 	}
 	err := p.dispatch(ctx, s, args)
 	var help *command.HelpRequest

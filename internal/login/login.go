@@ -150,7 +150,7 @@ func (l *Login) renew(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	tokens, err := client.Refresh(ctx, l.Tokens)
+	tokens, err := client.Refresh(context.WithoutCancel(ctx), l.Tokens) // the answer may have the only valid refresh token
 	if err != nil {
 		return err
 	}

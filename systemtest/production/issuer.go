@@ -35,6 +35,7 @@ type Issuer struct {
 	person Claims
 	life   time.Duration
 	grants map[string]url.Values // the request for each unused code and refresh token
+	mishap func() (lost bool)    // see BeforeNextRenewal
 }
 
 // NewIssuer starts an issuer on loopback.
@@ -65,6 +66,14 @@ func (x *Issuer) SetPerson(claims Claims, life time.Duration) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	x.person, x.life = claims, life
+}
+
+// BeforeNextRenewal sets a function that runs once before a renewal is answered. If it returns true, the answer is lost, and
+// the refresh token works once more, as in a provider's grace period.
+func (x *Issuer) BeforeNextRenewal(mishap func() (lost bool)) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	x.mishap = mishap
 }
 
 // KeySet returns the public keys as JSON.
@@ -112,6 +121,11 @@ func (x *Issuer) serve(w http.ResponseWriter, r *http.Request) {
 		back := url.Values{"code": {code}, "state": r.Form["state"], "iss": {x.URL}}
 		http.Redirect(w, r, r.Form.Get("redirect_uri")+"?"+back.Encode(), http.StatusFound) //nolint:gosec // so that only the node stops an open redirect
 	case r.URL.Path == "/token":
+		if mishap := x.mishap; mishap != nil && r.Form.Has("refresh_token") {
+			if x.mishap = nil; mishap() {
+				panic(http.ErrAbortHandler)
+			}
+		}
 		answer = x.exchange(w, r.Form)
 	case r.URL.Path == "/revoke":
 		delete(x.grants, r.Form.Get("token"))

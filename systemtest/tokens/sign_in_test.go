@@ -3,6 +3,7 @@
 package tokens
 
 import (
+	"encoding/base64"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -209,4 +210,28 @@ func TestTerminalSignsInRenewsAndSignsOut(t *testing.T) {
 
 	x.issuer.SetPerson(claims{"groups": "guests"}, time.Hour)
 	has(t, x.login(" --addr "+x.admin.HTTP[0]), "claim groups", "exit 1")
+}
+
+func TestSignInOutlastsAnAnswerThatIsLostOrLate(t *testing.T) {
+	t.Parallel()
+	x := newCompany(t, 40*time.Second) // so that each command renews the token
+	has(t, x.login(""), "exit 0")
+	renews := func(after string) {
+		t.Helper()
+		x.issuer.SetPerson(claims{"iat": 1, "sub": after}, 40*time.Second)
+		payload := strings.Split(x.run("login --print"), ".")[1]
+		has(t, string(testkit.Must(base64.RawURLEncoding.DecodeString(payload))), after)
+	}
+	x.issuer.BeforeNextRenewal(func() bool { return true })
+	renews("a lost answer")
+
+	gaveUp := make(chan struct{})
+	x.issuer.BeforeNextRenewal(func() bool { <-gaveUp; return false })
+	cmd := x.command(nil, "send --repo r --timeout 1s")
+	complaints := testkit.Must(cmd.StderrPipe())
+	testkit.NoError(t, cmd.Start())
+	_, _ = complaints.Read(make([]byte, 1))
+	close(gaveUp)
+	_ = cmd.Wait()
+	renews("a command that gave up")
 }

@@ -12,8 +12,10 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"net/http/httptrace"
 	"net/url"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/coreos/go-oidc/v3/oidc"
@@ -102,12 +104,20 @@ func (c *Client) OnAnotherDevice(ctx context.Context, show func(page, code strin
 	return tokensOf(c.config.DeviceAccessToken(c.context(ctx), begun, oauth2.VerifierOption(verifier)))
 }
 
-// Refresh returns new tokens. Some providers accept each refresh token only once.
+// Refresh returns new tokens. Some providers accept each refresh token only once, apart from a short grace period.
+// So if the answer is lost, Refresh asks a second time at once.
 func (c *Client) Refresh(ctx context.Context, old Tokens) (Tokens, error) {
 	if old.Refresh == "" {
 		return Tokens{}, &RefusedError{"it gave no refresh token, for which some issuers need the scope offline_access"}
 	}
-	return tokensOf(c.config.TokenSource(c.context(ctx), &oauth2.Token{RefreshToken: old.Refresh}).Token())
+	var sent atomic.Bool
+	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{WroteHeaders: func() { sent.Store(true) }})
+	source := c.config.TokenSource(c.context(ctx), &oauth2.Token{RefreshToken: old.Refresh})
+	tokens, err := tokensOf(source.Token())
+	if err != nil && sent.Load() && !errors.As(err, new(*RefusedError)) {
+		return tokensOf(source.Token())
+	}
+	return tokens, err
 }
 
 // Revoke makes the refresh token invalid (RFC 7009). It does nothing if the provider does not offer that.
