@@ -79,8 +79,11 @@ func (c *Copies) Export(ctx context.Context, g storage.RaftGroupID, send func(*w
 		}
 		return err
 	}, find)
-	if broken != nil && c.isRetired(g) { // this code makes a backup ask again
+	switch { // the code Unavailable makes a backup ask again
+	case broken != nil && c.isRetired(g):
 		return status.Errorf(codes.Unavailable, "export group %d: %v: %v", g, errSplit, broken)
+	case errors.Is(err, errSplit):
+		return status.Error(codes.Unavailable, err.Error())
 	}
 	return errors.Join(broken, err)
 }

@@ -8,9 +8,13 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"github.com/waystation/waystation/actors"
 	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/cluster/identity"
+	"github.com/waystation/waystation/cluster/meta"
 	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
 	"github.com/waystation/waystation/internal/testkit"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
@@ -85,5 +89,22 @@ func TestPartitionsChecksumIgnoresWhereItsPayloadsAre(t *testing.T) {
 		c.cfg.OnDamage = func(g storage.RaftGroupID, _ error) bool { damaged = append(damaged, g); return false }
 		failed := c.exportLocal(t.Context(), 2, func(*waystationv1.ExportGroupResponse) error { return nil }) != nil
 		testkit.Equal(t, "export fails, checksum fails, reported", []any{failed, sum(2).GetDamaged(), damaged}, []any{true, true, []storage.RaftGroupID{2, 2}})
+	})
+}
+
+func TestBackupAsksAgainWhileAPartitionStaysSealed(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
+		c := withPartitions(t, memstore.New())
+		c.cfg.Self, c.cfg.Calls = identity.NodeID{9}, meta.NewCalls(c.cfg.Meta, c.cfg.Engine, nil)
+		testkit.Must(c.cfg.Calls.Init(t.Context(), meta.Init{Cluster: meta.ClusterID{1}, Name: "c", Partitions: 2, Node: meta.Node{ID: c.cfg.Self, Name: "n", Boot: 1}}))
+		c.cfg.Nodes = &fakePeer{reports: func() map[identity.NodeID]*peerv1.ReportResponse {
+			return map[identity.NodeID]*peerv1.ReportResponse{c.cfg.Self: {Groups: []*peerv1.GroupReport{{Group: 2, Term: 1}}}}
+		}}
+		settings := repository.DefaultConfig()
+		settings.Version, settings.FeatureLevel = 2, repository.LevelSplits
+		c.cfg.Partition(1).Command(func(b *repository.EntryBuilder) { b.AddConfigure(&settings); b.AddSeal() }, func(*repository.Results, error) {})
+		time.Sleep(time.Second)
+		err := c.Export(t.Context(), 2, func(*waystationv1.ExportGroupResponse) error { return nil })
+		testkit.Equal(t, "code", status.Code(err), codes.Unavailable)
 	})
 }
