@@ -3,6 +3,7 @@ package outbox
 import (
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"slices"
 )
@@ -27,13 +28,37 @@ func (o *Outbox) listBarred() (map[string][]entry, error) {
 	aside, err := o.list(asideDir)
 	byRepo := make(map[string][]entry)
 	for _, e := range aside {
-		path := o.packetPath(asideDir, e.number)
-		if start, _ := readStart(path+reasonSuffix, len(barredPrefix)); string(start) == barredPrefix { // a reason may be missing
-			repo := peekRepo(path)
+		if o.isBarred(e) {
+			repo := peekRepo(o.packetPath(asideDir, e.number))
 			byRepo[repo] = append(byRepo[repo], e)
 		}
 	}
 	return byRepo, err
+}
+
+func (o *Outbox) isBarred(e entry) bool {
+	start, _ := readStart(o.packetPath(asideDir, e.number)+reasonSuffix, len(barredPrefix)) // a reason may be missing
+	return string(start) == barredPrefix
+}
+
+// wake ends the sender's back-offs, and makes it try the barred packets again. For that, the newest of each repository
+// returns to the queue with its own number. It is then the later packet before which the sender tries the others.
+func (o *Outbox) wake() error {
+	byRepo, err := o.listBarred()
+	if err != nil {
+		return err
+	}
+	_, err = o.update(func(l *ledger) error {
+		for _, aside := range byRepo {
+			number := lastNumber(aside)
+			if err := os.Rename(o.packetPath(asideDir, number), o.packetPath(waitingDir, number)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+				return err
+			}
+		}
+		l.Wakes++
+		return nil
+	})
+	return err
 }
 
 // HasSetAside reports whether any packet was set aside. It does not need to list all such packets.
@@ -43,21 +68,30 @@ func (o *Outbox) HasSetAside() bool {
 }
 
 // Retry moves the given set-aside packets to the end of the queue, oldest first. An empty list selects all set-aside
-// packets. Retry returns the number of packets moved.
+// packets. Packets that lacked access keep their place instead, and are all tried again. Retry returns the number of packets chosen.
 func (o *Outbox) Retry(numbers []int64) (int, error) {
-	n, err := o.takeAside(numbers, func(l *ledger, e entry) error {
+	chosen, err := o.chooseAside(numbers)
+	if err != nil {
+		return 0, err
+	}
+	others := slices.DeleteFunc(slices.Clone(chosen), o.isBarred)
+	n, err := o.takeAside(others, func(l *ledger, e entry) error {
 		err := os.Rename(o.packetPath(asideDir, e.number), o.packetPath(waitingDir, l.Last+1))
 		if err == nil {
 			l.Last++
 		}
 		return err
 	})
-	return n, errors.Join(err, o.syncNumbers())
+	return n + len(chosen) - len(others), errors.Join(err, o.syncNumbers(), o.wake())
 }
 
 // Drop deletes the given set-aside packets, or all of them if the list is empty. It returns the number of packets deleted.
 func (o *Outbox) Drop(numbers []int64) (int, error) {
-	return o.takeAside(numbers, func(l *ledger, e entry) error {
+	chosen, err := o.chooseAside(numbers)
+	if err != nil {
+		return 0, err
+	}
+	return o.takeAside(chosen, func(l *ledger, e entry) error {
 		err := os.Remove(o.packetPath(asideDir, e.number))
 		if err == nil {
 			l.Used = l.Used.minus(usage{1, e.size})
@@ -67,11 +101,7 @@ func (o *Outbox) Drop(numbers []int64) (int, error) {
 }
 
 // takeAside runs a function on each chosen set-aside packet. It takes the lock once per packet, so that storing is not blocked for long.
-func (o *Outbox) takeAside(numbers []int64, take func(*ledger, entry) error) (int, error) {
-	chosen, err := o.chooseAside(numbers)
-	if err != nil {
-		return 0, err
-	}
+func (o *Outbox) takeAside(chosen []entry, take func(*ledger, entry) error) (int, error) {
 	for i, e := range chosen {
 		if _, err := o.update(func(l *ledger) error { return take(l, e) }); err != nil {
 			return i, fmt.Errorf("packet %d: %w", e.number, err)

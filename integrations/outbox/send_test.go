@@ -156,6 +156,43 @@ func TestNoPacketOvertakesThoseThatWereSetAsideForLackOfAccess(t *testing.T) {
 	testkit.Equal(t, "still set aside", o.HasSetAside(), false)
 }
 
+// The sender keeps running, because another repository must wait.
+func TestPacketsThatLackedAccessAreSentInOrderOnceTheyHaveIt(t *testing.T) {
+	for name, prompt := range map[string]func(*testing.T, *outbox.Outbox){
+		"retry": func(t *testing.T, o *outbox.Outbox) {
+			testkit.Equal(t, "retried", testkit.Must(o.Retry([]int64{3})), 1)
+		},
+		"flush": func(t *testing.T, o *outbox.Outbox) { keepSending(t, o) },
+		"a later packet": func(t *testing.T, o *outbox.Outbox) {
+			store(t, o, "r", "last")
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			n := startNode(t)
+			var granted atomic.Bool
+			n.answerWith(func(_ context.Context, p *waystationv1.CodePacket) error {
+				switch {
+				case p.GetRepoId() == "full":
+					return refusal(client.CodeResourceExhausted, "")
+				case !granted.Load():
+					return refusal(client.CodePermissionDenied, "repo_id")
+				}
+				return nil
+			})
+			o := newOutbox(t, n.addr)
+			store(t, o, "full", "0")
+			store(t, o, "r", numbers(20)...)
+			keepSending(t, o)
+			awaitStatus(t, o, "the refusals", func(s *outbox.Status) bool { return len(s.SetAside) == 20 })
+			granted.Store(true)
+			prompt(t, o)
+			awaitStatus(t, o, "the receipts", func(s *outbox.Status) bool { return s.Waiting == 1 && len(s.SetAside) == 0 })
+			testkit.Equal(t, "sent", n.contents("r")[:20], numbers(20))
+		})
+	}
+}
+
 func TestPacketsWaitWhileTheSettingsAreAtFault(t *testing.T) {
 	for code, field := range map[string]string{
 		client.CodeUnauthenticated: "", client.CodePermissionDenied: "", client.CodeNotFound: "namespace", client.CodeInvalidArgument: "namespace",

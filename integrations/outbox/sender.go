@@ -2,6 +2,7 @@ package outbox
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -59,6 +60,8 @@ type sender struct {
 	ready   []*queue
 	delayed []*queue
 	barred  map[string][]entry // see Outbox.listBarred
+	// outdated is set if another process has moved or dropped a barred packet.
+	outdated bool
 
 	link     *link
 	dialing  bool
@@ -96,7 +99,9 @@ func (s *sender) run(ctx context.Context) error {
 		case <-ctx.Done():
 			return ctx.Err()
 		case apply := <-s.results:
-			apply()
+			if apply(); s.outdated {
+				return errRestart
+			}
 		case <-timer.C:
 			if err := s.poll(); err != nil {
 				return err
@@ -115,15 +120,16 @@ func (s *sender) run(ctx context.Context) error {
 
 func (s *sender) load() error {
 	s.outbox.removeAbandoned()
+	barred, err := s.outbox.listBarred() // list these first, so that a packet that wake moves meanwhile is not missed
+	if err != nil {
+		return err
+	}
 	seen, waiting, err := s.outbox.recount()
 	if err != nil {
 		return err
 	}
-	if s.barred, err = s.outbox.listBarred(); err != nil {
-		return err
-	}
 	settings, err := s.outbox.readSettings() // read after listing the packets, so that a new packet never goes to an old address
-	s.seen, s.destination = seen, settings.Destination
+	s.seen, s.barred, s.destination = seen, barred, settings.Destination
 	for _, e := range waiting {
 		s.enqueue(e)
 	}
@@ -158,7 +164,7 @@ func (s *sender) poll() error {
 		return err
 	case now.Stops > s.seen.Stops:
 		return ErrStopped
-	case settings.Destination != s.destination, now.Last < s.seen.Last:
+	case settings.Destination != s.destination, now.Last < s.seen.Last, now.Wakes != s.seen.Wakes && len(s.barred) > 0:
 		return errRestart
 	}
 	for number := s.seen.Last + 1; number <= now.Last; number++ {
@@ -234,7 +240,7 @@ func (s *sender) launch(ctx context.Context) {
 }
 
 func (s *sender) nextTurn(q *queue) turn {
-	if aside := s.barred[q.repo]; len(aside) > 0 && q.barredFor == "" {
+	if aside := s.barred[q.repo]; len(aside) > 0 && aside[0].number < q.packets[0].number && q.barredFor == "" {
 		return turn{aside[0], q.repo, asideDir, ""}
 	}
 	return turn{q.packets[0], q.repo, waitingDir, q.barredFor}
@@ -252,7 +258,11 @@ func (s *sender) background(work func() (apply func())) {
 }
 
 func (s *sender) advance(q *queue, e turn, result outcome) {
-	if result.verdict == accepted || result.verdict == vanished && e.dir == waitingDir { // Retry and Drop count what they take
+	if result.verdict == vanished && e.dir == asideDir {
+		s.outdated = true
+		return
+	}
+	if result.verdict < barred {
 		s.removed = s.removed.plus(usage{1, e.size})
 	}
 	switch result.verdict {
@@ -264,7 +274,8 @@ func (s *sender) advance(q *queue, e turn, result outcome) {
 	switch {
 	case e.dir == waitingDir:
 		if q.packets = q.packets[1:]; result.verdict == barred {
-			s.barred[q.repo] = append(s.barred[q.repo], e.entry)
+			at, _ := slices.BinarySearchFunc(s.barred[q.repo], e.number, func(x entry, n int64) int { return cmp.Compare(x.number, n) })
+			s.barred[q.repo] = slices.Insert(s.barred[q.repo], at, e.entry)
 		}
 	case result.verdict != barred:
 		s.barred[q.repo] = s.barred[q.repo][1:]
