@@ -183,3 +183,18 @@ func TestOutboxMistakes(t *testing.T) {
 		cli(t, "text", outboxArgs(c.line, dir)...).says(t, c.code, c.want)
 	}
 }
+
+func TestOutboxStoresWhileItsKeyFileIsUnusable(t *testing.T) {
+	t.Parallel()
+	root, dir := startTeamNode(t, newCertFolder(t), ""), t.TempDir()
+	sender := root.withNewKey("sender", "--allow", "publish")
+	path := file(t, "key", sender.key())
+	send := []string{"send", "--outbox", dir, "--repo", "r", "--key-file", path}
+	sender.run("0", send...).says(t, exitOK)
+	testkit.NoError(t, os.WriteFile(path, []byte("null"), 0o600))
+	sender.run("1", send...).says(t, exitOK, "wait in the outbox")
+	sender.run("x", "send", "--outbox", dir, "--repo", "r", "--key-file", file(t, "other", "null")).says(t, exitUsage, "not a key")
+	testkit.Equal(t, "waiting", outboxStatus(t, dir).Waiting, 2)
+	testkit.NoError(t, os.WriteFile(path, []byte(sender.key()), 0o600))
+	mustRun(t, "", "outbox", "flush", dir)
+}

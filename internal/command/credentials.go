@@ -28,6 +28,8 @@ type Credentials struct {
 	renewable bool
 	// namespace is that of the key, once a node has told it.
 	namespace string
+	// IgnoreBadFiles lets Load succeed although a key file or TLS file is unusable. Such credentials cannot connect.
+	IgnoreBadFiles bool
 }
 
 type credentialsKey struct{}
@@ -118,7 +120,9 @@ func (c *Credentials) loadKey(s Streams) error {
 	case c.TokenCommand(s) != "" && (path != "" || key != "") && !strings.HasPrefix(source, "--"):
 		return Usagef("both a key and %s are set: unset one", c.variable(config.TokenCommandVariable))
 	case path != "":
-		c.Key, err = credential.KeyFile(path)
+		if c.Key, err = credential.KeyFile(path); err != nil && c.IgnoreBadFiles {
+			c.Key, err = func() string { return "" }, nil
+		}
 		source, c.renewable = source+" "+path, !credential.IsPipe(path)
 	case key != "":
 		c.Key, err = credential.FixedKey(key)
@@ -147,7 +151,7 @@ func (c *Credentials) loadTLS(s Streams, https bool) error {
 	case given && !on:
 		c.Plain = true
 	case on || https || files != [3]string{}:
-		if err = c.LoadTLS(files[0], files[1], files[2]); err != nil {
+		if err = c.LoadTLS(files[0], files[1], files[2]); err != nil && !c.IgnoreBadFiles {
 			return Usagef("--%stls-ca, --%[1]stls-client-cert or --%[1]stls-client-key: %v", c.prefix, err)
 		}
 	}

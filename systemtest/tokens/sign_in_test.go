@@ -234,4 +234,9 @@ func TestSignInOutlastsAnAnswerThatIsLostOrLate(t *testing.T) {
 	close(gaveUp)
 	_ = cmd.Wait()
 	renews("a command that gave up")
+
+	stopped := make(chan string, 1)
+	x.issuer.BeforeNextRenewal(func() bool { stopped <- x.run("outbox stop box"); return false })
+	has(t, x.run("send --repo r --outbox box")+<-stopped, "exit 0")
+	renews("a stopped outbox")
 }

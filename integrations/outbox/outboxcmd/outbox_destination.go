@@ -20,7 +20,17 @@ import (
 
 // destinationOf returns the connection settings from the arguments and the environment, in a form that stays valid
 // after this process exits. It reads the key and TLS files, and uses no network.
-func destinationOf(s command.Streams, addr string, args []string) (d outbox.Destination, _ error) {
+func destinationOf(s command.Streams, addr string, args []string) (outbox.Destination, error) {
+	return readDestination(s, addr, args, false)
+}
+
+// namesDestinationOf reports whether a command has the settings of an outbox, whatever its key file and TLS files now contain.
+func namesDestinationOf(cmd *command.Invocation, o *outbox.Outbox) bool {
+	own, err := readDestination(cmd.Streams, cmd.Addr, cmd.RawArgs, true)
+	return err == nil && o.Settings.Conflict(own) == ""
+}
+
+func readDestination(s command.Streams, addr string, args []string, ignoreBadFiles bool) (d outbox.Destination, _ error) {
 	ctx, err := command.EnterNamespace(context.Background(), s, args)
 	if err != nil {
 		return d, err
@@ -34,6 +44,7 @@ func destinationOf(s command.Streams, addr string, args []string) (d outbox.Dest
 		d.Addr = strings.Join(parts, ",")
 	}
 	c, https := command.CredentialsOf(command.WithCredentials(ctx, args, "")), strings.Contains(addr, "https://")
+	c.IgnoreBadFiles = ignoreBadFiles
 	if err := c.Load(s, addr); err != nil {
 		return d, err
 	}
@@ -82,6 +93,7 @@ func endsWithProcess(path string) bool {
 
 // outboxDialer chooses the node for an outbox's sender. It is not safe for concurrent use, and must be closed.
 type outboxDialer struct {
+	renewals    *command.Renewals
 	destination outbox.Destination
 	nodes       *nearby.Monitor // monitors the destination's nodes; nil until a node is found
 	addr        string          // the address of the last connection
@@ -93,7 +105,7 @@ func (o *outboxDialer) dial(ctx context.Context, d outbox.Destination) (*grpc.Cl
 		config.KeyVariable: d.Key, config.KeyFileVariable: d.KeyFile, config.TLSVariable: d.TLS,
 		config.TLSCAVariable: d.TLSCA, config.TLSClientCertVariable: d.TLSClientCert, config.TLSClientKeyVariable: d.TLSClientKey,
 	}
-	s := command.Streams{Getenv: func(name string) (string, bool) { return variables[name], variables[name] != "" }}
+	s := command.Streams{Renewals: o.renewals, Getenv: func(name string) (string, bool) { return variables[name], variables[name] != "" }}
 	ctx = command.WithNamespace(command.WithCredentials(ctx, nil, ""), d.Namespace)
 	found, err := command.FindNodes(ctx, s, d.Addr)
 	if err != nil {

@@ -100,7 +100,10 @@ func OutboxOfSender(cmd *command.Invocation, dir string) (*outbox.Outbox, error)
 		return nil, err
 	}
 	own, wrong := destinationOf(cmd.Streams, cmd.Addr, cmd.RawArgs)
-	if wrong != nil {
+	if wrong != nil && err == nil && namesDestinationOf(cmd, o) { // a token's file may be unusable while its issuer is down
+		fmt.Fprintf(cmd.Err, "waystation: %v: the packets wait in the outbox until the file is right\n", wrong)
+		return o, nil
+	} else if wrong != nil {
 		return nil, wrong
 	}
 	if err != nil {
