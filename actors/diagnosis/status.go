@@ -2,6 +2,7 @@ package diagnosis
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/waystation/waystation/actors/repository"
@@ -135,7 +136,8 @@ func (f *Facts) leasedStatus() Status {
 			s.Text += "; the worker is draining"
 		}
 	}
-	if s.UntilMs-f.NowMs > repository.LongLeaseMs && !strings.Contains(s.Text, releaseHint) {
+	unknown := !slices.ContainsFunc(f.Workers, func(w Worker) bool { return w.ID == l.Session }) // as after a restart of all nodes
+	if (unknown || s.UntilMs-f.NowMs > repository.LongLeaseMs) && !strings.Contains(s.Text, releaseHint) {
 		s.Text += "; if the worker has died, " + releaseHint
 	}
 	if l.Next.RetryMs != 0 {

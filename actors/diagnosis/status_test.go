@@ -140,6 +140,7 @@ func TestWholeText(t *testing.T) {
 		f.Lane.Next.Seq, f.Lane.Count.Dead, f.Lane.DeadLetter = 0, 1, repository.DeadLetter{Seq: 2, Reason: repository.ReasonRetention}
 	}
 	free, hung := Worker{Connected: true}, Worker{Connected: true, HeartbeatMs: 10, SilentMs: 30}
+	holder := Worker{ID: "s", Connected: true}
 	for _, c := range []struct {
 		want   string
 		change func(*Facts)
@@ -159,13 +160,14 @@ func TestWholeText(t *testing.T) {
 		{"nothing waits, but the repository has 1 dead letter. First dead letter: packet 2 waited longer than the retention allows", dead},
 		{"1 packet is parked among the dead letters. First dead letter: packet 2 waited longer than the retention allows", func(f *Facts) { dead(f); f.Lane.Count.Parked = 1 }},
 		{"packet 4 was sent with a delay of 91ms", func(f *Facts) { f.Lane.Next.DeliverAtMs = 101 }},
-		{leased, func(f *Facts) { lease(f, hung, Worker{}, Worker{ID: "s", Connected: true}) }},
+		{leased, func(f *Facts) { lease(f, hung, Worker{}, holder) }},
+		{leased + "; if the worker has died, the packet waits until the lease expires, or until you release it (docs/operate/troubleshooting.md)", func(f *Facts) { lease(f, free) }},
 		{leased, func(f *Facts) { lease(f, Worker{ID: "s", Held: 1, SilentMs: 99_000}) }},
 		{leased + "; the worker is disconnected, so the packet waits until the lease expires, or until you release it (docs/operate/troubleshooting.md)", func(f *Facts) {
 			lease(f, Worker{ID: "s", HeartbeatMs: 10, SilentMs: 30})
 		}},
-		{leased + `; packet 4 failed without using up an attempt. Last error: ""`, func(f *Facts) { lease(f); f.Lane.Next.RetryMs = 50 }},
-		{"packet 4 is leased by ci, which has settled earlier packets of this lease", func(f *Facts) { lease(f); f.Lane.PartlySettled = true }},
+		{leased + `; packet 4 failed without using up an attempt. Last error: ""`, func(f *Facts) { lease(f, holder); f.Lane.Next.RetryMs = 50 }},
+		{"packet 4 is leased by ci, which has settled earlier packets of this lease", func(f *Facts) { lease(f, holder); f.Lane.PartlySettled = true }},
 		{`variant "v" is stopped (why), and there is no stable worker`, func(f *Facts) { variant(f, true, false, "why") }},
 		{"2 workers are connected, but no heartbeats arrive", func(f *Facts) { f.Workers = []Worker{hung, hung, {Connected: true, Variant: "v"}} }},
 		{"no stable worker: 2 workers belong to a variant that does not get this repository", func(f *Facts) {
@@ -183,7 +185,7 @@ func TestWholeText(t *testing.T) {
 			lease(f, free, Worker{ID: "s", Connected: true, HeartbeatMs: 1, SilentMs: 9000}, free)
 		}},
 		{leased + "; each worker is limited to 7/s, and that limit is lowered while the worker is slow or fails", func(f *Facts) {
-			lease(f)
+			lease(f, holder)
 			f.WorkerLimited, f.Group.RateLimit, f.Group.WorkerRate, f.Group.WorkerRateMin = true, 5, 7, 3
 		}},
 		{`packet 2 waited longer than the retention allows and now blocks this repository. Last error: "no"`, func(f *Facts) {
