@@ -1,6 +1,7 @@
 package outbox
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -41,48 +42,38 @@ func (o *Outbox) isBarred(e entry) bool {
 	return string(start) == barredPrefix
 }
 
-// wake ends the sender's back-offs, and makes it try the barred packets again. For that, the newest of each repository
-// returns to the queue with its own number. It is then the later packet before which the sender tries the others.
-func (o *Outbox) wake() error {
-	byRepo, err := o.listBarred()
-	if err != nil {
-		return err
-	}
-	_, err = o.update(func(l *ledger) error {
-		for _, aside := range byRepo {
-			number := lastNumber(aside)
-			if err := os.Rename(o.packetPath(asideDir, number), o.packetPath(waitingDir, number)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-				return err
-			}
-		}
-		l.Wakes++
-		return nil
-	})
-	return err
-}
-
 // HasSetAside reports whether any packet was set aside. It does not need to list all such packets.
 func (o *Outbox) HasSetAside() bool {
 	found, _ := o.hasPackets(asideDir) // ignore the error, because o.Status reports it
 	return found
 }
 
-// Retry moves the given set-aside packets to the end of the queue, oldest first. An empty list selects all set-aside
-// packets. Packets that lacked access keep their place instead, and are all tried again. Retry returns the number of packets chosen.
+// Retry returns the given set-aside packets to the queue. Those that lacked access get their old place, and the others join the
+// end, oldest first. An empty list selects all set-aside packets. Retry returns the number of packets moved.
 func (o *Outbox) Retry(numbers []int64) (int, error) {
 	chosen, err := o.chooseAside(numbers)
 	if err != nil {
 		return 0, err
 	}
-	others := slices.DeleteFunc(slices.Clone(chosen), o.isBarred)
-	n, err := o.takeAside(others, func(l *ledger, e entry) error {
-		err := os.Rename(o.packetPath(asideDir, e.number), o.packetPath(waitingDir, l.Last+1))
+	n, err := o.requeue(chosen)
+	return n, errors.Join(err, o.syncNumbers())
+}
+
+// requeue also wakes the sender, which then finds the packets that have their old numbers.
+func (o *Outbox) requeue(chosen []entry) (int, error) {
+	n, err := o.takeAside(chosen, func(l *ledger, e entry) error {
+		number := l.Last + 1
+		if o.isBarred(e) {
+			number = e.number
+		}
+		err := os.Rename(o.packetPath(asideDir, e.number), o.packetPath(waitingDir, number))
 		if err == nil {
-			l.Last++
+			l.Last = max(l.Last, number)
 		}
 		return err
 	})
-	return n + len(chosen) - len(others), errors.Join(err, o.syncNumbers(), o.wake())
+	_, waking := o.update(func(l *ledger) error { l.Wakes++; return nil })
+	return n, cmp.Or(err, waking)
 }
 
 // Drop deletes the given set-aside packets, or all of them if the list is empty. It returns the number of packets deleted.
@@ -101,14 +92,22 @@ func (o *Outbox) Drop(numbers []int64) (int, error) {
 }
 
 // takeAside runs a function on each chosen set-aside packet. It takes the lock once per packet, so that storing is not blocked for long.
-func (o *Outbox) takeAside(chosen []entry, take func(*ledger, entry) error) (int, error) {
-	for i, e := range chosen {
-		if _, err := o.update(func(l *ledger) error { return take(l, e) }); err != nil {
-			return i, fmt.Errorf("packet %d: %w", e.number, err)
+func (o *Outbox) takeAside(chosen []entry, take func(*ledger, entry) error) (taken int, _ error) {
+	for _, e := range chosen {
+		_, err := o.update(func(l *ledger) error {
+			err := take(l, e)
+			if err == nil {
+				_ = os.Remove(o.packetPath(asideDir, e.number) + reasonSuffix) // the reason file may not exist
+			}
+			return err
+		})
+		if err == nil {
+			taken++
+		} else if !errors.Is(err, fs.ErrNotExist) { // the sender may just have sent a packet that lacked access
+			return taken, fmt.Errorf("packet %d: %w", e.number, err)
 		}
-		_ = os.Remove(o.packetPath(asideDir, e.number) + reasonSuffix) // the reason file may not exist
 	}
-	return len(chosen), nil
+	return taken, nil
 }
 
 func (o *Outbox) chooseAside(numbers []int64) (chosen []entry, _ error) {

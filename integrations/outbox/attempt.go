@@ -91,8 +91,10 @@ func (s *sender) attempt(ctx context.Context, conn *grpc.ClientConn, e turn) out
 	case result.verdict == refused:
 		err = s.outbox.setAside(e.number, result.reason)
 	default:
-		err = os.Remove(path)                                                 // not synced: if a power failure restores the file, the node recognises the resend
-		_ = os.Remove(s.outbox.packetPath(asideDir, e.number) + reasonSuffix) // only a packet that was barred has one
+		err = os.Remove(path) // not synced: if a power failure restores the file, the node recognises the resend
+		if err == nil && e.dir == asideDir {
+			err = os.Remove(path + reasonSuffix)
+		}
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return outcome{verdict: deferred, reason: err.Error()}

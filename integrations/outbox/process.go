@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"slices"
 	"time"
 
 	"github.com/waystation/waystation/internal/cadence"
@@ -45,7 +46,11 @@ func (o *Outbox) Serve(ctx context.Context, dial Dial) error {
 // Flush blocks until no packet is waiting. It also tries the packets again that lacked access. If another process is sending, Flush ends that process's back-off; otherwise Flush sends
 // the packets itself. After an error, the caller must call Start: packets stored during Flush have no sending process.
 func (o *Outbox) Flush(ctx context.Context, dial Dial) error {
-	if err := o.wake(); err != nil {
+	aside, err := o.list(asideDir)
+	if err != nil {
+		return err
+	}
+	if _, err := o.requeue(slices.DeleteFunc(aside, func(e entry) bool { return !o.isBarred(e) })); err != nil {
 		return err
 	}
 	for {

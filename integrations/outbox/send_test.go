@@ -156,11 +156,27 @@ func TestNoPacketOvertakesThoseThatWereSetAsideForLackOfAccess(t *testing.T) {
 	testkit.Equal(t, "still set aside", o.HasSetAside(), false)
 }
 
+func TestRetriedPacketsThatLackedAccessAreNoLongerSetAside(t *testing.T) {
+	t.Parallel()
+	n := startNode(t)
+	n.answerWith(func(context.Context, *waystationv1.CodePacket) error {
+		return refusal(client.CodePermissionDenied, "repo_id")
+	})
+	o := newOutbox(t, n.addr)
+	store(t, o, "r", numbers(5)...)
+	flush(t, o)
+	n.answerWith(nil)
+	store(t, o, "r", "later")
+	testkit.Equal(t, "retried, dropped", []int{testkit.Must(o.Retry([]int64{1, 2, 4})), testkit.Must(o.Drop(nil))}, []int{3, 2})
+	flush(t, o)
+	testkit.Equal(t, "sent", n.contents("r"), []string{"0", "1", "3", "later"})
+}
+
 // The sender keeps running, because another repository must wait.
 func TestPacketsThatLackedAccessAreSentInOrderOnceTheyHaveIt(t *testing.T) {
 	for name, prompt := range map[string]func(*testing.T, *outbox.Outbox){
 		"retry": func(t *testing.T, o *outbox.Outbox) {
-			testkit.Equal(t, "retried", testkit.Must(o.Retry([]int64{3})), 1)
+			testkit.Equal(t, "retried", testkit.Must(o.Retry([]int64{21})), 1)
 		},
 		"flush": func(t *testing.T, o *outbox.Outbox) { keepSending(t, o) },
 		"a later packet": func(t *testing.T, o *outbox.Outbox) {

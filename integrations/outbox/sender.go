@@ -120,7 +120,7 @@ func (s *sender) run(ctx context.Context) error {
 
 func (s *sender) load() error {
 	s.outbox.removeAbandoned()
-	barred, err := s.outbox.listBarred() // list these first, so that a packet that wake moves meanwhile is not missed
+	barred, err := s.outbox.listBarred() // list these first, so that a packet that Retry moves meanwhile is not missed
 	if err != nil {
 		return err
 	}
