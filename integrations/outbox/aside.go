@@ -20,8 +20,11 @@ const barredPrefix = "no access: "
 // For a packet that is already set aside, it replaces the reason and returns fs.ErrNotExist.
 func (o *Outbox) setAside(number int64, reason string) error {
 	path := o.packetPath(asideDir, number)
-	_ = o.replace(path+reasonSuffix, []byte(reason+"\n"), o.permissions(0o6), true) // ignore errors, so that a full disk does not block the queue
-	return os.Rename(o.packetPath(waitingDir, number), path)
+	_, err := o.update(func(*ledger) error { // hold the lock, so that Retry never sees a packet without its reason
+		_ = o.replace(path+reasonSuffix, []byte(reason+"\n"), o.permissions(0o6), true) // ignore errors, so that a full disk does not block the queue
+		return os.Rename(o.packetPath(waitingDir, number), path)
+	})
+	return err
 }
 
 // listBarred returns the set-aside packets that keep their place, by repository and oldest first.

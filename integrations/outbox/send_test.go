@@ -172,6 +172,31 @@ func TestRetriedPacketsThatLackedAccessAreNoLongerSetAside(t *testing.T) {
 	testkit.Equal(t, "sent", n.contents("r"), []string{"0", "1", "3", "later"})
 }
 
+func TestOrderHoldsWhileAccessComesAndGoesAndOthersRetry(t *testing.T) {
+	t.Parallel()
+	n := startNode(t)
+	var calls atomic.Int32
+	n.answerWith(func(context.Context, *waystationv1.CodePacket) error {
+		if calls.Add(1)%2 == 0 {
+			return refusal(client.CodePermissionDenied, "repo_id")
+		}
+		return nil
+	})
+	o := newOutbox(t, n.addr)
+	for i := range 30 {
+		store(t, o, "r", fmt.Sprint(2*i), fmt.Sprint(2*i+1))
+		var others sync.WaitGroup
+		for range 2 {
+			others.Go(func() { flush(t, o) })
+			others.Go(func() { testkit.Must(o.Retry(nil)) })
+		}
+		others.Wait()
+	}
+	n.answerWith(nil)
+	flush(t, o)
+	testkit.Equal(t, "sent", n.contents("r"), numbers(60))
+}
+
 // The sender keeps running, because another repository must wait.
 func TestPacketsThatLackedAccessAreSentInOrderOnceTheyHaveIt(t *testing.T) {
 	for name, prompt := range map[string]func(*testing.T, *outbox.Outbox){
