@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -17,13 +18,13 @@ import (
 type packetRecord struct {
 	priority  repository.Priority
 	delivered bool
-	done      bool // a settlement as done was acknowledged
-	maybe     bool // a settlement as done is in flight, or its outcome is unknown
-	dead      bool // the same for a settlement that may make it a dead letter
+	done      atomic.Bool // a settlement as done was acknowledged; those of two deliveries may be answered concurrently
+	maybe     bool        // a settlement as done is in flight, or its outcome is unknown
+	dead      bool        // the same for a settlement that may make it a dead letter
 }
 
 // over says whether the packet may be settled, as far as the test can know.
-func (l *packetRecord) over() bool { return l.done || l.maybe || l.dead }
+func (l *packetRecord) over() bool { return l.done.Load() || l.maybe || l.dead }
 
 // promiseChecker drives workers, senders and faults at random, and checks the promises: order, one
 // token at a time, no delivery after a settlement, and no loss.
@@ -192,7 +193,7 @@ func (c *promiseChecker) judge(x *Delivery) {
 	}
 	l := lots[x.Seq-1]
 	switch before := c.token[x.Repo]; {
-	case l.done:
+	case l.done.Load():
 		c.t.Fatalf("%s %d is delivered after its settlement", x.Repo, x.Seq)
 	case x.Token < before:
 		c.t.Fatalf("%s %d is delivered under %d, after %d", x.Repo, x.Seq, x.Token, before)
@@ -243,14 +244,17 @@ func (c *promiseChecker) settleSome(w *checkedWorker, all bool) {
 	if len(list) == 0 {
 		return
 	}
-	calm := !c.holding
+	calm, answered := !c.holding, make([]atomic.Bool, len(list))
 	w.Settle(list, func(part []SettleReply) {
 		for _, x := range part {
+			if answered[x.Index].Swap(true) {
+				c.t.Errorf("one settlement of %s %d is answered twice", x.Repo, x.Seq)
+			}
 			if calm && x.Refusal == refuse.Loading {
 				c.t.Errorf("%s %d cannot be settled yet, although its partition has nothing left to do", x.Repo, x.Seq)
 			}
 			if list[x.Index].Outcome == OutcomeDone && x.Refusal == nil {
-				c.lots[x.Repo][x.Seq-1].done = true
+				c.lots[x.Repo][x.Seq-1].done.Store(true)
 			}
 		}
 	})
@@ -273,7 +277,7 @@ func (c *promiseChecker) finish() {
 	}
 	for _, repo := range c.repos {
 		for i, l := range c.lots[repo] {
-			if l.done {
+			if l.done.Load() {
 				continue
 			}
 			info := c.lookup(repo, repository.Seq(i+1))
