@@ -282,7 +282,7 @@ func (c *promiseChecker) finish() {
 			}
 			info := c.lookup(repo, repository.Seq(i+1))
 			if s := info.Groups[0].State; s != "dead" && (s != "done" || !l.maybe) {
-				c.t.Errorf("%s %d is %s at the end: %+v", repo, i+1, s, *l)
+				c.t.Errorf("%s %d is %s at the end: %+v", repo, i+1, s, l)
 			}
 		}
 	}
