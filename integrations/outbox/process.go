@@ -43,8 +43,9 @@ func (o *Outbox) Serve(ctx context.Context, dial Dial) error {
 	return o.send(ctx, o.inheritedLock(), dial, linger)
 }
 
-// Flush blocks until no packet is waiting. It also tries the packets again that lacked access. If another process is sending, Flush ends that process's back-off; otherwise Flush sends
-// the packets itself. After an error, the caller must call Start: packets stored during Flush have no sending process.
+// Flush blocks until no packet is waiting. It first retries the packets that lacked access. If another process is sending, Flush ends
+// that process's back-off; otherwise Flush sends the packets itself.
+// After an error, the caller must call Start: packets stored during Flush have no sending process.
 func (o *Outbox) Flush(ctx context.Context, dial Dial) error {
 	aside, err := o.list(asideDir)
 	if err != nil {
