@@ -119,6 +119,21 @@ func TestPublisherLosesNothingWhileItsRulesAreExchanged(t *testing.T) {
 	}
 }
 
+func TestRefusalIsFinalUnlessARuleOfTheSameIssuerHasJustChanged(t *testing.T) {
+	t.Parallel()
+	x, other := newTeam(t), newTeam(t)
+	send := func() string { return x.publish(x.token(nil), "web", "Waystation-Token-Renews", "true") }
+	other.rule("all", "--claim sub=* --allow publish")
+	other.root("rule delete all --namespace %s", other.name)
+	x.rule("api", "--claim sub=* --allow publish --repos api")
+	has(t, send(), "403", "only api")
+	testkit.Until(t, time.Minute, 50*time.Millisecond, "a temporary refusal", func() bool {
+		x.rule("api", fmt.Sprint("--claim sub=* --allow publish --repos api-", time.Now().UnixNano()))
+		return strings.Contains(send(), "rules have just changed")
+	})
+	has(t, send(), "503")
+}
+
 func TestRunningCommandsOutlastAGapInTheirRulesAndTokens(t *testing.T) {
 	t.Parallel()
 	x := newTeam(t)

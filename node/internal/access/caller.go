@@ -30,6 +30,7 @@ type Caller struct {
 
 	holder     *holder // nil if the call has no token
 	holderName string  // is also set for a verified token that no rule accepts
+	issuerURL  string  // the same
 	renews     bool    // see RenewsToken
 
 	deadline     time.Time // a call that exceeds a limit may wait until this time; WaitUntil sets it

@@ -138,6 +138,7 @@ func (c *Caller) address() string {
 func (c *Caller) deny(d *denial) *refuse.Refusal {
 	if c.awaitsRules(d) {
 		d.makeTemporary()
+		d.Message += "; its issuer's rules have just changed, so try again"
 	}
 	c.refused.Store(true)
 	c.key.noteDenial(d.reason)

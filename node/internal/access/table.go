@@ -5,7 +5,6 @@ import (
 	"context"
 	"crypto/sha256"
 	"log/slog"
-	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -42,8 +41,8 @@ type table struct {
 	issuers map[string]*issuer // by URL
 	rules   map[string][]*Key  // by their issuer's URL; they are also in byID
 	holders holderCache
-	// rulesChanged is when this node last saw a rule appear, change or disappear.
-	rulesChanged time.Time
+	// rulesChanged is when this node last saw one of an issuer's rules change or disappear, by the issuer's URL. It has only recent times.
+	rulesChanged map[string]time.Time
 }
 
 // secret is a key's current secret, or its previous secret after a rotation.
@@ -85,7 +84,7 @@ func buildTable(old *table, v *meta.View, fileKey *apikey.Hash, flagRequires boo
 	b := builder{old: old, now: time.Now(), regranted: map[KeyID]bool{}, table: &table{
 		revision: v.Access.Revision, fileKey: fileKey, byHash: map[apikey.Hash]secret{}, byTag: map[hashTag]apikey.Hash{}, byID: map[KeyID]*Key{},
 		webhooks: map[string][]*Key{}, limits: map[quota.AccountID]quota.Limits{}, lives: map[lifeID]*lifetime{}, sealedKeys: map[[sha256.Size]byte][]byte{},
-		issuers: map[string]*issuer{}, rules: map[string][]*Key{},
+		issuers: map[string]*issuer{}, rules: map[string][]*Key{}, rulesChanged: map[string]time.Time{},
 	}}
 	for _, r := range v.Access.List {
 		if err := b.addRecord(r, v); err != nil { // it then admits nobody
@@ -93,9 +92,7 @@ func buildTable(old *table, v *meta.View, fileKey *apikey.Hash, flagRequires boo
 		}
 	}
 	b.addFileKey(v)
-	if b.rulesChanged = old.rulesChanged; !maps.EqualFunc(b.rules, old.rules, slices.Equal) { // an unchanged rule keeps its *Key
-		b.rulesChanged = b.now
-	}
+	b.noteChangedRules()
 	if !b.required && !flagRequires {
 		b.keepAlive(lifeID{key: NoKey}, NoKey)
 	}
@@ -200,6 +197,20 @@ func (t *table) storedAdminKey(v *meta.View) *Key {
 		return t.byID[r.ID]
 	}
 	return nil
+}
+
+// noteChangedRules ignores new rules, because they take no right away.
+func (b *builder) noteChangedRules() {
+	for url, at := range b.old.rulesChanged {
+		if b.now.Sub(at) < rulesSettleTime {
+			b.rulesChanged[url] = at
+		}
+	}
+	for url, rules := range b.old.rules {
+		if slices.ContainsFunc(rules, func(k *Key) bool { return b.byID[k.ID] == nil || b.regranted[k.ID] }) {
+			b.rulesChanged[url] = b.now
+		}
+	}
 }
 
 func (b *builder) noteExpiry(unixMs int64) {

@@ -75,7 +75,7 @@ func (c *Caller) identifyToken(ctx context.Context, text string) error {
 			return err
 		}
 	}
-	c.holder, c.holderName = h, h.name
+	c.holder, c.holderName, c.issuerURL = h, h.name, h.issuer.Settings.GetUrl()
 	c.useKey(h.first())
 	switch {
 	case !time.Now().Before(h.expires):
@@ -95,14 +95,14 @@ func (c *Caller) denyToken(reason, format string, args ...any) error {
 	return c.deny(d)
 }
 
-// rulesSettleTime is how long after a change of any rule more changes may follow. `apply` changes one rule after another, so a token
-// that has a right both before and afterwards can lack it in between.
+// rulesSettleTime is how long after a change of an issuer's rule more changes may follow. `apply` changes one rule after another,
+// so a token that has a right both before and afterwards can lack it in between.
 const rulesSettleTime = 10 * time.Second
 
 // awaitsRules reports whether a client that renews its token should try again, because the rules that refuse it are changing.
 func (c *Caller) awaitsRules(d *denial) bool {
 	forRights := d.reason == reasonNoRule || c.holder != nil && d.Refusal != nil && d.Code == refuse.CodePermissionDenied
-	return c.renews && forRights && time.Since(c.gate.table.Load().rulesChanged) < rulesSettleTime
+	return c.renews && forRights && time.Since(c.gate.table.Load().rulesChanged[c.issuerURL]) < rulesSettleTime
 }
 
 func (d *denial) makeTemporary() { d.Code, d.RetryAfter = refuse.CodeUnavailable, time.Second }
@@ -149,7 +149,7 @@ func (c *Caller) findHolder(ctx context.Context, t *table, text string, u *openi
 		return nil, nil, err
 	}
 	h := &holder{name: x.name + ":" + token.Holder(), issuer: x, verifiedBy: keys, expires: token.Expires, nonce: token.Nonce}
-	c.holderName = h.name
+	c.holderName, c.issuerURL = h.name, x.Settings.GetUrl()
 	if why := h.collect(t, token); why != nil {
 		return nil, unauthenticated(reasonNoRule, "no rule accepts the token of %s: %v; ask an administrator for a rule", h.name, why), nil
 	}
