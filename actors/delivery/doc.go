@@ -31,7 +31,8 @@
 //
 // A lease survives a change of leader. Its grant and settlements are in the log, so every replica has its token,
 // its session name and its unsettled packets. Only the deadline is in the leader's memory, because renewals are
-// not logged. The exceptions are long leases and those with a stored end, whose time a new leader keeps (renew_logged.go).
+// not logged. The exceptions are long leases and those with a stored end, whose time a new leader keeps (renew_logged.go),
+// and inherited leases whose worker is silent (renew_inherited.go).
 //
 // The old leader refuses the settlements and renewals that it has not answered (suspendAll). The entry node or
 // the client then sends them again under the same token. The new leader loads all open leases before it serves

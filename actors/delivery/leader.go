@@ -55,9 +55,10 @@ type partitionLeader struct {
 	busy              busyWindows
 	workersCheckedAt  time.Duration // see checkWorkers
 	queuedRenewals    []renewRequest
-	roundRenewals     []renewRequest // wait for the read barrier, or for their entry
-	confirmedRenewals []renewRequest // the barrier confirmed this leader
-	failedRenewals    []renewRequest // the barrier failed
+	roundRenewals     []renewRequest                  // wait for the read barrier, or for their entry
+	confirmedRenewals []renewRequest                  // the barrier confirmed this leader
+	failedRenewals    []renewRequest                  // the barrier failed
+	inherited         lease.Deadlines[inheritedLease] // when to log the time that is left of each
 
 	revoked          map[laneKey]revokedLease
 	earlyRevocations []repository.Revocation // applied while the leases were being loaded
@@ -127,6 +128,7 @@ func (pl *partitionLeader) run(term uint64, stop <-chan struct{}) {
 		case <-timer.C:
 		}
 		next := scheduler.NextTick(pl.service.mono())
+		next = pl.queueTimesLeft(next)
 		next = pl.runRenewals(next) // before expiry, so that a confirmed renewal saves its lease
 		next = pl.expireLeases(next)
 		next = pl.refillWindows(next)
@@ -207,6 +209,7 @@ func (pl *partitionLeader) suspendAll() {
 	}
 	waiting := slices.Concat(pl.queuedRenewals, pl.roundRenewals, pl.confirmedRenewals, pl.failedRenewals)
 	pl.queuedRenewals, pl.roundRenewals, pl.confirmedRenewals, pl.failedRenewals = nil, nil, nil, nil
+	pl.inherited = lease.Deadlines[inheritedLease]{}
 	pl.roundNumber++
 	pl.mu.Unlock()
 	for _, l := range leases {

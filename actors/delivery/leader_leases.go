@@ -22,6 +22,7 @@ func (pl *partitionLeader) loadLeases(term uint64, stop <-chan struct{}) bool {
 	var open []repository.Lease
 	byID := map[repository.GroupID]repository.GroupConfig{}
 	var times map[laneKey]*repository.PacketTimes
+	var logsTimeLeft bool
 	for {
 		open = open[:0]
 		clear(byID)
@@ -35,7 +36,7 @@ func (pl *partitionLeader) loadLeases(term uint64, stop <-chan struct{}) bool {
 					byID[c.ID] = c
 				}
 			}
-			if err == nil {
+			if logsTimeLeft = m.Config().FeatureLevel >= repository.LevelProgress; err == nil {
 				times, err = storedTimes(m, open)
 			}
 			return err
@@ -74,6 +75,9 @@ func (pl *partitionLeader) loadLeases(term uint64, stop <-chan struct{}) bool {
 		l.markResumed(now)
 		pl.startDeadlineLocked(l, now+l.inheritedTime())
 		pl.inheritTimesLocked(l, times[l.key()], now)
+		if logsTimeLeft {
+			pl.watchInheritedLocked(l, now)
+		}
 		l.mu.Lock()
 		l.promisedMs = min(l.promisedMs, l.wallEndMs())
 		l.mu.Unlock()
@@ -121,7 +125,7 @@ func (pl *partitionLeader) adoptLease(x *repository.Lease, groups map[repository
 		return nil
 	}
 	if l := former[laneKey{x.Group, x.Repo}]; l != nil && l.token == x.Token && res.ReturnedFrom == 0 && l.canResume(res.Packets) {
-		l.storedEndMs, l.renewedMs = res.EndMs, res.RenewedMs
+		l.storedEndMs, l.renewedMs, l.leftMs = res.EndMs, res.RenewedMs, res.LeftMs
 		l.runUntil(pl.service.mono() + l.inheritedTime())
 		l.resume(res.Packets[0].Seq, outlet, holds)
 		return l

@@ -34,6 +34,7 @@ type openLease struct {
 	storedEndMs int64                     // the stored end at the grant or at the start of the term, as log time; 0: none
 	renewedMs   int64                     // GrantResult.RenewedMs at the grant or at the start of the term
 
+	leftMs    uint32                     // what the log may say is left of the lease, or 0; guarded by leader.mu. See renew_inherited.go
 	times     *lease.EndTimes            // not nil if the lease has a stored end; guarded by leader.mu
 	deadline  lease.Deadline[*openLease] // guarded by leader.mu
 	expiring  bool                       // an expiry command is in flight; guarded by leader.mu
@@ -62,7 +63,7 @@ type openLease struct {
 func newLease(s *session, pl *partitionLeader, repo string, leaseMs uint32, res *repository.GrantResult) *openLease {
 	l := &openLease{
 		s: s, leader: pl, repo: repo, token: res.Token, attempt: res.Attempt, leaseMs: leaseMs, laneHasMore: res.More, hasOtherPriorities: res.OtherPriorities, suspect: res.Suspect,
-		isLong: res.RenewedMs != 0, anyOrder: res.AnyOrder, priority: res.Priority, expired: res.Expired, storedEndMs: res.EndMs, renewedMs: res.RenewedMs, tenant: res.Tenant,
+		isLong: res.RenewedMs != 0, anyOrder: res.AnyOrder, priority: res.Priority, expired: res.Expired, storedEndMs: res.EndMs, renewedMs: res.RenewedMs, leftMs: res.LeftMs, tenant: res.Tenant,
 	}
 	l.deadline.Value, l.createdAt = l, pl.service.mono()
 	l.batch.Reset(res.Packets)

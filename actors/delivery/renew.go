@@ -180,7 +180,7 @@ func (pl *partitionLeader) finishRound(number uint64, err error) {
 // counts from the renewal's arrival, so it ends first.
 func (pl *partitionLeader) applyRenewal(r *renewRequest) (expiresMs int64, refusal *refuse.Refusal) {
 	switch {
-	case r.refusal != nil:
+	case r.refusal != nil, r.call == timeLeftCall:
 		return 0, r.refusal
 	case r.logged != nil && r.l == nil:
 		return pl.answerHidden(r)
@@ -194,6 +194,7 @@ func (pl *partitionLeader) applyRenewal(r *renewRequest) (expiresMs int64, refus
 		return 0, pl.endedRefusalLocked(l)
 	}
 	pl.deadlines.Set(&l.deadline, l.restart(pl.service.mono()))
+	l.leftMs = 0
 	pl.mu.Unlock()
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -18,19 +18,9 @@ import (
 // renewal is being committed. If the entry fails, the times in memory stay changed, but nothing is promised. A partition has
 // one round at a time, so the last end in the log always covers all answers.
 
-const (
-	// takeoverGrace is the least time that a new leader leaves a lease with a stored end, because the worker could neither
-	// settle nor renew during the election.
-	takeoverGrace = 5 * time.Second
-	// takeoverMargin is added to a stored end, because two nodes' log times may differ slightly.
-	takeoverMargin = time.Second
-	// longLeaseGrace is takeoverGrace for a long lease. Its worker gets as much time to reconnect as one with the default lease.
-	longLeaseGrace = 30 * time.Second
-)
-
 // loggedRenewal is the command for one lease in a round. All of the round's requests for that lease share it.
 type loggedRenewal struct {
-	l      *openLease // nil for a hidden packet, and for the restart of a long lease
+	l      *openLease // nil unless the command stores the lease's end
 	cmd    repository.Renewal
 	expiry *settleOp // not nil if the command ends the lease
 	out    repository.SettleOutcome
@@ -48,18 +38,20 @@ func (pl *partitionLeader) storesLeaseEnds() bool {
 }
 
 // moveEndsLocked applies the renewals of leases that have or get a stored end, and returns the commands to log. These include
-// the renewals of long leases. The caller holds pl.mu.
+// the renewals of long and inherited leases. The caller holds pl.mu.
 func (pl *partitionLeader) moveEndsLocked(round []renewRequest, now time.Duration) (list []*loggedRenewal) {
 	var ready []*loggedRenewal // these commands change no time in memory
 	for i := range round {
 		switch r := &round[i]; {
 		case r.refusal != nil:
+		case r.call == timeLeftCall:
+			ready, r.l = append(ready, r.l.timeLeftCommand(now)), nil
 		case r.separate && (r.l == nil || !pl.isOpenLocked(r.l)):
 			r.l, r.logged = nil, hiddenRenewal(r)
 			ready = append(ready, r.logged)
 		case r.hasLength || r.l.times != nil:
 			r.refusal = pl.admitLoggedLocked(r)
-		case r.l.isLong: // the entry replaces the barrier, and applyRenewal then restarts the lease as usual
+		case r.l.isLong, r.l.leftMs != 0: // the entry replaces the barrier, and applyRenewal then restarts the lease as usual
 			ready = append(ready, &loggedRenewal{cmd: repository.Renewal{Group: r.lane.group, Repo: nocopy.Bytes(r.lane.repo), Token: r.token, LeaseMs: repository.OwnLength}})
 		}
 	}
@@ -215,24 +207,4 @@ func (x *loggedRenewal) answer() (expiresMs int64, refusal *refuse.Refusal) {
 	defer l.mu.Unlock()
 	l.promisedMs = l.wallEndMs()
 	return l.promisedMs, nil
-}
-
-// inheritedTime returns how long a new leader lets a stored lease run. A long lease gets the rest of its time, plus the length of
-// the longest other lease. That margin covers differences between clocks, and is the same after any number of elections. Time
-// that the clocks have skipped does not count.
-func (l *openLease) inheritedTime() time.Duration {
-	switch {
-	case l.storedEndMs != 0:
-		return l.inheritedUntil(l.storedEndMs)
-	case l.isLong:
-		leftMs := l.renewedMs + int64(l.leaseMs) + repository.LongLeaseMs - l.leader.service.unsteppedNowMs()
-		return min(max(time.Duration(leftMs)*time.Millisecond, longLeaseGrace), l.length())
-	}
-	return l.length()
-}
-
-// inheritedUntil returns how much time a new leader leaves until a stored log time.
-func (l *openLease) inheritedUntil(endMs int64) time.Duration {
-	left := time.Duration(endMs-l.leader.service.cfg.NowMs()) * time.Millisecond
-	return max(left+takeoverMargin, min(l.length(), takeoverGrace))
 }

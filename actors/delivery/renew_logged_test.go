@@ -289,6 +289,47 @@ func TestNewLeaderDoesNotRestartALongLease(t *testing.T) {
 	}
 }
 
+func TestOnlyTheFirstNewLeaderRestartsASilentWorkersLease(t *testing.T) {
+	const s = time.Second
+	for name, c := range map[string]struct {
+		then func(d *deliveryHarness, held []Delivery)
+		left time.Duration
+	}{
+		"nothing happens": {func(*deliveryHarness, []Delivery) {}, 50 * s},
+		"another election": {func(d *deliveryHarness, _ []Delivery) {
+			d.reelect("r")
+			actorstest.Pass(21 * s)
+		}, 30 * s},
+		"the end is near": {func(*deliveryHarness, []Delivery) { actorstest.Pass(48 * s) }, 10 * s},
+		"a split":         {func(d *deliveryHarness, _ []Delivery) { d.split() }, 50 * s},
+		"a renewal":       {func(d *deliveryHarness, held []Delivery) { d.mustRenew(refOf(&held[0])) }, 80 * s},
+		"a settlement":    {func(d *deliveryHarness, held []Delivery) { d.mustFinish(&held[0]) }, 80 * s},
+		"a later leader's renewal": {func(d *deliveryHarness, held []Delivery) {
+			d.reelect("r")
+			d.mustRenew(refOf(&held[0]))
+			actorstest.Pass(21 * s)
+		}, 80 * s},
+		"a renewal while the rest is logged": {func(d *deliveryHarness, held []Delivery) {
+			actorstest.Pass(9*s - 10*time.Millisecond)
+			_, _ = d.service.Renew(d.t.Context(), "g", []LeaseRef{{Repo: "r", Token: held[0].Token + 1}}) // delays the next round
+			d.mustRenew(refOf(&held[0]))
+		}, 80 * s},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withDelivery(t, func(s *harnessSettings) { s.relay.Partitions = 1 }, func(_ *testing.T, d *deliveryHarness) {
+				d.send("r", 3)
+				held := d.pull(PullConfig{LeaseMs: 80_000})
+				actorstest.Pass(20 * s)
+				d.reelect("r")
+				actorstest.Pass(31 * s)
+				c.then(d, held)
+				d.reelect("r")
+				d.wantEndIn(c.left)
+			})
+		})
+	}
+}
+
 func TestClockStepDoesNotShortenALongLease(t *testing.T) {
 	var step atomic.Int64
 	nowMs := func() int64 { return time.Now().UnixMilli() + step.Load() }

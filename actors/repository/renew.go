@@ -16,12 +16,17 @@ import (
 //
 // Restarting a long lease would keep a dead worker's packets for hours after each change of leader. So from LevelProgress
 // on, the lane stores when such a lease last started its length, and the leader logs its renewals too.
+//
+// Frequent changes of leader would do the same to a short lease. So a leader also logs how much is left of an inherited
+// lease, until the worker renews it or settles a packet.
 
 const (
 	// LongLeaseMs is the length above which a lease is long.
 	LongLeaseMs = 2 * 60_000
-	// OwnLength as a Renewal's LeaseMs restarts a long lease, and stores no end.
+	// OwnLength as a Renewal's LeaseMs restarts the lease, and stores no end.
 	OwnLength = math.MaxUint32
+	// timeLeft stands in the log in place of LeaseMs, if the next number is a Renewal's LeftMs.
+	timeLeft = OwnLength - 1
 )
 
 // Renewal sets the stored end of a lease. It requires [LevelQueues].
@@ -35,6 +40,9 @@ type Renewal struct {
 	Received  Seq
 	Unstarted uint32
 
+	// LeftMs, if not 0, is the time that a new leader gives the lease. The command then changes nothing else. It requires [LevelProgress].
+	LeftMs uint32
+
 	// These fields require [LevelProgress]: see renew_packet.go.
 	Times  []PacketLength // the unsettled packets, if they return one by one
 	Hidden Seq            // if not 0, the lease has ended, and LeaseMs is the new time of this hidden packet
@@ -43,7 +51,11 @@ type Renewal struct {
 // AddRenewal adds a renewal. Its outcome is in Results.Renewals.
 func (e *EntryBuilder) AddRenewal(x *Renewal) {
 	e.beginCommand(cmdRenew)
-	e.b = record.AppendUvarints(e.b, uint64(x.Group), uint64(x.Token), uint64(x.LeaseMs), uint64(x.Received), uint64(x.Unstarted))
+	leaseMs, next := x.LeaseMs, uint64(x.Received)
+	if x.LeftMs != 0 {
+		leaseMs, next = timeLeft, uint64(x.LeftMs)
+	}
+	e.b = record.AppendUvarints(e.b, uint64(x.Group), uint64(x.Token), uint64(leaseMs), next, uint64(x.Unstarted))
 	e.b = record.AppendBytes(e.b, x.Repo)
 	if x.Hidden != 0 || len(x.Times) > 0 {
 		e.b = record.AppendUvarints(e.b, x.Hidden)
@@ -59,6 +71,9 @@ func (m *Machine) applyRenewal(body []byte) error {
 	x := Renewal{
 		Group: GroupID(d.Uvarint()), Token: Token(d.Uvarint()), LeaseMs: uint32(d.Uvarint()),
 		Received: Seq(d.Uvarint()), Unstarted: uint32(d.Uvarint()), Repo: d.Bytes(),
+	}
+	if x.LeaseMs == timeLeft && m.state.LevelProgress() {
+		x.LeftMs = uint32(x.Received)
 	}
 	if d.More() && m.state.LevelProgress() {
 		for x.Hidden = Seq(d.Uvarint()); d.More() && d.Err() == nil; {
@@ -89,8 +104,13 @@ func (m *Machine) renewLease(x *Renewal) (SettleOutcome, error) {
 	if l == nil {
 		return SettleOutcome{Code: Stale, Ended: true}, err
 	}
+	if x.LeftMs != 0 {
+		l.LeaseLeftMs, l.Dirty = x.LeftMs, true
+		m.touchLane(g, r, l)
+		return SettleOutcome{Code: OK}, nil
+	}
 	if x.LeaseMs == OwnLength {
-		m.restartLongLease(g, r, l)
+		m.restartLease(g, r, l)
 		return SettleOutcome{Code: OK}, nil
 	}
 	m.storeTimes(l, x.Times)
@@ -107,11 +127,16 @@ func (m *Machine) renewLease(x *Renewal) (SettleOutcome, error) {
 	return out, err
 }
 
-func (m *Machine) restartLongLease(g *state.Group, r *state.Repo, l *state.Lane) {
-	if l.RenewedMs != 0 {
-		l.RenewedMs, l.Dirty = m.state.LogTimeMs, true
-		m.touchLane(g, r, l)
+// restartLease stores that the lease has its whole length again, if the lane says anything about its time.
+func (m *Machine) restartLease(g *state.Group, r *state.Repo, l *state.Lane) {
+	if l.RenewedMs == 0 && l.LeaseLeftMs == 0 {
+		return
 	}
+	if l.RenewedMs != 0 {
+		l.RenewedMs = m.state.LogTimeMs
+	}
+	l.LeaseLeftMs, l.Dirty = 0, true
+	m.touchLane(g, r, l)
 }
 
 // retriesForEver reports whether the group's attempts are unlimited. Such a group need not find out which packet of a

@@ -115,7 +115,7 @@ func (m *Machine) settleLane(s *Settle) (SettleOutcome, error) {
 			err = m.supersedeOutdated(g, r, l)
 		}
 	} else {
-		m.restartLongLease(g, r, l)
+		m.restartLease(g, r, l)
 	}
 	return out, err
 }
@@ -165,7 +165,7 @@ func (m *Machine) endLease(g *state.Group, r *state.Repo, l *state.Lane, s *Sett
 	if l.Times != nil {
 		m.keepHidden(l, s.Kind)
 	}
-	l.Worker, l.LeasedMs, l.LeaseEndMs, l.RenewedMs, l.ReturnedFrom, l.LeaseOutlet = nil, 0, 0, 0, 0, 0
+	l.Worker, l.LeasedMs, l.LeaseEndMs, l.RenewedMs, l.LeaseLeftMs, l.ReturnedFrom, l.LeaseOutlet = nil, 0, 0, 0, 0, 0, 0
 	l.Ended.Add(record.EndedLease{Token: token, Kind: s.Kind, Through: min(l.Cursors[priority], l.LeaseLast)})
 	if m.state.LevelQueues() {
 		rememberLease(g, l)

@@ -22,6 +22,7 @@ type LaneExtras struct {
 
 	LeaseOutlet uint32 // the pull or stream that may take the open lease back, or 0; requires LevelProgress
 	RenewedMs   int64  // the log time at which a long lease was last granted, renewed or partly settled, or 0; requires LevelProgress
+	LeaseLeftMs uint32 // a new leader gives the open lease this time instead of its length, unless it is 0; requires LevelProgress
 }
 
 // Wait identifies a waiting packet. SinceMs is when that packet, or the oldest packet that it has superseded, began to wait.
@@ -35,7 +36,7 @@ const longestWaitSection, tenantSection, endedWaitSection, chargedTenantSection,
 
 const leaseEndSection, expiredLeasesSection, packetTimesSection = 0x49, 0x4a, 0x50
 
-const leaseOutletSection, leaseRenewedSection = 0x58, 0x59
+const leaseOutletSection, leaseRenewedSection, leaseLeftSection = 0x58, 0x59, 0x5a
 
 func (x *LaneExtras) appendExtras(b []byte) []byte {
 	b = AppendUvarints(AppendUvarints(AppendUvarints(b, x.Gaps[:]...), x.GapFloors[:]...), uint64(x.Valued), uint64(x.OutputThrough))
@@ -66,6 +67,9 @@ func (x *LaneExtras) appendExtras(b []byte) []byte {
 	}
 	if x.RenewedMs != 0 {
 		b = AppendUvarints(append(b, leaseRenewedSection), uint64(x.RenewedMs))
+	}
+	if x.LeaseLeftMs != 0 {
+		b = AppendUvarints(append(b, leaseLeftSection), x.LeaseLeftMs)
 	}
 	c := x.Charge
 	if c == nil {
@@ -114,6 +118,9 @@ func (x *LaneExtras) decodeExtras(d *decode.Decoder) {
 	}
 	if d.Tag(leaseRenewedSection) {
 		x.RenewedMs = int64(d.Uvarint())
+	}
+	if d.Tag(leaseLeftSection) {
+		x.LeaseLeftMs = uint32(d.Uvarint())
 	}
 	tenant, windows := "", WindowSet{}
 	if d.Tag(chargedTenantSection) {

@@ -217,7 +217,7 @@ func (m *View) OpenGrant(id record.GroupID, repo []byte, res *GrantResult) (sess
 	}
 	*res = GrantResult{
 		Code: state.OK, Token: l.Token, Priority: l.LeasePriority, AnyOrder: m.state.LevelQueues(),
-		EndMs: l.LeaseEndMs, RenewedMs: l.RenewedMs, Expired: l.Expired, ReturnedFrom: l.ReturnedFrom, Tenant: m.state.DeliveredTenant(g, r, l),
+		EndMs: l.LeaseEndMs, RenewedMs: l.RenewedMs, LeftMs: l.LeaseLeftMs, Expired: l.Expired, ReturnedFrom: l.ReturnedFrom, Tenant: m.state.DeliveredTenant(g, r, l),
 	}
 	list, err := m.state.ListWaiting(g, r, l, l.LeasePriority, l.Cursors[l.LeasePriority], l.LeaseLast, state.MaxLimit)
 	if err != nil {
@@ -258,13 +258,14 @@ type GrantResult struct {
 	Priority        record.Priority
 	Attempt         uint32 // of the first packet; the others are at attempt 1, plus their count in Expired
 	Packets         []state.GrantedPacket
-	ReadyMs         int64 // with NotReady: the log time at which the lane is ready
-	More            bool  // the granted priority may have more packets
-	OtherPriorities bool  // the lane has packets of other priorities
-	Suspect         bool  // all earlier attempts at the first packet ended by lease expiry
-	AnyOrder        bool  // the feature level allows Settle.Ahead
-	EndMs           int64 // the lease's stored end, as log time; 0: none
-	RenewedMs       int64 // the log time at which a long lease last started its length; 0: not a long lease
+	ReadyMs         int64  // with NotReady: the log time at which the lane is ready
+	More            bool   // the granted priority may have more packets
+	OtherPriorities bool   // the lane has packets of other priorities
+	Suspect         bool   // all earlier attempts at the first packet ended by lease expiry
+	AnyOrder        bool   // the feature level allows Settle.Ahead
+	EndMs           int64  // the lease's stored end, as log time; 0: none
+	RenewedMs       int64  // the log time at which a long lease last started its length; 0: not a long lease
+	LeftMs          uint32 // from OpenGrant: what a leader has logged as the rest of the lease; 0: its whole length
 	Expired         *record.ExpiredLeases
 	ReturnedFrom    record.Seq // from OpenGrant: the worker has given up the packets from here on; 0: none
 	Tenant          string     // see Fairness.ShownTenant
