@@ -18,6 +18,7 @@ import (
 	"github.com/waystation/waystation/integrations/agent"
 	"github.com/waystation/waystation/internal/command"
 	"github.com/waystation/waystation/internal/host"
+	"github.com/waystation/waystation/internal/login"
 	"github.com/waystation/waystation/internal/protocol/apikey"
 	"github.com/waystation/waystation/node/config"
 )
@@ -107,11 +108,13 @@ func (p Program) Main(ctx context.Context, s command.Streams, args []string) int
 		agent.RunSilently(ctx, s, args, p.dispatch)
 		return exitOK
 	}
+	if s.OfProcess && len(args) == 2 && args[0] == login.RenewCommand {
+		login.ServeRenewal(ctx, args[1], s.Out)
+		return exitOK
+	}
 	if s.OfProcess {
 		s.Hangups = host.WatchHangups()
 		defer s.Hangups.Stop()
-		s.Renewals = new(command.Renewals)
-		defer s.Renewals.Finish()
 	}
 	err := p.dispatch(ctx, s, args)
 	var help *command.HelpRequest

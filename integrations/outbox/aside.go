@@ -13,7 +13,7 @@ import (
 const reasonSuffix = ".reason"
 
 // barredPrefix begins the reason of a packet whose repository the key or rule does not reach. Such a packet keeps its place in the
-// repository's order: the sender tries it again before any later packet.
+// repository's order: the sender tries it again from time to time, and before any later packet.
 const barredPrefix = "no access: "
 
 // setAside moves a refused packet out of the queue. If a power failure undoes the move, the packet is only sent and refused again.
@@ -27,17 +27,10 @@ func (o *Outbox) setAside(number int64, reason string) error {
 	return err
 }
 
-// listBarred returns the set-aside packets that keep their place, by repository and oldest first.
-func (o *Outbox) listBarred() (map[string][]entry, error) {
+// listBarred returns the set-aside packets that keep their place, oldest first.
+func (o *Outbox) listBarred() ([]entry, error) {
 	aside, err := o.list(asideDir)
-	byRepo := make(map[string][]entry)
-	for _, e := range aside {
-		if o.isBarred(e) {
-			repo := peekRepo(o.packetPath(asideDir, e.number))
-			byRepo[repo] = append(byRepo[repo], e)
-		}
-	}
-	return byRepo, err
+	return slices.DeleteFunc(aside, func(e entry) bool { return !o.isBarred(e) }), err
 }
 
 func (o *Outbox) isBarred(e entry) bool {
@@ -62,9 +55,8 @@ func (o *Outbox) Retry(numbers []int64) (int, error) {
 	return n, errors.Join(err, o.syncNumbers())
 }
 
-// requeue also wakes the sender, which then finds the packets that have their old numbers.
 func (o *Outbox) requeue(chosen []entry) (int, error) {
-	n, err := o.takeAside(chosen, func(l *ledger, e entry) error {
+	return o.takeAside(chosen, func(l *ledger, e entry) error {
 		number := l.Last + 1
 		if o.isBarred(e) {
 			number = e.number
@@ -75,8 +67,6 @@ func (o *Outbox) requeue(chosen []entry) (int, error) {
 		}
 		return err
 	})
-	_, waking := o.update(func(l *ledger) error { l.Wakes++; return nil })
-	return n, cmp.Or(err, waking)
 }
 
 // Drop deletes the given set-aside packets, or all of them if the list is empty. It returns the number of packets deleted.
@@ -95,7 +85,12 @@ func (o *Outbox) Drop(numbers []int64) (int, error) {
 }
 
 // takeAside runs a function on each chosen set-aside packet. It takes the lock once per packet, so that storing is not blocked for long.
-func (o *Outbox) takeAside(chosen []entry, take func(*ledger, entry) error) (taken int, _ error) {
+// It then wakes the sender, which may have these packets in its queues.
+func (o *Outbox) takeAside(chosen []entry, take func(*ledger, entry) error) (taken int, err error) {
+	defer func() {
+		_, waking := o.update(func(l *ledger) error { l.Wakes++; return nil })
+		err = cmp.Or(err, waking)
+	}()
 	for _, e := range chosen {
 		_, err := o.update(func(l *ledger) error {
 			err := take(l, e)

@@ -26,8 +26,8 @@ const (
 	slowestBytesPerSecond = 32 << 10
 )
 
-// verdict classifies the result of an attempt. The order of the constants matters: a verdict <= refused removes the
-// packet from the queue, and a verdict >= unreachable makes all repositories wait.
+// verdict classifies the result of an attempt. The order of the constants matters: a verdict <= refused is final for
+// this turn, and a verdict >= unreachable makes all repositories wait.
 type verdict int
 
 const (
@@ -47,13 +47,6 @@ type outcome struct {
 	reason     string
 	field      string // the packet's field that the node has refused
 	retryAfter time.Duration
-}
-
-// turn names the packet that a repository sends next.
-type turn struct {
-	entry
-	repo, dir string
-	barredFor string // see queue.barredFor
 }
 
 // attempt sends the oldest packet of a repository. It then removes the file or sets it aside, if the outcome is

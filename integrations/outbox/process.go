@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
-	"slices"
 	"time"
 
 	"github.com/waystation/waystation/internal/cadence"
@@ -19,10 +18,10 @@ const (
 	pollInterval = 25 * time.Millisecond
 )
 
-// Start starts cmd as the sending process, unless a sender is running or no packet is waiting. cmd must call Serve. The
+// Start starts cmd as the sending process, unless a sender is running or has nothing to do. cmd must call Serve. The
 // new process does not inherit the caller's open files, terminal or working directory.
 func (o *Outbox) Start(cmd *exec.Cmd) error {
-	if waits, err := o.hasPackets(waitingDir); !waits {
+	if found, err := o.hasWork(true); !found {
 		return err
 	}
 	lock, err := o.claim()
@@ -37,7 +36,16 @@ func (o *Outbox) Start(cmd *exec.Cmd) error {
 	return cmd.Process.Release()
 }
 
-// Serve sends packets in the background process that Start launches. It returns once the queue has been empty for a few
+// hasWork reports whether any packet is waiting, or optionally whether any awaits access.
+func (o *Outbox) hasWork(orBarred bool) (bool, error) {
+	if waits, err := o.hasPackets(waitingDir); waits || err != nil || !orBarred {
+		return waits, err
+	}
+	barred, err := o.listBarred()
+	return len(barred) > 0, err
+}
+
+// Serve sends packets in the background process that Start launches. It returns once no packet has waited or lacked access for a few
 // seconds, or immediately if another process is sending. It fails if ctx ends, Stop is called, or the folder is deleted.
 func (o *Outbox) Serve(ctx context.Context, dial Dial) error {
 	return o.send(ctx, o.inheritedLock(), dial, linger)
@@ -45,13 +53,13 @@ func (o *Outbox) Serve(ctx context.Context, dial Dial) error {
 
 // Flush blocks until no packet is waiting. It first retries the packets that lacked access. If another process is sending, Flush ends
 // that process's back-off; otherwise Flush sends the packets itself.
-// After an error, the caller must call Start: packets stored during Flush have no sending process.
+// Afterwards the caller must call Start, because the packets that remain may have no sending process.
 func (o *Outbox) Flush(ctx context.Context, dial Dial) error {
-	aside, err := o.list(asideDir)
+	barred, err := o.listBarred()
 	if err != nil {
 		return err
 	}
-	if _, err := o.requeue(slices.DeleteFunc(aside, func(e entry) bool { return !o.isBarred(e) })); err != nil {
+	if _, err := o.requeue(barred); err != nil {
 		return err
 	}
 	for {
@@ -72,7 +80,7 @@ func (o *Outbox) send(ctx context.Context, lock *os.File, dial Dial, linger time
 	for {
 		if lock == nil {
 			// Check for new packets after each release of the lock, because Start launches no sender while the lock is held.
-			if waits, err := o.hasPackets(waitingDir); !waits {
+			if found, err := o.hasWork(linger > 0); !found {
 				return err
 			}
 			if lock, err = o.claim(); lock == nil {

@@ -156,6 +156,23 @@ func TestNoPacketOvertakesThoseThatWereSetAsideForLackOfAccess(t *testing.T) {
 	testkit.Equal(t, "still set aside", o.HasSetAside(), false)
 }
 
+func TestPacketsThatLackedAccessAreSentOnceItIsGranted(t *testing.T) {
+	t.Parallel()
+	n := startNode(t)
+	var refusals atomic.Int32
+	n.answerWith(func(context.Context, *waystationv1.CodePacket) error {
+		if refusals.Add(1) <= 3 { // the flush, and the first two tries of the background process
+			return refusal(client.CodePermissionDenied, "repo_id")
+		}
+		return nil
+	})
+	o := newOutbox(t, n.addr)
+	store(t, o, "r", numbers(5)...)
+	flush(t, o)
+	testkit.NoError(t, o.Serve(t.Context(), dial))
+	testkit.Equal(t, "sent, still set aside", []any{n.contents("r"), o.HasSetAside()}, []any{numbers(5), false})
+}
+
 func TestRetriedPacketsThatLackedAccessAreNoLongerSetAside(t *testing.T) {
 	t.Parallel()
 	n := startNode(t)

@@ -2,7 +2,6 @@ package outbox
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -20,7 +19,7 @@ const (
 	maxReasons = 100
 	// The sender reconnects if its calls have failed without a final answer for the time nodePatience, because the node may be cut off.
 	nodePatience = 5 * time.Second
-	// idlePollInterval replaces pollInterval while no node answers, to save a laptop's battery during a long outage.
+	// idlePollInterval replaces pollInterval while no node answers or all packets await access, to save a laptop's battery.
 	idlePollInterval = 250 * time.Millisecond
 	// lingerPollInterval replaces pollInterval once the queue has been empty that long, because frequent polls would cost more CPU than the sending.
 	lingerPollInterval = 100 * time.Millisecond
@@ -33,17 +32,6 @@ var (
 	errGone    = errors.New("the outbox's folder was deleted or replaced")
 	errRestart = errors.New("the outbox has changed")
 )
-
-// queue holds the waiting packets of one repository. A queue is in one of three states: ready, delayed, or with one call in flight.
-type queue struct {
-	repo     string
-	packets  []entry
-	failures int // number of consecutive failed attempts
-	retryAt  time.Time
-	// barredFor is the reason for which the node has barred a packet. The rest of the queue is then set aside without a call,
-	// because a later packet would overtake it if access were granted just then.
-	barredFor string
-}
 
 // sender sends an outbox's packets to one destination, while its process has the sender's lock. One goroutine owns its state. Each
 // dial or call runs in the background, and returns a function that applies the result to that state.
@@ -59,7 +47,7 @@ type sender struct {
 	queues  map[string]*queue
 	ready   []*queue
 	delayed []*queue
-	barred  map[string][]entry // see Outbox.listBarred
+	waiting int // the number of packets in the queues that are not set aside
 	// outdated is set if another process has moved or dropped a barred packet.
 	outdated bool
 
@@ -85,7 +73,8 @@ func newSender(o *Outbox, lock *os.File, dial Dial, linger time.Duration) *sende
 	}
 }
 
-// run sends packets until the queue has been empty for s.linger. It returns errRestart if a new sender must take over.
+// run sends packets until none has been waiting for s.linger. Unless s.linger is 0, run also goes on while packets await access.
+// It returns errRestart if a new sender must take over.
 func (s *sender) run(ctx context.Context) error {
 	if err := s.load(); err != nil {
 		return err
@@ -108,12 +97,14 @@ func (s *sender) run(ctx context.Context) error {
 			}
 			timer.Reset(s.nextPoll(busyAt))
 		}
-		if len(s.queues) > 0 {
+		if s.waiting > 0 {
 			busyAt = time.Now()
+		} else if s.linger == 0 || len(s.queues) == 0 && time.Since(busyAt) >= s.linger {
+			return nil
+		}
+		if len(s.ready) > 0 {
 			s.connect(ctx)
 			s.launch(ctx)
-		} else if time.Since(busyAt) >= s.linger {
-			return nil
 		}
 	}
 }
@@ -129,21 +120,23 @@ func (s *sender) load() error {
 		return err
 	}
 	settings, err := s.outbox.readSettings() // read after listing the packets, so that a new packet never goes to an old address
-	s.seen, s.barred, s.destination = seen, barred, settings.Destination
-	for _, e := range waiting {
+	s.seen, s.destination = seen, settings.Destination
+	for _, e := range inOrder(barred, waiting) {
 		s.enqueue(e)
 	}
 	return err
 }
 
-func (s *sender) enqueue(e entry) {
-	repo := peekRepo(s.outbox.packetPath(waitingDir, e.number))
+func (s *sender) enqueue(e queued) {
+	repo := peekRepo(s.outbox.packetPath(e.dir, e.number))
 	q := s.queues[repo]
 	if q == nil {
 		q = &queue{repo: repo}
 		s.queues[repo], s.ready = q, append(s.ready, q)
 	}
-	q.packets = append(q.packets, e)
+	if q.add(e); e.dir == waitingDir {
+		s.waiting++
+	}
 }
 
 // poll writes this sender's progress to the folder. It then checks for new packets, changed settings and requests from other processes.
@@ -164,19 +157,27 @@ func (s *sender) poll() error {
 		return err
 	case now.Stops > s.seen.Stops:
 		return ErrStopped
-	case settings.Destination != s.destination, now.Last < s.seen.Last, now.Wakes != s.seen.Wakes && len(s.barred) > 0:
+	case settings.Destination != s.destination, now.Last < s.seen.Last, now.Wakes != s.seen.Wakes && s.hasBarred():
 		return errRestart
 	}
 	for number := s.seen.Last + 1; number <= now.Last; number++ {
 		if e, found, err := s.outbox.stat(waitingDir, number); err != nil {
 			return err
 		} else if found {
-			s.enqueue(e)
+			s.enqueue(queued{e, waitingDir})
 		}
 	}
 	s.resume(now.Wakes != s.seen.Wakes)
 	s.seen = now
 	return nil
+}
+
+func (s *sender) hasBarred() bool {
+	all := 0
+	for _, q := range s.queues {
+		all += len(q.packets)
+	}
+	return all > s.waiting
 }
 
 // publishState writes the report if it has changed, and subtracts the removed packets from the ledger's usage.
@@ -209,9 +210,9 @@ func (s *sender) resume(all bool) {
 
 func (s *sender) nextPoll(busyAt time.Time) time.Duration {
 	switch {
-	case time.Until(s.dialAt) > idlePollInterval:
+	case time.Until(s.dialAt) > idlePollInterval, s.waiting == 0 && time.Since(busyAt) > s.linger:
 		return idlePollInterval
-	case len(s.queues) == 0 && time.Since(busyAt) > lingerPollInterval:
+	case s.waiting == 0 && time.Since(busyAt) > lingerPollInterval:
 		return lingerPollInterval
 	}
 	return pollInterval
@@ -221,7 +222,7 @@ func (s *sender) nextPoll(busyAt time.Time) time.Duration {
 func (s *sender) launch(ctx context.Context) {
 	for s.link != nil && len(s.ready) > 0 && s.inFlight.Packets < maxCalls && s.inFlight.Bytes < maxCallBytes {
 		q, l := s.ready[0], s.link
-		e := s.nextTurn(q)
+		e := q.startTurn()
 		s.ready, s.inFlight = s.ready[1:], s.inFlight.plus(usage{1, e.size})
 		l.users++
 		s.background(func() func() {
@@ -239,13 +240,6 @@ func (s *sender) launch(ctx context.Context) {
 	}
 }
 
-func (s *sender) nextTurn(q *queue) turn {
-	if aside := s.barred[q.repo]; len(aside) > 0 && aside[0].number < q.packets[0].number && q.barredFor == "" {
-		return turn{aside[0], q.repo, asideDir, ""}
-	}
-	return turn{q.packets[0], q.repo, waitingDir, q.barredFor}
-}
-
 func (s *sender) background(work func() (apply func())) {
 	s.running++
 	go func() {
@@ -257,34 +251,29 @@ func (s *sender) background(work func() (apply func())) {
 	}()
 }
 
+// advance applies the final outcome of a queue's turn.
 func (s *sender) advance(q *queue, e turn, result outcome) {
 	if result.verdict == vanished && e.dir == asideDir {
 		s.outdated = true
 		return
 	}
+	if e.dir == waitingDir {
+		s.waiting--
+	}
+	if result.verdict == accepted {
+		s.failures, s.report.Problem, s.report.Unreachable = 0, "", false
+	}
 	if result.verdict < barred {
 		s.removed = s.removed.plus(usage{1, e.size})
 	}
-	switch result.verdict {
-	case accepted:
-		s.failures, s.report.Problem, s.report.Unreachable = 0, "", false
-	case barred:
-		q.barredFor = result.reason
-	}
-	switch {
-	case e.dir == waitingDir:
-		if q.packets = q.packets[1:]; result.verdict == barred {
-			at, _ := slices.BinarySearchFunc(s.barred[q.repo], e.number, func(x entry, n int64) int { return cmp.Compare(x.number, n) })
-			s.barred[q.repo] = slices.Insert(s.barred[q.repo], at, e.entry)
-		}
-	case result.verdict != barred:
-		s.barred[q.repo] = s.barred[q.repo][1:]
-	}
 	delete(s.report.Repos, q.repo)
-	if q.failures = 0; len(q.packets) > 0 {
-		s.ready = append(s.ready, q)
-	} else {
+	switch q.finishTurn(result); {
+	case len(q.packets) == 0:
 		delete(s.queues, q.repo)
+	case q.awaitsAccess:
+		s.delayed = append(s.delayed, q)
+	default:
+		s.ready = append(s.ready, q)
 	}
 }
 

@@ -5,8 +5,9 @@ package outbox
 import (
 	"os"
 	"os/exec"
-	"strconv"
 	"syscall"
+
+	"github.com/waystation/waystation/internal/host"
 )
 
 // lockDescriptor is the file descriptor under which a child process receives exec.Cmd.ExtraFiles[0].
@@ -15,13 +16,11 @@ const lockDescriptor = 3
 // detach runs cmd in its own session, and passes it the sender's lock. The lock stays held during the handover, so
 // concurrent callers start only one process.
 func detach(cmd *exec.Cmd, lock *os.File) {
-	cmd.Dir, cmd.ExtraFiles, cmd.SysProcAttr = "/", []*os.File{lock}, &syscall.SysProcAttr{Setsid: true}
+	host.Detach(cmd)
+	cmd.Dir, cmd.ExtraFiles = "/", []*os.File{lock}
 	// The child must not get this process's inherited descriptors. If it held a pipe open, the pipe's reader would block until the child exits.
-	open, _ := os.ReadDir("/dev/fd")
-	for _, e := range open {
-		if fd, err := strconv.Atoi(e.Name()); err == nil && fd > syscall.Stderr {
-			syscall.CloseOnExec(fd)
-		}
+	for _, fd := range host.InheritedFiles() {
+		syscall.CloseOnExec(fd)
 	}
 }
 

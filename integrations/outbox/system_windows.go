@@ -3,17 +3,16 @@ package outbox
 import (
 	"os"
 	"os/exec"
-	"syscall"
-
-	"golang.org/x/sys/windows"
 
 	"github.com/waystation/waystation/internal/filelock"
+	"github.com/waystation/waystation/internal/host"
 )
 
 // detach separates cmd from the console. On Windows a child cannot inherit a lock, so the new process must acquire the lock itself.
 func detach(cmd *exec.Cmd, lock *os.File) {
 	filelock.Unlock(lock)
-	cmd.Dir, cmd.SysProcAttr = os.TempDir(), &syscall.SysProcAttr{CreationFlags: windows.DETACHED_PROCESS | windows.CREATE_NEW_PROCESS_GROUP}
+	host.Detach(cmd)
+	cmd.Dir = os.TempDir()
 }
 
 func (*Outbox) inheritedLock() *os.File { return nil }

@@ -107,7 +107,6 @@ type Streams struct {
 	OfProcess bool // the command is not embedded in another program, so it may handle signals such as SIGHUP
 	nohup     bool // the process was started with SIGHUP ignored
 	Hangups   host.Hangups
-	Renewals  *Renewals // nil unless OfProcess is set
 }
 
 // Variable returns the value of an environment variable, or "".

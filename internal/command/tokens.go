@@ -49,30 +49,10 @@ func (c *Credentials) loadTokens(s Streams, addr string) {
 		c.UseTokens(cachedTokens(printedTokens(c.variable(config.TokenCommandVariable), line, s.Environ)), warn)
 	} else if store, addrs, err := Logins(s, addr); err == nil { // FindNodes reports a wrong address
 		if l := store.Find(addrs); l != nil {
-			c.UseTokens(s.Renewals.protect(l.Token), warn)
+			c.UseTokens(func(ctx context.Context) (string, error) { return l.Token(ctx, s.OfProcess) }, warn)
 		}
 	}
 }
-
-// Renewals keeps a command from exiting while it renews a login. The issuer may accept each refresh token only once,
-// so a new one that is not saved would end the sign-in.
-type Renewals struct{ running sync.RWMutex }
-
-func (r *Renewals) protect(renew credential.TokenFunc) credential.TokenFunc {
-	if r == nil {
-		return renew
-	}
-	return func(ctx context.Context) (string, error) {
-		if !r.running.TryRLock() {
-			return "", errors.New("the command has ended")
-		}
-		defer r.running.RUnlock()
-		return renew(ctx)
-	}
-}
-
-// Finish blocks until the running renewals have ended, and prevents new ones. Call it once.
-func (r *Renewals) Finish() { r.running.Lock() }
 
 // cachedTokens keeps each token for half of its remaining time, because a command such as curl has no cache of its own.
 func cachedTokens(fetch credential.TokenFunc) credential.TokenFunc {

@@ -115,47 +115,12 @@ func (l *Login) locked(ctx context.Context, change func() error) error {
 		return err
 	}
 	defer lock.Close()
-	ctx, cancel := context.WithTimeout(ctx, 3*openid.Timeout)
+	ctx, cancel := context.WithTimeout(ctx, 2*answerTimeout+3*openid.Timeout)
 	defer cancel()
 	if err := filelock.Await(ctx, 50*time.Millisecond, func() (bool, error) { return filelock.Try(lock) }); err != nil {
 		return fmt.Errorf("wait for another command that renews the token: %w", err)
 	}
 	return change()
-}
-
-// Token returns the login's token, which it first renews if that expires soon. It reads the file each time, so a running
-// command follows a new login. It is safe for concurrent use.
-func (l *Login) Token(ctx context.Context) (string, error) {
-	now := &Login{path: l.path}
-	err := now.read()
-	if err == nil && now.Tokens.ExpiresSoon() {
-		err = now.locked(ctx, func() error { return now.renew(ctx) })
-	}
-	switch {
-	case err == nil, openid.TimeLeft(now.Tokens.ID) > 0:
-		return now.Tokens.ID, nil
-	case errors.Is(err, os.ErrNotExist):
-		return "", errors.New("you have signed out: run `waystation login`")
-	case errors.As(err, new(*openid.RefusedError)):
-		return "", fmt.Errorf("your sign-in has ended (%w): run `waystation login`", err)
-	}
-	return "", fmt.Errorf("your token has expired, and the issuer %s does not renew it (%w): try again later, or use a key", l.Option.GetIssuer(), err)
-}
-
-func (l *Login) renew(ctx context.Context) error {
-	if err := l.read(); err != nil || !l.Tokens.ExpiresSoon() { // another command may have renewed it meanwhile
-		return err
-	}
-	client, err := openid.NewClient(l.Option, "")
-	if err != nil {
-		return err
-	}
-	tokens, err := client.Refresh(context.WithoutCancel(ctx), l.Tokens) // the answer may have the only valid refresh token
-	if err != nil {
-		return err
-	}
-	l.Tokens = tokens
-	return l.write()
 }
 
 // Remove deletes the login's file, and then asks the issuer to revoke it. If only the second step fails, removed is true.

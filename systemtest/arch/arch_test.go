@@ -47,7 +47,7 @@ var table = map[string][]string{
 	"internal/certs":            {"internal/atomicfile", "internal/pemfile"},
 	"internal/filelock":         {"internal/cadence"},
 	"internal/owner":            {},
-	"internal/login":            {"messages", "internal/protocol", "internal/atomicfile", "internal/filelock"},
+	"internal/login":            {"messages", "internal/protocol", "internal/atomicfile", "internal/filelock", "internal/host"},
 	"internal/credential":       {"internal/pemfile", "internal/protocol/apikey"},
 	"internal/errorgroup":       {"internal/excerpt", "messages"},
 	"internal/excerpt":          {},

@@ -15,6 +15,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
@@ -234,6 +235,23 @@ func TestSignInOutlastsAnAnswerThatIsLostOrLate(t *testing.T) {
 	close(gaveUp)
 	_ = cmd.Wait()
 	renews("a command that gave up")
+
+	for _, signal := range []syscall.Signal{syscall.SIGINT, syscall.SIGKILL} {
+		asked, ended := make(chan struct{}), make(chan struct{})
+		x.issuer.BeforeNextRenewal(func() bool { close(asked); <-ended; return false })
+		cmd := x.command(nil, "status")
+		cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+		testkit.NoError(t, cmd.Start())
+		<-asked
+		testkit.NoError(t, syscall.Kill(-cmd.Process.Pid, signal)) // a terminal signals the whole group
+		_ = cmd.Wait()
+		close(ended)
+		renews("a command that was " + signal.String())
+	}
+
+	x.issuer.BeforeNextRenewal(func() bool { <-time.After(7 * time.Second); return false })
+	x.run("status")
+	renews("a slow issuer")
 
 	stopped := make(chan string, 1)
 	x.issuer.BeforeNextRenewal(func() bool { stopped <- x.run("outbox stop box"); return false })

@@ -93,7 +93,7 @@ func endsWithProcess(path string) bool {
 
 // outboxDialer chooses the node for an outbox's sender. It is not safe for concurrent use, and must be closed.
 type outboxDialer struct {
-	renewals    *command.Renewals
+	ofProcess   bool // as in command.Streams
 	destination outbox.Destination
 	nodes       *nearby.Monitor // monitors the destination's nodes; nil until a node is found
 	addr        string          // the address of the last connection
@@ -105,7 +105,7 @@ func (o *outboxDialer) dial(ctx context.Context, d outbox.Destination) (*grpc.Cl
 		config.KeyVariable: d.Key, config.KeyFileVariable: d.KeyFile, config.TLSVariable: d.TLS,
 		config.TLSCAVariable: d.TLSCA, config.TLSClientCertVariable: d.TLSClientCert, config.TLSClientKeyVariable: d.TLSClientKey,
 	}
-	s := command.Streams{Renewals: o.renewals, Getenv: func(name string) (string, bool) { return variables[name], variables[name] != "" }}
+	s := command.Streams{OfProcess: o.ofProcess, Getenv: func(name string) (string, bool) { return variables[name], variables[name] != "" }}
 	ctx = command.WithNamespace(command.WithCredentials(ctx, nil, ""), d.Namespace)
 	found, err := command.FindNodes(ctx, s, d.Addr)
 	if err != nil {

@@ -11,6 +11,7 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"net"
 	"net/http"
 	"net/http/httptrace"
 	"net/url"
@@ -36,7 +37,11 @@ func HTTPClient(ca string) (*http.Client, error) {
 		}
 	}
 	return &http.Client{
-		Timeout: Timeout, Transport: &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: config, DisableKeepAlives: true},
+		Timeout: Timeout,
+		Transport: &http.Transport{
+			Proxy: http.ProxyFromEnvironment, TLSClientConfig: config, DisableKeepAlives: true,
+			DialContext: (&net.Dialer{Timeout: Timeout}).DialContext, TLSHandshakeTimeout: Timeout,
+		},
 		CheckRedirect: func(next *http.Request, via []*http.Request) error {
 			if next.URL.Scheme != "https" || next.Method != http.MethodGet || len(via) > 3 {
 				return http.ErrUseLastResponse // it would send a secret elsewhere, or fetch keys without TLS
@@ -105,14 +110,16 @@ func (c *Client) OnAnotherDevice(ctx context.Context, show func(page, code strin
 }
 
 // Refresh returns new tokens. Some providers accept each refresh token only once, apart from a short grace period.
-// So if the answer is lost, Refresh asks a second time at once.
-func (c *Client) Refresh(ctx context.Context, old Tokens) (Tokens, error) {
+// So if the answer is lost, or takes longer than timeout, Refresh asks a second time at once.
+func (c *Client) Refresh(ctx context.Context, old Tokens, timeout time.Duration) (Tokens, error) {
 	if old.Refresh == "" {
 		return Tokens{}, &RefusedError{"it gave no refresh token, for which some issuers need the scope offline_access"}
 	}
 	var sent atomic.Bool
 	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{WroteHeaders: func() { sent.Store(true) }})
-	source := c.config.TokenSource(c.context(ctx), &oauth2.Token{RefreshToken: old.Refresh})
+	patient := *c.http
+	patient.Timeout = timeout
+	source := c.config.TokenSource(oidc.ClientContext(ctx, &patient), &oauth2.Token{RefreshToken: old.Refresh})
 	tokens, err := tokensOf(source.Token())
 	if err != nil && sent.Load() && !errors.As(err, new(*RefusedError)) {
 		return tokensOf(source.Token())

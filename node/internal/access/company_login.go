@@ -92,7 +92,7 @@ func (c *Caller) RenewSession(ctx context.Context, old openid.Tokens) (openid.To
 	}
 	var tokens openid.Tokens
 	err := c.gate.callIssuer(x, func(client *openid.Client) (err error) {
-		tokens, err = client.Refresh(ctx, old)
+		tokens, err = client.Refresh(ctx, old, openid.Timeout)
 		return err
 	})
 	switch {

@@ -1,0 +1,130 @@
+package login
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"os/signal"
+	"syscall"
+	"time"
+
+	"github.com/waystation/waystation/internal/host"
+	"github.com/waystation/waystation/internal/protocol/openid"
+)
+
+// An issuer may accept each refresh token only once. Its answer then has the only valid one, and a renewal that is interrupted
+// ends the sign-in. So a process of its own renews the token, and outlives a command that gives up or is killed.
+
+// RenewCommand is the hidden command of that process. Its argument is the login's file, and it must call ServeRenewal.
+const RenewCommand = "__renew"
+
+const (
+	// answerTimeout is how long a renewal waits before it asks again. Okta's default grace period for a used token is 30 s.
+	answerTimeout = 25 * time.Second
+	// patience is how long a command waits for a renewal while its token is still valid, and how long a renewal waits for another.
+	patience = 10 * time.Second
+)
+
+// Token returns the login's token, which it first renews if that expires soon. It reads the file each time, so a running
+// command follows a new login. It is safe for concurrent use. Set ofProcess if this program understands RenewCommand.
+func (l *Login) Token(ctx context.Context, ofProcess bool) (string, error) {
+	now := &Login{path: l.path}
+	err := now.read()
+	if err == nil && now.Tokens.ExpiresSoon() {
+		err = errors.Join(now.awaitRenewal(ctx, ofProcess), now.read())
+	}
+	switch {
+	case err == nil, openid.TimeLeft(now.Tokens.ID) > 0:
+		return now.Tokens.ID, nil
+	case errors.Is(err, os.ErrNotExist):
+		return "", errors.New("you have signed out: run `waystation login`")
+	case errors.As(err, new(*openid.RefusedError)):
+		return "", fmt.Errorf("your sign-in has ended (%w): run `waystation login`", err)
+	}
+	return "", fmt.Errorf("your token has expired, and the issuer %s does not renew it (%w): try again later, or use a key", l.Option.GetIssuer(), err)
+}
+
+// awaitRenewal starts a renewal, which goes on if the wait ends early.
+func (l *Login) awaitRenewal(ctx context.Context, ofProcess bool) error {
+	if openid.TimeLeft(l.Tokens.ID) > patience {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, patience)
+		defer cancel()
+	}
+	ended := make(chan outcome, 1)
+	go func() {
+		var o outcome
+		if !ofProcess || o.readFromProcess(l.path) != nil { // the program's file may have been removed
+			o = renew(context.WithoutCancel(ctx), l.path)
+		}
+		ended <- o
+	}()
+	select {
+	case o := <-ended:
+		return o.err()
+	case <-ctx.Done():
+		return errors.New("it has not answered yet")
+	}
+}
+
+// outcome is the result of a renewal, as its process prints it. It is empty after a success.
+type outcome struct {
+	Refused *openid.RefusedError `json:"refused"`
+	Failure string               `json:"failure"`
+}
+
+func (o *outcome) err() error {
+	switch {
+	case o.Refused != nil:
+		return o.Refused
+	case o.Failure != "":
+		return errors.New(o.Failure)
+	}
+	return nil
+}
+
+func (o *outcome) readFromProcess(path string) error {
+	program, err := os.Executable()
+	if err != nil {
+		return err
+	}
+	cmd := exec.Command(program, RenewCommand, path) //nolint:gosec,noctx // this program, which must outlive the command
+	host.Detach(cmd)
+	out, err := cmd.Output()
+	return errors.Join(err, json.Unmarshal(out, o))
+}
+
+// ServeRenewal renews the login in a file, and prints the outcome. It makes this process ignore the signals that ask it to stop.
+func ServeRenewal(ctx context.Context, path string, out io.Writer) {
+	signal.Ignore(os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
+	host.CloseInheritedFiles()
+	_ = json.NewEncoder(out).Encode(renew(ctx, path)) // the command may have ended
+}
+
+func renew(ctx context.Context, path string) (o outcome) {
+	l := &Login{path: path}
+	forLock, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	if err := l.locked(forLock, func() error { return l.refresh(ctx) }); err != nil && !errors.As(err, &o.Refused) {
+		o.Failure = err.Error()
+	}
+	return o
+}
+
+func (l *Login) refresh(ctx context.Context) error {
+	if err := l.read(); err != nil || !l.Tokens.ExpiresSoon() { // another command may have renewed it meanwhile
+		return err
+	}
+	client, err := openid.NewClient(l.Option, "")
+	if err != nil {
+		return err
+	}
+	if l.Tokens, err = client.Refresh(ctx, l.Tokens, answerTimeout); err != nil {
+		return err
+	}
+	return l.write()
+}
