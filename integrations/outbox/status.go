@@ -47,6 +47,9 @@ type AsidePacket struct {
 	Reason string    `json:"reason"`
 }
 
+// AwaitsAccess reports whether a sending process keeps trying the packet.
+func (p AsidePacket) AwaitsAccess() bool { return strings.HasPrefix(p.Reason, barredPrefix) }
+
 // report is the file in which the sending process says why packets wait.
 type report struct {
 	Problem     string            `json:"problem,omitempty"`

@@ -1,6 +1,7 @@
 package login
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -25,7 +26,7 @@ const RenewCommand = "__renew"
 const (
 	// answerTimeout is how long a renewal waits before it asks again. Okta's default grace period for a used token is 30 s.
 	answerTimeout = 25 * time.Second
-	// patience is how long a command waits for a renewal while its token is still valid, and how long a renewal waits for another.
+	// patience is how long a command waits for a renewal while its token is still valid.
 	patience = 10 * time.Second
 )
 
@@ -45,7 +46,7 @@ func (l *Login) Token(ctx context.Context, ofProcess bool) (string, error) {
 	case errors.As(err, new(*openid.RefusedError)):
 		return "", fmt.Errorf("your sign-in has ended (%w): run `waystation login`", err)
 	}
-	return "", fmt.Errorf("your token has expired, and the issuer %s does not renew it (%w): try again later, or use a key", l.Option.GetIssuer(), err)
+	return "", fmt.Errorf("your token has expired, and its renewal at the issuer %s has failed (%w): try again later, or use a key", l.Option.GetIssuer(), err)
 }
 
 // awaitRenewal starts a renewal, which goes on if the wait ends early.
@@ -107,9 +108,7 @@ func ServeRenewal(ctx context.Context, path string, out io.Writer) {
 
 func renew(ctx context.Context, path string) (o outcome) {
 	l := &Login{path: path}
-	forLock, cancel := context.WithTimeout(ctx, patience)
-	defer cancel()
-	if err := l.locked(forLock, func() error { return l.refresh(ctx) }); err != nil && !errors.As(err, &o.Refused) {
+	if err := l.locked(ctx, func() error { return l.refresh(ctx) }); err != nil && !errors.As(err, &o.Refused) {
 		o.Failure = err.Error()
 	}
 	return o
@@ -123,8 +122,13 @@ func (l *Login) refresh(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if l.Tokens, err = client.Refresh(ctx, l.Tokens, answerTimeout); err != nil {
+	if err := l.write(); err != nil { // find out before the refresh token is used up
+		return fmt.Errorf("a new token could not be saved: %w", err)
+	}
+	tokens, err := client.Refresh(ctx, l.Tokens, answerTimeout)
+	if tokens.Refresh == "" {
 		return err
 	}
-	return l.write()
+	l.Tokens = openid.Tokens{ID: cmp.Or(tokens.ID, l.Tokens.ID), Refresh: tokens.Refresh}
+	return errors.Join(err, l.write())
 }

@@ -61,7 +61,7 @@ func (x *Issuer) SetDown(down bool) {
 	x.down = down
 }
 
-// SetPerson sets the claims and the lifetime of the tokens from a sign-in or a renewal.
+// SetPerson sets the claims and the lifetime of the tokens from a sign-in or a renewal. With a lifetime of 0, answers have no ID token.
 func (x *Issuer) SetPerson(claims Claims, life time.Duration) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -148,5 +148,9 @@ func (x *Issuer) exchange(w http.ResponseWriter, form url.Values) map[string]str
 	}
 	refresh := rand.Text() + `/+ ;"` // RFC 6749 allows characters that a cookie does not
 	x.grants[refresh] = begun
-	return map[string]string{"access_token": "unused", "token_type": "Bearer", "refresh_token": refresh, "id_token": x.sign(x.life, Claims{"nonce": begun.Get("nonce")}, x.person)}
+	answer := map[string]string{"access_token": "unused", "token_type": "Bearer", "refresh_token": refresh}
+	if x.life != 0 {
+		answer["id_token"] = x.sign(x.life, Claims{"nonce": begun.Get("nonce")}, x.person)
+	}
+	return answer
 }

@@ -213,7 +213,7 @@ func TestTerminalSignsInRenewsAndSignsOut(t *testing.T) {
 	has(t, x.login(" --addr "+x.admin.HTTP[0]), "claim groups", "exit 1")
 }
 
-func TestSignInOutlastsAnAnswerThatIsLostOrLate(t *testing.T) {
+func TestSignInOutlastsTheMishapsOfARenewal(t *testing.T) {
 	t.Parallel()
 	x := newCompany(t, 40*time.Second) // so that each command renews the token
 	has(t, x.login(""), "exit 0")
@@ -252,6 +252,15 @@ func TestSignInOutlastsAnAnswerThatIsLostOrLate(t *testing.T) {
 	x.issuer.BeforeNextRenewal(func() bool { <-time.After(7 * time.Second); return false })
 	x.run("status")
 	renews("a slow issuer")
+
+	x.issuer.SetPerson(nil, 0)
+	x.run("status")
+	renews("an answer without an ID token")
+
+	cmd = x.command(nil, "status")
+	cmd.Path, cmd.Args = "/bin/sh", append([]string{"sh", "-c", `ulimit -f 0; exec "$@"`, "sh", cmd.Path}, cmd.Args[1:]...)
+	_ = cmd.Run()
+	renews("a full disk")
 
 	stopped := make(chan string, 1)
 	x.issuer.BeforeNextRenewal(func() bool { stopped <- x.run("outbox stop box"); return false })

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"time"
 
 	"github.com/waystation/waystation/integrations/outbox"
@@ -64,8 +65,11 @@ func showOutbox(ctx context.Context, cmd *command.Invocation, dir string) error 
 func PrintOutbox(w io.Writer, o *outbox.Outbox, s *outbox.Status) {
 	fmt.Fprintf(w, "outbox\t%s\nsends to\t%s\n", command.Printable(s.Dir), command.Printable(o.Settings.String()))
 	fmt.Fprintf(w, "waiting\t%s, %s (limits: %d and %v)\n", command.CountOf(uint64(s.Waiting), "packet"), command.RoundedSize(uint64(s.WaitingBytes)), s.MaxPackets, config.Bytes(s.MaxBytes))
-	if s.Waiting > 0 && !s.Sending {
+	switch awaitsAccess := slices.ContainsFunc(s.SetAside, outbox.AsidePacket.AwaitsAccess); {
+	case (s.Waiting > 0 || awaitsAccess) && !s.Sending:
 		fmt.Fprintf(w, "why\tno process sends them: run `outbox flush %s`, or wait until the next packet is stored\n", command.Printable(command.ShellWord(s.Dir)))
+	case awaitsAccess:
+		fmt.Fprint(w, "no access\tthese packets are sent within two minutes after a key or rule allows them\n")
 	}
 	if s.Problem != "" {
 		fmt.Fprintf(w, "%s\t%s\n", map[bool]string{true: "why", false: "last attempt"}[s.Sending], command.Printable(s.Problem))

@@ -111,6 +111,7 @@ func (c *Client) OnAnotherDevice(ctx context.Context, show func(page, code strin
 
 // Refresh returns new tokens. Some providers accept each refresh token only once, apart from a short grace period.
 // So if the answer is lost, or takes longer than timeout, Refresh asks a second time at once.
+// An answer without an ID token is an error, but Refresh still returns its refresh token.
 func (c *Client) Refresh(ctx context.Context, old Tokens, timeout time.Duration) (Tokens, error) {
 	if old.Refresh == "" {
 		return Tokens{}, &RefusedError{"it gave no refresh token, for which some issuers need the scope offline_access"}
@@ -169,7 +170,7 @@ func tokensOf(t *oauth2.Token, err error) (Tokens, error) {
 	}
 	id, _ := t.Extra("id_token").(string)
 	if id == "" {
-		return Tokens{}, &RefusedError{"its answer has no ID token: allow the scope openid for the client"}
+		return Tokens{Refresh: t.RefreshToken}, &RefusedError{"its answer has no ID token: allow the scope openid for the client"}
 	}
 	return Tokens{ID: id, Refresh: t.RefreshToken}, nil
 }
