@@ -142,6 +142,9 @@ func (h *Connection) dequeue(limit, maxBytes int, list []handout) []handout {
 			continue
 		}
 		l.mu.Lock()
+		if end := time.Duration(l.settledEnd.Load()); l.redelivered && end > now {
+			l.promisedMs = max(l.promisedMs, nowMs+(end-now).Milliseconds())
+		}
 		expiresMs := min(l.promisedMs, nowMs+int64(l.leaseMs)) // clients derive this node's clock from it, so it hides an extension
 		for len(list) < limit && size < maxBytes {
 			it, at, ok := l.batch.NextDelivery(now)

@@ -201,10 +201,9 @@ func (pl *partitionLeader) findLease(g repository.GroupID, repo string) (l *open
 	return pl.leases[laneKey{g, repo}], pl.serving
 }
 
-// extendLease restarts the deadline after a settlement, which shows that the worker is alive. The
-// expiry time that was promised to the worker does not change. A lease with a stored end is not
-// extended, and may end earlier.
-func (pl *partitionLeader) extendLease(l *openLease) {
+// extendLease restarts the deadline after a settlement, which shows that the worker is alive. Only a
+// redelivery promises the new time to the worker. A lease with a stored end is not extended, and may end earlier.
+func (pl *partitionLeader) extendLease(l *openLease, arrived time.Duration) {
 	pl.mu.Lock()
 	defer pl.mu.Unlock()
 	switch {
@@ -213,6 +212,9 @@ func (pl *partitionLeader) extendLease(l *openLease) {
 		pl.shortenLocked(l)
 	default:
 		pl.deadlines.Set(&l.deadline, l.restart(pl.service.mono()))
+		if l.leftMs == 0 { // otherwise the log may give the next leader less time
+			l.settledEnd.Store(int64(arrived + l.length()))
+		}
 	}
 }
 

@@ -102,6 +102,7 @@ func (pl *partitionLeader) endedRefusalLocked(l *openLease) *refuse.Refusal {
 func (l *openLease) setEnd(at time.Duration) {
 	l.times = new(lease.EndTimes)
 	l.times.SetAll(at)
+	l.settledEnd.Store(0)
 }
 
 // moveTimes applies the renewal to its lease's times. The caller holds the leader's lock.

@@ -169,7 +169,7 @@ func (op *settleOp) finishApplied(cb *commandBatch) (n int, t metric.Tally) {
 	if !op.out.Ended {
 		l.advance(cb)
 		l.mu.Unlock()
-		l.leader.extendLease(l)
+		l.leader.extendLease(l, op.arrivals.last)
 		return n, t
 	}
 	_, held, unseen := l.batch.End(nil)

@@ -2055,8 +2055,11 @@ type Delivery struct {
 	// Attempt counts from 1.
 	Attempt uint32 `protobuf:"varint,3,opt,name=attempt,proto3" json:"attempt,omitempty"`
 	// LeaseToken is a fencing token: it grows with each new lease on a repository within a group.
-	LeaseToken     uint64                 `protobuf:"varint,4,opt,name=lease_token,json=leaseToken,proto3" json:"lease_token,omitempty"`
-	LeaseMs        uint32                 `protobuf:"varint,5,opt,name=lease_ms,json=leaseMs,proto3" json:"lease_ms,omitempty"`
+	LeaseToken uint64 `protobuf:"varint,4,opt,name=lease_token,json=leaseToken,proto3" json:"lease_token,omitempty"`
+	// LeaseMs is the lease's length. A redelivery does not restart the lease: a pull then states the time that is left, and a worker
+	// on a stream should renew at once.
+	LeaseMs uint32 `protobuf:"varint,5,opt,name=lease_ms,json=leaseMs,proto3" json:"lease_ms,omitempty"`
+	// LeaseExpiresAt is the earliest time at which the lease can expire, by the cluster's clock.
 	LeaseExpiresAt *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=lease_expires_at,json=leaseExpiresAt,proto3" json:"lease_expires_at,omitempty"`
 	// Redelivered is true if the packet is sent again to the same worker, under the same lease.
 	Redelivered bool `protobuf:"varint,7,opt,name=redelivered,proto3" json:"redelivered,omitempty"`

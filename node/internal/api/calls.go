@@ -6,6 +6,7 @@ import (
 	"runtime"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"google.golang.org/grpc"
 
@@ -121,6 +122,9 @@ func (c *Calls) PullEncoded(ctx context.Context, q *waystationv1.PullRequest) (*
 	b := make([]byte, 0, deliveriesSize(list))
 	for i := range list {
 		v := deliveryView(&list[i])
+		if v.Redelivered { // the lease has not restarted, and a simple worker counts lease_ms from now
+			v.LeaseMs = uint32(min(max(v.LeaseExpiresMs-time.Now().UnixMilli(), 1), int64(v.LeaseMs)))
+		}
 		b = wire.AppendDelivery(b, &v)
 	}
 	return &codec.Raw{Bytes: b}, nil

@@ -160,6 +160,7 @@ type delivery struct {
 	Content     []byte `json:"content"`
 	Attempt     int    `json:"attempt"`
 	LeaseToken  string `json:"lease_token"`
+	LeaseMs     int    `json:"lease_ms"`
 	Redelivered bool   `json:"redelivered"`
 }
 

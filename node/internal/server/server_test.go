@@ -139,6 +139,7 @@ func TestRestart(t *testing.T) {
 	if len(again) != 1 || !again[0].Redelivered || again[0].LeaseToken != held[0].LeaseToken {
 		t.Fatalf("redelivery: %+v, was %+v", again, held)
 	}
+	await(t, "a repeated pull that states less time", func() bool { return n.take("ci", 1, `,"worker":"me"`)[0].LeaseMs < again[0].LeaseMs })
 	if status := again[0].settle(n, "ci", "done", nil); status != 200 {
 		t.Errorf("settle after the restart: %d", status)
 	}
