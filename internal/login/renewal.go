@@ -130,5 +130,14 @@ func (l *Login) refresh(ctx context.Context) error {
 		return err
 	}
 	l.Tokens = openid.Tokens{ID: cmp.Or(tokens.ID, l.Tokens.ID), Refresh: tokens.Refresh}
-	return errors.Join(err, l.write())
+	return errors.Join(err, l.writeOnceItFits())
+}
+
+// writeOnceItFits keeps trying, because the disk may have filled during the renewal, and only this process has the new refresh token.
+func (l *Login) writeOnceItFits() error {
+	for until := time.Now().Add(time.Hour); ; time.Sleep(time.Second) {
+		if err := l.write(); err == nil || errors.Is(err, os.ErrNotExist) || time.Now().After(until) {
+			return err
+		}
+	}
 }

@@ -262,6 +262,15 @@ func TestSignInOutlastsTheMishapsOfARenewal(t *testing.T) {
 	_ = cmd.Run()
 	renews("a full disk")
 
+	file := testkit.Must(filepath.Glob(filepath.Join(x.dir, "waystation/logins/*.json")))[0]
+	x.issuer.BeforeNextRenewal(func() bool {
+		_, _ = os.Remove(file), os.Mkdir(file, 0o700) // the folder keeps the file from being replaced
+		time.AfterFunc(2*time.Second, func() { _ = os.Remove(file) })
+		return false
+	})
+	x.run("status")
+	renews("a write that failed at first")
+
 	stopped := make(chan string, 1)
 	x.issuer.BeforeNextRenewal(func() bool { stopped <- x.run("outbox stop box"); return false })
 	has(t, x.run("send --repo r --outbox box")+<-stopped, "exit 0")

@@ -69,7 +69,7 @@ func PrintOutbox(w io.Writer, o *outbox.Outbox, s *outbox.Status) {
 	case (s.Waiting > 0 || awaitsAccess) && !s.Sending:
 		fmt.Fprintf(w, "why\tno process sends them: run `outbox flush %s`, or wait until the next packet is stored\n", command.Printable(command.ShellWord(s.Dir)))
 	case awaitsAccess:
-		fmt.Fprint(w, "no access\tthese packets are sent within two minutes after a key or rule allows them\n")
+		fmt.Fprint(w, "retrying\tthe packets with `no access` are sent within two minutes after a key or rule allows them\n")
 	}
 	if s.Problem != "" {
 		fmt.Fprintf(w, "%s\t%s\n", map[bool]string{true: "why", false: "last attempt"}[s.Sending], command.Printable(s.Problem))
