@@ -125,7 +125,7 @@ func (pl *partitionLeader) adoptLease(x *repository.Lease, groups map[repository
 		return nil
 	}
 	if l := former[laneKey{x.Group, x.Repo}]; l != nil && l.token == x.Token && res.ReturnedFrom == 0 && l.canResume(res.Packets) {
-		l.storedEndMs, l.renewedMs, l.leftMs = res.EndMs, res.RenewedMs, res.LeftMs
+		l.storedEndMs, l.renewedMs, l.leftMs, l.leftLoggedAt = res.EndMs, res.RenewedMs, res.LeftMs, 0
 		l.runUntil(pl.service.mono() + l.inheritedTime())
 		l.resume(res.Packets[0].Seq, outlet, holds)
 		return l
@@ -212,7 +212,7 @@ func (pl *partitionLeader) extendLease(l *openLease, arrived time.Duration) {
 		pl.shortenLocked(l)
 	default:
 		pl.deadlines.Set(&l.deadline, l.restart(pl.service.mono()))
-		if l.leftMs == 0 { // otherwise the log may give the next leader less time
+		if l.leftLoggedAt < arrived { // otherwise the log may give the next leader less time
 			l.settledEnd.Store(int64(arrived + l.length()))
 		}
 	}

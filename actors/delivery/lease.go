@@ -34,13 +34,16 @@ type openLease struct {
 	storedEndMs int64                     // the stored end at the grant or at the start of the term, as log time; 0: none
 	renewedMs   int64                     // GrantResult.RenewedMs at the grant or at the start of the term
 
-	leftMs     uint32                     // what the log may say is left of the lease, or 0; guarded by leader.mu. See renew_inherited.go
 	times      *lease.EndTimes            // not nil if the lease has a stored end; guarded by leader.mu
 	deadline   lease.Deadline[*openLease] // guarded by leader.mu
 	expiring   bool                       // an expiry command is in flight; guarded by leader.mu
 	expiresAt  atomic.Int64               // in ns on the monotonic clock
 	settledEnd atomic.Int64               // the same clock; the last settlement has made the lease last until then under any leader; 0 without one
 	resumedAt  atomic.Int64               // the same clock at the last election or reconnect since the grant; 0 without one
+
+	// leader.mu guards these two. See renew_inherited.go.
+	leftMs       uint32        // what the log may say is left of the lease, or 0
+	leftLoggedAt time.Duration // when the last such command was known to be applied; far in the future until then
 
 	next, prev *openLease // the session's list; s.mu guards the fields up to hold
 	linked     bool

@@ -141,14 +141,19 @@ func TestPullUnderAName(t *testing.T) {
 func TestRepeatedPullStatesWhenTheLeaseEnds(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
 		d, pull := newDeliveryHarness(t, nil), PullConfig{Worker: "ci", LeaseMs: 20_000}
-		d.send("r", 2)
+		d.send("r", 3)
 		held := d.pull(pull)
 		actorstest.Pass(15 * time.Second)
 		testkit.Equal(t, "time left", d.pull(pull)[0].ExpiresMs-time.Now().UnixMilli(), 5000)
 		d.mustFinish(&held[0])
 		actorstest.Pass(12 * time.Second)
 		testkit.Equal(t, "time left after a settlement", d.pull(pull)[0].ExpiresMs-time.Now().UnixMilli(), 8000)
-		d.wantEndIn(8 * time.Second)
+		d.reelect("r")
+		actorstest.Pass(9 * time.Second)
+		d.mustFinish(&held[1])
+		actorstest.Pass(14 * time.Second)
+		testkit.Equal(t, "the same under a new leader", d.pull(pull)[0].ExpiresMs-time.Now().UnixMilli(), 6000)
+		d.wantEndIn(6 * time.Second)
 	})
 }
 

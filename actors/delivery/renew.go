@@ -180,8 +180,11 @@ func (pl *partitionLeader) finishRound(number uint64, err error) {
 // counts from the renewal's arrival, so it ends first.
 func (pl *partitionLeader) applyRenewal(r *renewRequest) (expiresMs int64, refusal *refuse.Refusal) {
 	switch {
-	case r.refusal != nil, r.call == timeLeftCall:
+	case r.refusal != nil:
 		return 0, r.refusal
+	case r.call == timeLeftCall:
+		pl.noteTimeLeftLogged(r.l)
+		return 0, nil
 	case r.logged != nil && r.l == nil:
 		return pl.answerHidden(r)
 	case r.logged != nil:

@@ -1,6 +1,7 @@
 package delivery
 
 import (
+	"math"
 	"slices"
 	"time"
 
@@ -86,6 +87,12 @@ func (pl *partitionLeader) queueTimesLeft(next time.Duration) time.Duration {
 // timeLeftCommand covers all renewals that have been answered, because a round begins only after those of the previous round
 // are applied. The caller holds the leader's lock.
 func (l *openLease) timeLeftCommand(now time.Duration) *loggedRenewal {
-	l.leftMs = max(lease.CeilMs(time.Duration(l.expiresAt.Load())-now), 1)
+	l.leftMs, l.leftLoggedAt = max(lease.CeilMs(time.Duration(l.expiresAt.Load())-now), 1), math.MaxInt64
 	return &loggedRenewal{cmd: repository.Renewal{Group: l.s.g.id, Repo: nocopy.Bytes(l.repo), Token: l.token, LeftMs: l.leftMs}}
+}
+
+func (pl *partitionLeader) noteTimeLeftLogged(l *openLease) {
+	pl.mu.Lock()
+	defer pl.mu.Unlock()
+	l.leftLoggedAt = pl.service.mono()
 }

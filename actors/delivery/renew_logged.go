@@ -45,7 +45,7 @@ func (pl *partitionLeader) moveEndsLocked(round []renewRequest, now time.Duratio
 		switch r := &round[i]; {
 		case r.refusal != nil:
 		case r.call == timeLeftCall:
-			ready, r.l = append(ready, r.l.timeLeftCommand(now)), nil
+			ready = append(ready, r.l.timeLeftCommand(now))
 		case r.separate && (r.l == nil || !pl.isOpenLocked(r.l)):
 			r.l, r.logged = nil, hiddenRenewal(r)
 			ready = append(ready, r.logged)
@@ -58,7 +58,7 @@ func (pl *partitionLeader) moveEndsLocked(round []renewRequest, now time.Duratio
 	byLease := map[*openLease]*loggedRenewal{}
 	for i := range round {
 		r := &round[i]
-		if r.l == nil || r.l.times == nil || r.refusal != nil {
+		if r.l == nil || r.l.times == nil || r.refusal != nil || r.call == timeLeftCall {
 			continue
 		}
 		r.moveTimes(now)
