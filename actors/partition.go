@@ -31,8 +31,9 @@ type PartitionListener interface {
 	// LanesReady reports the lanes that an entry of this leader made ready. It is called after the
 	// entry's settlements and grants were answered. events is reused.
 	LanesReady(p *Partition, events []repository.LaneEvent)
-	// LeasesRevoked reports the leases that an entry of this leader took from their workers. It is
-	// called before the entry's LanesReady. list is reused.
+	// RevokingLeases reports the leases that an entry of this leader took from their workers, before the entry's commands are answered.
+	RevokingLeases(p *Partition, list []repository.Revocation)
+	// LeasesRevoked reports the same leases after those answers, and before the entry's LanesReady. list is reused.
 	LeasesRevoked(p *Partition, list []repository.Revocation)
 	// WalkStarted reports that an entry of this leader has stored a mark, or created a group with a
 	// filter, so that walk commands are due.

@@ -269,15 +269,19 @@ func (p *Partition) finishEntry(e *entry) {
 	case e.applied.Effects.Results.Void:
 		err = refuse.NotLeader
 	}
-	e.answerCommands(err)
 	if e.applied == nil {
+		e.answerCommands(err)
 		return
 	}
-	res := &e.applied.Effects.Results
+	res, l := &e.applied.Effects.Results, p.relay.listener()
+	listens := l != nil && p.loop.ledTerm == e.term
+	if listens && len(res.Revoked) > 0 {
+		l.RevokingLeases(p, res.Revoked)
+	}
+	e.answerCommands(err)
 	p.countResults(res)
 	p.loop.activeGroups, p.loop.groups = res.ActiveGroups, res.Groups
-	l := p.relay.listener()
-	if l == nil || p.loop.ledTerm != e.term {
+	if !listens {
 		return
 	}
 	if len(res.Revoked) > 0 {

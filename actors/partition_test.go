@@ -224,6 +224,8 @@ func (l *recordingListener) note(p *Partition, term uint64, what string) {
 
 func (l *recordingListener) WalkStarted(*Partition) {}
 
+func (l *recordingListener) RevokingLeases(*Partition, []repository.Revocation) {}
+
 func (l *recordingListener) LeasesRevoked(*Partition, []repository.Revocation) {}
 
 func (l *recordingListener) OfferEarlyGrants(*Partition, uint64, []Arrival, GrantFunc) {}

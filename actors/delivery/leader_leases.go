@@ -189,9 +189,10 @@ func (pl *partitionLeader) startDeadlineLocked(l *openLease, end time.Duration) 
 	return pl.deadlines.Set(&l.deadline, l.runUntil(end))
 }
 
-// isOpenLocked reports whether the lease may still be renewed. The caller holds pl.mu.
+// isOpenLocked reports whether the lease may still be renewed. A revoked lease stays in pl.leases until its
+// session has processed the revocation. The caller holds pl.mu.
 func (pl *partitionLeader) isOpenLocked(l *openLease) bool {
-	return pl.serving && pl.leases[l.key()] == l && !l.expiring
+	return pl.serving && pl.leases[l.key()] == l && !l.expiring && pl.revoked[l.key()].token != l.token
 }
 
 // findLease returns the lane's lease or nil. The lease is current only if serving is true.

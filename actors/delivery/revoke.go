@@ -18,6 +18,19 @@ type revokedLease struct {
 	why   *refuse.Refusal
 }
 
+// RevokingLeases implements actors.PartitionListener. From now on, renewals of these leases are refused.
+func (d *Service) RevokingLeases(p *actors.Partition, list []repository.Revocation) {
+	pl := d.leaders.Get(p.ID())
+	pl.mu.Lock()
+	defer pl.mu.Unlock()
+	if pl.revoked == nil || len(pl.revoked) >= maxRevokedLeases {
+		pl.revoked = map[laneKey]revokedLease{}
+	}
+	for i := range list {
+		pl.revoked[laneKey{list[i].Group, list[i].Repo}] = revokedLease{list[i].Token, revocationRefusal(&list[i])}
+	}
+}
+
 // LeasesRevoked implements actors.PartitionListener. It ends the leases and notifies their workers.
 func (d *Service) LeasesRevoked(p *actors.Partition, list []repository.Revocation) {
 	d.leaders.Get(p.ID()).revoke(list)
@@ -30,12 +43,6 @@ func (pl *partitionLeader) revoke(list []repository.Revocation) {
 	serving := pl.serving
 	if !serving { // loadLeases may already have read these leases
 		pl.earlyRevocations = append(pl.earlyRevocations, list...)
-	}
-	if pl.revoked == nil || len(pl.revoked) >= maxRevokedLeases {
-		pl.revoked = map[laneKey]revokedLease{}
-	}
-	for i := range list {
-		pl.revoked[laneKey{list[i].Group, list[i].Repo}] = revokedLease{list[i].Token, revocationRefusal(&list[i])}
 	}
 	pl.mu.Unlock()
 	if serving {
