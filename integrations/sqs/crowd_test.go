@@ -100,6 +100,8 @@ func TestLongPollsLeaveRoomForOtherRequests(t *testing.T) {
 		if time.Since(began) > 3*time.Minute {
 			t.Fatal("no poll was refused")
 		}
+		// Keep pace with the node, because polls that it has not read yet would fill the port too.
+		testkit.Must(n.do(ctx, "GetQueueUrl", args{"QueueName": "idle"}))
 		polls.Go(func() {
 			var err error
 			for c := newClient(); err == nil; {
