@@ -73,8 +73,8 @@ func newSender(o *Outbox, lock *os.File, dial Dial, linger time.Duration) *sende
 	}
 }
 
-// run sends packets until none has been waiting for s.linger. Unless s.linger is 0, run also goes on while packets await access.
-// It returns errRestart if a new sender must take over.
+// run sends packets until none has been waiting for s.linger. Unless s.linger is 0, run also continues while packets await access.
+// It returns errRestart if a new sender must replace this one.
 func (s *sender) run(ctx context.Context) error {
 	if err := s.load(); err != nil {
 		return err

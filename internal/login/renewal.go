@@ -49,7 +49,7 @@ func (l *Login) Token(ctx context.Context, ofProcess bool) (string, error) {
 	return "", fmt.Errorf("your token has expired, and its renewal at the issuer %s has failed (%w): try again later, or use a key", l.Option.GetIssuer(), err)
 }
 
-// awaitRenewal starts a renewal, which goes on if the wait ends early.
+// awaitRenewal starts a renewal, which continues even if ctx ends.
 func (l *Login) awaitRenewal(ctx context.Context, ofProcess bool) error {
 	if openid.TimeLeft(l.Tokens.ID) > patience {
 		var cancel context.CancelFunc
