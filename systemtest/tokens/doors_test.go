@@ -104,7 +104,12 @@ func BenchmarkRequestWithAToken(b *testing.B) {
 		for _, text := range order {
 			before := cluster.Usage().CPU
 			for i := range 500 {
-				if answer, _ := x.call(i%production.Nodes, "POST", "/v1/repos/acme/api/packets", "x", "Authorization", "Bearer "+text); answer[:3] != "200" {
+				var answer string
+				testkit.Until(b, time.Minute, 20*time.Millisecond, "a leader", func() bool { // leaders move after the cluster's restart
+					answer, _ = x.call(i%production.Nodes, "POST", "/v1/repos/acme/api/packets", "x", "Authorization", "Bearer "+text)
+					return !strings.Contains(answer, "has no leader")
+				})
+				if answer[:3] != "200" {
 					b.Fatal(answer)
 				}
 			}
