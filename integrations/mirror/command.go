@@ -24,6 +24,7 @@ type options struct {
 	to, group     string
 	toNamespace   string
 	concurrency   int
+	refusals      Refusals
 	exitWhenEmpty bool
 	skipMirrored  bool
 }
@@ -113,8 +114,8 @@ func Run(ctx context.Context, cmd *command.Invocation) error {
 // dialTarget connects to the target cluster. Without --to-namespace, it uses the namespace of the target's key, or else the source's namespace.
 func (o *options) dialTarget(ctx context.Context, cmd *command.Invocation, from string) (*client.Client, error) {
 	dial := func(name string) (*client.Client, error) {
-		return command.DialWithNamespace(command.WithNamespace(ctx, name), cmd.Streams, o.to,
-			client.WithRetry(retryForever()), client.WithWindow(o.credit()), (&command.RefusalNotifier{Stderr: cmd.Err, Command: "mirror: the target"}).Option())
+		notifier := &command.RefusalNotifier{Stderr: cmd.Err, Command: "mirror: the target"}
+		return command.DialWithNamespace(command.WithNamespace(ctx, name), cmd.Streams, o.to, append(o.refusals.Options(), client.WithWindow(o.credit()), notifier.Option())...)
 	}
 	if o.toNamespace != "" || command.CredentialsOf(ctx).Key == nil {
 		return dial(cmp.Or(o.toNamespace, from))
@@ -157,14 +158,6 @@ func refusalError(exited bool, group string, x Stats) error {
 	return nil
 }
 
-// retryForever returns a policy that never gives up, so that a mirror waits for its target to
-// return.
-func retryForever() client.RetryPolicy {
-	p := client.DefaultRetryPolicy()
-	p.GiveUpAfter = 0
-	return p
-}
-
 func (o *options) newMirror(ctx context.Context, cmd *command.Invocation, source, target *client.Client, r *work.EmptyWatcher) (*Mirror, error) {
 	from, err := ID(ctx, source)
 	if err != nil {
@@ -186,7 +179,7 @@ func (o *options) newMirror(ctx context.Context, cmd *command.Invocation, source
 	}
 	m, err := New(Config{
 		Source: source, Target: target, SourceID: from, TargetID: to,
-		Group: group, SkipMirrored: o.skipMirrored, Options: options, Logger: logger,
+		Group: group, SkipMirrored: o.skipMirrored, Refusals: &o.refusals, Options: options, Logger: logger,
 	})
 	if err != nil {
 		return nil, err

@@ -47,9 +47,6 @@ func TestMirrorGroupSettings(t *testing.T) {
 			t.Errorf("call %d fails: %v after %q", fail, err, n.Requests())
 		}
 	}
-	if retryForever().GiveUpAfter != 0 {
-		t.Errorf("a mirror retries with %+v", retryForever())
-	}
 }
 
 func TestProgressPrintsChangesOnly(t *testing.T) {

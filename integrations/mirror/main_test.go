@@ -59,13 +59,18 @@ func serveInMemory(t *testing.T, dedupWindow time.Duration) *client.Client {
 	t.Helper()
 	seed := config.Default().Seed
 	seed.DedupWindow = dedupWindow
+	return serveSeed(t, seed)
+}
+
+func serveSeed(t *testing.T, seed config.Seed, options ...client.Option) *client.Client {
+	t.Helper()
 	l := embedded.NewListener(netip.MustParseAddrPort("127.0.0.1:0"))
 	results := make(chan error, 2) // nil when the node is ready, and then the result of Run
 	go func() { results <- embedded.Run(t.Context(), l, seed, quiet, func() { results <- nil }) }()
 	testkit.NoError(t, <-results)
 	t.Cleanup(func() { testkit.NoError(t, <-results) })
 	dial := func(ctx context.Context, _ string) (net.Conn, error) { return l.DialContext(ctx) }
-	c := testkit.Must(client.Dial(t.Context(), l.Addr().String(), client.WithDialer(dial), client.WithLogger(quiet)))
+	c := testkit.Must(client.Dial(t.Context(), l.Addr().String(), append(options, client.WithDialer(dial), client.WithLogger(quiet))...))
 	t.Cleanup(func() { _ = c.Close() })
 	return c
 }

@@ -40,6 +40,8 @@ type Config struct {
 	// If SkipMirrored is true, every packet that came from any mirror is skipped. By default, only packets that have already passed through
 	// the cluster TargetID are skipped. That default fails once the target is restored or recreated, because its id then changes.
 	SkipMirrored bool
+	// Refusals has observed Target since it was dialled. If it is nil, a refused batch waits, and keeps its part of the credit.
+	Refusals *Refusals
 	// Options configure the worker on the source.
 	Options []client.WorkOption
 	Logger  *slog.Logger
@@ -113,9 +115,11 @@ const recoverySequenceJump = 1 << 40
 var errExpired = errors.New("its time to live has passed")
 
 // handle forwards a batch of one repository's packets, all in flight together. While the target is
-// unreachable or overloaded, handle waits. The lease is renewed meanwhile, and no attempt is
-// counted. If the target refuses a packet permanently, it accepts none of the later ones.
+// unreachable, handle waits, and the lease is renewed. If the target refuses a packet for now, that packet is retried later. Neither
+// counts as an attempt. If the target refuses a packet permanently, it accepts none of the later ones.
 func (m *Mirror) handle(ctx context.Context, batch []*client.Delivery) (done int, err error) {
+	ctx, stopWatching := m.cfg.Refusals.watch(ctx, batch[0].RepoID)
+	defer stopWatching()
 	send := make([]*client.Packet, 0, len(batch))
 	indexes := make([]int, 0, len(batch)) // for each packet in send, its index in batch
 	var stop error
@@ -148,7 +152,7 @@ func (m *Mirror) handle(ctx context.Context, batch []*client.Delivery) (done int
 		m.countReceipt(batch[indexes[i]], &receipts[i])
 	}
 	if err != nil {
-		done, stop = indexes[len(receipts)], m.settlementError(batch[indexes[len(receipts)]], err)
+		done, stop = indexes[len(receipts)], m.settlementError(batch[indexes[len(receipts)]], cmp.Or(context.Cause(ctx), err))
 	}
 	m.skipped.Add(uint64(done - len(receipts)))
 	return done, stop
