@@ -38,7 +38,9 @@ func (j *Judge) recordTenantFailure(d *client.Delivery, f *Failure, p failedPack
 	if own.repos = addToStreak(own.repos, d.RepoID); f.Cause == Rejected {
 		return len(own.repos) == streakLength && time.Since(own.since) < j.Grace
 	}
-	return len(own.repos) > 1
+	// A 5xx or a timeout is rarely caused by a tenant's key. If the service works for others, the tenant may just have several bad packets.
+	suspect := f.Cause == Unclear && p.singledOut > 0 && time.Since(p.first) >= j.Grace
+	return len(own.repos) > 1 && !suspect
 }
 
 // maxTenantStreaks limits the different rejections that are remembered for one tenant.

@@ -56,6 +56,8 @@ func TestBlame(t *testing.T) {
 		"tenants: one key is limited":      "a1 429 free, a2 429 tenant, x1 200 done, wait, a1 429 tenant, a3 429 tenant, a2 200 done, a4 429 free",
 		"tenants: one packet is limited":   "a1 429 free, x1 200 done, a1 429 free, wait, x1 200 done, a1 429 charged",
 		"tenants: two packets are limited": "a1 429 free, a2 429 tenant, a3 200 done, wait, a1 429 charged, a2 429 charged",
+		"tenants: two bad packets":         "a1 500 charged, a2 500 tenant, x1 200 done, a1 500 tenant, a2 500 tenant, wait, x2 200 done, a1 500 charged, a2 500 charged, a3 500 tenant",
+		"tenants: the only one, outage":    "a1 500 charged, a2 500 tenant, wait, a1 500 tenant, a2 500 tenant",
 		"tenants: invalid requests":        "a1 400 dead, a2 400 dead, a3 400 tenant, x1 200 done, a4 400 tenant, wait, a3 400 dead, a5 400 dead, a6 400 dead",
 		"hold, tenants: invalid requests":  "a1 400 charged, a2 400 charged, a3 400 tenant, a4 400 tenant, wait, a1 400 dead, a3 400 dead, a4 400 dead",
 		"hold, tenants: outage":            "a1 503 free, a2 503 tenant, b1 503 free, c1 503 held, a1 503 held, wait, b2 503 held",
