@@ -73,7 +73,7 @@ func TestThenKindStopsWhenItsKeyFileGetsANarrowerKey(t *testing.T) {
 		if r.Method == http.MethodPost {
 			requests.Add(1)
 			_ = os.WriteFile(path, []byte(narrow), 0o600)
-			w.Header().Set("Retry-After", "2") // the file is read at most once a second
+			w.Header().Set("Retry-After", "2") // the file is cached for a moment
 			w.WriteHeader(http.StatusInternalServerError)
 		}
 	}))

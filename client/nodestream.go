@@ -162,7 +162,7 @@ func (s *nodeStream) onEnded(answered bool, err error) {
 	p.mu.Unlock()
 	p.c.cfg.logger.Log(p.c.ctx, level, "publish stream ended", "address", s.addr, "error", err)
 	p.complete(done)
-	if isFatal(err) && disconnected {
+	if endsStreams(err, answered) && disconnected {
 		p.failAll(err)
 	}
 }

@@ -73,7 +73,13 @@ func codeOf(c codes.Code) string {
 	return CodeInternal
 }
 
-// isFatal reports whether reopening a stream that ended with err would fail in the same way.
+// endsStreams reports whether reopening a stream that ended with err would fail in the same way. If the node had admitted the stream,
+// a revoked or expired key does not count, because the key's file may have another key by now.
+func endsStreams(err error, admitted bool) bool {
+	return isFatal(err) && (!admitted || ErrorCode(err) != CodeUnauthenticated)
+}
+
+// isFatal reports whether a call that failed with err would fail in the same way again.
 func isFatal(err error) bool {
 	switch ErrorCode(err) {
 	case CodeUnauthenticated, CodePermissionDenied, CodeUnimplemented:

@@ -227,7 +227,7 @@ func (w *worker) shouldExit(ready bool, err error) (done bool, _ error) {
 		return true, fmt.Errorf("drain: %d settlements without an answer", w.ledger.unanswered)
 	case w.c.ctx.Err() != nil:
 		return true, ErrClosed
-	case isFatal(err), ErrorCode(err) == CodeNotFound, // the group was deleted
+	case endsStreams(err, ready), ErrorCode(err) == CodeNotFound, // the group was deleted
 		!ready && ErrorCode(err) == CodeInvalidArgument:
 		return true, err
 	}

@@ -13,8 +13,8 @@ import (
 	"github.com/waystation/waystation/internal/protocol/apikey"
 )
 
-// rereadInterval is how often a key's file is read at most.
-const rereadInterval = time.Second
+// rereadInterval is how often a key's file is read at most. It is short, because a script may replace the file and revoke the old key at once.
+const rereadInterval = 5 * time.Millisecond
 
 // reread returns a function that caches the content of files for the given interval. If a reload fails, for example
 // while the files are being replaced, the last good content stays in use. A pipe is read only once.

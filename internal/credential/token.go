@@ -10,12 +10,13 @@ import (
 	"github.com/waystation/waystation/internal/protocol/apikey"
 )
 
-// TokenFunc returns the current token. Like a file, it is read at most every rereadInterval.
+// TokenFunc returns the current token. It is called at most every tokenInterval.
 type TokenFunc = func(context.Context) (string, error)
 
 const (
 	// tokenPatience is how long calls wait for a new token if there is an older one. That one may still be valid while its issuer is down.
 	tokenPatience = time.Second
+	tokenInterval = time.Second
 	tokenTimeout  = 30 * time.Second
 )
 
@@ -104,7 +105,7 @@ func (s *tokenSource) run() {
 	} else {
 		s.err = fmt.Errorf("get a token: %w", err)
 	}
-	s.nextFrom = time.Now().Add(rereadInterval)
+	s.nextFrom = time.Now().Add(tokenInterval)
 	close(s.running)
 	s.running = nil
 	s.mu.Unlock()

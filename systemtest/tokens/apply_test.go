@@ -94,6 +94,34 @@ func TestChangedSecretRotatesAndNeverComesBack(t *testing.T) {
 	fresh := x.generate().Secret
 	has(t, apply(fresh, "")+apply(third, ""), "1 created", "was revoked")
 	has(t, x.publish(third, "r")[:3]+x.publish(fresh, "r"), "401200")
+	x.root("key revoke k --namespace %s", x.name)
+	x.root("key create k --allow publish --namespace %s", x.name)
+	for _, leaked := range []string{fresh, third} {
+		has(t, apply(leaked, ""), "was revoked", "exit 2")
+		has(t, x.publish(leaked, "r"), "401")
+	}
+}
+
+func TestStreamsMoveToTheNewKeyInTheirFileWhenTheOldOneIsRevoked(t *testing.T) {
+	t.Parallel()
+	x := newTeam(t)
+	old, next := x.generate(), x.generate()
+	has(t, x.applyKeys(fmt.Sprintf("old: {allow: [publish, work], groups: g, hash: %s}, new: {allow: [publish, work], groups: g, hash: %s}", old.Hash, next.Hash)), "exit 0")
+	c := x.dial(client.WithKeyFile(x.write("key", old.Secret)))
+	testkit.Must(c.Publish(t.Context(), &client.Packet{RepoID: "before"}))
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	has(t, c.Work(ctx, "g", func(_ context.Context, d *client.Delivery) error {
+		if d.RepoID == "after" {
+			x.root("key revoke new --namespace %s", x.name)
+			return nil
+		}
+		x.write("key", next.Secret)
+		x.root("key revoke old --namespace %s", x.name)
+		_, err := c.Publish(ctx, &client.Packet{RepoID: "after"})
+		testkit.NoError(t, err)
+		return nil
+	}), "the key new was revoked")
 }
 
 func TestChangedPermissionsEndAKeysStreams(t *testing.T) {

@@ -143,7 +143,7 @@ func (s *Service) matchKey(caller *access.Caller, old *access.Key, want *peerv1.
 	switch {
 	case was == nil || old.State(now) == access.StateRevoked:
 		next = proto.CloneOf(want)
-		next.CreatedMs, next.CreatedBy, next.Former = now.UnixMilli(), caller.Key().Name, formerWith(was, was.GetPrevious(), was.GetSecret())
+		next.CreatedMs, next.CreatedBy, next.Former = now.UnixMilli(), caller.Key().Name, allSecrets(was)
 		if caller.Confined() {
 			next.ExpiresMs = caller.Key().Stored.GetExpiresMs()
 		}
@@ -167,7 +167,7 @@ func (s *Service) checkNewSecret(old *access.Key, want *peerv1.StoredKey, now ti
 	was, isWebhook := old.Stored, want.GetGrant().GetWebhook() != ""
 	void := was.GetFormer()
 	if old.State(now) == access.StateRevoked {
-		void = formerWith(was, was.GetPrevious(), was.GetSecret())
+		void = allSecrets(was)
 	} else if now.UnixMilli() >= was.GetPreviousUntilMs() {
 		void = formerWith(was, was.GetPrevious())
 	}
@@ -194,6 +194,9 @@ func formerWith(k *peerv1.StoredKey, secrets ...[]byte) [][]byte {
 	}
 	return list[max(len(list)-maxFormerSecrets, 0):]
 }
+
+// allSecrets returns the hashes of all secrets that a key is known to have had. The key may be nil.
+func allSecrets(k *peerv1.StoredKey) [][]byte { return formerWith(k, k.GetPrevious(), k.GetSecret()) }
 
 // fingerprint returns the hash of one of a key's stored secrets. Only a webhook's secret is not stored as its hash.
 func fingerprint(k *peerv1.StoredKey, secret []byte) []byte {

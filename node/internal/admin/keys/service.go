@@ -80,6 +80,9 @@ func (s *Service) CreateKey(ctx context.Context, q *waystationv1.CreateKeyReques
 		if old != nil && old.Stored.GetRevokedMs() == 0 {
 			return nil, refuse.Invalid("name", "there is a key of this name: `key rotate` gives it a new secret, and `key revoke` frees the name")
 		}
+		if next.Former = nil; old != nil {
+			next.Former = allSecrets(old.Stored)
+		}
 		if next.GetGrant().GetSqs() {
 			if err := s.cluster.AllowSigners(ctx); err != nil {
 				return nil, err
