@@ -229,8 +229,8 @@ func (pl *partitionLeader) await(ctx context.Context, add func(*repository.Entry
 	})
 }
 
-// recheckWaiting rereads the first packet of the lane that a limit delays, and updates the lane's cost. If that packet is gone, or costs
-// more than the whole budget, the lane stops waiting.
+// recheckWaiting rereads the first packet of the lane that a limit delays, and updates the lane's cost. The lane stops waiting if that
+// packet is gone or costs more than the whole budget, or if its tenant is paused or held.
 func (b *borrower) recheckWaiting(justChosen bool) {
 	b.mu.Lock()
 	repo, inTurn := b.core.Waiting().Repo, b.core.Waiting().InTurn
@@ -242,7 +242,7 @@ func (b *borrower) recheckWaiting(justChosen bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	switch {
-	case err == nil && head.seq != 0 && !head.overBudget:
+	case err == nil && head.seq != 0 && !head.overBudget && !head.stopped:
 		b.core.SetCost(repo, max(head.cost, 1))
 	case justChosen:
 		b.core.Pass(repo)

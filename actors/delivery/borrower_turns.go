@@ -2,6 +2,7 @@ package delivery
 
 import (
 	"slices"
+	"time"
 
 	"github.com/waystation/waystation/actors/lease"
 	"github.com/waystation/waystation/actors/repository"
@@ -16,8 +17,12 @@ func (b *borrower) chooseWaiting(answer *lease.ShareAnswer) (changed, ready bool
 		fronts.Named = answer.Tenant
 	}
 	hasWorker := func(string) bool { return true }
+	g := pl.service.knownGroup(b.group)
+	stepsAside := g != nil && g.leavesSharedLimit()
 	pl.mu.Lock()
-	if w := pl.windows[b.group]; w != nil && !w.g.isPaused() {
+	if stepsAside {
+		hasWorker = func(string) bool { return false }
+	} else if w := pl.windows[b.group]; w != nil && !w.g.isPaused() {
 		fronts.Split, hasWorker = w.g.variants.route.Load() != nil, w.g.hasWorkerFor()
 		for r := range repository.Priority(repository.Priorities) {
 			fronts.Repos[r], fronts.Lanes = w.First(r, hasWorker), fronts.Lanes+w.Ready(r)
@@ -42,6 +47,17 @@ func (b *borrower) chooseWaiting(answer *lease.ShareAnswer) (changed, ready bool
 		return nil
 	})
 	return changed, ready
+}
+
+// placeKept is how long a group without a worker keeps its place in a shared limit's queue. It covers a restart, and the time between two pulls.
+const placeKept = 15 * time.Second
+
+// leavesSharedLimit reports whether the group must not make the other groups of its limit wait, because it could not use its turn.
+func (g *consumerGroup) leavesSharedLimit() bool {
+	if g.cfg.Load().Shared == nil {
+		return false
+	}
+	return g.isPaused() || !g.hasWorkers() && g.service.mono()-time.Duration(g.usedMs.Load())*time.Millisecond > placeKept
 }
 
 // hasWorkerFor returns a function that refuses the lanes of a variant without workers, or the ordinary lanes if only the variant has workers.

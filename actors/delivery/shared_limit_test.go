@@ -82,6 +82,27 @@ func TestGroupAtItsOwnLimitLeavesTheSharedLimitToOthers(t *testing.T) {
 	})
 }
 
+func TestSharedBudgetIsNotSavedUpForAGroupThatCannotUseIt(t *testing.T) {
+	var budget repository.LimitSet
+	budget.SetWindows(repository.ResourceCost, []repository.Limit{{Most: 100, Period: anHour}})
+	for name, stop := range map[string]func(d *deliveryHarness, g *testWorker){
+		"paused":    func(d *deliveryHarness, _ *testWorker) { d.setPaused(true) },
+		"no worker": func(_ *deliveryHarness, g *testWorker) { g.Close() },
+	} {
+		withSharedLimit(t, budget, func(t *testing.T, d *deliveryHarness, g, h *testWorker) {
+			d.setPaused(true)
+			d.sendCost("costly", 60, 1)
+			testkit.Equal(t, name+": the other group's first packet", len(h.workFor(5*time.Second)), 1)
+			d.setPaused(false)
+			g.workFor(5 * time.Second)
+			d.sendCost("cheap", 1, 1)
+			testkit.Equal(t, name+": its packets while the first group saves up", len(h.workFor(time.Minute)), 0)
+			stop(d, g)
+			testkit.Equal(t, name+": packets afterwards", len(h.workFor(20*time.Second)), 1)
+		})
+	}
+}
+
 func TestGroupThatLeavesASharedLimitStillCounts(t *testing.T) {
 	withSharedLimit(t, rates(repository.Limit{Most: 20, Period: 60_000}), func(t *testing.T, d *deliveryHarness, g, h *testWorker) {
 		d.fill(40, 1)

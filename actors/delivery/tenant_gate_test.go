@@ -106,6 +106,33 @@ func TestTenantBudgetCountsTheReportedCost(t *testing.T) {
 	})
 }
 
+func TestGroupDoesNotSaveUpForAStoppedTenant(t *testing.T) {
+	for _, action := range []repository.TenantAction{repository.PauseTenant, repository.CopyHold} {
+		withTenants(t, byOwner, func(t *testing.T, d *deliveryHarness) {
+			d.update(func(c *repository.GroupConfig) { c.Budget, c.BudgetPeriodMs = 100, 3_600_000 })
+			change := func(action repository.TenantAction) {
+				c, _ := d.groups.Group("g")
+				now := time.Now()
+				x := &repository.TenantChange{Group: c.ID, Tenant: "costly", Action: action, Hold: repository.TenantHold{AtMs: now.UnixMilli(), UntilMs: now.Add(time.Hour).UnixMilli()}}
+				d.command(d.partition("costly/1"), func(e *repository.EntryBuilder) { e.AddTenantChange(x) })
+				d.service.RecheckTenants(c.ID)
+			}
+			w := d.open(SessionConfig{Credit: 8})
+			d.sendCost("cheap/first", 60, 1)
+			testkit.Equal(t, "the first packet", len(w.workFor(time.Second)), 1)
+			d.sendCost("costly/1", 60, 1)
+			w.workFor(time.Second)
+			d.sendEach(8, 1, wire.PacketFields{RepoID: "cheap/", Cost: 1})
+			testkit.Equal(t, "packets while the group saves up", len(w.workFor(time.Minute)), 0)
+			change(action)
+			testkit.Equal(t, "packets once the tenant is stopped", len(w.workFor(5*time.Second)), 8)
+			change(repository.ResumeTenant)
+			testkit.Equal(t, "packets beyond the budget", len(w.workFor(50*time.Minute)), 0)
+			testkit.Equal(t, "packets in the next hour", len(w.workFor(20*time.Minute)), 1)
+		})
+	}
+}
+
 func TestTenantLimitOutlastsAChangeOfLeader(t *testing.T) {
 	withTenants(t, tenantLimit("*", repository.ResourcePackets, 5, anHour), func(t *testing.T, d *deliveryHarness) {
 		d.sendEach(40, 1, wire.PacketFields{RepoID: "acme/"})
