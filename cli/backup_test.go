@@ -59,6 +59,18 @@ func TestRestoreForLonger(t *testing.T) {
 	cli(t, "x", append(late, "--addr", e.Addresses.GRPC)...).says(t, exitOK)
 }
 
+func TestSecondRestoreOfABackupContinuesAboveTheFirst(t *testing.T) {
+	startLocalNode(t)
+	cli(t, "x", "send", "--repo", "r").says(t, exitOK)
+	cli(t, "", "backup", "saved").says(t, exitOK)
+	cli(t, "", "restore", "saved", "--data-dir", "first").says(t, exitOK, "--above-sequence")
+	cli(t, "", "restore", "saved", "--data-dir", "second", "--above-sequence", "18446744073709551615").says(t, exitUsage, "is too high")
+	cli(t, "", "restore", "saved", "--data-dir", "second", "--above-sequence", "1099511627777").says(t, exitOK)
+	addr := serveFolder(t, "second", config.HostName()).Addresses.GRPC
+	cli(t, "y", "send", "--repo", "r", "--addr", addr).says(t, exitOK, "2199023255553")
+	cli(t, "", "work", "--group", "g", "--max", "2", "--addr", addr, "--", "cat").says(t, exitOK)
+}
+
 func TestBackupReportsWhatItWrote(t *testing.T) {
 	n := fakenode.Start(t)
 	const head = `ExportGroup head{cluster_id:"\x0a" cluster_name:"c" partitions:1 group:%d}`

@@ -64,6 +64,7 @@ func parseRestore(cmd *command.Invocation) (*restoreCommand, error) {
 	set.DurationVar(&c.Retention, "retention", 0, "the new cluster keeps packets for `DURATION`, and dead letters at least that long (default: as in the old cluster)")
 	set.StringVar(&c.Cluster, "cluster-name", "", "`NAME` of the new cluster (default: that of the old cluster)")
 	set.IntVar(&c.Partitions, "partitions", 0, "the new cluster has `N` partitions: the backup's number, doubled one or more times (default: as in the old cluster)")
+	set.Uint64Var(&c.AboveSequence, "above-sequence", 0, "new sequences are above `N`; if you restored or recovered since this backup, give a sequence of the last such cluster")
 	set.StringVar(&c.from, "from", "", "restore from this `STORE`, a folder or s3://BUCKET/PREFIX; BACKUP is then a name in it (default: the newest complete backup)")
 	c.store = addStoreFlags(set)
 	set.BoolVar(&c.ifEmpty, "if-empty", false, "do nothing if the data folder holds a node already")
@@ -99,6 +100,9 @@ func (c *restoreCommand) validate(set *pflag.FlagSet) error {
 		if _, _, err := net.SplitHostPort(addr); err != nil || strings.Contains(addr, "/") {
 			return command.Usagef("restore: --peers %q: want HOST:PORT, such as 10.0.0.8:7401", addr)
 		}
+	}
+	if c.AboveSequence > backup.MaxAboveSequence {
+		return command.Usagef("restore: --above-sequence %d is too high: give the sequence from a receipt or a delivery", c.AboveSequence)
 	}
 	if set.Changed("partitions") && c.Partitions < 1 {
 		return command.Usagef("restore: --partitions %d: want the backup's number doubled one or more times, or leave it out", c.Partitions)
@@ -172,6 +176,9 @@ func (c *restoreCommand) report(r *backup.Restored, more map[string]any) error {
 		return command.PrintJSON(c.Out, fields)
 	}
 	_, err := fmt.Fprintf(c.Out, "%s holds node %s, the only one of the new cluster %s (%s): start it with --data-dir %s\n", c.DataDir, c.RestoreOptions.Node, r.Name, r.ID, c.DataDir)
+	if c.AboveSequence == 0 {
+		fmt.Fprintln(c.Out, "If a cluster that was restored or recovered after this backup has accepted packets, restore with --above-sequence instead. Otherwise its sequences are used again.")
+	}
 	warnOverdue(c.Err, "restore", "again into another folder", &r.Overdue)
 	if err != nil || len(r.Keys) == 0 {
 		return err

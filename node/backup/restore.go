@@ -31,6 +31,9 @@ import (
 // indexes, so no earlier lease token, sequence or index is used again.
 const Jump = repository.RecoveryIndexGap
 
+// MaxAboveSequence keeps sequences within a signed 64-bit integer, with room for further restores.
+const MaxAboveSequence = 1 << 62
+
 // Restored is the result of Restore.
 type Restored struct {
 	meta.Cluster
@@ -49,7 +52,10 @@ type RestoreOptions struct {
 	Retention time.Duration
 	// Partitions is the new cluster's number of partitions: that of the backup, or one to which it can be doubled. 0 keeps the number.
 	Partitions int
-	Logger     *slog.Logger
+	// AboveSequence is a sequence of a cluster that was restored or recovered after the backup, or 0. New sequences and lease
+	// tokens are above all that this cluster can have issued. It must not exceed MaxAboveSequence.
+	AboveSequence uint64
+	Logger        *slog.Logger
 }
 
 // Restore creates the data folder of a new single-node cluster from the backup in dir. The data folder must be absent or empty. Restore
@@ -226,12 +232,13 @@ func (t *restoreTarget) readMeta(ctx context.Context, f File) (old []meta.Record
 		old = append(old, meta.Record{Key: bytes.Clone(k), Value: bytes.Clone(v)})
 		return nil
 	})
-	return old, restoredPosition(head), err
+	return old, t.restoredPosition(head), err
 }
 
 // restoredPosition returns the index and term at which a restored group continues.
-func restoredPosition(head *waystationv1.GroupHead) storage.LogPosition {
-	return storage.LogPosition{Index: head.GetIndex() + Jump, Term: head.GetTerm() + 1}
+func (t *restoreTarget) restoredPosition(head *waystationv1.GroupHead) storage.LogPosition {
+	jumps := max(head.GetIndex(), t.options.AboveSequence)/Jump + 1
+	return storage.LogPosition{Index: jumps*Jump + head.GetIndex()%Jump, Term: head.GetTerm() + 1}
 }
 
 // restorePartition installs the records of a file, and returns the position at which they continue.
@@ -242,7 +249,7 @@ func (t *restoreTarget) restorePartition(ctx context.Context, f File, old *repos
 		return at, err
 	}
 	head, err := t.forEachRecord(ctx, f, func(head *waystationv1.GroupHead, k, v []byte) error {
-		v, keep := repository.RebaseRecord(k, v, head.GetIndex()+Jump)
+		v, keep := repository.RebaseRecord(k, v, t.restoredPosition(head).Index)
 		if !keep {
 			return nil
 		}
@@ -254,5 +261,5 @@ func (t *restoreTarget) restorePartition(ctx context.Context, f File, old *repos
 	if err != nil {
 		return at, errors.Join(err, stage.Discard())
 	}
-	return restoredPosition(head), t.installRecords(g, stage)
+	return t.restoredPosition(head), t.installRecords(g, stage)
 }
