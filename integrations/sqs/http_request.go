@@ -83,6 +83,8 @@ func (x *httpRequest) Terms() plug.Terms {
 		MaxBytes: maxBodyBytes, Copies: bodyCopies, ExistingGroups: true, NoKey: errNoKey,
 		Insecure: func(err error) error { return awswire.Errorf(awswire.InvalidSecurity, "%v", err) },
 	}
+	action := strings.TrimSuffix(x.r.Header.Get("X-Amz-Target"), "Batch") // the older query protocol has the action in its body
+	t.Settles = action == "AmazonSQS.DeleteMessage" || action == "AmazonSQS.ChangeMessageVisibility"
 	t.Call, t.Try = awswire.TryOf(x.r.Header)
 	if x.signature != nil {
 		t.Signature = x

@@ -40,6 +40,8 @@ type Terms struct {
 	Copies int64
 	// ExistingGroups makes a pull fail if its group does not exist, instead of creating the group.
 	ExistingGroups bool
+	// Settles is true if the request settles or renews packets. Requests that wait for packets cannot keep it out.
+	Settles bool
 	// Call and Try identify a client's repeated request, whose pulls take back the leases of its earlier tries. Both may be zero.
 	Call string
 	Try  int

@@ -34,6 +34,7 @@ type Caller struct {
 	renews     bool    // see RenewsToken
 
 	deadline     time.Time // a call that exceeds a limit may wait until this time; WaitUntil sets it
+	settles      bool      // see Settles
 	share        quota.Share
 	holdsRequest atomic.Bool // the call has a request's slot in the accounts of share
 	heldSince    time.Time   // when the call took that slot

@@ -89,18 +89,28 @@ func (c *Caller) administers() bool {
 	return c.rule.manages() || c.key != nil && c.key.allow&Admin != 0 && (needs == 0 || needs&Monitor != 0)
 }
 
+// Settles marks a call as a settlement or a renewal, if its rule does not say so. It must be called before Enter.
+func (c *Caller) Settles() { c.settles = true }
+
 func (c *Caller) requestSlot() quota.Slot {
-	if c.administers() {
+	switch {
+	case c.administers():
 		return quota.AdminRequest
+	case c.settles || c.rule.usesLease():
+		return quota.SettleRequest
 	}
 	return quota.Request
 }
 
 func (c *Caller) connectionSlot() quota.Slot {
-	if c.administers() {
+	switch c.requestSlot() {
+	case quota.AdminRequest:
 		return quota.AdminConnection
+	case quota.SettleRequest:
+		return quota.SettleConnection
+	default:
+		return quota.Connection
 	}
-	return quota.Connection
 }
 
 // connSlot is the slot that one connection has in an account.
@@ -141,8 +151,10 @@ func (c *Caller) uncounted() (accounts quota.Share) {
 	if c.conn == nil || c.viaProxy() {
 		return accounts
 	}
+	slot := c.connectionSlot()
 	for i, a := range c.share {
-		if a != nil && !c.conn.Holds(connSlot{c.conn, a, c.connectionSlot()}) {
+		counted := c.conn.Holds(connSlot{c.conn, a, slot}) || slot == quota.SettleConnection && c.conn.Holds(connSlot{c.conn, a, quota.Connection})
+		if a != nil && !counted {
 			accounts[i] = a
 		}
 	}

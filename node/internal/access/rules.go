@@ -39,6 +39,9 @@ func (t Traits) Is(other Traits) bool { return t&other != 0 }
 // manages reports whether the call is for administrators or for backups.
 func (r *Rule) manages() bool { return r.Needs == Admin || r.Needs == Read && r.Is(OfCluster) }
 
+// usesLease reports whether the call is about packets that a worker already has, such as a settlement.
+func (r *Rule) usesLease() bool { return r.Needs == Work && !r.Is(Lasts) }
+
 // Rules has the rule for each call. A call without a rule is refused.
 type Rules map[string]*Rule
 

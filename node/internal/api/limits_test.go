@@ -87,6 +87,27 @@ func TestRequestsAreLimited(t *testing.T) {
 	})
 }
 
+func TestSettlementsGetInWhenOtherCallsHaveUsedEverythingUp(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
+		f := newLimitedFixture(t, quota.Limits{Connections: 1, Requests: 1})
+		sender, key := f.key("sender", "publish", quota.Limits{}), f.key("worker", "work", quota.Limits{})
+		first, _ := f.dial()
+		second, _ := f.dial()
+		end, err := limitedStream(sender.ctx, t, first)
+		testkit.NoError(t, err)
+		defer end()
+		for _, c := range []waystationv1.WaystationClient{first, second} {
+			wantAtLimit(t, testkit.ErrorOf(c.Pull(key.ctx, &waystationv1.PullRequest{Group: "g"})), "limit of 1")
+			for _, err := range []error{
+				testkit.ErrorOf(c.Settle(key.ctx, &waystationv1.SettleRequest{})), testkit.ErrorOf(c.Renew(key.ctx, &waystationv1.RenewRequest{})),
+			} {
+				testkit.Equal(t, "the answer to an admitted, empty request", status.Code(err), codes.InvalidArgument)
+			}
+			wantAtLimit(t, limitedPublish(sender.ctx, c), "limit of 1")
+		}
+	})
+}
+
 func TestRefusedSlotCarriesTheLimitAndAComputedDelay(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		f := newLimitedFixture(t, quota.Limits{Packets: 100, Requests: 1})

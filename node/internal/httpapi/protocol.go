@@ -128,6 +128,9 @@ func (x *protocolRequest) admit() error {
 		if err := x.identify(x.terms.Signature); err != nil {
 			return err
 		}
+		if x.terms.Settles {
+			x.caller.Settles()
+		}
 	}
 	if x.caller.Key() == nil {
 		if err := h.origins.checkKeylessChange(r); err != nil {

@@ -30,10 +30,13 @@ const (
 	// the others. Each node counts these alone.
 	AdminConnection
 	AdminRequest
+	// So have settlements and renewals. Otherwise waiting workers could take all slots, and finished work would run again.
+	SettleConnection
+	SettleRequest
 	slotKinds
 )
 
-// minAdminSlots is the least limit on an administrator's connections or requests.
+// minAdminSlots is the least limit on the slots that each node counts alone.
 const minAdminSlots = 16
 
 // Callers that ask several nodes for the last slots at the same moment all withdraw. Each tries again after
@@ -117,7 +120,7 @@ func (a *Account) list() {
 // Slots returns the limit on a kind of slot, or 0.
 func (l *Limits) Slots(s Slot) uint64 {
 	limit := l.Requests
-	if s == Connection || s == AdminConnection {
+	if s.isConnection() {
 		limit = l.Connections
 	}
 	if limit != 0 && !s.shared() {
@@ -128,10 +131,14 @@ func (l *Limits) Slots(s Slot) uint64 {
 
 // Unit returns "connections" or "requests".
 func (s Slot) Unit() string {
-	if s == Connection || s == AdminConnection {
+	if s.isConnection() {
 		return "connections"
 	}
 	return "requests"
+}
+
+func (s Slot) isConnection() bool {
+	return s == Connection || s == AdminConnection || s == SettleConnection
 }
 
 // shared reports whether the nodes count a kind of slot together.
@@ -212,7 +219,7 @@ func (a *Account) noteSlots(s Slot) {
 func (a *Account) Busy() bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	return a.open[Request]+a.open[AdminRequest] > 0
+	return a.open[Request]+a.open[AdminRequest]+a.open[SettleRequest] > 0
 }
 
 // total counts the slots on all nodes. The caller holds a.mu.
