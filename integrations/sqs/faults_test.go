@@ -148,6 +148,59 @@ func TestLaggingNodeSendsToTheNewQueue(t *testing.T) {
 	})
 }
 
+// frozenConn is a node that can no longer catch up once its laggingConn knows a group.
+type frozenConn struct{ *laggingConn }
+
+func (f frozenConn) Invoke(ctx context.Context, method string, request, response any, _ ...grpc.CallOption) error {
+	if resolve, _ := request.(*waystationv1.ResolveGroupRequest); resolve.GetCurrent() && f.known != nil {
+		return errElection
+	}
+	return f.laggingConn.Invoke(ctx, method, request, response)
+}
+
+func TestNodeThatCannotCatchUpAcknowledgesNoSendToADeletedQueue(t *testing.T) {
+	withNode(t, func(c *client) {
+		for _, name := range []string{"jobs", "jobs.fifo"} {
+			url := c.create(name)
+			frozen, _ := c.through(frozenConn{&laggingConn{ClientConn: c.conn}})
+			frozen.send(url, "a1")
+			pass(time.Second)
+			frozen.send(url, "a2")
+			c.receive(url, "a1 a2")
+			c.do("DeleteQueue", args{"QueueUrl": url})
+			c.create(name)
+			frozen.refused("SendMessageBatch", batch(url, "a3"), "ServiceUnavailable", "another node")
+		}
+	})
+}
+
+func TestMessageWhoseMoveHasAnUnknownOutcomeIsNotDelivered(t *testing.T) {
+	withNode(t, func(c *client) {
+		dead := c.create("dead.fifo")
+		url := c.create("jobs.fifo", "RedrivePolicy", redrive("dead.fifo", 1))
+		c.send(url, "a1", "a2")
+		c.receive(url, "a1", "MaxNumberOfMessages", 1, "VisibilityTimeout", 0)
+		until := time.Now().Add(4 * time.Second)
+		stalled := c.losingReceipts(func(*waystationv1.Receipt) bool { return time.Now().Before(until) })
+		stalled.want(stalled.receive(url, "a2", "WaitTimeSeconds", 20)[0], "Attributes/ApproximateReceiveCount", "1")
+		c.receive(dead, "a1")
+	})
+}
+
+func TestDeduplicationIDOfAMovedMessageCanBeUsedAgain(t *testing.T) {
+	withNode(t, func(c *client) {
+		c.create("dead.fifo")
+		url := c.create("jobs.fifo", "RedrivePolicy", redrive("dead.fifo", 1))
+		c.bury(url, "a1")
+		c.do("StartMessageMoveTask", args{"SourceArn": arn("dead.fifo")})
+		moved := c.receive(url, "a1", "WaitTimeSeconds", 20)[0]
+		c.do("DeleteMessage", about(url, moved))
+		pass(6 * time.Minute)
+		c.do("SendMessage", args{"QueueUrl": url, "MessageBody": "a2", "MessageGroupId": "a", "MessageDeduplicationId": moved.at("Attributes/MessageDeduplicationId")})
+		c.receive(url, "a2")
+	})
+}
+
 // laggingConn is a node that learns of a group's changes only when it is asked to catch up.
 type laggingConn struct {
 	*grpc.ClientConn

@@ -67,7 +67,8 @@ func (o *op) move(api waystationv1.WaystationClient, from *queue, list []*waysta
 
 // moveExhausted moves the messages that were received too often to the dead-letter queue, and returns the others. It acts
 // with the node's authority, because the receiver need not have access to that queue. A message that cannot be moved is
-// returned too: it is delivered once more, and the next receive tries again.
+// returned too: it is delivered once more, and the next receive tries again. But if its copy may have been stored, the message
+// is released with the rest of its lease, because it must not be both delivered and moved.
 func (o *op) moveExhausted(q *queue, list []*waystationv1.Delivery) []*waystationv1.Delivery {
 	if !slices.ContainsFunc(list, func(d *waystationv1.Delivery) bool { return d.GetAttempt() > 1 }) {
 		return list
@@ -85,8 +86,25 @@ func (o *op) moveExhausted(q *queue, list []*waystationv1.Delivery) []*waystatio
 	}
 	copies := make([]*publication, len(exhausted))
 	for i, d := range exhausted {
-		copies[i] = &publication{packet: deadLetterOf(d, q, to)}
+		copies[i] = &publication{packet: deadLetterOf(d, q, to), to: to}
 	}
 	left, _ := o.move(o.cfg.Node, q, exhausted, copies)
-	return slices.DeleteFunc(list, func(d *waystationv1.Delivery) bool { return slices.Contains(exhausted, d) && !slices.Contains(left, d) })
+	doubted := map[string]bool{}
+	for i, x := range copies {
+		if x.err != nil && x.inDoubt {
+			doubted[handleOf(exhausted[i]).repo] = true
+		}
+	}
+	var rest, withheld []*waystationv1.Delivery
+	for _, d := range list {
+		switch {
+		case slices.Contains(exhausted, d) && !slices.Contains(left, d):
+		case doubted[handleOf(d).repo]:
+			withheld = append(withheld, d)
+		default:
+			rest = append(rest, d)
+		}
+	}
+	o.release(q, withheld)
+	return rest
 }

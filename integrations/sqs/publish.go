@@ -14,8 +14,10 @@ import (
 // publication is a packet to publish, and its outcome.
 type publication struct {
 	packet  *waystationv1.CodePacket
+	to      *queue
 	receipt *waystationv1.Receipt
 	err     error
+	inDoubt bool // a try may have stored the packet, even if err is set
 }
 
 // purgedMark separates a deduplication id from the name of a purged packet that had this id. SQS forgets the ids of a
@@ -38,6 +40,9 @@ func (o *op) publish(api waystationv1.WaystationClient, list []*publication) {
 		}
 		for i, err := range callEach(o, frame, func(frame []*publication) ([]error, error) { return sendFrame(o.ctx, api, frame) }) {
 			x := frame[i]
+			if err == nil && x.to.mayBeDeleted {
+				err = o.confirmTaken(x)
+			}
 			if x.err = err; err != nil {
 				for _, later := range open {
 					if later.follows(x) {
@@ -50,6 +55,26 @@ func (o *op) publish(api waystationv1.WaystationClient, list []*publication) {
 			}
 		}
 	}
+}
+
+var errStaleQueue = refusalOf(&waystationv1.Error{
+	Code: codeUnavailable, Message: "this node cannot catch up with the cluster, and knows only a deleted queue of that name: send to another node",
+})
+
+// confirmTaken asks a stored packet's partition whether the queue takes it. A node that cannot catch up, for example because its disk
+// is full, may have used the repositories of a deleted queue. Nobody would ever receive such a packet.
+func (o *op) confirmTaken(x *publication) error {
+	repo, err := call(o, o.cfg.Node.GetRepository, &waystationv1.GetRepositoryRequest{RepoId: x.receipt.GetRepoId()})
+	switch {
+	case hasCode(err, codeNotFound): // the packet is already deleted, and its repository is forgotten
+		return nil
+	case err != nil:
+		x.inDoubt = true
+		return err
+	case !slices.ContainsFunc(repo.GetGroups(), func(g *waystationv1.GroupCursor) bool { return g.GetGroup() == x.to.name }):
+		return errStaleQueue
+	}
+	return nil
 }
 
 // purgedName names a purged packet among those that have shared its id.
@@ -70,7 +95,12 @@ func (x *publication) follows(other *publication) bool {
 }
 
 // sendFrame publishes packets together, and stores their receipts.
-func sendFrame(ctx context.Context, api waystationv1.WaystationClient, frame []*publication) ([]error, error) {
+func sendFrame(ctx context.Context, api waystationv1.WaystationClient, frame []*publication) (errs []error, err error) {
+	defer func() {
+		for i, x := range frame {
+			x.inDoubt = x.inDoubt || err != nil || hasCode(errs[i], codeUnknown)
+		}
+	}()
 	request := &waystationv1.PublishStreamRequest{Packets: make([]*waystationv1.CodePacket, len(frame))}
 	for i, x := range frame {
 		request.Packets[i] = x.packet
@@ -84,7 +114,7 @@ func sendFrame(ctx context.Context, api waystationv1.WaystationClient, frame []*
 	if err := stream.Send(request); err != nil && !errors.Is(err, io.EOF) { // after io.EOF, Recv has the reason
 		return nil, err
 	}
-	errs := make([]error, len(frame))
+	errs = make([]error, len(frame))
 	for missing := len(frame); missing > 0; {
 		answer, err := stream.Recv()
 		if err != nil {

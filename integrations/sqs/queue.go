@@ -28,6 +28,8 @@ type queue struct {
 	// gets neither the messages nor the deduplication ids of a deleted queue of its name.
 	prefix   string
 	settings *waystationv1.GroupSettings
+	// mayBeDeleted is true if the node could not catch up with the cluster. See op.confirmTaken.
+	mayBeDeleted bool
 }
 
 // queueOf returns nil if the group is not a queue.
@@ -36,7 +38,7 @@ func queueOf(g *waystationv1.Group) *queue {
 	if s.GetLabels()[labelPrefix+attrCreated] == "" || len(s.GetRepos()) != 1 || !strings.HasPrefix(s.GetRepos()[0], "sqs/"+name+"/") {
 		return nil
 	}
-	return &queue{name, strings.HasSuffix(name, fifoSuffix), strings.TrimSuffix(s.GetRepos()[0], "*"), s}
+	return &queue{name: name, fifo: strings.HasSuffix(name, fifoSuffix), prefix: strings.TrimSuffix(s.GetRepos()[0], "*"), settings: s}
 }
 
 // isWord reports whether a text has the form of a queue's name, or of the id of a batch's entry.
@@ -73,14 +75,18 @@ func (o *op) resolve(api waystationv1.WaystationClient, name string, age freshne
 		return nil, errNoQueue
 	}
 	var answer *waystationv1.ResolveGroupResponse
+	var stale bool
 	err := o.retry(func() (err error) {
-		answer, err = o.resolveOnce(api, name, age == current || time.Now().After(*o.currentUntil.Load()))
+		catchUp := age == current || time.Now().After(*o.currentUntil.Load())
+		stale = !catchUp && o.cutOff.Load()
+		answer, err = o.resolveOnce(api, name, catchUp)
 		return err
 	})
 	if err != nil {
 		return nil, err
 	}
 	if q := queueOf(answer.GetGroup()); q != nil {
+		q.mayBeDeleted = stale
 		return q, nil
 	}
 	return nil, errNoQueue
@@ -95,8 +101,8 @@ func (o *op) resolveOnce(api waystationv1.WaystationClient, name string, catchUp
 		o.currentUntil.Store(new(began.Add(maxCopyAge)))
 		o.cutOff.Store(false)
 	case catchUp && hasCode(err, codeUnavailable) && o.ctx.Err() == nil:
+		o.cutOff.Store(true) // first, because resolve reads it last
 		o.currentUntil.Store(new(time.Now().Add(catchUpPause)))
-		o.cutOff.Store(true)
 	}
 	return answer, err
 }

@@ -189,6 +189,9 @@ func (o *op) systemAttributes(q *queue, d *waystationv1.Delivery) map[string]str
 	if q.fifo {
 		values["SequenceNumber"] = sequenceNumber(d.GetSequence())
 		id, _, _ := strings.Cut(d.GetPacket().GetPacketId(), purgedMark)
+		if d.GetPacket().GetIdWindow().AsDuration() == moveWindow { // a sender who reused a copy's id would be deduplicated for that long
+			id = messageID(d)
+		}
 		values["MessageDeduplicationId"] = cmp.Or(meta[metaID], id) // in a dead-letter queue, SQS shows the MessageId
 	}
 	return values

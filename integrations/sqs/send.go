@@ -55,7 +55,7 @@ func (o *op) sendMessage(m *outgoing) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	x := &publication{packet: p}
+	x := &publication{packet: p, to: q}
 	if o.publish(o.cfg.API, []*publication{x}); x.err != nil {
 		return nil, x.err
 	}
@@ -85,7 +85,7 @@ func (o *op) sendMessageBatch(in *sendBatchRequest) (any, error) {
 	for i := range list {
 		// The entries' times differ by a nanosecond, so that a receive can list them in their order.
 		p, err := o.packetOf(q, &in.Entries[i], now.Add(time.Duration(i)), "cannot be validated")
-		list[i] = &publication{packet: p, err: err}
+		list[i] = &publication{packet: p, to: q, err: err}
 	}
 	o.publish(o.cfg.API, list)
 	out, errs := &sendBatchAnswer{}, make([]error, len(list))

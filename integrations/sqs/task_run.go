@@ -135,7 +135,7 @@ func (r *taskRun) moveAll(o *op, list []*waystationv1.Delivery) error {
 				return err
 			}
 		}
-		copies[i] = &publication{packet: copyOf(d, r.source, destinations[name])}
+		copies[i] = &publication{packet: copyOf(d, r.source, destinations[name]), to: destinations[name]}
 	}
 	left, err := o.move(o.cfg.API, r.source, list, copies)
 	r.Moved += int64(len(list) - len(left))
