@@ -36,13 +36,16 @@ type borrower struct {
 	wakeup  chan struct{}
 	inForce atomic.Bool // true if the group had a limit or a hold at the last check
 
-	reportedAt, changedAt time.Duration // of the last report, and of the last one that differed; only the borrower's goroutine uses them
+	// Only the borrower's goroutine uses these times.
+	reportedAt, changedAt time.Duration // of the last report, and of the last one that differed
+	surveyedAt            time.Duration // see tenantLacksRoom
 
 	mu        sync.Mutex // may be locked inside Partition.View, or while pl.mu is held
 	core      *lease.Borrower
 	reporter  lease.Reporter
 	waitSince time.Duration // the time at which the waiting lane began to wait for share
 	held      bool          // true during a group hold; the borrower then requests no share, and the home sends no verdict
+	unfit     string        // a lane that has stopped waiting because its tenant is at a limit, until a session picks it
 	running   bool
 	woken     bool            // true if the wake method has been called since the current step began
 	mustCall  bool            // true if the home may not know the loan's current state
@@ -230,7 +233,7 @@ func (pl *partitionLeader) await(ctx context.Context, add func(*repository.Entry
 }
 
 // recheckWaiting rereads the first packet of the lane that a limit delays, and updates the lane's cost. The lane stops waiting if that
-// packet is gone or costs more than the whole budget, or if its tenant is paused or held.
+// packet is gone or costs more than the whole budget, or if its tenant cannot have it.
 func (b *borrower) recheckWaiting(justChosen bool) {
 	b.mu.Lock()
 	repo, inTurn := b.core.Waiting().Repo, b.core.Waiting().InTurn
@@ -239,10 +242,14 @@ func (b *borrower) recheckWaiting(justChosen bool) {
 		return
 	}
 	head, err := b.pl.readHead(b.group, repo, inTurn)
+	unfit := err == nil && b.tenantLacksRoom(&head)
 	b.mu.Lock()
 	defer b.mu.Unlock()
+	if unfit {
+		b.unfit = repo
+	}
 	switch {
-	case err == nil && head.seq != 0 && !head.overBudget && !head.stopped:
+	case err == nil && head.seq != 0 && !head.overBudget && !head.stopped && b.unfit != repo:
 		b.core.SetCost(repo, max(head.cost, 1))
 	case justChosen:
 		b.core.Pass(repo)

@@ -29,7 +29,8 @@ type laneHead struct {
 	seq        repository.Seq // 0 if the lane has no packet to grant
 	cost       uint32         // 0 if the group has no budget
 	overBudget bool           // true if the packet exceeds the budget; it becomes a dead letter and needs no share
-	stopped    bool           // true if the tenant is paused or held; the tenant gate parks the lane, so it needs no share either
+	tenant     string         // set only if the group has a budget
+	stopped    bool           // true if the tenant cannot have the packet; the tenant gate parks the lane, so it needs no share either
 }
 
 // readHead returns the lane's next packet, and may read from the disk. An unreadable packet gets a cost of 1, so that
@@ -43,12 +44,12 @@ func (pl *partitionLeader) readHead(id repository.GroupID, repo string, inTurn b
 			if err != nil {
 				return err
 			}
-			tenant := c.TenantOf(repo, info.Tenant)
-			restraint, err := m.TenantRestraint(id, tenant)
+			head.tenant = c.TenantOf(repo, info.Tenant)
+			restraint, err := m.TenantRestraint(id, head.tenant)
 			if err != nil {
 				return err
 			}
-			budget, head.stopped = c.MaxCost(tenant), restraint.Stops(pl.service.cfg.NowMs())
+			budget, head.stopped = c.MaxCost(head.tenant), restraint.Stops(pl.service.cfg.NowMs())
 		}
 		next, err := m.NextToGrant(id, nocopy.Bytes(repo), inTurn, pl.service.cfg.NowMs())
 		head.seq, ref = next.Seq, next.Ref
@@ -87,7 +88,7 @@ func (op *grantOp) releaseLimits() {
 // must put back l and the lanes that were picked after l. The parameter `later` is the number of those lanes.
 func (pl *partitionLeader) admit(w *readyWindow, l *lease.ReadyLane, want, later int, inTurn bool) (n int, x admission, err error) {
 	if w.g.cfg.Load().Counts(repository.ResourceCost) {
-		if x.head, err = pl.readHead(w.g.id, l.Repo, inTurn); err != nil || x.head.overBudget || x.head.stopped {
+		if x.head, err = pl.readHead(w.g.id, l.Repo, inTurn); err != nil || x.head.overBudget || x.head.stopped || w.borrower.Load().takeUnfit(l.Repo) {
 			return 1, x, err
 		}
 	}

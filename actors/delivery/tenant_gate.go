@@ -55,7 +55,8 @@ type tenantClaim struct {
 	check    lease.Deadline[*tenantClaim]
 	verdict  lease.TenantVerdict
 	judgedAt time.Duration
-	unknown  bool // a partition did not answer in the last round
+	repickAt time.Duration // from then on, a claim that is too costly picks a lane again, because its packet may be gone
+	unknown  bool          // a partition did not answer in the last round
 	// An unparked claim only remembers `since`. Others do not count it, because its lane may wait long for a worker or
 	// for the group's limits.
 	unparked bool
@@ -109,6 +110,7 @@ func (t *tenantGate) raisePriority(tenant string, w *readyWindow, priority repos
 		return
 	}
 	if c.priority = priority; c.verdict.TooCostly && !c.unparked { // that lane may be cheaper
+		c.repickAt = 0
 		t.checks.Set(&c.check, t.g.service.mono()+minClaimPoll)
 		cadence.Wake(t.wakeup)
 	}
@@ -254,7 +256,7 @@ func (t *tenantGate) endRound(due []*tenantClaim, verdicts map[*tenantClaim]leas
 	var fitting []*tenantClaim
 	for _, c := range due {
 		switch v, op := verdicts[c], c.op; {
-		case op == nil && (v.Fits || v.TooCostly):
+		case op == nil && (v.Fits || v.TooCostly && t.isRepickDue(c)):
 			fitting = append(fitting, c)
 		case op == nil:
 			t.wait(c, v, verdicts == nil)
@@ -271,6 +273,12 @@ func (t *tenantGate) endRound(due []*tenantClaim, verdicts map[*tenantClaim]leas
 	for _, c := range fitting { // last, because a refused grant would park the tenant again, and no claim would be left to end that
 		t.unpark(c, verdicts[c])
 	}
+}
+
+func (t *tenantGate) isRepickDue(c *tenantClaim) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.g.service.mono() >= c.repickAt
 }
 
 // wait makes a claim wait for its next check. A grant's claim becomes its partition's waiting claim. If there is one
@@ -290,6 +298,12 @@ func (t *tenantGate) wait(c *tenantClaim, v lease.TenantVerdict, unknown bool) {
 	default:
 		return
 	}
+	if now >= waiting.repickAt {
+		waiting.repickAt = now + min(max((now-waiting.since)/8, time.Second), maxClaimSleep)
+	}
+	if v.TooCostly {
+		v.Wait = min(v.Wait, waiting.repickAt-now)
+	}
 	delay := checkDelay(v, now-waiting.since)
 	if t.changed { // the verdict may be outdated, and recheckAll has missed the claim
 		delay = 0
@@ -302,9 +316,6 @@ func (t *tenantGate) wait(c *tenantClaim, v lease.TenantVerdict, unknown bool) {
 func checkDelay(v lease.TenantVerdict, waited time.Duration) time.Duration {
 	poll := min(max(waited/32, minClaimPoll), maxClaimPoll)
 	poll += rand.N(poll / 4) // separates two nodes whose claims have refused each other
-	if v.TooCostly {         // the check picks a lane again, because the costly packet may be gone
-		v.Wait = min(v.Wait, max(waited/8, time.Second))
-	}
 	return min(max(poll, v.Wait), maxClaimSleep)
 }
 

@@ -133,6 +133,36 @@ func TestGroupDoesNotSaveUpForAStoppedTenant(t *testing.T) {
 	}
 }
 
+func TestGroupDoesNotSaveUpForATenantAtItsOwnLimit(t *testing.T) {
+	withTenants(t, tenantLimit("costly", repository.ResourcePackets, 1, 2*anHour), func(t *testing.T, d *deliveryHarness) {
+		d.update(func(c *repository.GroupConfig) { c.Budget, c.BudgetPeriodMs = 100, 3_600_000 })
+		w := d.open(SessionConfig{Credit: 8})
+		d.sendCost("costly/1", 1, 1)
+		d.sendCost("cheap/first", 60, 1)
+		testkit.Equal(t, "the first packets", len(w.workFor(5*time.Second)), 2)
+		d.sendCost("costly/2", 60, 1)
+		w.workFor(100 * time.Millisecond)
+		d.sendEach(8, 1, wire.PacketFields{RepoID: "cheap/", Cost: 1})
+		testkit.Equal(t, "the other tenant's packets", len(w.workFor(5*time.Second)), 8)
+		testkit.Equal(t, "packets within the tenant's window", len(w.workFor(115*time.Minute)), 0)
+		testkit.Equal(t, "packets after it", len(w.workFor(15*time.Minute)), 1)
+	})
+}
+
+func TestCostlyPacketBlocksNoHigherPriorityWhileItsTenantHasALease(t *testing.T) {
+	withTenants(t, tenantLimit("*", repository.ResourceCost, 100, anHour), func(t *testing.T, d *deliveryHarness) {
+		running := d.open(SessionConfig{Credit: 1})
+		d.sendCost("acme/running", 60, 1)
+		actorstest.Pass(time.Second)
+		testkit.Equal(t, "the open lease", len(running.atOnce()), 1)
+		w := d.open(SessionConfig{Credit: 8})
+		d.sendEach(1, 1, wire.PacketFields{RepoID: "acme/low", Cost: 60, Priority: lowEnum})
+		w.workFor(time.Second)
+		d.sendEach(16, 1, wire.PacketFields{RepoID: "acme/high", Cost: 1, Priority: highEnum})
+		testkit.Equal(t, "packets of high priority", len(w.workFor(5*time.Second)), 16)
+	})
+}
+
 func TestTenantLimitOutlastsAChangeOfLeader(t *testing.T) {
 	withTenants(t, tenantLimit("*", repository.ResourcePackets, 5, anHour), func(t *testing.T, d *deliveryHarness) {
 		d.sendEach(40, 1, wire.PacketFields{RepoID: "acme/"})

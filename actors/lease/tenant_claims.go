@@ -95,12 +95,12 @@ func judge(limits *repository.LimitSet, use *repository.Use, need, ahead *setAmo
 		if limit.Most == 0 || use.Used[r]+ahead[r]+need[r] <= limit.Most {
 			continue
 		}
-		wait := time.Duration(0)
-		if use.Used[r]+need[r] > limit.Most && use.Used[repository.ResourceSlots] == 0 { // without a lease there is no refund
+		wait, exceeds := time.Duration(0), use.Used[r]+need[r] > limit.Most
+		if exceeds && use.Used[repository.ResourceSlots] == 0 { // without a lease there is no refund
 			wait = time.Duration(use.FreesInMs[r]) * time.Millisecond
 		}
 		if v.Fits || wait > v.Wait {
-			v = TenantVerdict{Lacks: repository.Resource(r), Wait: wait, TooCostly: wait > 0 && use.Used[r] < limit.Most}
+			v = TenantVerdict{Lacks: repository.Resource(r), Wait: wait, TooCostly: exceeds && use.Used[r] < limit.Most}
 		}
 	}
 	return v
