@@ -8,6 +8,23 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
+func TestHoldOfTheUnnamedTenantCanBeEnded(t *testing.T) {
+	node := connectTo(t, startNode(t).Addresses.GRPC)
+	mustRun(t, "", "group", "create", "g", "--fair-by", "meta:customer")
+	mustRun(t, "x", "send", "--repo", "first")
+	pull := &waystationv1.PullRequest{Group: "g", Max: 1, WaitMs: 30_000}
+	d := testkit.Must(node.Pull(t.Context(), pull)).GetDeliveries()[0]
+	testkit.Must(node.Settle(t.Context(), &waystationv1.SettleRequest{Group: "g", Settlements: []*waystationv1.Settlement{{
+		RepoId: "first", Sequence: 1, LeaseToken: d.GetLeaseToken(), Outcome: waystationv1.Outcome_RETRY, HoldTenant: true, Uncharged: true, RetryAfterMs: 3_600_000,
+	}}}))
+	mustRun(t, "x", "send", "--repo", "second")
+	wantOutput(t, "tenant list --group g", exitOK, `\(none\) .*tenant_held`)
+	wantOutput(t, "tenant resume (none) --group g", exitOK, `^resumed`)
+	if len(testkit.Must(node.Pull(t.Context(), pull)).GetDeliveries()) != 1 {
+		t.Error("the tenant is still held")
+	}
+}
+
 func TestTenantIsShownPausedResetAndPurged(t *testing.T) {
 	node := connectTo(t, startNode(t).Addresses.GRPC)
 	notice := cli(t, "", "group", "create", "g", "--fair-by", "owner", "--tenant-rate-limit", "5/h", "--tenant-max-in-flight", "acme=0").err

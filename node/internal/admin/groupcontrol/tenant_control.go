@@ -1,8 +1,10 @@
 package groupcontrol
 
 import (
+	"cmp"
 	"context"
 	"slices"
+	"strings"
 
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
@@ -65,9 +67,32 @@ func (c *Control) changeTenantLocally(ctx context.Context, q *peerv1.ChangeTenan
 	case x.Action == recheckOnly:
 		c.cfg.RecheckTenants(x.Group)
 	default:
-		err = propose(ctx, p, func(e *repository.EntryBuilder) { e.AddTenantChange(x) })
+		err = proposeTenantChange(ctx, p, x)
 	}
 	return &peerv1.ChangeTenantResponse{}, err
+}
+
+// proposeTenantChange also resumes or resets the tenants that are only shown under the given name, because their stored names are
+// not UTF-8. These are the tenant of the repositories that name none, and names that were cut within a character.
+func proposeTenantChange(ctx context.Context, p Partition, x *repository.TenantChange) (err error) {
+	var others []string
+	if x.Action != repository.PauseTenant {
+		err = p.View(func(m *repository.View) (err error) {
+			others, err = m.TalliedTenants(x.Group, maxReposRead)
+			return err
+		})
+	}
+	if err != nil {
+		return err
+	}
+	others = slices.DeleteFunc(others, func(name string) bool {
+		return name == x.Tenant || cmp.Or(strings.ToValidUTF8(name, ""), "(none)") != x.Tenant
+	})
+	return propose(ctx, p, func(e *repository.EntryBuilder) {
+		for _, name := range append(others, x.Tenant) {
+			e.AddTenantChange(&repository.TenantChange{Group: x.Group, Tenant: name, Action: x.Action})
+		}
+	})
 }
 
 // withTenants returns a partition that this node leads, if Apply would obey a command about the group's tenants there.
