@@ -67,7 +67,11 @@ func (a *Admin) deleteUnusedGroups(ctx context.Context) {
 
 // unusedGroups returns the groups that every node reports as idle for at least limit. A node that
 // does not answer, or whose build does not report idle groups, may have workers for any group.
+// So may a removed node have had, until its removal.
 func unusedGroups(v *meta.View, responses map[identity.NodeID]*peerv1.WorkersResponse, limit time.Duration) (list []meta.ConsumerGroup) {
+	if slices.ContainsFunc(v.NodesIn(meta.NodeRemoved), func(n meta.Node) bool { return time.Since(time.UnixMilli(n.ChangedMs)) < limit }) {
+		return nil
+	}
 	idle, members := map[uint32]int{}, v.Members()
 	for _, n := range members {
 		for _, g := range responses[n.ID].GetIdle() {

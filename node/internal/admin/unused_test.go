@@ -33,5 +33,10 @@ func TestUnused(t *testing.T) {
 		if got := unusedGroups(v, c.answers, time.Hour); len(got) != c.want || c.want == 1 && got[0].Name != "idle" {
 			t.Errorf("%s: %v", name, got)
 		}
+		justRemoved := *v
+		justRemoved.Nodes = []meta.Node{v.Nodes[0], {ID: gone, State: meta.NodeRemoved, ChangedMs: time.Now().UnixMilli()}, v.Nodes[2]}
+		if got := unusedGroups(&justRemoved, c.answers, time.Hour); len(got) != 0 {
+			t.Errorf("%s, and a node was just removed: %v", name, got)
+		}
 	}
 }
