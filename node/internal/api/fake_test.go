@@ -94,6 +94,10 @@ func (d *fakeDelivery) Result(ctx context.Context, q query.ResultQuery) (*waysta
 }
 
 // LogTimeMs differs from the wall clock, as after a clock jump.
+func (d *fakeDelivery) Settle(_ context.Context, _ string, list []delivery.Settlement) ([]delivery.SettleReply, error) {
+	return make([]delivery.SettleReply, len(list)), nil
+}
+
 func (d *fakeDelivery) LogTimeMs() int64 { return accepted + d.passed }
 
 // RedriveOrDiscard simulates five dead letters, and handles at most two per call.

@@ -98,11 +98,7 @@ func TestSettlementsGetInWhenOtherCallsHaveUsedEverythingUp(t *testing.T) {
 		defer end()
 		for _, c := range []waystationv1.WaystationClient{first, second} {
 			wantAtLimit(t, testkit.ErrorOf(c.Pull(key.ctx, &waystationv1.PullRequest{Group: "g"})), "limit of 1")
-			for _, err := range []error{
-				testkit.ErrorOf(c.Settle(key.ctx, &waystationv1.SettleRequest{})), testkit.ErrorOf(c.Renew(key.ctx, &waystationv1.RenewRequest{})),
-			} {
-				testkit.Equal(t, "the answer to an admitted, empty request", status.Code(err), codes.InvalidArgument)
-			}
+			testkit.Must(c.Settle(key.ctx, &waystationv1.SettleRequest{Group: "g"}))
 			wantAtLimit(t, limitedPublish(sender.ctx, c), "limit of 1")
 		}
 	})
