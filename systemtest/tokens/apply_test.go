@@ -98,8 +98,13 @@ func TestChangedSecretRotatesAndNeverComesBack(t *testing.T) {
 	x.root("key create k --allow publish --namespace %s", x.name)
 	for _, leaked := range []string{fresh, third} {
 		has(t, apply(leaked, ""), "was revoked", "exit 2")
+		has(t, x.applyKeys("other: {allow: publish, secret_env: S}", "S="+leaked), "belongs to another key", "exit 2")
 		has(t, x.publish(leaked, "r"), "401")
 	}
+	declared := x.generate().Secret
+	has(t, apply(declared, ""), "exit 0")
+	x.root("key rotate k --namespace %s", x.name)
+	has(t, apply(declared, ""), "or rotated", "exit 2")
 }
 
 func TestStreamsMoveToTheNewKeyInTheirFileWhenTheOldOneIsRevoked(t *testing.T) {

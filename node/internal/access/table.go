@@ -269,7 +269,7 @@ func (t *table) whyEnded(id lifeID, now time.Time) *refuse.Refusal {
 	return errReplaced
 }
 
-// isVoid reports whether a hash is that of an earlier key of --admin-key-file.
+// isVoid reports whether a hash is that of one of a key's former secrets.
 func isVoid(stored *peerv1.StoredKey, hash apikey.Hash) bool {
 	return slices.ContainsFunc(stored.GetFormer(), func(h []byte) bool { return bytes.Equal(h, hash[:]) })
 }
@@ -282,6 +282,9 @@ func (g *Gate) SecretTaken(hash apikey.Hash, signer *peerv1.StoredSigner, own Ke
 		return true
 	}
 	for _, k := range t.byID {
+		if k.ID != own && isVoid(k.Stored, hash) {
+			return true
+		}
 		for _, other := range []*peerv1.StoredSigner{k.Stored.GetSigner(), k.Stored.GetPreviousSigner()} {
 			if k.ID != own && signer != nil && bytes.Equal(other.GetIdHash(), signer.GetIdHash()) {
 				return true

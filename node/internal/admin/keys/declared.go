@@ -173,7 +173,7 @@ func (s *Service) checkNewSecret(old *access.Key, want *peerv1.StoredKey, now ti
 	}
 	switch {
 	case slices.ContainsFunc(void, func(hash []byte) bool { return bytes.Equal(hash, fingerprint(want, want.GetSecret())) }):
-		return refuse.Invalid("secret", "was revoked, or was replaced and its overlap has ended: give the key a new secret, or remove its declaration")
+		return refuse.Invalid("secret", "was revoked or rotated, or was replaced and its overlap has ended: give the key a new secret, or remove its declaration")
 	case old.State(now) == access.StateExpired:
 		return refuse.Invalid("secret", "cannot change, because the key has expired: first extend it with `key set --expires`, or revoke it")
 	case want.GetSigner() != nil && was.GetRevokedMs() == 0 && bytes.Equal(was.GetSigner().GetIdHash(), want.GetSigner().GetIdHash()):
@@ -188,8 +188,9 @@ func (s *Service) checkNewSecret(old *access.Key, want *peerv1.StoredKey, now ti
 func formerWith(k *peerv1.StoredKey, secrets ...[]byte) [][]byte {
 	list := slices.Clone(k.GetFormer())
 	for _, secret := range secrets {
-		if len(secret) > 0 {
-			list = append(list, fingerprint(k, secret))
+		hash := fingerprint(k, secret)
+		if len(secret) > 0 && !slices.ContainsFunc(list, func(x []byte) bool { return bytes.Equal(x, hash) }) {
+			list = append(list, hash)
 		}
 	}
 	return list[max(len(list)-maxFormerSecrets, 0):]

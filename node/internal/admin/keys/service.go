@@ -120,7 +120,7 @@ func (s *Service) RotateKey(ctx context.Context, q *waystationv1.RotateKeyReques
 		if old.State(time.Now()) == access.StateExpired { // a new expiry must not revive the old secret
 			overlap = 0
 		}
-		next.Former = formerWith(next, next.GetPrevious())
+		next.Former = allSecrets(next) // a declaration that still has the old secret must not undo the rotation
 		next.Previous, next.PreviousUntilMs = next.GetSecret(), time.Now().Add(overlap).UnixMilli()
 		if secret, err = setSecret(s.webhooks, next, q.GetWebhookSecret()); err != nil {
 			return nil, err
