@@ -60,7 +60,7 @@ func newConsumerGroup(d *Service, cfg repository.GroupConfig) *consumerGroup {
 		service: d, id: cfg.ID, sessions: map[string]*session{}, tries: sessionsByTry{},
 	}
 	g.limiter.g = g
-	g.gate = tenantGate{g: g, wakeup: make(chan struct{}, 1), claims: map[string][]*tenantClaim{}}
+	g.gate = tenantGate{g: g, wakeup: make(chan struct{}, 1), claims: map[string][]*tenantClaim{}, passed: refusalTimes{}}
 	g.variants = &variantRouter{g: g, presence: map[string]*variantPresence{}, matched: map[string]struct{}{}}
 	g.setConfig(&cfg)
 	return g

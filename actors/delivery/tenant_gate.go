@@ -33,42 +33,11 @@ type tenantGate struct {
 
 	mu      sync.Mutex // taken last: a caller may hold a leader's lock
 	claims  map[string][]*tenantClaim
+	passed  refusalTimes
 	fresh   []*tenantClaim // the grants for the next round
 	checks  lease.Deadlines[*tenantClaim]
 	running bool
 	changed bool // recheckAll was called during the current round
-}
-
-// tenantClaim is the claim of a grant, or of a partition that waits for the tenant's limits.
-type tenantClaim struct {
-	tenant    string
-	leader    *partitionLeader
-	w         *readyWindow
-	since     time.Duration // when the partition began to wait
-	priority  repository.Priority
-	promoted  bool
-	cost      uint64
-	op        *grantOp // nil for a waiting claim
-	announced bool     // other nodes must count the grant
-
-	// These fields are for a waiting claim.
-	check    lease.Deadline[*tenantClaim]
-	verdict  lease.TenantVerdict
-	judgedAt time.Duration
-	repickAt time.Duration // from then on, a claim that is too costly picks a lane again, because its packet may be gone
-	unknown  bool          // a partition did not answer in the last round
-	// An unparked claim only remembers `since`. Others do not count it, because its lane may wait long for a worker or
-	// for the group's limits.
-	unparked bool
-}
-
-// at returns the claim for lease.JudgeClaims. The caller holds the gate's lock.
-func (c *tenantClaim) at(now time.Duration) lease.TenantClaim {
-	x := lease.TenantClaim{Urgency: lease.UrgencyAfter(max(now-c.since, 0), c.priority), Priority: c.priority, Cost: c.cost}
-	if c.promoted {
-		x.Urgency = lease.Promoted
-	}
-	return x
 }
 
 const (
@@ -87,11 +56,12 @@ func (t *tenantGate) submit(op *grantOp) {
 		priority: op.lane.Priority, promoted: op.lane.IsPromoted(), cost: uint64(max(op.cmd.Cost, 1)),
 	}
 	t.mu.Lock()
+	op.claim, t.fresh, t.claims[c.tenant] = c, append(t.fresh, c), append(t.claims[c.tenant], c)
 	if waiting := t.waitingClaim(c.tenant, c.w); waiting != nil && waiting.unparked {
 		c.since = waiting.since
 		t.remove(waiting)
 	}
-	op.claim, t.fresh, t.claims[c.tenant] = c, append(t.fresh, c), append(t.claims[c.tenant], c)
+	t.passed.take(c)
 	start := !t.running
 	t.running = true
 	t.mu.Unlock()
@@ -130,6 +100,7 @@ func (t *tenantGate) remove(c *tenantClaim) {
 	t.checks.Remove(&c.check)
 	if t.claims[c.tenant] = slices.DeleteFunc(t.claims[c.tenant], func(x *tenantClaim) bool { return x == c }); len(t.claims[c.tenant]) == 0 {
 		delete(t.claims, c.tenant)
+		delete(t.passed, c.tenant)
 	}
 }
 
@@ -287,6 +258,9 @@ func (t *tenantGate) wait(c *tenantClaim, v lease.TenantVerdict, unknown bool) {
 	now := t.g.service.mono()
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	if c.op != nil {
+		t.passed.record(c, now)
+	}
 	waiting := t.waitingClaim(c.tenant, c.w)
 	switch {
 	case waiting == nil:
@@ -356,13 +330,20 @@ func (op *grantOp) refuseForTenant() {
 
 func (pl *partitionLeader) unparkTenant(w *readyWindow, tenant string) {
 	pl.mu.Lock()
-	if w.Unpark(tenant); w.g.variants.route.Load() != nil {
-		for _, l := range w.LanesOf(tenant) {
+	w.Unpark(tenant)
+	var waiting [repository.Priorities]bool
+	for _, l := range w.LanesOf(tenant) {
+		if waiting[l.Priority] = true; w.g.variants.route.Load() != nil {
 			w.routeToVariant(l.Repo, l.Tenant, l.Priority)
 		}
 	}
 	grown, blocked := w.updateCounts(), w.blocked
 	pl.mu.Unlock()
+	for priority, waits := range waiting {
+		if waits { // parked lanes do not count as ready, so their priority would lose its place in the rotation
+			w.g.keepTurn(repository.Priority(priority))
+		}
+	}
 	if blocked { // the home must learn that the tenant waits again
 		w.borrower.Load().wake()
 	}

@@ -245,6 +245,25 @@ func TestPrioritiesShareATenantsLimit(t *testing.T) {
 	})
 }
 
+func TestTenantsLowerPriorityGetsItsTurnInThePartitionOfAHigherOne(t *testing.T) {
+	for _, credit := range []uint32{1, 4, 16} {
+		for _, busy := range []int{1, 3, 8} {
+			withTenants(t, tenantLimit("*", repository.ResourcePackets, 1, 0), func(t *testing.T, d *deliveryHarness) {
+				repos := slices.DeleteFunc(numbered(200), func(n string) bool { return d.partition("acme/"+n) != d.partition("acme/normal") })
+				for _, n := range repos[:busy] {
+					d.publish(slices.Repeat([][]byte{actorstest.Packet(wire.PacketFields{RepoID: "acme/" + n, Priority: highEnum})}, 40)...)
+				}
+				w := d.open(SessionConfig{Credit: credit})
+				w.workFor(3 * time.Second)
+				d.send("acme/normal", 1)
+				if at := slices.IndexFunc(w.workFor(15*time.Second), func(x timedDelivery) bool { return x.Repo == "acme/normal" }); at < 0 {
+					t.Errorf("credit %d, %d repositories of high priority: the normal packet got no turn", credit, busy)
+				}
+			})
+		}
+	}
+}
+
 func TestCostlyPacketDoesNotBlockItsTenantsHigherPriorities(t *testing.T) {
 	withTenants(t, tenantLimit("*", repository.ResourceCost, 100, anHour), func(t *testing.T, d *deliveryHarness) {
 		w := d.open(SessionConfig{Credit: 1})
