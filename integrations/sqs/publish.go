@@ -64,14 +64,14 @@ var errStaleQueue = refusalOf(&waystationv1.Error{
 // confirmTaken asks a stored packet's partition whether the queue takes it. A node that cannot catch up, for example because its disk
 // is full, may have used the repositories of a deleted queue. Nobody would ever receive such a packet.
 func (o *op) confirmTaken(x *publication) error {
-	repo, err := call(o, o.cfg.Node.GetRepository, &waystationv1.GetRepositoryRequest{RepoId: x.receipt.GetRepoId()})
-	switch {
-	case hasCode(err, codeNotFound): // the packet is already deleted, and its repository is forgotten
+	repo, err := call(o, o.cfg.Node.GetRepository, &waystationv1.GetRepositoryRequest{RepoId: x.receipt.GetRepoId(), Group: x.to.name})
+	switch notFound := hasCode(err, codeNotFound); {
+	case notFound && detailOf(err).GetField() == "repo_id": // the packet is already deleted, and its repository is forgotten
 		return nil
-	case err != nil:
+	case err != nil && !notFound:
 		x.inDoubt = true
 		return err
-	case !slices.ContainsFunc(repo.GetGroups(), func(g *waystationv1.GroupCursor) bool { return g.GetGroup() == x.to.name }):
+	case len(repo.GetGroups()) == 0:
 		return errStaleQueue
 	}
 	return nil
