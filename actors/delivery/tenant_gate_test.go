@@ -109,7 +109,7 @@ func TestTenantBudgetCountsTheReportedCost(t *testing.T) {
 func TestGroupDoesNotSaveUpForAStoppedTenant(t *testing.T) {
 	for _, action := range []repository.TenantAction{repository.PauseTenant, repository.CopyHold} {
 		withTenants(t, byOwner, func(t *testing.T, d *deliveryHarness) {
-			d.update(func(c *repository.GroupConfig) { c.Budget, c.BudgetPeriodMs = 100, 3_600_000 })
+			d.update(func(c *repository.GroupConfig) { c.Budget, c.BudgetPeriodMs = 100, 120_000 })
 			change := func(action repository.TenantAction) {
 				c, _ := d.groups.Group("g")
 				now := time.Now()
@@ -123,19 +123,19 @@ func TestGroupDoesNotSaveUpForAStoppedTenant(t *testing.T) {
 			d.sendCost("costly/1", 60, 1)
 			w.workFor(time.Second)
 			d.sendEach(8, 1, wire.PacketFields{RepoID: "cheap/", Cost: 1})
-			testkit.Equal(t, "packets while the group saves up", len(w.workFor(time.Minute)), 0)
+			testkit.Equal(t, "packets while the group saves up", len(w.workFor(20*time.Second)), 0)
 			change(action)
 			testkit.Equal(t, "packets once the tenant is stopped", len(w.workFor(5*time.Second)), 8)
 			change(repository.ResumeTenant)
-			testkit.Equal(t, "packets beyond the budget", len(w.workFor(50*time.Minute)), 0)
-			testkit.Equal(t, "packets in the next hour", len(w.workFor(20*time.Minute)), 1)
+			testkit.Equal(t, "packets beyond the budget", len(w.workFor(80*time.Second)), 0)
+			testkit.Equal(t, "packets in the next window", len(w.workFor(time.Minute)), 1)
 		})
 	}
 }
 
 func TestGroupDoesNotSaveUpForATenantAtItsOwnLimit(t *testing.T) {
-	withTenants(t, tenantLimit("costly", repository.ResourcePackets, 1, 2*anHour), func(t *testing.T, d *deliveryHarness) {
-		d.update(func(c *repository.GroupConfig) { c.Budget, c.BudgetPeriodMs = 100, 3_600_000 })
+	withTenants(t, tenantLimit("costly", repository.ResourcePackets, 1, 240_000), func(t *testing.T, d *deliveryHarness) {
+		d.update(func(c *repository.GroupConfig) { c.Budget, c.BudgetPeriodMs = 100, 120_000 })
 		w := d.open(SessionConfig{Credit: 8})
 		d.sendCost("costly/1", 1, 1)
 		d.sendCost("cheap/first", 60, 1)
@@ -144,8 +144,8 @@ func TestGroupDoesNotSaveUpForATenantAtItsOwnLimit(t *testing.T) {
 		w.workFor(100 * time.Millisecond)
 		d.sendEach(8, 1, wire.PacketFields{RepoID: "cheap/", Cost: 1})
 		testkit.Equal(t, "the other tenant's packets", len(w.workFor(5*time.Second)), 8)
-		testkit.Equal(t, "packets within the tenant's window", len(w.workFor(115*time.Minute)), 0)
-		testkit.Equal(t, "packets after it", len(w.workFor(15*time.Minute)), 1)
+		testkit.Equal(t, "packets within the tenant's window", len(w.workFor(220*time.Second)), 0)
+		testkit.Equal(t, "packets after it", len(w.workFor(time.Minute)), 1)
 	})
 }
 
