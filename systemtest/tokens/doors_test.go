@@ -67,6 +67,7 @@ func TestBadTokensAreRefusedAtEachDoorWithTheirCause(t *testing.T) {
 		"changed claims":      {other[0] + "." + good[1] + "." + other[2], "signature is wrong"},
 		"expired":             {x.issuer.Token(-time.Second, ops("sub", "ada")), "claim exp"},
 		"without an expiry":   {x.token(ops("exp", nil)), "claim exp"},
+		"without a subject":   {x.token(ops("sub", nil)), "claim sub"},
 		"valid only later":    {x.token(ops("nbf", time.Now().Add(time.Hour).Unix())), "claim nbf"},
 		"a part is cut":       {good[0] + "." + good[1][:20] + "." + good[2], "damaged"},
 		"a code of an issuer": {"3RDCXL2Y7EXAMPLECODE", ""},

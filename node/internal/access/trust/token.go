@@ -50,6 +50,8 @@ func (s *KeySet) Verify(ctx context.Context, issuer, text string, u *openid.Unve
 		return nil, errors.New("the token's signature is wrong: get a new token")
 	case u.Expiry == nil:
 		return nil, errors.New("the token has no claim exp: use a token that expires")
+	case u.Subject == "": // the audit could name nobody
+		return nil, errors.New("the token has no claim sub: use a token that names its holder")
 	case time.Until(u.NotBefore.Time()) > clockSkew:
 		return nil, fmt.Errorf("the token's claim nbf says that it is valid only from %s: check the clocks of the issuer and the node", u.NotBefore.Time().UTC().Format(time.RFC3339))
 	}
