@@ -38,12 +38,14 @@ func (l *Login) Token(ctx context.Context, ofProcess bool) (string, error) {
 	if err == nil && now.Tokens.ExpiresSoon() {
 		err = errors.Join(now.awaitRenewal(ctx, ofProcess), now.read())
 	}
-	switch {
+	switch refusal, refused := errors.AsType[*openid.RefusedError](err); {
 	case err == nil, openid.TimeLeft(now.Tokens.ID) > 0:
 		return now.Tokens.ID, nil
 	case errors.Is(err, os.ErrNotExist):
 		return "", errors.New("you have signed out: run `waystation login`")
-	case errors.As(err, new(*openid.RefusedError)):
+	case refused && refusal.Renewable:
+		return "", fmt.Errorf("your token has expired, and was not renewed (%w): try again later, or run `waystation login`", err)
+	case refused:
 		return "", fmt.Errorf("your sign-in has ended (%w): run `waystation login`", err)
 	}
 	return "", fmt.Errorf("your token has expired, and its renewal at the issuer %s has failed (%w): try again later, or use a key", l.Option.GetIssuer(), err)

@@ -213,6 +213,28 @@ func TestTerminalSignsInRenewsAndSignsOut(t *testing.T) {
 	has(t, x.login(" --addr "+x.admin.HTTP[0]), "claim groups", "exit 1")
 }
 
+func TestAnswerWithoutAnIDTokenEndsNoSignIn(t *testing.T) {
+	t.Parallel()
+	x := newCompany(t, time.Hour)
+	person, b := claims{"iat": 1, "groups": "viewers"}, x.newBrowser() // with that iat, a token of 40 s is renewed at once
+	x.issuer.SetPerson(person, 40*time.Second)
+	has(t, b.signIn()+x.login(""), "200", "exit 0")
+	x.issuer.SetPerson(nil, 0)
+	has(t, b.do("GET", "/v1/session"), "200")
+	x.issuer.SetPerson(claims{"groups": "viewers", "sub": "renewed"}, time.Hour)
+	has(t, b.do("GET", "/v1/session"), "200", "renewed")
+
+	x.issuer.SetPerson(person, 2*time.Second)
+	token := strings.Fields(x.run("login --print"))[0]
+	x.issuer.SetPerson(nil, 0)
+	x.awaitExpiry(token)
+	out := x.run("status")
+	has(t, out, "no ID token", "try again later", "exit 1")
+	lacks(t, out, "has ended")
+	x.issuer.SetPerson(person, time.Hour)
+	has(t, x.run("login --print"), "exit 0")
+}
+
 func TestSignInOutlastsTheMishapsOfARenewal(t *testing.T) {
 	t.Parallel()
 	x := newCompany(t, 40*time.Second) // so that each command renews the token

@@ -5,16 +5,19 @@
 package openid
 
 import (
+	"bytes"
 	"context"
 	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"net/http"
 	"net/http/httptrace"
 	"net/url"
+	"regexp"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -101,7 +104,9 @@ func (c *Client) Finish(ctx context.Context, a Attempt, code string) (Tokens, er
 // OnAnotherDevice signs in with the device flow. It passes a page and a code to show, and blocks until the person has entered the code.
 func (c *Client) OnAnotherDevice(ctx context.Context, show func(page, code string)) (Tokens, error) {
 	verifier := oauth2.GenerateVerifier() // Keycloak wants PKCE here too, if the client requires it
-	begun, err := c.config.DeviceAuth(c.context(ctx), oauth2.S256ChallengeOption(verifier))
+	lenient := *c.http
+	lenient.Transport = numbersUnquoted{c.http.Transport}
+	begun, err := c.config.DeviceAuth(oidc.ClientContext(ctx, &lenient), oauth2.S256ChallengeOption(verifier))
 	if err != nil {
 		return tokensOf(nil, err)
 	}
@@ -109,12 +114,31 @@ func (c *Client) OnAnotherDevice(ctx context.Context, show func(page, code strin
 	return tokensOf(c.config.DeviceAccessToken(c.context(ctx), begun, oauth2.VerifierOption(verifier)))
 }
 
+// numbersUnquoted corrects the answer of a provider that sends the device flow's times as strings, against RFC 8628.
+type numbersUnquoted struct{ next http.RoundTripper }
+
+func (n numbersUnquoted) RoundTrip(req *http.Request) (*http.Response, error) {
+	const maxAnswerBytes = 1 << 20
+	resp, err := n.next.RoundTrip(req)
+	if err != nil {
+		return nil, err
+	}
+	defer resp.Body.Close()
+	body, err := io.ReadAll(io.LimitReader(resp.Body, maxAnswerBytes))
+	if err != nil {
+		return nil, err
+	}
+	body = regexp.MustCompile(`("(?:expires_in|interval)"\s*:\s*)"(\d+)"`).ReplaceAll(body, []byte("$1$2"))
+	resp.Body, resp.ContentLength = io.NopCloser(bytes.NewReader(body)), int64(len(body))
+	return resp, nil
+}
+
 // Refresh returns new tokens. Some providers accept each refresh token only once, apart from a short grace period.
 // So if the answer is lost, or takes longer than timeout, Refresh asks a second time at once.
 // An answer without an ID token is an error, but Refresh still returns its refresh token.
 func (c *Client) Refresh(ctx context.Context, old Tokens, timeout time.Duration) (Tokens, error) {
 	if old.Refresh == "" {
-		return Tokens{}, &RefusedError{"it gave no refresh token, for which some issuers need the scope offline_access"}
+		return Tokens{}, &RefusedError{Reason: "it gave no refresh token, for which some issuers need the scope offline_access"}
 	}
 	var sent atomic.Bool
 	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{WroteHeaders: func() { sent.Store(true) }})
@@ -155,14 +179,18 @@ func (c *Client) Revoke(ctx context.Context, t Tokens) error {
 func (c *Client) context(ctx context.Context) context.Context { return oidc.ClientContext(ctx, c.http) }
 
 // RefusedError means that the provider has answered, and that the same request would fail again.
-type RefusedError struct{ Reason string }
+type RefusedError struct {
+	Reason string
+	// Renewable is true if the answer had a refresh token, with which a later renewal can work.
+	Renewable bool
+}
 
 func (e *RefusedError) Error() string { return "the issuer refuses: " + e.Reason }
 
 func tokensOf(t *oauth2.Token, err error) (Tokens, error) {
 	switch answer, answered := errors.AsType[*oauth2.RetrieveError](err); {
 	case answered && answer.ErrorCode != "" && answer.Response.StatusCode < http.StatusTooManyRequests:
-		return Tokens{}, &RefusedError{fmt.Sprintf("%.200q", strings.TrimSuffix(answer.ErrorCode+": "+answer.ErrorDescription, ": "))}
+		return Tokens{}, &RefusedError{Reason: fmt.Sprintf("%.200q", strings.TrimSuffix(answer.ErrorCode+": "+answer.ErrorDescription, ": "))}
 	case answered: // its text would have the whole body
 		return Tokens{}, fmt.Errorf("the issuer answers %s", answer.Response.Status)
 	case err != nil:
@@ -170,7 +198,7 @@ func tokensOf(t *oauth2.Token, err error) (Tokens, error) {
 	}
 	id, _ := t.Extra("id_token").(string)
 	if id == "" {
-		return Tokens{Refresh: t.RefreshToken}, &RefusedError{"its answer has no ID token: allow the scope openid for the client"}
+		return Tokens{Refresh: t.RefreshToken}, &RefusedError{Reason: "its answer has no ID token: allow the scope openid for the client", Renewable: t.RefreshToken != ""}
 	}
 	return Tokens{ID: id, Refresh: t.RefreshToken}, nil
 }

@@ -1,6 +1,7 @@
 package access
 
 import (
+	"cmp"
 	"context"
 	"crypto/subtle"
 	"errors"
@@ -98,8 +99,8 @@ func (c *Caller) RenewSession(ctx context.Context, old openid.Tokens) (openid.To
 	switch {
 	case err == nil:
 		return tokens, nil
-	case openid.TimeLeft(old.ID) > 0:
-		return old, nil
+	case openid.TimeLeft(old.ID) > 0: // an answer without an ID token may still have used up the old refresh token
+		return openid.Tokens{ID: old.ID, Refresh: cmp.Or(tokens.Refresh, old.Refresh)}, nil
 	}
 	return old, c.refuseForIssuer("the token has expired (claim exp), and ", x, err)
 }
