@@ -116,6 +116,31 @@ func TestSeekDeliversKeptPacketsAgain(t *testing.T) {
 	})
 }
 
+func TestRepeatedRetryOfAReplayedDeadLetterIsNotCalledDead(t *testing.T) {
+	withFilters(t, func(t *testing.T, d *deliveryHarness) {
+		keep := repository.NamespaceConfig{Version: 1, Limits: repository.Limits{KeepMs: 3_600_000}}
+		d.inAllPartitions(func(e *repository.EntryBuilder) { e.AddSetNamespace(&keep) })
+		d.group("g", func(c *repository.GroupConfig) { c.MaxAttempts = 2 })
+		w := d.open(SessionConfig{Credit: 10})
+		d.send("r", 1)
+		fail := func(dead bool) {
+			x := &w.take(1)[0]
+			for try := range 2 { // the first answer may be lost
+				v := w.settle(retry(x, "schema"))
+				v.want("OK")
+				testkit.Equal(t, fmt.Sprintf("dead in answer %d of attempt %d", try+1, x.Attempt), v.got[0].Dead, dead)
+			}
+		}
+		fail(false)
+		fail(true)
+		d.inAllPartitions(func(e *repository.EntryBuilder) {
+			e.AddMark(&repository.Mark{Group: 1, Request: 1, Kind: repository.MarkSeek})
+		})
+		fail(false)
+		fail(true)
+	})
+}
+
 func TestAnswersRespectFilters(t *testing.T) {
 	withFilters(t, func(t *testing.T, d *deliveryHarness) {
 		d.groupOfKinds("g", "a")

@@ -29,6 +29,11 @@ func (g *consumerGroup) settleLate(cb *commandBatch, s *session, pl *partitionLe
 			buried, err = m.LeaseEndedDead(g.id, nocopy.Bytes(x.Repo), x.Token, x.Seq)
 		case x.Outcome == OutcomeRetry || x.Outcome == OutcomeDead:
 			_, buried, err = m.DeadLetter(g.id, nocopy.Bytes(x.Repo), x.Seq)
+			if buried && x.Outcome == OutcomeRetry && info.Blocked != x.Seq { // a seek may have replayed an earlier dead letter
+				var replay repository.GrantedPacket
+				replay, err = m.WaitingPacket(g.id, nocopy.Bytes(x.Repo), x.Seq)
+				buried = replay.Seq == 0
+			}
 		}
 		return err
 	})
