@@ -1,6 +1,8 @@
 package delivery
 
 import (
+	"errors"
+
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/internal/cadence"
@@ -121,8 +123,28 @@ func (h *Connection) Held() int {
 // Settle settles deliveries of the session's group. done receives one reply for each settlement, in
 // one or more calls, during Settle or later from another goroutine. It must not block. Settle does
 // not keep list, but it keeps the Result slices.
+//
+// A connection that was replaced cannot give back unstarted packets, such as a pull's surplus. Its successor
+// delivers them again, so the worker may have started them by now.
 func (h *Connection) Settle(list []Settlement, done func([]SettleReply)) {
-	h.s.g.settle(h.s, list, done)
+	if !onlyUnstartedReleases(list) || !errors.Is(h.Err(), refusedReplaced) {
+		h.s.g.settle(h.s, list, done)
+		return
+	}
+	replies := make([]SettleReply, len(list))
+	for i := range list {
+		replies[i] = SettleReply{Index: i, Repo: list[i].Repo, Seq: list[i].Seq, Refusal: refusedReplaced}
+	}
+	done(replies)
+}
+
+func onlyUnstartedReleases(list []Settlement) bool {
+	for i := range list {
+		if list[i].Outcome != OutcomeRelease || !list[i].Unstarted {
+			return false
+		}
+	}
+	return len(list) > 0
 }
 
 // Renew extends leases of the session's group by their full length, or as LeaseRef.LeaseMs says. done is called as in Settle.

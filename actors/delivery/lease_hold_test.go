@@ -127,6 +127,22 @@ func TestNewLeaderConfirmsBeforeItGivesAgain(t *testing.T) {
 	})
 }
 
+// A pull releases the packets that do not fit into its answer. That release may be slower than the worker's next pull.
+func TestLateReleaseOfAReplacedConnectionEndsNoLease(t *testing.T) {
+	actorstest.Bubble(t, func(t *testing.T) {
+		d := newDeliveryHarness(t, nil)
+		d.send("r", 1)
+		first := d.open(SessionConfig{Worker: "ci", Credit: 10})
+		surplus := first.want(1, "[1]")
+		next := d.open(SessionConfig{Worker: "ci", Credit: 1})
+		held := next.want(1, "[1]")
+		next.Drain()
+		first.settle(ReleaseSettlements(surplus)...)
+		d.open(SessionConfig{Worker: "other", Credit: 10}).nothing()
+		next.allDone(held)
+	})
+}
+
 // A lease whose time has passed is not redelivered, even before its expiry is applied.
 func TestLeaseThatRanOutIsNotGivenAgain(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {

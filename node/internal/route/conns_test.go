@@ -1,9 +1,11 @@
 package route
 
 import (
+	"bytes"
 	"context"
 	"net"
 	"sync"
+	"sync/atomic"
 	"testing"
 )
 
@@ -12,11 +14,38 @@ type breakableConns struct {
 	mu    sync.Mutex
 	open  []net.Conn
 	dials map[string]int // by address
+	delay atomic.Pointer[writeDelay]
+}
+
+// writeDelay stops a connection at the first write that contains the text, until ended is closed.
+type writeDelay struct {
+	text  []byte
+	ended chan struct{}
+}
+
+type delayedConn struct {
+	net.Conn
+	delay *atomic.Pointer[writeDelay]
+}
+
+func (c delayedConn) Write(b []byte) (int, error) {
+	if d := c.delay.Load(); d != nil && bytes.Contains(b, d.text) {
+		<-d.ended
+	}
+	return c.Conn.Write(b)
+}
+
+// delayWritesWith delays all messages that contain the text, and those behind them, until the returned function is called.
+func (x *breakableConns) delayWritesWith(text string) (end func()) {
+	d := &writeDelay{[]byte(text), make(chan struct{})}
+	x.delay.Store(d)
+	return sync.OnceFunc(func() { close(d.ended) })
 }
 
 func (x *breakableConns) dial(ctx context.Context, network, addr string) (net.Conn, error) {
 	c, err := new(net.Dialer).DialContext(ctx, network, addr)
 	if err == nil {
+		c = delayedConn{c, &x.delay}
 		x.mu.Lock()
 		x.open = append(x.open, c)
 		x.dials[addr]++

@@ -238,6 +238,40 @@ func TestLeaseThatWasDeliveredAgainIsNotTakenBack(t *testing.T) {
 	c.finish(again...)
 }
 
+// TestSurplusOfAPullStaysWithTheWorkersNextPull: the first pull's node is slow, so the second pull, at the leader, overtakes it.
+func TestSurplusOfAPullStaysWithTheWorkersNextPull(t *testing.T) {
+	c := newHourLeases(t)
+	repo := c.repoIn(1, 0)
+	for range 4 {
+		c.put(repo, 900<<10)
+	}
+	endDelay := c.nodes[0].conns.delayWritesWith(repo)
+	defer endDelay()
+	first, err := c.pull(t.Context(), "named", 30)
+	testkit.NoError(t, err)
+	testkit.Equal(t, "packets in the first answer", len(first), 3)
+	leader := c.nodes[1].router
+	for _, d := range first {
+		out := testkit.Must(leader.Settle(t.Context(), "g", []delivery.Settlement{{Repo: repo, Seq: d.Seq, Token: d.Token, Outcome: delivery.OutcomeDone}}))
+		testkit.Equal(t, "settled", out[0].Refusal == nil, true)
+	}
+	second := testkit.Must(leader.Pull(t.Context(), delivery.PullConfig{Group: "g", Worker: "named", WaitMs: 30_000, LeaseMs: hourMs}))
+	testkit.Equal(t, "packets in the second answer", len(second), 1)
+	endDelay()
+	c.awaitTakeBacks()
+	c.finish(second...)
+}
+
+func TestSurplusOfANamedWorkersPullReturns(t *testing.T) {
+	c := newHourLeases(t)
+	for i := range 4 {
+		c.put(c.repoIn(1, i), 900<<10)
+	}
+	first, err := c.pull(t.Context(), "named", 30)
+	testkit.NoError(t, err)
+	c.finish(append(first, c.receive(4-len(first))...)...)
+}
+
 func TestLaterTryTakesBackWhatItsClientNeverGot(t *testing.T) {
 	c := newHourLeases(t)
 	try := func(node int, call string, number int, waitMs uint32) []delivery.Delivery {
