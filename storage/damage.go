@@ -227,7 +227,7 @@ func (w *damageWatcher) report(g RaftGroupID, t suspectTable) {
 		return
 	}
 	err := &CorruptError{Store: w.store, Key: t.lower, What: fmt.Sprintf("group %d, in table %s", g, t.path), Err: t.err}
-	w.faults.log.Error("a group's state is damaged", "store", w.store, "group", g, "table", t.path, "error", t.err)
+	w.faults.log.Error("a group's state is damaged", "store", w.store, "group", g, "table", t.path, "error", fmt.Sprint(t.err))
 	w.onDamage(Damage{Group: g, Err: err})
 }
 

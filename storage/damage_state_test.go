@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -191,6 +192,37 @@ func TestDamageFoundByRead(t *testing.T) {
 	defer p.mu.Unlock()
 	if !slices.Equal(p.groups, []RaftGroupID{1}) || p.fatal != nil || s.Fault() != nil {
 		t.Errorf("reported: groups %v, fatal %v, fault %v; want group 1 alone", p.groups, p.fatal, s.Fault())
+	}
+}
+
+func TestDamageIsLoggedWithoutStackTraces(t *testing.T) {
+	fs := writtenState(t, 1000)
+	table := disktest.FindFile(t, fs, ".sst")
+	disktest.Flip(t, fs, table, 8*(disktest.FileSize(t, fs, table)*3/8))
+	var log testkit.Buffer
+	p := &damageCollector{}
+	cfg := p.config(fs)
+	cfg.Logger = slog.New(slog.NewTextHandler(&log, nil))
+	s := testkit.Must(OpenState(cfg))
+	defer s.Close()
+	_, err := readGroup(t, s, 1)
+	wantCorruptError(t, err, "state")
+	p.await(t, "the damage")
+	if text := log.String(); !strings.Contains(text, "checksum mismatch") || strings.Contains(text, ".go:") {
+		t.Errorf("the log has %d bytes, and begins with %.500s", len(text), text)
+	}
+}
+
+// A node names the remedies, and obeys --replace, only after an ErrCorrupt.
+func TestMissingOrShortTableIsDamage(t *testing.T) {
+	for name, hurt := range map[string]func(fs vfs.FS, table string){
+		"missing": func(fs vfs.FS, table string) { testkit.NoError(t, fs.Remove(table)) },
+		"short":   func(fs vfs.FS, table string) { disktest.Write(t, fs, table, []byte("rest")) },
+	} {
+		fs := writtenState(t, 10)
+		hurt(fs, disktest.FindFile(t, fs, ".sst"))
+		_, err := OpenState((&damageCollector{}).config(fs))
+		testkit.IsError(t, name, err, ErrCorrupt)
 	}
 }
 

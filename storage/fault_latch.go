@@ -98,7 +98,7 @@ func (f *faultLatch) eventListener() *pebble.EventListener {
 			if f.Get() != nil { // Pebble misses the tables that were not written
 				return
 			}
-			f.log.Error("table damaged", "store", f.store, "file", info.Path, "error", info.Details)
+			f.log.Error("table damaged", "store", f.store, "file", info.Path, "error", fmt.Sprint(info.Details)) // slog would add Pebble's stack traces
 			if f.watcher != nil {
 				f.watcher.enqueue(&info, false, info.Details)
 			}

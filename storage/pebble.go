@@ -66,7 +66,7 @@ func (p *pebbleKV) open(dir string, o *pebble.Options) error {
 			p.faults.watcher.compactions.cleanUpFailedOpen()
 		}
 	}
-	if err != nil && (pebble.IsCorruptionError(err) || optionsDamaged(err)) {
+	if err != nil && (pebble.IsCorruptionError(err) || optionsDamaged(err) || tableLost(err)) {
 		err = &CorruptError{Store: p.name, What: "database", Err: err}
 	}
 	if err != nil {
@@ -83,6 +83,12 @@ func (p *pebbleKV) open(dir string, o *pebble.Options) error {
 // optionsDamaged recognizes Pebble's error for a name in its OPTIONS file that differs from ours.
 // Our names have never changed, so the file is damaged.
 func optionsDamaged(err error) bool { return strings.Contains(err.Error(), "name from file") }
+
+// tableLost recognizes Pebble's errors for a table that is missing, or has another size than its manifest says.
+// A table enters the manifest only after it was synced, so neither a crash nor a full disk causes that.
+func tableLost(err error) bool {
+	return strings.Contains(err.Error(), "(type sstable) unknown to the objstorage provider") || strings.Contains(err.Error(), "object size mismatch")
+}
 
 // checkWitness opens the witness, and checks that the database has lost no flushed commit.
 func (p *pebbleKV) checkWitness(dir string, o *pebble.Options) error {
