@@ -91,7 +91,11 @@ func (d *diskMonitor) poll() {
 	d.size.Store(size)
 	low, hard := free < d.reserve, free < d.reserve/hardReserveDivisor
 	if wasLow, wasHard := d.belowReserve.Swap(low), d.belowHardReserve.Swap(hard); low != wasLow || hard != wasHard {
-		d.logger.Warn("disk space", slog.Int64("free_bytes", free), slog.Int64("reserve_bytes", d.reserve), slog.Int64("free_inodes", host.FreeInodes(d.dir)),
+		log := d.logger.Info
+		if low {
+			log = d.logger.Warn
+		}
+		log("disk space", slog.Int64("free_bytes", free), slog.Int64("reserve_bytes", d.reserve), slog.Int64("free_inodes", host.FreeInodes(d.dir)),
 			slog.Bool("publishing_stopped", low), slog.Bool("acknowledging_stopped", hard), d.event(free))
 	}
 	if err := d.ensureBallast(free); err != nil {

@@ -101,6 +101,20 @@ func TestBallastThresholds(t *testing.T) {
 	testkit.Equal(t, "filled", size(), mib+1)
 }
 
+func TestFreedSpaceIsNoWarning(t *testing.T) {
+	var free atomic.Int64
+	free.Store(1 << 20)
+	var log strings.Builder
+	d := testDisk(t, &free)
+	d.logger = textLog(&log)
+	for _, left := range []int64{3000, 1 << 20} {
+		free.Store(left)
+		d.poll()
+	}
+	wantLines(t, &log, `level=WARN msg="disk space"`, 1)
+	wantLines(t, &log, `level=INFO msg="disk space"`, 1)
+}
+
 func TestOnlyAFullDiskIsAwaited(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		cfg, dir := config.Default(), filepath.Join(t.TempDir(), "unmeasured")
