@@ -111,11 +111,8 @@ func TestGroupDoesNotSaveUpForAStoppedTenant(t *testing.T) {
 		withTenants(t, byOwner, func(t *testing.T, d *deliveryHarness) {
 			d.update(func(c *repository.GroupConfig) { c.Budget, c.BudgetPeriodMs = 100, 120_000 })
 			change := func(action repository.TenantAction) {
-				c, _ := d.groups.Group("g")
-				now := time.Now()
-				x := &repository.TenantChange{Group: c.ID, Tenant: "costly", Action: action, Hold: repository.TenantHold{AtMs: now.UnixMilli(), UntilMs: now.Add(time.Hour).UnixMilli()}}
-				d.command(d.partition("costly/1"), func(e *repository.EntryBuilder) { e.AddTenantChange(x) })
-				d.service.RecheckTenants(c.ID)
+				hold := repository.TenantHold{AtMs: time.Now().UnixMilli(), UntilMs: time.Now().Add(time.Hour).UnixMilli()}
+				d.changeTenant(&repository.TenantChange{Tenant: "costly", Action: action, Hold: hold})
 			}
 			w := d.open(SessionConfig{Credit: 8})
 			d.sendCost("cheap/first", 60, 1)

@@ -1,0 +1,90 @@
+package delivery
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/waystation/waystation/actors/internal/actorstest"
+	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/internal/protocol/wire"
+)
+
+// tenantBooks is what a tenant may still use. No window ends during the test.
+type tenantBooks struct {
+	name          string
+	packets, cost int
+	paused        bool
+}
+
+type waitingPacket struct {
+	repo   string
+	tenant *tenantBooks
+	cost   int
+}
+
+// mayGo reports whether nothing of the packet's own tenant keeps it back, including a packet for which the tenant saves up.
+func (p waitingPacket) mayGo(all []waitingPacket) bool {
+	t := p.tenant
+	return !t.paused && t.packets > 0 && !slices.ContainsFunc(all, func(x waitingPacket) bool { return x.tenant == t && x.cost > t.cost })
+}
+
+// Limits are easily kept by delivering nothing. So this test checks progress: a packet that fits into all limits may only
+// wait while the group saves up for a packet whose tenant could take it.
+func TestPacketsWaitOnlyForTenantsThatCanBeServed(t *testing.T) {
+	for seed := range uint64(12) {
+		withTenants(t, byOwner, func(t *testing.T, d *deliveryHarness) {
+			rng, budget := rand.New(rand.NewPCG(seed, 0)), 150
+			tenants := []*tenantBooks{{"a", 1000, 1000, false}, {"b", 1000, 1000, false}, {"c", 1 + rng.IntN(3), 1000, false}, {"d", 1000, 70, false}}
+			d.update(func(c *repository.GroupConfig) { c.Budget, c.BudgetPeriodMs = uint64(budget), uint64(anHour) })
+			d.update(tenantLimit("c", repository.ResourcePackets, uint64(tenants[2].packets), anHour))
+			d.update(tenantLimit("d", repository.ResourceCost, 70, anHour))
+			w := d.open(SessionConfig{Credit: 8})
+			var waiting []waitingPacket
+			for step := range 30 {
+				if tenant := tenants[rng.IntN(len(tenants))]; rng.IntN(4) == 0 {
+					tenant.paused = !tenant.paused
+					d.pauseTenant(tenant.name, tenant.paused)
+				} else {
+					p := waitingPacket{fmt.Sprint(tenant.name, "/", step), tenant, []int{1, 1, 1, 5, 60}[rng.IntN(5)]}
+					d.publish(actorstest.Packet(wire.PacketFields{RepoID: p.repo, Cost: uint32(p.cost)}))
+					waiting = append(waiting, p)
+				}
+				for _, x := range w.workFor(20 * time.Second) {
+					at := slices.IndexFunc(waiting, func(p waitingPacket) bool { return p.repo == x.Repo })
+					p := waiting[at]
+					budget, p.tenant.cost, p.tenant.packets = budget-p.cost, p.tenant.cost-p.cost, p.tenant.packets-1
+					if waiting = slices.Delete(waiting, at, at+1); p.tenant.paused || min(budget, p.tenant.cost, p.tenant.packets) < 0 {
+						t.Fatalf("seed %d, step %d: %s exceeds a limit, or is paused", seed, step, p.repo)
+					}
+				}
+				savesUp := slices.ContainsFunc(waiting, func(p waitingPacket) bool {
+					return p.cost > budget && !p.tenant.paused && p.tenant.packets > 0 && p.cost <= p.tenant.cost
+				})
+				for _, p := range waiting {
+					if !savesUp && p.cost <= budget && p.mayGo(waiting) {
+						t.Fatalf("seed %d, step %d: %s waits, with %d left of the budget", seed, step, p.repo, budget)
+					}
+				}
+			}
+		})
+	}
+}
+
+func (d *deliveryHarness) pauseTenant(name string, paused bool) {
+	action := repository.ResumeTenant
+	if paused {
+		action = repository.PauseTenant
+	}
+	d.changeTenant(&repository.TenantChange{Tenant: name, Action: action})
+}
+
+// changeTenant changes a tenant of the group "g", as an operator's call does.
+func (d *deliveryHarness) changeTenant(x *repository.TenantChange) {
+	c, _ := d.groups.Group("g")
+	x.Group = c.ID
+	d.inAllPartitions(func(e *repository.EntryBuilder) { e.AddTenantChange(x) })
+	d.service.RecheckTenants(c.ID)
+}
