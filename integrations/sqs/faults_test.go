@@ -170,6 +170,8 @@ func TestNodeThatCannotCatchUpAcknowledgesNoSendToADeletedQueue(t *testing.T) {
 			c.do("DeleteQueue", args{"QueueUrl": url})
 			c.create(name)
 			frozen.refused("SendMessageBatch", batch(url, "a3"), "ServiceUnavailable", "another node")
+			c.send(url, "a4")
+			frozen.refused("DeleteMessage", about(url, c.receive(url, "a4")[0]), "ServiceUnavailable", "another node")
 		}
 	})
 }

@@ -52,6 +52,9 @@ func (q *queue) parseHandle(text string) (handle, error) {
 		if err == nil && h.String() == text && strings.HasPrefix(h.repo, q.prefix) && isText(h.repo) {
 			return h, nil
 		}
+		if q.mayBeDeleted && strings.HasPrefix(h.repo, "sqs/"+q.name+"/") { // the handle may be of a newer queue of that name
+			return handle{}, errStaleQueue
+		}
 	}
 	return handle{}, awswire.Errorf(awswire.ReceiptHandleIsInvalid, `The input receipt handle "%.1024s" is not a valid receipt handle.`, text)
 }

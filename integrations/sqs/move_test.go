@@ -81,6 +81,21 @@ func TestTaskReturnsMessagesToTheirSourcesInOrder(t *testing.T) {
 	})
 }
 
+func TestTaskMovesTheMessagesWhoseSourceStillExists(t *testing.T) {
+	withNode(t, func(c *client) {
+		dead := c.create("dead.fifo")
+		kept, deleted := c.create("kept.fifo", "RedrivePolicy", redrive("dead.fifo", 1)), c.create("deleted.fifo", "RedrivePolicy", redrive("dead.fifo", 1))
+		c.bury(kept, "a1")
+		c.bury(deleted, "a2")
+		c.bury(kept, "a3", "b1")
+		c.do("DeleteQueue", args{"QueueUrl": deleted})
+		c.do("StartMessageMoveTask", args{"SourceArn": arn("dead.fifo")})
+		c.want(c.awaitTask("dead.fifo", "FAILED"), "ApproximateNumberOfMessagesMoved", "2")
+		c.receive(kept, "a1 b1")
+		c.receive(dead, "a2 a3")
+	})
+}
+
 func TestTaskIsCancelledAtAnyNodeAndStartedAgain(t *testing.T) {
 	withNode(t, func(c *client) {
 		dead, to := c.create("dead"), c.create("to")

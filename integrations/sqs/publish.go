@@ -58,7 +58,7 @@ func (o *op) publish(api waystationv1.WaystationClient, list []*publication) {
 }
 
 var errStaleQueue = refusalOf(&waystationv1.Error{
-	Code: codeUnavailable, Message: "this node cannot catch up with the cluster, and knows only a deleted queue of that name: send to another node",
+	Code: codeUnavailable, Message: "this node cannot catch up with the cluster, and knows only a deleted queue of that name: try another node",
 })
 
 // confirmTaken asks a stored packet's partition whether the queue takes it. A node that cannot catch up, for example because its disk

@@ -124,23 +124,29 @@ func (r *taskRun) completeIfEmpty(o *op) error {
 	return err
 }
 
-func (r *taskRun) moveAll(o *op, list []*waystationv1.Delivery) error {
-	copies, destinations := make([]*publication, len(list)), map[string]*queue{}
-	for i, d := range list {
-		name := cmp.Or(r.Destination, d.GetPacket().GetMetadata()[metaSource])
-		if destinations[name] == nil {
-			to, err := r.destination(o, name)
-			if destinations[name] = to; err != nil {
-				o.release(r.source, list)
-				return err
-			}
+// moveAll moves the messages that have a destination, and returns an error if one has none. Such a message stops its message group.
+func (r *taskRun) moveAll(o *op, list []*waystationv1.Delivery) (failure error) {
+	var moving, skipped []*waystationv1.Delivery
+	var copies []*publication
+	destinations, stopped := map[string]*queue{}, map[string]bool{}
+	for _, d := range list {
+		name, repo := cmp.Or(r.Destination, d.GetPacket().GetMetadata()[metaSource]), d.GetPacket().GetRepoId()
+		to, known := destinations[name]
+		if !known {
+			var err error
+			to, err = r.destination(o, name)
+			destinations[name], failure = to, cmp.Or(failure, err)
 		}
-		copies[i] = &publication{packet: copyOf(d, r.source, destinations[name]), to: destinations[name]}
+		if stopped[repo] = stopped[repo] || to == nil; stopped[repo] {
+			skipped = append(skipped, d)
+		} else {
+			moving, copies = append(moving, d), append(copies, &publication{packet: copyOf(d, r.source, to), to: to})
+		}
 	}
-	left, err := o.move(o.cfg.API, r.source, list, copies)
-	r.Moved += int64(len(list) - len(left))
-	o.release(r.source, left)
-	return err
+	left, err := o.move(o.cfg.API, r.source, moving, copies)
+	r.Moved += int64(len(moving) - len(left))
+	o.release(r.source, append(left, skipped...))
+	return cmp.Or(failure, err)
 }
 
 // destination returns the queue for a message. A native sender can write any metadata, so a name from there must belong
