@@ -28,6 +28,7 @@ type Client struct {
 	pool        *codec.Pool
 	nextConnSet atomic.Uint32 // round-robin counter for unary calls and workers
 	discovering atomic.Bool
+	pin         atomic.Pointer[pin] // nil without Pin
 	levels      featureLevels
 	nodeLost    chan struct{} // signals discover that a node failed
 

@@ -67,9 +67,13 @@ func (s *nodeStream) serve() (answered bool, err error) {
 	}
 	ctx, cancel := context.WithCancelCause(c.ctx)
 	defer cancel(nil)
-	stream, err := waystationv1.NewWaystationClient(conn).PublishStream(ctx)
+	node := waystationv1.NewWaystationClient(conn)
+	stream, err := node.PublishStream(ctx)
 	if err != nil {
 		return false, fromStatus(ctx, err)
+	}
+	if err := c.checkPin(ctx, node, s.addr); err != nil {
+		return false, err
 	}
 	s.onOpened()
 	c.startDiscovery()

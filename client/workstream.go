@@ -42,6 +42,9 @@ func (w *worker) runStream() (ready bool, err error) {
 	if err != nil {
 		return false, fromStatus(ctx, err)
 	}
+	if err := w.c.checkPin(ctx, node, w.addr); err != nil {
+		return false, err
+	}
 	credit, drain, breakerOpenMs := w.onStreamOpened()
 	_ = s.Send(&waystationv1.WorkRequest{Drain: drain, BreakerOpenMs: breakerOpenMs, Open: &waystationv1.WorkOpen{
 		Group: w.cfg.group, Worker: w.cfg.id, Name: w.cfg.name, LeaseMs: clampU32(int(w.cfg.lease.Milliseconds())),
