@@ -159,11 +159,11 @@ func refusalError(exited bool, group string, x Stats) error {
 }
 
 func (o *options) newMirror(ctx context.Context, cmd *command.Invocation, source, target *client.Client, r *work.EmptyWatcher) (*Mirror, error) {
-	from, err := ID(ctx, source)
+	from, sourceCluster, err := identify(ctx, source)
 	if err != nil {
 		return nil, err
 	}
-	to, err := ID(ctx, target)
+	to, targetCluster, err := identify(ctx, target)
 	if err != nil {
 		return nil, targetError(err)
 	}
@@ -172,13 +172,13 @@ func (o *options) newMirror(ctx context.Context, cmd *command.Invocation, source
 	logger := slog.New(slog.NewTextHandler(cmd.Err, nil))
 	options := []client.WorkOption{
 		client.WithConcurrency(o.concurrency), client.WithMaxBatch(o.batch()), client.WithCredit(o.credit()),
-		client.WithExistingGroup(), // otherwise the mirror would continue in a recreated namespace, and reuse old packet ids
+		client.WithExistingGroup(), // a group that the worker created would not block at a dead letter
 	}
 	if o.exitWhenEmpty {
 		options = append(options, client.WithExitWhenEmpty(work.EmptyExitDelay), client.WithExitIf(r.EmptySince))
 	}
 	m, err := New(Config{
-		Source: source, Target: target, SourceID: from, TargetID: to,
+		Source: source, Target: target, SourceID: from, TargetID: to, SourceCluster: sourceCluster, TargetCluster: targetCluster,
 		Group: group, SkipMirrored: o.skipMirrored, Refusals: &o.refusals, Options: options, Logger: logger,
 	})
 	if err != nil {

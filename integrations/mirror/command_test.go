@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/waystation/waystation/client"
 	"github.com/waystation/waystation/internal/command"
 	"github.com/waystation/waystation/internal/testkit"
 	"github.com/waystation/waystation/internal/testkit/fakenode"
@@ -68,4 +69,17 @@ func TestProgressPrintsChangesOnly(t *testing.T) {
 	set("a", fakenode.MetricDepth)
 	p.report(t.Context())
 	testkit.Equal(t, notes.String(), strings.HasSuffix(notes.String(), "6 wait; the target does not answer, retrying\n"), true)
+}
+
+func TestProgressSaysWhyTheTargetRefusesTheMirror(t *testing.T) {
+	source, set := fakenode.WithMetrics(t)
+	set("a", fakenode.MetricDepth)
+	n := fakenode.Start(t)
+	n.Script(0, "DescribeCluster !UNAUTHENTICATED the key was revoked")
+	target := testkit.Must(client.Dial(t.Context(), n.Addr))
+	defer target.Close()
+	var notes strings.Builder
+	p := &progress{source: source, target: target, group: `g"`, stderr: &notes, stats: func() Stats { return Stats{} }}
+	p.report(t.Context())
+	testkit.Equal(t, notes.String(), strings.Contains(notes.String(), "the key was revoked"), true)
 }

@@ -34,6 +34,9 @@ type Config struct {
 	Source, Target *client.Client
 	// SourceID and TargetID are the results of ID for the two clients.
 	SourceID, TargetID string
+	// SourceCluster and TargetCluster are the descriptions from which the ids were derived. Run stops if a side no longer
+	// matches its description. If one is nil, that side is not checked.
+	SourceCluster, TargetCluster *client.ClusterInfo
 	// Group is the consumer group on the source. Its order policy must stop a lane at a dead
 	// letter.
 	Group string
@@ -52,6 +55,7 @@ type Mirror struct {
 	cfg                                     Config
 	forwarded, duplicates, skipped, refused atomic.Uint64
 	incomplete                              atomic.Uint64
+	cannotRead                              atomic.Bool // the source's key lacks the permission read
 }
 
 // Stats counts a mirror's packets. Forwarded counts the packets that the target accepted. Duplicates counts how many of
@@ -71,22 +75,27 @@ type Stats struct {
 // namespace a suffix. The suffix comes from the namespace's hash seed and not from its name, because a
 // namespace that is created again repeats the sequences from which packet ids are generated.
 func ID(ctx context.Context, c *client.Client) (string, error) {
+	id, _, err := identify(ctx, c)
+	return id, err
+}
+
+func identify(ctx context.Context, c *client.Client) (string, *client.ClusterInfo, error) {
 	named := c.Namespace() != namespace.DefaultName
 	if named {
 		// Cluster would not report a missing namespace. A key that may only publish cannot list groups, but its
 		// namespace exists.
 		if _, err := c.Groups(ctx); err != nil && client.ErrorCode(err) != client.CodePermissionDenied {
-			return "", err
+			return "", nil, err
 		}
 	}
 	info, err := c.Cluster(ctx)
 	switch {
 	case err != nil:
-		return "", err
+		return "", nil, err
 	case named:
-		return fmt.Sprintf("%s.%08x", info.ClusterID, uint32(info.HashSeed)), nil
+		return fmt.Sprintf("%s.%08x", info.ClusterID, uint32(info.HashSeed)), info, nil
 	}
-	return info.ClusterID, nil
+	return info.ClusterID, info, nil
 }
 
 // New returns a mirror. It fails if the source and the target are the same namespace of one cluster.
@@ -97,10 +106,39 @@ func New(cfg Config) (*Mirror, error) {
 	return &Mirror{cfg: cfg}, nil
 }
 
+var (
+	errReplaced       = errors.New("was created again")
+	errSourceReplaced = fmt.Errorf("the source %w: to forward from it, restart the mirror before other workers start there", errReplaced)
+	errTargetReplaced = fmt.Errorf("the target %w: to forward to it, restart the mirror", errReplaced)
+)
+
 // Run forwards packets until ctx ends or Config.Options end the worker. It blocks, and returns nil
 // after a drain.
+//
+// Run fails if a side was created again. With the old source's id, the target would drop new packets as duplicates. With the old
+// target's id, the target would get its own packets back. The clients check each new stream before they use it, because a
+// periodic check would come too late.
 func (m *Mirror) Run(ctx context.Context) error {
-	return m.cfg.Source.WorkBatch(ctx, m.cfg.Group, m.handle, m.cfg.Options...)
+	ctx, stop := context.WithCancelCause(ctx)
+	defer stop(nil)
+	if m.cfg.SourceCluster != nil {
+		m.cfg.Source.Pin(m.cfg.SourceCluster, func() { stop(errSourceReplaced) })
+	}
+	if m.cfg.TargetCluster != nil {
+		m.cfg.Target.Pin(m.cfg.TargetCluster, func() { stop(errTargetReplaced) })
+	}
+	replaced := func() bool { return errors.Is(context.Cause(ctx), errReplaced) }
+	err := m.cfg.Source.WorkBatch(ctx, m.cfg.Group, func(ctx context.Context, batch []*client.Delivery) (int, error) {
+		done, err := m.handle(ctx, batch)
+		if err != nil && replaced() {
+			err = client.Uncharged(err)
+		}
+		return done, err
+	}, m.cfg.Options...)
+	if replaced() {
+		return context.Cause(ctx)
+	}
+	return err
 }
 
 // Stats returns the counts so far.
@@ -140,6 +178,8 @@ func (m *Mirror) handle(ctx context.Context, batch []*client.Delivery) (done int
 		send, indexes = append(send, p), append(indexes, i)
 		done = i + 1
 	}
+	ctx, cancel := untilFirstExpiry(ctx, send)
+	defer cancel()
 	receipts, err := m.cfg.Target.PublishBatch(ctx, send)
 	for i := range receipts {
 		if receipts[i].ContentDiffers && !strings.HasPrefix(receipts[i].Withdrawn, "erased") { // an erased packet has no checksum to compare
@@ -149,7 +189,7 @@ func (m *Mirror) handle(ctx context.Context, batch []*client.Delivery) (done int
 				break
 			}
 		}
-		m.countReceipt(batch[indexes[i]], &receipts[i])
+		m.countReceipt(ctx, batch[indexes[i]], &receipts[i])
 	}
 	if err != nil {
 		done, stop = indexes[len(receipts)], m.settlementError(batch[indexes[len(receipts)]], cmp.Or(context.Cause(ctx), err))
@@ -158,21 +198,59 @@ func (m *Mirror) handle(ctx context.Context, batch []*client.Delivery) (done int
 	return done, stop
 }
 
+// receiptGrace is how long the mirror waits for the receipt of a packet that has expired on its way.
+const receiptGrace = time.Second
+
+// untilFirstExpiry returns a context that ends once a packet of the batch has expired. Otherwise the target's client would keep
+// that packet during an outage, and send it afterwards.
+func untilFirstExpiry(ctx context.Context, batch []*client.Packet) (context.Context, context.CancelFunc) {
+	var shortest time.Duration
+	for _, p := range batch {
+		if p.TimeToLive > 0 && (shortest == 0 || p.TimeToLive < shortest) {
+			shortest = p.TimeToLive
+		}
+	}
+	if shortest == 0 {
+		return ctx, func() {}
+	}
+	return context.WithDeadlineCause(ctx, time.Now().Add(shortest).Add(receiptGrace), client.Uncharged(errExpired))
+}
+
 // countReceipt counts a packet that the target accepted, and warns of gaps.
-func (m *Mirror) countReceipt(d *client.Delivery, r *client.Receipt) {
+func (m *Mirror) countReceipt(ctx context.Context, d *client.Delivery, r *client.Receipt) {
 	m.forwarded.Add(1)
 	if r.Duplicate {
 		m.duplicates.Add(1)
 	}
 	hasPredecessors := d.Sequence%recoverySequenceJump > 1 && !wire.IsUnorderedRepo(d.RepoID) && !d.ForgetIdle
-	if r.Sequence == 1 && !r.Duplicate && hasPredecessors && m.incomplete.Add(1) == 1 {
+	if r.Sequence == 1 && !r.Duplicate && hasPredecessors && !m.firstPacketWaits(ctx, d) && m.incomplete.Add(1) == 1 {
 		m.cfg.Logger.Warn("the target gets this repository without its first packets: they were already settled by all groups, or by this group for another target. Further such repositories are only counted",
 			"repository", d.RepoID, "first_forwarded", d.Sequence)
 	}
 }
 
+// firstPacketWaits reports whether the first packet of d's repository has yet to be forwarded, because d has a higher priority.
+func (m *Mirror) firstPacketWaits(ctx context.Context, d *client.Delivery) bool {
+	if d.Priority == client.PriorityLow || m.cannotRead.Load() {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second) // the refusal of a later packet cancels ctx
+	defer cancel()
+	first, err := m.cfg.Source.Result(ctx, d.RepoID, d.Sequence-d.Sequence%recoverySequenceJump+1, m.cfg.Group)
+	if client.ErrorCode(err) == client.CodePermissionDenied {
+		m.cannotRead.Store(true) // the node writes each refusal to its audit log
+	}
+	return err == nil && first.State == client.ResultPending
+}
+
+// invalidKeyDelay is the pause before a packet is retried after the target has refused the mirror's key.
+const invalidKeyDelay = 5 * time.Second
+
 // settlementError returns the error to settle a packet with after the target did not accept it.
 func (m *Mirror) settlementError(d *client.Delivery, err error) error {
+	if client.ErrorCode(err) == client.CodeUnauthenticated {
+		return client.Uncharged(client.RetryAfter(err, invalidKeyDelay))
+	}
 	if client.ErrorCode(err) != client.CodeInvalidArgument {
 		return err
 	}

@@ -46,6 +46,7 @@ func TestPacketKeepsEveryField(t *testing.T) {
 }
 
 func TestReceiptsAreCountedAndWarnedOf(t *testing.T) {
+	source := clienttest.New(t).Client(t)
 	for _, c := range []struct {
 		sequence uint64
 		receipt  client.Receipt
@@ -59,9 +60,9 @@ func TestReceiptsAreCountedAndWarnedOf(t *testing.T) {
 		{2, client.Receipt{Sequence: 1, Duplicate: true}, Stats{Forwarded: 2, Duplicates: 2}, 0},
 	} {
 		var log strings.Builder
-		m := &Mirror{cfg: Config{Logger: slog.New(slog.NewTextHandler(&log, nil))}}
+		m := &Mirror{cfg: Config{Source: source, Group: "m", Logger: slog.New(slog.NewTextHandler(&log, nil))}}
 		for range 2 {
-			m.countReceipt(&client.Delivery{Sequence: c.sequence}, &c.receipt)
+			m.countReceipt(t.Context(), &client.Delivery{Sequence: c.sequence}, &c.receipt)
 		}
 		testkit.Equal(t, fmt.Sprint(c), m.Stats(), c.want)
 		testkit.Equal(t, fmt.Sprint(c, ": warnings"), strings.Count(log.String(), "WARN"), c.warnings)
@@ -71,7 +72,7 @@ func TestReceiptsAreCountedAndWarnedOf(t *testing.T) {
 
 func TestBatches(t *testing.T) {
 	target, _, stop := serve(t, t.TempDir(), nodetest.Hooks{})
-	cfg := Config{Target: target, SourceID: "src", TargetID: "dst", Logger: quiet}
+	cfg := Config{Source: clienttest.New(t).Client(t), Group: "m", Target: target, SourceID: "src", TargetID: "dst", Logger: quiet}
 	// A letter for each packet: forwarded, skipped, expired, refused.
 	for letters, want := range map[string]Stats{
 		"ss": {Skipped: 2}, "sfsfs": {Forwarded: 2, Skipped: 3}, "fsef": {Forwarded: 1, Skipped: 1}, "e": {},
@@ -184,8 +185,8 @@ func TestNoPacketReturns(t *testing.T) {
 
 func TestWarningsNameThePacket(t *testing.T) {
 	var log strings.Builder
-	m := &Mirror{cfg: Config{Logger: slog.New(slog.NewTextHandler(&log, nil))}}
-	m.countReceipt(&client.Delivery{RepoID: "r", Sequence: 5}, &client.Receipt{Sequence: 1})
+	m := &Mirror{cfg: Config{Source: clienttest.New(t).Client(t), Group: "m", Logger: slog.New(slog.NewTextHandler(&log, nil))}}
+	m.countReceipt(t.Context(), &client.Delivery{RepoID: "r", Sequence: 5}, &client.Receipt{Sequence: 1})
 	testkit.Equal(t, log.String(), strings.Contains(log.String(), "repository=r first_forwarded=5\n"), true)
 }
 
@@ -240,7 +241,8 @@ func TestForwardedBatchIsDoneAsAWhole(t *testing.T) {
 func TestPacketsBehindSkippedOnesAreLoggedUnderTheirOwnSequence(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		var log strings.Builder
-		m := &Mirror{cfg: Config{Target: clienttest.New(t).Client(t), SourceID: "src", TargetID: "dst", Logger: slog.New(slog.NewTextHandler(&log, nil))}}
+		source, target := clienttest.New(t).Client(t), clienttest.New(t).Client(t)
+		m := &Mirror{cfg: Config{Source: source, Group: "m", Target: target, SourceID: "src", TargetID: "dst", Logger: slog.New(slog.NewTextHandler(&log, nil))}}
 		fromTarget := map[string]string{Route: "far,dst"}
 		done, err := m.handle(t.Context(), []*client.Delivery{
 			{RepoID: "r", Sequence: 3, Metadata: fromTarget},
@@ -253,5 +255,43 @@ func TestPacketsBehindSkippedOnesAreLoggedUnderTheirOwnSequence(t *testing.T) {
 		for _, want := range []string{"first_forwarded=4\n", "repository=r sequence=7 error="} {
 			testkit.Equal(t, log.String(), strings.Contains(log.String(), want), true)
 		}
+	})
+}
+
+func TestOvertakenFirstPacketIsNotMissing(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
+		source, target := clienttest.New(t).Client(t), clienttest.New(t).Client(t)
+		testkit.Must(source.Publish(t.Context(), &client.Packet{RepoID: "r", Priority: client.PriorityLow}))
+		testkit.Must(source.Publish(t.Context(), &client.Packet{RepoID: "r", Priority: client.PriorityHigh}))
+		m := testkit.Must(New(Config{
+			Source: source, Target: target, SourceID: "src", TargetID: "dst", Group: "mirror", Options: []client.WorkOption{client.WithMaxPackets(2)}, Logger: quiet,
+		}))
+		testkit.NoError(t, m.Run(t.Context()))
+		testkit.Equal(t, "stats", m.Stats(), Stats{Forwarded: 2})
+	})
+}
+
+func TestBatchIsReturnedWhenAPacketExpiresDuringAnOutage(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
+		target := clienttest.New(t)
+		m := &Mirror{cfg: Config{Target: target.Client(t), SourceID: "src", TargetID: "dst", Logger: quiet}}
+		testkit.NoError(t, target.Close())
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		done, err := m.handle(ctx, []*client.Delivery{{RepoID: "r", Sequence: 1}, {RepoID: "r", Sequence: 2, ExpiresAt: time.Now().Add(5 * time.Second)}})
+		testkit.Equal(t, "done", done, 0)
+		testkit.IsError(t, "settlement", err, errExpired)
+	})
+}
+
+func TestInvalidKeyOfTheTargetCountsNoAttempt(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
+		source, m := clienttest.New(t).Client(t), &Mirror{}
+		testkit.Must(source.CreateGroup(t.Context(), "m", client.GroupSettings{MaxAttempts: new(1)}))
+		testkit.Must(source.Publish(t.Context(), &client.Packet{RepoID: "r"}))
+		testkit.NoError(t, source.Work(t.Context(), "m", func(_ context.Context, d *client.Delivery) error {
+			return m.settlementError(d, &client.Error{Code: client.CodeUnauthenticated})
+		}, client.WithMaxPackets(1)))
+		testkit.Equal(t, "state", testkit.Must(source.Result(t.Context(), "r", 1, "m")).State, client.ResultPending)
 	})
 }

@@ -43,8 +43,8 @@ func (p *progress) report(ctx context.Context) {
 	default:
 		now += ", " + cmp.Or(sum.DelayNotice(time.Now()), fmt.Sprintf("%d wait", sum.Packets))
 	}
-	if forwarded == p.lastForwarded && sum.Packets > 0 && !p.targetAnswers(ctx) {
-		now += "; the target does not answer, retrying"
+	if forwarded == p.lastForwarded && sum.Packets > 0 {
+		now += p.targetProblem(ctx)
 	}
 	if p.lastForwarded = forwarded; now != p.lastLine {
 		p.lastLine = now
@@ -52,9 +52,16 @@ func (p *progress) report(ctx context.Context) {
 	}
 }
 
-func (p *progress) targetAnswers(ctx context.Context) bool {
+// targetProblem returns the end of the progress line. It is empty if the target answers.
+func (p *progress) targetProblem(ctx context.Context) string {
 	limited, cancel := context.WithTimeout(ctx, command.ProgressInterval/2)
 	defer cancel()
 	_, err := p.target.Cluster(limited)
-	return err == nil || ctx.Err() != nil
+	switch code := client.ErrorCode(err); {
+	case err == nil || ctx.Err() != nil:
+		return ""
+	case code == client.CodeUnauthenticated || code == client.CodePermissionDenied:
+		return fmt.Sprintf("; the target refuses the mirror, retrying: %v", targetError(err))
+	}
+	return "; the target does not answer, retrying"
 }
