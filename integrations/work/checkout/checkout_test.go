@@ -249,6 +249,25 @@ func TestLocksOfAKilledGitAreRemoved(t *testing.T) {
 	}
 }
 
+// The worker survives, as when the kernel kills only git for lack of memory. A failed fetch ends the checkout only if the commit is missing.
+func TestLocksAreRemovedIfOnlyGitWasKilled(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	c, cached := f.open(f.origins()), f.commit("true")
+	f.sh("git push -q origin main")
+	f.shows(c, packet("", "new", cached), head, cached)
+	for _, isMissing := range []bool{true, false} {
+		id := f.commit("true")
+		f.sh("git push -q origin main; cd ../cache/v1/fetched/*/; touch refs/heads/main.lock")
+		if isMissing {
+			f.fails(c, packet("", "new", unknown), retried, "main.lock")
+		} else {
+			f.shows(c, packet("", "new", cached), head, cached)
+		}
+		f.shows(c, packet("", "new", id), "git rev-parse origin/main", id)
+	}
+}
+
 func TestSweepRemovesUnusedClonesThatHaveAnOrigin(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)

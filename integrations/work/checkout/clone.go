@@ -18,7 +18,8 @@ const (
 	packetRefs = "refs/packets/"
 	// Refs under standInRefs point to commits that were rebuilt from a diff, and so have another id. Each ref is named after the original id.
 	standInRefs = "refs/stand-ins/"
-	// idleFile exists if the clone's last user finished cleanly. The file is missing while the clone is in use, and after an interruption.
+	// idleFile exists if the clone's last user succeeded. The file is missing while the clone is in use, and after any failure, because a
+	// git process that was killed leaves its lock files behind.
 	idleFile = "idle"
 )
 
@@ -30,11 +31,13 @@ type clone struct {
 	// A clone value serves one packet, and fetches the origin's refs at most once.
 	fetched  bool
 	fetchErr error
+
+	anyFetchFailed bool // also set by fetches whose error is ignored
 }
 
 func (c *clone) git() git { return git{dir: c.dir, env: localEnv()}.with("GIT_DIR=" + c.dir) }
 
-// use locks the clone and calls f. If necessary, it first creates the clone, or repairs it after an interrupted git command.
+// use locks the clone and calls f. If necessary, it first creates the clone, or repairs it after a failed git command.
 func (c *clone) use(ctx context.Context, objectFormat string, f func() error) error {
 	l, err := lock(ctx, c.dir)
 	if err != nil {
@@ -47,7 +50,7 @@ func (c *clone) use(ctx context.Context, objectFormat string, f func() error) er
 			return err
 		}
 	}
-	if err = f(); ctx.Err() == nil {
+	if err = f(); err == nil && !c.anyFetchFailed && ctx.Err() == nil {
 		_ = os.WriteFile(idle, nil, 0o600) // if this fails, the next use only runs a needless repair
 	}
 	return err

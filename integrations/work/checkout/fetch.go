@@ -64,5 +64,7 @@ func (c *clone) fetch(ctx context.Context, refspecs ...string) error {
 		depth = "--unshallow"
 	}
 	args := []string{"fetch", "--quiet", "--prune", depth, "--no-tags", "--no-recurse-submodules", "--no-auto-gc", "--no-write-fetch-head", "--", c.origin}
-	return git{dir: c.dir, env: fetchEnv()}.with("GIT_DIR="+c.dir).run(ctx, append(args, refspecs...)...)
+	err := git{dir: c.dir, env: fetchEnv()}.with("GIT_DIR="+c.dir).run(ctx, append(args, refspecs...)...)
+	c.anyFetchFailed = c.anyFetchFailed || err != nil
+	return err
 }
