@@ -87,6 +87,9 @@ func runGitHook(ctx context.Context, cmd *command.Invocation) (err error) {
 	}
 	defer s.Close()
 	held, err := s.Send(ctx, pushes)
+	if errors.Is(err, gitsend.ErrNoLedger) {
+		return fmt.Errorf("warning: Git has made this update, but it is not sent: %w", err)
+	}
 	if err != nil {
 		return fmt.Errorf("warning: Git has made this update, but its packet waits for the next update or for `%s`: %w", s.repo.Command("sync"), err)
 	}

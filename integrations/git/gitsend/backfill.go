@@ -16,7 +16,7 @@ import (
 // Sync stores a packet for each ref update that the hooks have missed. It returns the number of updates that stay queued until a
 // backfill has finished. It calls makeRoom when the outbox is full.
 func (s *Sender) Sync(ctx context.Context, makeRoom func() error) (held int, err error) {
-	err = (&backfill{Sender: s, makeRoom: makeRoom}).withRoom(ctx, func() error { return s.catchUp(ctx, nil) })
+	err = (&backfill{Sender: s, makeRoom: makeRoom}).withRoom(ctx, func() error { return s.catchUp(ctx, nil, false) })
 	return len(s.ledger.queue), err
 }
 

@@ -108,7 +108,9 @@ func (r *Repository) lastingProgram(path string, report *Report) (string, error)
 func (r *Repository) recordRefs(ctx context.Context, s, earlier *Settings, report *Report) error {
 	watched := earlier.prefixes()
 	if s.Repo != earlier.Repo || !exists(filepath.Join(r.StateDir(), ledgerFile)) {
-		watched = nil
+		if watched = nil; s.Repo == earlier.Repo {
+			report.notef("the record of sent updates was lost, so workers may lack recent commits, and only a backfill sends them")
+		}
 		if err := createLedger(ctx, r.StateDir()); err != nil {
 			return err
 		}

@@ -26,6 +26,9 @@ const (
 	ledgerMagic = "waystation-git-ledger 1"
 )
 
+// ErrNoLedger means that the record of sent updates was deleted. [Sender.Sync] cannot find the updates that are made until the next installation.
+var ErrNoLedger = errors.New("has no ledger")
+
 // refState is the ledger's record of one ref. Each field is an object id, or empty.
 type refState struct {
 	tip    string // the newest known value, which may still be queued
@@ -110,7 +113,7 @@ func (l *ledger) peek() (err error) {
 
 func (l *ledger) cannotOpen(err error) error {
 	if errors.Is(err, os.ErrNotExist) {
-		return fmt.Errorf("%s has no ledger: run `waystation git install` again", l.dir)
+		return fmt.Errorf("%s %w: run `waystation git install` again, and then `waystation git backfill` if workers need the missed updates", l.dir, ErrNoLedger)
 	}
 	return err
 }

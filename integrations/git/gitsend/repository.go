@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/waystation/waystation/integrations/work/checkout"
 	"github.com/waystation/waystation/internal/shell"
 )
 
@@ -192,6 +193,22 @@ func (r *Repository) refs(ctx context.Context, prefixes []string) ([]ref, error)
 		}
 	}
 	return list, err
+}
+
+// isDamaged reports whether a ref has a file that Git cannot read, as after a power failure.
+func (r *Repository) isDamaged(name string) bool {
+	data, err := os.ReadFile(filepath.Join(r.GitDir, name))
+	if err != nil {
+		return errors.Is(err, os.ErrPermission)
+	}
+	text := strings.TrimSpace(string(data))
+	return !checkout.IsObjectID(text) && !strings.HasPrefix(text, "ref:")
+}
+
+// isRenaming reports whether Git is renaming or copying a branch, for which it moves the reflog aside. Git deletes the branch with the
+// new name, runs the hook, and only then creates that branch again. So a branch that is missing now may be back in a moment.
+func (r *Repository) isRenaming() bool {
+	return exists(filepath.Join(r.GitDir, "logs", "refs", ".tmp-renamed-log"))
 }
 
 // isZero reports whether the id is empty or all zeros, which means that a ref does not exist.

@@ -61,18 +61,19 @@ func ReadPushes(in io.Reader) (map[string]Push, error) {
 // Send stores a packet for each update since the last call. The map may be nil. After an error, a later
 // call continues where this call stopped. Send returns the number of updates that wait for a backfill.
 func (s *Sender) Send(ctx context.Context, pushes map[string]Push) (held int, err error) {
-	err = s.ledger.change(ctx, func() error { return s.catchUp(ctx, pushes) })
+	err = s.ledger.change(ctx, func() error { return s.catchUp(ctx, pushes, s.repo.isRenaming()) })
 	return len(s.ledger.queue), err
 }
 
-func (s *Sender) catchUp(ctx context.Context, pushes map[string]Push) error {
-	if err := s.enqueueChanges(ctx, pushes); err != nil {
+// catchUp queues and stores the updates. If postponeDeletions is set, deleted refs are left to a later call.
+func (s *Sender) catchUp(ctx context.Context, pushes map[string]Push, postponeDeletions bool) error {
+	if err := s.enqueueChanges(ctx, pushes, postponeDeletions); err != nil {
 		return err
 	}
 	return s.drain(ctx)
 }
 
-func (s *Sender) enqueueChanges(ctx context.Context, pushes map[string]Push) error {
+func (s *Sender) enqueueChanges(ctx context.Context, pushes map[string]Push, postponeDeletions bool) error {
 	prefixes := s.refsToCompare(pushes)
 	if len(prefixes) == 0 {
 		return nil
@@ -81,7 +82,10 @@ func (s *Sender) enqueueChanges(ctx context.Context, pushes map[string]Push) err
 	if err != nil {
 		return err
 	}
-	for _, r := range s.ledger.differences(current, prefixes) {
+	for _, r := range s.ledger.differences(current, prefixes, s.repo.isDamaged) {
+		if isZero(r.id) && postponeDeletions {
+			continue
+		}
 		for _, id := range stepsTo(r.id, s.ledger.refs[r.name].tip, pushes[r.name]) {
 			if err := s.ledger.enqueue(r.name, id); err != nil {
 				return err
@@ -96,7 +100,9 @@ func (s *Sender) enqueueChanges(ctx context.Context, pushes map[string]Push) err
 //  1. Deleted refs. Git cannot store the branches a and a/b together, so a worker must delete one before it creates the other.
 //  2. Moved refs.
 //  3. New refs. The diff of a new ref starts at the nearest commit that was sent, so sending the moved refs first makes it smaller.
-func (l *ledger) differences(current []ref, prefixes []string) []ref {
+//
+// Git does not list a damaged ref, but such a ref does not count as deleted.
+func (l *ledger) differences(current []ref, prefixes []string, isDamaged func(name string) bool) []ref {
 	missing := maps.Clone(l.refs)
 	maps.DeleteFunc(missing, func(name string, _ refState) bool { return !isBelowAny(name, prefixes) })
 	var deleted, moved, created []ref
@@ -109,7 +115,9 @@ func (l *ledger) differences(current []ref, prefixes []string) []ref {
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(missing)) {
-		deleted = append(deleted, ref{name, zeroLike(missing[name].tip)})
+		if !isDamaged(name) {
+			deleted = append(deleted, ref{name, zeroLike(missing[name].tip)})
+		}
 	}
 	return slices.Concat(deleted, moved, created)
 }

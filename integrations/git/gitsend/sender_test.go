@@ -70,6 +70,43 @@ func TestWorkingCopySendsEveryUpdate(t *testing.T) {
 	s.replay("work")
 }
 
+func TestBranchThatStillExistsIsNotSentAsDeleted(t *testing.T) {
+	for name, c := range map[string]struct{ script, want string }{
+		"renamed to itself":    {"git branch -M main; commit b", "main:b"},
+		"renamed over another": {"git checkout -q topic; git branch -M main; commit b", "topic: main:b"},
+		"damaged":              {"cp .git/refs/heads/topic ..; : > .git/refs/heads/topic; commit b; cp ../topic .git/refs/heads; commit c", "main:b main:c"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newSandbox(t)
+			s.sh("git init -q work")
+			s.install("work")
+			s.sh("cd work; commit a; git branch topic; " + c.script)
+			testkit.Equal(t, "packets", story(s.packets("work")), "main:a topic:a "+c.want)
+			s.replay("work")
+		})
+	}
+}
+
+func TestSyncSendsDeletionsAfterAnInterruptedRename(t *testing.T) {
+	s := newSandbox(t)
+	s.sh("git init -q work")
+	s.install("work")
+	s.sh("cd work; commit a; git branch topic; touch .git/logs/refs/.tmp-renamed-log; git branch -qd topic")
+	r, settings := s.open("work")
+	sender := r.NewSender(settings, storeIn(r), func(string) {})
+	defer sender.Close()
+	testkit.Must(sender.Sync(t.Context(), nil))
+	s.replay("work")
+}
+
+func TestLostLedgerAsksForABackfill(t *testing.T) {
+	s := newSandbox(t)
+	s.sh("git init -q work")
+	s.install("work")
+	s.contains(s.sh("cd work; commit a; rm -r .git/waystation; commit b"), "`waystation git backfill`")
+	s.contains(s.install("work"), "the record of sent updates was lost")
+}
+
 func TestHooksOfConcurrentPushesMayRunInAnyOrder(t *testing.T) {
 	for _, order := range []string{"1 2 3", "1 3 2", "2 1 3", "3 2 1"} {
 		t.Run(order, func(t *testing.T) {

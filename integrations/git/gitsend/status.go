@@ -36,7 +36,7 @@ func (r *Repository) Unsent(ctx context.Context, s *Settings) ([]UnsentRef, erro
 	for _, u := range l.queue {
 		newest[u.ref] = u.id
 	}
-	for _, changed := range l.differences(current, s.prefixes()) {
+	for _, changed := range l.differences(current, s.prefixes(), r.isDamaged) {
 		if !sameID(changed.id, l.refs[changed.name].tip) {
 			newest[changed.name] = changed.id
 		}
