@@ -20,11 +20,18 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// A call's time limit is callTimeout plus the time to transfer its packet over a slow link.
+// A call's time limit is callTimeout plus the time to transfer its packet over a slow link. The link may be slower
+// still, so each timeout of a packet halves the assumed rate, down to 128 bytes a second.
 const (
-	callTimeout           = 15 * time.Second
-	slowestBytesPerSecond = 32 << 10
+	callTimeout        = 15 * time.Second
+	slowBytesPerSecond = 32 << 10
+	maxHalvings        = 8
 )
+
+func (e turn) timeLimit() time.Duration {
+	rate := int64(slowBytesPerSecond) >> min(e.timeouts, maxHalvings)
+	return callTimeout + time.Duration(e.size/rate)*time.Second
+}
 
 // verdict classifies the result of an attempt. The order of the constants matters: a verdict <= refused is final for
 // this turn, and a verdict >= unreachable makes all repositories wait.
@@ -47,6 +54,7 @@ type outcome struct {
 	reason     string
 	field      string // the packet's field that the node has refused
 	retryAfter time.Duration
+	timedOut   bool
 }
 
 // attempt sends the oldest packet of a repository. It then removes the file or sets it aside, if the outcome is
@@ -66,7 +74,7 @@ func (s *sender) attempt(ctx context.Context, conn *grpc.ClientConn, e turn) out
 		result = outcome{verdict: barred, reason: e.barredFor}
 	default:
 		if result = s.checkSupport(ctx, conn, packet); result.verdict == accepted {
-			result = publish(ctx, conn, packet, callTimeout+time.Duration(e.size/slowestBytesPerSecond)*time.Second)
+			result = publish(ctx, conn, packet, e.timeLimit())
 		}
 	}
 	if result.verdict == refused && result.field == "content" && len(ifTooLarge) > 0 {
@@ -142,12 +150,12 @@ func outcomeOf(err error, limit time.Duration) outcome {
 	st := status.Convert(err)
 	for _, detail := range st.Details() {
 		if refusal, ok := detail.(*waystationv1.Error); ok {
-			return outcome{judge(refusal), st.Message(), refusal.GetField(), time.Duration(refusal.GetRetryAfterMs()) * time.Millisecond}
+			return outcome{verdict: judge(refusal), reason: st.Message(), field: refusal.GetField(), retryAfter: time.Duration(refusal.GetRetryAfterMs()) * time.Millisecond}
 		}
 	}
 	switch st.Code() { // the error comes from gRPC or a proxy, so it says nothing about the packet
 	case codes.DeadlineExceeded:
-		return outcome{verdict: undecided, reason: fmt.Sprintf("no answer within %v", limit)}
+		return outcome{verdict: undecided, reason: fmt.Sprintf("no answer within %v", limit), timedOut: true}
 	case codes.Unavailable:
 		return outcome{verdict: unreachable, reason: "the connection has failed: " + st.Message()}
 	}

@@ -37,6 +37,7 @@ type queue struct {
 	repo     string
 	packets  []queued
 	failures int // number of consecutive failed attempts
+	timeouts int // how many of those have exceeded their time limit
 	retryAt  time.Time
 
 	next         int    // the index of the next turn's packet; 0 unless packets are being set aside
@@ -50,6 +51,7 @@ type turn struct {
 	queued
 	repo      string
 	barredFor string // if not empty, the packet is set aside for this reason without a call
+	timeouts  int
 }
 
 func (q *queue) add(e queued) {
@@ -60,12 +62,12 @@ func (q *queue) add(e queued) {
 
 func (q *queue) startTurn() turn {
 	q.awaitsAccess = false
-	return turn{q.packets[q.next], q.repo, q.barredFor}
+	return turn{q.packets[q.next], q.repo, q.barredFor, q.timeouts}
 }
 
 // finishTurn applies a final outcome.
 func (q *queue) finishTurn(result outcome) {
-	q.failures = 0
+	q.failures, q.timeouts = 0, 0
 	switch {
 	case result.verdict == barred:
 		q.packets[q.next].dir, q.barredFor = asideDir, result.reason

@@ -11,6 +11,9 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
 	"github.com/waystation/waystation/client"
 	"github.com/waystation/waystation/integrations/outbox"
 	"github.com/waystation/waystation/internal/testkit"
@@ -350,4 +353,23 @@ func TestContentThatIsTooLargeCanBeLeftOut(t *testing.T) {
 		got = append(got, fmt.Sprintf("%q %v %v %d", p.GetContent(), p.GetMetadata(), p.ContentCrc32C != nil, len(p.ProtoReflect().GetUnknown())))
 	}
 	testkit.Equal(t, "packets", got, []string{`"" map[format:none ref:main] false 0`, `"small" map[format:diff ref:main] true 0`})
+}
+
+// The node plays a link on which the large packet needs two minutes. It reports a timeout at once if the call's limit is shorter.
+func TestLargePacketPassesASlowLink(t *testing.T) {
+	t.Parallel()
+	n := startNode(t)
+	n.answerWith(func(ctx context.Context, p *waystationv1.CodePacket) error {
+		if end, _ := ctx.Deadline(); len(p.GetContent()) > 1000 && time.Until(end) < 2*time.Minute {
+			return status.Error(codes.DeadlineExceeded, "too slow")
+		}
+		return nil
+	})
+	o := newOutbox(t, n.addr)
+	store(t, o, "r", strings.Repeat("x", 600_000), "small")
+	ctx, cancel := context.WithCancel(t.Context()) // a deadline would shorten the calls' limits
+	defer cancel()
+	defer time.AfterFunc(time.Minute, cancel).Stop()
+	testkit.NoError(t, o.Flush(ctx, dial))
+	testkit.Equal(t, "packets", len(n.stored("r")), 2)
 }

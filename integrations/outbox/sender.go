@@ -290,6 +290,9 @@ func (s *sender) hold(q *queue, l *link, result outcome) {
 		s.report.Repos[q.repo] = result.reason
 	}
 	q.retryAt, q.failures = time.Now().Add(result.backoff(q.failures)), q.failures+1
+	if result.timedOut {
+		q.timeouts++
+	}
 	s.delayed = append(s.delayed, q)
 	if result.verdict == undecided && l == s.link && time.Since(l.since) > nodePatience {
 		s.disconnect()
