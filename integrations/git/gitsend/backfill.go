@@ -41,6 +41,9 @@ func (s *Sender) Backfill(ctx context.Context, makeRoom func() error) error {
 	if err = errors.Join(err, s.commits.load()); err != nil {
 		return err
 	}
+	if err := b.ledger.change(ctx, func() error { return b.begin(names) }); err != nil {
+		return err
+	}
 	for _, name := range names {
 		if err := b.sendRef(ctx, name); err != nil {
 			return err
@@ -73,12 +76,12 @@ func (b *backfill) withRoom(ctx context.Context, f func() error) error {
 	}
 }
 
-// refsInOrder returns the refs whose history must be sent. First is a ref with an interrupted backfill, because its new updates are waiting.
+// refsInOrder returns the refs whose history must be sent. First is a ref whose history is partly sent.
 // Next is HEAD's branch, so that commits shared with other branches are sent under HEAD's branch. Then come other branches, then tags.
 func (b *backfill) refsInOrder(ctx context.Context) ([]string, error) {
 	head, _ := b.repo.git(ctx, "symbolic-ref", "--quiet", "HEAD") // the command fails if HEAD is detached
 	rank := func(name string) int {
-		return slices.Index([]bool{b.ledger.refs[name].cursor != "", name+"\n" == head, isBranch(name), true}, true)
+		return slices.Index([]bool{!isZero(b.ledger.refs[name].cursor), name+"\n" == head, isBranch(name), true}, true)
 	}
 	prefixes := b.settings.prefixes()
 	names := slices.DeleteFunc(slices.Collect(maps.Keys(b.ledger.refs)), func(name string) bool {
@@ -91,19 +94,42 @@ func (b *backfill) refsInOrder(ctx context.Context) ([]string, error) {
 
 func isBranch(name string) bool { return isBelow(name, "refs/heads") }
 
-// sendRef sends a ref's history. The ref's new updates stay queued until the history has been sent.
-func (b *backfill) sendRef(ctx context.Context, name string) error {
-	var start refState
-	err := b.ledger.change(ctx, func() error {
-		if start = b.ledger.refs[name]; start.had == "" || start.cursor != "" {
-			return nil
+// begin sets the cursors of all refs at once, so that no update overtakes the history that contains its base.
+func (b *backfill) begin(names []string) error {
+	for _, name := range names {
+		state := b.ledger.refs[name]
+		if state.had == "" || state.cursor != "" {
+			continue
 		}
-		start.had = cmp.Or(start.sent, start.had)
-		start.cursor = zeroLike(start.had)
-		return b.ledger.set(name, start)
-	})
-	if err != nil || start.had == "" { // the ref was deleted meanwhile
-		return err
+		state.had = cmp.Or(state.sent, state.had)
+		state.cursor = zeroLike(state.had)
+		if err := b.ledger.set(name, state); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// isBackfilling reports whether a backfill is running or was interrupted.
+func (l *ledger) isBackfilling() bool {
+	for _, state := range l.refs {
+		if state.cursor != "" {
+			return true
+		}
+	}
+	return false
+}
+
+// isHeld reports whether a ref's updates must wait for a backfill. A new ref waits for the whole backfill, because its base may be in any ref's history.
+func (s refState) isHeld(backfilling bool) bool {
+	return s.cursor != "" || backfilling && isZero(s.sent)
+}
+
+// sendRef sends a ref's history, and then the updates that have waited for it.
+func (b *backfill) sendRef(ctx context.Context, name string) error {
+	start := b.ledger.refs[name]
+	if start.had == "" { // the ref was deleted before the backfill began
+		return nil
 	}
 	steps, base, err := b.history(ctx, name, start)
 	if err != nil {

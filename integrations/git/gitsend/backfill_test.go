@@ -65,6 +65,18 @@ func TestUpdatesDuringABackfillFollowTheHistory(t *testing.T) {
 	s.replay("work")
 }
 
+// The backfill is interrupted in main, and has not begun with feature.
+func TestNoUpdateOvertakesItsBaseDuringABackfill(t *testing.T) {
+	s := newSandbox(t)
+	s.sh("git init -q work; cd work; commit a; commit b; git checkout -qb feature; commit c; git checkout -q main")
+	s.install("work")
+	testkit.IsError(t, "backfill", s.backfill("work", 1, away), errAway)
+	s.sh("cd work; git branch new; git tag late feature; git checkout -q feature; commit d; git checkout -q main; commit e")
+	testkit.NoError(t, s.backfill("work", 100, away))
+	testkit.Equal(t, "packets", story(s.packets("work")), "main:a main:b main:e feature:c new:b late:c feature:d")
+	s.replay("work")
+}
+
 func TestBackfillAfterTheHookHasSentStartsAtTheEmptyTree(t *testing.T) {
 	s := newSandbox(t)
 	s.sh("git init -q work; cd work; commit a; commit b")

@@ -15,6 +15,6 @@
 // Other programs may replace the hooks, or point Git to another folder. managers.go keeps our hooks working in such cases, where
 // possible. status.go finds the hooks that no longer run. It also finds missed updates, which [Sender.Sync] can then send.
 //
-// [Sender.Backfill] sends the history that the refs had at the installation. While a ref's history
-// is being sent, the ref's new updates stay in the queue.
+// [Sender.Backfill] sends the history that the refs had at the installation. A ref's new updates stay in the queue until
+// its history is sent. New refs stay there until the whole backfill has ended.
 package gitsend

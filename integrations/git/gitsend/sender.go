@@ -149,7 +149,7 @@ func stepsTo(now, tip string, p Push) []string {
 	return nil
 }
 
-// drain stores the packets of the queued updates, except for refs that are being backfilled.
+// drain stores the packets of the queued updates, except for those that wait for a backfill.
 func (s *Sender) drain(ctx context.Context) error {
 	// Sync the ledger before storing a packet. Otherwise, after a power failure, the update could be sent again with another packet id.
 	// The fsync overlaps with building the first packet.
@@ -157,9 +157,10 @@ func (s *Sender) drain(ctx context.Context) error {
 	if len(s.ledger.queue) > 0 {
 		synced.Go(s.ledger.file.Sync)
 	}
+	backfilling := len(s.ledger.queue) > 0 && s.ledger.isBackfilling()
 	for _, u := range slices.Clone(s.ledger.queue) {
 		state := s.ledger.refs[u.ref]
-		if state.cursor != "" {
+		if state.isHeld(backfilling) {
 			continue
 		}
 		old := cmp.Or(state.sent, state.had)

@@ -41,10 +41,10 @@ func (r *Repository) Unsent(ctx context.Context, s *Settings) ([]UnsentRef, erro
 			newest[changed.name] = changed.id
 		}
 	}
-	unsent := []UnsentRef{}
+	unsent, backfilling := []UnsentRef{}, l.isBackfilling()
 	for _, name := range slices.Sorted(maps.Keys(newest)) {
 		state, id := l.refs[name], newest[name]
-		unsent = append(unsent, UnsentRef{printable(name, maxRefBytes), cmp.Or(state.sent, state.had, zeroLike(id)), id, state.cursor != ""})
+		unsent = append(unsent, UnsentRef{printable(name, maxRefBytes), cmp.Or(state.sent, state.had, zeroLike(id)), id, state.isHeld(backfilling)})
 	}
 	return unsent, nil
 }
