@@ -8,6 +8,7 @@ import sys
 import time
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
+from types import SimpleNamespace
 
 import pytest
 from celery import states
@@ -18,7 +19,7 @@ from kombu.exceptions import OperationalError
 from shop import make_app
 
 from waystation import NotFoundError, PermissionDeniedError, UnauthenticatedError
-from waystation.celery import UnsupportedError, _bindings, _inbox, _message
+from waystation.celery import UnsupportedError, _bindings, _channel, _inbox, _message
 from waystation.testing import TemporaryNode
 
 WAIT = 60
@@ -339,6 +340,20 @@ def test_topic_patterns_agree_with_a_regular_expression():
         pattern, key = rng.choices("ab*#", k=rng.randint(1, 4)), rng.choices("ab", k=rng.randint(1, 5))
         expected = re.fullmatch("".join(pattern).replace("*", ".").replace("#", ".*"), "".join(key))
         assert _bindings.Binding("e", "topic", ".".join(pattern), "q").matches(".".join(key)) == bool(expected)
+
+
+def test_the_time_to_live_of_a_queue_starts_when_a_task_is_due(connection, monkeypatch, caplog):
+    queue = Queue("q", queue_arguments={"x-message-ttl": 3_600_000})
+    due = datetime.now(UTC)
+    with monkeypatch.context() as patch:
+        patch.setattr(_channel, "time", SimpleNamespace(time=lambda: time.time() - 7200))
+        for name, eta in (("stale", None), ("delayed", due.isoformat())):
+            headers = {"task": name, "id": "1", "eta": eta, "repo": "in order"}
+            connection.Producer().publish(name, routing_key="q", declare=[queue], headers=headers)
+    got = consume(connection, queue)
+    drain(connection, 1)
+    assert [message.payload for message in got] == ["delayed"]
+    assert "the task stale[1] is dropped" in caplog.text
 
 
 def test_a_damaged_message_is_decoded_or_refused():

@@ -237,6 +237,8 @@ class Inbox:
                     feed.unacked += 1
             if not expired:
                 return delivery
+            if task := delivery.envelope["headers"].get("task"):
+                logger.warning("the task %s[%s] is dropped: it has exceeded x-message-ttl", task, delivery.task_id)
         return None
 
     def _next(self, feed: Feed) -> tuple[_message.Envelope, Packet | None] | None:

@@ -9,6 +9,7 @@ from typing import Any
 from kombu.utils import json
 
 _MAX_TRACEPARENT = 128
+_EPOCH = datetime.fromtimestamp(0, UTC)
 
 Envelope = dict[str, Any]
 """Has the keyword arguments of kombu's Message, and `sent_at`."""
@@ -39,11 +40,14 @@ def decode(content: bytes) -> Envelope:
 
 def seconds_until_due(envelope: Envelope) -> float:
     """Return the seconds until a task's `eta`. Return 0 if it has no time zone, as only the worker knows the zone."""
+    return max(_due_at(envelope) - time.time(), 0)
+
+
+def _due_at(envelope: Envelope) -> float:
     if not (eta := envelope["headers"].get("eta")):
         return 0
     try:
-        due = datetime.fromisoformat(eta)
-        return max((due - datetime.now(UTC)).total_seconds(), 0)
+        return (datetime.fromisoformat(eta) - _EPOCH).total_seconds()
     except (TypeError, ValueError):
         return 0
 
@@ -51,7 +55,8 @@ def seconds_until_due(envelope: Envelope) -> float:
 def has_expired(envelope: Envelope, queue_ttl_ms: float | None) -> bool:
     """Report whether a message has expired. A task's own expiry is left to Celery, which marks the task as revoked."""
     own = None if "task" in envelope["headers"] else envelope["properties"].get("expiration")
-    return any(ms and time.time() > envelope["sent_at"] + float(ms) / 1000 for ms in (own, queue_ttl_ms))
+    since = max(float(envelope["sent_at"]), _due_at(envelope))  # no worker can take a delayed task before it is due
+    return any(ms and time.time() > since + float(ms) / 1000 for ms in (own, queue_ttl_ms))
 
 
 def repo_of(envelope: Envelope) -> str | None:
