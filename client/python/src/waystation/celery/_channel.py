@@ -17,7 +17,7 @@ from kombu.transport import base
 
 from .._errors import NotFoundError
 from .._packet import random_name
-from . import _bindings, _listener, _message, _outage, _worker
+from . import _bindings, _listener, _message, _outage, _revoked, _worker
 from ._bindings import Binding
 from ._inbox import Delivery, Inbox
 from ._link import Link, UnsupportedError
@@ -198,6 +198,8 @@ class Channel(base.StdChannel):  # type: ignore[misc]
         try:
             with if_room() if _is_control(exchange) or _is_result(envelope) else contextlib.nullcontext():
                 self._route(envelope, exchange, routing_key, message_id, mandatory)
+                if _is_control(exchange) and not exchange.startswith("reply."):
+                    _revoked.store(self._link, exchange, envelope)
         except NoRoomError as error:
             problem = f"a message to {exchange or routing_key!r} is dropped: {error.message}"
             if not (_worker.is_worker() or _outage.must_wait()):

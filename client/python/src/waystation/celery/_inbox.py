@@ -24,9 +24,9 @@ from dataclasses import dataclass, field
 from .._errors import NotFoundError, WaystationError
 from .._work.consumer import Consumer
 from .._work.options import StreamOptions
-from .._work.outcomes import Dead
+from .._work.outcomes import Dead, Retry
 from .._work.packet import Packet
-from . import _bindings, _message, _worker
+from . import _bindings, _message, _revoked, _worker
 from ._bindings import Bindings
 from ._link import Link
 from ._listener import Listener
@@ -258,7 +258,8 @@ class Inbox:
             except ValueError as error:
                 source.fail(packet, Dead(str(error)))
                 continue
-            if self._queues.delay_of(envelope) < _HOP_ABOVE or _message.repo_of(envelope) is not None:
+            revoked = _revoked.recall(self._link, envelope)
+            if revoked or self._queues.delay_of(envelope) < _HOP_ABOVE or _message.repo_of(envelope) is not None:
                 info = envelope["delivery_info"]
                 info["redelivered"] = info.get("redelivered") or packet.attempt > 1
                 return envelope, packet
