@@ -2,6 +2,7 @@
 
 import json
 import os
+import signal
 import time
 from pathlib import Path
 
@@ -9,6 +10,7 @@ from celery import Celery
 from celery.exceptions import Reject
 from kombu import Exchange, Queue
 from kombu.common import Broadcast
+from kombu.exceptions import ConnectionError
 
 
 def make_app(url, **settings):
@@ -55,6 +57,16 @@ def make_app(url, **settings):
             raise self.retry(countdown=0)
         return "retried"
 
+    @app.task(name="crash", acks_late=True, reject_on_worker_lost=True, acks_on_failure_or_timeout=False, shared=False)
+    def crash(how):
+        _write(f"crash {how}")
+        if how == "kill":
+            os.kill(os.getpid(), signal.SIGKILL)
+        if how == "memory":
+            raise MemoryError
+        time.sleep(3600)
+
+    app.task(name="note_unread", acks_late=True, ignore_result=True, Request="stalling:Request", shared=False)(note)
     app.task(name="note", shared=False)(note)
     app.task(name="note_late", acks_late=True, shared=False)(note)
     return app
@@ -79,5 +91,15 @@ def _write(line):
         journal.write(line + "\n")
 
 
+def lose_connection(state):
+    def fail():
+        raise ConnectionError("lost by the test")
+
+    state.consumer.call_soon(fail)
+
+
 if "SHOP_URL" in os.environ:
+    from celery.worker.control import control_command
+
+    control_command()(lose_connection)
     app = make_app(os.environ["SHOP_URL"], **json.loads(os.environ["SHOP_SETTINGS"]))

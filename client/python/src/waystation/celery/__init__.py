@@ -2,11 +2,11 @@
 
 A queue is a consumer group, and a task is an unordered packet (_queues, _message). A channel's inbox keeps one work
 stream for each queue that it consumes, and enforces the prefetch count (_inbox). A worker checks the lease of a
-prefetched task before it starts the task (_guard).
+prefetched task before it starts the task (_guard), and records how the task ends (_run).
 
 All other data is kept in logs. A log is a repository without a group: its entries are read without a lease, and they
-expire (_log). Logs hold the bindings (_bindings), the broadcasts for remote control and events (_listener), and the
-states of tasks and chords (_backend). So a process that dies leaves nothing to clean up.
+expire (_log). Logs hold the bindings (_bindings), the broadcasts for remote control and events (_listener), the
+revokes (_revoked), and the states of tasks and chords (_backend). So a process that dies leaves nothing to clean up.
 
 Every request goes through a link (_link), which asks _outage how long to retry the request. At the disk limit of
 the namespace, _room decides which writes wait.

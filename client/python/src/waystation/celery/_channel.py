@@ -23,6 +23,7 @@ from ._inbox import Delivery, Inbox
 from ._link import Link, UnsupportedError
 from ._queues import Declaration, Queues
 from ._room import NoRoomError, if_room
+from ._run import Run
 
 EXCHANGE_TYPES = frozenset({"direct", "topic", "fanout"})
 _TRANSIENT = 1  # AMQP's delivery mode for non-persistent messages
@@ -59,7 +60,8 @@ def _sending(method: Callable[..., Any]) -> Callable[..., Any]:
 class Message(base.Message):  # type: ignore[misc]
     """A kombu message that knows its lease."""
 
-    is_held: Callable[[], bool]
+    run: Run
+    claim: Callable[[], bool]
 
     def release(self) -> None:
         """Return the message to its queue. Unlike `requeue`, this publishes no copy, so it is safe without a lease."""
@@ -270,6 +272,9 @@ class Channel(base.StdChannel):  # type: ignore[misc]
         for tag in self._inbox.tags():
             self._inbox.settle(tag, "release")
 
+    def release_waiting(self) -> None:
+        self._inbox.release_waiting()
+
     def flow(self, active: bool = True) -> None:
         raise UnsupportedError("Waystation does not support flow: cancel the consumer instead")
 
@@ -294,7 +299,7 @@ class Channel(base.StdChannel):  # type: ignore[misc]
     def _to_message(self, delivery: Delivery) -> Any:
         self._queues.check_priority(delivery.feed.queue, delivery.envelope)
         message = self.Message(channel=self, delivery_tag=delivery.tag, **delivery.envelope)
-        message.is_held = delivery.is_held
+        message.run, message.claim = delivery.run, functools.partial(self._inbox.claim, delivery)
         return message
 
 

@@ -33,6 +33,7 @@ from ._listener import Listener
 from ._outage import TIMEOUT
 from ._queues import Queues, group_of
 from ._room import if_room
+from ._run import Run
 
 _TICK = 0.1
 _ACK_INTERVAL = 0.02
@@ -67,6 +68,7 @@ class Delivery:
     feed: Feed
     envelope: _message.Envelope
     packet: Packet | None
+    run: Run = field(default_factory=Run)
 
     @property
     def task_id(self) -> str:
@@ -161,8 +163,8 @@ class Inbox:
         with self._lock:
             if (delivery := self._unacked.get(tag)) is None:
                 return
-            if outcome == "done" and _is_running_in_order(delivery):
-                # The task is still running. Delay its settlement, so that the repository's next task does not start.
+            if outcome == "done" and _is_unfinished_in_order(delivery):
+                # Delay the settlement until the task ends, so that the repository's next task does not start.
                 self._running.append(delivery)
                 self._started_at = time.monotonic()
                 self._started.set()
@@ -184,6 +186,8 @@ class Inbox:
         delivery = self._unacked.get(tag)
         if delivery is None or delivery.packet is None or _message.repo_of(delivery.envelope) is not None:
             return self.settle(tag, "release")
+        if delivery.run.crash:  # the attempt must count, and a copy would start with none
+            return self.settle(tag, "release")
         envelope = _message.decode(delivery.packet.content)  # decode again, as the consumer may have changed its copy
         envelope["delivery_info"]["redelivered"] = True
         try:
@@ -194,21 +198,40 @@ class Inbox:
         else:
             self.settle(tag, "done")
 
+    def claim(self, delivery: Delivery) -> bool:
+        """Report whether a task may start. If so, `release_waiting` no longer takes the task."""
+        with self._lock:
+            delivery.run.waiting = False
+        return not delivery.run.withdrawn and delivery.is_held()
+
+    def release_waiting(self) -> None:
+        """Release the tasks that a worker has received but not claimed."""
+        with self._lock:
+            waiting = [delivery for delivery in self._unacked.values() if delivery.run.waiting and delivery.packet]
+            for delivery in waiting:
+                delivery.run.withdrawn = True
+        for delivery in waiting:
+            self.settle(delivery.tag, "release")
+
     def tags(self) -> list[int]:
         return list(self._unacked)
 
     def close(self) -> None:
-        """Release all unacknowledged messages without counting an attempt, and wait for the node's answers."""
+        """Release all unacknowledged messages without counting an attempt, and wait for the node's answers.
+
+        An ordered task that outlives its connection keeps its lease until it ends, if Celery has acknowledged it.
+        """
         self._closed = True
         for feed in list(self._feeds):
             self.cancel(feed.tag)
         with self._lock:
-            acknowledged = {delivery.tag for delivery in self._running}
-            unacked, self._unacked = self._unacked, {}
-            for tag, delivery in unacked.items():
-                self._finish(delivery, "done" if tag in acknowledged else "release")
-        for feed in {delivery.feed for delivery in unacked.values()}:
-            feed.unacked = 0
+            finished = {delivery.tag for delivery in self._running if not _is_unfinished_in_order(delivery)}
+            kept = set() if _worker.is_stopping() else {d.tag for d in self._running if not d.run.cancelled} - finished
+            settled = [self._unacked.pop(tag) for tag in self.tags() if tag not in kept]
+            for delivery in settled:
+                delivery.feed.unacked -= 1
+                self._finish(delivery, "done" if delivery.tag in finished else "release")
+        for feed in {delivery.feed for delivery in settled}:
             self._close_if_finished(feed)
 
     def _open(self, queue: str, credit: int) -> Consumer:
@@ -293,6 +316,8 @@ class Inbox:
                 source.settle(packet)
         elif outcome == "dead":
             source.fail(packet, Dead(_worker.describe_rejection(delivery.envelope["headers"])))
+        elif delivery.run.crash:
+            source.fail(packet, Retry(f"the task {delivery.task_id} did not finish: {delivery.run.crash}"))
         else:
             source.give_back(packet)
         _worker.forget(delivery.task_id)
@@ -334,14 +359,14 @@ class Inbox:
 
     def _keep_house(self) -> None:
         next_tick = 0.0
-        while not self._closed:
+        while not self._closed or self._unacked:
             # Poll for finished tasks, because Celery does not report their end here. Poll less often for long tasks.
             age = time.monotonic() - self._started_at
             longest = _ACK_INTERVAL if self._read_ahead else _TICK
             self._started.wait(min(max(age / 8, 0.001), longest) if self._running else longest)
             self._started.clear()
             self._send_acknowledgements()
-            for delivery in [delivery for delivery in self._running if not _is_running_in_order(delivery)]:
+            for delivery in [delivery for delivery in self._running if not _is_unfinished_in_order(delivery)]:
                 self.settle(delivery.tag, "done")
                 self._running.remove(delivery)
             if (now := time.monotonic()) >= next_tick:
@@ -389,5 +414,8 @@ class Inbox:
                 self._wake()
 
 
-def _is_running_in_order(delivery: Delivery) -> bool:
-    return _message.repo_of(delivery.envelope) is not None and _worker.running_request(delivery.task_id) is not None
+def _is_unfinished_in_order(delivery: Delivery) -> bool:
+    if _message.repo_of(delivery.envelope) is None:
+        return False
+    # Check in this order, because another thread may be cancelling the task.
+    return _worker.running_request(delivery.task_id) is not None or delivery.run.cancelled

@@ -2,9 +2,7 @@
 
 from __future__ import annotations
 
-import math
 import sys
-import time
 from collections import deque
 from collections.abc import Container, Mapping
 from typing import Any
@@ -12,11 +10,8 @@ from typing import Any
 from celery import signals
 from kombu.utils.encoding import safe_repr
 
-_TIMER_SLACK = 0.5  # a pool's timer may start a little before the task does
-
 _is_worker = False
-_default_limit: float | None = None
-_deadlines: dict[str, float] = {}
+_overruns: dict[str, bool] = {}  # has the tasks that have met an outage
 _registered: Container[str] | None = None
 _failures: deque[tuple[str, str]] = deque(maxlen=256)  # task id and exception, newest first
 
@@ -49,18 +44,23 @@ def running_request(task_id: str) -> Any:
 
 def note_outage(task_id: str) -> None:
     """Record that a task may be waiting for the cluster."""
-    if (request := running_request(task_id)) and request.task.acks_late and request.time_start:
-        limit = request.time_limits[0] or request.task.time_limit or _default_limit or math.inf
-        _deadlines[task_id] = request.time_start + limit - _TIMER_SLACK
+    if (request := running_request(task_id)) and request.task.acks_late:
+        _overruns.setdefault(task_id, False)
+
+
+def note_time_limit(task_id: str) -> None:
+    """Record that the pool has ended a task at its hard time limit."""
+    if task_id in _overruns:
+        _overruns[task_id] = True
 
 
 def has_overrun(task_id: str) -> bool:
-    """Report whether an acks_late task passed its hard time limit while waiting for the cluster. If so, it reruns."""
-    return time.time() >= _deadlines.get(task_id, math.inf)
+    """Report whether the hard time limit has ended an acks_late task that had met an outage. If so, it reruns."""
+    return _overruns.get(task_id, False)
 
 
 def forget(task_id: str) -> None:
-    _deadlines.pop(task_id, None)
+    _overruns.pop(task_id, None)
 
 
 def describe_rejection(headers: Mapping[str, Any]) -> str:
@@ -84,8 +84,8 @@ def _on_worker_init(**_: Any) -> None:
 
 
 def _on_worker_ready(sender: Any, **_: Any) -> None:
-    global _default_limit, _registered
-    _default_limit, _registered = sender.controller.time_limit, sender.app.tasks
+    global _registered
+    _registered = sender.app.tasks
 
 
 signals.task_failure.connect(_on_task_failure)
