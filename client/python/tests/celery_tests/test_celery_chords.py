@@ -10,6 +10,9 @@ from celery.exceptions import ChordError
 from celery_site import Site, eventually
 from shop import make_app
 
+from waystation import OutcomeUnknownError
+from waystation.celery._link import Link
+
 
 def evict(team, log, group_id):
     with team.client() as relay:
@@ -63,6 +66,27 @@ def test_a_chord_that_has_lost_some_of_its_state_fails_and_says_why(team, lost):
     assert result.state == states.FAILURE
     assert isinstance(result.result, ChordError)
     assert "--disk-bytes" in str(result.result)
+
+
+@pytest.mark.parametrize("late", ["celery/chord-parts~", "celery/chord~"])
+def test_a_chord_completes_if_a_failed_try_to_open_it_is_stored_later(team, monkeypatch, late):
+    app, publish, in_doubt = make_app(team.url), Link.publish, []
+
+    def time_out_once(link, repo, *args, **options):
+        if repo.startswith(late) and not in_doubt:
+            in_doubt.append(functools.partial(publish, link, repo, *args, **options))
+            raise OutcomeUnknownError("no receipt")
+        return publish(link, repo, *args, **options)
+
+    monkeypatch.setattr(Link, "publish", time_out_once)
+    result = chord([app.signature("add", (1, 1)) for _ in range(2)], app.signature("total"), app=app).delay()
+    in_doubt[0]()
+    with app.connection() as connection, connection.SimpleQueue("celery", no_ack=True) as queue:
+        for index, message in enumerate([queue.get(timeout=60) for _ in range(2)]):
+            part = {"id": f"part-{index}", "group_index": index, "chord": message.payload[2]["chord"]}
+            app.backend.on_chord_part_return(Context(group=result.parent.id, **part), states.SUCCESS, 2)
+        assert result.state == states.PENDING
+        assert queue.get(timeout=30).payload[0] == [[2, 2]]
 
 
 def before_each_chord(site, action):

@@ -29,6 +29,7 @@ from .._errors import (
     WaystationError,
     WindowFullError,
 )
+from .._packet import random_name
 from . import _deadline, _options, _outage, _worker
 from ._chord import LOST, NO_ROOM, Chord
 from ._link import hide_key, open_link
@@ -84,13 +85,17 @@ def _limited(method: Callable[..., Any]) -> Callable[..., Any]:
 
 
 def _sending(method: Callable[..., Any]) -> Callable[..., Any]:
-    """Decorate a method that is part of sending a chord, so that it follows the retry policy for publishing."""
+    """Decorate a method that is part of sending a chord, so that it follows the retry policy for publishing.
+
+    All tries get the same `entry_id`. The node may still store the entry of a failed try, and must not store it twice.
+    """
 
     @functools.wraps(method)
     def retried(backend: Backend, *args: Any, **kwargs: Any) -> Any:
         conf = backend.app.conf
         policy = conf.task_publish_retry_policy if conf.task_publish_retry else {"max_retries": 0}
         schedule = {name: value for name, value in policy.items() if name.startswith(("max_retries", "interval_"))}
+        kwargs["entry_id"] = random_name()
         try:
             with _outage.one_try(backend._chosen_timeout):
                 return retry_over_time(method, tuple(_SEND_ERRORS), (backend, *args), kwargs, **schedule)
@@ -254,9 +259,9 @@ class Backend(BaseBackend):  # type: ignore[misc]
         return meta
 
     @_sending
-    def apply_chord(self, header_result_args: tuple[Any, ...], body: Any, **_: Any) -> None:
+    def apply_chord(self, header_result_args: tuple[Any, ...], body: Any, *, entry_id: str, **_: Any) -> None:
         group_id, results = header_result_args[:2]
-        self._chord(group_id).open()
+        self._chord(group_id).open(entry_id)
         body.options[_OPENED] = True
         # Save the shape of nested groups, so that their results can later be nested in the same way. Skip a UserList,
         # because iterating would evaluate it.
@@ -266,8 +271,8 @@ class Backend(BaseBackend):  # type: ignore[misc]
             body.options[_OPENED] = _NESTED
 
     @_sending
-    def set_chord_size(self, group_id: str, chord_size: int) -> None:
-        self._chord(group_id).set_size(chord_size)
+    def set_chord_size(self, group_id: str, chord_size: int, *, entry_id: str) -> None:
+        self._chord(group_id).set_size(chord_size, entry_id)
 
     def add_to_chord(self, group_id: str, result: Any) -> None:
         self._chord(group_id).grow()

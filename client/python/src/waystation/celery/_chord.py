@@ -25,18 +25,18 @@ class Chord:
         self._parts = Log.temporary(link, "celery/chord-parts", group_id)
         self._control = Log.temporary(link, "celery/chord", group_id)
 
-    def open(self) -> None:
+    def open(self, id: str) -> None:
         """Begin a run, and record the sequence after which its outcomes are stored.
 
         A new log starts above the sequences of all logs that the node has forgotten. Only an entry shows where. If the
         record of that sequence or the first outcome is missing later, the node has deleted some of the chord's state.
         """
-        self._parts.position = self._parts.append(b"start", None)
-        self.finish()
+        self._parts.position = self._parts.append(b"start", None, id=id)
+        self.finish(id)
 
-    def set_size(self, size: int) -> None:
+    def set_size(self, size: int, id: str) -> None:
         """Store the number of parts. Celery calls this before it sends the header's last task."""
-        self._control.append(b"%d" % size, None, "size")
+        self._control.append(b"%d" % size, None, "size", id)
 
     def grow(self) -> None:
         self._control.append(b"1", None, "grow")
@@ -71,9 +71,9 @@ class Chord:
                 return [(part, parts[part][1]) for part in sorted(parts, key=lambda part: parts[part][0])]
         return None
 
-    def finish(self) -> None:
+    def finish(self, id: str | None = None) -> None:
         """Record that the entries so far belong to no further run. The group id can then be used for the next run."""
-        self._control.append(b"%d" % self._parts.position, None, "finished")
+        self._control.append(b"%d" % self._parts.position, None, "finished", id)
 
     def _read_control(self, entries: list[Entry]) -> tuple[int | None, int]:
         """Return the chord's size (None if unknown), and the last outcome's sequence from earlier runs of this id."""

@@ -41,14 +41,16 @@ class Log:
         """
         return cls(link, f"{repo}~unordered-{hashlib.sha256(key.encode()).hexdigest()[:32]}", unordered=True)
 
-    def append(self, content: bytes, lifetime: float | None, kind: str | None = None) -> int:
-        """Store an entry for `lifetime` seconds (default: the namespace's retention), and return its sequence."""
+    def append(self, content: bytes, lifetime: float | None, kind: str | None = None, id: str | None = None) -> int:
+        """Store an entry for `lifetime` seconds (default: the namespace's retention), and return its sequence.
+
+        A second call with the same `id` stores nothing.
+        """
         # Delay delivery for almost the whole lifetime. Otherwise a consumer group without a filter would receive the
         # packet, and delete it by settling it.
         delay = lifetime * 0.99 if lifetime else float("inf")
-        return self._link.publish(
-            self._repo, content, delay, id=random_name(), kind=kind, time_to_live=lifetime, unordered=self._unordered
-        )
+        options = {"id": id or random_name(), "kind": kind, "time_to_live": lifetime, "unordered": self._unordered}
+        return self._link.publish(self._repo, content, delay, **options)
 
     def append_nowait(self, content: bytes, lifetime: float) -> None:
         """Store an entry without waiting. A `lifetime` above 60 s may exceed the retention, and be refused.
