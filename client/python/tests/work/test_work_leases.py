@@ -99,6 +99,28 @@ def test_a_handler_is_cancelled_after_a_lease_without_a_stream(queue, nodes, cap
     assert queue.result("a") == b"false"
 
 
+@pytest.mark.parametrize("method", ["work", "work_batch", "work_across"])
+def test_a_handler_that_sees_its_cancellation_and_returns_has_not_finished(queue, nodes, method):
+    queue.set(late_done=True)  # so that the node would accept "done" after any outage
+    queue.send("a", "")
+    started, stopped = threading.Event(), threading.Event()
+
+    def handler(given):
+        packet = given if method == "work" else given[0]
+        if started.is_set():
+            return "again" if method == "work" else ["again"]
+        started.set()
+        packet.wait_cancelled()
+        stopped.set()
+
+    queue.start(handler, method, lease=1)
+    queue.until(started.is_set)
+    nodes.kill()
+    queue.until(stopped.is_set)
+    nodes.start()
+    assert queue.result("a") == b"again"
+
+
 def test_an_extended_lease_lasts_through_a_longer_outage(queue, nodes):
     queue.send("a", "")
     packets, end = [], threading.Event()

@@ -15,6 +15,8 @@ export class Call {
   reason: Error | undefined;
   /** Whether the call's outcome is decided. An abandoned handler may still be running, but can no longer change the outcome. */
   ended = false;
+  /** Whether the handler has taken the packet's signal. */
+  watched = false;
   /** Is called if the worker stops waiting for the handler. */
   onAbandon: (() => void) | undefined;
   /** Created on first use, because creating an AbortController is slower than all other work for a packet. */
@@ -33,6 +35,11 @@ export class Call {
     this.controller ??= new AbortController();
     if (this.reason !== undefined) this.controller.abort(this.reason);
     return this.controller.signal;
+  }
+
+  /** Whether the handler may know of an abort, so that its return does not show that it has finished. */
+  get heeded(): boolean {
+    return this.watched && this.reason !== undefined;
   }
 
   /** Whether the handler must not start yet, because the lease may have expired. The answer to a renewal ends this, or an abort. */

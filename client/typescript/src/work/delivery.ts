@@ -147,7 +147,10 @@ export class Delivery implements BatchPacket, Extendable, Limited {
   get acceptedAt(): Date { return new Date(this.#find(8)?.time() ?? 0); }
   get cost(): number { return this.#wire.cost || 1; }
   get depth(): number { return this.#wire.depth; }
-  get signal(): AbortSignal { return this.#call!.signal; }
+  get signal(): AbortSignal {
+    this.#call!.watched = true;
+    return this.#call!.signal;
+  }
 
   get output(): Output {
     return (this.#output ??= new OutputWriter(this.#context, this, () => this.#call!));

@@ -27,7 +27,7 @@ export function batchRunner(handler: BatchHandler): Runner {
         for (const packet of batch) packet.discardReply();
         continue;
       }
-      for (const packet of batch) packet.finished = true;
+      if (!call.heeded) for (const packet of batch) packet.finished = true;
       return;
     }
   };

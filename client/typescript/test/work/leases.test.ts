@@ -189,4 +189,22 @@ describe("a worker's leases", () => {
     assert.match(g.warnings.join(), /\/a has lost its lease and is aborted/);
     assert.equal((await g.outcome("a")).text, "again");
   });
+
+  for (const method of ["work", "workBatch", "workAcross"] as const) {
+    it(`are not settled as done if a handler of ${method} returns because of its signal`, LIMIT, async () => {
+      const g = await newGroup();
+      await g.publish("a", "");
+      let runs = 0;
+      let restarted: Promise<void> | undefined;
+      const handler = async (given: { signal: AbortSignal } | { signal: AbortSignal }[]): Promise<undefined> => {
+        if (++runs > 1) return;
+        await g.team.kill();
+        await aborted([given].flat()[0]!.signal);
+        restarted = g.team.start();
+      };
+      await g.client[method](g.name, handler, g.until(1, { leaseMs: 1000 }));
+      await restarted;
+      assert.equal(runs, 2);
+    });
+  }
 });

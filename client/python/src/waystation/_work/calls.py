@@ -9,7 +9,7 @@ from contextvars import copy_context
 from typing import TYPE_CHECKING, Any
 
 from .._errors import WaystationError
-from .outcomes import Dead, Retry, Verdict, Verdicts, failure, success
+from .outcomes import RELEASED, Dead, Retry, Verdict, Verdicts, failure, success
 from .packet import Packet
 
 if TYPE_CHECKING:
@@ -48,7 +48,7 @@ class Single:
         return packets[0]
 
     def returned(self, packets: list[Packet], value: object) -> Verdicts:
-        return [success(packets[0], value)]
+        return [RELEASED if packets[0]._heeded else success(packets[0], value)]
 
     def raised(self, packets: list[Packet], error: BaseException) -> Verdicts:
         return self.fail(packets, error)
@@ -85,6 +85,16 @@ class Batch(Single):
         return packets.copy()
 
     def returned(self, packets: list[Packet], value: object) -> Verdicts:
+        verdicts = self._judge(packets, value)
+        if not any(packet._heeded for packet in packets):
+            return verdicts
+        return [RELEASED if self._may_be_unfinished(p) else v for p, v in zip(packets, verdicts, strict=False)]
+
+    def _may_be_unfinished(self, packet: Packet) -> bool:
+        """Report whether a handler that has seen a cancellation may have returned without finishing the packet."""
+        return packet._done is None
+
+    def _judge(self, packets: list[Packet], value: object) -> Verdicts:
         if value is None:
             return [success(packet, packet._done and packet._done[0]) for packet in packets]
         try:
@@ -121,6 +131,9 @@ class Across(Batch):
         super().__init__(handler, size)
         self.wait = wait
 
+    def _may_be_unfinished(self, packet: Packet) -> bool:
+        return packet._cancelled and packet._done is None
+
     def raised(self, packets: list[Packet], error: BaseException) -> Verdicts:
         return self.fail(packets, error) if isinstance(error, Retry) or len(packets) == 1 else []
 
@@ -129,6 +142,6 @@ class Across(Batch):
 
 
 def _reported(packet: Packet, error: BaseException) -> Verdict:
-    if not isinstance(error, Retry | Dead) and not packet.cancelled:
+    if not isinstance(error, Retry | Dead) and not packet._cancelled:
         log.warning("the handler failed on %r", packet, exc_info=error)
     return failure(error, packet._cost)

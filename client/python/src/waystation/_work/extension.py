@@ -34,7 +34,7 @@ class Extensions:
         lease = {"repo_id": packet.repo, "lease_token": str(packet.lease_token), "lease_ms": math.ceil(seconds * 1000)}
         path = path_of("/v1/groups/{}/renew", session.group)
         async with self._turns.setdefault(lane, asyncio.Lock()):
-            while packet in lane.running and not packet.cancelled and lane.valid_until < asked + seconds:
+            while packet in lane.running and not packet._cancelled and lane.valid_until < asked + seconds:
                 try:
                     await transport.call("POST", path, {"leases": [lease]}, timeout=lane.lease / 3)
                 except WaystationError as error:

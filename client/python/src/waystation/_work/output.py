@@ -56,7 +56,7 @@ class NodeOutput(Output):
         while True:
             with self._lock:
                 data = self._unsent[:_MAX_WRITE]
-                if not data or packet.cancelled:
+                if not data or packet._cancelled:
                     self._sender = None
                     return
             body = {**lease, "offset": str(self._offset), "data": base64.b64encode(data).decode()}

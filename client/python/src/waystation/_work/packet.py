@@ -81,6 +81,7 @@ class Packet:
 
     _unpacked = True
     _cancelled = False
+    _heeded = False  # the handler has learnt of the cancellation, so its return does not show that it has finished
     _cancellation: threading.Event | None = None
     _output: Output | None = None
     _metadata: dict[str, str] | None = None
@@ -187,13 +188,18 @@ class Packet:
 
     @property
     def cancelled(self) -> bool:
-        """Whether the handler should stop, because the lease, the time limit or the drain timeout has ended."""
-        return self._cancelled
+        """Whether the handler should stop, because the lease, the time limit or the drain timeout has ended.
+
+        If a handler returns after it has read True here, its packet is not done, and runs again.
+        """
+        if self._cancelled:
+            self._heeded = True
+        return self._heeded
 
     def wait_cancelled(self, timeout: float | None = None) -> bool:
         """Block until the packet is cancelled, for at most `timeout` seconds. Return `cancelled`."""
         event = vars(self).setdefault("_cancellation", threading.Event())  # setdefault is atomic, so no lock is needed
-        return self._cancelled or event.wait(timeout)
+        return self.cancelled or (event.wait(timeout) and self.cancelled)
 
     @property
     def output(self) -> Output:

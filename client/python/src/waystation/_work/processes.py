@@ -145,7 +145,7 @@ class ProcessSlot(ThreadSlot):
             if monotonic() - self.started >= self.scheduler.time_limit:
                 self._kill()
                 return self._retire(self.scheduler.time_limit_error())
-            for index in [index for index, packet in uncancelled.items() if packet.cancelled]:
+            for index in [index for index, packet in uncancelled.items() if packet._cancelled]:
                 del uncancelled[index]
                 with contextlib.suppress(OSError):
                     self._pipe.send(("cancel", index))

@@ -184,7 +184,7 @@ class Scheduler(Session):
             self._slow_start.record(sum(verdict.outcome == DONE for verdict in verdicts))
             if self._slow_start.credit >= self._max_credit:
                 self._slow_start = None
-        counted = [v for v, packet in zip(verdicts, slot.packets, strict=False) if v.tried and not packet.cancelled]
+        counted = [v for v, packet in zip(verdicts, slot.packets, strict=False) if v.tried and not packet._cancelled]
         if self._breaker and counted:
             failed = [verdict for verdict in counted if verdict.outcome == RETRY]
             error = failed[0].fields["error"] if failed and (len(failed) == len(counted) or not self._across) else None

@@ -172,6 +172,8 @@ class TaskSlot(Runner):
         finally:
             self._awaiting = False
             if self._interrupted:
+                for packet in packets:
+                    packet._heeded = True  # the handler may have caught the CancelledError
                 self._interrupted = False
                 self.task.uncancel()
         return form.returned(packets, value)

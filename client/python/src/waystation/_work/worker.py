@@ -157,7 +157,7 @@ class Worker:
             if slot.retired:
                 self._slots.remove(slot)
                 self._dismiss(slot)
-            elif (packets := slot.packets) and all(packet.cancelled for packet in packets):
+            elif (packets := slot.packets) and all(packet._cancelled for packet in packets):
                 slot.interrupt()
         if scheduler.stop is not None and scheduler.stop.is_set():
             scheduler.draining = True

@@ -12,6 +12,8 @@ export declare class Call {
     reason: Error | undefined;
     /** Whether the call's outcome is decided. An abandoned handler may still be running, but can no longer change the outcome. */
     ended: boolean;
+    /** Whether the handler has taken the packet's signal. */
+    watched: boolean;
     /** Is called if the worker stops waiting for the handler. */
     onAbandon: (() => void) | undefined;
     /** Created on first use, because creating an AbortController is slower than all other work for a packet. */
@@ -19,6 +21,8 @@ export declare class Call {
     /** @param limitFrom When the time limit starts to count. */
     constructor(packets: [Delivery, ...Delivery[]], leaseIsValid: () => boolean, startedAt: number, breakerGeneration: number, limitFrom?: number);
     get signal(): AbortSignal;
+    /** Whether the handler may know of an abort, so that its return does not show that it has finished. */
+    get heeded(): boolean;
     /** Whether the handler must not start yet, because the lease may have expired. The answer to a renewal ends this, or an abort. */
     get awaitsRenewal(): boolean;
     abort(reason: Error): void;

@@ -21,6 +21,8 @@ class Call {
     reason;
     /** Whether the call's outcome is decided. An abandoned handler may still be running, but can no longer change the outcome. */
     ended = false;
+    /** Whether the handler has taken the packet's signal. */
+    watched = false;
     /** Is called if the worker stops waiting for the handler. */
     onAbandon;
     /** Created on first use, because creating an AbortController is slower than all other work for a packet. */
@@ -38,6 +40,10 @@ class Call {
         if (this.reason !== undefined)
             this.controller.abort(this.reason);
         return this.controller.signal;
+    }
+    /** Whether the handler may know of an abort, so that its return does not show that it has finished. */
+    get heeded() {
+        return this.watched && this.reason !== undefined;
     }
     /** Whether the handler must not start yet, because the lease may have expired. The answer to a renewal ends this, or an abort. */
     get awaitsRenewal() {

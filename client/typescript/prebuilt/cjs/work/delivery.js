@@ -169,7 +169,10 @@ class Delivery {
     get acceptedAt() { return new Date(this.#find(8)?.time() ?? 0); }
     get cost() { return this.#wire.cost || 1; }
     get depth() { return this.#wire.depth; }
-    get signal() { return this.#call.signal; }
+    get signal() {
+        this.#call.watched = true;
+        return this.#call.signal;
+    }
     get output() {
         return (this.#output ??= new output_js_1.OutputWriter(this.#context, this, () => this.#call));
     }

@@ -49,7 +49,10 @@ export interface Output {
 export interface Packet extends PacketData {
     /** The content as UTF-8. */
     readonly text: string;
-    /** Aborts when the lease is lost, the time limit is reached, or a stopping worker can wait no longer. A drain alone does not abort it. */
+    /**
+     * Aborts when the lease is lost, the time limit is reached, or a stopping worker can wait no longer. A drain alone does not abort it.
+     * If a handler has read this property and returns after the abort, its packet is not done, and runs again.
+     */
     readonly signal: AbortSignal;
     readonly output: Output;
     /** Reports the attempt's actual cost to the group's budget. The cost applies even if the handler fails. */
@@ -103,6 +106,7 @@ export interface CallState {
     readonly signal: AbortSignal;
     readonly reason: Error | undefined;
     readonly ended: boolean;
+    watched: boolean;
     readonly awaitsRenewal: boolean;
     limitFrom: number;
 }

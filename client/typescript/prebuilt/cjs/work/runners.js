@@ -30,8 +30,9 @@ function batchRunner(handler) {
                     packet.discardReply();
                 continue;
             }
-            for (const packet of batch)
-                packet.finished = true;
+            if (!call.heeded)
+                for (const packet of batch)
+                    packet.finished = true;
             return;
         }
     };

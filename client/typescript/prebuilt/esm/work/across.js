@@ -97,8 +97,9 @@ export class Batcher {
             }
             return;
         }
+        const heeded = members.some(({ call }) => call.heeded); // the handler may have checked only one of the aborted packets
         members.forEach((member, i) => {
-            const result = results?.[i];
+            const result = (heeded ? member.call.reason : undefined) ?? results?.[i];
             if (result instanceof Error)
                 this.fail(member, result);
             else

@@ -166,7 +166,10 @@ export class Delivery {
     get acceptedAt() { return new Date(this.#find(8)?.time() ?? 0); }
     get cost() { return this.#wire.cost || 1; }
     get depth() { return this.#wire.depth; }
-    get signal() { return this.#call.signal; }
+    get signal() {
+        this.#call.watched = true;
+        return this.#call.signal;
+    }
     get output() {
         return (this.#output ??= new OutputWriter(this.#context, this, () => this.#call));
     }

@@ -26,8 +26,9 @@ export function batchRunner(handler) {
                     packet.discardReply();
                 continue;
             }
-            for (const packet of batch)
-                packet.finished = true;
+            if (!call.heeded)
+                for (const packet of batch)
+                    packet.finished = true;
             return;
         }
     };
