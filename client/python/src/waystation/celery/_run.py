@@ -48,7 +48,11 @@ class Run:
 
     def watch_callbacks(self, options: dict[str, Any]) -> None:
         """Notice how the task ends, by replacing the callbacks in the options of a pool's `on_apply`."""
-        watchers = {"callback": self._on_outcome, "error_callback": self._on_error, "timeout_callback": self._on_limit}
+        watchers: dict[str, Callable[..., None]] = {
+            "callback": self._on_outcome,
+            "error_callback": self._on_error,
+            "timeout_callback": self._on_limit,
+        }
         for name, watcher in watchers.items():
             if callback := options.get(name):
                 options[name] = functools.partial(watcher, callback)
