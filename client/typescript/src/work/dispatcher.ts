@@ -167,7 +167,10 @@ export class Dispatcher {
   /** Decides a call's outcome. `value` is the error if the call has failed. */
   private end(lane: Lane, call: Call, failed: boolean, value: unknown): void {
     if (call.ended) return;
-    if (!failed && call.heeded && call.packets.some((packet) => !packet.finished)) return this.end(lane, call, true, call.reason);
+    if (!failed && call.heeded && call.packets.some((packet) => !packet.finished)) {
+      failed = true;
+      value = call.reason;
+    }
     if (!failed && !call.packets[0].finished) call.packets[0].done(value);
     call.ended = true;
     if (failed && isHold(value)) this.onHold(value.afterMs);

@@ -165,8 +165,10 @@ class Dispatcher {
     end(lane, call, failed, value) {
         if (call.ended)
             return;
-        if (!failed && call.heeded && call.packets.some((packet) => !packet.finished))
-            return this.end(lane, call, true, call.reason);
+        if (!failed && call.heeded && call.packets.some((packet) => !packet.finished)) {
+            failed = true;
+            value = call.reason;
+        }
         if (!failed && !call.packets[0].finished)
             call.packets[0].done(value);
         call.ended = true;
