@@ -67,11 +67,12 @@ func (cmd *Invocation) WithFailover(ctx context.Context, maxUnavailable time.Dur
 			if errors.Is(ctx.Err(), context.DeadlineExceeded) && refusal != nil { // the refusal says more than that the time is over
 				return ExplainRPCError(refusal, n.Addr)
 			}
-			if ctx.Err() != nil || !n.reached {
+			undecided := byNode && status.Code(err) == codes.Unknown // the leader has changed during the call
+			if n.reached = n.reached || undecided; ctx.Err() != nil || !n.reached {
 				return ExplainRPCError(err, n.Addr)
 			}
 			failingSince = cmp.Or(failingSince, time.Now())
-			if !isOutage(err) || byNode && maxUnavailable > 0 && time.Since(failingSince) > maxUnavailable {
+			if !isOutage(err) && !undecided || byNode && maxUnavailable > 0 && time.Since(failingSince) > maxUnavailable {
 				return ExplainRPCError(err, n.Addr)
 			}
 			cmd.Reconnect(ctx, err)
