@@ -8,6 +8,7 @@ import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import { text as readText } from "node:stream/consumers";
 import { promisify } from "node:util";
+import { freeAddress } from "./ports";
 
 const run = promisify(execFile);
 export const binary = process.env.WAYSTATION_BIN ? resolve(process.env.WAYSTATION_BIN) : "waystation";
@@ -46,7 +47,7 @@ export class TestNode {
   shared = false;
   /** The node's files, and the working folder of commands. */
   readonly folder = mkdtempSync(join(tmpdir(), "waystation-console-"));
-  #ports = ["--http", "--listen", "--gossip", "--peer"].flatMap((flag) => [flag, "127.0.0.1:0"]);
+  readonly #ports: string[] = [];
   #child: ChildProcess | undefined;
 
   constructor(
@@ -67,21 +68,23 @@ export class TestNode {
 
   /** Starts the node. It can be called again after kill(). */
   async start(): Promise<void> {
+    if (this.#ports.length === 0) {
+      for (const flag of ["--http", "--listen", "--gossip", "--peer"]) this.#ports.push(flag, await freeAddress());
+    }
     const args = ["--data-dir", "data", ...this.#ports, ...this.args];
     const child = (this.#child = spawn(binary, args, { cwd: this.folder, env, stdio: ["ignore", "pipe", "pipe"] }));
-    const [, grpc, web, gossip, peer] = await new Promise<string[]>((started, reject) => {
+    const [, grpc, web, gossip] = await new Promise<string[]>((started, reject) => {
       let log = "";
       for (const output of [child.stdout, child.stderr]) {
         output.setEncoding("utf8").on("data", (text: string) => {
           log = (log + text).slice(-16384);
-          const banner = /gRPC +([\d.:]+).*HTTP +https?:\/\/(\S+).*gossip +(\S+), peers ([\d.:]+)[\s,]/s.exec(log);
+          const banner = /gRPC +([\d.:]+).*HTTP +https?:\/\/(\S+).*gossip +(\S+), peers [\d.:]+[\s,]/s.exec(log);
           if (banner) started(banner);
         });
       }
       child.once("close", () => reject(new Error(`the node has ended:\n${log}`)));
       child.once("error", (cause) => reject(new Error(`cannot start ${binary}: set WAYSTATION_BIN to the program's path`, { cause })));
     });
-    this.#ports = ["--http", web!, "--listen", grpc!, "--gossip", gossip!, "--peer", peer!];
     this.address = `${this.ca ? "https" : "http"}://${web!}`;
     this.grpc = grpc!;
     this.gossip = gossip!;
