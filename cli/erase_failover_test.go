@@ -8,8 +8,8 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/waystation/waystation/internal/testkit/fakenode"
 	"github.com/waystation/waystation/internal/testkit"
+	"github.com/waystation/waystation/internal/testkit/fakenode"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
