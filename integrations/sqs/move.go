@@ -95,13 +95,12 @@ func (o *op) moveExhausted(q *queue, list []*waystationv1.Delivery) []*waystatio
 			doubted[handleOf(exhausted[i]).repo] = true
 		}
 	}
+	isMoved := func(d *waystationv1.Delivery) bool { return slices.Contains(exhausted, d) && !slices.Contains(left, d) }
 	var rest, withheld []*waystationv1.Delivery
-	for _, d := range list {
-		switch {
-		case slices.Contains(exhausted, d) && !slices.Contains(left, d):
-		case doubted[handleOf(d).repo]:
+	for _, d := range slices.DeleteFunc(list, isMoved) {
+		if doubted[handleOf(d).repo] {
 			withheld = append(withheld, d)
-		default:
+		} else {
 			rest = append(rest, d)
 		}
 	}
