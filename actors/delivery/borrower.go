@@ -37,7 +37,7 @@ type borrower struct {
 	inForce atomic.Bool // true if the group had a limit or a hold at the last check
 
 	// Only the borrower's goroutine uses these times.
-	reportedAt, changedAt time.Duration // of the last report, and of the last one that differed
+	reportedAt, changedAt time.Duration // when the last report was made, and when a report last differed from its predecessor
 	surveyedAt            time.Duration // see tenantLacksRoom
 
 	mu        sync.Mutex // may be locked inside Partition.View, or while pl.mu is held
@@ -233,7 +233,7 @@ func (pl *partitionLeader) await(ctx context.Context, add func(*repository.Entry
 }
 
 // recheckWaiting rereads the first packet of the lane that a limit delays, and updates the lane's cost. The lane stops waiting if that
-// packet is gone or costs more than the whole budget, or if its tenant cannot have it.
+// packet was removed or costs more than the whole budget, or if its tenant is paused, held or at its own limit.
 func (b *borrower) recheckWaiting(justChosen bool) {
 	b.mu.Lock()
 	repo, inTurn := b.core.Waiting().Repo, b.core.Waiting().InTurn

@@ -30,7 +30,7 @@ type laneHead struct {
 	cost       uint32         // 0 if the group has no budget
 	overBudget bool           // true if the packet exceeds the budget; it becomes a dead letter and needs no share
 	tenant     string         // set only if the group has a budget
-	stopped    bool           // true if the tenant cannot have the packet; the tenant gate parks the lane, so it needs no share either
+	stopped    bool           // true if the tenant is paused or held; the tenant gate parks the lane, so it needs no share either
 }
 
 // readHead returns the lane's next packet, and may read from the disk. An unreadable packet gets a cost of 1, so that
