@@ -23,7 +23,7 @@ func TestEachPacketOfARefusedBatchIsAnsweredAndReleased(t *testing.T) {
 	for reason, fault := range map[string]func(*relayHarness){
 		refuse.ReasonStopping: func(h *relayHarness) { h.partition("r").beginDrain() },
 		refuse.ReasonDisk: func(h *relayHarness) {
-			h.partition("r").RefusePacketsWhile(func(int) *refuse.Refusal { return refuse.DiskFull(1, "") })
+			h.partition("r").RefusePacketsWhile(func(int, bool) *refuse.Refusal { return refuse.DiskFull(1, "") })
 		},
 		refuse.ReasonPanic: func(h *relayHarness) {
 			h.relay.onPacket = func(_ string, p any) {

@@ -70,8 +70,8 @@ type Partition struct {
 	recent         census.Recent
 	commits        timing.Commits
 
-	packetRefusalFunc    atomic.Pointer[func(bytes int) *refuse.Refusal] // see RefusePacketsWhile
-	checksDiskLimitUntil atomic.Int64                                    // on the relay's clock; see checkDiskLimit
+	packetRefusalFunc    atomic.Pointer[PacketGate] // see RefusePacketsWhile
+	checksDiskLimitUntil atomic.Int64               // on the relay's clock; see checkDiskLimit
 
 	term         atomic.Uint64 // the term in which intake is open, or 0; written under mu
 	waitingBytes atomic.Int64  // of the queued packets when the last entry was filled
@@ -203,11 +203,14 @@ func enqueue[T any](p *Partition, q *fifo.Queue[T], v T, urgent bool) *refuse.Re
 	return nil
 }
 
+// PacketGate returns why new packets are refused, or nil. It gets the size of the packets that are queued if it returns nil,
+// or 0 for a mere question, and whether all of them have the mark from_worker. It must be fast and safe for concurrent use.
+type PacketGate func(bytes int, fromWorker bool) *refuse.Refusal
+
 // RefusePacketsWhile makes the partition refuse new packets whenever why returns a refusal.
-// Commands continue, and resends of accepted packets still get their receipts. why gets the size of the packets
-// that are queued if it returns nil, or 0 for a mere question. It must be fast and safe for concurrent use. Each call
+// Commands continue, and resends of accepted packets still get their receipts. Each call
 // replaces the previous function, and nil removes it.
-func (p *Partition) RefusePacketsWhile(why func(bytes int) *refuse.Refusal) {
+func (p *Partition) RefusePacketsWhile(why PacketGate) {
 	if why == nil {
 		p.packetRefusalFunc.Store(nil)
 		return
@@ -217,22 +220,23 @@ func (p *Partition) RefusePacketsWhile(why func(bytes int) *refuse.Refusal) {
 
 // PacketRefusal returns why the partition refuses new packets at the moment, or nil. A caller that
 // publishes through Command must respect it. See RefusePacketsWhile.
-func (p *Partition) PacketRefusal() *refuse.Refusal { return p.refusalOf(0) }
+func (p *Partition) PacketRefusal() *refuse.Refusal { return p.refusalOf(0, false) }
 
-func (p *Partition) refusalOf(bytes int) *refuse.Refusal {
+func (p *Partition) refusalOf(bytes int, fromWorker bool) *refuse.Refusal {
 	if why := p.packetRefusalFunc.Load(); why != nil {
-		return (*why)(bytes)
+		return (*why)(bytes, fromWorker)
 	}
 	return nil
 }
 
 // queuePackets queues packets of one repository, all or none.
 func (p *Partition) queuePackets(packets []queuedPacket) *refuse.Refusal {
-	bytes := 0
+	bytes, fromWorker := 0, true
 	for i := range packets {
-		bytes += chargedBytes(packets[i].in.packet(packets[i].at))
+		packet := packets[i].in.packet(packets[i].at)
+		bytes, fromWorker = bytes+chargedBytes(packet), fromWorker && packet.FromWorker
 	}
-	if refusal := p.refusalOf(bytes); refusal != nil {
+	if refusal := p.refusalOf(bytes, fromWorker); refusal != nil {
 		return refusal
 	}
 	p.mu.Lock()

@@ -41,7 +41,7 @@ func TestHoldRefusesOnlyNewPackets(t *testing.T) {
 		h.publish(first)
 		for reason, why := range map[string]*refuse.Refusal{"disk": refuse.DiskFull(7, p.MostBackloggedGroup()), "snapshot": refuse.SnapshotThrottle(7)} {
 			actorstest.Pass(0)
-			p.RefusePacketsWhile(func(int) *refuse.Refusal { return why })
+			p.RefusePacketsWhile(func(int, bool) *refuse.Refusal { return why })
 			testkit.Equal(t, "resend", h.publish(first)[0], publishAnswer{repo: "r", seq: 1, duplicate: true})
 			for _, a := range h.publish(second, second) {
 				testkit.Equal(t, "refused", a.refusal != nil && a.refusal.Retriable(), true)

@@ -265,7 +265,7 @@ func TestResendsAmongManyRepositories(t *testing.T) {
 		if n := resend("r20"); n != 1 {
 			t.Errorf("%d entries", n)
 		}
-		h.partition("r21").RefusePacketsWhile(func(int) *refuse.Refusal { return refuse.Stopping })
+		h.partition("r21").RefusePacketsWhile(func(int, bool) *refuse.Refusal { return refuse.Stopping })
 		if n := resend("r21"); n != 0 {
 			t.Errorf("%d entries, where none is to be", n)
 		}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"slices"
 
 	"github.com/waystation/waystation/internal/parallel"
 )
@@ -31,6 +32,13 @@ func (f *Fleet) RestartLast(ctx context.Context) error {
 // KillAll kills all nodes. They stay down until RestartKilled is called.
 func (f *Fleet) KillAll() {
 	parallel.Each(f.list(), func(n *Node) error { return n.ifUp(func() error { n.kill(); return nil }) })
+}
+
+// SetFlag changes the value of one of Spec.Flags. Each node uses it from its next start.
+func (f *Fleet) SetFlag(name, value string) {
+	for _, n := range f.list() {
+		n.spec.Flags[slices.Index(n.spec.Flags, name)+1] = value
+	}
 }
 
 // RestartKilled starts the nodes that are down, and waits until every partition is fully replicated.

@@ -26,6 +26,8 @@ import (
 // Nodes is the number of nodes in a cluster.
 const Nodes = 3
 
+const diskReserve = "1MiB"
+
 // Clusters that are started in the same folder share these files.
 const (
 	caFile       = "node-ca.pem"
@@ -78,7 +80,7 @@ func startWithSecrets(ctx context.Context, dir string, flags []string) (_ *Clust
 	cfg.Dir, cfg.Spec = c.dir, fleet.Spec{Cluster: filepath.Base(c.dir), Replication: Nodes, Flags: append([]string{
 		"--require-keys", "--admin-key-file", file(adminKeyFile), "--tls-cert", cert, "--tls-key", key,
 		"--peer-cert", cert, "--peer-key", key, "--peer-ca", file(caFile), "--gossip-key-file", file("gossip.key"),
-		"--disk-reserve", "1MiB",
+		"--disk-reserve", diskReserve,
 	}, flags...)}
 	if c.Fleet, err = fleet.Start(ctx, cfg); err != nil {
 		return nil, err
@@ -93,6 +95,13 @@ func startWithSecrets(ctx context.Context, dir string, flags []string) (_ *Clust
 		return nil, err
 	}
 	return c, nil
+}
+
+// restartWithReserve restarts all nodes with another --disk-reserve.
+func (c *Cluster) restartWithReserve(ctx context.Context, reserve string) error {
+	c.KillAll()
+	c.SetFlag("--disk-reserve", reserve)
+	return c.RestartKilled(ctx)
 }
 
 // NewTeam creates a namespace, and returns its administrator.

@@ -72,8 +72,13 @@ func (s *Service) do(ctx context.Context, name, action string, query url.Values)
 		c.KillLast()
 	case "start":
 		err = c.RestartKilled(ctx)
+	case "fill-disks": // the nodes have then used a sixth of their reserve
+		free, _ := c.FreeSpace()
+		err = c.restartWithReserve(ctx, fmt.Sprint(free*6/5))
+	case "free-disks":
+		err = c.restartWithReserve(ctx, diskReserve)
 	default:
-		err = fmt.Errorf("unknown action %q: use team, token, kill, kill-one or start", action)
+		err = fmt.Errorf("unknown action %q: use team, token, kill, kill-one, start, fill-disks or free-disks", action)
 	}
 	return answer, err
 }

@@ -3,6 +3,7 @@
 The service in systemtest/production runs the nodes. Each process of pytest has one cluster.
 """
 
+import contextlib
 import functools
 import json
 import os
@@ -10,6 +11,7 @@ import ssl
 import time
 import urllib.error
 import urllib.request
+from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Any
 
@@ -85,6 +87,15 @@ class Nodes:
     def restart(self) -> None:
         self.kill()
         self.start()
+
+    @contextlib.contextmanager
+    def nearly_full(self) -> Iterator[None]:
+        """In a `with` block, the nodes have less free space than their disk reserve."""
+        _order("fill-disks")
+        try:
+            yield
+        finally:
+            _order("free-disks")
 
 
 def _order(action: str) -> Any:

@@ -60,14 +60,26 @@ func (a *admissionControl) update() {
 	}
 }
 
-// refusalFor returns the function that decides whether a partition refuses packets.
-func (a *admissionControl) refusalFor(g storage.RaftGroupID) func(bytes int) *refuse.Refusal {
+// refusalFor returns the function that decides whether a partition refuses packets. A worker's packets may use a third of
+// the reserve, because a worker that waits for room settles nothing, and so frees none.
+func (a *admissionControl) refusalFor(g storage.RaftGroupID) actors.PacketGate {
+	senders, workers := a.gate(g, 0), a.gate(g, a.reserve/3)
+	return func(bytes int, fromWorker bool) *refuse.Refusal {
+		if fromWorker {
+			return workers(bytes)
+		}
+		return senders(bytes)
+	}
+}
+
+// gate decides on packets that may use the given bytes of the reserve.
+func (a *admissionControl) gate(g storage.RaftGroupID, ofReserve int64) func(bytes int) *refuse.Refusal {
 	voters := a.voters(g)
-	if majorityLacksDisk(voters, a.headroom, 0) {
+	if majorityLacksDisk(voters, a.headroom, -ofReserve) {
 		r := refuse.DiskFull(diskFullRetryAfter, a.mostBackloggedGroup(g), a.votersLowOnDisk(g)...)
 		return func(int) *refuse.Refusal { return r }
 	}
-	pressure, allowance := a.logPressure(g), a.allowance(voters)
+	pressure, allowance := a.logPressure(g), a.allowance(voters, ofReserve)
 	return func(bytes int) *refuse.Refusal {
 		if pressure > 0 {
 			if wait := throttleDelay(pressure, time.Now()); wait > 0 {
@@ -87,7 +99,7 @@ func (a *admissionControl) refusalFor(g storage.RaftGroupID) func(bytes int) *re
 
 // allowance returns how many bytes this node may accept until the next update, for a partition with these voters. Each voter may lead
 // as much, and its report may be two updates old. Together they then use little of the reserve on a majority of the voters.
-func (a *admissionControl) allowance(voters []identity.NodeID) int64 {
+func (a *admissionControl) allowance(voters []identity.NodeID, ofReserve int64) int64 {
 	var known []int64
 	for _, n := range voters {
 		if left, ok := a.headroom(n); ok {
@@ -99,7 +111,7 @@ func (a *admissionControl) allowance(voters []identity.NodeID) int64 {
 		return math.MaxInt64
 	}
 	slices.Sort(known)
-	return (known[len(known)-majority] + a.reserve/16) / int64(2*len(voters))
+	return (known[len(known)-majority] + ofReserve + a.reserve/16) / int64(2*len(voters))
 }
 
 // votersLowOnDisk returns the names of a raft group's voters that are below their disk reserve.

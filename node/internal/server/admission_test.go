@@ -1,6 +1,7 @@
 package server
 
 import (
+	"fmt"
 	"log/slog"
 	"net/http"
 	"os"
@@ -10,10 +11,12 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/waystation/waystation/actors"
 	"github.com/waystation/waystation/cluster/identity"
 	"github.com/waystation/waystation/internal/testkit"
+	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 	"github.com/waystation/waystation/storage"
 )
 
@@ -67,13 +70,13 @@ func TestBrakesAskForVoters(t *testing.T) {
 		{[4]int64{room, room, room, low}, 3, false}, // no voter
 	} {
 		disks = x.disks
-		if why := b.refusalFor(x.voters)(1); (why != nil) != x.refused || why != nil && why.RetryAfter <= 0 {
+		if why := b.refusalFor(x.voters)(1, false); (why != nil) != x.refused || why != nil && why.RetryAfter <= 0 {
 			t.Errorf("%v, %d voters: refused %v", x.disks, x.voters, why != nil)
 		}
 	}
 	disks, strained = [4]int64{room, room, room}, 1
 	why := b.refusalFor(3)
-	for end := time.Now().Add(30 * time.Second); why(0) == nil; {
+	for end := time.Now().Add(30 * time.Second); why(0, false) == nil; {
 		if time.Now().After(end) {
 			t.Fatal("never refused")
 		}
@@ -116,6 +119,22 @@ func TestBallast(t *testing.T) {
 	if _, err := os.Stat(filepath.Join(dir, ballastFile)); err == nil {
 		t.Error("it was not given up")
 	}
+}
+
+func TestWorkersMayUseAThirdOfTheReserve(t *testing.T) {
+	withTimedFixture(t, func(t *testing.T, f *fixture) {
+		for free, want := range map[int64]bool{testReserve * 7 / 10: true, testReserve * 6 / 10: false} {
+			f.free.Store(free)
+			advance(diskPollInterval + admissionInterval)
+			body, err := proto.Marshal(&waystationv1.PublishStreamRequest{Packets: []*waystationv1.CodePacket{{RepoId: "worker", FromWorker: true}, {RepoId: "sender"}}})
+			testkit.NoError(t, err)
+			var answer waystationv1.PublishStreamResponse
+			w := f.serve(request{route: "POST /v1/packets", body: string(body), header: http.Header{"Content-Type": {"application/x-protobuf"}}})
+			testkit.NoError(t, proto.Unmarshal(w.Body.Bytes(), &answer))
+			accepted := []bool{answer.GetResults()[0].GetReceipt() != nil, answer.GetResults()[1].GetReceipt() != nil}
+			testkit.Equal(t, fmt.Sprint("accepted with free bytes: ", free), accepted, []bool{want, false})
+		}
+	})
 }
 
 func TestLowDiskRefusesPacketsUntilSpaceIsFree(t *testing.T) {

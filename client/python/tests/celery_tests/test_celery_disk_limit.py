@@ -1,4 +1,4 @@
-"""Tests in which waiting tasks fill the namespace's disk limit."""
+"""Tests in which waiting tasks fill the namespace's disk limit, or the nodes' disks."""
 
 from concurrent.futures import ThreadPoolExecutor
 
@@ -160,3 +160,13 @@ def test_refused_events_do_not_block_their_sender(team, tmp_path):
         for _ in range(200):
             dispatcher.send("task-progress", padding="x" * 500_000)
         make_room(team)
+
+
+def test_a_worker_starts_and_finishes_the_backlog_on_nearly_full_disks(team, nodes, tmp_path):
+    with Site(team.url, tmp_path) as site:
+        chained = (site.task("add", 1, 1) | site.task("add", 3)).delay()
+        with nodes.nearly_full(), team.client() as relay:
+            with pytest.raises(ResourceExhaustedError, match="--disk-reserve"):
+                eventually(lambda: not relay.publish("probe", "x", timeout=2))
+            site.worker("w", "-c", "1", mingle=True)
+            assert chained.get(WAIT) == 5

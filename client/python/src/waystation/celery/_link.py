@@ -19,7 +19,7 @@ from .._errors import InvalidArgumentError, OutcomeUnknownError, UnavailableErro
 from .._packet import Receipt, encode_packet
 from .._runtime import run
 from .._settings import TLS, tls_files_from_environment
-from ._outage import TIMEOUT, T, fails_fast, is_disk_limit, request
+from ._outage import TIMEOUT, T, are_disks_full, fails_fast, is_disk_limit, request
 from ._room import Room, is_optional
 from ._shortcut import Shortcut
 
@@ -99,6 +99,8 @@ class Link:
         return sequence
 
     def _publish(self, repo: str, content: bytes, options: dict[str, Any], timeout: float) -> int:
+        if self.room.needs_reserve():
+            options = options | {"from_worker": True}
         packet = encode_packet(repo, content, options, None)
         frame = b"\x0a" + _proto.varint(len(packet)) + packet  # encodes a PublishStreamRequest with one packet
         note_doubt = functools.partial(self._doubted.append, options["id"])
@@ -122,7 +124,7 @@ class Link:
         try:
             receipt = self._unless_down(publish, timeout)
         except WaystationError as error:
-            if is_disk_limit(error):
+            if is_disk_limit(error) or are_disks_full(error):
                 self._writes.open()  # the shortcut reports the next refusal at once
             if error.retriable and not isinstance(error, OutcomeUnknownError) and options["id"] in self._doubted:
                 raise in_doubt(error) from error

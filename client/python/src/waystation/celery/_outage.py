@@ -108,6 +108,11 @@ def is_disk_limit(error: WaystationError) -> bool:
     return error.retriable and "--disk-bytes" in error.message
 
 
+def are_disks_full(error: WaystationError) -> bool:
+    """Report whether the nodes' disk reserve has caused an error."""
+    return error.retriable and "--disk-reserve" in error.message
+
+
 def request(attempt: Callable[[float], T]) -> T:
     """Make a request that is safe to repeat. The function gets the number of seconds for which it should try."""
     began, pause = time.monotonic(), 0.0

@@ -4,6 +4,9 @@ Only finished tasks make room, so a worker that waits for room may wait for ever
 waits for room, because it must not be lost. The node accepts a worker's tasks far above the limit. Results, chord
 states, bindings, control messages and events are written inside `if_room`, and their callers handle NoRoomError. The
 node would delete most of these first anyway.
+
+If the nodes' disks are nearly full, nothing is dropped, because another namespace may have filled them. A worker then
+marks these writes as it marks its tasks, so that the nodes accept them within their reserve.
 """
 
 from __future__ import annotations
@@ -15,7 +18,8 @@ from collections.abc import Callable, Iterator
 from contextvars import ContextVar
 
 from .._errors import WaystationError
-from ._outage import T, is_disk_limit
+from . import _worker
+from ._outage import T, are_disks_full, is_disk_limit
 
 _GRACE = 5.0  # seconds to wait for room, because a partition learns late that other partitions have made some
 _FORGET_AFTER = 30.0  # after this many seconds without a refusal, the next refusal gets a new grace period
@@ -49,7 +53,7 @@ class Room:
     """Tracks the refusals of one link. Its writes share one grace period, so that not every task waits for it."""
 
     def __init__(self) -> None:
-        self._full_since = self._refused_at = -math.inf
+        self._full_since = self._refused_at = self._disks_full_at = -math.inf
 
     def unless_full(self, attempt: Callable[[float], T], timeout: float) -> T:
         """Try a write for `timeout` seconds. Raise NoRoomError once the disk limit has outlasted the grace period."""
@@ -67,6 +71,8 @@ class Room:
                         raise NoRoomError(error.message) from error
                     time.sleep(_PAUSE)
                 elif error.retriable and now < deadline:
+                    if are_disks_full(error):
+                        self._disks_full_at = now
                     seconds = max(deadline - now, _PAUSE)
                 else:
                     raise
@@ -74,6 +80,10 @@ class Room:
     def was_just_full(self) -> bool:
         """Report whether the grace period is over, and the latest refusal is only seconds old."""
         return self._refused_at > max(self._full_since + _GRACE, time.monotonic() - _GRACE)
+
+    def needs_reserve(self) -> bool:
+        """Report whether a write must be marked as a worker's, because the disks are nearly full."""
+        return _worker.is_worker() and time.monotonic() - self._disks_full_at < _FORGET_AFTER
 
     def note_success(self) -> None:
         self._refused_at = -math.inf
