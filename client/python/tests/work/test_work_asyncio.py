@@ -136,3 +136,28 @@ def test_a_packet_does_not_start_if_its_lease_ends_while_the_loop_is_blocked(que
 
     asyncio.run(main())
     assert started == ["first", "last"]
+
+
+def test_a_panic_of_a_library_counts_as_an_attempt(queue):
+    class Panic(BaseException):
+        pass
+
+    queue.set(max_attempts=2)
+    queue.send("a", "bad", "good")
+    attempts = []
+
+    async def main():
+        stop = asyncio.Event()
+
+        async def handler(packet):
+            attempts.append((packet.text, packet.attempt))
+            if len(attempts) == 3:
+                return stop.set()
+            raise Panic
+
+        async with queue.async_client() as client:
+            await client.work("g", handler, stop=stop)
+
+    asyncio.run(main())
+    assert attempts == [("bad", 1), ("bad", 2), ("good", 1)]
+    assert "Panic" in queue.dead()[0]["last_error"]

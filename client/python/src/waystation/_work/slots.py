@@ -14,6 +14,7 @@ from .packet import Packet
 from .scheduler import Scheduler, Slot
 
 _YIELD_INTERVAL = 0.002  # how often a slot yields, so that handlers that never await do not starve the event loop
+_SHUTDOWN = (asyncio.CancelledError, KeyboardInterrupt, GeneratorExit)  # how a task learns that its loop is ending
 
 
 class Runner(Slot):
@@ -121,12 +122,12 @@ class TaskSlot(Runner):
     async def _run(self) -> None:
         try:
             await self._serve()
-        except Exception as error:
-            self.error = error
-        except BaseException:  # the loop is shutting down
+        except _SHUTDOWN:
             with self.scheduler.lock:
                 self.scheduler.abandon(self, None, monotonic())
             raise
+        except BaseException as error:
+            self.error = error
 
     async def _serve(self) -> None:
         advance, form, verdicts = self.scheduler.advance, self.scheduler.form, None
@@ -167,7 +168,9 @@ class TaskSlot(Runner):
             if self.task.cancelling() > self._interrupted:
                 raise
             return form.fail(packets, error)
-        except (Exception, SystemExit) as error:
+        except _SHUTDOWN:
+            raise
+        except BaseException as error:  # includes SystemExit, and the panics of libraries that are written in Rust
             return form.raised(packets, error)
         finally:
             self._awaiting = False
