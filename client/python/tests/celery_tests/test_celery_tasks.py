@@ -120,8 +120,9 @@ def test_routing_by_topic_and_broadcast(site):
     assert site.task("add", 2, 3).apply_async(queue="everyone").get(WAIT) == 5
 
 
-@pytest.mark.parametrize("name", ["note", "note_late"])
-def test_tasks_of_a_repository_run_in_order_and_one_at_a_time(site, tmp_path, name):
+@pytest.mark.parametrize(("name", "protocol"), [("note", 2), ("note_late", 2), ("note", 1)])
+def test_tasks_of_a_repository_run_in_order_and_one_at_a_time(site, tmp_path, monkeypatch, name, protocol):
+    monkeypatch.setattr(site.app.amqp, "create_task_message", site.app.amqp.task_protocols[protocol])
     label, gate = uuid.uuid4().hex, tmp_path / "gate"
     results = [site.task(name, f"{label} {n}", str(gate)).apply_async(headers={"repo": "acme/api"}) for n in range(5)]
     eventually(lambda: site.journal(f"start {label} 0"))
@@ -129,6 +130,20 @@ def test_tasks_of_a_repository_run_in_order_and_one_at_a_time(site, tmp_path, na
     gate.touch()
     results[-1].get(WAIT)
     assert site.journal(label) == [f"{event} {label} {n}" for n in range(5) for event in ("start", "end")]
+
+
+def test_a_task_keeps_its_repository_when_another_task_with_its_id_ends(site, tmp_path):
+    first, second = tmp_path / "first", tmp_path / "second"
+    site.task("note", "namesake", str(first)).apply_async(task_id="shared")
+    site.task("note", "sharing 0", str(second)).apply_async(task_id="shared", headers={"repo": "shared"})
+    last = site.task("note", "sharing 1").apply_async(headers={"repo": "shared"})
+    eventually(lambda: site.journal("start namesake") and site.journal("start sharing 0"))
+    first.touch()
+    eventually(lambda: site.journal("end namesake"))
+    site.task("note", "meanwhile", seconds=1).delay().get(WAIT)
+    second.touch()
+    last.get(WAIT)
+    assert site.journal("sharing") == [f"{event} sharing {n}" for n in range(2) for event in ("start", "end")]
 
 
 def test_a_rejected_task_is_requeued_or_becomes_a_dead_letter(site, team):

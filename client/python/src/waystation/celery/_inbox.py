@@ -72,7 +72,7 @@ class Delivery:
 
     @property
     def task_id(self) -> str:
-        return str(self.envelope["headers"].get("id"))
+        return self.run.task_id or str(self.envelope["headers"].get("id"))  # Celery's protocol 1 has no such header
 
     def is_held(self) -> bool:
         """Report whether no other consumer can have got the message. One without a lease is always held."""
@@ -303,7 +303,7 @@ class Inbox:
         if isinstance(source, Listener) or packet is None:
             if outcome == "release" and isinstance(source, Listener):
                 source.put_back(delivery.envelope)
-        elif outcome != "release" and _worker.has_overrun(delivery.task_id):
+        elif outcome != "release" and delivery.run.overran:
             source.fail(packet, TimeoutError("the task reached its time limit after it had met an outage"))
         elif outcome == "done":
             self._settled += 1
@@ -320,7 +320,6 @@ class Inbox:
             source.fail(packet, Retry(f"the task {delivery.task_id} did not finish: {delivery.run.crash}"))
         else:
             source.give_back(packet)
-        _worker.forget(delivery.task_id)
 
     def _send_acknowledgements(self) -> None:
         with self._lock:
@@ -396,7 +395,7 @@ class Inbox:
                     feed.served_at = now
                 elif now - feed.served_at > _OUTAGE_AFTER:
                     for delivery in self._unacked.values():
-                        _worker.note_outage(delivery.task_id)
+                        delivery.run.note_outage()
 
     def _balance(self, now: float) -> None:
         with self._lock:
@@ -418,4 +417,4 @@ def _is_unfinished_in_order(delivery: Delivery) -> bool:
     if _message.repo_of(delivery.envelope) is None:
         return False
     # Check in this order, because another thread may be cancelling the task.
-    return _worker.running_request(delivery.task_id) is not None or delivery.run.cancelled
+    return delivery.run.is_running() or delivery.run.cancelled

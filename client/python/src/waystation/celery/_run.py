@@ -33,10 +33,22 @@ class Run:
     """Celery has cancelled the task, and has no outcome of it."""
     crash: str | None = None
     """Why the task ended without an outcome, although it was not cancelled."""
+    overran: bool = False
+    """The hard time limit has ended an acks_late task that had met an outage. Such a task runs again."""
+    _met_outage: bool = False
+    _request: Callable[[], Any] = lambda: None  # not looked up by its id, which a retry or a replacement shares
+
+    def is_running(self) -> bool:
+        return _worker.is_running(self._request())
+
+    def note_outage(self) -> None:
+        """Record that the task may be waiting for the cluster."""
+        if _worker.is_running(request := self._request()) and request.task.acks_late:
+            self._met_outage = True
 
     def watch_request(self, request: Any) -> None:
         """Notice when Celery cancels the request. Celery's own flag is set only after the task looks finished."""
-        self.task_id = request.id
+        self.task_id, self._request = request.id, weakref.ref(request)
         method = weakref.WeakMethod(request.cancel)  # a reference cycle would keep the task's arguments in memory
 
         def cancel(*args: Any, **kwargs: Any) -> None:
@@ -78,5 +90,4 @@ class Run:
     def _note_crash(self, error: BaseException) -> None:
         if not self.cancelled:
             self.crash = safe_repr(error)
-            if isinstance(error, TimeLimitExceeded):
-                _worker.note_time_limit(self.task_id)
+            self.overran |= self._met_outage and isinstance(error, TimeLimitExceeded)

@@ -11,7 +11,6 @@ from celery import signals
 from kombu.utils.encoding import safe_repr
 
 _is_worker = False
-_overruns: dict[str, bool] = {}  # has the tasks that have met an outage
 _registered: Container[str] | None = None
 _failures: deque[tuple[str, str]] = deque(maxlen=256)  # task id and exception, newest first
 
@@ -34,33 +33,9 @@ def is_stopping() -> bool:
     )
 
 
-def running_request(task_id: str) -> Any:
-    """Return the request of a running task, or None."""
-    if (state := sys.modules.get("celery.worker.state")) is None:
-        return None
-    request = state.requests.get(task_id)
-    return request if request in state.active_requests else None
-
-
-def note_outage(task_id: str) -> None:
-    """Record that a task may be waiting for the cluster."""
-    if (request := running_request(task_id)) and request.task.acks_late:
-        _overruns.setdefault(task_id, False)
-
-
-def note_time_limit(task_id: str) -> None:
-    """Record that the pool has ended a task at its hard time limit."""
-    if task_id in _overruns:
-        _overruns[task_id] = True
-
-
-def has_overrun(task_id: str) -> bool:
-    """Report whether the hard time limit has ended an acks_late task that had met an outage. If so, it reruns."""
-    return _overruns.get(task_id, False)
-
-
-def forget(task_id: str) -> None:
-    _overruns.pop(task_id, None)
+def is_running(request: Any) -> bool:
+    state = sys.modules.get("celery.worker.state")
+    return state is not None and request is not None and request in state.active_requests
 
 
 def describe_rejection(headers: Mapping[str, Any]) -> str:
