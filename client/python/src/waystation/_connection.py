@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import concurrent.futures
 import contextlib
+import encodings.idna  # noqa: F401  # else the IO thread imports it, and a fork meanwhile inherits a locked module
 import socket
 import ssl
 import threading

@@ -46,8 +46,9 @@ class Runtime:
         self.loop = asyncio.SelectorEventLoop(selector)
         self.thread = threading.Thread(target=run_loop, args=(self.loop, selector), name="waystation-io", daemon=True)
         self.thread.start()
-        if util := sys.modules.get("multiprocessing.util"):  # children of multiprocessing exit without running atexit
-            util.Finalize(None, self._exit, exitpriority=100)
+        # Children of multiprocessing exit without running atexit. Another thread may still be importing the module.
+        if finalize := getattr(sys.modules.get("multiprocessing.util"), "Finalize", None):
+            finalize(None, self._exit, exitpriority=100)
 
     def spawn(self, coroutine: Coroutine[Any, Any, T]) -> asyncio.Task[T]:
         """Start a task from the IO thread, and keep a reference so that the task is not garbage-collected."""

@@ -75,6 +75,22 @@ def test_a_pause_of_the_program_does_not_end_its_attempt_to_connect():
                 program.kill()
 
 
+def test_the_io_thread_imports_nothing_because_a_fork_would_inherit_the_lock(team, repo):
+    source = """
+        import threading
+
+        def report(event, args):
+            if event == "import" and threading.current_thread() is not threading.main_thread():
+                print(args[0], file=sys.stderr)
+
+        sys.addaudithook(report)
+        with Client(address, tls=True, wire_compression=True) as relay:
+            relay.publish(repo, "text " * 10_000)
+            relay.admin.list_groups()
+    """
+    assert run(source, team.address.replace("127.0.0.1", "localhost"), repo) == ""
+
+
 def test_parent_and_child_of_a_fork_each_send_their_own_packets(waystation_node, stored):
     source = """
         relay, node = Client(address, producer="parent"), int(sys.argv[3])
