@@ -23,6 +23,7 @@ from ._errors import (
     ClosedError,
     InvalidArgumentError,
     OutcomeUnknownError,
+    UnauthenticatedError,
     UnavailableError,
     WaystationError,
     error_from_response,
@@ -93,6 +94,8 @@ class Transport:
         self.addresses = list(settings.addresses)  # the configured addresses, followed by the discovered addresses
         self.closed = False
         self.nodes = Nodes(self.addresses)
+        self._untried = set(settings.addresses)
+        self._has_connected = False
         self._connecting: dict[asyncio.Timeout, str] = {}
         self._idle: dict[str, list[tuple[Connection, float]]] = {}
         self._busy: set[Connection] = set()
@@ -273,11 +276,23 @@ class Transport:
 
     async def _connect(self, address: str) -> Connection:
         if not self.closed:
-            connection = await connect(address, self.settings.tls_for(address))
+            connection = await self._connect_or_blame(address)
             if not self.closed:
                 return connection
             connection.close()
         raise ClosedError("the client is closed")
+
+    async def _connect_or_blame(self, address: str) -> Connection:
+        """Connect. A failure of TLS counts as that node's outage, unless no node has ever accepted the settings."""
+        try:
+            connection = await connect(address, self.settings.tls_for(address))
+        except (UnauthenticatedError, UnavailableError) as error:
+            self._untried.discard(address)
+            if isinstance(error, UnauthenticatedError) and (self._has_connected or self._untried):
+                raise UnavailableError(error.message) from None
+            raise
+        self._has_connected = True
+        return connection
 
     def _release(self, connection: Connection) -> None:
         self._busy.discard(connection)

@@ -109,6 +109,15 @@ def test_each_mistake_with_tls_or_keys_is_explained(node, secured, files, tls):
             relay.publish("r", b"")
 
 
+def test_a_failure_of_tls_at_one_node_is_only_that_nodes_outage(node, files):
+    with TemporaryNode(f"--tls-cert={files / 'node.pem'}", f"--tls-key={files / 'node-key.pem'}") as good:
+        relay = Client(f"{node.address},{good.address}", tls=TLS(files / "node-ca.pem"))
+        assert relay.publish("r", b"").sequence == 1
+    with relay, pytest.raises(WaystationError) as failure:
+        relay.publish("r", b"", timeout=3)
+    assert failure.value.retriable
+
+
 def test_the_grpc_port_is_recognised(node):
     with Client(node.grpc_address) as relay, pytest.raises(WaystationError, match="gRPC port"):
         relay.admin.create_group("g")
