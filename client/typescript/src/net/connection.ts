@@ -49,6 +49,8 @@ interface ClusterJson {
 const DISCOVERY_INTERVAL_MS = 15_000;
 const MAX_ADDRESSES = 64;
 export const SILENCE_MS = 10_000;
+/** From this size on, a body gets more time on a slow link. */
+const LARGE_BODY = 16 << 10;
 const MAX_ANSWER = 256 << 20;
 const PROBE: Request = { method: "GET", path: "/readyz", accept: 503, silenceMs: 3000, background: true };
 
@@ -62,6 +64,8 @@ export class Connection {
   private readonly closing = new AbortController();
   private current = 0;
   private discoverAt = 0;
+  /** The extra time for each byte of a large body. It grows when such a request times out, up to the slowest rate that a node accepts. */
+  private uploadMsPerByte = 0;
 
   constructor(readonly settings: Settings, readonly platform: Platform, readonly timeoutMs: number, wireCompression?: boolean) {
     this.compression = new WireCompression(wireCompression, platform.wireGzip);
@@ -204,7 +208,13 @@ export class Connection {
       }
     }
 
-    const response = await guard(exchange.response, headMs);
+    const sentAt = performance.now();
+    const size = bytes && bytes.length >= LARGE_BODY ? bytes.length : 0;
+    const response = await guard(exchange.response, headMs + size * this.uploadMsPerByte).catch((error: unknown) => {
+      if (size && silent) this.uploadMsPerByte = Math.min((3 * (performance.now() - sentAt)) / size, 1);
+      throw error;
+    });
+    if (size) this.uploadMsPerByte = Math.min(this.uploadMsPerByte, (2 * (performance.now() - sentAt)) / size);
     const forEach = response.forEach.bind(response);
     response.body = chunks(response.body);
     response.forEach = (take) => guard(forEach((chunk) => {

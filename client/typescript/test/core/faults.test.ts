@@ -1,5 +1,7 @@
 import assert from "node:assert/strict";
+import { randomBytes } from "node:crypto";
 import { test } from "node:test";
+import { setTimeout } from "node:timers/promises";
 import { Client, OutcomeUnknownError, WaystationError } from "../../src/node.js";
 import { freeAddress, gate, LIMIT, listen, LONG, numbers, proxy, seeded, sharedTeam, stored } from "./support.js";
 
@@ -145,4 +147,17 @@ test("a wrong port gets its remedy", LIMIT, async (t) => {
     await assert.rejects(new Client(address).publish("r", "x"), /HTTP port/);
     await assert.rejects(new Client(address).admin.listGroups(), /HTTP port/);
   }
+});
+
+test("a large packet gets through a slow link, while small ones keep getting answers", LIMIT, async (t) => {
+  const slowNode = () => proxy(t, team(), async (pass, body) => {
+    if (body.length === 0) return { status: 404, body: "" }; // so that the client finds no direct way
+    if (body.length > 50_000) await setTimeout(4500);
+    return pass();
+  });
+  const relay = new Client([await slowNode(), await slowNode()].join(","), { timeoutMs: 40_000 });
+  t.after(() => relay.close());
+  const large = relay.publish("slow/large", randomBytes(100_000));
+  for (let n = 0; !(await Promise.race([large, setTimeout(200)])); n++) relay.publish(`slow/${n}`, "").catch(() => undefined);
+  assert.equal((await large).sequence, 1);
 });

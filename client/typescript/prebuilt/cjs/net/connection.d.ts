@@ -45,6 +45,8 @@ export declare class Connection {
     private readonly closing;
     private current;
     private discoverAt;
+    /** The extra time for each byte of a large body. It grows when such a request times out, up to the slowest rate that a node accepts. */
+    private uploadMsPerByte;
     constructor(settings: Settings, platform: Platform, timeoutMs: number, wireCompression?: boolean);
     /** A signal that aborts with a ClosedError when the client is closed. */
     get closed(): AbortSignal;

@@ -10,6 +10,8 @@ import { WireCompression } from "./wire-compression.js";
 const DISCOVERY_INTERVAL_MS = 15_000;
 const MAX_ADDRESSES = 64;
 export const SILENCE_MS = 10_000;
+/** From this size on, a body gets more time on a slow link. */
+const LARGE_BODY = 16 << 10;
 const MAX_ANSWER = 256 << 20;
 const PROBE = { method: "GET", path: "/readyz", accept: 503, silenceMs: 3000, background: true };
 /** The client's connection to its cluster. It sends requests to a chosen node, and can retry them at other nodes. */
@@ -25,6 +27,8 @@ export class Connection {
     closing = new AbortController();
     current = 0;
     discoverAt = 0;
+    /** The extra time for each byte of a large body. It grows when such a request times out, up to the slowest rate that a node accepts. */
+    uploadMsPerByte = 0;
     constructor(settings, platform, timeoutMs, wireCompression) {
         this.settings = settings;
         this.platform = platform;
@@ -177,7 +181,15 @@ export class Connection {
                     exchange.abort();
             }
         }
-        const response = await guard(exchange.response, headMs);
+        const sentAt = performance.now();
+        const size = bytes && bytes.length >= LARGE_BODY ? bytes.length : 0;
+        const response = await guard(exchange.response, headMs + size * this.uploadMsPerByte).catch((error) => {
+            if (size && silent)
+                this.uploadMsPerByte = Math.min((3 * (performance.now() - sentAt)) / size, 1);
+            throw error;
+        });
+        if (size)
+            this.uploadMsPerByte = Math.min(this.uploadMsPerByte, (2 * (performance.now() - sentAt)) / size);
         const forEach = response.forEach.bind(response);
         response.body = chunks(response.body);
         response.forEach = (take) => guard(forEach((chunk) => {
