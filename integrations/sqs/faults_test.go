@@ -189,6 +189,38 @@ func TestMessageWhoseMoveHasAnUnknownOutcomeIsNotDelivered(t *testing.T) {
 	})
 }
 
+func TestMovedMessageLeavesItsQueueAlthoughAnotherMoveStalls(t *testing.T) {
+	withNode(t, func(c *client) {
+		dead := c.create("dead.fifo")
+		url := c.create("jobs.fifo", "RedrivePolicy", redrive("dead.fifo", 1))
+		c.send(url, "a1", "b1")
+		c.receive(url, "a1 b1", "VisibilityTimeout", 0)
+		stalled := c.losingReceipts(func(r *waystationv1.Receipt) bool { return strings.HasSuffix(r.GetRepoId(), "/b") })
+		stalled.receive(url, "")
+		c.do("SetQueueAttributes", args{"QueueUrl": url, "Attributes": args{"RedrivePolicy": redrive("dead.fifo", 5)}})
+		pass(time.Minute)
+		c.receive(url, "b1")
+		c.receive(dead, "a1 b1")
+	})
+}
+
+// A node takes back the leases of a request that fails. After an empty answer, the group would wait for its visibility timeout.
+func TestReceiveFailsIfAMovedMessageMayStillBeLeased(t *testing.T) {
+	withNode(t, func(c *client) {
+		c.create("dead.fifo")
+		url := c.create("jobs.fifo", "RedrivePolicy", redrive("dead.fifo", 1))
+		c.send(url, "a1")
+		c.receive(url, "a1", "VisibilityTimeout", 0)
+		cutOff, _ := c.through(faulty{c.conn, func(method string, _ any, call func() error) error {
+			if method == "Settle" {
+				return errElection
+			}
+			return call()
+		}})
+		cutOff.refused("ReceiveMessage", args{"QueueUrl": url}, "ServiceUnavailable")
+	})
+}
+
 func TestDeduplicationIDOfAMovedMessageCanBeUsedAgain(t *testing.T) {
 	withNode(t, func(c *client) {
 		c.create("dead.fifo")

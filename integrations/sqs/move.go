@@ -8,6 +8,7 @@ import (
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/waystation/waystation/integrations/sqs/awswire"
 	"github.com/waystation/waystation/internal/protocol/wire"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
@@ -18,7 +19,7 @@ import (
 const (
 	// moveWindow is how long the destination recognises a copy. It exceeds the longest visibility timeout.
 	moveWindow = 24 * time.Hour
-	// moveLimit is how long a move to a dead-letter queue may delay a receive.
+	// moveLimit is how long each step of a move to a dead-letter queue may delay a receive.
 	moveLimit = 3 * time.Second
 )
 
@@ -51,8 +52,8 @@ func deadLetterOf(d *waystationv1.Delivery, from, to *queue) *waystationv1.CodeP
 }
 
 // move publishes the copies, and settles the originals of those that were stored. It returns the deliveries whose copies
-// have failed, and the first error.
-func (o *op) move(api waystationv1.WaystationClient, from *queue, list []*waystationv1.Delivery, copies []*publication) (left []*waystationv1.Delivery, err error) {
+// have failed, the errors of the settlements, and the first error of a copy.
+func (o *op) move(api waystationv1.WaystationClient, from *queue, list []*waystationv1.Delivery, copies []*publication) (left []*waystationv1.Delivery, unsettled []error, err error) {
 	o.publish(api, copies)
 	var moved []handle
 	for i, x := range copies {
@@ -62,33 +63,36 @@ func (o *op) move(api waystationv1.WaystationClient, from *queue, list []*waysta
 			left = append(left, list[i])
 		}
 	}
-	return left, cmp.Or(err, cmp.Or(o.settle(api, from, moved, waystationv1.Outcome_DONE)...))
+	o, cancel := o.detached().within(moveLimit) // the copies may have used up the time, and must not stay beside their originals
+	defer cancel()
+	return left, o.settle(api, from, moved, waystationv1.Outcome_DONE), err
 }
 
 // moveExhausted moves the messages that were received too often to the dead-letter queue, and returns the others. It acts
 // with the node's authority, because the receiver need not have access to that queue. A message that cannot be moved is
 // returned too: it is delivered once more, and the next receive tries again. But if its copy may have been stored, the message
-// is released with the rest of its lease, because it must not be both delivered and moved.
-func (o *op) moveExhausted(q *queue, list []*waystationv1.Delivery) []*waystationv1.Delivery {
+// is released with the rest of its lease, because it must not be both delivered and moved. If a lease may still be
+// open afterwards, the receive must fail. The node then takes back all its leases, and keeps trying through an outage.
+func (o *op) moveExhausted(q *queue, list []*waystationv1.Delivery) ([]*waystationv1.Delivery, error) {
 	if !slices.ContainsFunc(list, func(d *waystationv1.Delivery) bool { return d.GetAttempt() > 1 }) {
-		return list
+		return list, nil
 	}
 	name, maxReceives := q.deadLetterQueue()
 	exhausted := slices.DeleteFunc(slices.Clone(list), func(d *waystationv1.Delivery) bool { return int(d.GetAttempt()) <= maxReceives })
 	if name == "" || name == q.name || len(exhausted) == 0 {
-		return list
+		return list, nil
 	}
 	o, cancel := o.detached().within(moveLimit)
 	defer cancel()
 	to, err := o.resolve(o.cfg.Node, name, recent)
 	if err != nil {
-		return list
+		return list, nil
 	}
 	copies := make([]*publication, len(exhausted))
 	for i, d := range exhausted {
 		copies[i] = &publication{packet: deadLetterOf(d, q, to), to: to}
 	}
-	left, _ := o.move(o.cfg.Node, q, exhausted, copies)
+	left, unsettled, _ := o.move(o.cfg.Node, q, exhausted, copies)
 	doubted := map[string]bool{}
 	for i, x := range copies {
 		if x.err != nil && x.inDoubt {
@@ -104,6 +108,11 @@ func (o *op) moveExhausted(q *queue, list []*waystationv1.Delivery) []*waystatio
 			rest = append(rest, d)
 		}
 	}
-	o.release(q, withheld)
-	return rest
+	if slices.ContainsFunc(slices.Concat(unsettled, o.release(q, withheld)), isUnanswered) {
+		return nil, awswire.Errorf(awswire.ServiceUnavailable, "The cluster has not confirmed a move to the dead-letter queue in time. Try again.")
+	}
+	return rest, nil
 }
+
+// isUnanswered reports whether a call has ended without a final answer.
+func isUnanswered(err error) bool { return err != nil && (isTemporary(err) || detailOf(err) == nil) }

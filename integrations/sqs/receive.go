@@ -91,8 +91,8 @@ func (o *op) take(q *queue, pull *waystationv1.PullRequest, deadline time.Time) 
 		if len(answer.GetDeliveries()) == 0 {
 			return nil, err
 		}
-		if rest := o.moveExhausted(q, answer.GetDeliveries()); len(rest) > 0 || time.Since(deadline) > movingLimit {
-			return rest, nil
+		if rest, err := o.moveExhausted(q, answer.GetDeliveries()); len(rest) > 0 || err != nil || time.Since(deadline) > movingLimit {
+			return rest, err
 		}
 	}
 }
@@ -118,11 +118,11 @@ func (o *op) endLeases(q *queue, list []*waystationv1.Delivery) {
 	o.renew(q, leases)
 }
 
-// release makes messages visible again without counting a receive. If that fails, they return when their leases end.
-func (o *op) release(q *queue, list []*waystationv1.Delivery) {
+// release makes messages visible again without counting a receive. It returns an error for each lease.
+func (o *op) release(q *queue, list []*waystationv1.Delivery) []error {
 	o, cancel := o.detached().within(releaseLimit)
 	defer cancel()
-	o.settle(o.cfg.Node, q, firstOfLeases(list), waystationv1.Outcome_RELEASE)
+	return o.settle(o.cfg.Node, q, firstOfLeases(list), waystationv1.Outcome_RELEASE)
 }
 
 func sentAt(d *waystationv1.Delivery) time.Time {

@@ -143,10 +143,10 @@ func (r *taskRun) moveAll(o *op, list []*waystationv1.Delivery) (failure error) 
 			moving, copies = append(moving, d), append(copies, &publication{packet: copyOf(d, r.source, to), to: to})
 		}
 	}
-	left, err := o.move(o.cfg.API, r.source, moving, copies)
+	left, unsettled, err := o.move(o.cfg.API, r.source, moving, copies)
 	r.Moved += int64(len(moving) - len(left))
 	o.release(r.source, append(left, skipped...))
-	return cmp.Or(failure, err)
+	return cmp.Or(failure, err, cmp.Or(unsettled...))
 }
 
 // destination returns the queue for a message. A native sender can write any metadata, so a name from there must belong
