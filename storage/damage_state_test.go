@@ -213,6 +213,17 @@ func TestDamageIsLoggedWithoutStackTraces(t *testing.T) {
 	}
 }
 
+func TestMissingManifestIsDamage(t *testing.T) {
+	fs := writtenState(t, 10)
+	for _, name := range testkit.Must(fs.List("log")) {
+		if strings.HasPrefix(name, "MANIFEST") {
+			testkit.NoError(t, fs.Remove(fs.PathJoin("log", name)))
+		}
+	}
+	_, err := OpenState((&damageCollector{}).config(fs))
+	testkit.IsError(t, "open", err, ErrCorrupt)
+}
+
 // A node names the remedies, and obeys --replace, only after an ErrCorrupt.
 func TestMissingOrShortTableIsDamage(t *testing.T) {
 	for name, hurt := range map[string]func(fs vfs.FS, table string){

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -66,7 +67,7 @@ func (p *pebbleKV) open(dir string, o *pebble.Options) error {
 			p.faults.watcher.compactions.cleanUpFailedOpen()
 		}
 	}
-	if err != nil && (pebble.IsCorruptionError(err) || optionsDamaged(err) || tableLost(err)) {
+	if err != nil && (pebble.IsCorruptionError(err) || optionsDamaged(err) || tableLost(err) || manifestLost(err)) {
 		err = &CorruptError{Store: p.name, What: "database", Err: err}
 	}
 	if err != nil {
@@ -88,6 +89,11 @@ func optionsDamaged(err error) bool { return strings.Contains(err.Error(), "name
 // A table enters the manifest only after it was synced, so neither a crash nor a full disk causes that.
 func tableLost(err error) bool {
 	return strings.Contains(err.Error(), "(type sstable) unknown to the objstorage provider") || strings.Contains(err.Error(), "object size mismatch")
+}
+
+// manifestLost recognizes Pebble's error for a missing manifest. Pebble syncs a manifest before it makes it the current one.
+func manifestLost(err error) bool {
+	return errors.Is(err, fs.ErrNotExist) && strings.Contains(err.Error(), "could not open manifest file")
 }
 
 // checkWitness opens the witness, and checks that the database has lost no flushed commit.
