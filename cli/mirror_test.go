@@ -100,6 +100,16 @@ func TestMirror(t *testing.T) {
 	}
 }
 
+func TestMirrorWarnsAtItsExitOfPacketsThatHaveExpired(t *testing.T) {
+	source := startNode(t).Addresses.GRPC
+	_, target, _ := startTarget(t, func(*config.Config) {})
+	mustRun(t, "", "group", "create", "m", "--addr", source, "--order-policy", "block")
+	mustRun(t, "old", "send", "--addr", source, "--repo", "r", "--ttl", "1ms")
+	mustRun(t, "new", "send", "--addr", source, "--repo", "r")
+	cli(t, "", "mirror", "--exit-when-empty", "--addr", source, "--to", target.Addresses.GRPC, "--group", "m").
+		says(t, 0, "forwarded: 1", "1 packets were not forwarded", "dead list --group m")
+}
+
 // A packet that the target refuses permanently blocks its own lane, and no other, until an operator
 // acts.
 func TestMirrorRefused(t *testing.T) {

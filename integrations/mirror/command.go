@@ -108,7 +108,20 @@ func Run(ctx context.Context, cmd *command.Invocation) error {
 	if err := o.printStats(cmd, m.Stats()); err != nil {
 		return err
 	}
-	return cmp.Or(r.ExitError(), refusalError(r.Exited(), r.Group, m.Stats()))
+	if err = cmp.Or(r.ExitError(), refusalError(r.Exited(), r.Group, m.Stats())); err == nil && r.Exited() {
+		warnOfDeadLetters(ctx, r)
+	}
+	return err
+}
+
+// warnOfDeadLetters reports the dead letters that block nothing, such as expired packets. The target lacks them.
+func warnOfDeadLetters(ctx context.Context, r *work.EmptyWatcher) {
+	ctx, cancel := context.WithTimeout(ctx, command.ProbeTimeout)
+	defer cancel()
+	if n, _ := r.Client.GroupBacklog(ctx, r.Group); n.Dead > 0 { // an older source has no counts
+		fmt.Fprintf(r.Stderr, "waystation: mirror: %d packets were not forwarded, because they are dead letters: see `dead list --group %s%s`\n",
+			n.Dead, command.ShellWord(r.Group), r.NamespaceArg)
+	}
 }
 
 // dialTarget connects to the target cluster. Without --to-namespace, it uses the namespace of the target's key, or else the source's namespace.
