@@ -28,10 +28,18 @@ type scope struct {
 	exists bool
 }
 
+// enter returns the context for calls in the scope. Those for the cluster stay in the plan's home.
+func (s scope) enter(ctx context.Context) context.Context {
+	if s.name == "" {
+		return ctx
+	}
+	return nsmeta.NewContext(ctx, s.name)
+}
+
 // dryRun returns the context and the name for a dry run. An object of a new namespace is checked under an unused name in an existing one.
 func (s scope) dryRun(ctx context.Context, name string) (context.Context, string) {
 	if s.exists {
-		return nsmeta.NewContext(ctx, s.name), name
+		return s.enter(ctx), name
 	}
 	return ctx, "new-" + strings.ToLower(rand.Text())
 }
@@ -86,7 +94,7 @@ func (p *planner) compareAccess(ctx context.Context, in scope, want *wantedAcces
 	if !in.exists {
 		return nil
 	}
-	return p.listOtherAccess(nsmeta.NewContext(ctx, in.name), in, want)
+	return p.listOtherAccess(in.enter(ctx), in, want)
 }
 
 func (p *planner) compareKey(ctx context.Context, in scope, o Object, k *wantedKey) error {
@@ -101,17 +109,23 @@ func (p *planner) compareKey(ctx context.Context, in scope, o Object, k *wantedK
 	have, want := resp.GetPrevious(), resp.GetKey()
 	fields := append(diffGrants(have.GetGrant(), want.GetGrant()), FieldChange{limitsKey, limitsText(have.GetLimits()), limitsText(want.GetLimits())})
 	if resp.GetSecretChanged() {
-		until := "ends at once"
-		if t := want.GetPreviousUntil(); t != nil {
-			until = "stays valid until " + t.AsTime().Format("2006-01-02 15:04 MST")
-		}
-		fields = append(fields, FieldChange{"secret", "(the old one, which " + until + ")", "(a new one)"})
+		fields = append(fields, FieldChange{"secret", "(the old one, which " + overlapText(want) + ")", "(a new one)"})
+	} else {
+		fields = append(fields, FieldChange{"old secret", overlapText(have), overlapText(want)})
 	}
 	p.put(o, &k.place, have != nil, fields, func(ctx context.Context) error {
 		_, err := p.client.PutKey(ctx, k.request)
 		return err
 	})
 	return nil
+}
+
+// overlapText says what happens to a key's old secret.
+func overlapText(k *waystationv1.Key) string {
+	if t := k.GetPreviousUntil(); t != nil {
+		return "stays valid until " + t.AsTime().Format("2006-01-02 15:04 MST")
+	}
+	return "ends at once"
 }
 
 func (p *planner) compareRule(ctx context.Context, in scope, o Object, x *wantedRule) error {

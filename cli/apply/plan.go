@@ -1,6 +1,7 @@
 package apply
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -66,6 +67,8 @@ type Plan struct {
 	NotInFile []Object
 	// Warnings tell the user if the changes would remove stored packets or raise the feature level, or if a preferred zone has no nodes.
 	Warnings []string
+
+	home string // see homeAmong
 }
 
 type planner struct {
@@ -81,11 +84,12 @@ type planner struct {
 // nsmeta.DialOptions. The error is a *[Faults] if the cluster would refuse settings of the file.
 func NewPlan(ctx context.Context, client waystationv1.WaystationClient, f *File) (*Plan, error) {
 	p := &planner{client: client, faults: Faults{file: f.name}, needs: map[Object]levelNeed{}, issuerURLs: map[string]string{}}
-	ctx = nsmeta.NewContext(ctx, "") // the key's namespace, or the default one
-	existing, err := p.listNamespaces(ctx)
+	existing, err := p.listNamespaces(nsmeta.NewContext(ctx, ""))
 	if err != nil {
 		return nil, err
 	}
+	p.plan.home = homeAmong(existing, f)
+	ctx = nsmeta.NewContext(ctx, p.plan.home)
 	if f.zones != nil { // zones come first, so that a missing permission or an older node stops the plan before any change
 		if err := p.compareZones(ctx, f.zones); err != nil {
 			return nil, err
@@ -116,12 +120,26 @@ func NewPlan(ctx context.Context, client waystationv1.WaystationClient, f *File)
 	return &p.plan, nil
 }
 
+// homeAmong returns the namespace for the calls that concern none of the file's namespaces, or "" for that of the key.
+// A token with several namespaces must name one even for those calls.
+func homeAmong(existing map[string]*waystationv1.Namespace, f *File) string {
+	if existing[namespace.DefaultName].GetName() != "" { // the key reaches it
+		return namespace.DefaultName
+	}
+	for _, ns := range f.namespaces {
+		if existing[ns.name].GetName() != "" {
+			return ns.name
+		}
+	}
+	return ""
+}
+
 // Apply makes the changes in order, and calls done after each. It stops at the first error; a new
 // plan then has the remaining changes.
 func (p *Plan) Apply(ctx context.Context, done func(*Change)) error {
 	for i := range p.Changes {
 		c := &p.Changes[i]
-		if err := c.do(nsmeta.NewContext(ctx, c.Namespace)); err != nil {
+		if err := c.do(nsmeta.NewContext(ctx, cmp.Or(c.Namespace, p.home))); err != nil {
 			return fmt.Errorf("%s %s: %w", c.Action, c.Object, err)
 		}
 		done(c)

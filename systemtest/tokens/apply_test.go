@@ -75,6 +75,33 @@ namespaces:
 	lacks(t, said, file.Secret[4:20], file.Hash, variable.Secret[4:20], hashed.Hash, "client-secret", "secret-of-a-webhook")
 }
 
+func TestTokenWithSeveralNamespacesAppliesAFile(t *testing.T) {
+	t.Parallel()
+	x, other := newTeam(t), testkit.Must(cluster.NewTeam(t.Context())).Namespace
+	x.rule("here", "--claim sub=ada --allow admin")
+	x.root("rule put there --namespace %s --issuer %s --audience waystation --claim sub=ada --allow admin", other, x.name)
+	variables := []string{"WAYSTATION_KEY=" + x.token(claims{"sub": "ada"}), "S=" + x.generate().Secret}
+	file := fmt.Sprintf("namespaces:\n  %s: {groups: {new: }}\n  %s: {groups: {new: }}\n", x.name, other)
+	has(t, x.run("apply -f "+x.write("two.yaml", file), variables...), "2 created", "exit 0")
+
+	x.root("rule put %s --cluster --issuer %[1]s --audience waystation --claim sub=ada --allow admin", x.name)
+	file += fmt.Sprintf("cluster:\n  keys: {%s: {allow: monitor, secret_env: S}}\n", x.name)
+	has(t, x.run("apply -f "+x.write("all.yaml", file), variables...), "1 created", "exit 0")
+}
+
+func TestLoweredOverlapEndsTheOldSecret(t *testing.T) {
+	t.Parallel()
+	x := newTeam(t)
+	first, second := x.generate().Secret, x.generate().Secret
+	apply := func(secret, overlap string) string {
+		return x.applyKeys("k: {allow: publish, secret_env: S, overlap: "+overlap+"}", "S="+secret)
+	}
+	has(t, apply(first, "1h")+apply(second, "1h")+apply(second, "1h"), "stays valid until", "nothing to change")
+	has(t, x.publish(first, "r"), "200")
+	has(t, apply(second, "0s"), "ends at once")
+	has(t, x.publish(first, "r")[:3]+x.publish(second, "r"), "401200")
+}
+
 func TestChangedSecretRotatesAndNeverComesBack(t *testing.T) {
 	t.Parallel()
 	x := newTeam(t)

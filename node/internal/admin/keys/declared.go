@@ -155,6 +155,8 @@ func (s *Service) matchKey(caller *access.Caller, old *access.Key, want *peerv1.
 		})
 		next.Previous, next.PreviousSigner, next.PreviousUntilMs = was.GetSecret(), was.GetSigner(), now.Add(overlap).UnixMilli()
 		next.Secret, next.Signer = want.GetSecret(), want.GetSigner()
+	case q.GetOverlap() != nil: // the overlap may have been lowered since the rotation
+		next.PreviousUntilMs = min(next.PreviousUntilMs, now.Add(overlap).UnixMilli())
 	}
 	if next.Grant, next.Limits = want.GetGrant(), nil; caller.Confined() {
 		next.Limits = caller.Key().Stored.GetLimits()
