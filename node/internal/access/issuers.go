@@ -120,10 +120,14 @@ func (g *Gate) SignInOptions() (list []*waystationv1.SignInOption, _ error) {
 
 // followIssuers fetches the issuers' documents regularly, until ctx ends.
 func (g *Gate) followIssuers(ctx context.Context) {
-	for round := 0; ; round++ {
+	for next := time.Now(); ; {
 		var fetches sync.WaitGroup
+		due := !time.Now().Before(next) // by the clock, because an issuer that hangs makes the rounds longer
+		if due {
+			next = time.Now().Add(refetchInterval)
+		}
 		for _, x := range g.current().issuers {
-			if wasDown := x.outage.Load() != nil; wasDown || round%int(refetchInterval/outageInterval) == 0 {
+			if wasDown := x.outage.Load() != nil; wasDown || due {
 				fetches.Go(func() {
 					if err := x.fetch(ctx); err != nil && !wasDown && ctx.Err() == nil {
 						g.cfg.Logger.Warn("an issuer cannot be reached, so its stored signing keys stay in use", slog.String("issuer", x.name), slog.Any("error", err))
