@@ -134,7 +134,7 @@ func withoutRepeats(list []finding) []finding {
 				return true
 			}
 			s.node, s.group = f.GetNode(), f.GetGroup()
-		case keyExpiring, keyExpired:
+		case keyExpiring, keyExpired, namespaceFull:
 			s.about = f.GetReason()
 		default:
 			return false
