@@ -18,6 +18,7 @@ import (
 	"net/http/httptrace"
 	"net/url"
 	"regexp"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -189,7 +190,7 @@ func (e *RefusedError) Error() string { return "the issuer refuses: " + e.Reason
 
 func tokensOf(t *oauth2.Token, err error) (Tokens, error) {
 	switch answer, answered := errors.AsType[*oauth2.RetrieveError](err); {
-	case answered && answer.ErrorCode != "" && answer.Response.StatusCode < http.StatusTooManyRequests:
+	case answered && !slices.Contains([]string{"", "temporarily_unavailable", "server_error"}, answer.ErrorCode) && answer.Response.StatusCode < http.StatusTooManyRequests:
 		return Tokens{}, &RefusedError{Reason: fmt.Sprintf("%.200q", strings.TrimSuffix(answer.ErrorCode+": "+answer.ErrorDescription, ": "))}
 	case answered: // its text would have the whole body
 		return Tokens{}, fmt.Errorf("the issuer answers %s", answer.Response.Status)
