@@ -56,12 +56,21 @@ func (c *Config) Current(ctx context.Context) (string, error) {
 	return "", nil
 }
 
-// Tokens returns the function that UseTokens has set, or nil.
+// Tokens returns the function that UseTokens has set, or nil. When it begins to fail, it calls the function that warns.
+// It is not safe for concurrent use.
 func (c *Config) Tokens() TokenFunc {
-	if c.tokens == nil {
+	s, worked := c.tokens, false
+	if s == nil {
 		return nil
 	}
-	return c.tokens.fetch
+	return func(ctx context.Context) (string, error) {
+		token, err := s.fetch(ctx)
+		if err != nil && worked {
+			s.warn(err)
+		}
+		worked = err == nil
+		return token, err
+	}
 }
 
 func (s *tokenSource) get(ctx context.Context) (string, error) {
