@@ -165,6 +165,9 @@ func keepLogin(ctx context.Context, cmd *command.Invocation, store login.Store, 
 	if err != nil {
 		return err
 	}
+	if list := reached.GetNamespaces(); len(list) == 1 {
+		l.Namespace = list[0].GetName()
+	}
 	path, err := store.Save(l)
 	if err != nil {
 		return fmt.Errorf("login: save the token: %w", err)

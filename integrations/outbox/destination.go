@@ -20,13 +20,24 @@ type Destination struct {
 	TLSCA         string `json:"tls_ca,omitempty"`
 	TLSClientCert string `json:"tls_client_cert,omitempty"`
 	TLSClientKey  string `json:"tls_client_key,omitempty"`
+	// LoginNamespace is the only namespace of the login that created the outbox. It has no flag.
+	LoginNamespace string `json:"login_namespace,omitempty"`
+}
+
+// NamespaceToSend returns the namespace that the outbox names, or "". An outbox with a login keeps its first namespace, because the
+// person can move to another one while packets wait.
+func (d Destination) NamespaceToSend() string {
+	if d.KeyFile != "" || d.Key != "" {
+		return d.Namespace
+	}
+	return cmp.Or(d.Namespace, d.LoginNamespace)
 }
 
 // String describes the cluster, the namespace and the key's source.
 func (d Destination) String() string {
 	text := cmp.Or(d.Addr, "the node on this machine")
-	if d.Namespace != "" {
-		text += ", namespace " + d.Namespace
+	if name := d.NamespaceToSend(); name != "" {
+		text += ", namespace " + name
 	}
 	if d.KeyFile != "" || d.Key != "" {
 		text += ", with the key in " + cmp.Or(d.KeyFile, settingsFile)
@@ -42,6 +53,7 @@ func (d Destination) Or(other Destination) Destination {
 	d.Addr, d.Namespace = cmp.Or(d.Addr, other.Addr), cmp.Or(d.Namespace, other.Namespace)
 	d.TLS, d.TLSCA = cmp.Or(d.TLS, other.TLS), cmp.Or(d.TLSCA, other.TLSCA)
 	d.TLSClientCert, d.TLSClientKey = cmp.Or(d.TLSClientCert, other.TLSClientCert), cmp.Or(d.TLSClientKey, other.TLSClientKey)
+	d.LoginNamespace = cmp.Or(other.LoginNamespace, d.LoginNamespace) // nobody has asked to change it
 	return d
 }
 

@@ -64,7 +64,7 @@ func (o *Outbox) Status() (*Status, error) {
 		return nil, err
 	}
 	s := &Status{
-		Dir: o.Dir, Addr: o.Settings.Addr, Namespace: o.Settings.Namespace, MaxPackets: o.Settings.MaxPackets, MaxBytes: o.Settings.MaxBytes,
+		Dir: o.Dir, Addr: o.Settings.Addr, Namespace: o.Settings.NamespaceToSend(), MaxPackets: o.Settings.MaxPackets, MaxBytes: o.Settings.MaxBytes,
 		LastFailure: o.LastFailure(), Repos: []*RepoStatus{}, SetAside: []AsidePacket{},
 	}
 	o.describeWaiting(s, waiting)

@@ -28,6 +28,8 @@ type Credentials struct {
 	renewable bool
 	// namespace is that of the key, once a node has told it.
 	namespace string
+	// LoginNamespace is login.Login.Namespace, if the command uses a login.
+	LoginNamespace string
 	// IgnoreBadFiles lets Load succeed although a key file or TLS file is unusable. Such credentials cannot connect.
 	IgnoreBadFiles bool
 }

@@ -49,6 +49,7 @@ func (c *Credentials) loadTokens(s Streams, addr string) {
 		c.UseTokens(cachedTokens(printedTokens(c.variable(config.TokenCommandVariable), line, s.Environ)), warn)
 	} else if store, addrs, err := Logins(s, addr); err == nil { // FindNodes reports a wrong address
 		if l := store.Find(addrs); l != nil {
+			c.LoginNamespace = l.Namespace
 			c.UseTokens(func(ctx context.Context) (string, error) { return l.Token(ctx, s.OfProcess) }, warn)
 		}
 	}

@@ -28,6 +28,8 @@ type Login struct {
 	Addrs  []string                   `json:"addrs"`
 	Option *waystationv1.SignInOption `json:"option"`
 	Tokens openid.Tokens              `json:"tokens"`
+	// Namespace is set if the person had only this one at the sign-in.
+	Namespace string `json:"namespace,omitempty"`
 
 	path string
 }

@@ -87,6 +87,19 @@ func TestRulesAddUpWithoutWideningEachOther(t *testing.T) {
 	has(t, x.run("work --group g --exit-when-empty -- cat", "WAYSTATION_KEY="+token), "permission work", "exit 1")
 }
 
+func TestRuleOfTheClusterMovesNoSenderToTheDefaultNamespace(t *testing.T) {
+	t.Parallel()
+	x := newTeam(t)
+	x.rule("here", "--claim sub=ada --allow publish")
+	x.root("rule put %s --cluster --issuer %[1]s --audience waystation --claim sub=ada --allow admin", x.name)
+	token := x.token(claims{"sub": "ada"})
+	has(t, x.publish(token, "r"), "400", "default, "+x.name)
+	has(t, x.run("send --repo r", "WAYSTATION_KEY="+token), "name one of them")
+	has(t, x.run("work --group g --exit-when-empty -- cat", "WAYSTATION_KEY="+token), "name one of them")
+	has(t, x.run("status", "WAYSTATION_KEY="+token), "exit 0")
+	has(t, x.publish(token, "r", "Waystation-Namespace", x.name), "200")
+}
+
 func TestTokenWithSeveralNamespacesMustNameOne(t *testing.T) {
 	t.Parallel()
 	x, other := newTeam(t), testkit.Must(cluster.NewTeam(t.Context())).Namespace

@@ -3,6 +3,7 @@
 package tokens
 
 import (
+	"bufio"
 	"encoding/base64"
 	"encoding/json"
 	"fmt"
@@ -211,6 +212,43 @@ func TestTerminalSignsInRenewsAndSignsOut(t *testing.T) {
 
 	x.issuer.SetPerson(claims{"groups": "guests"}, time.Hour)
 	has(t, x.login(" --addr "+x.admin.HTTP[0]), "claim groups", "exit 1")
+}
+
+func TestOutboxKeepsItsNamespaceWhenThePersonMoves(t *testing.T) {
+	t.Parallel()
+	x, other := newCompany(t, 40*time.Second), testkit.Must(cluster.NewTeam(t.Context())).Namespace
+	x.root("rule put there --namespace %s --issuer %s --audience waystation --claim groups=moved --allow publish", other, x.name)
+	has(t, x.login("")+x.run("outbox set box"), "exit 0", "namespace "+x.name)
+	x.issuer.SetPerson(claims{"iat": 1, "groups": "moved"}, 40*time.Second)
+	has(t, x.run("send --repo boxed --outbox box"), "exit 0")
+	testkit.Until(t, time.Minute, time.Second, "a refusal", func() bool { return strings.Contains(x.run("outbox box"), "no rule in this namespace") })
+	x.issuer.SetPerson(claims{"groups": []string{"moved", "viewers"}}, time.Hour)
+	has(t, x.login("")+x.run("outbox flush box"), "exit 0")
+	has(t, x.root("repos --namespace %s", x.name), "boxed")
+}
+
+func TestWorkerSaysThatItsSignInHasEnded(t *testing.T) {
+	t.Parallel()
+	x := newCompany(t, 40*time.Second)
+	x.rule("workers", "--claim groups=viewers --allow admin")
+	has(t, x.login(""), "exit 0")
+	has(t, x.run("send --repo r"), "exit 0")
+	worker := x.command(nil, "work --group g -- false")
+	lines := bufio.NewScanner(testkit.Must(worker.StderrPipe()))
+	testkit.NoError(t, worker.Start())
+	stop := func() { _ = worker.Process.Kill() }
+	defer func() { stop(); _ = worker.Wait() }()
+	defer time.AfterFunc(90*time.Second, stop).Stop()
+	await := func(text string) {
+		for !strings.Contains(lines.Text(), text) {
+			if !lines.Scan() {
+				t.Fatalf("the worker has not printed %q", text)
+			}
+		}
+	}
+	await("failed at attempt 1")
+	has(t, x.run("logout"), "exit 0")
+	await("you have signed out")
 }
 
 func TestAnswerWithoutAnIDTokenEndsNoSignIn(t *testing.T) {

@@ -54,6 +54,7 @@ func readDestination(s command.Streams, addr string, args []string, ignoreBadFil
 	if on, given, _ := c.TLSSwitch(s); given || https { // load has checked it
 		d.TLS = strconv.FormatBool(on || https)
 	}
+	d.LoginNamespace = c.LoginNamespace
 	return d, describeFiles(c, s, &d)
 }
 
@@ -106,7 +107,7 @@ func (o *outboxDialer) dial(ctx context.Context, d outbox.Destination) (*grpc.Cl
 		config.TLSCAVariable: d.TLSCA, config.TLSClientCertVariable: d.TLSClientCert, config.TLSClientKeyVariable: d.TLSClientKey,
 	}
 	s := command.Streams{OfProcess: o.ofProcess, Getenv: func(name string) (string, bool) { return variables[name], variables[name] != "" }}
-	ctx = command.WithNamespace(command.WithCredentials(ctx, nil, ""), d.Namespace)
+	ctx = command.WithNamespace(command.WithCredentials(ctx, nil, ""), d.NamespaceToSend())
 	found, err := command.FindNodes(ctx, s, d.Addr)
 	if err != nil {
 		return nil, err

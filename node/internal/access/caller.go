@@ -32,6 +32,7 @@ type Caller struct {
 	holderName string  // is also set for a verified token that no rule accepts
 	issuerURL  string  // the same
 	renews     bool    // see RenewsToken
+	undecided  bool    // see Undecided
 
 	deadline     time.Time // a call that exceeds a limit may wait until this time; WaitUntil sets it
 	settles      bool      // see Settles

@@ -26,6 +26,8 @@ type holder struct {
 
 	cluster    *Key   // from the rules of the whole cluster, or nil
 	namespaces []*Key // by the namespace's name; each also has the permissions of the cluster's rules
+	// choices has the namespaces that a call without a name could mean. A rule of the cluster stands for the default namespace.
+	choices []string
 }
 
 // match is a rule that accepts a token, with its grant for that token.
@@ -50,6 +52,9 @@ func (h *holder) collect(t *table, token *trust.Token) error {
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(matches)) {
+		if choice := cmp.Or(name, namespace.DefaultName); !slices.Contains(h.choices, choice) {
+			h.choices = append(h.choices, choice)
+		}
 		if name == "" {
 			h.cluster = h.merge(matches[""])
 		} else if h.cluster == nil || h.cluster.allow != allPermissions {
@@ -130,18 +135,25 @@ func (c *Caller) ChooseKey(named []string) error {
 		return nil
 	}
 	name := cmp.Or(named...)
-	if name == "" && c.holder.cluster == nil && len(c.holder.namespaces) > 1 && !c.asksForItsNamespaces() {
-		return refuse.Invalid("namespace", fmt.Sprintf("is missing: the token of %s has rules in %.200s, so name one of them", c.holderName, strings.Join(c.Namespaces(), ", ")))
+	if c.undecided = name == "" && len(c.holder.choices) > 1; c.undecided && !c.needsNoName() {
+		return refuse.Invalid("namespace", fmt.Sprintf("is missing: the token of %s has rules in %.200s, so name one of them", c.holderName, strings.Join(c.holder.choices, ", ")))
 	}
 	c.useKey(c.holder.keyFor(c.rule, cmp.Or(name, namespace.DefaultName)))
 	return nil
 }
 
-// asksForItsNamespaces reports whether the call is one by which a holder learns its namespaces. Other calls must not get an arbitrary one,
-// not even `status`: clients take the namespace for their packets from its answer.
-func (c *Caller) asksForItsNamespaces() bool {
-	return c.rule.Is(NoNamespace) && (!c.sessionEnd.IsZero() || c.rule.Action == "namespace list")
+// needsNoName reports whether a holder with several namespaces may make the call without naming one. Otherwise a new rule
+// would silently move a sender's packets to another namespace. The console always shows its namespace.
+func (c *Caller) needsNoName() bool {
+	inConsole := !c.sessionEnd.IsZero()
+	if c.holder.cluster != nil {
+		return inConsole || c.rule.Is(OfCluster|NoNamespace)
+	}
+	return c.rule.Is(NoNamespace) && (inConsole || c.rule.Action == "namespace list")
 }
+
+// Undecided reports whether the caller has several namespaces, and has named none.
+func (c *Caller) Undecided() bool { return c != nil && c.undecided }
 
 func (c *Caller) useKey(k *Key) { c.key, c.life = k, k.lives[0] }
 

@@ -22,7 +22,9 @@ func (c *Calls) DescribeCluster(ctx context.Context, _ *waystationv1.DescribeClu
 	if all == nil {
 		return &waystationv1.DescribeClusterResponse{}, nil
 	}
-	all.Namespace = namespace.FromContext(ctx).Name
+	if !access.FromContext(ctx).Undecided() { // clients take the namespace for their packets from this answer
+		all.Namespace = namespace.FromContext(ctx).Name
+	}
 	if !access.FromContext(ctx).Confined() {
 		return all, nil
 	}
