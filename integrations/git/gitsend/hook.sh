@@ -177,13 +177,8 @@ waystation_send() {
 	fi
 	# post-receive sends a push, once for all of its refs.
 	if waystation_is_push && waystation_is_live post-receive; then return 0; fi
-	# Git may fetch each tag in a transaction of its own. Report a single tag as a push, so that the program need not list all refs.
-	if [ "${ws_ref#refs/tags/}" != "$ws_ref" ] && [ "${ws_new#ref:}" = "$ws_new" ] && ! read -r _; then
-		printf '%s\n' "$ws_new $ws_new $ws_ref" | waystation_run post-receive
-	else
-		waystation_run reference-transaction && printf '%s\n' "$ws_new $ws_ref" 2>/dev/null >"$ws_common/waystation/last"
-		[ -z "$ws_program" ] || waystation_warn_of_worktree
-	fi
+	waystation_run reference-transaction && printf '%s\n' "$ws_new $ws_ref" 2>/dev/null >"$ws_common/waystation/last"
+	[ -z "$ws_program" ] || waystation_warn_of_worktree
 }
 
 waystation_resolve_dir() {

@@ -74,10 +74,8 @@ func (s *Sender) catchUp(ctx context.Context, pushes map[string]Push, postponeDe
 }
 
 func (s *Sender) enqueueChanges(ctx context.Context, pushes map[string]Push, postponeDeletions bool) error {
-	prefixes := s.refsToCompare(pushes)
-	if len(prefixes) == 0 {
-		return nil
-	}
+	// Comparing only the pushed refs would be faster. But it would miss earlier updates, and the other side of a symbolic ref.
+	prefixes := s.settings.prefixes()
 	current, err := s.repo.refs(ctx, prefixes)
 	if err != nil {
 		return err
@@ -120,17 +118,6 @@ func (l *ledger) differences(current []ref, prefixes []string, isDamaged func(na
 		}
 	}
 	return slices.Concat(deleted, moved, created)
-}
-
-// In a repository with more than manyRefs refs, a push compares only the pushed refs, because listing all refs would slow it down.
-const manyRefs = 100
-
-func (s *Sender) refsToCompare(pushes map[string]Push) []string {
-	all := s.settings.prefixes()
-	if len(s.ledger.refs) <= manyRefs || len(pushes) == 0 || len(pushes) > manyRefs {
-		return all
-	}
-	return slices.DeleteFunc(slices.Collect(maps.Keys(pushes)), func(name string) bool { return !isBelowAny(name, all) })
 }
 
 // stepsTo returns the values to queue for a ref, given its value in Git (now), its last queued value (tip) and the push that the hook

@@ -141,6 +141,17 @@ func TestMissedUpdatesAreSentWithTheNext(t *testing.T) {
 	s.replay("server")
 }
 
+// The input of post-receive names neither the other side of a symbolic ref, nor an update that was missed earlier.
+func TestPushAmongManyRefsSendsEveryMovedRef(t *testing.T) {
+	s := newSandbox(t)
+	s.sh(`git init -q work; cd work; commit a; for n in $(seq 200); do echo "create refs/tags/old$n HEAD"; done | git update-ref --stdin
+		git clone -q --bare . ../server; git -C ../server symbolic-ref refs/heads/alias refs/heads/main`)
+	s.install("server")
+	s.sh(`cd work; commit b; git push -q ../server main:alias
+		git -C ../server -c core.hooksPath=/dev/null tag missed; commit c; git push -q ../server main`)
+	testkit.Equal(t, "packets", story(s.packets("server")), "main:b alias:b main:c alias:c missed:b")
+}
+
 func TestPacketThatIsStoredTwiceKeepsItsID(t *testing.T) {
 	s := newServer(t)
 	s.sh("cd work; commit a; git -C ../server -c core.hooksPath=/dev/null fetch -q ../work main:main")
