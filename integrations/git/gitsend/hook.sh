@@ -134,6 +134,28 @@ waystation_is_push() {
 	esac
 }
 
+# Git skips post-receive if the client has disconnected, although the refs have changed. So the first ref of a push leaves a mark,
+# which post-receive removes. If the mark outlasts the push, a background shell starts the program.
+waystation_watch_push() {
+	ws_mark=$ws_common/waystation/push-$PPID
+	[ ! -e "$ws_mark" ] && true 2>/dev/null >"$ws_mark" || return 0
+	(
+		trap '' HUP TERM
+		exec </dev/null >/dev/null 2>&1 # otherwise the client would wait for this shell
+		while command -p sleep 1 && [ -e "$ws_mark" ] && waystation_is_push; do :; done
+		[ -e "$ws_mark" ] || exit 0
+		waystation_run reference-transaction
+		command -p rm -f "$ws_mark"
+	) &
+}
+
+waystation_send_push() {
+	# Keep the mark if a signal has killed the program, for example because it wrote to a client that has disconnected.
+	waystation_run post-receive || [ $? -le 128 ] || return 0
+	waystation_find_folders
+	command -p rm -f "$ws_common/waystation/push-$PPID"
+}
+
 # Copies this hook into husky's folders in a new worktree. When `git worktree add` sets HEAD, that worktree is locked and still empty.
 waystation_prepare_worktree() {
 	case $ws_old in *[!0]*) return 0 ;; esac
@@ -167,7 +189,7 @@ waystation_warn_of_worktree() {
 waystation_send() {
 	ws_common='' ws_refs=''
 	case $waystation_hook in
-	post-receive) waystation_run post-receive; return ;;
+	post-receive) waystation_send_push; return ;;
 	post-commit) waystation_is_unsent_commit 2>/dev/null && waystation_run post-commit; return ;;
 	esac
 	[ "${1-}" = committed ] && waystation_find_update 2>/dev/null || return 0
@@ -176,7 +198,7 @@ waystation_send() {
 		if [ "$ws_dir" = /dev/null ] || waystation_is_live reference-transaction; then return 0; fi
 	fi
 	# post-receive sends a push, once for all of its refs.
-	if waystation_is_push && waystation_is_live post-receive; then return 0; fi
+	if waystation_is_push && waystation_is_live post-receive; then waystation_watch_push; return; fi
 	waystation_run reference-transaction && printf '%s\n' "$ws_new $ws_ref" 2>/dev/null >"$ws_common/waystation/last"
 	[ -z "$ws_program" ] || waystation_warn_of_worktree
 }

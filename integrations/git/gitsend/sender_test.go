@@ -152,6 +152,23 @@ func TestPushAmongManyRefsSendsEveryMovedRef(t *testing.T) {
 	testkit.Equal(t, "packets", story(s.packets("server")), "main:b alias:b main:c alias:c missed:b")
 }
 
+func TestInterruptedPushIsSent(t *testing.T) {
+	for name, c := range map[string]struct{ script, starts string }{
+		"not interrupted":    {":", "1"},
+		"client disconnects": {`echo 'while kill -KILL $CLIENT 2>/dev/null; do :; done' | script server/hooks/pre-receive`, "1"},
+		"program is killed":  {`mv program real; echo 'echo >> "$STARTS"; mv ../real ../program; kill -PIPE $$' | script program`, "2"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newServer(t)
+			s.sh(c.script)
+			// Every process of the push inherits descriptor 3, so cat waits for those in the background too.
+			starts := s.starts(`commit a; git tag v1; { sh -c 'CLIENT=$$ exec git push -q origin main v1' || :; } 3>&1 | cat`)
+			testkit.Equal(t, "packets", story(s.packets("server")), "main:a v1:a")
+			testkit.Equal(t, "starts", starts, c.starts)
+		})
+	}
+}
+
 func TestPacketThatIsStoredTwiceKeepsItsID(t *testing.T) {
 	s := newServer(t)
 	s.sh("cd work; commit a; git -C ../server -c core.hooksPath=/dev/null fetch -q ../work main:main")
