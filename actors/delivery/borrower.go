@@ -39,6 +39,7 @@ type borrower struct {
 	// Only the borrower's goroutine uses these times.
 	reportedAt, changedAt time.Duration // when the last report was made, and when a report last differed from its predecessor
 	surveyedAt            time.Duration // see tenantLacksRoom
+	trialChosenMs         int64         // the end of the last hold for which chooseTrial has run
 
 	mu        sync.Mutex // may be locked inside Partition.View, or while pl.mu is held
 	core      *lease.Borrower
@@ -158,6 +159,11 @@ func (b *borrower) run() {
 		}
 		if err != nil {
 			cadence.Sleep(b.ctx, refuse.RetrySoon)
+			continue
+		}
+		if h := step.request.Loan.Hold; step.request.Ticket != 0 && h.Trials() == 1 && h.UntilMs != b.trialChosenMs {
+			b.trialChosenMs = h.UntilMs
+			b.chooseTrial(h.UntilMs)
 			continue
 		}
 		if b.addReport(&step, call.sent); step.idle && b.rest(&call, &step.request) {

@@ -28,7 +28,7 @@ func (b *borrower) tenantLacksRoom(head *laneHead) bool {
 	if limits[repository.ResourceSlots] = (repository.Limit{}); limits == (repository.LimitSet{}) { // a slot may be free at any moment
 		return false
 	}
-	reports, complete := newTenantSurvey(g).ask([]string{head.tenant}, nil)
+	reports, complete := newTenantSurvey(g).ask([]string{head.tenant}, nil, nil)
 	b.surveyedAt = d.mono()
 	return complete && !lease.JudgeClaims(&limits, &reports[0].use, []lease.TenantClaim{{Cost: uint64(head.cost)}}, nil)[0].Fits
 }

@@ -27,6 +27,7 @@ type consumerGroup struct {
 	turns            priorityTurns
 	tenants          tenantTurns
 	gate             tenantGate
+	trials           trialOffers
 	promotedWindows  atomic.Int32                         // the windows whose first lane is promoted
 	nextPartition    [repository.Priorities]atomic.Uint32 // for each priority, the partition at which pickLanes starts
 	onDemandSessions atomic.Int32                         // connected sessions that are on-demand

@@ -156,6 +156,7 @@ type lanePreview struct {
 	waiting         int  // an upper bound; 0: leased, empty or skipped
 	readyMs         int64
 	matched         bool   // a packet of the lane matched the group's variant
+	tried           bool   // its next packet was granted before
 	tenant          string // see LaneInfo.Tenant
 	restrained      string // the lane's tenant if it is held or paused
 	err             error
@@ -174,7 +175,7 @@ func previewLane(m *repository.View, w *readyWindow, l *lease.ReadyLane, now int
 	restrained, err := m.RestrainedTenant(g, l.Repo, info.Tenant, now)
 	return lanePreview{
 		waiting: int(most), readyMs: info.ReadyMs, mixedPriorities: info.MixedPriorities, matched: info.Matched,
-		tenant: info.Tenant, restrained: restrained, err: err,
+		tried: info.HeadSeq != 0, tenant: info.Tenant, restrained: restrained, err: err,
 	}
 }
 

@@ -179,22 +179,32 @@ func (t *tenantGate) judge(survey *tenantSurvey, due []*tenantClaim) map[*tenant
 		}
 		byTenant[c.tenant], judged[c] = append(byTenant[c.tenant], c), true
 	}
-	reports, complete := survey.ask(tenants, judged)
+	nowMs, heldUntilMs := t.g.service.cfg.NowMs(), make([]int64, len(tenants))
+	for i, tenant := range tenants {
+		c := byTenant[tenant][0]
+		if r := c.leader.restraintOf(t.g.id, tenant); r.Applies(nowMs) && !r.Stops(nowMs) {
+			heldUntilMs[i] = r.Hold.UntilMs
+		}
+	}
+	reports, complete := survey.ask(tenants, heldUntilMs, judged)
 	if !complete {
 		return nil
 	}
 	verdicts := map[*tenantClaim]lease.TenantVerdict{}
 	for i, tenant := range tenants {
-		for k, v := range t.judgeTenant(byTenant[tenant], &reports[i]) {
-			verdicts[byTenant[tenant][k]] = v
+		claims := byTenant[tenant]
+		if heldUntilMs[i] != 0 {
+			claims = t.giveHeadStart(claims, heldUntilMs[i], &reports[i], verdicts)
+		}
+		for k, v := range t.judgeTenant(tenant, claims, &reports[i], nowMs) {
+			verdicts[claims[k]] = v
 		}
 	}
 	return verdicts
 }
 
 // judgeTenant decides the claims of one tenant. Each partition's own copy of a hold or a pause stops its claims.
-func (t *tenantGate) judgeTenant(claims []*tenantClaim, report *tenantReport) []lease.TenantVerdict {
-	tenant, nowMs := claims[0].tenant, t.g.service.cfg.NowMs()
+func (t *tenantGate) judgeTenant(tenant string, claims []*tenantClaim, report *tenantReport, nowMs int64) []lease.TenantVerdict {
 	limits, restraints := t.roundConfig.LimitsOf(tenant), make([]repository.Restraint, len(claims))
 	for i, c := range claims {
 		restraints[i] = c.leader.restraintOf(t.g.id, tenant)

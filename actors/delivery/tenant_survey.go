@@ -22,8 +22,10 @@ const (
 
 // tenantReport is what some partitions know about one tenant.
 type tenantReport struct {
-	use    repository.Use
-	claims []lease.TenantClaim
+	use        repository.Use
+	claims     []lease.TenantClaim
+	holds      uint64 // this field and the next are the highest values of any node; see trial.go
+	trialRanks [lease.TrialRules]uint64
 }
 
 // tenantSurvey asks the leaders of all partitions about a group's tenants. Only the gate's goroutine uses it.
@@ -40,7 +42,8 @@ func newTenantSurvey(g *consumerGroup) *tenantSurvey {
 }
 
 // ask returns a report for each tenant, without the claims that are being judged. complete is false if a partition is missing.
-func (s *tenantSurvey) ask(tenants []string, judged map[*tenantClaim]bool) (reports []tenantReport, complete bool) {
+// heldUntilMs is as in peerv1.TenantUseRequest, and may be nil.
+func (s *tenantSurvey) ask(tenants []string, heldUntilMs []int64, judged map[*tenantClaim]bool) (reports []tenantReport, complete bool) {
 	d := s.g.service
 	layout := d.layout() // one layout for the whole round, so that each range of hashes counts exactly once
 	reports, open := make([]tenantReport, len(tenants)), make([]uint32, 0, layout.Count())
@@ -53,7 +56,7 @@ func (s *tenantSurvey) ask(tenants []string, judged map[*tenantClaim]bool) (repo
 			reports[i].add(t)
 		}
 	}
-	add(d.reportTenants(s.g.id, d.serving(open), tenants, judged))
+	add(d.reportTenants(s.g.id, d.serving(open), tenants, heldUntilMs, judged))
 	known := slices.DeleteFunc(s.byNode, func(list []uint32) bool {
 		return slices.ContainsFunc(list, func(p uint32) bool { return !slices.Contains(open, p) })
 	})
@@ -66,16 +69,16 @@ func (s *tenantSurvey) ask(tenants []string, judged map[*tenantClaim]bool) (repo
 	}
 	ctx, cancel := context.WithTimeout(d.ctx, surveyTimeout)
 	defer cancel()
-	for _, x := range parallel.Each(known, func(list []uint32) *peerv1.TenantUseResponse { return s.call(ctx, list[0], list, tenants) }) {
+	for _, x := range parallel.Each(known, func(list []uint32) *peerv1.TenantUseResponse { return s.call(ctx, list[0], list, tenants, heldUntilMs) }) {
 		addRemote(x)
 	}
 	for _, p := range slices.Clone(open) {
 		if slices.Contains(open, p) {
-			addRemote(s.call(ctx, p, open, tenants))
+			addRemote(s.call(ctx, p, open, tenants, heldUntilMs))
 		}
 	}
 	if complete = s.hasGivenUpOn(open); complete && len(open) > 0 {
-		add(d.reportTenants(s.g.id, d.localReplicas(layout, open), tenants, judged))
+		add(d.reportTenants(s.g.id, d.localReplicas(layout, open), tenants, heldUntilMs, judged))
 	}
 	return reports, complete
 }
@@ -94,12 +97,12 @@ func (d *Service) localReplicas(layout partition.Layout, missing []uint32) (list
 }
 
 // call asks the leader of partition p about those of the listed partitions that it leads. It returns nil if there is no answer.
-func (s *tenantSurvey) call(ctx context.Context, p uint32, partitions []uint32, tenants []string) *peerv1.TenantUseResponse {
+func (s *tenantSurvey) call(ctx context.Context, p uint32, partitions []uint32, tenants []string, heldUntilMs []int64) *peerv1.TenantUseResponse {
 	d := s.g.service
 	if d.cfg.CallLeader == nil {
 		return nil
 	}
-	q, out := &peerv1.TenantUseRequest{Group: uint32(s.g.id), Partitions: partitions}, &peerv1.TenantUseResponse{}
+	q, out := &peerv1.TenantUseRequest{Group: uint32(s.g.id), Partitions: partitions, HeldUntilMs: heldUntilMs}, &peerv1.TenantUseResponse{}
 	for _, tenant := range tenants {
 		q.Tenants = append(q.Tenants, []byte(tenant))
 	}
@@ -128,6 +131,10 @@ func (r *tenantReport) add(x *peerv1.TenantUse) {
 	copy(use.Used[:], x.GetUsed())
 	copy(use.FreesInMs[:], x.GetFreesInMs())
 	r.use.Add(&use)
+	r.holds = max(r.holds, x.GetHolds())
+	for rule, rank := range x.GetTrialRanks()[:min(len(x.GetTrialRanks()), lease.TrialRules)] {
+		r.trialRanks[rule] = max(r.trialRanks[rule], rank)
+	}
 	for _, c := range x.GetClaims() {
 		r.claims = append(r.claims, lease.TenantClaim{Urgency: c.GetUrgency(), Priority: repository.Priority(c.GetPriority() % repository.Priorities), Cost: c.GetCost()})
 	}
@@ -139,7 +146,7 @@ func (d *Service) TenantUse(_ context.Context, q *peerv1.TenantUseRequest) (*pee
 	for _, tenant := range q.GetTenants() {
 		tenants = append(tenants, string(tenant))
 	}
-	return d.reportTenants(repository.GroupID(q.GetGroup()), d.serving(q.GetPartitions()), tenants, nil), nil
+	return d.reportTenants(repository.GroupID(q.GetGroup()), d.serving(q.GetPartitions()), tenants, q.GetHeldUntilMs(), nil), nil
 }
 
 // serving returns those of the partitions that this node leads. It has then applied all grants of their earlier leaders.
@@ -149,11 +156,16 @@ func (d *Service) serving(partitions []uint32) []uint32 {
 
 // reportTenants reads the claims and the tallies of this node's replicas. It reads the claims first, because a claim
 // ends only after its grant is in the tally. An unreadable tally counts as empty; its partition cannot grant either.
-func (d *Service) reportTenants(id repository.GroupID, partitions []uint32, tenants []string, except map[*tenantClaim]bool) *peerv1.TenantUseResponse {
+func (d *Service) reportTenants(
+	id repository.GroupID, partitions []uint32, tenants []string, heldUntilMs []int64, except map[*tenantClaim]bool,
+) *peerv1.TenantUseResponse {
 	out, g := &peerv1.TenantUseResponse{Partitions: partitions}, d.knownGroup(id)
-	for _, tenant := range tenants {
+	for i, tenant := range tenants {
 		x := &peerv1.TenantUse{}
 		if g != nil {
+			if i < len(heldUntilMs) && heldUntilMs[i] != 0 {
+				g.trialOffer(tenant, heldUntilMs[i]).report(x)
+			}
 			x.Claims = g.gate.claimsOf(tenant, partitions, except)
 		}
 		var sum repository.Use

@@ -65,7 +65,8 @@ type Claim struct {
 	// If InTurn is true, lower priorities occasionally go first, so that they do not starve.
 	InTurn bool
 
-	free bool // true if the lane needs no share; set by Borrower.Pass
+	free  bool // true if the lane needs no share; set by Borrower.Pass
+	trial bool // set by Borrower.WaitForTrial
 }
 
 // NewBorrower returns a Borrower for one term. The argument is the current time.

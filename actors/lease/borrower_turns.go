@@ -45,7 +45,7 @@ func (b *Borrower) Choose(a *repository.Allowance, f Fronts, now time.Duration) 
 		}
 	}
 	switch {
-	case b.waiting.Repo == "" && !b.more:
+	case b.waiting.trial, b.waiting.Repo == "" && !b.more:
 		return false
 	case b.waiting.Repo == "":
 		changed = b.served.Repo == "" && b.fitting(a, &c) == 0 && b.Wait(c)

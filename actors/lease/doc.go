@@ -12,6 +12,7 @@
 //   - [TenantClock] (tenant_clock.go) takes the costs of grants, and returns the turns of the tenants' next lanes.
 //   - [JudgeClaims] (tenant_claims.go) takes a tenant's use and claims in all partitions, and returns which claims
 //     fit into its limits.
+//   - [TrialRule] (trial.go) takes a window's lanes, and ranks them for the trial after a hold.
 //   - [PriorityScheduler] (priority_scheduler.go) and [PlanShares] (plan.go) take counts of ready lanes, and return
 //     how many to take from each priority and each partition.
 //   - [ChooseWorker] and [StickyOwner] (choose_worker.go) take the waiting workers, and return the one that gets a

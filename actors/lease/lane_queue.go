@@ -26,7 +26,8 @@ type laneQueue struct {
 	parkedTenants int             // how many of them are in `tenants`
 
 	indexProgress
-	skipped bool // the index may begin with many lanes that the caller skips
+	skipped     bool                 // the index may begin with many lanes that the caller skips
+	lastRefused repository.LaneEvent // the last arrival that found the queue full; see TrialLanes
 }
 
 // tenantQueue holds a tenant's lanes. It exists only while the tenant has lanes in the window, or has left some behind.
@@ -39,6 +40,7 @@ type tenantQueue struct {
 	parked bool
 
 	leftBehind
+	lastRefused repository.LaneEvent // the last arrival that was left behind
 }
 
 // queuedLane is a lane's place in a queue. It becomes stale when the lane is taken or moved, and is then skipped.

@@ -64,7 +64,9 @@ func (q *laneQueue) admits(e *repository.LaneEvent, paged bool) bool {
 	t := q.tenants[e.Tenant]
 	if t == nil {
 		if q.isFull() || q.overflow && !paged {
-			q.overflow = true
+			if q.overflow = true; !paged {
+				q.lastRefused = *e
+			}
 			q.overflowAt(e.IndexMs)
 			return false
 		}
@@ -79,6 +81,8 @@ func (q *laneQueue) admits(e *repository.LaneEvent, paged bool) bool {
 	}
 	if paged {
 		q.stopRefill(t)
+	} else {
+		t.lastRefused = *e
 	}
 	q.leaveBehind(t, e.IndexMs)
 	return false

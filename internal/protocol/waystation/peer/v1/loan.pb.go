@@ -580,8 +580,10 @@ type TenantUseRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Group uint32                 `protobuf:"varint,1,opt,name=group,proto3" json:"group,omitempty"`
 	// The callee answers for those of these partitions that it leads.
-	Partitions    []uint32 `protobuf:"varint,2,rep,packed,name=partitions,proto3" json:"partitions,omitempty"`
-	Tenants       [][]byte `protobuf:"bytes,3,rep,name=tenants,proto3" json:"tenants,omitempty"`
+	Partitions []uint32 `protobuf:"varint,2,rep,packed,name=partitions,proto3" json:"partitions,omitempty"`
+	Tenants    [][]byte `protobuf:"bytes,3,rep,name=tenants,proto3" json:"tenants,omitempty"`
+	// HeldUntilMs has, for each tenant, the end of the hold whose trial is being chosen, or 0. The tenant "" is the whole group.
+	HeldUntilMs   []int64 `protobuf:"varint,4,rep,packed,name=held_until_ms,json=heldUntilMs,proto3" json:"held_until_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -633,6 +635,13 @@ func (x *TenantUseRequest) GetPartitions() []uint32 {
 func (x *TenantUseRequest) GetTenants() [][]byte {
 	if x != nil {
 		return x.Tenants
+	}
+	return nil
+}
+
+func (x *TenantUseRequest) GetHeldUntilMs() []int64 {
+	if x != nil {
+		return x.HeldUntilMs
 	}
 	return nil
 }
@@ -692,10 +701,14 @@ func (x *TenantUseResponse) GetTenants() []*TenantUse {
 
 // TenantUse is the wire form of repository.Use, together with the tenant's claims.
 type TenantUse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Used          []uint64               `protobuf:"varint,1,rep,packed,name=used,proto3" json:"used,omitempty"`
-	FreesInMs     []uint64               `protobuf:"varint,2,rep,packed,name=frees_in_ms,json=freesInMs,proto3" json:"frees_in_ms,omitempty"`
-	Claims        []*TenantClaim         `protobuf:"bytes,3,rep,name=claims,proto3" json:"claims,omitempty"`
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Used      []uint64               `protobuf:"varint,1,rep,packed,name=used,proto3" json:"used,omitempty"`
+	FreesInMs []uint64               `protobuf:"varint,2,rep,packed,name=frees_in_ms,json=freesInMs,proto3" json:"frees_in_ms,omitempty"`
+	Claims    []*TenantClaim         `protobuf:"bytes,3,rep,name=claims,proto3" json:"claims,omitempty"`
+	// Holds counts the earlier holds that the callee was asked about.
+	Holds uint64 `protobuf:"varint,4,opt,name=holds,proto3" json:"holds,omitempty"`
+	// TrialRanks has the rank of the callee's best lane for each lease.TrialRule.
+	TrialRanks    []uint64 `protobuf:"varint,5,rep,packed,name=trial_ranks,json=trialRanks,proto3" json:"trial_ranks,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -747,6 +760,20 @@ func (x *TenantUse) GetFreesInMs() []uint64 {
 func (x *TenantUse) GetClaims() []*TenantClaim {
 	if x != nil {
 		return x.Claims
+	}
+	return nil
+}
+
+func (x *TenantUse) GetHolds() uint64 {
+	if x != nil {
+		return x.Holds
+	}
+	return 0
+}
+
+func (x *TenantUse) GetTrialRanks() []uint64 {
+	if x != nil {
+		return x.TrialRanks
 	}
 	return nil
 }
@@ -865,22 +892,26 @@ const file_waystation_peer_v1_loan_proto_rawDesc = "" +
 	"\x05group\x18\x01 \x01(\rR\x05group\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\rR\tpartition\x12\x12\n" +
 	"\x04loan\x18\x03 \x01(\fR\x04loan\"\x18\n" +
-	"\x16NotifyBorrowerResponse\"b\n" +
+	"\x16NotifyBorrowerResponse\"\x86\x01\n" +
 	"\x10TenantUseRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\rR\x05group\x12\x1e\n" +
 	"\n" +
 	"partitions\x18\x02 \x03(\rR\n" +
 	"partitions\x12\x18\n" +
-	"\atenants\x18\x03 \x03(\fR\atenants\"l\n" +
+	"\atenants\x18\x03 \x03(\fR\atenants\x12\"\n" +
+	"\rheld_until_ms\x18\x04 \x03(\x03R\vheldUntilMs\"l\n" +
 	"\x11TenantUseResponse\x12\x1e\n" +
 	"\n" +
 	"partitions\x18\x01 \x03(\rR\n" +
 	"partitions\x127\n" +
-	"\atenants\x18\x02 \x03(\v2\x1d.waystation.peer.v1.TenantUseR\atenants\"x\n" +
+	"\atenants\x18\x02 \x03(\v2\x1d.waystation.peer.v1.TenantUseR\atenants\"\xaf\x01\n" +
 	"\tTenantUse\x12\x12\n" +
 	"\x04used\x18\x01 \x03(\x04R\x04used\x12\x1e\n" +
 	"\vfrees_in_ms\x18\x02 \x03(\x04R\tfreesInMs\x127\n" +
-	"\x06claims\x18\x03 \x03(\v2\x1f.waystation.peer.v1.TenantClaimR\x06claims\"W\n" +
+	"\x06claims\x18\x03 \x03(\v2\x1f.waystation.peer.v1.TenantClaimR\x06claims\x12\x14\n" +
+	"\x05holds\x18\x04 \x01(\x04R\x05holds\x12\x1f\n" +
+	"\vtrial_ranks\x18\x05 \x03(\x04R\n" +
+	"trialRanks\"W\n" +
 	"\vTenantClaim\x12\x18\n" +
 	"\aurgency\x18\x01 \x01(\x04R\aurgency\x12\x1a\n" +
 	"\bpriority\x18\x02 \x01(\rR\bpriority\x12\x12\n" +
