@@ -117,6 +117,34 @@ func TestGroupThatLeavesASharedLimitStillCounts(t *testing.T) {
 	})
 }
 
+func TestBusyGroupThatLeavesASharedLimitCountsLittleMoreThanItUsed(t *testing.T) {
+	for name, burst := range map[string]bool{"with a backlog": false, "after a burst has left the window": true} {
+		t.Run(name, func(t *testing.T) {
+			withLimits(t, 5*time.Millisecond, func(*repository.GroupConfig) {}, func(t *testing.T, d *deliveryHarness) {
+				g := d.open(SessionConfig{Credit: 1})
+				d.open(SessionConfig{Group: "h"}).Close()
+				d.shareLimit(rates(repository.Limit{Most: 100, Period: 60_000}))
+				d.fill(300, 1)
+				if burst {
+					g.workFor(5 * time.Second)
+					actorstest.Pass(time.Minute)
+				}
+				used := 0
+				for range 4 {
+					actorstest.Pass(time.Second)
+					got := g.Take(1, nil)
+					used += len(got)
+					g.settle(dones(got)...)
+				}
+				d.update(func(c *repository.GroupConfig) { c.SetShared(nil) })
+				if got := len(d.open(SessionConfig{Group: "h", Credit: 100}).workFor(30 * time.Second)); got < 85 || got > 100-used {
+					t.Errorf("the group that stays got %d of 100 packets, and the other had used %d", got, used)
+				}
+			})
+		})
+	}
+}
+
 func TestHoldStopsAllGroupsOfALimit(t *testing.T) {
 	withSharedLimit(t, repository.LimitSet{}, func(t *testing.T, d *deliveryHarness, g, h *testWorker) {
 		d.send("first", 1)

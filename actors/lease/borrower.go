@@ -273,11 +273,20 @@ func (b *Borrower) GiveBack(a *repository.Allowance, ready bool, now time.Durati
 			b.turn[r] = 0
 			n = min(b.usable(a, r), b.recent[r]+b.before[r])
 		}
+		if outlastsGroup(a, r) {
+			n = min(n, max(b.turn[r], b.waiting.need(a)[r]+b.served.need(a)[r], 2*(b.recent[r]+b.before[r])))
+		}
 		if n += b.reserved[r]; a.Share[r] > a.Used[r]+n {
 			keep[r], b.returning[r], due = n, a.Share[r]-a.Used[r]-n, true
 		}
 	}
 	return keep, due
+}
+
+// outlastsGroup reports whether a share of limit r keeps counting for long if the group leaves its shared limit or is deleted. The home
+// does not know how much of it was used. So a partition borrows and keeps only what it is about to use, however many lanes are ready.
+func outlastsGroup(a *repository.Allowance, r int) bool {
+	return a.OnePerLease && repository.Resource(r).IsShared() && repository.Resource(r).HasPeriod()
 }
 
 // LoansGoUnused reports whether the home keeps lending what this partition cannot use. That happens while only one of them has
@@ -301,8 +310,12 @@ func (b *Borrower) Request(a *repository.Allowance) ShareRequest {
 			packets, q.Tenants = q.Packets, b.listTenants()
 		}
 		for r, need := range q.Need {
+			want := need * packets
+			if outlastsGroup(a, r) {
+				want = need
+			}
 			if need > 0 {
-				q.Want[r] = max(need*packets, 2*b.demand[r]) // request twice the recent use, so that the share reaches any rate after a few loans
+				q.Want[r] = max(want, 2*b.demand[r]) // request twice the recent use, so that the share reaches any rate after a few loans
 			}
 		}
 	}
