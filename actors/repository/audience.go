@@ -64,7 +64,26 @@ func (b *repoPublish) offerToFiltered(p *commandPacket) (takers int, err error) 
 			}
 		}
 	}
-	return takers, nil
+	return takers, b.noteTenantForAllKinds(p)
+}
+
+// noteTenantForAllKinds lets a packet name its repository's tenant also in the groups that do not take its kind. The later steps of a
+// pipeline would otherwise have no tenant.
+func (b *repoPublish) noteTenantForAllKinds(p *commandPacket) error {
+	m := b.m
+	if !m.state.LevelProgress() {
+		return nil
+	}
+	m.filteredTakers = max(m.filteredTakers, len(b.audience.AskTenant))
+	for _, g := range b.audience.AskTenant {
+		if !g.Receives(m.index, m.state.LogTimeMs) {
+			continue
+		}
+		if err := m.noteTenant(g, b.r, p); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // matchVariants notes the groups whose variant an accepted packet matches.

@@ -111,6 +111,20 @@ func TestLaneHasTheTenantThatWasNamedLast(t *testing.T) {
 	}
 }
 
+func TestPacketOfAnotherKindNamesTheTenant(t *testing.T) {
+	for level, want := range map[uint64]string{LevelProgress - 1: "", LevelProgress: "acme"} {
+		c := newClusterAt(t, level, func(c *GroupConfig) { c.Filter = ofKinds("first") }, func(c *GroupConfig) { c.Filter = ofKinds("second") })
+		c.finishWalks()
+		c.do(publishOf("r", valued("first", "earlier", "")))
+		c.changeGroup(2, func(c *GroupConfig) { c.FairBy = "meta:v" })
+		c.do(publishOf("r", valued("first", "acme", "")))
+		testkit.Equal(t, "ready lanes before the second step", len(c.runnable(2)), 0)
+		c.replicas[0].restart()
+		c.do(publishOf("r", valued("second", "", "")))
+		testkit.Equal(t, "tenant of the second step", c.runnable(2)[0].Tenant, want)
+	}
+}
+
 func TestWhoSharesTurns(t *testing.T) {
 	const slash = namespace.ID('/')
 	for _, x := range []struct {

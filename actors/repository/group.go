@@ -28,6 +28,9 @@ func (m *Machine) applySetGroup(body []byte) error {
 			if g.Cfg.OrderPolicy == OrderBlock && c.OrderPolicy != OrderBlock && g.Dead > 0 && m.state.LevelCorrected() {
 				m.eff.set(m.state.Keys.Parking(c.ID, ""), nil)
 			}
+			if c.FairBy != g.Cfg.FairBy {
+				g.Namespace.Selection.FairByChanged()
+			}
 			movesDebounce := g.Cfg.Newest != c.Newest || g.Cfg.TimeToLiveMs != c.TimeToLiveMs && m.state.LevelCombined()
 			if g.Cfg.DebounceMs|c.DebounceMs != 0 && movesDebounce && m.state.LevelCostly() {
 				m.reindexLanes(g)

@@ -18,6 +18,7 @@ type selection struct {
 type filterIndex struct {
 	unfiltered []*Group
 	onlyByKind []*Group
+	askTenant  int // the groups for which asksTenant is true
 	Repos      *patternIndex[Audience]
 	Kinds      *kindIndex // of the groups that filter only by kind
 }
@@ -30,6 +31,8 @@ type Audience struct {
 	ByCursor []*Group     // groups that take every packet, with or without a filter
 	ByRepo   []*Group     // those of them with a filter
 	Kinds    *kindIndex   // of the groups that filter by both repository and kind
+	// AskTenant has the groups that filter by kind, but take the repository's tenant from the metadata of any packet.
+	AskTenant []*Group
 }
 
 type kindIndex = patternIndex[[]*Group]
@@ -37,6 +40,8 @@ type kindIndex = patternIndex[[]*Group]
 func (g *Group) IsFiltered() bool { return !g.Cfg.Filter.IsZero() }
 
 func (g *Group) ByKind() bool { return len(g.Cfg.Filter.Kinds) > 0 }
+
+func (g *Group) asksTenant() bool { return g.ByKind() && g.Cfg.HasTenantMetadata() }
 
 // TakesRepo reports whether the group takes packets of the repository with this stored name.
 func (g *Group) TakesRepo(stored string) bool {
@@ -60,6 +65,9 @@ func (s *selection) removeGroup(g *Group) {
 	s.EndWalking(g)
 }
 
+// FairByChanged must be called when that setting of a group changes.
+func (s *selection) FairByChanged() { s.index = nil }
+
 // BeginWalking lists g as having an unfinished seek or purge. The list is sorted by id, so that a restarted replica has the same order.
 func (s *selection) BeginWalking(g *Group) { s.Walking = insertGroup(s.Walking, g) }
 
@@ -75,6 +83,9 @@ func (ns *Namespace) Filters() *filterIndex {
 	x := &filterIndex{}
 	var byRepo []*Group
 	for _, g := range ns.Groups {
+		if g.asksTenant() {
+			x.askTenant++
+		}
 		switch {
 		case len(g.Cfg.Filter.Repos) > 0:
 			byRepo = append(byRepo, g)
@@ -115,6 +126,11 @@ func (x *filterIndex) newAudience(groups []*Group) *Audience {
 	if a.All = a.ByCursor; len(byKind)+len(x.onlyByKind) > 0 {
 		a.All = slices.Concat(a.ByCursor, byKind, x.onlyByKind)
 		sortGroups(a.All)
+	}
+	for _, g := range a.All {
+		if g.asksTenant() {
+			a.AskTenant = append(a.AskTenant, g)
+		}
 	}
 	return a
 }
@@ -163,5 +179,5 @@ func (ns *Namespace) MaxFilteredTakers() int {
 		return ns.Selection.Filtered
 	}
 	x := ns.Filters()
-	return min(x.Repos.maxMatches()+x.Kinds.maxMatches(), ns.Selection.Filtered)
+	return min(x.Repos.maxMatches()+x.Kinds.maxMatches()+x.askTenant, ns.Selection.Filtered)
 }
