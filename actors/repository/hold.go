@@ -23,6 +23,10 @@ func (m *Machine) startHold(g *state.Group, forMs uint64) {
 	m.eff.Results.Held = append(m.eff.Results.Held, g.Cfg.ID)
 }
 
+// lateTrialMs is the time after a group's hold from which a failed trial no longer lengthens the next hold. The group was idle, so its
+// failure may belong to a new outage.
+const lateTrialMs = minute
+
 // holdLength returns the length of a new hold. If a trial packet has failed, failedAfterMs is the length of the hold before that trial,
 // and otherwise 0. Each hold is then a quarter longer. So trials become rarer, and a recovery is noticed within a quarter of the outage's length.
 func holdLength(g *state.Group, askedMs uint64, failedAfterMs int64) uint64 {

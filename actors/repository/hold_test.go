@@ -27,6 +27,21 @@ func TestLateMessageDoesNotBringBackAHold(t *testing.T) {
 	}
 }
 
+func TestOnlyARecentHoldIsLengthened(t *testing.T) {
+	for idle, want := range map[int64]int64{10 * second: 25 * second, hour: second} {
+		c := newClusterAt(t, LevelNewest, func(g *GroupConfig) { g.BackoffMaxMs = hour })
+		c.finishWalks()
+		c.publishRun("a", 1)
+		c.do(borrowOf(Borrow{1, Loan{Hold: Hold{Epoch: uint64(c.now), UntilMs: c.now + 20*second}}, KeepAll}))
+		c.now += 20*second + idle
+		c.borrowAll(1)
+		c.mustGrant(1, "a", 1)
+		c.settleLease("a", Settle{Kind: SettleRetry, HoldGroup: true, RetryAfterMs: second})
+		a, _ := c.first().Allowance(1, c.now)
+		testkit.Equal(t, fmt.Sprint("the next hold after ", idle), a.Loan.Hold.UntilMs-int64(a.Loan.Hold.Epoch), want)
+	}
+}
+
 func TestBytesOfResumes(t *testing.T) {
 	loan, cfg := Loan{Hold: Hold{Epoch: 5, UntilMs: 6, Answers: 7, Resumes: 2}}, GroupConfig{Quota: record.Quota{Resumes: 2}}
 	testkit.Equal(t, "loan, and the settings' section", fmt.Sprintf("%x %x", loan.Append(nil), cfg.Append(nil)[len(new(GroupConfig).Append(nil)):]), "000000000000000005068780808020 1402")

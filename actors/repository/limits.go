@@ -133,7 +133,7 @@ func (m *Machine) dischargeLease(g *state.Group, r *state.Repo, l *state.Lane, s
 		a.Trials -= min(a.Trials, 1)
 		if s.Kind == SettleDone || s.Kind == SettleDead {
 			a.Loan.Hold.Answers++
-		} else if h := &a.Loan.Hold; h.Answers == 0 && m.state.LevelProgress() {
+		} else if h := &a.Loan.Hold; h.Answers == 0 && charge.AtMs < h.UntilMs+lateTrialMs && m.state.LevelProgress() {
 			failedAfterMs = h.UntilMs - int64(h.Epoch)
 		}
 	}
