@@ -1,6 +1,7 @@
 package delivery
 
 import (
+	"slices"
 	"time"
 
 	"github.com/waystation/waystation/actors/internal/nocopy"
@@ -79,6 +80,8 @@ func (b *borrower) report(now time.Duration) (report *lease.Report) {
 		for _, x := range list {
 			if c.FairBy == "" {
 				x.Tenant = ""
+			} else if x.Waiting > 0 && b.isStopped(m, x.Tenant) {
+				x.Waiting = 0
 			}
 			b.reporter.Add(x.Tenant, x.Work, now)
 		}
@@ -88,7 +91,14 @@ func (b *borrower) report(now time.Duration) (report *lease.Report) {
 	return report
 }
 
-// collectWork returns the group's ready lanes and its leases in this partition. A paused group has none.
+// isStopped reports whether a tenant is paused or held. Nothing must stay free for its packets, even while it has leases.
+func (b *borrower) isStopped(m *repository.View, tenant string) bool {
+	restraint, err := m.TenantRestraint(b.group, tenant)
+	return err == nil && restraint.Stops(b.pl.service.cfg.NowMs())
+}
+
+// collectWork returns the group's ready lanes and its leases in this partition. A paused group has none. The lanes of
+// a tenant that has used up its own rate or budget are left out.
 func (b *borrower) collectWork() (backlogs []lease.Backlog, leases []*openLease) {
 	pl := b.pl
 	pl.mu.Lock()
@@ -102,7 +112,8 @@ func (b *borrower) collectWork() (backlogs []lease.Backlog, leases []*openLease)
 			leases = append(leases, l)
 		}
 	}
-	return w.Backlogs(w.g.hasWorkerFor()), leases
+	exhausted := func(x lease.Backlog) bool { return x.Parked && w.g.gate.isExhausted(x.Tenant, w) }
+	return slices.DeleteFunc(w.Backlogs(w.g.hasWorkerFor()), exhausted), leases
 }
 
 // readBacklog returns a lane's tenant, and an upper bound of its unfinished packets. Both are zero if the lane cannot be read.

@@ -50,6 +50,7 @@ func (b *borrower) chooseWaiting(answer *lease.ShareAnswer) (changed, ready bool
 }
 
 // placeKept is how long a group without a worker keeps its place in a shared limit's queue. It covers a restart, and the time between two pulls.
+// A tenant at its own rate or budget keeps its part of the group's limits for the same time.
 const placeKept = 15 * time.Second
 
 // leavesSharedLimit reports whether the group must not make the other groups of its limit wait, because it could not use its turn.

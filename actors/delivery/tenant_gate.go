@@ -360,6 +360,14 @@ func (pl *partitionLeader) unparkTenant(w *readyWindow, tenant string) {
 	w.g.wake(grown)
 }
 
+// isExhausted reports whether a parked tenant has waited for longer than placeKept, and not merely for one of its leases to end.
+func (t *tenantGate) isExhausted(tenant string, w *readyWindow) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	c := t.waitingClaim(tenant, w)
+	return c != nil && c.verdict.Lacks != repository.ResourceSlots && t.g.service.mono()-c.since > placeKept
+}
+
 // status returns the limit for which a tenant's lanes wait in a partition.
 func (t *tenantGate) status(tenant string, pl *partitionLeader) (x diagnosis.Limit) {
 	t.mu.Lock()

@@ -160,6 +160,32 @@ func TestCostlyPacketBlocksNoHigherPriorityWhileItsTenantHasALease(t *testing.T)
 	})
 }
 
+func TestOpenLeaseKeepsNoShareForATenantThatCannotBeServed(t *testing.T) {
+	for name, stop := range map[string]func(*deliveryHarness){
+		"paused":       func(d *deliveryHarness) { d.pauseTenant("slow", true) },
+		"at its limit": func(*deliveryHarness) {},
+	} {
+		withTenants(t, byOwner, func(t *testing.T, d *deliveryHarness) {
+			d.update(func(c *repository.GroupConfig) {
+				c.Budget, c.BudgetPeriodMs, c.LeaseMs = 100, uint64(anHour), uint64(anHour)
+			})
+			if name != "paused" {
+				d.update(tenantLimit("slow", repository.ResourcePackets, 1, anHour))
+			}
+			busy := d.open(SessionConfig{Credit: 1})
+			d.sendCost("slow/running", 1, 1)
+			actorstest.Pass(time.Second)
+			defer busy.Close()
+			stop(d)
+			w := d.open(SessionConfig{Credit: 8})
+			d.sendEach(50, 1, wire.PacketFields{RepoID: "slow/", Cost: 1})
+			w.workFor(time.Second)
+			d.sendEach(99, 1, wire.PacketFields{RepoID: "other/", Cost: 1})
+			testkit.Equal(t, name+": the other tenant's packets", len(w.workFor(30*time.Second)), 99)
+		})
+	}
+}
+
 func TestTenantLimitOutlastsAChangeOfLeader(t *testing.T) {
 	withTenants(t, tenantLimit("*", repository.ResourcePackets, 5, anHour), func(t *testing.T, d *deliveryHarness) {
 		d.sendEach(40, 1, wire.PacketFields{RepoID: "acme/"})
