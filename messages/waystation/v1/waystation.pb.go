@@ -704,7 +704,8 @@ type CodePacket struct {
 	// its ids and results have expired. The repository's sequences still grow, but need not start at 1 and may have gaps.
 	ForgetIdle bool `protobuf:"varint,23,opt,name=forget_idle,json=forgetIdle,proto3" json:"forget_idle,omitempty"`
 	// FromWorker marks a packet that a worker must send before it can take more work. Like a next packet, it is accepted up to
-	// twice the backlog and disk limits. The field is ignored below feature level 18, and for a key without `work`.
+	// twice the backlog and disk limits, from feature level 18. It may also use a third of the nodes' disk reserve. The field
+	// is ignored for a key without `work`.
 	FromWorker    bool `protobuf:"varint,24,opt,name=from_worker,json=fromWorker,proto3" json:"from_worker,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
