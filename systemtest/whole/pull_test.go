@@ -52,6 +52,8 @@ type jsonSettlement struct {
 	Cost         uint32           `json:"cost,omitempty"`
 	Started      *bool            `json:"started,omitempty"`
 	HoldGroup    bool             `json:"hold_group,omitempty"`
+	HoldTenant   bool             `json:"hold_tenant,omitempty"`
+	Uncharged    bool             `json:"uncharged,omitempty"`
 	RetryAfterMs int64            `json:"retry_after_ms,omitempty"`
 	Next         []map[string]any `json:"next,omitempty"`
 }
