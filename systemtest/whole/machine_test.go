@@ -29,11 +29,13 @@ import (
 type machine struct {
 	drainTimeout time.Duration // 0 selects the default timeout
 	logBytes     int64         // the limit on the raft logs from the next start on; 0 selects the default limit
+	unusedGroups time.Duration // --unused-groups from the next start on
 	partitions   int           // 0 selects 3
 	heapLimit    int64         // 0 selects processMemory
 	featureLevel uint32        // of a cluster that the next start creates; 0 selects the newest
 
-	shunned timeline // from shortly before each fault that may break the node's connections, until its end
+	shunned timeline    // from shortly before each fault that may break the node's connections, until its end
+	full    atomic.Bool // the disk reports that it has no free space
 
 	t       *testing.T
 	net     *network
@@ -144,10 +146,9 @@ func (m *machine) config() config.Config {
 	c.Name, c.DataDir, c.Join = m.name, m.dir, m.join
 	c.Listen, c.HTTP, c.Gossip, c.Peer = m.addr(grpcPort), m.addr(httpPort), m.addr(gossipPort), m.addr(peerPort)
 	c.MemoryLimit, c.Partitions, c.Seed = 256*config.MiB, cmp.Or(m.partitions, 3), m.seed
-	// Disable both: free disk space is read from the real disk, and the linger uses the kernel's
-	// timers. Neither is part of the bubble.
-	c.Limits.DiskReserve, c.Limits.Linger = 0, 0
-	c.DrainTimeout = cmp.Or(m.drainTimeout, c.DrainTimeout)
+	c.Limits.Linger = 0               // it uses the kernel's timers, which are not part of the bubble
+	c.Limits.DiskReserve = config.MiB // small, because the node writes a part of the reserve to the real disk
+	c.DrainTimeout, c.UnusedGroups = cmp.Or(m.drainTimeout, c.DrainTimeout), m.unusedGroups
 	m.secrets.configure(&c)
 	return c
 }
@@ -191,6 +192,12 @@ func (m *machine) open(l *nodeProcess) (*trial.Disk, error) {
 	disk, err := faultfs.NewLossyFS(faultfs.LossyConfig{FS: durable, Dir: m.dir, Seed: m.rng.Uint64(), WriteThroughPercent: m.rng.IntN(101)})
 	d := trial.NewDiskOnFS(disk)
 	d.LogBytes, d.FeatureLevel = m.logBytes, m.featureLevel
+	d.Free = func() int64 {
+		if m.full.Load() {
+			return 0
+		}
+		return 1 << 40
+	}
 	return d, err
 }
 

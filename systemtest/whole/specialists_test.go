@@ -28,6 +28,7 @@ var specialists = []specialist{
 	{name: "budgets", episode: spendBudget, episodes: 12, nodes: 3},
 	{name: "floods", episode: floodLimit, episodes: 6, nodes: 1},
 	{name: "poison", episode: sendPoison, episodes: 4, nodes: 1},
+	{name: "stale", episode: useStaleNode, episodes: 1, nodes: 3, alone: true},
 }
 
 // specialistLoop waits for the newest feature level, because the promises need it.

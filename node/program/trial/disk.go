@@ -26,7 +26,9 @@ type Network = server.Network
 // Run runs a node until ctx ends, with its data folder on the simulated disk d. If n is nil, the node uses the real network. A process that
 // runs several nodes sets heapLimit, in bytes. If heapLimit is 0, the node's own limit applies.
 func Run(ctx context.Context, cfg config.Config, d *Disk, n *Network, heapLimit int64, stdout io.Writer, logger *slog.Logger) error {
-	return server.Run(ctx, cfg, stdout, logger, server.Hooks{Integrations: integrations.Served(), Disk: d.slow, LogBytes: d.LogBytes, FeatureLevel: d.FeatureLevel, Network: n, HeapLimit: heapLimit})
+	return server.Run(ctx, cfg, stdout, logger, server.Hooks{
+		Integrations: integrations.Served(), Disk: d.slow, DiskFree: d.Free, LogBytes: d.LogBytes, FeatureLevel: d.FeatureLevel, Network: n, HeapLimit: heapLimit,
+	})
 }
 
 // Disk is a file system whose syncs can be delayed.
@@ -35,7 +37,9 @@ type Disk struct {
 	LogBytes int64
 	// FeatureLevel, if not 0, is the level of a cluster that is created on this disk, and the limit of an upgrade. Set it before Run.
 	FeatureLevel uint32
-	slow         *faultfs.SlowFS
+	// Free, if not nil, replaces the measurement of free space, in bytes. Set it before Run.
+	Free func() int64
+	slow *faultfs.SlowFS
 }
 
 // survivingPercent is the share of unsynced writes that reach a lossy disk anyway.
