@@ -28,6 +28,7 @@ var specialists = []specialist{
 	{name: "budgets", episode: spendBudget, episodes: 12, nodes: 3},
 	{name: "floods", episode: floodLimit, episodes: 6, nodes: 1},
 	{name: "poison", episode: sendPoison, episodes: 4, nodes: 1},
+	{name: "keys", episode: changeKeys, episodes: 24, nodes: 3},
 	{name: "stale", episode: useStaleNode, episodes: 1, nodes: 3, alone: true},
 }
 
