@@ -29,7 +29,9 @@ var specialists = []specialist{
 	{name: "floods", episode: floodLimit, episodes: 6, nodes: 1},
 	{name: "poison", episode: sendPoison, episodes: 4, nodes: 1},
 	{name: "keys", episode: changeKeys, episodes: 24, nodes: 3},
+	{name: "crowds", episode: settleInCrowd, episodes: 6, nodes: 3},
 	{name: "stale", episode: useStaleNode, episodes: 1, nodes: 3, alone: true},
+	{name: "unused", episode: leaveGroup, episodes: 1, nodes: 3, alone: true},
 }
 
 // specialistLoop waits for the newest feature level, because the promises need it.
