@@ -32,6 +32,8 @@ var specialists = []specialist{
 	{name: "crowds", episode: settleInCrowd, episodes: 6, nodes: 3},
 	{name: "stale", episode: useStaleNode, episodes: 1, nodes: 3, alone: true},
 	{name: "unused", episode: leaveGroup, episodes: 1, nodes: 3, alone: true},
+	{name: "moves", episode: moveMessages, episodes: 1, nodes: 3, alone: true},
+	{name: "ids", episode: reuseIDs, episodes: 4, nodes: 1, alone: true},
 }
 
 // specialistLoop waits for the newest feature level, because the promises need it.
