@@ -120,6 +120,7 @@ func runRandomUser(t *testing.T, seed uint64, unrest time.Duration, logger *slog
 	u.startTask(func(rng *rand.Rand) { u.controlLoop(rng, operator) })
 	u.startTask(func(rng *rand.Rand) { u.pushLoop(rng, pusher) })
 	u.startTask(func(rng *rand.Rand) { u.sqsLoop(rng, queues) })
+	u.startTask(u.specialistLoop)
 	if seed%4 != 2 {
 		u.beforeFault = make(chan struct{})
 	}
