@@ -17,7 +17,7 @@ const statePassed = "passed"
 
 var errNotTaken = &refuse.Refusal{
 	Code: refuse.CodeNotFound, Field: "group",
-	Message: "the group's filter does not take this packet, so the group has no result for it: compare the group's repos and kinds with the packet's, which a lookup or tail shows",
+	Message: "the group's filter does not take this packet, so the group has no result for it: compare the group's repos and kinds with the packet's, which a lookup or tail shows. If they match, the group has started after the packet",
 }
 
 // resolveKinds removes the groups that do not take a packet's kind. The others have settled the packet
