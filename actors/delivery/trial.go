@@ -25,8 +25,8 @@ const (
 	groupHeadStart = 250 * time.Millisecond
 	// tenantHeadStart is longer, because the workers may be busy with other tenants.
 	tenantHeadStart = 5 * time.Second
-	// maxTrialReads limits the lanes that are read for one rule in one partition.
-	maxTrialReads = 512
+	// maxTrialReads limits the lanes that are read in one partition.
+	maxTrialReads = 1024
 	// maxTrialOffers limits the tenants whose holds are counted.
 	maxTrialOffers = 1 << 14
 )
@@ -98,27 +98,40 @@ func (g *consumerGroup) bestTrialLanes(tenant string, untilMs int64) *[lease.Tri
 			lanes = w.TrialLanes(tenant)
 		}
 		pl.mu.Unlock()
-		for rule := lease.TrialUsual + 1; rule < lease.TrialRules; rule++ {
-			rule.Sort(lanes, uint64(untilMs))
-			for i := 0; i < min(len(lanes), maxTrialReads) && lanes[i].Rank > best[rule].Rank; i++ {
-				if pl.suitsTrial(w, lanes[i].Repo, tenant, rule) {
-					best[rule] = offeredLane{lanes[i], pl, w}
-				}
+		if len(lanes) > maxTrialReads { // keep the oldest and the newest
+			lease.TrialOldest.Sort(lanes, 0)
+			lanes = slices.Delete(lanes, maxTrialReads/2, len(lanes)-maxTrialReads/2)
+		}
+		ready, untried := pl.readTrialLanes(w, lanes, tenant)
+		for rule, list := range [lease.TrialRules][]lease.TrialLane{lease.TrialOldest: ready, lease.TrialNewest: untried, lease.TrialRandom: untried} {
+			if lease.TrialRule(rule).Sort(list, uint64(untilMs)); len(list) > 0 && list[0].Rank > best[rule].Rank {
+				best[rule] = offeredLane{list[0], pl, w}
 			}
 		}
 	}
 	return &best
 }
 
-// suitsTrial reports whether a lane is ready, and whether the rule accepts its packet. A group's trial avoids the held and paused tenants.
-func (pl *partitionLeader) suitsTrial(w *readyWindow, repo, tenant string, rule lease.TrialRule) (ok bool) {
+// readTrialLanes returns the lanes that are ready, and those of them whose packet was never tried. These get their packet's time, because a
+// backlog from before the first worker is indexed all at once. A group's trial avoids the held and paused tenants.
+func (pl *partitionLeader) readTrialLanes(w *readyWindow, lanes []lease.TrialLane, tenant string) (ready, untried []lease.TrialLane) {
 	now := pl.service.cfg.NowMs()
-	_ = pl.partition.View(func(m *repository.View) error { // an unreadable lane is left to the usual order
-		x := previewLane(m, w, &lease.ReadyLane{Repo: repo}, now)
-		ok = x.err == nil && x.waiting > 0 && x.readyMs <= now && (tenant != "" || x.restrained == "") && (rule == lease.TrialOldest || !x.tried)
-		return nil
-	})
-	return ok
+	for _, l := range lanes {
+		_ = pl.partition.View(func(m *repository.View) error { // an unreadable lane is left to the usual order
+			x := previewLane(m, w, &lease.ReadyLane{Repo: l.Repo}, now)
+			if x.err != nil || x.waiting == 0 || x.readyMs > now || tenant == "" && x.restrained != "" {
+				return x.err
+			}
+			next, err := m.NextToGrant(w.g.id, []byte(l.Repo), false, now)
+			if err == nil && !x.tried {
+				l.IndexMs = next.AcceptedMs
+				untried = append(untried, l)
+			}
+			ready = append(ready, l)
+			return err
+		})
+	}
+	return ready, untried
 }
 
 // chooseTrial runs before the partition first asks for a trial after a group hold. It makes the winner the waiting lane, or gives
