@@ -138,7 +138,7 @@ class Backend(BaseBackend):  # type: ignore[misc]
 
     def mark_as_failure(self, task_id: str, *args: Any, **kwargs: Any) -> None:
         # A worker waits through an outage to store a failure, because a chord or an error callback may depend on it.
-        if not _worker.has_overrun(task_id):
+        if task_id not in _worker.overruns:
             with _outage.policy(wait=True if kwargs.get("request") else None):
                 super().mark_as_failure(task_id, *args, **kwargs)
 

@@ -320,6 +320,8 @@ class Inbox:
             source.fail(packet, Retry(f"the task {delivery.task_id} did not finish: {delivery.run.crash}"))
         else:
             source.give_back(packet)
+        if delivery.run.overran:
+            _worker.overruns.discard(delivery.task_id)
 
     def _send_acknowledgements(self) -> None:
         with self._lock:

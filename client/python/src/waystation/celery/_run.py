@@ -90,4 +90,6 @@ class Run:
     def _note_crash(self, error: BaseException) -> None:
         if not self.cancelled:
             self.crash = safe_repr(error)
-            self.overran |= self._met_outage and isinstance(error, TimeLimitExceeded)
+            if self._met_outage and isinstance(error, TimeLimitExceeded):
+                self.overran = True
+                _worker.overruns.add(self.task_id)

@@ -10,6 +10,9 @@ from typing import Any
 from celery import signals
 from kombu.utils.encoding import safe_repr
 
+overruns: set[str] = set()
+"""The ids of the unsettled tasks that have `Run.overran`. The backend stores no failure for them."""
+
 _is_worker = False
 _registered: Container[str] | None = None
 _failures: deque[tuple[str, str]] = deque(maxlen=256)  # task id and exception, newest first
