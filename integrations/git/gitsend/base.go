@@ -108,6 +108,24 @@ func (s *Sender) relatedBranch(ctx context.Context, id string) (string, error) {
 	return "", ctx.Err()
 }
 
+// pushedAncestor returns the nearest ancestor of a commit that a remote has. It returns "" if a remote has the commit itself, or none of its ancestors.
+func (r *Repository) pushedAncestor(ctx context.Context, id string) string {
+	const most = 100
+	args := []string{"merge-base", "--independent"}
+	_, _, err := r.walk(ctx, id+"\n", func(line string) bool {
+		if boundary, ok := strings.CutPrefix(line, "-"); ok {
+			args = append(args, boundary)
+		}
+		return len(args) > most
+	}, "--boundary", "--not", "--remotes")
+	if err != nil || len(args) == 2 {
+		return ""
+	}
+	newest, _ := r.git(ctx, args...) // after a failure, the packet stays without content
+	first, _, _ := strings.Cut(newest, "\n")
+	return first
+}
+
 // walk lists commits with git rev-list, newest first. It stops at the first commit for which the callback returns true.
 func (r *Repository) walk(ctx context.Context, revisions string, known func(string) bool, flags ...string) (passed []string, found string, err error) {
 	cmd := r.command(ctx, revisions, append([]string{"rev-list", "--ignore-missing", "--stdin"}, flags...)...)

@@ -48,6 +48,11 @@ func (s *Sender) packetFor(ctx context.Context, c change, base func(to *commit) 
 	if err == nil {
 		err = s.addContent(ctx, &p, c, from, to.id)
 	}
+	if errors.Is(err, errTooLarge) { // workers cannot fetch a commit that was not pushed, but its own change may be small
+		if pushed := s.repo.pushedAncestor(ctx, to.id); pushed != "" && pushed != from {
+			err = s.addContent(ctx, &p, c, pushed, to.id)
+		}
+	}
 	switch {
 	case errors.Is(err, errTooLarge):
 		maps.Copy(p.Metadata, TooLarge())

@@ -209,6 +209,20 @@ func TestLargeChangeSaysWhereToFetchIt(t *testing.T) {
 	}
 }
 
+func TestUnpushedCommitOnALargeUpstreamChangeHasContent(t *testing.T) {
+	for _, how := range []string{"--rebase", "--no-rebase --no-edit"} {
+		t.Run(how, func(t *testing.T) {
+			s := newSandbox(t)
+			s.sh("git init -q origin; cd origin; commit a; git clone -q . ../work; seq 100000 > large; commit b")
+			s.install("work", func(s *gitsend.Settings) { s.MaxBytes = 1000 })
+			upstream := strings.TrimSpace(s.sh("cd work; commit c; git pull -q " + how + " >/dev/null 2>&1; git rev-parse origin/main"))
+			list := s.packets("work")
+			last := list[len(list)-1].Metadata
+			testkit.Equal(t, how, []string{last["format"], last["base"], last["too_large"]}, []string{"diff", upstream, ""})
+		})
+	}
+}
+
 func TestTextThatIsNotUTF8(t *testing.T) {
 	s := newServer(t)
 	s.sh(`cd work; odd=$(printf 'a\377'); blob=$(echo x | git hash-object -w --stdin); tree=$(printf '100644 blob %s\t%s\n' $blob $odd | git mktree)
