@@ -64,6 +64,15 @@ func TestAgentHookSendsToTheInstalledDestination(t *testing.T) {
 	testkit.IsError(t, "the empty outbox", testkit.ErrorOf(os.Stat(a.Outbox)), os.ErrNotExist)
 }
 
+func TestAgentsEventAboveTheNamespacesLimitArrivesWithoutContent(t *testing.T) {
+	startNode(t)
+	mustRun(t, "", "namespace", "create", "small", "--max-packet-bytes", "64KiB")
+	a := installAgent(t, "--repo", "r", "--user", "--namespace", "small")
+	mustRun(t, strings.Replace(turnEvent, "All done.", strings.Repeat("x ", 1<<16), 1), "agent", "hook", "--repo", "r", "--outbox", a.Outbox)
+	mustRun(t, "", "outbox", "flush", a.Outbox)
+	cli(t, "", "tail", "r", "--namespace", "small", "--output", "json").says(t, exitOK, "too-large")
+}
+
 type panickingReader struct{}
 
 func (panickingReader) Read([]byte) (int, error) { panic("boom") }

@@ -130,7 +130,7 @@ func storeHookEvent(ctx context.Context, cmd *command.Invocation, o *hookOptions
 	if packet, err = event.Packet(o.packetOptions(cmd)); err != nil {
 		return packet, err
 	}
-	return packet, outboxcmd.StoreInOutbox(cmd, o.outbox, outbox.Packet{Packet: packet})
+	return packet, outboxcmd.StoreInOutbox(cmd, o.outbox, outbox.Packet{Packet: packet, IfTooLarge: agenthook.TooLarge()})
 }
 
 // packetOptions returns the options for building the packet. The hook may be installed several times (for the user and for projects), and

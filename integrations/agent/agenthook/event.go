@@ -84,6 +84,9 @@ func (o Options) warn(err error) {
 	}
 }
 
+// TooLarge returns the metadata for a packet whose content the node has refused because of its size.
+func TooLarge() map[string]string { return map[string]string{"omitted": omittedTooLarge} }
+
 // Packet builds the event's packet. It reads the edited file, and runs Git. The error wraps ErrIgnored if the file is
 // outside the projects, or if the edit has not been made yet.
 func (e *Event) Packet(o Options) (client.Packet, error) {
