@@ -20,7 +20,7 @@ export function batchRunner(handler: BatchHandler): Runner {
   return async (call) => {
     for (let batch = await intactPackets(call); ; batch = batch.slice(0, batch.length >> 1)) {
       try {
-        await ifStillLeased(call, () => handler([...batch]));
+        throwReturnedError(batch, await ifStillLeased(call, () => handler([...batch])));
       } catch (error) {
         if (!isDead(error) || batch.length === 1 || call.packets[0].finished) throw error;
         if (call.reason !== undefined) throw call.reason;
@@ -31,6 +31,15 @@ export function batchRunner(handler: BatchHandler): Runner {
       return;
     }
   };
+}
+
+/** Treats an error that a batch's handler has returned like a thrown one. In an array, the packets before the first error are done. */
+function throwReturnedError(batch: Delivery[], value: unknown): void {
+  const values: unknown[] = Array.isArray(value) ? value : [value];
+  const at = values.findIndex((each) => each instanceof Error);
+  if (at < 0) return;
+  if (values.length === batch.length) for (const packet of batch.slice(0, at)) packet.finished = true;
+  throw values[at];
 }
 
 /** Calls the handler after a delay, unless the call was aborted meanwhile. */

@@ -95,6 +95,7 @@ export function encodeResult(value: unknown): Uint8Array | undefined {
 }
 
 function toJSON(value: unknown): string {
+  if (Object.prototype.toString.call(value).endsWith("Generator]")) throw new Dead("the handler is a generator, so its code has not run: use a plain or async function");
   try {
     return JSON.stringify(value);
   } catch (error) {

@@ -25,6 +25,17 @@ describe("workBatch", () => {
     assert.equal(attempts, "112111");
   });
 
+  it("treats a returned error like a thrown one", LIMIT, async () => {
+    const g = await newGroup();
+    await g.publish("a", ...Array.from("aXbY"));
+    await g.client.workBatch(g.name, (packets) => {
+      if (packets.length === 1 && packets[0]?.text === "Y") return new Dead();
+      return packets.map((packet) => (["X", "Y"].includes(packet.text) ? new Dead() : "ok"));
+    }, g.until(4));
+    for (const sequence of [1, 3]) await assert.rejects(g.outcome("a", sequence), /done, and no result/);
+    for (const sequence of [2, 4]) assert.equal((await g.outcome("a", sequence)).state, "dead");
+  });
+
   it("makes a dead letter only of the packet that is rejected alone", LIMIT, async () => {
     const g = await newGroup();
     await g.publish("a", ...Array.from("abcXefg"));

@@ -70,13 +70,14 @@ describe("work", () => {
 
   it("stores the handler's value as the result, or says why it cannot", LIMIT, async () => {
     const g = await newGroup();
-    const values = ["text", new TextEncoder().encode("bytes"), { a: 1 }, undefined, new Uint8Array((1 << 20) + 1), 1n];
+    const values = ["text", new TextEncoder().encode("bytes"), { a: 1 }, undefined, new Uint8Array((1 << 20) + 1), 1n, (function* () { yield 1; })()];
     await g.publish("a", ...values.map(() => ""));
     await g.client.work(g.name, (packet) => values[packet.sequence - 1], g.until(values.length));
     for (const [i, text] of ["text", "bytes", '{"a":1}'].entries()) assert.equal((await g.outcome("a", i + 1)).text, text);
     await assert.rejects(g.outcome("a", 4), /done, and no result/);
     assert.match((await g.outcome("a", 5)).last_error!, /too large.*store it elsewhere/);
     assert.match((await g.outcome("a", 6)).last_error!, /not text, bytes or JSON/);
+    assert.match((await g.outcome("a", 7)).last_error!, /is a generator/);
   });
 
   it("charges only the packet that failed, and keeps the order", LIMIT, async () => {

@@ -19,7 +19,7 @@ function batchRunner(handler) {
     return async (call) => {
         for (let batch = await intactPackets(call);; batch = batch.slice(0, batch.length >> 1)) {
             try {
-                await ifStillLeased(call, () => handler([...batch]));
+                throwReturnedError(batch, await ifStillLeased(call, () => handler([...batch])));
             }
             catch (error) {
                 if (!(0, outcomes_js_1.isDead)(error) || batch.length === 1 || call.packets[0].finished)
@@ -36,6 +36,17 @@ function batchRunner(handler) {
             return;
         }
     };
+}
+/** Treats an error that a batch's handler has returned like a thrown one. In an array, the packets before the first error are done. */
+function throwReturnedError(batch, value) {
+    const values = Array.isArray(value) ? value : [value];
+    const at = values.findIndex((each) => each instanceof Error);
+    if (at < 0)
+        return;
+    if (values.length === batch.length)
+        for (const packet of batch.slice(0, at))
+            packet.finished = true;
+    throw values[at];
 }
 /** Calls the handler after a delay, unless the call was aborted meanwhile. */
 function ifStillLeased(call, start) {

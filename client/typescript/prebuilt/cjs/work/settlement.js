@@ -101,6 +101,8 @@ function encodeResult(value) {
     throw new outcomes_js_1.Dead(`the result is too large: ${bytes.length} bytes, at most ${MAX_RESULT_BYTES}: store it elsewhere, and return a reference`);
 }
 function toJSON(value) {
+    if (Object.prototype.toString.call(value).endsWith("Generator]"))
+        throw new outcomes_js_1.Dead("the handler is a generator, so its code has not run: use a plain or async function");
     try {
         return JSON.stringify(value);
     }

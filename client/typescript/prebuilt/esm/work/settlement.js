@@ -93,6 +93,8 @@ export function encodeResult(value) {
     throw new Dead(`the result is too large: ${bytes.length} bytes, at most ${MAX_RESULT_BYTES}: store it elsewhere, and return a reference`);
 }
 function toJSON(value) {
+    if (Object.prototype.toString.call(value).endsWith("Generator]"))
+        throw new Dead("the handler is a generator, so its code has not run: use a plain or async function");
     try {
         return JSON.stringify(value);
     }
