@@ -165,10 +165,13 @@ func TestVerdictOutlastsAnOutage(t *testing.T) {
 func cachedGo(t *testing.T) string {
 	dir := t.TempDir()
 	cache := strings.TrimSpace(string(testkit.Must(exec.CommandContext(t.Context(), "go", "env", "GOCACHE").Output())))
+	// With telemetry, go starts a process that outlives it, and writes into the job's home while the test removes that.
+	testkit.NoError(t, os.MkdirAll(filepath.Join(dir, "config/go/telemetry"), 0o700))
+	write(t, filepath.Join(dir, "config/go/telemetry/mode"), "off")
 	script := fmt.Sprintf(`#!/bin/sh
 for arg; do shift; [ "$arg" = -trimpath ] || set -- "$@" "$arg"; done
-exec env GOCACHE=%s GOFLAGS=%s GOPROXY=off %s "$@"
-`, shell.Quote(cache), shell.Quote(os.Getenv("GOFLAGS")), shell.Quote(testkit.Must(exec.LookPath("go"))))
+exec env XDG_CONFIG_HOME=%s GOCACHE=%s GOFLAGS=%s GOPROXY=off %s "$@"
+`, shell.Quote(filepath.Join(dir, "config")), shell.Quote(cache), shell.Quote(os.Getenv("GOFLAGS")), shell.Quote(testkit.Must(exec.LookPath("go"))))
 	testkit.NoError(t, os.WriteFile(filepath.Join(dir, "go"), []byte(script), 0o700))
 	return dir
 }
