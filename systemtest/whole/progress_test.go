@@ -16,7 +16,8 @@ import (
 
 // A limit is easily kept by delivering nothing. These specialists check progress behind limits.
 
-// recheckTime is how long packets may still wait for one that can no longer be served (docs/reference/budgets.md).
+// recheckTime is the longest time without a delivery while a packet fits into the budget. A group may keep saving up for a
+// cancelled or paused packet for up to a minute (docs/reference/budgets.md).
 const recheckTime = time.Minute + progressTime
 
 // spender models the budget of one group, or the budget that two groups share. No window ends during an episode.
