@@ -85,8 +85,8 @@ func TestCommandsFollowTheProxy(t *testing.T) {
 	if out := run(proxy, "send", "--addr", far, "--repo", "acme/api", file(t, "x", "x")); out != "acme/api 1\n" {
 		t.Errorf("send: %s", out)
 	}
-	before := len(asked())
-	if out := run(proxy, "status", "--addr", e.Addresses.GRPC); !strings.Contains(out, "0 without a leader") || len(asked()) != before {
+	proxy, asked = connectProxy(t, e.Addresses.GRPC, http.StatusOK) // the first may not have read all earlier requests yet
+	if out := run(proxy, "status", "--addr", e.Addresses.GRPC); !strings.Contains(out, "0 without a leader") || len(asked()) > 0 {
 		t.Errorf("on loopback %q was asked: %s", asked(), out)
 	}
 	refuses, _ := connectProxy(t, "", http.StatusForbidden)
