@@ -152,7 +152,8 @@ def test_get_of_a_workflow_times_out_as_its_caller_says(team, nodes):
     results = workflows_of(make_app(team.url))
     nodes.kill()
     for result in results:
-        with pytest.raises(TimeoutError, match="connection refused"):
+        # The only try that fits into the timeout may use a connection from before the kill.
+        with pytest.raises(TimeoutError, match=r"connection refused|no answer from"):
             result.get(0.1)
         with pytest.raises(TimeoutError):
             result.wait(timeout=0)
