@@ -3,6 +3,7 @@ import type { Delivery } from "./delivery.js";
 import type { Runner } from "./dispatcher.js";
 import { isDead } from "./outcomes.js";
 import type { BatchHandler, Handler } from "./packet.js";
+import { refuseGenerator } from "./settlement.js";
 
 export function singleRunner(handler: Handler): Runner {
   return (call) => {
@@ -35,8 +36,10 @@ export function batchRunner(handler: BatchHandler): Runner {
 
 /** Treats an error that a batch's handler has returned like a thrown one. In an array, the packets before the first error are done. */
 function throwReturnedError(batch: Delivery[], value: unknown): void {
+  refuseGenerator(value);
   const values: unknown[] = Array.isArray(value) ? value : [value];
-  const at = values.findIndex((each) => each instanceof Error);
+  // Other values are ignored, and so is a pool's error for a value that it could not encode.
+  const at = values.findIndex((each) => each instanceof Error && !("ofResult" in each));
   if (at < 0) return;
   if (values.length === batch.length) for (const packet of batch.slice(0, at)) packet.finished = true;
   throw values[at];

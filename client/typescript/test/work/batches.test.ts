@@ -36,6 +36,13 @@ describe("workBatch", () => {
     for (const sequence of [2, 4]) assert.equal((await g.outcome("a", sequence)).state, "dead");
   });
 
+  it("does not take a generator's packets for done", LIMIT, async () => {
+    const g = await newGroup();
+    await g.publish("a", "one");
+    await g.client.workBatch(g.name, function* () { yield 1; }, g.until(1));
+    assert.match((await g.outcome("a", 1)).last_error!, /is a generator/);
+  });
+
   it("makes a dead letter only of the packet that is rejected alone", LIMIT, async () => {
     const g = await newGroup();
     await g.publish("a", ...Array.from("abcXefg"));

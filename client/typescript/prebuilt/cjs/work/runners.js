@@ -4,6 +4,7 @@ exports.singleRunner = singleRunner;
 exports.batchRunner = batchRunner;
 const call_js_1 = require("./call.js");
 const outcomes_js_1 = require("./outcomes.js");
+const settlement_js_1 = require("./settlement.js");
 function singleRunner(handler) {
     return (call) => {
         const [packet] = call.packets;
@@ -39,8 +40,10 @@ function batchRunner(handler) {
 }
 /** Treats an error that a batch's handler has returned like a thrown one. In an array, the packets before the first error are done. */
 function throwReturnedError(batch, value) {
+    (0, settlement_js_1.refuseGenerator)(value);
     const values = Array.isArray(value) ? value : [value];
-    const at = values.findIndex((each) => each instanceof Error);
+    // Other values are ignored, and so is a pool's error for a value that it could not encode.
+    const at = values.findIndex((each) => each instanceof Error && !("ofResult" in each));
     if (at < 0)
         return;
     if (values.length === batch.length)

@@ -10,5 +10,7 @@ export declare function releaseSettlement(packet: Delivery, started: boolean): S
 export declare function rangeLength(list: Settlement[], at: number, limit: number): number;
 /** Encodes a handler's result. Bytes are copied, because the handler may reuse its buffer before the settlement is answered. */
 export declare function encodeResult(value: unknown): Uint8Array | undefined;
+/** Throws if a handler has returned a generator. */
+export declare function refuseGenerator(value: unknown): void;
 /** Truncates an error's text to the node's limit, without splitting a character. */
 export declare function excerpt(text: string): string;

@@ -5,6 +5,7 @@ exports.failedSettlement = failedSettlement;
 exports.releaseSettlement = releaseSettlement;
 exports.rangeLength = rangeLength;
 exports.encodeResult = encodeResult;
+exports.refuseGenerator = refuseGenerator;
 exports.excerpt = excerpt;
 const messages_js_1 = require("./messages.js");
 const outcomes_js_1 = require("./outcomes.js");
@@ -100,9 +101,13 @@ function encodeResult(value) {
         return bytes;
     throw new outcomes_js_1.Dead(`the result is too large: ${bytes.length} bytes, at most ${MAX_RESULT_BYTES}: store it elsewhere, and return a reference`);
 }
-function toJSON(value) {
+/** Throws if a handler has returned a generator. */
+function refuseGenerator(value) {
     if (Object.prototype.toString.call(value).endsWith("Generator]"))
         throw new outcomes_js_1.Dead("the handler is a generator, so its code has not run: use a plain or async function");
+}
+function toJSON(value) {
+    refuseGenerator(value);
     try {
         return JSON.stringify(value);
     }

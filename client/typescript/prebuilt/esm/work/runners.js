@@ -1,5 +1,6 @@
 import { afterRenewals } from "./call.js";
 import { isDead } from "./outcomes.js";
+import { refuseGenerator } from "./settlement.js";
 export function singleRunner(handler) {
     return (call) => {
         const [packet] = call.packets;
@@ -35,8 +36,10 @@ export function batchRunner(handler) {
 }
 /** Treats an error that a batch's handler has returned like a thrown one. In an array, the packets before the first error are done. */
 function throwReturnedError(batch, value) {
+    refuseGenerator(value);
     const values = Array.isArray(value) ? value : [value];
-    const at = values.findIndex((each) => each instanceof Error);
+    // Other values are ignored, and so is a pool's error for a value that it could not encode.
+    const at = values.findIndex((each) => each instanceof Error && !("ofResult" in each));
     if (at < 0)
         return;
     if (values.length === batch.length)

@@ -92,9 +92,13 @@ export function encodeResult(value) {
         return bytes;
     throw new Dead(`the result is too large: ${bytes.length} bytes, at most ${MAX_RESULT_BYTES}: store it elsewhere, and return a reference`);
 }
-function toJSON(value) {
+/** Throws if a handler has returned a generator. */
+export function refuseGenerator(value) {
     if (Object.prototype.toString.call(value).endsWith("Generator]"))
         throw new Dead("the handler is a generator, so its code has not run: use a plain or async function");
+}
+function toJSON(value) {
+    refuseGenerator(value);
     try {
         return JSON.stringify(value);
     }

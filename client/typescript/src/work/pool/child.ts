@@ -5,7 +5,7 @@ import { isOpenTelemetry } from "../../tracing/api.js";
 import { contextOf, parseTraceparent } from "../../tracing/traceparent.js";
 import { isolate } from "../context.js";
 import { type BatchPacket, EXTEND_LEASE, type Extendable, type PacketData } from "../packet.js";
-import { encodeResult } from "../settlement.js";
+import { encodeResult, refuseGenerator } from "../settlement.js";
 import { descendants, killAll } from "./descendants.js";
 import { importModule, ownUrl } from "./native.js";
 import { type Command, packError, type Report, type SentValue, unpackError } from "./protocol.js";
@@ -71,7 +71,7 @@ function packValue(value: unknown): SentValue {
   try {
     return value instanceof Error ? { error: packError(value) } : { result: encodeResult(value) };
   } catch (error) {
-    return { error: packError(error) };
+    return { error: packError(error), ofResult: true };
   }
 }
 
@@ -80,6 +80,7 @@ async function call(handler: ModuleHandler, data: PacketData[], batch: boolean, 
   const packets = data.map((fields, index) => remotePacket(fields, index, (controllers[index] = new AbortController())));
   try {
     const value = await handler(batch ? packets : (packets[0] ?? []), span);
+    refuseGenerator(value);
     report({ type: "returned", value: batch && Array.isArray(value) ? value.map(packValue) : packValue(value) });
   } catch (error) {
     report({ type: "threw", error: packError(error) });

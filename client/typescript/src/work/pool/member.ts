@@ -138,7 +138,8 @@ export class Member {
 }
 
 function unpackValue(value: SentValue): unknown {
-  return "error" in value ? unpackError(value.error) : value.result;
+  if (!("error" in value)) return value.result;
+  return Object.assign(unpackError(value.error), value.ofResult && { ofResult: true });
 }
 
 /** Returns a packet's plain fields. The content is copied, because cloning a view would clone the whole underlying buffer. */

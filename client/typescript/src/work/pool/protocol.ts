@@ -16,7 +16,8 @@ export type Report =
   | { type: "next"; index: number; content: Uint8Array | string; options: NextOptions | undefined }
   | { type: "done"; index: number; result: Uint8Array | undefined };
 
-export type SentValue = { result: Uint8Array | undefined } | { error: SentError };
+/** A handler's return value. `ofResult` marks the error of a value that could not be encoded. */
+export type SentValue = { result: Uint8Array | undefined } | { error: SentError; ofResult?: true };
 
 /** An error as plain data, because a structured clone loses its class and fields. */
 export type SentError =

@@ -67,7 +67,7 @@ function packValue(value) {
         return value instanceof Error ? { error: (0, protocol_js_1.packError)(value) } : { result: (0, settlement_js_1.encodeResult)(value) };
     }
     catch (error) {
-        return { error: (0, protocol_js_1.packError)(error) };
+        return { error: (0, protocol_js_1.packError)(error), ofResult: true };
     }
 }
 async function call(handler, data, batch, span) {
@@ -75,6 +75,7 @@ async function call(handler, data, batch, span) {
     const packets = data.map((fields, index) => remotePacket(fields, index, (controllers[index] = new AbortController())));
     try {
         const value = await handler(batch ? packets : (packets[0] ?? []), span);
+        (0, settlement_js_1.refuseGenerator)(value);
         report({ type: "returned", value: batch && Array.isArray(value) ? value.map(packValue) : packValue(value) });
     }
     catch (error) {

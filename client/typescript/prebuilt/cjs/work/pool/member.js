@@ -138,7 +138,9 @@ class Member {
 }
 exports.Member = Member;
 function unpackValue(value) {
-    return "error" in value ? (0, protocol_js_1.unpackError)(value.error) : value.result;
+    if (!("error" in value))
+        return value.result;
+    return Object.assign((0, protocol_js_1.unpackError)(value.error), value.ofResult && { ofResult: true });
 }
 /** Returns a packet's plain fields. The content is copied, because cloning a view would clone the whole underlying buffer. */
 function dataOf(packet) {

@@ -39,10 +39,12 @@ export type Report = {
     index: number;
     result: Uint8Array | undefined;
 };
+/** A handler's return value. `ofResult` marks the error of a value that could not be encoded. */
 export type SentValue = {
     result: Uint8Array | undefined;
 } | {
     error: SentError;
+    ofResult?: true;
 };
 /** An error as plain data, because a structured clone loses its class and fields. */
 export type SentError = {

@@ -4,7 +4,7 @@ import { isOpenTelemetry } from "../../tracing/api.js";
 import { contextOf, parseTraceparent } from "../../tracing/traceparent.js";
 import { isolate } from "../context.js";
 import { EXTEND_LEASE } from "../packet.js";
-import { encodeResult } from "../settlement.js";
+import { encodeResult, refuseGenerator } from "../settlement.js";
 import { descendants, killAll } from "./descendants.js";
 import { importModule, ownUrl } from "./native.js";
 import { packError, unpackError } from "./protocol.js";
@@ -65,7 +65,7 @@ function packValue(value) {
         return value instanceof Error ? { error: packError(value) } : { result: encodeResult(value) };
     }
     catch (error) {
-        return { error: packError(error) };
+        return { error: packError(error), ofResult: true };
     }
 }
 async function call(handler, data, batch, span) {
@@ -73,6 +73,7 @@ async function call(handler, data, batch, span) {
     const packets = data.map((fields, index) => remotePacket(fields, index, (controllers[index] = new AbortController())));
     try {
         const value = await handler(batch ? packets : (packets[0] ?? []), span);
+        refuseGenerator(value);
         report({ type: "returned", value: batch && Array.isArray(value) ? value.map(packValue) : packValue(value) });
     }
     catch (error) {
