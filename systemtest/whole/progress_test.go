@@ -173,9 +173,10 @@ func (s *spender) isDue(p *costlyPacket) bool {
 	})
 }
 
-// floodLimit checks that a backlog at a limit does not starve its tenant's next lower priority, whose share is a fifth.
+// floodLimit checks that a backlog at a limit does not starve its tenant's next lower priority. That priority gets a fifth of its
+// partition's turns, and each of the backlog's five repositories may have a partition of its own. So about 30 packets can go first.
 func floodLimit(e *script) {
-	const backlog = 40
+	const backlog = 80
 	limit, settings := pick(e.w.rng, auditedLimits...), map[string]any{"name": e.group, "fair_by": "owner"}
 	var value any = 1
 	if !strings.HasSuffix(limit, "max_in_flight") {
@@ -190,7 +191,7 @@ func floodLimit(e *script) {
 	e.post("/v1/groups", settings)
 	lower, began := e.w.rng.IntN(2), time.Now()
 	for i := range backlog {
-		e.sendTo(fmt.Sprint("t/r", i%10), priorityNames[lower+1], 1)
+		e.sendTo(fmt.Sprint("t/r", i%5), priorityNames[lower+1], 1)
 	}
 	e.sendTo("t/lower", priorityNames[lower], 1)
 	for passed := 0; !e.ended; {
