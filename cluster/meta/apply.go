@@ -98,6 +98,11 @@ func (c *Init) apply(v *View, at ApplyContext) ApplyEffects {
 	return ch.finish(Result{})
 }
 
+// clockEpoch is where the epochs of a name start: the time in microseconds. A process can outlive the record of its name,
+// if its namespace is created again or its cluster is restored or replaced. If the next process got the same epoch, its
+// packets would count as duplicates. The upper limit keeps epochs exact in JavaScript, even if the clock is wrong.
+func clockEpoch(timeMs int64) uint64 { return uint64(min(max(timeMs, 0), 1<<52/1000)) * 1000 }
+
 func (c *OpenProducer) apply(v *View, at ApplyContext) ApplyEffects {
 	last, err := at.epoch(c.Name)
 	known := last > 0
@@ -109,6 +114,9 @@ func (c *OpenProducer) apply(v *View, at ApplyContext) ApplyEffects {
 	}
 	if err := v.checkNamespace(c.Name); err != nil {
 		return refused(v, err)
+	}
+	if !known && v.Cluster.FeatureLevel >= FeatureProgress {
+		last = max(last, clockEpoch(at.TimeMs))
 	}
 	out := ApplyEffects{View: v, Records: []Record{producerRecord(c.Name, last+1)}, Result: Result{Epoch: last + 1}}
 	if known {

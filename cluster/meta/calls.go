@@ -128,7 +128,7 @@ func (c *Calls) StartNode(ctx context.Context, n Node) error {
 	return err
 }
 
-// OpenProducer returns the next epoch of a producer name. Epochs start at 1.
+// OpenProducer returns the next epoch of a producer name.
 func (c *Calls) OpenProducer(ctx context.Context, name string) (epoch uint64, err error) {
 	r, err := c.call(ctx, "open producer", &OpenProducer{Name: name}, nil)
 	return r.Epoch, err

@@ -97,7 +97,7 @@ func Rebootstrap(old []Record, how RebootstrapOptions) (RebootstrapResult, error
 		c.Splits, c.FeatureLevel = how.Splits, max(c.FeatureLevel, FeatureSplits)
 	}
 	b.addMissingGroups()
-	b.put(producerRecord(unknownProducers, b.unknownProducerEpoch+epochGap))
+	b.put(producerRecord(unknownProducers, b.skipEpochs(b.unknownProducerEpoch)))
 	b.addReplicas()
 	n := how.Node
 	n.State, n.ChangedMs = NodeActive, how.NowMs
@@ -178,8 +178,17 @@ func (b *recordRewriter) rewriteProducer(r Record) error {
 		b.unknownProducerEpoch = epoch
 		return err
 	}
-	b.put(producerRecord(name, epoch+epochGap))
+	b.put(producerRecord(name, b.skipEpochs(epoch)))
 	return err
+}
+
+// skipEpochs returns an epoch above those that may have followed a stored one. It prefers the clock, because a gap gives
+// the same epochs in each restore of one backup. The gap is for a clock that is behind.
+func (b *recordRewriter) skipEpochs(stored uint64) uint64 {
+	if now := clockEpoch(b.options.NowMs); now > max(stored, epochGap) {
+		return now
+	}
+	return stored + epochGap
 }
 
 // rewriteNode marks another node as removed if the cluster keeps its id. A new cluster keeps no old

@@ -120,10 +120,7 @@ func TestRestart(t *testing.T) {
 	}
 	held := n.take("ci", 1, `,"worker":"me"`)
 	id, cluster := n.NodeID, clusterID(n)
-	epoch, err := n.rpc.OpenProducer(t.Context(), &waystationv1.OpenProducerRequest{Producer: "tool"})
-	if err != nil || epoch.GetEpoch() != 1 {
-		t.Fatalf("epoch %v, %v", epoch, err)
-	}
+	first := testkit.Must(n.rpc.OpenProducer(t.Context(), &waystationv1.OpenProducerRequest{Producer: "tool"}))
 	n.stop()
 
 	n = start(t, dir, func(c *config.Config) { c.Seed.MaxAttempts, c.Partitions, c.ClusterName = 9, 8, "other" })
@@ -143,8 +140,8 @@ func TestRestart(t *testing.T) {
 	if status := again[0].settle(n, "ci", "done", nil); status != 200 {
 		t.Errorf("settle after the restart: %d", status)
 	}
-	epoch, err = n.rpc.OpenProducer(t.Context(), &waystationv1.OpenProducerRequest{Producer: "tool"})
-	if err != nil || epoch.GetEpoch() != 2 {
+	epoch, err := n.rpc.OpenProducer(t.Context(), &waystationv1.OpenProducerRequest{Producer: "tool"})
+	if err != nil || epoch.GetEpoch() != first.GetEpoch()+1 {
 		t.Errorf("epoch %v, %v", epoch, err)
 	}
 	position := func(epoch uint64) error {
@@ -153,10 +150,10 @@ func TestRestart(t *testing.T) {
 		}})
 		return err
 	}
-	if err := position(2); err != nil {
+	if err := position(epoch.GetEpoch()); err != nil {
 		t.Errorf("the newest epoch: %v", err)
 	}
-	if err := position(1); reason(err) != "FENCED" || refusedField(err) != "position.epoch" {
+	if err := position(first.GetEpoch()); reason(err) != "FENCED" || refusedField(err) != "position.epoch" {
 		t.Errorf("an old epoch: %v", err)
 	}
 }
