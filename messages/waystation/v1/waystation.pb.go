@@ -5265,9 +5265,12 @@ func (x *OpenProducerRequest) GetProducer() string {
 }
 
 type OpenProducerResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Producer      string                 `protobuf:"bytes,1,opt,name=producer,proto3" json:"producer,omitempty"`
-	Epoch         uint64                 `protobuf:"varint,2,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Producer string                 `protobuf:"bytes,1,opt,name=producer,proto3" json:"producer,omitempty"`
+	Epoch    uint64                 `protobuf:"varint,2,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	// LastEpoch is the highest epoch that is reserved for the caller, or 0 before feature level 18. To restart its numbering,
+	// the caller uses these epochs. Another call would take the name back from a newer process.
+	LastEpoch     uint64 `protobuf:"varint,3,opt,name=last_epoch,json=lastEpoch,proto3" json:"last_epoch,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5312,6 +5315,13 @@ func (x *OpenProducerResponse) GetProducer() string {
 func (x *OpenProducerResponse) GetEpoch() uint64 {
 	if x != nil {
 		return x.Epoch
+	}
+	return 0
+}
+
+func (x *OpenProducerResponse) GetLastEpoch() uint64 {
+	if x != nil {
+		return x.LastEpoch
 	}
 	return 0
 }
@@ -21907,10 +21917,12 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\x04head\x18\x02 \x01(\x04R\x04head\x12)\n" +
 	"\fnamespace_id\x18\x03 \x01(\rB\x06\xe2\xf3\x18\x02\b\x05R\vnamespaceId\"1\n" +
 	"\x13OpenProducerRequest\x12\x1a\n" +
-	"\bproducer\x18\x01 \x01(\tR\bproducer\"H\n" +
+	"\bproducer\x18\x01 \x01(\tR\bproducer\"g\n" +
 	"\x14OpenProducerResponse\x12\x1a\n" +
 	"\bproducer\x18\x01 \x01(\tR\bproducer\x12\x14\n" +
-	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\"c\n" +
+	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x1d\n" +
+	"\n" +
+	"last_epoch\x18\x03 \x01(\x04R\tlastEpoch\"c\n" +
 	"\x14GetRepositoryRequest\x12\x17\n" +
 	"\arepo_id\x18\x01 \x01(\tR\x06repoId\x12\x14\n" +
 	"\x05group\x18\x02 \x01(\tR\x05group\x12\x1c\n" +
