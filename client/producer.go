@@ -15,6 +15,9 @@ import (
 // its own epoch.
 type epochSource struct {
 	newest atomic.Uint64
+	// last ends the range from newest in which each lane increments its own epoch. It is 0 if the cluster reserves none.
+	// It is stored after newest and loaded before it, so that it is never paired with an older range.
+	last atomic.Uint64
 
 	mu       sync.Mutex
 	fetching bool
@@ -33,6 +36,7 @@ func (c *Client) openProducer(ctx context.Context) error {
 	resp, err := unary(ctx, c, waystationv1.WaystationClient.OpenProducer, &waystationv1.OpenProducerRequest{Producer: c.producer})
 	if err == nil {
 		c.epochs.newest.Store(resp.GetEpoch())
+		c.epochs.last.Store(resp.GetLastEpoch())
 	}
 	return err
 }
@@ -47,7 +51,7 @@ func fencedError(producer string) error {
 // nextEpoch moves l to a higher epoch, and reports whether it could do so at once. Otherwise l
 // waits for a delay or for the cluster, or is stopped because it was fenced.
 func (p *publisher) nextEpoch(l *publishLane, st order.Step) bool {
-	if p.c.cfg.producer == "" {
+	if p.c.cfg.producer == "" || !st.Fenced && p.c.epochs.isReserved(l.Epoch()+1) {
 		if st.Failures > 3 {
 			// New epochs are not helping. Back off, so that a node that always refuses the first
 			// position is not retried in a tight loop.
@@ -71,6 +75,11 @@ func (p *publisher) nextEpoch(l *publishLane, st order.Step) bool {
 	p.epochWaiters = append(p.epochWaiters, epochWaiter{l, st})
 	p.c.fetchEpoch()
 	return false
+}
+
+// isReserved reports whether the cluster has reserved an epoch for this client.
+func (e *epochSource) isReserved(epoch uint64) bool {
+	return epoch <= e.last.Load() && epoch >= e.newest.Load()
 }
 
 // fetchEpoch starts fetching the next epoch, unless a fetch is already running.

@@ -30,6 +30,7 @@ type cluster struct {
 	sequences map[string][]string // the names of each repository's packets, in sequence order
 	producers map[[2]string]*producerRecord
 	epoch     uint64   // the last epoch assigned to a producer name
+	reserves  bool     // whether opening a name assigns three epochs
 	workers   []string // the workers' ids in order of appearance
 	streams   []*workStream
 }
@@ -88,6 +89,9 @@ func (c *cluster) step(line string) error {
 	switch {
 	case rest == "leads" && number >= 1 && number <= len(c.nodes):
 		c.leader, c.term = number, c.term+1
+		return nil
+	case line == "reserves epochs":
+		c.reserves = true
 		return nil
 	case verb == "recovers":
 		c.rules = nil

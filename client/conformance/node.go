@@ -120,8 +120,12 @@ func (n *node) serveProducer(w http.ResponseWriter, r *http.Request) {
 		refuse(w, http.StatusBadRequest, "INVALID_ARGUMENT")
 		return
 	}
-	epoch := strconv.FormatUint(n.cluster.openProducer(request.Producer).GetEpoch(), 10)
-	writeJSON(w, http.StatusOK, map[string]string{"producer": request.Producer, "epoch": epoch})
+	opened := n.cluster.openProducer(request.Producer)
+	answer := map[string]string{"producer": request.Producer, "epoch": strconv.FormatUint(opened.GetEpoch(), 10)}
+	if last := opened.GetLastEpoch(); last > 0 {
+		answer["last_epoch"] = strconv.FormatUint(last, 10)
+	}
+	writeJSON(w, http.StatusOK, answer)
 }
 
 func (n *node) servePublish(w http.ResponseWriter, r *http.Request) {

@@ -19,7 +19,12 @@ func (c *cluster) openProducer(name string) *pb.OpenProducerResponse {
 	defer c.mu.Unlock()
 	c.epoch++
 	c.events.add("producer %s epoch=%d", name, c.epoch)
-	return &pb.OpenProducerResponse{Producer: name, Epoch: c.epoch}
+	response := &pb.OpenProducerResponse{Producer: name, Epoch: c.epoch}
+	if c.reserves {
+		c.epoch += 2
+		response.LastEpoch = c.epoch
+	}
+	return response
 }
 
 // publish answers a frame that has arrived at a node. The last argument is the index of the frame's first packet in the stream.

@@ -98,6 +98,11 @@ func (c *Init) apply(v *View, at ApplyContext) ApplyEffects {
 	return ch.finish(Result{})
 }
 
+// ReservedEpochs is the number of epochs that one OpenProducer assigns, from FeatureProgress. A process restarts its
+// numbering within them, because opening the name again would fence a newer process. The number is small enough that the
+// epochs of a name stay behind clockEpoch, unless the name is opened 100 times in each second.
+const ReservedEpochs = 10_000
+
 // clockEpoch is where the epochs of a name start: the time in microseconds. A process can outlive the record of its name,
 // if its namespace is created again or its cluster is restored or replaced. If the next process got the same epoch, its
 // packets would count as duplicates. The upper limit keeps epochs exact in JavaScript, even if the clock is wrong.
@@ -115,10 +120,14 @@ func (c *OpenProducer) apply(v *View, at ApplyContext) ApplyEffects {
 	if err := v.checkNamespace(c.Name); err != nil {
 		return refused(v, err)
 	}
-	if !known && v.Cluster.FeatureLevel >= FeatureProgress {
-		last = max(last, clockEpoch(at.TimeMs))
+	reserved := uint64(1)
+	if v.Cluster.FeatureLevel >= FeatureProgress {
+		reserved = ReservedEpochs
+		if !known {
+			last = max(last, clockEpoch(at.TimeMs))
+		}
 	}
-	out := ApplyEffects{View: v, Records: []Record{producerRecord(c.Name, last+1)}, Result: Result{Epoch: last + 1}}
+	out := ApplyEffects{View: v, Records: []Record{producerRecord(c.Name, last+reserved)}, Result: Result{Epoch: last + 1}}
 	if known {
 		return out
 	}

@@ -28,6 +28,7 @@ func (a *Admin) OpenProducer(ctx context.Context, q *waystationv1.OpenProducerRe
 		return nil, &refuse.Refusal{Code: refuse.CodeInvalidArgument, Field: "producer", Message: "must be 1 to 128 bytes of UTF-8"}
 	}
 	producer = namespace.FromContext(ctx).ID.Qualify(producer)
+	reserves := a.Meta.View().Cluster.FeatureLevel >= meta.FeatureProgress // read first, because the level may rise during the call
 	epoch, err := a.Calls.OpenProducer(ctx, producer)
 	if errors.Is(err, meta.ErrNoNamespace) {
 		return nil, refuse.NamespaceDeleted
@@ -39,7 +40,11 @@ func (a *Admin) OpenProducer(ctx context.Context, q *waystationv1.OpenProducerRe
 		return nil, err
 	}
 	fence := &peerv1.SpreadRequest{What: &peerv1.SpreadRequest_Fence{Fence: &peerv1.Fence{Producer: []byte(producer), Epoch: epoch}}}
-	return &waystationv1.OpenProducerResponse{Producer: q.GetProducer(), Epoch: epoch}, a.broadcaster.broadcast(ctx, fence)
+	out := &waystationv1.OpenProducerResponse{Producer: q.GetProducer(), Epoch: epoch}
+	if reserves {
+		out.LastEpoch = epoch + meta.ReservedEpochs - 1
+	}
+	return out, a.broadcaster.broadcast(ctx, fence)
 }
 
 // Verify implements api.Cluster.

@@ -141,7 +141,7 @@ func TestRestart(t *testing.T) {
 		t.Errorf("settle after the restart: %d", status)
 	}
 	epoch, err := n.rpc.OpenProducer(t.Context(), &waystationv1.OpenProducerRequest{Producer: "tool"})
-	if err != nil || epoch.GetEpoch() != first.GetEpoch()+1 {
+	if err != nil || epoch.GetEpoch() != first.GetLastEpoch()+1 {
 		t.Errorf("epoch %v, %v", epoch, err)
 	}
 	position := func(epoch uint64) error {
@@ -153,7 +153,7 @@ func TestRestart(t *testing.T) {
 	if err := position(epoch.GetEpoch()); err != nil {
 		t.Errorf("the newest epoch: %v", err)
 	}
-	if err := position(first.GetEpoch()); reason(err) != "FENCED" || refusedField(err) != "position.epoch" {
+	if err := position(first.GetLastEpoch()); reason(err) != "FENCED" || refusedField(err) != "position.epoch" {
 		t.Errorf("an old epoch: %v", err)
 	}
 }

@@ -66,6 +66,7 @@ class Publisher:
         # the name is random, the client picks them.
         self._stable, self._producer = bool(producer), producer or random_name()
         self._epoch = 0 if producer else 1  # the epoch with which new lanes start
+        self._last_epoch = 0  # the highest epoch that the cluster has reserved for this client
         self._epoch_waiters: list[Lane] = []
         self._fenced = False
         self._lanes: dict[str, Lane] = {}
@@ -238,7 +239,8 @@ class Publisher:
         """Drop withdrawn packets, and restart the numbering if there is a gap. Return whether the lane can send."""
         self.window.finish(lane.sweep())
         if lane.entries and lane.awaits_epoch:
-            if not self._stable or self._epoch > lane.epoch:
+            # Prefer a reserved epoch, because opening the name again would fence a newer process.
+            if not self._stable or self._epoch > lane.epoch or (lane.epoch < self._last_epoch and not lane.fenced):
                 lane.set_epoch(max(self._epoch, lane.epoch + 1))
             # The node knows a higher epoch. Unless this client requested that epoch, another process uses our name.
             elif self._fenced or (lane.fenced and not self._epoch_waiters):
@@ -259,7 +261,7 @@ class Publisher:
             try:
                 body = {"producer": self._producer}
                 answer = await self._transport.call_once("POST", "/v1/producers", body, _REQUEST_TIMEOUT)
-                self._epoch = int(answer["epoch"])
+                self._epoch, self._last_epoch = int(answer["epoch"]), int(answer.get("last_epoch", 0))
                 break
             except WaystationError as error:
                 if not error.retriable:

@@ -139,6 +139,17 @@ def test_a_newer_producer_fences_the_older_one_for_good(team, repo):
         assert newer.publish(repo, b"3").sequence == 3
 
 
+def test_a_refused_packet_does_not_make_the_older_producer_take_its_name_back(team, repo, stored):
+    with team.client(producer=repo) as older, team.client(producer=repo) as newer:
+        with pytest.raises(InvalidArgumentError):
+            older.publish(repo, b"refused", **REFUSED_BY_THE_NODE)
+        newer.publish(repo, b"0")
+        with pytest.raises((FencedError, OutcomeUnknownError)):  # unknown if a change of leader caused a resend
+            older.publish(repo, b"late")
+        newer.publish(repo, b"1")
+        assert stored(newer, repo) == numbers(2)
+
+
 def test_an_evicted_lane_continues_under_a_new_epoch(team, repo, stored, monkeypatch):
     monkeypatch.setattr("waystation._publisher._MAX_IDLE_LANES", 2)
     with team.client() as relay:

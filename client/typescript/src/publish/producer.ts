@@ -13,6 +13,8 @@ export class Producer {
   readonly field: Uint8Array;
   /** The epoch in which a new repository's packets are numbered. For a name that the user set, it is 0 until `open` succeeds. */
   epoch: number;
+  /** The highest epoch that the client may pick itself. Opening the name again is the last resort, because that fences a newer process. */
+  lastEpoch = 0;
   /** True while the client waits for a new epoch. It stays true after a failed request, because the cluster may have issued the epoch. */
   awaitsEpoch = false;
   private opening: Promise<void> | undefined;
@@ -27,10 +29,11 @@ export class Producer {
     const request = { method: "POST", path: "/v1/producers", body: { producer: this.stableName } } as const;
     this.awaitsEpoch = true;
     return (this.opening ??= this.connection
-      .json<{ epoch?: string }>(request, { signal, repeatable: true, tries: 1 })
+      .json<{ epoch?: string; last_epoch?: string }>(request, { signal, repeatable: true, tries: 1 })
       .then((answer) => {
         if (!(Number(answer.epoch) > 0)) throw malformed("it has no epoch");
         this.epoch = Number(answer.epoch);
+        this.lastEpoch = Number(answer.last_epoch ?? 0);
         this.awaitsEpoch = false;
       })
       .finally(() => (this.opening = undefined)));

@@ -159,8 +159,8 @@ export class Publisher {
 
   private nextEpoch(lane: RepoLane): void {
     const { producer } = this;
-    if (producer.stableName === undefined || producer.epoch > lane.epoch) {
-      lane.startEpoch(producer.stableName === undefined ? lane.epoch + 1 : producer.epoch);
+    if (producer.stableName === undefined || producer.epoch > lane.epoch || (lane.epoch < producer.lastEpoch && !lane.fenced)) {
+      lane.startEpoch(Math.max(producer.epoch, lane.epoch + 1));
       this.advance(lane);
     } else if (lane.fenced && !producer.awaitsEpoch) {
       // The node knows a higher epoch of our producer name. This client has not requested that epoch, so another process uses the name.

@@ -76,7 +76,10 @@ test("a producer whose new epoch was lost on the way does not take it for anothe
   const address = await proxy(t, team(), async (pass, body) => {
     const answer = await pass();
     if (body.includes("after the loss")) losing = false;
-    if (!body.includes('{"producer"') || ++opens === 1 || !losing) return answer;
+    if (!body.includes('{"producer"')) return answer;
+    // Like an older node, the proxy reserves no further epochs.
+    const { epoch } = JSON.parse(String(answer.body)) as { epoch?: string };
+    if (++opens === 1 || !losing) return { status: answer.status, body: JSON.stringify({ epoch }) };
     issued.open();
     return { status: 503, headers: { "retry-after": "1" }, body: "" };
   });
