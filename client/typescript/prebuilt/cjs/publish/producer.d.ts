@@ -11,6 +11,8 @@ export declare class Producer {
     readonly field: Uint8Array;
     /** The epoch in which a new repository's packets are numbered. For a name that the user set, it is 0 until `open` succeeds. */
     epoch: number;
+    /** The highest epoch that the client may pick itself. Opening the name again is the last resort, because that fences a newer process. */
+    lastEpoch: number;
     /** True while the client waits for a new epoch. It stays true after a failed request, because the cluster may have issued the epoch. */
     awaitsEpoch: boolean;
     private opening;

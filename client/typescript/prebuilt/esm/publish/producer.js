@@ -13,6 +13,8 @@ export class Producer {
     field;
     /** The epoch in which a new repository's packets are numbered. For a name that the user set, it is 0 until `open` succeeds. */
     epoch;
+    /** The highest epoch that the client may pick itself. Opening the name again is the last resort, because that fences a newer process. */
+    lastEpoch = 0;
     /** True while the client waits for a new epoch. It stays true after a failed request, because the cluster may have issued the epoch. */
     awaitsEpoch = false;
     opening;
@@ -32,6 +34,7 @@ export class Producer {
             if (!(Number(answer.epoch) > 0))
                 throw malformed("it has no epoch");
             this.epoch = Number(answer.epoch);
+            this.lastEpoch = Number(answer.last_epoch ?? 0);
             this.awaitsEpoch = false;
         })
             .finally(() => (this.opening = undefined)));

@@ -145,8 +145,8 @@ export class Publisher {
     }
     nextEpoch(lane) {
         const { producer } = this;
-        if (producer.stableName === undefined || producer.epoch > lane.epoch) {
-            lane.startEpoch(producer.stableName === undefined ? lane.epoch + 1 : producer.epoch);
+        if (producer.stableName === undefined || producer.epoch > lane.epoch || (lane.epoch < producer.lastEpoch && !lane.fenced)) {
+            lane.startEpoch(Math.max(producer.epoch, lane.epoch + 1));
             this.advance(lane);
         }
         else if (lane.fenced && !producer.awaitsEpoch) {
