@@ -28,9 +28,9 @@ func withSharedLimit(t *testing.T, limits repository.LimitSet, f func(t *testing
 	})
 }
 
-// shareLimit lets the groups "g" and "h" share a limit.
-func (d *deliveryHarness) shareLimit(limits repository.LimitSet) {
-	for _, name := range []string{"g", "h"} {
+// shareLimit lets the groups "g" and "h", and any further ones, share a limit.
+func (d *deliveryHarness) shareLimit(limits repository.LimitSet, further ...string) {
+	for _, name := range append([]string{"g", "h"}, further...) {
 		c, _ := d.groups.Group(name)
 		c.SetShared(&repository.SharedLimit{ID: 77, Name: "provider", Limits: limits})
 		d.service.UpdateGroup(d.groups.set(c))

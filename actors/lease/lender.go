@@ -17,13 +17,14 @@ import (
 // The groups that share a limit have one Lender, and so one queue. Each partition of each group is a separate borrower.
 //
 // These rules apply while all partitions have the same priority. See lender_priorities.go for mixed priorities, and
-// lender_turns.go and lender_reserves.go for the shares of tenants and groups.
+// lender_turns.go, lender_reserves.go and lender_overdue.go for the shares of tenants and groups.
 type Lender struct {
 	askers []asker
 	// These fields implement weighted turns: the priority with the lowest value in `due` goes next. virtualTime is the last turn's value.
 	virtualTime uint64
 	due         [repository.Priorities]uint64
 	orders      map[contest]*turnOrder
+	plannedAt   time.Duration
 
 	groupRivals  rivalry
 	tenantRivals map[repository.GroupID]*rivalry
@@ -37,6 +38,7 @@ type asker struct {
 	lastTenant         string            // the tenant of that ticket
 	bids               []string          // the listed tenants, in the order of their turns
 	next               string            // the listed tenant whose turn it is
+	overdue            bool              // the first of bids, or the group, is overdue
 	charged            bool              // the ticket has used the turns of its tenant and its group
 	counted            *Report           // the latest report whose grants are counted
 }
@@ -99,6 +101,7 @@ type Reply struct {
 // command is returned only if it would change the state. Call Plan again once the commands are applied. There is one
 // Home for each group of the pool.
 func (l *Lender) Plan(now time.Duration, homes ...*Home) (lends []repository.Lend, replies []Reply) {
+	l.countWaits(now)
 	l.orderByTurns(homes)
 	accounts := l.openAccounts(homes)
 	l.readReports(homes, accounts, now)

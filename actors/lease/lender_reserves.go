@@ -111,7 +111,7 @@ func (x *account) needOf(tenant *rival, r int) uint64 {
 // chooseTenant sets x.next to the first of the request's tenants whose loan leaves the reserves free. If there is none, it returns
 // false. The request then waits, but unlike a request that saves up for its packet, it leaves the free amount to the later requests.
 func (x *account) chooseTenant() bool {
-	if x.groups == nil {
+	if x.groups == nil || x.overdue {
 		return true
 	}
 	var short [repository.Resources]bool

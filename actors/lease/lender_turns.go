@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 	"strconv"
+	"time"
 
 	"github.com/waystation/waystation/actors/repository"
 )
@@ -52,10 +53,18 @@ func groupName(id repository.GroupID) string { return strconv.Itoa(int(id)) }
 type turnOrder struct {
 	clock TenantClock
 	turns map[string]float64 // the next turn of each tenant or group
+
+	// These fields are for lender_overdue.go.
+	first  string             // the first tenant or group that waited in the last Plan
+	period time.Duration      // of the budget that it lacked, or 0
+	waited map[string]float64 // how long each has been first since its last turn, in periods
 }
 
 // orderByTurns moves the requests of the groups and tenants with the earliest turns to the front.
 func (l *Lender) orderByTurns(homes []*Home) {
+	for i := range l.askers {
+		l.askers[i].overdue = false
+	}
 	for r := range repository.Priority(repository.Priorities) {
 		if len(homes) > 1 {
 			l.rearrange(contest{ofGroups: true, priority: r}, repository.Fairness{})
@@ -78,6 +87,9 @@ type bid struct {
 	turn  float64
 }
 
+// overdueTurn precedes all turns of a TenantClock.
+const overdueTurn = -1
+
 // rearrange sorts a contest's requests by their earliest bids.
 func (l *Lender) rearrange(c contest, weights repository.Fairness) {
 	var places []int
@@ -95,14 +107,14 @@ func (l *Lender) rearrange(c contest, weights repository.Fairness) {
 		l.orders = map[contest]*turnOrder{}
 	}
 	if l.orders[c] == nil {
-		l.orders[c] = &turnOrder{turns: map[string]float64{}}
+		l.orders[c] = &turnOrder{turns: map[string]float64{}, waited: map[string]float64{}}
 	}
 	l.orders[c].clock.Fairness = weights
 	var order []int
 	for _, b := range l.orders[c].collectBids(c, l.askers, places) {
 		x := &l.askers[b.place]
 		if x.bids = append(x.bids, b.name); len(x.bids) == 1 {
-			x.next, order = b.name, append(order, b.place)
+			x.next, x.overdue, order = b.name, x.overdue || b.turn == overdueTurn, append(order, b.place)
 		}
 	}
 	sorted := make([]asker, len(order))
@@ -125,12 +137,18 @@ func (o *turnOrder) collectBids(c contest, askers []asker, places []int) (bids [
 			if _, drawn := o.turns[name]; !drawn {
 				o.turns[name] = o.clock.Draw(name, 0)
 			}
-			turn := max(o.turns[name], next[name])
-			bids, next[name] = append(bids, bid{at, name, turn}), turn+float64(slices.Max(x.Need[from:]))/float64(o.clock.Weight(name))
+			b := bid{at, name, max(o.turns[name], next[name])}
+			following := b.turn + float64(slices.Max(x.Need[from:]))/float64(o.clock.Weight(name))
+			if next[name] == 0 && o.isOverdue(name) {
+				b.turn = overdueTurn
+			}
+			bids, next[name] = append(bids, b), following
 		}
 	}
 	if len(o.turns) > len(next)+maxAbsentTenants {
-		maps.DeleteFunc(o.turns, func(name string, _ float64) bool { return next[name] == 0 })
+		isAbsent := func(name string, _ float64) bool { return next[name] == 0 }
+		maps.DeleteFunc(o.turns, isAbsent)
+		maps.DeleteFunc(o.waited, isAbsent)
 	}
 	slices.SortStableFunc(bids, func(a, b bid) int { return cmp.Compare(a.turn, b.turn) })
 	return bids
@@ -139,6 +157,9 @@ func (o *turnOrder) collectBids(c contest, askers []asker, places []int) (bids [
 func (o *turnOrder) charge(name string, cost uint64) {
 	o.clock.Charge(&ReadyLane{Tenant: name, Turn: o.turns[name]}, cost)
 	o.turns[name] = o.clock.Draw(name, 0)
+	if name != o.first || o.isOverdue(name) { // a cheap packet that passes the first request does not restart its wait
+		delete(o.waited, name)
+	}
 }
 
 // chargeTurns counts each new loan against the shares of its tenant and its group. A loan for the wrong tenant's lane is held back
@@ -150,6 +171,7 @@ func (l *Lender) chargeTurns(accounts []account) {
 		if x.charged || !x.asks() { // a request lacks nothing while the grant that will use its share is still in flight
 			continue
 		}
+		l.noteFirst(x)
 		key := contest{group: x.Group, priority: x.Priority}
 		switch {
 		case x.waits() && (behind[key] || x.next == ""): // its tenant may change several times before its turn comes
