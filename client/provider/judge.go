@@ -115,7 +115,7 @@ func (j *Judge) weigh(d *client.Delivery, f *Failure) verdict {
 	case v.tenantWide && !v.ofGroup:
 		v.why = "other repositories of the tenant fail too"
 	case f.Cause != Rejected || v.ofGroup || len(s.tenants) > 1: // one tenant's rejections are no outage
-		v.why = j.excuse(f, p, s)
+		v.why = j.excuse(d, f, p, s)
 	}
 	return v
 }
@@ -243,7 +243,7 @@ func addToStreak(list []string, name string) []string {
 const closedWhileIdle = "the service may have closed an idle connection"
 
 // excuse returns the reason why the packet is not at fault. It returns "" if there is no such reason.
-func (j *Judge) excuse(f *Failure, p failedPacket, s *streak) string {
+func (j *Judge) excuse(d *client.Delivery, f *Failure, p failedPacket, s *streak) string {
 	switch inGrace := time.Since(p.first) < j.Grace; {
 	case f.Cause == Unreachable:
 		return "the service cannot be reached"
@@ -255,6 +255,8 @@ func (j *Judge) excuse(f *Failure, p failedPacket, s *streak) string {
 		return closedWhileIdle
 	case f.Cause == Limited && inGrace, f.Cause != Unclear && p.singledOut == 0:
 		return "this response is about the service"
+	case concernsTenantsKey(d, f) && inGrace:
+		return "this response may be about the tenant's key"
 	case p.singledOut == 0 && inGrace && (j.HoldGroup || f.fromProvider || len(s.packets) == streakLength):
 		return fmt.Sprintf("it counts as an outage for %v, or until another packet succeeds", j.Grace)
 	}

@@ -1,6 +1,7 @@
 package provider
 
 import (
+	"net/http"
 	"time"
 
 	"github.com/waystation/waystation/client"
@@ -51,6 +52,12 @@ func (j *Judge) recordTenantSuccess(d *client.Delivery, began time.Time) {
 		t.succeededAt = began
 		endStreaks(t.streaks, began)
 	}
+}
+
+// concernsTenantsKey reports whether the service may have refused the tenant's own key. Other tenants' successes then say nothing about the packet.
+func concernsTenantsKey(d *client.Delivery, f *Failure) bool {
+	return d.Tenant != "" && f.Cause == Unavailable &&
+		(f.Status == http.StatusUnauthorized || f.Status == http.StatusPaymentRequired || f.Status == http.StatusForbidden)
 }
 
 // concernsGroup reports whether a failure that is not the packet's fault concerns more than its tenant.
