@@ -72,6 +72,7 @@ func (h *Connection) SetCredit(n uint32) {
 	}
 	s.markResponsiveLocked()
 	if n > 0 {
+		s.creditIsBatch = false
 		s.credit.SetLimit(int(min(n, uint32(s.g.service.cfg.MaxCredit))))
 	}
 	s.mu.Unlock()

@@ -154,10 +154,11 @@ func (s *session) reserveEarly(n int) (got int, more bool, requester *Connection
 	if !s.takesGrants() {
 		return 0, false, nil, 0
 	}
+	s.updateDefaultCredit()
 	if got = s.credit.Reserve(min(n, int(s.batchSize()))); got > 0 {
 		s.refs.Add(1)
 		s.reserved += got
 		s.grantsInFlight++
 	}
-	return got, s.credit.Free() > 0, s.conn, s.leaseMs
+	return got, s.credit.Free() > 0, s.conn, s.leaseMs()
 }

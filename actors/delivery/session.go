@@ -1,6 +1,7 @@
 package delivery
 
 import (
+	"cmp"
 	"sync"
 	"sync/atomic"
 
@@ -61,8 +62,9 @@ type session struct {
 	mu             sync.Mutex
 	conn           *Connection
 	credit         lease.Credit
-	leaseMs        uint32
-	maxBatch       uint32
+	creditIsBatch  bool   // the worker has stated no credit
+	ownLeaseMs     uint32 // SessionConfig.LeaseMs; see leaseMs
+	ownMaxBatch    uint32 // SessionConfig.MaxBatch; see maxBatch
 	largeLeases    bool
 	extraPackets   bool
 	growingLeases  bool
@@ -107,10 +109,12 @@ func (s *session) attach(h *Connection, cfg *SessionConfig) {
 		s.g.onDemandSessions.Add(1)
 	}
 	s.conn, s.draining = h, false
-	s.leaseMs, s.maxBatch, s.weight = cfg.LeaseMs, cfg.MaxBatch, cfg.Weight
+	s.ownLeaseMs, s.ownMaxBatch, s.weight = cfg.LeaseMs, cfg.MaxBatch, cfg.Weight
 	s.largeLeases, s.extraPackets, s.growingLeases = cfg.LargeLeases, cfg.ExtraPackets, cfg.GrowingLeases
 	s.credit, s.onDemand = lease.Credit{}, onDemandCredit{enabled: cfg.OnDemand}
 	s.credit.SetLimit(min(int(cfg.Credit), s.g.service.cfg.MaxCredit))
+	s.creditIsBatch = cfg.Credit == 0 && !h.pull && !cfg.OnDemand
+	s.updateDefaultCredit()
 	s.queue.Clear()
 	var holds leaseHolds // usually stays nil
 	for l := s.leases; l != nil; l = l.next {
@@ -138,6 +142,16 @@ func (s *session) attach(h *Connection, cfg *SessionConfig) {
 		s.unref()
 	}
 	holds.confirm()
+}
+
+// leaseMs returns the length of the worker's next lease. The group's settings are read for each grant, because they can change
+// while the worker is connected. The caller holds s.mu.
+func (s *session) leaseMs() uint32 { return cmp.Or(s.ownLeaseMs, uint32(s.g.cfg.Load().LeaseMs)) }
+
+// maxBatch returns the smaller of the worker's and the group's batch limits. The caller holds s.mu.
+func (s *session) maxBatch() int {
+	group := uint32(s.g.cfg.Load().MaxBatch)
+	return int(min(cmp.Or(s.ownMaxBatch, group), group))
 }
 
 // displayName is the worker's name in listings.

@@ -19,6 +19,13 @@ func (a *onDemandCredit) returnOpen() bool {
 	return a.returned > 0
 }
 
+// updateDefaultCredit gives the credit of one batch to a worker that has stated no credit. The caller holds s.mu.
+func (s *session) updateDefaultCredit() {
+	if s.creditIsBatch {
+		s.credit.SetLimit(min(s.maxBatch(), s.g.service.cfg.MaxCredit))
+	}
+}
+
 // freeCredit returns how much credit can be reserved. The caller holds s.mu.
 func (s *session) freeCredit() int {
 	if s.onDemand.enabled {

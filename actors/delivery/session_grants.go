@@ -31,7 +31,8 @@ func (s *session) requestGrants(cb *commandBatch) {
 	cb.preferOwnRepos(s)
 	for {
 		s.mu.Lock()
-		budget, size, leaseMs, requester := 0, s.leaseSize(s.g.cfg.Load().MaxBatch), s.leaseMs, s.conn
+		s.updateDefaultCredit()
+		budget, size, leaseMs, requester := 0, s.leaseSize(s.g.cfg.Load().MaxBatch), s.leaseMs(), s.conn
 		if s.takesGrants() {
 			budget = s.reserve(s.g.service.cfg.MaxCredit)
 		}
@@ -200,7 +201,7 @@ func (s *session) continueLane(cb *commandBatch, l *openLease) {
 	}
 	pl := l.leader
 	s.mu.Lock()
-	n, size, leaseMs, requester := 0, s.leaseSize(s.g.cfg.Load().MaxBatch), s.leaseMs, s.conn
+	n, size, leaseMs, requester := 0, s.leaseSize(s.g.cfg.Load().MaxBatch), s.leaseMs(), s.conn
 	if s.takesGrants() {
 		n = s.reserve(size.Credit(size.Lease, s.freeCredit(), 0))
 	}

@@ -81,7 +81,7 @@ func (s *session) growLeases(cb *commandBatch) {
 			s.mu.Unlock()
 			return
 		}
-		l, requester, leaseMs := s.growable[0], s.conn, s.leaseMs
+		l, requester, leaseMs := s.growable[0], s.conn, s.leaseMs()
 		n, after := s.reserveGrowth(l)
 		s.mu.Unlock()
 		if n.credit == 0 {
@@ -107,7 +107,7 @@ func (s *session) reserveGrowth(l *openLease) (n grantSize, after repository.Seq
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.growth = growthIdle
-	if !allowed || !l.canGrow() {
+	if !allowed || !l.canGrow() || l.leaseMs != s.leaseMs() { // a new length needs a new lease
 		return grantSize{}, 0
 	}
 	packets := l.batch.Len()

@@ -1,7 +1,6 @@
 package delivery
 
 import (
-	"cmp"
 	"context"
 	"unicode/utf8"
 
@@ -117,14 +116,6 @@ func (d *Service) connect(ctx context.Context, cfg SessionConfig, pull bool) (*C
 	g, err := d.ensureGroup(ctx, cfg.Group)
 	if err != nil {
 		return nil, refuse.OrUnavailable(err)
-	}
-	group := g.cfg.Load()
-	cfg.LeaseMs = cmp.Or(cfg.LeaseMs, uint32(group.LeaseMs))
-	if cfg.MaxBatch == 0 || uint64(cfg.MaxBatch) > group.MaxBatch {
-		cfg.MaxBatch = uint32(group.MaxBatch)
-	}
-	if cfg.Credit == 0 && !pull {
-		cfg.Credit = cfg.MaxBatch
 	}
 	if cfg.OnDemand {
 		cfg.Credit = 0

@@ -58,7 +58,7 @@ func (h *Connection) leaveVariant() {
 	case h.released:
 		away = 0
 	case s.leases != nil:
-		away = max(away, time.Duration(s.leaseMs)*time.Millisecond)
+		away = max(away, time.Duration(s.leaseMs())*time.Millisecond)
 	}
 	s.mu.Unlock()
 	s.g.variants.disconnect(h.variant, away)

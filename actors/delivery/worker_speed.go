@@ -29,14 +29,14 @@ func (s *session) batchSize() uint32 {
 	v := &s.worker.speed
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	return uint32(v.BatchSize(time.Duration(s.leaseMs)*time.Millisecond/batchLeaseDivisor, int(s.maxBatch)))
+	return uint32(v.BatchSize(time.Duration(s.leaseMs())*time.Millisecond/batchLeaseDivisor, s.maxBatch()))
 }
 
 // leaseSize returns the size of the worker's leases, up to the given limit. For a new lease the limit is the group's
 // MaxBatch. The caller holds s.mu.
 func (s *session) leaseSize(limit uint64) lease.Size {
 	batch, c, v := int(s.batchSize()), s.g.cfg.Load(), &s.worker.speed
-	if !s.largeLeases || batch < int(s.maxBatch) {
+	if !s.largeLeases || batch < s.maxBatch() {
 		limit = uint64(batch)
 	}
 	extra := s.extraPackets && c.RateLimit == 0 && c.Further == nil && c.WorkerRate == 0 // rate limits take their tokens with the credit

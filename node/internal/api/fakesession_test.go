@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"fmt"
 	"sync"
 	"sync/atomic"
@@ -15,6 +16,8 @@ type fakeSession struct {
 	ready   chan struct{}
 	done    chan struct{}
 	pending atomic.Bool
+
+	groupLeaseMs atomic.Uint32
 
 	mu       sync.Mutex
 	waiting  []delivery.Delivery
@@ -102,7 +105,7 @@ func (s *fakeSession) Return(list []delivery.LeaseRef) {
 	s.returned = append(s.returned, fmt.Sprint(list, " credit ", s.credit))
 }
 
-func (s *fakeSession) GroupLeaseMs() uint32 { return 8000 }
+func (s *fakeSession) GroupLeaseMs() uint32 { return cmp.Or(s.groupLeaseMs.Load(), 8000) }
 
 func (s *fakeSession) Returnable() bool { return true }
 

@@ -26,17 +26,18 @@ const (
 // The node expects pulses only after it has received a first pulse on the stream. Some clients, such as older ones, cannot send pulses.
 // They must not lose their work for that reason.
 type liveness struct {
-	lease     time.Duration // the lease duration at the time when the stream was opened
-	heartbeat time.Duration // WorkOpen.heartbeat_ms
-	limit     time.Duration // WorkOpen.stall_ms
+	lease     func() time.Duration // the length of the worker's next lease
+	pulse     time.Duration        // the interval of pulses; it is fixed, because the worker learns it when the stream opens
+	heartbeat time.Duration        // WorkOpen.heartbeat_ms
+	limit     time.Duration        // WorkOpen.stall_ms
 	listing   *delivery.WorkerLiveness
 
 	state                  peerv1.Liveness
 	lastRequest, lastPulse time.Time
 }
 
-func (v *liveness) pulseInterval() time.Duration {
-	return min(max(v.lease/stallChecksPerLease, minPulseInterval), maxPulseInterval)
+func pulseIntervalFor(lease time.Duration) time.Duration {
+	return min(max(lease/stallChecksPerLease, minPulseInterval), maxPulseInterval)
 }
 
 func (v *liveness) set(state peerv1.Liveness) {
@@ -66,18 +67,24 @@ func (v *liveness) unheard(now time.Time) time.Duration {
 	return min(now.Sub(v.lastRequest), now.Sub(v.lastPulse))
 }
 
+// isPulsing reports whether the worker sends pulses, and the next one is not overdue.
+func (v *liveness) isPulsing(now time.Time) bool {
+	return !v.lastPulse.IsZero() && v.unheard(now) <= v.pulse+pulseSlack
+}
+
 // mayBeBusy reports whether a silent worker may be busy rather than frozen. The node renews a silent worker's leases only if it may be busy.
 func (v *liveness) mayBeBusy(now time.Time) bool {
-	return v.limit > 0 && (v.lastPulse.IsZero() || v.unheard(now) <= v.pulseInterval()+pulseSlack)
+	return v.limit > 0 && (v.lastPulse.IsZero() || v.isPulsing(now))
 }
 
 // onCheck updates the state of a silent worker. The argument `late` is true if a lease renewal is overdue. The argument
 // `lapsed` is true if the worker has been silent for the whole length of a lease.
 func (v *liveness) onCheck(now time.Time, late, lapsed bool) {
-	switch unheard := v.unheard(now); {
-	case lapsed,
-		v.heartbeat > 0 && unheard >= diagnosis.MissedHeartbeats*v.heartbeat,
-		!v.lastPulse.IsZero() && unheard >= max(v.lease, maxPulseInterval):
+	unheard := v.unheard(now)
+	lapsed = lapsed || !v.lastPulse.IsZero() && unheard >= max(v.lease(), maxPulseInterval)
+	switch {
+	case lapsed && !v.isPulsing(now), // the group's lease may have become shorter than the interval of pulses
+		v.heartbeat > 0 && unheard >= diagnosis.MissedHeartbeats*v.heartbeat:
 		v.set(unresponsive)
 	case v.state == responsive && (late || v.heartbeat > 0 && now.Sub(v.lastRequest) >= 2*v.heartbeat):
 		v.set(overdue)

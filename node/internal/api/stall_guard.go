@@ -55,18 +55,20 @@ type guardedLease struct {
 }
 
 func newStallGuard(ctx context.Context, s Session, cfg *delivery.SessionConfig, limit time.Duration, pinged bool) *stallGuard {
+	ownLeaseMs := cfg.LeaseMs
+	lease := func() time.Duration { return time.Duration(cmp.Or(ownLeaseMs, s.GroupLeaseMs())) * time.Millisecond }
 	g := &stallGuard{
 		Session: s, ctx: ctx, pinged: pinged, inVariant: cfg.Variant != "",
 		credit: cmp.Or(cfg.Credit, cfg.MaxBatch, delivery.DefaultCredit), leases: map[string]guardedLease{},
 		worker: liveness{
-			lease:     time.Duration(cmp.Or(cfg.LeaseMs, s.GroupLeaseMs())) * time.Millisecond,
+			lease: lease, pulse: pulseIntervalFor(lease()),
 			heartbeat: time.Duration(cfg.Description.HeartbeatMs) * time.Millisecond,
 			limit:     limit, listing: cfg.Description.Liveness, lastRequest: time.Now(),
 		},
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.period = g.worker.pulseInterval()
+	g.period = g.worker.pulse
 	g.timer = time.AfterFunc(g.period, g.check)
 	return g
 }
@@ -76,7 +78,7 @@ func (g *stallGuard) pulseInterval() time.Duration {
 	if g.worker.limit == 0 {
 		return 0
 	}
-	return g.worker.pulseInterval()
+	return g.worker.pulse
 }
 
 // notePulse records that the worker's process runs.
@@ -304,7 +306,7 @@ func (g *stallGuard) takeDue(now time.Time) (due []delivery.LeaseRef, _ peerv1.L
 	silence, unheard, mayBeBusy := now.Sub(w.lastRequest), w.unheard(now), w.mayBeBusy(now)
 	late, lapsed := false, false
 	abandoned, longest := 0, time.Duration(0)
-	g.period = w.pulseInterval()
+	g.period = w.pulse
 	for repo, l := range g.leases {
 		interval, unmentioned, left := l.length/stallChecksPerLease, now.Sub(l.known), l.expires.Sub(now)
 		g.period = min(g.period, interval)

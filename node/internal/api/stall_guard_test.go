@@ -92,3 +92,34 @@ func TestWorkerThatSendsRequestsRenewsItsOwnLeases(t *testing.T) {
 		}
 	})
 }
+
+func TestWorkerCountsAsFrozenAfterTheGroupsCurrentLease(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
+		w := newPipedWorker(t, `{"open":{"group":"g","large_messages":true,"credit":7,"stall_ms":60000}}`)
+		w.request(`{"pulse":true}`)
+		w.takeCalls()
+		w.groupLeaseMs.Store(20_000)
+		testkit.Equal(t, "within the new lease", w.callsDuring(19*time.Second), "")
+		testkit.Equal(t, "after it", w.callsDuring(2*time.Second), "credit 1")
+	})
+}
+
+func TestBusyWorkerMayPulseLessOftenThanAShortenedLease(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
+		s, listing := &loggedSession{fakeSession: newFakeSession()}, new(delivery.WorkerLiveness)
+		s.groupLeaseMs.Store(600_000)
+		g := newStallGuard(t.Context(), s.asSession(), &delivery.SessionConfig{Description: &delivery.WorkerDescription{Liveness: listing}}, time.Minute, false)
+		defer g.Close()
+		s.groupLeaseMs.Store(1000)
+		s.put(delivery.Delivery{Repo: "r", Seq: 1, Token: 11, LeaseMs: 1000, ExpiresMs: time.Now().UnixMilli() + 1000})
+		g.Take(1, nil)
+		for range 2 {
+			g.notePulse()
+			<-time.After(maxPulseInterval + 200*time.Millisecond)
+			synctest.Wait()
+		}
+		state, _ := listing.State()
+		testkit.Equal(t, "state", state, busy)
+		testkit.Equal(t, "renewals, one in each half of the lease", strings.Count(s.takeCalls(), "renew"), 20)
+	})
+}
