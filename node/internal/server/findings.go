@@ -82,7 +82,7 @@ func (n *node) machineFindings() (list []*waystationv1.Finding) {
 	}
 	for flag, notAfter := range n.security.expiries {
 		if t := notAfter(); time.Until(t) < certificateNotice {
-			add(overview.CertificateExpiring, "", "the certificate of --%s is valid until %s", flag, t.UTC().Format("2006-01-02 15:04 MST"))
+			list = append(list, certificateFinding("--"+flag, t))
 		}
 	}
 	list = append(list, n.security.clientCertFindings()...)

@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"crypto/x509/pkix"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -188,4 +189,21 @@ func TestExpiredIntermediateIsNamed(t *testing.T) {
 	flags := ca.below("middle", time.Now().Add(-time.Hour)).node("n", nil)
 	ca.join("middle.pem", "n.pem")
 	says(t, refusal(t, append(flags, "--join", "none")...), "--peer-cert ", `depends on the CA "CN=middle"`)
+}
+
+func TestFindingSaysThatACertificateHasExpired(t *testing.T) {
+	t.Parallel()
+	nodes, clients := newAuthority(t), newAuthority(t)
+	clients.node("ci", onlyForClients)
+	clients.below("old", time.Now().Add(-time.Hour))
+	clients.join("ca.pem", "old.pem")
+	n := start(t, dataDir(t), secured(nodes.node("n", nil)), func(c *config.Config) {
+		c.Security = config.Security{TLSCert: c.PeerCert, TLSKey: c.PeerKey, TLSClientCA: clients.file("old.pem")}
+	})
+	var got string
+	await(t, "the finding", func() bool {
+		got = httpsGet(n, nodes.trusting(clients, "ci"), "/v1/findings")
+		return strings.Contains(got, "--tls-client-ca")
+	})
+	says(t, errors.New(got), "A certificate has expired", "--tls-client-ca expired at", "A certificate expires soon", "--tls-cert is valid until")
 }

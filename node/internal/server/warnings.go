@@ -42,13 +42,23 @@ func (s *security) firstClientExpiry() (first time.Time) {
 func (s *security) clientCertFindings() (list []*waystationv1.Finding) {
 	for name, end := range s.clientCerts.Expiries() {
 		if time.Until(end) < certificateNotice {
-			f := overview.NewFinding(overview.CertificateExpiring,
-				fmt.Sprintf("the certificate of the client %q is valid until %s", strings.ToValidUTF8(name, "?"), end.UTC().Format("2006-01-02 15:04 MST")), "")
+			f := certificateFinding(fmt.Sprintf("the client %q", strings.ToValidUTF8(name, "?")), end)
 			f.Remedy = "Renew the certificate with `cert client NAME --replace`, copy it to the client, and let the client connect again."
 			list = append(list, f)
 		}
 	}
 	return list
+}
+
+// certificateFinding reports a certificate that expires soon, or has expired.
+func certificateFinding(owner string, end time.Time) *waystationv1.Finding {
+	at := end.UTC().Format("2006-01-02 15:04 MST")
+	if time.Now().Before(end) {
+		return overview.NewFinding(overview.CertificateExpiring, fmt.Sprintf("the certificate of %s is valid until %s", owner, at), "")
+	}
+	f := overview.NewFinding(overview.CertificateExpiring, fmt.Sprintf("the certificate of %s expired at %s", owner, at), "")
+	f.Title = "A certificate has expired"
+	return f
 }
 
 // metricsTargets lists the members in this node's own copy of meta, so it needs no majority.
