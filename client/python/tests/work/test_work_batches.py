@@ -1,3 +1,5 @@
+import pytest
+
 from waystation import Dead, Retry
 
 
@@ -43,6 +45,41 @@ def test_the_time_limit_charges_the_packet_that_hangs(queue):
 
     queue.start(handler, "work_batch", time_limit=0.5)
     assert [queue.outcome("a", n)["state"] for n in (1, 2, 3)] == ["done", "dead", "done"]
+
+
+@pytest.mark.parametrize("processes", [False, "fork"])
+def test_marked_packets_stay_done_at_the_drain_timeout(queue, processes):
+    queue.send("a", *"123")
+    program = queue.program(f"""
+        def handler(packets):
+            packets[0].done("kept")
+            packets[0].then("next")
+            packets[1].output.write("hangs")  # the worker reads this after the mark
+            time.sleep(600)
+        relay.work_batch("g", handler, processes={processes!r}, drain_timeout=0)
+    """)
+    assert any(event.data for event in queue.client.follow("a", 2, group="g"))
+    program.terminate()
+    assert program.wait(60) == 0
+    assert queue.pull() == [("a", 2, 1), ("a", 3, 1), ("a", 4, 1)]
+    assert queue.result("a") == b"kept"
+
+
+@pytest.mark.parametrize("ending", ["os._exit(1)", "time.sleep(600)"])
+def test_marked_packets_do_not_run_again_after_their_process_has_ended(queue, ending):
+    queue.set(max_attempts=1)
+    queue.send("a", "1", "bad", "3")
+    program = queue.program(f"""
+        def handler(packets):
+            for packet in packets:
+                if packet.text == "bad":
+                    {ending}
+                say(packet.text)
+                packet.done()
+        relay.work_batch("g", handler, processes="fork", time_limit=2)
+    """)
+    assert [queue.outcome("a", n)["state"] for n in (1, 2, 3)] == ["done", "dead", "done"]
+    assert [program.line(), program.line()] == ["1", "3"]
 
 
 def test_a_rejected_batch_is_split_until_the_packet_is_found(queue):

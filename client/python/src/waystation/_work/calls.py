@@ -57,6 +57,10 @@ class Single:
         """Return how to settle the packets of a handler call that has failed as a whole."""
         return [_reported(packets[0], error)]
 
+    def marked(self, packets: list[Packet]) -> Verdicts:
+        """Return the verdicts of the first packets, as far as the handler has marked them as done."""
+        return []
+
     def unpack(self, packets: list[Packet]) -> Verdicts | None:
         """Verify and decompress the contents. On failure, return how to settle the packets without a handler call."""
         for packet in packets:
@@ -116,12 +120,16 @@ class Batch(Single):
         return self.fail(packets, error)
 
     def fail(self, packets: list[Packet], error: BaseException) -> Verdicts:
+        done = self.marked(packets[:-1])
+        return [*done, _reported(packets[len(done)], error)]
+
+    def marked(self, packets: list[Packet]) -> Verdicts:
         done = []
-        for packet in packets[:-1]:
+        for packet in packets:
             if packet._done is None:
                 break
             done.append(success(packet, packet._done[0]))
-        return [*done, _reported(packets[len(done)], error)]
+        return done
 
 
 class Across(Batch):

@@ -100,6 +100,8 @@ def success(packet: Packet, value: object) -> Verdict:
     dead letter, because another attempt would repeat the work and fail again."""
     if value is None and packet._cost is None and not packet._next:
         return PLAIN_DONE
+    if isinstance(value, Verdict):  # the mark of a child process
+        return value
     cost = packet._cost
     try:
         result = _encode_result(value)

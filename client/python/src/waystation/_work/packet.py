@@ -3,6 +3,7 @@ from __future__ import annotations
 import concurrent.futures
 import re
 import threading
+from collections.abc import Callable
 from datetime import UTC, datetime
 from typing import Any, Protocol, Unpack
 
@@ -89,6 +90,7 @@ class Packet:
     _next: tuple[bytes, ...] = ()
     _next_traceparent = ""  # the default traceparent for packets published with `then`; set by tracing
     _done: tuple[object] | None = None  # the result that was passed to `done`
+    _send_mark: Callable[[Packet], None] | None = None  # set in a child process, whose parent settles the packet
 
     def __init__(self, source: Source, index: int, repo: str, sequence: int, token: int, content: bytes | None) -> None:
         """If `content` is None, `_unpack` must be called before a handler gets the packet."""
@@ -221,6 +223,7 @@ class Packet:
         if not isinstance(cost, int) or not 0 <= cost < 1 << 32:
             raise InvalidArgumentError(f"{cost!r} is not an int between 0 and 4294967295", field="cost")
         self._cost = int(cost)
+        self._report_mark()
 
     def then(self, content: Content, **options: Unpack[PacketOptions]) -> None:
         """Publish a packet to the same repository, if and only if this one is settled as done."""
@@ -237,10 +240,16 @@ class Packet:
             cause = f"{len(following)} packets of {size} bytes, at most {_MAX_NEXT_PACKETS} and {_MAX_NEXT_BYTES}"
             raise InvalidArgumentError(f"{cause}: store large content elsewhere, and send a reference", field="next")
         self._next = following
+        self._report_mark()
 
     def done(self, result: object = None) -> None:
         """Mark this packet of a batch as done. It stays done even if the handler later raises an exception."""
         self._done = (result,)
+        self._report_mark()
+
+    def _report_mark(self) -> None:
+        if self._done and self._send_mark:
+            self._send_mark(self)
 
     @property
     def _delivery(self) -> Any:

@@ -3,8 +3,8 @@
 A thread of the parent passes each call through a pipe, and waits for the verdicts. Only the parent has a stream.
 
     to the child:   ("call", a WorkResponse), ("cancel", index of a packet), ("exit", None)
-    to the parent:  ("ready", None), ("output", (index, bytes)), ("extend", (index, seconds)), ("verdicts", verdicts),
-                    ("broken", traceback)
+    to the parent:  ("ready", None), ("output", (index, bytes)), ("extend", (index, seconds)),
+                    ("mark", (index, verdict)), ("verdicts", verdicts), ("broken", traceback)
 """
 
 from __future__ import annotations
@@ -24,8 +24,8 @@ from typing import Any
 
 from .. import _proto
 from .._errors import InvalidArgumentError
-from .calls import Single
-from .outcomes import Verdicts
+from .calls import Across, Single
+from .outcomes import Verdicts, success
 from .packet import Output, Packet
 from .response import Response
 from .scheduler import Scheduler
@@ -118,6 +118,8 @@ class ProcessSlot(ThreadSlot):
         return "ended", f"it was killed by signal {-code}" if code < 0 else f"it exited with code {code}"
 
     def _call(self, packets: list[Packet]) -> Verdicts:
+        form = self.scheduler.form
+        form.argument(packets)  # clears the marks of an earlier call
         call = _proto.WorkResponse(deliveries=[packet._delivery for packet in packets])
         try:
             self._pipe.send(("call", call.SerializeToString()))
@@ -134,12 +136,14 @@ class ProcessSlot(ThreadSlot):
                 packets[detail[0]].output.write(detail[1])
             elif kind == "extend":
                 packets[detail[0]].extend_lease(detail[1])
+            elif kind == "mark":
+                packets[detail[0]]._done = (detail[1],)
             elif kind == "unread":  # the child died before it read the call
                 return self._retire(None)
             elif kind == "ended" and len(packets) > 1:  # split the batch to find the packet that caused the crash
                 self._end_process()
                 self._start_process()
-                return []
+                return [] if isinstance(form, Across) else form.marked(packets)
             elif kind == "ended":
                 return self._retire(ChildProcessError(f"the handler's process died: {detail}"))
             if monotonic() - self.started >= self.scheduler.time_limit:
@@ -196,6 +200,10 @@ class _Parent:
     def extend_lease(self, packet: Packet, seconds: float) -> None:
         self.send("extend", seconds, packet)
 
+    def send_mark(self, packet: Packet) -> None:
+        """Report a `done` mark at once, because this process may be killed before the handler returns."""
+        self.send("mark", success(packet, packet._done and packet._done[0]), packet)
+
     def send(self, kind: str, detail: object, about: Packet | None = None) -> None:
         with self._sending:
             if about is None:
@@ -245,6 +253,8 @@ def _run_child(
         return
     parent.send("ready", None)
     while packets := parent.calls.get():
+        for packet in packets:
+            packet._send_mark = parent.send_mark
         verdicts = form.unpack(packets)
         parent.send("verdicts", form.call(packets) if verdicts is None else verdicts)
     if form.spans is not None:

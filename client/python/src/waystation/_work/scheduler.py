@@ -317,7 +317,7 @@ class Scheduler(Session):
         for packet in (packet for call in calls for packet in call):
             lane = self.ledger.lanes.get(packet.repo)
             if lane is not None and lane.running and lane.running[0] is packet:
-                self.finish(lane, [RELEASED])
+                self.finish(lane, [*self.form.marked(lane.running), RELEASED][: len(lane.running)])
             packet._cancel()
         slot.retired, slot.packets, slot.halves = True, [], []
         self._busy.pop(slot, None)
