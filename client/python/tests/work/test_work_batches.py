@@ -140,6 +140,19 @@ def test_across_charges_only_the_packet_that_fails_alone(queue):
     assert sorted(sizes) == [1, 1, 2, 2, 4, 4, 8, 8]
 
 
+@pytest.mark.parametrize("processes", [False, "fork"])
+def test_across_charges_only_the_packet_that_hangs_alone(queue, processes):
+    queue.set(max_attempts=1)
+    queue.send_all((f"r{i}", "") for i in range(4))
+    queue.program(f"""
+        def handler(packets):
+            if "r2" in [packet.repo for packet in packets]:
+                time.sleep(600)
+        relay.work_across("g", handler, size=4, wait=0.5, time_limit=2, processes={processes!r})
+    """)
+    assert [queue.outcome(f"r{i}")["state"] for i in range(4)] == ["done", "done", "dead", "done"]
+
+
 def test_a_batch_that_has_not_started_is_released(queue):
     queue.send_all([("a", ""), ("b", "")])
     worker = queue.start(print, "work_across", size=8, wait=600)

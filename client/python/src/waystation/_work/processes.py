@@ -148,7 +148,10 @@ class ProcessSlot(ThreadSlot):
                 return self._retire(ChildProcessError(f"the handler's process died: {detail}"))
             if monotonic() - self.started >= self.scheduler.time_limit:
                 self._kill()
-                return self._retire(self.scheduler.time_limit_error())
+                with self.scheduler.lock:
+                    if not self.retired:
+                        self.scheduler.time_out(self, monotonic())
+                return []
             for index in [index for index, packet in uncancelled.items() if packet._cancelled]:
                 del uncancelled[index]
                 with contextlib.suppress(OSError):

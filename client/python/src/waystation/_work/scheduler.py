@@ -7,6 +7,8 @@ A slot is a thread, task or process. The rules for prefetching packets:
 - A lease that has waited a second for a slot is returned, because another worker may be free. No attempt is counted.
 - Some packets may have crashed earlier workers. Such a packet starts only when no other packet waits and all
   settlements are answered. Otherwise another crash would use up the attempts of harmless packets.
+- If a batch of several repositories reaches the time limit, the packet at fault is unknown. The packets are released,
+  and each gets a call of its own when it arrives again. Halving would cost a whole time limit for each step.
 """
 
 from __future__ import annotations
@@ -33,6 +35,7 @@ _ORDINARY_LEASE = 4  # how many packets a slow handler finishes before the rest 
 _DEFAULT_BATCH = 32  # a group's default for the packets of a lease
 _HOLD_SPREAD_TIME = 0.25  # packets may still be granted for this long after a HoldGroup
 _KILL_TIME = 2.0  # how long after the time limit a retry waits, so that a process slot can first kill its handler
+_MAX_SINGLED_OUT = 1 << 16
 
 
 class Slot:
@@ -78,6 +81,7 @@ class Scheduler(Session):
         self._held_until = 0.0  # after a HoldGroup, grants that arrive before this time are released
         self._isolated: Lane | None = None  # the lane whose suspect packet is waiting to run alone
         self._after_suspect = False  # whether the last packet was suspect, in which case more suspects may follow
+        self._singled_out: set[tuple[str, int]] = set()  # the repositories and sequences of batches that have hung
 
     def advance(self, slot: Slot, verdicts: Verdicts | None, now: float) -> list[Packet]:
         """Record the end of the slot's call, if any, and return the packets for its next call. Acquires the lock.
@@ -217,12 +221,19 @@ class Scheduler(Session):
                     break
                 self._isolated, self._after_suspect, lane.waiting_since = lane, True, now
                 return self._start_isolated(lane, now)
+            elif (alone := self._runs_alone(lane)) and packets:
+                self.runnable.appendleft(lane)
+                lane.runnable = True
+                break
             else:
                 self._after_suspect = False
                 packets += self._start(lane)
-                if not self._across or len(packets) == self.form.size:
+                if not self._across or alone or len(packets) == self.form.size:
                     break
         return packets
+
+    def _runs_alone(self, lane: Lane) -> bool:
+        return bool(self._singled_out) and (lane.repo, lane.queue[0].sequence) in self._singled_out
 
     def _start(self, lane: Lane) -> list[Packet]:
         queue = lane.queue
@@ -304,10 +315,18 @@ class Scheduler(Session):
             if now - self._draining_since >= self.drain_timeout:
                 self.abandon(slot, None, now)
             elif slot.packets and now - slot.started >= self._abandon_after:
-                self.abandon(slot, self.form.fail(slot.packets, self.time_limit_error()), now)
+                self.time_out(slot, now)
 
-    def time_limit_error(self) -> TimeoutError:
-        return TimeoutError(f"the handler exceeded its time limit of {self.time_limit:g} s")
+    def time_out(self, slot: Slot, now: float) -> None:
+        """Abandon a call that has reached the time limit."""
+        packets, error = slot.packets, TimeoutError(f"the handler exceeded its time limit of {self.time_limit:g} s")
+        if not self._across or len(packets) == 1:
+            return self.abandon(slot, self.form.fail(packets, error), now)
+        log.warning("%s, so each of its %d packets runs again alone", error, len(packets))
+        if len(self._singled_out) >= _MAX_SINGLED_OUT:
+            self._singled_out.clear()
+        self._singled_out.update((packet.repo, packet.sequence) for packet in packets)
+        self.abandon(slot, None, now)
 
     def abandon(self, slot: Slot, verdicts: Verdicts | None, now: float) -> None:
         """Stop using a slot, and settle its packets without waiting for the handler. Unfinished ones are released."""
