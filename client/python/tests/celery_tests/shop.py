@@ -66,6 +66,14 @@ def make_app(url, **settings):
             raise MemoryError
         time.sleep(3600)
 
+    def tidy(gate):
+        try:
+            note("tidy", gate)
+        finally:
+            note("cleanup", gate)
+
+    app.task(name="tidy", shared=False)(tidy)
+    app.task(name="tidy_late", acks_late=True, shared=False)(tidy)
     app.task(name="note_unread", acks_late=True, ignore_result=True, Request="stalling:Request", shared=False)(note)
     app.task(name="note", shared=False)(note)
     app.task(name="note_late", acks_late=True, shared=False)(note)

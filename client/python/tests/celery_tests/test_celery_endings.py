@@ -86,6 +86,32 @@ def test_an_ordered_task_that_ends_during_a_soft_shutdown_is_acknowledged(team, 
         assert count_waiting(site) == 0
 
 
+@pytest.mark.parametrize(("name", "how"), [("tidy", "SIGUSR1"), ("tidy_late", "SIGUSR1"), ("tidy", "SIGTERM")])
+def test_a_terminated_ordered_task_keeps_its_repository_until_it_has_cleaned_up(team, tmp_path, name, how):
+    with Site(team.url, tmp_path, lease=3600) as site:
+        site.worker("w", "-c", "3")
+        first = site.task(name, str(tmp_path / "gate")).apply_async(**ORDERED)
+        second = site.task("note", "next").apply_async(**ORDERED)
+        eventually(site.journal)
+        eventually(lambda: site.app.control.inspect(["w@test"], timeout=WAIT).active()["w@test"])
+        first.revoke(terminate=True, signal=how)
+        eventually(lambda: site.journal("start cleanup"))
+        site.task("note", "elsewhere", seconds=1).delay().get(WAIT)  # the next task has time to start too early
+        (tmp_path / "gate").touch()
+        second.get(WAIT)
+        ordered = [line for line in site.journal() if "elsewhere" not in line]
+        assert ordered == ["start tidy", "start cleanup", "end cleanup", "start next", "end next"]
+
+
+def test_a_killed_ordered_task_frees_its_repository(team, tmp_path):
+    with Site(team.url, tmp_path, lease=3600) as site:
+        site.worker("w")
+        first = site.task("note", "killed", str(tmp_path / "never")).apply_async(**ORDERED)
+        eventually(lambda: site.app.control.inspect(["w@test"], timeout=WAIT).active()["w@test"])
+        first.revoke(terminate=True, signal="SIGKILL")
+        assert site.task("add", 1, 1).apply_async(**ORDERED).get(WAIT) == 2
+
+
 def test_an_ordered_task_keeps_its_repository_when_the_worker_reconnects(team, tmp_path):
     with Site(team.url, tmp_path, lease=3600) as site:
         site.worker("w", "-c", "3")

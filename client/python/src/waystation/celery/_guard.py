@@ -25,6 +25,7 @@ from typing import Any
 from celery import bootsteps, signals
 
 from ._channel import Message
+from ._run import Run
 
 _POOLS_WITH_SLOTS = {"celery.concurrency.thread", "celery.concurrency.gevent", "celery.concurrency.eventlet"}
 _READ_PAUSE = 0.1
@@ -59,8 +60,9 @@ class Guard:
         message.run.watch_callbacks(options)
         if self._has_slots:
             message.run.waiting = True
-            return self._apply_in_slot(target, args, kwargs, **options)
-        return self._apply(target, args, kwargs, **options)
+            return self._apply_in_slot(functools.partial(_run_in_slot, message.run, target), args, kwargs, **options)
+        message.run.watch_job(job := self._apply(target, args, kwargs, **options))
+        return job
 
     def _apply_in_slot(
         self, target: Callable[..., Any], args: Any, kwargs: Any, accept_callback: Any, callback: Any, **options: Any
@@ -133,6 +135,14 @@ class Guard:
         # Releasing the semaphore applies the next task. A direct call would recurse once for each prefetched task.
         if self._consumer.pool.uses_semaphore and (semaphore := self._consumer.controller.semaphore):
             self._consumer.call_soon(semaphore.release)
+
+
+def _run_in_slot(run: Run, target: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
+    run.in_slot = True
+    try:
+        return target(*args, **kwargs)
+    finally:
+        run.in_slot = False
 
 
 def _message_of(accept_callback: Any) -> Message | None:

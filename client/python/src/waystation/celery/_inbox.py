@@ -225,8 +225,10 @@ class Inbox:
         for feed in list(self._feeds):
             self.cancel(feed.tag)
         with self._lock:
-            finished = {delivery.tag for delivery in self._running if not _is_unfinished_in_order(delivery)}
-            kept = set() if _worker.is_stopping() else {d.tag for d in self._running if not d.run.cancelled} - finished
+            unfinished = {d.tag for d in self._running if _is_unfinished_in_order(d) and not d.run.cancelled}
+            kept = set() if _worker.is_stopping() else unfinished
+            # A revoked task counts as finished even if it still runs, because it must not return to its queue.
+            finished = {d.tag for d in self._running if not (d.run.is_running() or d.run.cancelled)}
             settled = [self._unacked.pop(tag) for tag in self.tags() if tag not in kept]
             for delivery in settled:
                 delivery.feed.unacked -= 1
@@ -419,4 +421,4 @@ def _is_unfinished_in_order(delivery: Delivery) -> bool:
     if _message.repo_of(delivery.envelope) is None:
         return False
     # Check in this order, because another thread may be cancelling the task.
-    return delivery.run.is_running() or delivery.run.cancelled
+    return delivery.run.is_running() or delivery.run.occupies_pool() or delivery.run.cancelled

@@ -35,11 +35,24 @@ class Run:
     """Why the task ended without an outcome, although it was not cancelled."""
     overran: bool = False
     """The hard time limit has ended an acks_late task that had met an outage. Such a task runs again."""
+    in_slot: bool = False
+    """A thread or greenlet is executing the task."""
+    _job: Callable[[], Any] = lambda: None
     _met_outage: bool = False
     _request: Callable[[], Any] = lambda: None  # not looked up by its id, which a retry or a replacement shares
 
     def is_running(self) -> bool:
         return _worker.is_running(self._request())
+
+    def occupies_pool(self) -> bool:
+        """Report whether the task's code may still run. Celery regards a terminated task as ended at the signal."""
+        job = self._job()
+        return self.in_slot or (job is not None and job.accepted() and not job.ready())
+
+    def watch_job(self, job: Any) -> None:
+        """Keep the result of a pool's `on_apply`, if it is a job of the prefork pool."""
+        if hasattr(job, "accepted"):
+            self._job = weakref.ref(job)
 
     def note_outage(self) -> None:
         """Record that the task may be waiting for the cluster."""
