@@ -1,7 +1,10 @@
 import { afterRenewals, type Call } from "./call.js";
 import type { Delivery } from "./delivery.js";
-import { isHold, isRetry, Retry } from "./outcomes.js";
+import type { WorkConfig } from "./options.js";
+import { isHold, isRetry, Retry, TimeLimitExceeded } from "./outcomes.js";
 import type { AcrossHandler } from "./packet.js";
+
+const MAX_SINGLED_OUT = 1 << 16;
 
 interface Member {
   call: Call;
@@ -17,6 +20,8 @@ interface Member {
  */
 export class Batcher {
   private waiting: Member[] = [];
+  /** The keys of the packets whose batch has hung. Each now runs alone, because halving would cost a whole time limit for each step. */
+  private readonly singledOut = new Set<string>();
   private running = 0;
   private timer: ReturnType<typeof setTimeout> | undefined;
   private stopped: Error | undefined;
@@ -26,6 +31,7 @@ export class Batcher {
     private readonly size: number,
     private readonly waitMs: number,
     private readonly concurrency: number,
+    private readonly onWarning: WorkConfig["onWarning"],
   ) {}
 
   /** The worker's handler for single packets. It adds the packet to the next batch, and resolves with that packet's result. */
@@ -54,7 +60,7 @@ export class Batcher {
       clearTimeout(this.timer);
       this.timer = undefined;
       due = false;
-      void this.run(this.waiting.splice(0, this.size));
+      void this.run(this.waiting.splice(0, this.nextSize()));
     }
     const [first] = this.waiting;
     if (first === undefined || this.timer !== undefined || this.running >= this.concurrency) return;
@@ -64,18 +70,34 @@ export class Batcher {
     }, Math.max(first.arrivedAt + this.waitMs - performance.now(), 0));
   }
 
+  private nextSize(): number {
+    if (this.singledOut.size === 0) return this.size;
+    const at = this.waiting.slice(0, this.size).findIndex(({ packet }) => this.singledOut.has(packet.key));
+    return at < 0 ? this.size : Math.max(at, 1);
+  }
+
   private async run(members: Member[]): Promise<void> {
     this.running++;
     const now = performance.now();
     await new Promise<void>((resolve) => {
-      for (const { call } of members) {
+      for (const { call, packet } of members) {
         call.limitFrom = now;
-        call.onAbandon = resolve;
+        call.sharesLimit = members.length > 1;
+        call.onAbandon = () => {
+          if (call.sharesLimit && call.reason instanceof TimeLimitExceeded) this.singleOut(packet, call.reason);
+          resolve();
+        };
       }
       void this.call(members).then(resolve);
     });
     this.running--;
     this.advance(false);
+  }
+
+  private singleOut(packet: Delivery, reason: Error): void {
+    if (this.singledOut.size >= MAX_SINGLED_OUT) this.singledOut.clear();
+    this.singledOut.add(packet.key);
+    this.onWarning(`packet ${packet.key} runs again alone`, reason);
   }
 
   private call(members: Member[]): Promise<void> {

@@ -223,10 +223,10 @@ export class Dispatcher {
     this.pump(now);
   }
 
-  /** Reports whether a call failed because the worker is stopping or has lost the lease. The attempt then does not count. */
+  /** Reports whether a call failed through no known fault of its packet, as when the worker stops. The attempt then does not count. */
   private isInterrupted(call: Call, error: unknown): boolean {
     if (call.reason instanceof LeaseLost) return true;
-    if (call.reason !== undefined) return !(call.reason instanceof TimeLimitExceeded);
+    if (call.reason !== undefined) return call.sharesLimit || !(call.reason instanceof TimeLimitExceeded);
     if (!this.draining) return false;
     // Also check the signal that was passed to `work`. Handlers often use it, and it aborts earlier than `packet.signal`.
     const { signal } = this.config;

@@ -41,7 +41,7 @@ export class Workers {
     checkNumber("waitMs", waitMs, 0, 86_400_000);
     const batches = checkInteger("concurrency", options.concurrency ?? 1, 1);
     const config = configure(group, { ...options, concurrency: batches * size }, false, this.connection.platform.processName?.());
-    const batcher = new Batcher(this.wrapped(handler, config), size, waitMs, batches);
+    const batcher = new Batcher(this.wrapped(handler, config), size, waitMs, batches, config.onWarning);
     await this.run(config, batcher.join, handler, batches, () => batcher.stop());
   }
 

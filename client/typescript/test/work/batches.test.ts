@@ -105,6 +105,17 @@ describe("workAcross", () => {
     assert.deepEqual(g.settled.filter(({ dead }) => dead).map(({ repo }) => repo), [g.repo("X")]);
   });
 
+  it("charges only the packet that hangs alone", LIMIT, async () => {
+    const g = await newGroup({ max_attempts: 1 });
+    for (const repo of "abXc") await g.publish(repo, repo);
+    const handler = (packets: Packet[]) => (texts(packets).includes("X") ? never : packets.map(() => "ok"));
+    const working = g.client.workAcross(g.name, handler, { ...g.until(Infinity), size: 4, waitMs: 500, timeLimitMs: 1000 });
+    const outcomes = await Promise.all(Array.from("abXc", (repo) => g.outcome(repo)));
+    g.stopper.abort();
+    await working;
+    assert.deepEqual(outcomes.map(({ state }) => state), ["done", "done", "dead", "done"]);
+  });
+
   it("starts a partial batch after the wait, and goes on after a batch has hung", LIMIT, async () => {
     const g = await newGroup({ max_attempts: 1 });
     await g.publish("a", "hang", "two results", "fine");
