@@ -34,6 +34,8 @@ export class Dispatcher {
   running = 0;
   /** If true, no further handler calls start. */
   draining = false;
+  /** Whether a signal has stopped the worker. The same signal may have killed the handlers' subprocesses. */
+  signalled = false;
   /** Whether the node accepts returned leases. */
   canReturn = false;
   unconfirmedReturns = 0;
@@ -228,6 +230,7 @@ export class Dispatcher {
     if (call.reason instanceof LeaseLost) return true;
     if (call.reason !== undefined) return call.sharesLimit || !(call.reason instanceof TimeLimitExceeded);
     if (!this.draining) return false;
+    if (this.signalled && !isRetry(error) && !isDead(error)) return true;
     // Also check the signal that was passed to `work`. Handlers often use it, and it aborts earlier than `packet.signal`.
     const { signal } = this.config;
     return (signal?.aborted === true && error === signal.reason) || (error as Partial<Error> | null | undefined)?.name === "AbortError";

@@ -67,7 +67,7 @@ export class Workers {
     if (onDrain) worker.draining.addEventListener("abort", onDrain);
     const resources = (handler as Openable)[OPEN]?.(calls);
     const unlisten = onAbort([config.signal], () => worker.drain());
-    const unsubscribe = config.handleSignals === false ? undefined : onStopSignal(() => worker.drain(), () => worker.drain(0), this.flush);
+    const unsubscribe = config.handleSignals === false ? undefined : onStopSignal(() => worker.onSignal(), () => worker.drain(0), this.flush);
     try {
       const ended = warmUp(worker.draining, resources?.ready, config.warmUp).then(() => worker.run());
       this.running.set(worker, ended);

@@ -108,6 +108,12 @@ export class Worker implements DispatcherHost {
     this.wake();
   }
 
+  /** Drains the worker because the process has received a stop signal. */
+  onSignal(): void {
+    this.dispatcher.signalled = true;
+    this.drain();
+  }
+
   private async serveStreams(): Promise<void> {
     const { connection } = this.context;
     let lastError: WaystationError | undefined;

@@ -43,6 +43,16 @@ describe("a stopping worker", { concurrency: 3 }, () => {
     assert.deepEqual(await g.remaining(2), ["a2@1", "a3@1"]);
   });
 
+  it("counts no attempt for a handler that fails after SIGTERM", LIMIT, async (t) => {
+    const g = await newGroup();
+    await g.publish("a", "fail at SIGTERM");
+    const { child, started, closed } = startWorker(t, g);
+    await started;
+    child.kill("SIGTERM");
+    await closed;
+    assert.deepEqual(await g.remaining(1), ["fail at SIGTERM@1"]);
+  });
+
   it("skips the wait at a second signal", LIMIT, async (t) => {
     const g = await newGroup();
     await g.publish("a", "hang");

@@ -16,11 +16,12 @@ await new Client(address).work(
   mode === "processes"
     ? processes(new URL("handlers.js", import.meta.url))
     : async ({ text, attempt }) => {
-        const signalled = text === "await SIGTERM" ? once(process, "SIGTERM") : undefined;
+        const signalled = text.endsWith("SIGTERM") ? once(process, "SIGTERM") : undefined;
         console.log(String(attempt));
         if (text === "crash") process.kill(process.pid, "SIGKILL");
         if (text === "spin") for (;;);
         await (text === "hang" ? new Promise(() => undefined) : signalled);
+        if (text === "fail at SIGTERM") throw new Error("the subprocess was killed");
         return "ok";
       },
   OPTIONS[mode!] ?? { drainTimeoutMs: 600_000 },
