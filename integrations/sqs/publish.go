@@ -43,13 +43,17 @@ func (o *op) publish(api waystationv1.WaystationClient, list []*publication) {
 			if err == nil && x.to.mayBeDeleted {
 				err = o.confirmTaken(x)
 			}
+			purged := false
+			if err == nil {
+				purged, err = o.wasPurged(x)
+			}
 			if x.err = err; err != nil {
 				for _, later := range open {
 					if later.follows(x) {
 						later.err = err
 					}
 				}
-			} else if strings.HasPrefix(x.receipt.GetWithdrawn(), "purged") && !x.packet.GetUnordered() {
+			} else if purged {
 				id, _, _ := strings.Cut(x.packet.GetPacketId(), purgedMark)
 				x.packet.PacketId, x.receipt = id+purgedMark+purgedName(x.receipt), nil
 			}
@@ -75,6 +79,21 @@ func (o *op) confirmTaken(x *publication) error {
 		return errStaleQueue
 	}
 	return nil
+}
+
+// wasPurged reports whether x is a duplicate of a packet that was purged from its FIFO queue. The receipt does not tell, because it
+// describes only one of the groups that take the packet.
+func (o *op) wasPurged(x *publication) (bool, error) {
+	r := x.receipt
+	if r.GetWithdrawn() == "" || x.packet.GetUnordered() {
+		return false, nil
+	}
+	first, err := call(o, o.cfg.Node.LookupPacket, &waystationv1.LookupPacketRequest{RepoId: r.GetRepoId(), Sequence: r.GetSequence(), Group: x.to.name, Preview: 1})
+	if err != nil && !hasCode(err, codeNotFound) {
+		x.inDoubt = true
+		return false, err
+	}
+	return slices.ContainsFunc(first.GetGroups(), func(g *waystationv1.PacketState) bool { return g.GetReason() == "purged" }), nil
 }
 
 // purgedName names a purged packet among those that have shared its id.

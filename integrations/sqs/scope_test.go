@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/protobuf/types/known/durationpb"
+
 	"github.com/waystation/waystation/internal/testkit"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
@@ -90,6 +92,31 @@ func TestPurgeForgetsTheIDsOfOtherGroups(t *testing.T) {
 			c.do("SendMessage", withID(url, "duplicate", "x"))
 			c.want(c.receive(url, group)[0], "Attributes/MessageDeduplicationId", "x")
 			c.do("PurgeQueue", args{"QueueUrl": url})
+		}
+	})
+}
+
+func TestOnlyTheQueuesOwnPurgeForgetsIDs(t *testing.T) {
+	withNode(t, func(c *client) {
+		testkit.Must(c.native.CreateGroup(c.admin, &waystationv1.CreateGroupRequest{Name: "audit"})) // takes every repository
+		for _, scope := range []string{"queue", "messageGroup"} {
+			url := c.create(scope+".fifo", "DeduplicationScope", scope)
+			c.send(url, "a-done")
+			c.do("DeleteMessage", about(url, c.receive(url, "a-done")[0]))
+			c.send(url, "b-waiting")
+			count := testkit.Must(c.native.PurgeGroup(c.admin, &waystationv1.PurgeGroupRequest{Group: "audit"}))
+			testkit.Must(c.native.PurgeGroup(c.admin, &waystationv1.PurgeGroupRequest{Group: "audit", Mark: count.GetMark()}))
+			c.send(url, "a-done", "b-waiting")
+			c.receive(url, "b-waiting")
+
+			c.send(url, "c-purged", "d-purged")
+			pass(time.Second)
+			testkit.Must(c.native.SeekGroup(c.admin, &waystationv1.SeekGroupRequest{Group: "audit", Ago: &durationpb.Duration{}}))
+			c.do("PurgeQueue", args{"QueueUrl": url})
+			c.send(url, "c-purged")
+			pass(4 * time.Minute) // the idle repositories are forgotten
+			c.send(url, "a-done", "d-purged")
+			c.receive(url, "c-purged d-purged")
 		}
 	})
 }
