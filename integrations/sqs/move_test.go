@@ -2,6 +2,8 @@ package sqs_test
 
 import (
 	"errors"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -93,6 +95,46 @@ func TestTaskMovesTheMessagesWhoseSourceStillExists(t *testing.T) {
 		c.want(c.awaitTask("dead.fifo", "FAILED"), "ApproximateNumberOfMessagesMoved", "2")
 		c.receive(kept, "a1 b1")
 		c.receive(dead, "a2 a3")
+	})
+}
+
+func TestTaskLeavesTheMessagesThatArriveLater(t *testing.T) {
+	withNode(t, func(c *client) {
+		for _, suffix := range []string{"", ".fifo"} {
+			name := "dead" + suffix
+			dead, to := c.create(name), c.create("to"+suffix)
+			c.create("jobs"+suffix, "RedrivePolicy", redrive(name, 1))
+			start := args{"SourceArn": arn(name), "DestinationArn": arn("to" + suffix), "MaxNumberOfMessagesPerSecond": 1}
+			c.send(dead, "a1", "a2", "a3", "a4")
+			c.do("StartMessageMoveTask", start)
+			pass(500 * time.Millisecond)
+			in := batch(dead, "b1", "a5")
+			if suffix == "" {
+				in["Entries"].([]args)[0]["MessageGroupId"] = "b" // another tenant gets the next turn
+			}
+			c.do("SendMessageBatch", in)
+			pass(4 * time.Second) // the later messages do not slow the task down
+			c.want(c.do("ListMessageMoveTasks", args{"SourceArn": arn(name)}).list("Results")[0], "Status", "COMPLETED", "ApproximateNumberOfMessagesMoved", "4")
+			moved := strings.Fields(column(c.do("ReceiveMessage", args{"QueueUrl": to, "MaxNumberOfMessages": 10}).list("Messages"), "Body"))
+			testkit.Prints(c.t, "moved", "[a1 a2 a3 a4]", slices.Sorted(slices.Values(moved)))
+
+			// The next task moves what this one has left, and ends although a receiver has taken one of its messages.
+			c.send(dead, "c1")
+			start["MaxNumberOfMessagesPerSecond"] = 10
+			c.do("StartMessageMoveTask", start)
+			taken := c.do("ReceiveMessage", args{"QueueUrl": dead}).list("Messages")[0]
+			c.do("DeleteMessage", about(dead, taken))
+			pass(500 * time.Millisecond)
+			c.send(dead, "a-late", "d-late", "d-later", "d-latest")
+			c.want(c.awaitTask(name, "COMPLETED"), "ApproximateNumberOfMessagesMoved", "2", "ApproximateNumberOfMessagesToMove", "3")
+			c.counts(dead, "4", "0", "0")
+			pass(10 * time.Second)
+			for _, m := range c.do("ReceiveMessage", args{"QueueUrl": dead, "MaxNumberOfMessages": 10, "AttributeNames": []string{"All"}}).list("Messages") {
+				c.want(m, "Attributes/ApproximateReceiveCount", "1")
+				testkit.Equal(c.t, "a message that is left", m.at("Body")[1:6], "-late")
+			}
+			c.counts(dead, "0", "4", "0")
+		}
 	})
 }
 

@@ -293,8 +293,8 @@ func (o *op) queues(wanted func(*queue) bool) (list []*queue, err error) {
 	return list, err
 }
 
-// counts are the numbers of a queue's messages.
-type counts struct{ visible, inFlight, delayed uint64 }
+// counts are the numbers of a queue's messages. The visible ones include those that are backing off.
+type counts struct{ visible, inFlight, delayed, backingOff uint64 }
 
 // count fails rather than leave out a partition, because a program may take a low number for an empty queue.
 func (o *op) count(q *queue) (n counts, err error) {
@@ -308,7 +308,7 @@ func (o *op) count(q *queue) (n counts, err error) {
 		}
 		for _, g := range answer.GetGroups() {
 			if c := g.GetCounts(); g.GetName() == q.name {
-				n = counts{c.GetWaiting() + c.GetBackingOff(), c.GetInFlight(), c.GetDelayed() - c.GetBackingOff()}
+				n = counts{c.GetWaiting() + c.GetBackingOff(), c.GetInFlight(), c.GetDelayed() - c.GetBackingOff(), c.GetBackingOff()}
 				return nil
 			}
 		}

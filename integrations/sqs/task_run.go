@@ -17,6 +17,8 @@ const (
 	heartbeatEvery = 10 * time.Second
 	// taskBatch is the most messages that a task moves at once.
 	taskBatch = 100
+	// asideFor is how long a task hides a message that has arrived after its start, so that its pulls reach the older messages.
+	asideFor = 5 * time.Second
 )
 
 // The codes of these errors are shown as a task's FailureReason.
@@ -54,12 +56,11 @@ func (o *op) launch(source *queue, t *task) error {
 
 func (r *taskRun) run(o *op) {
 	var err error
-	for began := time.Now(); err == nil && r.Status == running; {
-		batch := taskBatch
-		if r.Rate != 0 {
-			batch = min(batch, r.Rate)
+	for began, paced := time.Now(), int64(-1); err == nil && r.Status == running; {
+		batch := min(taskBatch, cmp.Or(r.Rate, taskBatch))
+		if r.Rate != 0 && r.Moved != paced { // a step that has moved nothing does not count against the rate
 			cadence.Sleep(o.ctx, time.Until(began.Add(time.Duration(batch)*time.Second/time.Duration(r.Rate))))
-			began = time.Now()
+			began, paced = time.Now(), r.Moved
 		}
 		if err = r.step(o, batch); hasCode(err, codeExhausted) { // a limit, or a full destination, slows the task down
 			err = cadence.Wait(o.ctx, time.Second)
@@ -84,16 +85,15 @@ func (r *taskRun) step(o *op, batch int) error {
 	case stored.Status != running: // this node was silent for too long, and another task may run by now
 		return errTaskStopped
 	}
-	if r.Moved < r.ToMove { // messages that arrive later are left, or a failing consumer could keep the task running for ever
-		pull := &waystationv1.PullRequest{Group: r.source.name, Max: uint32(min(int64(batch), r.ToMove-r.Moved)), WaitMs: 1000, LeaseMs: uint32(2 * actionLimit.Milliseconds())}
-		answer, err := call(o, o.cfg.API.Pull, pull)
+	if r.Moved < r.ToMove {
+		list, err := r.pull(o, min(int64(batch), r.ToMove-r.Moved))
 		if err != nil {
 			return err
 		}
-		if len(answer.GetDeliveries()) == 0 {
+		if len(list) == 0 {
 			return r.completeIfEmpty(o)
 		}
-		if err := r.moveAll(o, answer.GetDeliveries()); err != nil {
+		if err := r.moveAll(o, list); err != nil {
 			return err
 		}
 	}
@@ -101,6 +101,25 @@ func (r *taskRun) step(o *op, batch int) error {
 		r.Status = completed
 	}
 	return nil
+}
+
+// pull returns messages that are older than the task, and sets the others aside. A failing receiver returns messages to the source
+// while the task runs, and they must not be counted in place of the older ones.
+func (r *taskRun) pull(o *op, most int64) (older []*waystationv1.Delivery, err error) {
+	pull := &waystationv1.PullRequest{Group: r.source.name, Max: uint32(most), WaitMs: 1000, LeaseMs: uint32(2 * actionLimit.Milliseconds())}
+	answer, err := call(o, o.cfg.API.Pull, pull)
+	var newer []*waystationv1.Delivery
+	for _, d := range answer.GetDeliveries() {
+		if d.GetAcceptedAt().AsTime().UnixMilli() > r.Started {
+			newer = append(newer, d)
+		} else {
+			older = append(older, d)
+		}
+	}
+	o, cancel := o.detached().within(releaseLimit)
+	defer cancel()
+	o.settle(o.cfg.Node, r.source, firstOfLeases(newer), waystationv1.Outcome_RETRY) // if this fails, they return when their leases end
+	return older, err
 }
 
 // stored returns the task as the source queue has it. It fails if that queue was deleted.
@@ -115,10 +134,12 @@ func (r *taskRun) stored(o *op) (*task, error) {
 	return nil, errNoQueue
 }
 
-// completeIfEmpty counts the messages, because a pull also finds none while a partition has no leader.
+// completeIfEmpty counts the messages, because a pull also finds none while a partition has no leader. Messages that are set aside
+// do not count, once those that an earlier task has set aside must have returned.
 func (r *taskRun) completeIfEmpty(o *op) error {
+	onlyOwn := time.Since(time.UnixMilli(r.Started)) > 2*asideFor
 	n, err := o.count(r.source)
-	if err == nil && n.visible == 0 {
+	if err == nil && (n.visible == 0 || onlyOwn && n.visible == n.backingOff) {
 		r.Status = completed
 	}
 	return err
