@@ -6,6 +6,7 @@ import (
 	"github.com/waystation/waystation/actors/intake"
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/internal/protocol/fifoqueue"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	"github.com/waystation/waystation/internal/protocol/wire"
 )
@@ -62,7 +63,7 @@ func (t *batchHandler) filterPacket() {
 	if p.HasPosition {
 		view.Producer, view.Epoch, view.Sequence = producerOf(p), p.Epoch, p.Sequence
 		view.AssumeNext = t.assumeNext
-	} else if p.Inherits || p.IDByContent && t.mayBeRenewed(p) {
+	} else if p.Inherits || (p.IDByContent || p.IDWindowMs != 0 && fifoqueue.Has(namespace.Plain(a.r.name))) && t.mayBeRenewed(p) {
 		view.ID = nil // let Apply detect duplicates, because this packet may be new even if its id is known
 	}
 	v, err := a.filter.Offer(&view, a.r)
@@ -98,10 +99,10 @@ func (t *batchHandler) filterPacket() {
 	}
 }
 
-// mayBeRenewed reports whether Apply may accept p as a new packet although its content-derived id is already known.
+// mayBeRenewed reports whether Apply may accept p as a new packet although its id is already known.
 func (t *batchHandler) mayBeRenewed(p *wire.Packet) (renewed bool) {
 	r, now := t.actor.r, int64(0)
-	if !p.Unordered && (len(t.queued) > 0 || r.packetsInFlight.Load() > 0) {
+	if p.IDByContent && !p.Unordered && (len(t.queued) > 0 || r.packetsInFlight.Load() > 0) {
 		return true // a packet in flight may supersede the earlier packet with this id
 	}
 	if clock := r.partition.relay.cfg.NowMs; clock != nil {

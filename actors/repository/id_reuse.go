@@ -6,11 +6,12 @@ import (
 	"github.com/waystation/waystation/internal/protocol/wire"
 )
 
-// A packet with a known id is normally a resend. There are two exceptions, which are accepted under a new
+// A packet with a known id is normally a resend. There are three exceptions, which are accepted under a new
 // sequence from LevelCombined on:
 //
 //   - A mirror's copy. The source cluster has already removed duplicates, using its own dedup window.
 //   - A packet with a content-derived id, if the earlier packet cannot provide the result that the sender wants.
+//   - From LevelProgress on, a message of a FIFO queue, if the earlier packet has no id_window and is older than this one's.
 
 // findDuplicate reports whether p is a duplicate, judging by its id. If the id has a record, the record is copied to *known.
 func (b *repoPublish) findDuplicate(p *commandPacket, known *record.ID) (found bool, err error) {
@@ -21,6 +22,9 @@ func (b *repoPublish) findDuplicate(p *commandPacket, known *record.ID) (found b
 	from := wire.ProvenanceOf(p.fields)
 	if origin := wire.ParsePlace(string(from.Origin)); !origin.IsZero() {
 		return b.isKnownCopy(p, origin, known)
+	}
+	if m.state.IsOutlived(b.r.ID, known, &from, m.state.LogTimeMs) {
+		return false, nil
 	}
 	if !from.IDByContent {
 		return true, nil

@@ -2,6 +2,7 @@ package sqs_test
 
 import (
 	"fmt"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -117,6 +118,38 @@ func TestOnlyTheQueuesOwnPurgeForgetsIDs(t *testing.T) {
 			pass(4 * time.Minute) // the idle repositories are forgotten
 			c.send(url, "a-done", "d-purged")
 			c.receive(url, "c-purged d-purged")
+		}
+	})
+}
+
+func TestNativeSendersIDStopsAMessageForFiveMinutes(t *testing.T) {
+	withNode(t, func(c *client) {
+		for _, scope := range []string{"queue", "messageGroup"} {
+			url := c.create(scope+".fifo", "DeduplicationScope", scope)
+			repo := c.prefix(scope+".fifo") + "native"
+			publish := func(id string) *waystationv1.Receipt {
+				return testkit.Must(c.native.Publish(c.admin, &waystationv1.PublishRequest{Packet: &waystationv1.CodePacket{RepoId: repo, PacketId: id, Content: []byte(id)}})).GetReceipt()
+			}
+			sendAll := func() {
+				for _, id := range []string{"deleted", "erased", "waiting"} {
+					c.do("SendMessage", withID(url, "native", id))
+				}
+			}
+			publish("deleted")
+			c.do("DeleteMessage", about(url, c.receive(url, "deleted")[0]))
+			testkit.Must(c.native.ErasePacket(c.admin, &waystationv1.ErasePacketRequest{RepoId: repo, Sequence: publish("erased").GetSequence()}))
+			publish("waiting")
+			pass(4 * time.Minute)
+			sendAll()
+			c.counts(url, "1", "0", "0")
+			pass(2 * time.Minute)
+			testkit.Equal(c.t, "a native resend is a duplicate", publish("deleted").GetDuplicate(), true)
+			sendAll()
+			sendAll()
+			c.counts(url, "4", "0", "0")
+			pass(10 * time.Minute)
+			sendAll()
+			c.receive(url, "waiting"+strings.Repeat(" native", 6))
 		}
 	})
 }

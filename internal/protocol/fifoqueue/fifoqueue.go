@@ -1,7 +1,8 @@
 // Package fifoqueue recognises the repositories of SQS's FIFO queues. Their names have the form
-// sqs/QUEUE.fifo/INCARNATION/GROUP. From [Level] on, two rules apply only to them:
+// sqs/QUEUE.fifo/INCARNATION/GROUP. From [Level] on, three rules apply only to them:
 //
 //   - The packets of a lease return one by one, each at its own time.
+//   - For a packet with id_window, an earlier id without a window counts only for that long.
 //   - If the incarnation begins with [Wide], the queue's repositories are in one partition, and share their packet ids.
 //
 // The name carries these facts because a packet is routed before any group's settings are known. All functions take plain
@@ -9,7 +10,7 @@
 package fifoqueue
 
 const (
-	// Level is the feature level of both rules. A node without it would look for a wide queue in the wrong partitions.
+	// Level is the feature level of these rules. A node without it would look for a wide queue in the wrong partitions.
 	Level = 18
 	// Wide begins the incarnation of a queue whose deduplication ids count in the whole queue. Other incarnations are
 	// shorter than this word.

@@ -5,6 +5,8 @@ import (
 	"encoding/binary"
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
+	"github.com/waystation/waystation/internal/protocol/fifoqueue"
+	"github.com/waystation/waystation/internal/protocol/namespace"
 	"github.com/waystation/waystation/internal/protocol/wire"
 )
 
@@ -28,6 +30,13 @@ func (st *Partition) MayReuse(r *Repo, known *record.ID, raw []byte, justAccepte
 		}
 	}
 	return reuse, err
+}
+
+// IsOutlived reports whether a known id is too old to count for a new packet of a FIFO queue. An id without its own window counts only
+// for the new packet's window, because a sender of SQS may use an id again after that time, and cannot learn of a duplicate.
+func (st *Partition) IsOutlived(repo string, known *record.ID, from *wire.Provenance, now int64) bool {
+	return from.IDWindowMs != 0 && len(from.Origin) == 0 && known.UntilMs == 0 && known.AtMs+from.IDWindowMs <= now &&
+		st.LevelProgress() && fifoqueue.Has(namespace.Plain(repo))
 }
 
 // hasResult is false if any of a packet's results has expired, or if all were deleted, for example together with their groups.

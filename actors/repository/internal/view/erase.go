@@ -7,6 +7,7 @@ import (
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/actors/repository/internal/state"
 	"github.com/waystation/waystation/internal/protocol/namespace"
+	"github.com/waystation/waystation/internal/protocol/wire"
 	"github.com/waystation/waystation/storage"
 )
 
@@ -137,9 +138,10 @@ func (m *View) StripResend(repo []byte, p *PublishPacket, now int64) {
 		id, known, _ = m.state.FindID(string(repo), p.ID, max(now, m.state.LogTimeMs)) // a read error is left for Apply to report
 	}
 	if known {
-		stored, decided, _ := m.state.FindCopy(string(repo), p.ID, originOf(p.Raw), &id, max(now, m.state.LogTimeMs))
+		from, now := provenanceOf(p.Raw), max(now, m.state.LogTimeMs)
+		stored, decided, _ := m.state.FindCopy(string(repo), p.ID, wire.ParsePlace(string(from.Origin)), &id, now)
 		c, _ := m.state.LoadCancelRecord(string(repo), id.Seq)
-		if known = c.ErasedAt != 0 && (stored || !decided); known && stored {
+		if known = c.ErasedAt != 0 && (stored || !decided) && !m.state.IsOutlived(string(repo), &id, &from, now); known && stored {
 			p.ContentCRC = id.CRC // a later copy may have the id, and a mirror would resolve a conflict by sending the content again
 		}
 	}

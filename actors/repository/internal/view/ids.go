@@ -61,15 +61,15 @@ func (m *View) anyBucketExpired(now int64) bool {
 		slices.ContainsFunc(m.state.SharedBuckets, func(b state.DedupBucket) bool { return m.state.BucketExpired(&b, now) })
 }
 
-// originOf returns the origin of a payload, which may be packed.
-func originOf(payload []byte) wire.Place {
+// provenanceOf reads a payload, which may be packed.
+func provenanceOf(payload []byte) wire.Provenance {
 	if v, err := wire.ParsePacked(payload); wire.IsPacked(payload) && err == nil {
 		payload = v.Fields
 	}
-	return wire.ParsePlace(string(wire.ProvenanceOf(payload).Origin))
+	return wire.ProvenanceOf(payload)
 }
 
-// IsRenewed reports whether p would be accepted as a new packet although its content-derived id is known. The id's expiry is checked at
+// IsRenewed reports whether p would be accepted as a new packet although its id is known. The id's expiry is checked at
 // the given time, or at the log time if that is later.
 func (m *View) IsRenewed(repo []byte, p *wire.Packet, now int64) (bool, error) {
 	defer m.state.Repos.Trim()
@@ -77,6 +77,9 @@ func (m *View) IsRenewed(repo []byte, p *wire.Packet, now int64) (bool, error) {
 	known, found, err := m.state.FindID(string(repo), p.ID, now)
 	if !found || !m.state.LevelCombined() {
 		return false, err
+	}
+	if outlived := m.state.IsOutlived(string(repo), &known, new(wire.ProvenanceOf(p.Raw)), now); outlived || !p.IDByContent {
+		return outlived, nil
 	}
 	r, err := m.state.LoadRepo(repo)
 	if err != nil {
