@@ -189,6 +189,33 @@ func TestMessageWhoseMoveHasAnUnknownOutcomeIsNotDelivered(t *testing.T) {
 	})
 }
 
+func TestMessageWhoseEarlierMoveHadAnUnknownOutcomeIsNotDelivered(t *testing.T) {
+	withNode(t, func(c *client) {
+		dead := c.create("dead.fifo")
+		url := c.create("jobs.fifo", "RedrivePolicy", redrive("dead.fifo", 1))
+		c.send(url, "a1")
+		c.receive(url, "a1", "VisibilityTimeout", 0)
+		c.losingReceipts(func(*waystationv1.Receipt) bool { return true }).receive(url, "")
+		for _, failing := range []string{"PublishStream", "ResolveGroup"} {
+			pulled := false
+			other, _ := c.through(faulty{c.conn, func(method string, response any, call func() error) error {
+				if frame, ok := response.(*waystationv1.PublishStreamResponse); ok && method == failing {
+					frame.Results = []*waystationv1.PublishResult{{Error: &waystationv1.Error{Code: refuse.CodeUnavailable, RetryAfterMs: 1000}}}
+					return nil
+				}
+				if pulled = pulled || method == "Pull"; pulled && method == failing {
+					return errElection
+				}
+				return call()
+			}})
+			c.want(other.try(c.t.Context(), "ReceiveMessage", args{"QueueUrl": url}), "Messages", "")
+		}
+		c.receive(url, "")
+		c.counts(url, "0", "0", "0")
+		c.receive(dead, "a1")
+	})
+}
+
 func TestMovedMessageLeavesItsQueueAlthoughAnotherMoveStalls(t *testing.T) {
 	withNode(t, func(c *client) {
 		dead := c.create("dead.fifo")

@@ -69,7 +69,7 @@ func (o *op) move(api waystationv1.WaystationClient, from *queue, list []*waysta
 }
 
 // moveExhausted moves the messages that were received too often to the dead-letter queue, and returns the others. It acts
-// with the node's authority, because the receiver need not have access to that queue. A message that cannot be moved is
+// with the node's authority, because the receiver need not have access to that queue. A message whose move is refused is
 // returned too: it is delivered once more, and the next receive tries again. But if its copy may have been stored, the message
 // is released with the rest of its lease, because it must not be both delivered and moved. If a lease may still be
 // open afterwards, the receive must fail. The node then takes back all its leases, and keeps trying through an outage.
@@ -85,17 +85,17 @@ func (o *op) moveExhausted(q *queue, list []*waystationv1.Delivery) ([]*waystati
 	o, cancel := o.detached().within(moveLimit)
 	defer cancel()
 	to, err := o.resolve(o.cfg.Node, name, recent)
-	if err != nil {
-		return list, nil
-	}
 	copies := make([]*publication, len(exhausted))
 	for i, d := range exhausted {
-		copies[i] = &publication{packet: deadLetterOf(d, q, to), to: to}
+		if copies[i] = (&publication{to: to, err: err}); err == nil {
+			copies[i].packet = deadLetterOf(d, q, to)
+		}
 	}
 	left, unsettled, _ := o.move(o.cfg.Node, q, exhausted, copies)
 	doubted := map[string]bool{}
 	for i, x := range copies {
-		if x.err != nil && x.inDoubt {
+		// Without an answer, nothing shows whether an earlier receive has stored the copy.
+		if x.err != nil && x.inDoubt || isUnanswered(x.err) && !hasCode(x.err, codeExhausted) {
 			doubted[handleOf(exhausted[i]).repo] = true
 		}
 	}
