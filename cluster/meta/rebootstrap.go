@@ -24,7 +24,7 @@ type RebootstrapOptions struct {
 	Applied uint64
 	// NowMs is the time in milliseconds since the Unix epoch.
 	NowMs int64
-	// Groups are the consumer groups that the partitions know. Groups that are missing from the
+	// Groups are the consumer groups that the partitions know. Those that are newer than the
 	// records are added.
 	Groups []ConsumerGroup
 	// Namespaces are the namespaces that the partitions know, without their names. Those that are
@@ -96,7 +96,7 @@ func Rebootstrap(old []Record, how RebootstrapOptions) (RebootstrapResult, error
 	if how.Splits > c.Splits {
 		c.Splits, c.FeatureLevel = how.Splits, max(c.FeatureLevel, FeatureSplits)
 	}
-	b.addMissingGroups()
+	b.addMissingGroups(nextID)
 	b.put(producerRecord(unknownProducers, b.skipEpochs(b.unknownProducerEpoch)))
 	b.addReplicas()
 	n := how.Node
@@ -206,14 +206,15 @@ func (b *recordRewriter) rewriteNode(r Record) error {
 	return nil
 }
 
-// addMissingGroups adds the consumer groups that only the partitions know.
-func (b *recordRewriter) addMissingGroups() {
+// addMissingGroups adds the consumer groups that only the partitions know. nextID is the old
+// value of the counter, so a group with a lower id was deleted.
+func (b *recordRewriter) addMissingGroups(nextID uint32) {
 	ids, names := map[uint32]bool{}, map[string]bool{}
 	for _, g := range b.groupsSeen {
-		ids[g.ID], names[g.Name] = true, true
+		names[g.Name] = true
 	}
 	for _, g := range b.options.Groups {
-		if !ids[g.ID] && !names[g.Name] && b.keepsNamespaceOf(g.Name) {
+		if g.ID >= nextID && !ids[g.ID] && !names[g.Name] && b.keepsNamespaceOf(g.Name) {
 			ids[g.ID], names[g.Name] = true, true
 			b.put(groupRecord(g))
 			b.out.Cluster.NextGroup = max(b.out.Cluster.NextGroup, g.ID+1)

@@ -60,6 +60,18 @@ func refounded(t *testing.T, old *commandRunner, how RebootstrapOptions) (*comma
 	return next, made
 }
 
+// A partition may not have applied a group's deletion yet. That group must not return, or take the place of a newer one of its name.
+func TestRefoundKeepsDeletedGroupsDeleted(t *testing.T) {
+	r := newRunner(t)
+	r.must(initCommand())
+	deleted, replaced := r.must(&EnsureGroup{"deleted", nil}).Group, r.must(&EnsureGroup{"replaced", nil}).Group
+	r.must(&DropGroup{ID: deleted.ID})
+	r.must(&DropGroup{ID: replaced.ID})
+	newer := ConsumerGroup{ID: r.view.Cluster.NextGroup, Name: "replaced", Version: 1}
+	next, _ := refounded(t, r, RebootstrapOptions{Node: r.view.Nodes[0], Groups: []ConsumerGroup{deleted, replaced, newer}})
+	testkit.Prints(t, "deleted", "true true false", next.view.GroupDeleted(deleted.ID), next.view.GroupDeleted(replaced.ID), next.view.GroupDeleted(newer.ID))
+}
+
 // Epochs, replica ids and group ids that were assigned after the records were copied are not
 // assigned again, and removed nodes cannot rejoin.
 func TestRefoundNeverGivesOutAgain(t *testing.T) {
