@@ -100,7 +100,7 @@ func (c *Cache) checkout(ctx context.Context, d *client.Delivery) (*Worktree, er
 	}
 	from := &clone{dir: filepath.Join(c.dir, sub, digest(c.namespace, d.BaseRepoID(), origin, p.objectFormat())), origin: origin}
 	if isZero(p.commit) || tagsNoCommit(d) {
-		if err := from.use(ctx, p.objectFormat(), func() error { return from.forget(ctx, p.ref) }); err != nil {
+		if err := from.use(ctx, p.objectFormat(), func(ctx context.Context) error { return from.forget(ctx, p.ref) }); err != nil {
 			return nil, err
 		}
 		return nil, errRefHasNoCommit

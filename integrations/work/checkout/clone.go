@@ -38,19 +38,22 @@ type clone struct {
 func (c *clone) git() git { return git{dir: c.dir, env: localEnv()}.with("GIT_DIR=" + c.dir) }
 
 // use locks the clone and calls f. If necessary, it first creates the clone, or repairs it after a failed git command.
-func (c *clone) use(ctx context.Context, objectFormat string, f func() error) error {
+func (c *clone) use(ctx context.Context, objectFormat string, f func(context.Context) error) error {
 	l, err := lock(ctx, c.dir)
 	if err != nil {
 		return err
 	}
 	defer l.release()
 	idle := filepath.Join(c.dir, idleFile)
-	if os.Remove(idle) != nil {
-		if err := c.prepare(ctx, objectFormat); err != nil {
-			return err
+	err = l.during(ctx, func(ctx context.Context) error {
+		if os.Remove(idle) != nil {
+			if err := c.prepare(ctx, objectFormat); err != nil {
+				return err
+			}
 		}
-	}
-	if err = f(); err == nil && !c.anyFetchFailed && ctx.Err() == nil {
+		return f(ctx)
+	})
+	if err == nil && !c.anyFetchFailed && ctx.Err() == nil {
 		_ = os.WriteFile(idle, nil, 0o600) // if this fails, the next use only runs a needless repair
 	}
 	return err
@@ -163,7 +166,13 @@ func (c *clone) unbundle(ctx context.Context, p *push) (string, error) {
 
 // applyDiff creates a stand-in, which is a commit that has the same files as the packet's commit. A diff cannot reproduce the original commit id.
 func (c *clone) applyDiff(ctx context.Context, p *push, base string) (string, error) {
-	g := c.git()
+	// The index is private, because a worker that was frozen may run one more command after it has lost the lock.
+	scratch, err := os.MkdirTemp(c.dir, "index-")
+	if err != nil {
+		return "", err
+	}
+	defer os.RemoveAll(scratch)
+	g := c.git().with("GIT_INDEX_FILE=" + filepath.Join(scratch, "index"))
 	if err := g.run(ctx, "read-tree", cmp.Or(base, "--empty")); err != nil {
 		return "", err
 	}

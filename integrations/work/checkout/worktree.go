@@ -17,7 +17,7 @@ type Worktree struct {
 
 func (w *Worktree) fill(ctx context.Context, from *clone, p *push) error {
 	var id string
-	err := from.use(ctx, p.objectFormat(), func() (err error) {
+	err := from.use(ctx, p.objectFormat(), func(ctx context.Context) (err error) {
 		isTag := from.isTag(ctx, p.ref)
 		if err := from.refresh(ctx, p, isTag); err != nil {
 			return err
