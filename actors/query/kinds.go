@@ -15,9 +15,11 @@ import (
 // statePassed is the state of such a packet once its content is deleted.
 const statePassed = "passed"
 
+// deploy/ci/call.sh looks for the words "does not take this packet".
 var errNotTaken = &refuse.Refusal{
 	Code: refuse.CodeNotFound, Field: "group",
-	Message: "the group's filter does not take this packet, so the group has no result for it: compare the group's repos and kinds with the packet's, which a lookup or tail shows. If they match, the group has started after the packet",
+	Message: "the group's start or filter does not take this packet, so the group has no result for it. If the group has started after the packet, send the packet with a new id. " +
+		"Otherwise compare the group's repos and kinds with the packet's, which a lookup or tail shows",
 }
 
 // resolveKinds removes the groups that do not take a packet's kind. The others have settled the packet

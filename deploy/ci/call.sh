@@ -251,7 +251,7 @@ look_up() { # ID: sets state, answer and status
 	*'"state":"done"'*) state=passed ;;
 	*'"state":"dead"'*'"reason":"rejected"'*) state=rejected ;;
 	*'"state":"pending"'*) state=pending ;;
-	*'"state":"'* | *'NOT_FOUND: sequence:'*) state=no-verdict ;;
+	*'"state":"'* | *'NOT_FOUND: sequence:'* | *'does not take this packet'*) state=no-verdict ;;
 	*'NOT_FOUND: packet_id:'*) state=new ;;
 	*) state=error ;;
 	esac

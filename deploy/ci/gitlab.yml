@@ -264,7 +264,7 @@ variables:
       	*'"state":"done"'*) state=passed ;;
       	*'"state":"dead"'*'"reason":"rejected"'*) state=rejected ;;
       	*'"state":"pending"'*) state=pending ;;
-      	*'"state":"'* | *'NOT_FOUND: sequence:'*) state=no-verdict ;;
+      	*'"state":"'* | *'NOT_FOUND: sequence:'* | *'does not take this packet'*) state=no-verdict ;;
       	*'NOT_FOUND: packet_id:'*) state=new ;;
       	*) state=error ;;
       	esac

@@ -98,6 +98,25 @@ func TestGroupsShareAPacketButNotItsVerdict(t *testing.T) {
 	r.start(t, r.nextPush(map[string]string{"group": "future"})).ends(5, "failed", "no worker of the group has had this packet")
 }
 
+func TestLaterGroupWithKindsGetsANewPacket(t *testing.T) {
+	t.Parallel()
+	r := runner{github, newRelay(t), newForge(t)}
+	r.relay.newWorker("review")
+	j := r.nextPush(map[string]string{"kind": "check"})
+	r.start(t, j).ends(0, "passed")
+
+	r.relay.run("group create late --kinds check --start latest")
+	r.relay.newWorker("late").does("exit 65")
+	j.inputs["group"] = "late"
+	r.start(t, j).ends(1, "rejected")
+
+	for group, filter := range map[string]string{"pushes": "--kinds push", "web": "--repos acme/web"} {
+		r.relay.run("group create " + group + " " + filter)
+		j.inputs["group"] = group
+		r.start(t, j).ends(2, "error", "nothing was published")
+	}
+}
+
 func TestNewerPushSupersedesAndCancelLeavesThePacket(t *testing.T) {
 	t.Parallel()
 	r := runner{github, newRelay(t), newForge(t)}

@@ -184,6 +184,21 @@ func TestGroupsAreNamedAndNeverCreated(t *testing.T) {
 	})
 }
 
+// This happens after a move to another cluster, whose group starts after the mirror's copies.
+func TestDuplicateFromBeforeTheGroupNeedsANewID(t *testing.T) {
+	withRelay(t, func(t *testing.T, r *relay) {
+		a, task := r.agent(), args{"repo": "acme/api", "content": "work", "kind": "task"}
+		r.createGroup("mirror", &waystationv1.GroupSettings{Kinds: []string{"none"}})
+		testkit.Must(r.DeleteGroup(t.Context(), &waystationv1.DeleteGroupRequest{Name: "agents"}))
+		a.call("send", task)
+		r.createGroup("later", &waystationv1.GroupSettings{Kinds: []string{"task"}, Start: new("latest")})
+		a.call("send", task).advises(t, "send it with a new id")
+		a.refused("wait", args{"repo": "acme/api", "sequence": 1, "group": "later"}, "started after", "with a new id")
+		task["id"] = "again"
+		a.call("send", task).want(t, "groups", "[later]")
+	})
+}
+
 func TestListsArePaged(t *testing.T) {
 	withRelay(t, func(t *testing.T, r *relay) {
 		a := r.agent()

@@ -50,6 +50,9 @@ func (t *tools) send(ctx context.Context, in sendInput) (*sendOutput, error) {
 		return nil, invalid("id", "was used for other content, so nothing was sent. Give a new id, or none")
 	case r.GetWithdrawn() != "", r.GetDeadGroup() != "":
 		out.Next = "Nothing new was queued: this work was sent before, and was withdrawn or is a dead letter. To have it done, send it with a new id."
+	case found != nil && len(out.Groups) == 0 && out.Duplicate:
+		out.Next = "Nothing new was queued: this work was sent before, and no group has it. Call look to see the groups and their filters. " +
+			"If one of them matches, it has started after this work: send it with a new id."
 	case found != nil && len(out.Groups) == 0:
 		out.Next = "The work is stored, but no group takes it, so nobody will get it. Call look to see the groups and their filters. " +
 			"A group that is created later can still get it: " + t.askForGroup(ctx) + "."
