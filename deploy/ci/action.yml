@@ -15,7 +15,7 @@ inputs:
   base:
     description: A branch or a full commit id. The diff starts where the job's commit has left it. The default depends on the event.
   kind:
-    description: The packet's kind. The default is push.
+    description: The packet's kind. The default is push, so choose another one if Git's hooks send to the same repository.
   meta:
     description: More metadata, with one KEY=VALUE on each line.
   max-bytes:

@@ -28,6 +28,6 @@ got=$(timeout 60 waystation work --group trees --max 3 -- printenv WAYSTATION_ME
 [ "$got" = "$(git rev-parse HEAD HEAD~ HEAD)" ] || fail "the forced pushes arrived as: $got"
 
 # A packet that cannot be applied stops the diffs that build on it.
-for diff in first second; do echo "$diff" | waystation send --repo acme/server > /dev/null; done
+for diff in first second; do echo "$diff" | waystation send --repo acme/server --kind push > /dev/null; done
 timeout 60 waystation work --group trees --max 1 -- sh -c 'exit 65' 2> /dev/null
 waystation repo acme/server --output json | grep -qi blocked || fail "a dead letter does not block the group trees"
