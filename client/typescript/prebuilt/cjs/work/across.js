@@ -3,6 +3,7 @@ Object.defineProperty(exports, "__esModule", { value: true });
 exports.Batcher = void 0;
 const call_js_1 = require("./call.js");
 const outcomes_js_1 = require("./outcomes.js");
+const MAX_SINGLED_OUT = 1 << 16;
 /**
  * Combines concurrent calls for single packets into one call of the user's batch handler. The worker sees only ordinary
  * calls for single packets, so its code for order, leases, time limits and stopping needs no special case for batches.
@@ -12,15 +13,19 @@ class Batcher {
     size;
     waitMs;
     concurrency;
+    onWarning;
     waiting = [];
+    /** The keys of the packets whose batch has hung. Each now runs alone, because halving would cost a whole time limit for each step. */
+    singledOut = new Set();
     running = 0;
     timer;
     stopped;
-    constructor(handler, size, waitMs, concurrency) {
+    constructor(handler, size, waitMs, concurrency, onWarning) {
         this.handler = handler;
         this.size = size;
         this.waitMs = waitMs;
         this.concurrency = concurrency;
+        this.onWarning = onWarning;
     }
     /** The worker's handler for single packets. It adds the packet to the next batch, and resolves with that packet's result. */
     join = async (call) => {
@@ -49,7 +54,7 @@ class Batcher {
             clearTimeout(this.timer);
             this.timer = undefined;
             due = false;
-            void this.run(this.waiting.splice(0, this.size));
+            void this.run(this.waiting.splice(0, this.nextSize()));
         }
         const [first] = this.waiting;
         if (first === undefined || this.timer !== undefined || this.running >= this.concurrency)
@@ -59,18 +64,35 @@ class Batcher {
             this.advance(this.waiting.length > 0);
         }, Math.max(first.arrivedAt + this.waitMs - performance.now(), 0));
     }
+    nextSize() {
+        if (this.singledOut.size === 0)
+            return this.size;
+        const at = this.waiting.slice(0, this.size).findIndex(({ packet }) => this.singledOut.has(packet.key));
+        return at < 0 ? this.size : Math.max(at, 1);
+    }
     async run(members) {
         this.running++;
         const now = performance.now();
         await new Promise((resolve) => {
-            for (const { call } of members) {
+            for (const { call, packet } of members) {
                 call.limitFrom = now;
-                call.onAbandon = resolve;
+                call.sharesLimit = members.length > 1;
+                call.onAbandon = () => {
+                    if (call.sharesLimit && call.reason instanceof outcomes_js_1.TimeLimitExceeded)
+                        this.singleOut(packet, call.reason);
+                    resolve();
+                };
             }
             void this.call(members).then(resolve);
         });
         this.running--;
         this.advance(false);
+    }
+    singleOut(packet, reason) {
+        if (this.singledOut.size >= MAX_SINGLED_OUT)
+            this.singledOut.clear();
+        this.singledOut.add(packet.key);
+        this.onWarning(`packet ${packet.key} runs again alone`, reason);
     }
     call(members) {
         return (0, call_js_1.afterRenewals)(() => members.some(({ call }) => call.awaitsRenewal), () => this.callNow(members));

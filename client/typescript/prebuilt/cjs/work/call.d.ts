@@ -14,6 +14,8 @@ export declare class Call {
     ended: boolean;
     /** Whether the handler has taken the packet's signal. */
     watched: boolean;
+    /** Whether packets of other repositories share the time limit, so that reaching it does not show a fault of this packet. */
+    sharesLimit: boolean;
     /** Is called if the worker stops waiting for the handler. */
     onAbandon: (() => void) | undefined;
     /** Created on first use, because creating an AbortController is slower than all other work for a packet. */

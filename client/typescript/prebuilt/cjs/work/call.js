@@ -23,6 +23,8 @@ class Call {
     ended = false;
     /** Whether the handler has taken the packet's signal. */
     watched = false;
+    /** Whether packets of other repositories share the time limit, so that reaching it does not show a fault of this packet. */
+    sharesLimit = false;
     /** Is called if the worker stops waiting for the handler. */
     onAbandon;
     /** Created on first use, because creating an AbortController is slower than all other work for a packet. */

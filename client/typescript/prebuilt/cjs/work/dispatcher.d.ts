@@ -26,6 +26,8 @@ export declare class Dispatcher {
     running: number;
     /** If true, no further handler calls start. */
     draining: boolean;
+    /** Whether a signal has stopped the worker. The same signal may have killed the handlers' subprocesses. */
+    signalled: boolean;
     /** Whether the node accepts returned leases. */
     canReturn: boolean;
     unconfirmedReturns: number;
@@ -57,7 +59,7 @@ export declare class Dispatcher {
     /** Decides a call's outcome. `value` is the error if the call has failed. */
     private end;
     private finish;
-    /** Reports whether a call failed because the worker is stopping or has lost the lease. The attempt then does not count. */
+    /** Reports whether a call failed through no known fault of its packet, as when the worker stops. The attempt then does not count. */
     private isInterrupted;
     private onHold;
     /** Abandons the calls that have reached the time limit. */

@@ -25,6 +25,8 @@ class Dispatcher {
     running = 0;
     /** If true, no further handler calls start. */
     draining = false;
+    /** Whether a signal has stopped the worker. The same signal may have killed the handlers' subprocesses. */
+    signalled = false;
     /** Whether the node accepts returned leases. */
     canReturn = false;
     unconfirmedReturns = 0;
@@ -232,14 +234,16 @@ class Dispatcher {
         this.host.wake();
         this.pump(now);
     }
-    /** Reports whether a call failed because the worker is stopping or has lost the lease. The attempt then does not count. */
+    /** Reports whether a call failed through no known fault of its packet, as when the worker stops. The attempt then does not count. */
     isInterrupted(call, error) {
         if (call.reason instanceof outcomes_js_1.LeaseLost)
             return true;
         if (call.reason !== undefined)
-            return !(call.reason instanceof outcomes_js_1.TimeLimitExceeded);
+            return call.sharesLimit || !(call.reason instanceof outcomes_js_1.TimeLimitExceeded);
         if (!this.draining)
             return false;
+        if (this.signalled && !(0, outcomes_js_1.isRetry)(error) && !(0, outcomes_js_1.isDead)(error))
+            return true;
         // Also check the signal that was passed to `work`. Handlers often use it, and it aborts earlier than `packet.signal`.
         const { signal } = this.config;
         return (signal?.aborted === true && error === signal.reason) || error?.name === "AbortError";

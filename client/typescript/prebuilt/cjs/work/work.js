@@ -38,7 +38,7 @@ class Workers {
         (0, check_js_1.checkNumber)("waitMs", waitMs, 0, 86_400_000);
         const batches = (0, check_js_1.checkInteger)("concurrency", options.concurrency ?? 1, 1);
         const config = (0, options_js_1.configure)(group, { ...options, concurrency: batches * size }, false, this.connection.platform.processName?.());
-        const batcher = new across_js_1.Batcher(this.wrapped(handler, config), size, waitMs, batches);
+        const batcher = new across_js_1.Batcher(this.wrapped(handler, config), size, waitMs, batches, config.onWarning);
         await this.run(config, batcher.join, handler, batches, () => batcher.stop());
     }
     /** Drains all workers, and resolves when they have ended. Running handlers are aborted, and their packets released. */
@@ -64,7 +64,7 @@ class Workers {
             worker.draining.addEventListener("abort", onDrain);
         const resources = handler[packet_js_1.OPEN]?.(calls);
         const unlisten = (0, timing_js_1.onAbort)([config.signal], () => worker.drain());
-        const unsubscribe = config.handleSignals === false ? undefined : (0, signals_js_1.onStopSignal)(() => worker.drain(), () => worker.drain(0), this.flush);
+        const unsubscribe = config.handleSignals === false ? undefined : (0, signals_js_1.onStopSignal)(() => worker.onSignal(), () => worker.drain(0), this.flush);
         try {
             const ended = warmUp(worker.draining, resources?.ready, config.warmUp).then(() => worker.run());
             this.running.set(worker, ended);

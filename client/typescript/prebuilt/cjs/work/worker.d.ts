@@ -41,6 +41,8 @@ export declare class Worker implements DispatcherHost {
     run(): Promise<void>;
     /** Stops starting handlers, and lets the running handlers continue for up to `timeoutMs`. */
     drain(timeoutMs?: number): void;
+    /** Drains the worker because the process has received a stop signal. */
+    onSignal(): void;
     private serveStreams;
     /** Serves one stream. It returns if the worker has closed the stream, and throws if the stream broke. */
     private serve;

@@ -22,6 +22,8 @@ export class Dispatcher {
     running = 0;
     /** If true, no further handler calls start. */
     draining = false;
+    /** Whether a signal has stopped the worker. The same signal may have killed the handlers' subprocesses. */
+    signalled = false;
     /** Whether the node accepts returned leases. */
     canReturn = false;
     unconfirmedReturns = 0;
@@ -229,14 +231,16 @@ export class Dispatcher {
         this.host.wake();
         this.pump(now);
     }
-    /** Reports whether a call failed because the worker is stopping or has lost the lease. The attempt then does not count. */
+    /** Reports whether a call failed through no known fault of its packet, as when the worker stops. The attempt then does not count. */
     isInterrupted(call, error) {
         if (call.reason instanceof LeaseLost)
             return true;
         if (call.reason !== undefined)
-            return !(call.reason instanceof TimeLimitExceeded);
+            return call.sharesLimit || !(call.reason instanceof TimeLimitExceeded);
         if (!this.draining)
             return false;
+        if (this.signalled && !isRetry(error) && !isDead(error))
+            return true;
         // Also check the signal that was passed to `work`. Handlers often use it, and it aborts earlier than `packet.signal`.
         const { signal } = this.config;
         return (signal?.aborted === true && error === signal.reason) || error?.name === "AbortError";

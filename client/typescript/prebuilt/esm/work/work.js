@@ -35,7 +35,7 @@ export class Workers {
         checkNumber("waitMs", waitMs, 0, 86_400_000);
         const batches = checkInteger("concurrency", options.concurrency ?? 1, 1);
         const config = configure(group, { ...options, concurrency: batches * size }, false, this.connection.platform.processName?.());
-        const batcher = new Batcher(this.wrapped(handler, config), size, waitMs, batches);
+        const batcher = new Batcher(this.wrapped(handler, config), size, waitMs, batches, config.onWarning);
         await this.run(config, batcher.join, handler, batches, () => batcher.stop());
     }
     /** Drains all workers, and resolves when they have ended. Running handlers are aborted, and their packets released. */
@@ -61,7 +61,7 @@ export class Workers {
             worker.draining.addEventListener("abort", onDrain);
         const resources = handler[OPEN]?.(calls);
         const unlisten = onAbort([config.signal], () => worker.drain());
-        const unsubscribe = config.handleSignals === false ? undefined : onStopSignal(() => worker.drain(), () => worker.drain(0), this.flush);
+        const unsubscribe = config.handleSignals === false ? undefined : onStopSignal(() => worker.onSignal(), () => worker.drain(0), this.flush);
         try {
             const ended = warmUp(worker.draining, resources?.ready, config.warmUp).then(() => worker.run());
             this.running.set(worker, ended);

@@ -98,6 +98,11 @@ export class Worker {
         this.drainStart.abort();
         this.wake();
     }
+    /** Drains the worker because the process has received a stop signal. */
+    onSignal() {
+        this.dispatcher.signalled = true;
+        this.drain();
+    }
     async serveStreams() {
         const { connection } = this.context;
         let lastError;
