@@ -246,3 +246,35 @@ func sendPoison(e *script) {
 		left = slices.DeleteFunc(left, func(repo string) bool { _, ok := ran.Load(repo); return ok })
 	}
 }
+
+// sendCostly sends costly packets for one tenant, or one group of a shared budget, while the cheap packets of others use half of each period's
+// budget. Each costly packet must be delivered within a few periods.
+func sendCostly(e *script) {
+	const period = 4 * time.Second
+	budget, others, began := fmt.Sprint("1000/", period), pick(e.w.rng, 1, 11, 60), time.Now()
+	groups := pick(e.w.rng, []string{"g"}, []string{"g", "h"})
+	if len(groups) == 1 {
+		e.post("/v1/groups", map[string]any{"name": "g", "fair_by": "owner", "budget": budget})
+	} else {
+		e.post("/v1/limits", map[string]any{"name": sharedLimit, "budget": budget})
+		e.post("/v1/groups", map[string]any{"name": "g", "repos": []string{"costly/*"}, "limit": sharedLimit})
+		e.post("/v1/groups", map[string]any{"name": "h", "repos": []string{"!costly/*"}, "limit": sharedLimit})
+	}
+	var sent time.Time // zero while no costly packet waits
+	for step, delivered := 0, 0; delivered < 3 && !e.ended; step++ {
+		if sent.IsZero() && step%10 == 0 {
+			e.sendTo("costly/r", "normal", 950)
+			sent = time.Now()
+		}
+		e.sendTo(fmt.Sprint("t", step%others, "/r"), "normal", 50)
+		for _, g := range groups {
+			for _, d := range e.pullFrom(g, 10, period/10) {
+				if e.settleAs(g, &d, jsonSettlement{Outcome: "done"}); d.RepoID == "costly/r" {
+					sent, delivered = time.Time{}, delivered+1
+				}
+			}
+		}
+		sleep(time.Until(began.Add(time.Duration(step) * period / 10)))
+		e.requireIfCalm(began, sent.IsZero() || time.Since(sent) < 5*period, "costly packet %d starves beside %d tenants in %v", delivered+1, others, groups)
+	}
+}

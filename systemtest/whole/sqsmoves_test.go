@@ -99,12 +99,40 @@ func moveMessages(e *script) {
 	}
 }
 
+// redriveWithPoison redrives a dead-letter queue to which some messages return at once. Each of the others must reach a receiver.
+func redriveWithPoison(e *script) {
+	source, dead := e.createQueueWithDeadLetters(chance(e.w.rng, 2))
+	waiting := map[string]bool{}
+	for i := range 14 {
+		body, group := fmt.Sprint(i), "good"
+		if waiting[body] = true; i < 2 {
+			delete(waiting, body)
+			group = body
+		}
+		source.callUntilDone("SendMessage", map[string]any{"MessageBody": body, "MessageGroupId": group})
+	}
+	for range 14 {
+		source.take(10, 0)
+	}
+	dead.callUntilDone("StartMessageMoveTask", map[string]any{"SourceArn": dead.arn(), "MaxNumberOfMessagesPerSecond": 1})
+	for end := time.Now().Add(time.Minute); len(waiting) > 0 && time.Now().Before(end); {
+		for _, m := range source.take(10, 1) {
+			if waiting[m.Body] {
+				source.callUntilDone("DeleteMessageBatch", map[string]any{"Entries": []sqsEntry{{ID: "0", ReceiptHandle: m.ReceiptHandle}}})
+				delete(waiting, m.Body)
+			}
+		}
+	}
+	e.require(len(waiting) == 0, "the redrive of %s has left %v", dead.queue.name, waiting)
+}
+
 // reuseIDs sends a few deduplication ids again and again, among purges, deletions and redrives. It also uses the ids that
 // receives show. An id must last for five minutes after its message was stored, and no longer.
 func reuseIDs(e *script) {
 	const window, margin = 5 * time.Minute, 5 * time.Second
 	rng := e.w.rng
 	source, dead := e.createQueueWithDeadLetters(true)
+	e.post("/v1/groups", map[string]any{"name": e.group}) // a native group, which gets the queue's messages too
 	ids, stored := []string{"a", "b", "c"}, map[string]bool{}
 	lasts, ends := map[string]time.Time{}, map[string]time.Time{} // an id is certainly known until lasts, and forgotten after ends
 	purged := map[string]time.Time{}                              // when the id would have ended without the purge
@@ -121,7 +149,12 @@ func reuseIDs(e *script) {
 		}
 	}
 	for end := time.Now().Add(window + 2*time.Minute); time.Now().Before(end) && !e.ended; sleep(time.Duration(rng.IntN(20)) * time.Second) {
-		switch rng.IntN(8) {
+		switch rng.IntN(9) {
+		case 8:
+			e.note("purge another group")
+			var got struct{ Mark string }
+			e.do("POST", "/v1/groups/"+e.group+"/purge", nil, &got)
+			e.post("/v1/groups/"+e.group+"/purge", map[string]any{"mark": got.Mark})
 		case 0:
 			e.note("purge")
 			source.callUntilDone("PurgeQueue", map[string]any{})
