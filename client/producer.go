@@ -33,7 +33,11 @@ type epochWaiter struct {
 
 // openProducer gets the next epoch of the client's producer name from the cluster.
 func (c *Client) openProducer(ctx context.Context) error {
-	resp, err := unary(ctx, c, waystationv1.WaystationClient.OpenProducer, &waystationv1.OpenProducerRequest{Producer: c.producer})
+	request := &waystationv1.OpenProducerRequest{Producer: c.producer}
+	resp, err := unary(ctx, c, waystationv1.WaystationClient.OpenProducer, request)
+	if resp.GetLastEpoch() == 1 { // an older process may have this epoch from an earlier cluster or namespace
+		resp, err = unary(ctx, c, waystationv1.WaystationClient.OpenProducer, request)
+	}
 	if err == nil {
 		c.epochs.newest.Store(resp.GetEpoch())
 		c.epochs.last.Store(resp.GetLastEpoch())

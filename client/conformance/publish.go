@@ -21,7 +21,9 @@ func (c *cluster) openProducer(name string) *pb.OpenProducerResponse {
 	c.events.add("producer %s epoch=%d", name, c.epoch)
 	response := &pb.OpenProducerResponse{Producer: name, Epoch: c.epoch}
 	if c.reserves {
-		c.epoch += 2
+		if c.epoch > 1 {
+			c.epoch += 2
+		}
 		response.LastEpoch = c.epoch
 	}
 	return response

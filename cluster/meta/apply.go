@@ -98,12 +98,17 @@ func (c *Init) apply(v *View, at ApplyContext) ApplyEffects {
 	return ch.finish(Result{})
 }
 
-// ReservedEpochs is the number of epochs that one OpenProducer assigns, from FeatureProgress. A process restarts its
-// numbering within them, because opening the name again would fence a newer process. The number is small enough that the
+// LastReserved returns the last of the epochs that an OpenProducer has assigned, from FeatureProgress. A process restarts its
+// numbering within them, because opening the name again would fence a newer process. They are so few that the
 // epochs of a name stay behind clockEpoch, unless the name is opened 100 times in each second.
-const ReservedEpochs = 10_000
+func LastReserved(epoch uint64) uint64 {
+	if epoch == 1 {
+		return 1
+	}
+	return epoch + 9_999
+}
 
-// clockEpoch is where the epochs of a name start: the time in microseconds. A process can outlive the record of its name,
+// clockEpoch is where the epochs of a name continue after the first: the time in microseconds. A process can outlive the record of its name,
 // if its namespace is created again or its cluster is restored or replaced. If the next process got the same epoch, its
 // packets would count as duplicates. The upper limit keeps epochs exact in JavaScript, even if the clock is wrong.
 func clockEpoch(timeMs int64) uint64 { return uint64(min(max(timeMs, 0), 1<<52/1000)) * 1000 }
@@ -120,14 +125,18 @@ func (c *OpenProducer) apply(v *View, at ApplyContext) ApplyEffects {
 	if err := v.checkNamespace(c.Name); err != nil {
 		return refused(v, err)
 	}
-	reserved := uint64(1)
-	if v.Cluster.FeatureLevel >= FeatureProgress {
-		reserved = ReservedEpochs
-		if !known {
-			last = max(last, clockEpoch(at.TimeMs))
-		}
+	epoch, highest := last+1, last+1
+	switch {
+	case v.Cluster.FeatureLevel < FeatureProgress:
+	case last == 0: // programs rely on a first epoch of 1, so only the next call gets to the clock
+		highest = max(highest, clockEpoch(at.TimeMs))
+	case !known:
+		epoch = max(last, clockEpoch(at.TimeMs)) + 1
+		fallthrough
+	default:
+		highest = LastReserved(epoch)
 	}
-	out := ApplyEffects{View: v, Records: []Record{producerRecord(c.Name, last+reserved)}, Result: Result{Epoch: last + 1}}
+	out := ApplyEffects{View: v, Records: []Record{producerRecord(c.Name, highest)}, Result: Result{Epoch: epoch}}
 	if known {
 		return out
 	}

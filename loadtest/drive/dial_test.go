@@ -36,6 +36,8 @@ func TestDialWaitsForAStartingTarget(t *testing.T) {
 	go func() { _ = server.Serve(l) }()
 	defer server.Stop()
 	r := &testRun{cfg: Config{Targets: l.Addr().String()}, o: &options.Options{Connections: 1, Window: 1}, names: newRunNames(nil)}
+	r.raw = testkit.Must(dialRaw(r.cfg.Targets, &r.credentials))
+	defer r.raw.close()
 	c, err := r.dialSender(t.Context())
 	testkit.NoError(t, err)
 	_ = c.Close()

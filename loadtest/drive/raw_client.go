@@ -145,3 +145,19 @@ func (s *rawStream) close() {
 	for range s.results { //nolint:revive // until it is closed
 	}
 }
+
+// predictEpoch returns the epoch that the next client of a producer name will get. The clients do not reveal their epochs.
+func (d *rawClient) predictEpoch(ctx context.Context, producer string) (uint64, error) {
+	api, at := d.api()
+	try, cancel := context.WithTimeout(ctx, connectTimeout/2)
+	defer cancel()
+	opened, err := api.OpenProducer(try, &waystationv1.OpenProducerRequest{Producer: producer})
+	if err != nil {
+		d.failOver(at)
+		return 0, err
+	}
+	if opened.GetLastEpoch() == 1 { // the next epoch depends on the clock
+		return d.predictEpoch(ctx, producer)
+	}
+	return max(opened.GetEpoch(), opened.GetLastEpoch()) + 1, nil
+}

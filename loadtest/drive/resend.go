@@ -52,7 +52,7 @@ func (r *testRun) resend(ctx context.Context) {
 		r.resends.resendByID(ctx, r.sender)
 		return
 	}
-	(&positionResender{resendQueue: r.resends, raw: r.raw, producer: r.names.producer()}).run(ctx)
+	(&positionResender{resendQueue: r.resends, raw: r.raw, producer: r.names.producer(), epoch: r.epoch}).run(ctx)
 }
 
 // resendByID resends through the client. The client keeps a repository's packets in order, so a
@@ -77,11 +77,10 @@ type positionResender struct {
 	*resendQueue
 	raw      *rawClient
 	producer string
+	epoch    uint64
 }
 
 const (
-	// firstEpoch is the epoch of a new producer name.
-	firstEpoch         = 1
 	resendFramePackets = 64
 	maxResendTries     = 400
 	resendRetryDelay   = 50 * time.Millisecond
@@ -170,7 +169,7 @@ func (b *positionResender) encode(frame []*sendSlot) []*waystationv1.CodePacket 
 		packets[i] = &waystationv1.CodePacket{
 			RepoId: s.packet.RepoID, Content: s.packet.Content, Metadata: s.packet.Metadata,
 			Position: &waystationv1.Position{
-				Producer: b.producer, Epoch: firstEpoch, Sequence: uint64(s.index) + 1,
+				Producer: b.producer, Epoch: b.epoch, Sequence: uint64(s.index) + 1,
 			},
 		}
 	}

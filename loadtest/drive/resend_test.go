@@ -127,7 +127,7 @@ func TestResendByPosition(t *testing.T) {
 			s.packet.RepoID = "a"
 			s.refs.Store(1)
 			api := &fakeAPI{open: func(context.Context) (*fakeStream, error) { return &fakeStream{judge: judge}, nil }}
-			b := &positionResender{resendQueue: newResendQueue(1), raw: &rawClient{apis: []waystationv1.WaystationClient{api}}, producer: "p"}
+			b := &positionResender{resendQueue: newResendQueue(1), raw: &rawClient{apis: []waystationv1.WaystationClient{api}}, producer: "p", epoch: 1}
 			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 			go b.run(ctx)
 			b.enqueue(s)

@@ -8,6 +8,7 @@ package drive
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"math/rand/v2"
@@ -84,6 +85,7 @@ type testRun struct {
 	sender        loadSender
 	driverWorkers []*driver.Worker
 	httpTargets   []string
+	epoch         uint64 // the sender's first epoch
 
 	publishClient, workClient *client.Client
 	idleClient                *client.Client // for the workers of --idle-groups
@@ -246,8 +248,12 @@ func (r *testRun) dialSender(ctx context.Context) (*client.Client, error) {
 	}
 	var refused error
 	for {
+		var unopened error
+		r.epoch, unopened = r.raw.predictEpoch(ctx, r.names.producer())
 		c, err := r.credentials.Dial(ctx, r.cfg.Targets, opts...)
 		switch {
+		case err == nil && unopened != nil: // the target has only just started
+			err = errors.Join(unopened, c.Close())
 		case err != nil && ctx.Err() != nil && refused != nil:
 			return nil, fmt.Errorf("%w: %w", context.Cause(ctx), refused)
 		case ctx.Err() != nil, client.ErrorCode(err) != client.CodeUnavailable, speaksHTTP(err):

@@ -5270,6 +5270,7 @@ type OpenProducerResponse struct {
 	Epoch    uint64                 `protobuf:"varint,2,opt,name=epoch,proto3" json:"epoch,omitempty"`
 	// LastEpoch is the highest epoch that is reserved for the caller, or 0 before feature level 18. To restart its numbering,
 	// the caller uses these epochs. Another call would take the name back from a newer process.
+	// If it is 1, the name is new to the cluster. Call again for an epoch that no process can have kept from an earlier cluster or namespace.
 	LastEpoch     uint64 `protobuf:"varint,3,opt,name=last_epoch,json=lastEpoch,proto3" json:"last_epoch,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -42,7 +42,7 @@ func (a *Admin) OpenProducer(ctx context.Context, q *waystationv1.OpenProducerRe
 	fence := &peerv1.SpreadRequest{What: &peerv1.SpreadRequest_Fence{Fence: &peerv1.Fence{Producer: []byte(producer), Epoch: epoch}}}
 	out := &waystationv1.OpenProducerResponse{Producer: q.GetProducer(), Epoch: epoch}
 	if reserves {
-		out.LastEpoch = epoch + meta.ReservedEpochs - 1
+		out.LastEpoch = meta.LastReserved(epoch)
 	}
 	return out, a.broadcaster.broadcast(ctx, fence)
 }

@@ -54,8 +54,8 @@ func TestGroupsProducersAndWorkersBelongToANamespace(t *testing.T) {
 		all := []context.Context{f.ctx, f.addNamespace("a"), f.addNamespace("b")}
 		for i, ctx := range all {
 			testkit.NoError(t, testkit.ErrorOf(f.rpc.CreateGroup(ctx, &waystationv1.CreateGroupRequest{Name: "review", Settings: settingsOf(t, fmt.Sprint(`"max_batch":`, i+1))})))
-			testkit.NoError(t, testkit.ErrorOf(f.rpc.OpenProducer(ctx, &waystationv1.OpenProducerRequest{Producer: "p"})))
-			testkit.Equal(t, "producers", int(f.meta.View().Cluster.Producers), i+1)
+			opened, err := f.rpc.OpenProducer(ctx, &waystationv1.OpenProducerRequest{Producer: "p"})
+			testkit.Equal(t, "epoch", []any{opened.GetEpoch(), err}, []any{uint64(1), nil})
 			f.connectWorker(namespace.ID(i).Qualify("review"), fmt.Sprint("w", i), &delivery.WorkerDescription{})
 		}
 		for i, ctx := range all {

@@ -24,7 +24,11 @@ func TestProducerOutlivesTheRecordOfItsName(t *testing.T) {
 		testkit.Equal(t, "create", n.http(http.MethodPost, "/v1/namespaces", `{"name":"u"}`, nil), http.StatusOK)
 	}
 	open := func() *waystationv1.OpenProducerResponse {
-		return testkit.Must(n.rpc.OpenProducer(ctx, &waystationv1.OpenProducerRequest{Producer: "p"}))
+		request := &waystationv1.OpenProducerRequest{Producer: "p"}
+		if first := testkit.Must(n.rpc.OpenProducer(ctx, request)); first.GetLastEpoch() != 1 {
+			return first
+		}
+		return testkit.Must(n.rpc.OpenProducer(ctx, request))
 	}
 	across := func(what string, lose func()) {
 		old := open().GetEpoch()

@@ -121,6 +121,8 @@ func TestRestart(t *testing.T) {
 	held := n.take("ci", 1, `,"worker":"me"`)
 	id, cluster := n.NodeID, clusterID(n)
 	first := testkit.Must(n.rpc.OpenProducer(t.Context(), &waystationv1.OpenProducerRequest{Producer: "tool"}))
+	testkit.Equal(t, "the first epoch", first.GetEpoch(), 1)
+	first = testkit.Must(n.rpc.OpenProducer(t.Context(), &waystationv1.OpenProducerRequest{Producer: "tool"}))
 	n.stop()
 
 	n = start(t, dir, func(c *config.Config) { c.Seed.MaxAttempts, c.Partitions, c.ClusterName = 9, 8, "other" })

@@ -261,6 +261,8 @@ class Publisher:
             try:
                 body = {"producer": self._producer}
                 answer = await self._transport.call_once("POST", "/v1/producers", body, _REQUEST_TIMEOUT)
+                if answer.get("last_epoch") == "1":
+                    continue  # an older process may have this epoch from an earlier cluster or namespace
                 self._epoch, self._last_epoch = int(answer["epoch"]), int(answer.get("last_epoch", 0))
                 break
             except WaystationError as error:

@@ -27,9 +27,11 @@ export class Producer {
   /** Asks the cluster for the next epoch of the user's producer name, without retries. Concurrent calls share one request. */
   open(signal: AbortSignal): Promise<void> {
     const request = { method: "POST", path: "/v1/producers", body: { producer: this.stableName } } as const;
+    const ask = () => this.connection.json<{ epoch?: string; last_epoch?: string }>(request, { signal, repeatable: true, tries: 1 });
     this.awaitsEpoch = true;
-    return (this.opening ??= this.connection
-      .json<{ epoch?: string; last_epoch?: string }>(request, { signal, repeatable: true, tries: 1 })
+    return (this.opening ??= ask()
+      // An older process may have the first epoch from an earlier cluster or namespace.
+      .then((answer) => (answer.last_epoch === "1" ? ask() : answer))
       .then((answer) => {
         if (!(Number(answer.epoch) > 0)) throw malformed("it has no epoch");
         this.epoch = Number(answer.epoch);

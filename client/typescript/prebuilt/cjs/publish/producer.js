@@ -30,9 +30,11 @@ class Producer {
     /** Asks the cluster for the next epoch of the user's producer name, without retries. Concurrent calls share one request. */
     open(signal) {
         const request = { method: "POST", path: "/v1/producers", body: { producer: this.stableName } };
+        const ask = () => this.connection.json(request, { signal, repeatable: true, tries: 1 });
         this.awaitsEpoch = true;
-        return (this.opening ??= this.connection
-            .json(request, { signal, repeatable: true, tries: 1 })
+        return (this.opening ??= ask()
+            // An older process may have the first epoch from an earlier cluster or namespace.
+            .then((answer) => (answer.last_epoch === "1" ? ask() : answer))
             .then((answer) => {
             if (!(Number(answer.epoch) > 0))
                 throw (0, reader_js_1.malformed)("it has no epoch");
