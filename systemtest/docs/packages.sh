@@ -21,7 +21,8 @@ install_into() { # FOLDER PYTHON_REQUIREMENT NPM_PACKAGE
 		python3 -m venv .venv
 		.venv/bin/pip install --quiet --disable-pip-version-check --no-compile "$2"
 		echo '{"private": true}' > package.json
-		npm install --ignore-scripts --no-audit --no-fund --prefer-offline --loglevel=error "$3"
+		# npm's timeout of five minutes also ends git, which can need longer at a low priority.
+		npm install --ignore-scripts --no-audit --no-fund --prefer-offline --loglevel=error --fetch-timeout=1800000 "$3"
 		.venv/bin/python -c 'import importlib.resources as r; assert r.files("waystation").joinpath("py.typed").is_file()'
 		node --input-type=commonjs -e 'require("waystation").Client.name; require("waystation/testing")'
 		node --input-type=module -e 'import { Client } from "waystation"; import { temporaryNode } from "waystation/testing"'

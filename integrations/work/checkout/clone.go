@@ -171,7 +171,7 @@ func (c *clone) applyDiff(ctx context.Context, p *push, base string) (string, er
 	if err != nil {
 		return "", err
 	}
-	defer os.RemoveAll(scratch)
+	defer func() { _ = os.RemoveAll(scratch) }()
 	g := c.git().with("GIT_INDEX_FILE=" + filepath.Join(scratch, "index"))
 	if err := g.run(ctx, "read-tree", cmp.Or(base, "--empty")); err != nil {
 		return "", err

@@ -28,7 +28,7 @@ func waitForClone(t *testing.T, hold func(c *clone)) time.Duration {
 }
 
 func TestFrozenWorkerLosesItsClone(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
 		testkit.Equal(t, "wait", waitForClone(t, func(c *clone) {
 			l := testkit.Must(lock(t.Context(), c.dir)) // a frozen worker keeps its lock, and does nothing else
 			t.Cleanup(l.release)
@@ -37,7 +37,7 @@ func TestFrozenWorkerLosesItsClone(t *testing.T) {
 }
 
 func TestSlowWorkerKeepsItsClone(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
 		testkit.Equal(t, "wait", waitForClone(t, func(c *clone) {
 			go func() {
 				testkit.NoError(t, c.use(t.Context(), "sha1", func(context.Context) error { <-time.After(time.Minute); return nil }))
@@ -47,7 +47,7 @@ func TestSlowWorkerKeepsItsClone(t *testing.T) {
 }
 
 func TestWorkerOfAnOlderReleaseKeepsItsClone(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
 		testkit.Equal(t, "wait", waitForClone(t, func(c *clone) {
 			l := testkit.Must(lock(t.Context(), c.dir))
 			testkit.NoError(t, l.file.Truncate(0)) // it writes no heartbeats
@@ -57,7 +57,7 @@ func TestWorkerOfAnOlderReleaseKeepsItsClone(t *testing.T) {
 }
 
 func TestResumedWorkerLeavesTheClone(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
 		c := &clone{dir: filepath.Join(t.TempDir(), "clone")}
 		testkit.IsError(t, "use", c.use(t.Context(), "sha1", func(ctx context.Context) error {
 			testkit.NoError(t, os.Remove(c.dir+lockSuffix))
