@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	"github.com/waystation/waystation/storage"
@@ -113,6 +114,10 @@ func LastReserved(epoch uint64) uint64 {
 // packets would count as duplicates. The upper limit keeps epochs exact in JavaScript, even if the clock is wrong.
 func clockEpoch(timeMs int64) uint64 { return uint64(min(max(timeMs, 0), 1<<52/1000)) * 1000 }
 
+// maxEpochLag is how far the epochs of a name may fall behind the clock. A process may have brought a later epoch from a restored
+// copy of this cluster. Within this time the epochs stay consecutive, which the load test relies on.
+const maxEpochLag = time.Minute
+
 func (c *OpenProducer) apply(v *View, at ApplyContext) ApplyEffects {
 	last, err := at.epoch(c.Name)
 	known := last > 0
@@ -130,7 +135,7 @@ func (c *OpenProducer) apply(v *View, at ApplyContext) ApplyEffects {
 	case v.Cluster.FeatureLevel < FeatureProgress:
 	case last == 0: // programs rely on a first epoch of 1, so only the next call gets to the clock
 		highest = max(highest, clockEpoch(at.TimeMs))
-	case !known:
+	case !known, last < clockEpoch(at.TimeMs-maxEpochLag.Milliseconds()):
 		epoch = max(last, clockEpoch(at.TimeMs)) + 1
 		fallthrough
 	default:

@@ -161,3 +161,16 @@ func TestWaitingWorkerIsGrantedInTheEntryThatPublishes(t *testing.T) {
 		testkit.Equal(t, "entries, deliveries", []int{int(f.engine.Status(1).Applied - before), len(s.Take(10, nil))}, []int{1, 1})
 	})
 }
+
+// A process may bring a later epoch from a restored copy, when its address returns to the original cluster.
+func TestProducerFollowsOneFromARestoredCopy(t *testing.T) {
+	withTimedFixture(t, func(t *testing.T, f *fixture) {
+		open := func() uint64 {
+			return testkit.Must(f.rpc.OpenProducer(f.ctx, &waystationv1.OpenProducerRequest{Producer: "p"})).GetEpoch()
+		}
+		open()
+		<-time.After(2 * time.Minute)
+		ofTheCopy := uint64(time.Now().UnixMicro()) - 1000
+		testkit.Equal(t, "the next epoch is higher", open() > ofTheCopy, true)
+	})
+}
