@@ -60,6 +60,8 @@ type failedPacket struct {
 	first, last time.Time
 	failures    int
 	before      outcomeCounts // at the time `first`
+	ownBefore   outcomeCounts // the same for the packet's tenant
+	previous    time.Time     // the failure before `last`
 	singledOut  int           // how often another packet succeeded between two failures of this packet
 }
 
@@ -165,7 +167,8 @@ func (j *Judge) retryFree(d *client.Delivery, f *Failure, v *verdict, err error)
 func (j *Judge) recordSuccess(d *client.Delivery, began time.Time) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	if p, ok := j.failed[packetKey(d)]; ok {
+	p, failed := j.failed[packetKey(d)]
+	if failed {
 		if j.recoveredAt[p.cause] = time.Now(); p.cause == Limited {
 			j.outcomes.afterLimit++
 		}
@@ -175,7 +178,7 @@ func (j *Judge) recordSuccess(d *client.Delivery, began time.Time) {
 		j.succeededAt = began
 	}
 	endStreaks(j.streaks, began)
-	j.recordTenantSuccess(d, began)
+	j.recordTenantSuccess(d, began, failed && p.cause == Limited)
 	j.probeFailed = false
 }
 
@@ -211,12 +214,13 @@ func (j *Judge) recordFailure(d *client.Delivery, f *Failure) (failedPacket, *st
 	}
 	key, now := packetKey(d), time.Now()
 	p, again := j.failed[key]
+	own := j.tenantOutcomes(d)
 	// The service is unsteady if another packet has failed in the same way and then succeeded. The successes of other
 	// packets are then only weak evidence that this packet is bad. Such successes count at most once. They do not count
 	// at all if the failure was a rate limit or an overload. But a few limited packets are normal, and excuse no other.
-	unsteady := j.recoveredAt[f.Cause].After(p.first) && (f.Cause != Limited || j.outcomes.limitsMany(p.before))
+	unsteady := j.recoveredAt[f.Cause].After(p.first) && (f.Cause != Limited || j.outcomes.limitsMany(p.before) || own.limitsMany(p.ownBefore))
 	if !again || p.cause != f.Cause && (p.cause == Limited || f.Cause == Limited) || unsteady && f.Cause == Limited {
-		p = failedPacket{first: now, last: now, before: j.outcomes}
+		p = failedPacket{first: now, last: now, before: j.outcomes, ownBefore: own}
 	}
 	justSingledOut := j.succeededAt.After(p.last)
 	if justSingledOut {
@@ -224,7 +228,7 @@ func (j *Judge) recordFailure(d *client.Delivery, f *Failure) (failedPacket, *st
 	} else if unsteady {
 		p.singledOut, p.first = 0, now
 	}
-	p.cause, p.last, p.failures = f.Cause, now, p.failures+1
+	p.cause, p.previous, p.last, p.failures = f.Cause, p.last, now, p.failures+1
 	j.failed[key] = p
 	s := streakOf(j.streaks, f)
 	if p.singledOut == 0 || f.Cause == Limited && !justSingledOut { // leave known bad packets out of the streak, so that they do not look like an outage

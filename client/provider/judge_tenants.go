@@ -14,6 +14,14 @@ import (
 type tenantFailures struct {
 	streaks     map[string]*streak // as in Judge.streaks
 	succeededAt time.Time
+	outcomes    outcomeCounts // since its first failure; a limit on the tenant's own key would not show among all tenants' successes
+}
+
+func (j *Judge) tenantOutcomes(d *client.Delivery) outcomeCounts {
+	if t := j.tenants[d.Tenant]; t != nil {
+		return t.outcomes
+	}
+	return outcomeCounts{}
 }
 
 // recordTenantFailure reports whether the failure concerns the packet's whole tenant. s is the failure's streak among all tenants.
@@ -33,7 +41,11 @@ func (j *Judge) recordTenantFailure(d *client.Delivery, f *Failure, p failedPack
 	if !j.succeededAt.After(own.since) { // otherwise the service has worked for others meanwhile
 		s.tenants = addToStreak(s.tenants, d.Tenant)
 	}
-	if t.succeededAt.After(p.first) { // the tenant's other packets work
+	since := p.first
+	if f.Cause == Limited || f.Cause == Unavailable { // the tenant's key may have stopped working after an earlier success
+		since = p.previous
+	}
+	if t.succeededAt.After(since) { // the tenant's other packets work
 		return false
 	}
 	if own.repos = addToStreak(own.repos, d.RepoID); f.Cause == Rejected {
@@ -47,8 +59,15 @@ func (j *Judge) recordTenantFailure(d *client.Delivery, f *Failure, p failedPack
 // maxTenantStreaks limits the different rejections that are remembered for one tenant.
 const maxTenantStreaks = 16
 
-func (j *Judge) recordTenantSuccess(d *client.Delivery, began time.Time) {
-	if t := j.tenants[d.Tenant]; t != nil && began.After(t.succeededAt) {
+func (j *Judge) recordTenantSuccess(d *client.Delivery, began time.Time, afterLimit bool) {
+	t := j.tenants[d.Tenant]
+	if t == nil {
+		return
+	}
+	if t.outcomes.succeeded++; afterLimit {
+		t.outcomes.afterLimit++
+	}
+	if began.After(t.succeededAt) {
 		t.succeededAt = began
 		endStreaks(t.streaks, began)
 	}

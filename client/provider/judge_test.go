@@ -55,6 +55,8 @@ func TestBlame(t *testing.T) {
 		"one packet is always limited":     "a1 429 free, b1 429 free, b1 200 done, x1 200 done, x2 200 done, x3 200 done, a1 429 free, wait, x4 200 done, a1 429 charged",
 		"tenants: one key is limited":      "a1 429 free, a2 429 tenant, x1 200 done, wait, a1 429 tenant, a3 429 tenant, a2 200 done, a4 429 free",
 		"tenants: one packet is limited":   "a1 429 free, x1 200 done, a1 429 free, wait, x1 200 done, a1 429 charged",
+		"tenants: a key is always busy":    "a1 429 free, a2 429 tenant, x1 200 done, x2 200 done, x3 200 done, x4 200 done, wait, a2 200 done, a1 429 free",
+		"tenants: a quota ends":            "a1 429 free, a2 429 tenant, a3 200 done, a1 429 free, a2 429 free, wait, x1 200 done, a4 429 free, x1 200 done, a1 429 tenant, a2 429 tenant",
 		"tenants: one key is revoked":      "a1 401 free, x1 200 done, a1 401 free, x2 200 done, a1 401 free, wait, x3 200 done, a1 401 charged",
 		"hold, tenants: a refused key":     "a1 402 free, x1 200 done, a1 402 free, x2 200 done, a1 403 free, x3 200 done, a1 404 charged",
 		"tenants: two packets are limited": "a1 429 free, a2 429 tenant, a3 200 done, wait, a1 429 charged, a2 429 charged",
