@@ -56,7 +56,7 @@ func printToken(ctx context.Context, cmd *command.Invocation, l *login.Login) er
 	if l == nil {
 		return errors.New("login: you are not signed in for these addresses: run `waystation login`")
 	}
-	token, err := l.Token(ctx, cmd.OfProcess)
+	token, err := l.Token(ctx, "", cmd.OfProcess)
 	if err != nil {
 		return err
 	}

@@ -50,7 +50,9 @@ func (c *Credentials) loadTokens(s Streams, addr string) {
 	} else if store, addrs, err := Logins(s, addr); err == nil { // FindNodes reports a wrong address
 		if l := store.Find(addrs); l != nil {
 			c.LoginNamespace = l.Namespace
-			c.UseTokens(func(ctx context.Context) (string, error) { return l.Token(ctx, s.OfProcess) }, warn)
+			c.UseTokens(func(ctx context.Context) (string, error) {
+				return l.Token(ctx, credential.WithdrawnToken(ctx), s.OfProcess)
+			}, warn)
 		}
 	}
 }
@@ -100,7 +102,13 @@ func (c *Credentials) checkToken(ctx context.Context, token string, nodes []stri
 	}
 	n := NewConn(func(context.Context) ([]string, error) { return nodes, nil })
 	defer n.Close()
-	code, err := n.InvokeWithCode(ctx, waystationv1.Waystation_ListNamespaces_FullMethodName, &waystationv1.ListNamespacesRequest{Limit: 1}, &waystationv1.ListNamespacesResponse{}, nil)
+	try := func() (codes.Code, error) {
+		return n.InvokeWithCode(ctx, waystationv1.Waystation_ListNamespaces_FullMethodName, &waystationv1.ListNamespacesRequest{Limit: 1}, &waystationv1.ListNamespacesResponse{}, nil)
+	}
+	code, err := try()
+	if code == codes.Unauthenticated && c.AwaitReplacement(ctx) {
+		code, err = try()
+	}
 	if code == codes.Unauthenticated {
 		return err
 	}

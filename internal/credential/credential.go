@@ -90,7 +90,11 @@ func (c *Config) KeyOptions() []grpc.DialOption {
 	if c.Key == nil {
 		return nil
 	}
-	return []grpc.DialOption{grpc.WithPerRPCCredentials(bearer{*c})}
+	opts := []grpc.DialOption{grpc.WithPerRPCCredentials(bearer{*c})}
+	if c.tokens != nil {
+		opts = append(opts, grpc.WithStatsHandler(refusalWatcher{c.tokens}))
+	}
+	return opts
 }
 
 // Authorization returns the value of the header of that name, or "" without a key.

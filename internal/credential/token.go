@@ -25,12 +25,13 @@ type tokenSource struct {
 	fetch TokenFunc
 	warn  func(error)
 
-	mu       sync.Mutex
-	token    string
-	err      error         // of the last fetch
-	running  chan struct{} // nil, or closed when the fetch has ended
-	began    time.Time     // of the last fetch
-	nextFrom time.Time
+	mu        sync.Mutex
+	token     string
+	withdrawn string        // see WithdrawnToken
+	err       error         // of the last fetch
+	running   chan struct{} // nil, or closed when the fetch has ended
+	began     time.Time     // of the last fetch
+	nextFrom  time.Time
 }
 
 // UseTokens makes the client send the tokens of a function. warn is called when the function begins to fail after it has returned a token.
@@ -77,7 +78,7 @@ func (s *tokenSource) get(ctx context.Context) (string, error) {
 	s.mu.Lock()
 	if s.running == nil && !time.Now().Before(s.nextFrom) {
 		s.running, s.began = make(chan struct{}), time.Now()
-		go s.run() // it ends within tokenTimeout, and outlives the call because other calls share it
+		go s.run(s.withdrawn) // it ends within tokenTimeout, and outlives the call because other calls share it
 	}
 	running, impatient := s.running, (<-chan time.Time)(nil)
 	if running != nil && s.token != "" {
@@ -100,8 +101,8 @@ func (s *tokenSource) get(ctx context.Context) (string, error) {
 	return "", s.err
 }
 
-func (s *tokenSource) run() {
-	ctx, cancel := context.WithTimeout(context.Background(), tokenTimeout)
+func (s *tokenSource) run(withdrawn string) {
+	ctx, cancel := context.WithTimeout(context.WithValue(context.Background(), withdrawnKey{}, withdrawn), tokenTimeout)
 	defer cancel()
 	token, err := s.fetch(ctx)
 	if token = strings.TrimSpace(token); err == nil {

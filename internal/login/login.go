@@ -30,6 +30,8 @@ type Login struct {
 	Tokens openid.Tokens              `json:"tokens"`
 	// Namespace is set if the person had only this one at the sign-in.
 	Namespace string `json:"namespace,omitempty"`
+	// Withdrawn is a token that must be renewed although it has not expired.
+	Withdrawn string `json:"withdrawn,omitempty"`
 
 	path string
 }

@@ -28,14 +28,19 @@ const (
 	answerTimeout = 25 * time.Second
 	// patience is how long a command waits for a renewal while its token is still valid.
 	patience = 10 * time.Second
+	// minWithdrawnAge limits the renewals if the nodes refuse new tokens too.
+	minWithdrawnAge = 30 * time.Second
 )
 
-// Token returns the login's token, which it first renews if that expires soon. It reads the file each time, so a running
+// Token returns the login's token, which it first renews if that expires soon or is the withdrawn one. It reads the file each time, so a running
 // command follows a new login. It is safe for concurrent use. Set ofProcess if this program understands RenewCommand.
-func (l *Login) Token(ctx context.Context, ofProcess bool) (string, error) {
+func (l *Login) Token(ctx context.Context, withdrawn string, ofProcess bool) (string, error) {
 	now := &Login{path: l.path}
 	err := now.read()
-	if err == nil && now.Tokens.ExpiresSoon() {
+	if err == nil && withdrawn == now.Tokens.ID && !now.needsRenewal() {
+		err = now.locked(ctx, func() error { return now.markWithdrawn(withdrawn) })
+	}
+	if err == nil && now.needsRenewal() {
 		err = errors.Join(now.awaitRenewal(ctx, ofProcess), now.read())
 	}
 	switch refusal, refused := errors.AsType[*openid.RefusedError](err); {
@@ -48,7 +53,18 @@ func (l *Login) Token(ctx context.Context, ofProcess bool) (string, error) {
 	case refused:
 		return "", fmt.Errorf("your sign-in has ended (%w): run `waystation login`", err)
 	}
-	return "", fmt.Errorf("your token has expired, and its renewal at the issuer %s has failed (%w): try again later, or use a key", l.Option.GetIssuer(), err)
+	return "", fmt.Errorf("your token has expired, and its renewal at the issuer %s has failed (%w): try again later, or use a key. If the issuer's CA or address has changed, run `waystation login`", l.Option.GetIssuer(), err)
+}
+
+func (l *Login) needsRenewal() bool { return l.Tokens.ExpiresSoon() || l.Withdrawn == l.Tokens.ID }
+
+func (l *Login) markWithdrawn(token string) error {
+	u, err := openid.Peek(token)
+	if err := errors.Join(err, l.read()); err != nil || time.Since(u.IssuedAt.Time()) < minWithdrawnAge {
+		return err
+	}
+	l.Withdrawn = token
+	return l.write()
 }
 
 // awaitRenewal starts a renewal, which continues even if ctx ends.
@@ -117,7 +133,7 @@ func renew(ctx context.Context, path string) (o outcome) {
 }
 
 func (l *Login) refresh(ctx context.Context) error {
-	if err := l.read(); err != nil || !l.Tokens.ExpiresSoon() { // another command may have renewed it meanwhile
+	if err := l.read(); err != nil || !l.needsRenewal() { // another command may have renewed it meanwhile
 		return err
 	}
 	client, err := openid.NewClient(l.Option, "")

@@ -227,6 +227,38 @@ func TestOutboxKeepsItsNamespaceWhenThePersonMoves(t *testing.T) {
 	has(t, x.root("repos --namespace %s", x.name), "boxed")
 }
 
+func TestLoginIsRenewedIfItsSigningKeyIsWithdrawn(t *testing.T) {
+	t.Parallel()
+	x := newCompany(t, time.Hour)
+	x.issuer.SetPerson(claims{"iat": time.Now().Add(-time.Minute).Unix(), "groups": "viewers"}, time.Hour)
+	has(t, x.login(""), "exit 0")
+	saved := func() string { return strings.Fields(x.run("login --print"))[0] }
+	withdraw := func() string {
+		token := saved()
+		x.issuer.Rotate(0)
+		for node := range x.admin.HTTP {
+			testkit.Until(t, 2*time.Minute, time.Second, "the refusal of the old token", func() bool {
+				x.call(node, "GET", "/v1/groups", "", "Authorization", "Bearer "+x.token(nil)) // an unknown key makes the node fetch the keys
+				answer, _ := x.call(node, "GET", "/v1/groups", "", "Authorization", "Bearer "+token)
+				return strings.Contains(answer, "does not publish")
+			})
+		}
+		return token
+	}
+	withdraw()
+	has(t, x.run("send --repo r"), "exit 0")
+
+	x.rule("readers", "--claim groups=viewers --allow read")
+	caller := x.command(nil, "call --repo r --group g --wait 5m")
+	testkit.NoError(t, caller.Start())
+	defer func() { _ = caller.Process.Kill(); _ = caller.Wait() }()
+	testkit.Until(t, time.Minute, time.Second, "the call's packet", func() bool {
+		return strings.Contains(x.run("result --sequence --group g --output json r 2"), `"state":"pending"`)
+	})
+	withdrawn := withdraw()
+	testkit.Until(t, 2*time.Minute, time.Second, "a renewal by the running command", func() bool { return saved() != withdrawn })
+}
+
 func TestWorkerSaysThatItsSignInHasEnded(t *testing.T) {
 	t.Parallel()
 	x := newCompany(t, 40*time.Second)

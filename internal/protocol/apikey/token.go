@@ -15,6 +15,8 @@ const (
 	RenewsHeader = "Waystation-Token-Renews"
 	// RenewsMetadataKey is RenewsHeader for gRPC.
 	RenewsMetadataKey = "waystation-token-renews"
+	// WithdrawnKey is the part of a refusal by which clients recognise that a token must be renewed before it expires.
+	WithdrawnKey = "by a key (kid) that its issuer does not publish"
 )
 
 // IsToken reports whether text begins like a JSON Web Token: with an object in base64, with or without a space after its brace.

@@ -12,6 +12,7 @@ import (
 
 	"github.com/coreos/go-oidc/v3/oidc"
 
+	"github.com/waystation/waystation/internal/protocol/apikey"
 	"github.com/waystation/waystation/internal/protocol/openid"
 )
 
@@ -19,7 +20,7 @@ import (
 const clockSkew = time.Minute
 
 // ErrUnknownKey means that a token may be signed with a key that is newer than the key set.
-var ErrUnknownKey = errors.New("the token's signature is by a key (kid) that its issuer does not publish: get a new token")
+var ErrUnknownKey = errors.New("the token's signature is " + apikey.WithdrawnKey + ": get a new token")
 
 // Token has the claims of a token whose signature is right. It may have expired.
 type Token struct {
