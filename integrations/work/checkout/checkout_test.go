@@ -83,6 +83,7 @@ func TestDiffsMakeStandIns(t *testing.T) {
 	c := f.open(f.origins())
 	for _, change := range []string{
 		`printf '\0\1\377' >binary; printf 'a \r\nb' >'größe "1"'; ln -s a link; chmod +x a`, "true", "rm a; mkdir a; echo 2 >a/-b",
+		`mkdir 'part 1 '; cd 'part 1 '; printf '\0\1' >image; touch empty; echo 'a /b' >text`,
 	} {
 		id := f.commit(change)
 		diff, tree := f.sh("git diff --binary HEAD^ HEAD"), f.id("HEAD^{tree}")

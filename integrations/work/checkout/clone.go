@@ -177,7 +177,7 @@ func (c *clone) applyDiff(ctx context.Context, p *push, base string) (string, er
 		return "", err
 	}
 	if len(p.diff) > 0 {
-		if err := g.reading(p.diff).run(ctx, "apply", "--cached", "--whitespace=nowarn"); err != nil {
+		if err := g.reading(quoteAmbiguousNames(p.diff)).run(ctx, "apply", "--cached", "--whitespace=nowarn"); err != nil {
 			return "", fmt.Errorf("%w; the content must be the output of `git diff --binary BASE NEW`, with the metadata base=BASE", err)
 		}
 	}
