@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/waystation/waystation/internal/testkit"
+	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
 // agentProject creates a working copy that has one commit, runs a script in it, and returns its path.
@@ -139,4 +140,16 @@ func TestAgentDiffAppliesToEmptyFilesAndMixedLineEnds(t *testing.T) {
 			t.Errorf("%q to %q: %q: %s", c.before, c.after, diff, out)
 		}
 	}
+}
+
+func TestAgentEventIsStoredOnceAlthoughItsIDIsForgotten(t *testing.T) {
+	node := connectTo(t, startNode(t).Addresses.GRPC)
+	dir := agentProject(t, "true")
+	agent := installAgent(t, "--repo=r", "-C", dir)
+	agent.hook(t, dir, agentWrites(dir+"/f", "x"))
+	mustRun(t, "", "outbox", "flush", agent.Outbox)
+	stored := testkit.Must(node.LookupPacket(t.Context(), &waystationv1.LookupPacketRequest{RepoId: "r", Sequence: 1}))
+	// Without the id, only the position makes another outbox's copy a duplicate.
+	late := &waystationv1.CodePacket{RepoId: "r", Position: &waystationv1.Position{Producer: stored.GetPacketId(), Epoch: 1, Sequence: 1}}
+	testkit.Equal(t, "duplicate", testkit.Must(node.Publish(t.Context(), &waystationv1.PublishRequest{Packet: late})).GetReceipt().GetDuplicate(), true)
 }

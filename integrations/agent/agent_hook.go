@@ -130,7 +130,8 @@ func storeHookEvent(ctx context.Context, cmd *command.Invocation, o *hookOptions
 	if packet, err = event.Packet(o.packetOptions(cmd)); err != nil {
 		return packet, err
 	}
-	return packet, outboxcmd.StoreInOutbox(cmd, o.outbox, outbox.Packet{Packet: packet, IfTooLarge: agenthook.TooLarge()})
+	// Another installation's outbox may send this event days later. Nodes have then forgotten its id, but still know its producer name.
+	return packet, outboxcmd.StoreInOutbox(cmd, o.outbox, outbox.Packet{Packet: packet, IfTooLarge: agenthook.TooLarge(), Producer: packet.PacketID})
 }
 
 // packetOptions returns the options for building the packet. The hook may be installed several times (for the user and for projects), and
