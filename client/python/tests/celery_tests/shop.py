@@ -66,6 +66,17 @@ def make_app(url, **settings):
             raise MemoryError
         time.sleep(3600)
 
+    @app.task(name="hang_and_fail", bind=True, acks_late=True, shared=False)
+    def hang_and_fail(self, label):
+        if not self.request.delivery_info["redelivered"]:
+            _write(f"start {label}")
+            time.sleep(3600)
+        raise KeyError("no such order")
+
+    @app.task(name="pad", shared=False)
+    def pad(size):
+        return "x" * size
+
     def tidy(gate):
         try:
             note("tidy", gate)

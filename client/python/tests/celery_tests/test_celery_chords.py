@@ -116,3 +116,24 @@ def test_a_chord_fails_if_a_chord_in_its_header_has_lost_its_state(team, tmp_pat
         for result in results:
             eventually(result.ready)
             assert "--disk-bytes" in str(result.result)
+
+
+def test_a_chord_fails_if_the_results_of_a_chord_in_its_header_are_too_large_together(team, tmp_path):
+    with Site(team.url, tmp_path) as site:
+        inner = chord([site.task("pad", 3 << 20) for _ in range(3)], site.task("total"))
+        result = chord([site.task("add", 1, 1), inner], site.task("note")).delay()
+        site.worker("w", "-P", "solo")
+        eventually(result.ready)
+        assert result.failed()
+
+
+def test_a_chord_ends_although_its_second_sender_has_died(team, tmp_path, monkeypatch):
+    with Site(team.url, tmp_path) as site:
+        workflow = chord([site.task("add", 1, 1), site.task("add", 2, 2)], site.task("total"))
+        workflow.freeze()
+        result = workflow.delay()
+        with monkeypatch.context() as patch, pytest.raises(ZeroDivisionError):
+            patch.setattr("waystation.celery._chord.Chord.finish", lambda *_: 1 / 0)
+            workflow.delay()
+        site.worker("w", "-P", "solo")
+        assert result.get(60) == 6

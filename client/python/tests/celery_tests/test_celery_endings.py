@@ -69,6 +69,33 @@ def test_a_cold_shutdown_returns_an_unfinished_ordered_task_uncharged(team, tmp_
         assert site.journal() == ["start 0", "start 0", "end 0", "start 1", "end 1"]
 
 
+def test_a_cold_shutdown_does_not_fail_the_task_of_a_solo_worker(team, tmp_path):
+    with Site(team.url, tmp_path, lease=3600) as site:
+        worker = site.worker("first", "-P", "solo")
+        result = site.task("note_late", "only", str(tmp_path / "gate")).apply_async(**ORDERED)
+        eventually(site.journal)
+        worker.send_signal(signal.SIGQUIT)
+        eventually(lambda: "Cold shutdown" in site.log())
+        (tmp_path / "gate").touch()
+        worker.wait(WAIT)
+        site.worker("second", "-P", "solo")
+        result.get(WAIT)
+        assert site.journal("end") == ["end only"]
+
+
+def test_a_task_that_fails_in_its_second_run_after_an_outage_has_its_failure_stored(team, nodes, tmp_path):
+    with Site(team.url, tmp_path, lease=3600) as site:
+        site.worker("w", "-c", "2", "-Q", "celery")
+        results = [site.task("hang_and_fail", n).apply_async(time_limit=6) for n in range(2)]
+        eventually(lambda: len(site.journal("start")) == 2)
+        nodes.kill()
+        end = time.monotonic() + 8
+        eventually(lambda: time.monotonic() > end)
+        nodes.start()
+        for result in results:
+            assert isinstance(result.get(WAIT, propagate=False), KeyError)
+
+
 def test_an_ordered_task_that_ends_during_a_soft_shutdown_is_acknowledged(team, tmp_path):
     """Celery cancels such a task before it reads the task's outcome."""
     with Site(team.url, tmp_path, lease=3600, worker_soft_shutdown_timeout=10) as site:

@@ -10,6 +10,9 @@ from celery.exceptions import ChordError, TaskRevokedError, TimeoutError
 from celery_site import Site, eventually
 from production import Team
 
+from waystation import OutcomeUnknownError
+from waystation.celery._link import Link
+
 WAIT = 60
 
 
@@ -208,3 +211,20 @@ def test_threads_can_send_and_wait(site):
     for thread in threads:
         thread.join()
     assert sums == {n: 2 * n for n in range(8)}
+
+
+def test_a_broadcast_task_runs_once_although_its_first_receipt_was_lost(site, monkeypatch):
+    label, publish, lost = uuid.uuid4().hex, Link.publish, []
+
+    def lose_first_receipt(link, repo, content, *args, **options):
+        sequence = publish(link, repo, content, *args, **options)
+        if not lost and b"everyone" in content and b'"task"' in content:
+            lost.append(sequence)
+            raise OutcomeUnknownError("the receipt was lost")
+        return sequence
+
+    monkeypatch.setattr(Link, "publish", lose_first_receipt)
+    site.task("note", label).apply_async(queue="everyone").get(WAIT)
+    site.task("note", "later", seconds=1).apply_async(queue="everyone").get(WAIT)
+    assert lost
+    assert site.journal(f"start {label}") == [f"start {label}"]

@@ -294,7 +294,7 @@ class Backend(BaseBackend):  # type: ignore[misc]
             logger.exception("Chord %r raised: %r", request.group, error)
             cause = error if isinstance(error, ChordError) else ChordError(f"Join error: {error!r}")
             self.chord_error_from_stack(callback, cause)
-            if LOST in str(cause) or NO_ROOM in str(cause):
+            if LOST in str(cause) or NO_ROOM in str(cause) or isinstance(error, InvalidArgumentError):
                 self._fail_enclosing_chord(callback, cause)
         with _logged_if_full(f"the end of the chord {request.group}"):
             chord.finish()

@@ -231,7 +231,8 @@ class Channel(base.StdChannel):  # type: ignore[misc]
             elif transient and binding.type == "topic":  # send events in the background, to not block the worker
                 _listener.log_of(self._link, binding).append_nowait(_message.encode(envelope), _listener.LIFETIME)
             else:
-                _listener.log_of(self._link, binding).append(_message.encode(envelope), _listener.LIFETIME)
+                log = _listener.log_of(self._link, binding)
+                log.append(_message.encode(envelope), _listener.LIFETIME, id=message_id)
 
     def basic_qos(self, prefetch_size: int = 0, prefetch_count: int = 0, apply_global: bool = False) -> None:
         if prefetch_size:

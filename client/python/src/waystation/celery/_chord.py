@@ -12,6 +12,7 @@ from ._room import NoRoomError, if_room
 
 LOST = "the node has deleted the chord's state before its end: raise the namespace's --retention or --disk-bytes"
 NO_ROOM = "the chord's state cannot be stored"
+_START = b"start"
 
 
 class Chord:
@@ -31,7 +32,7 @@ class Chord:
         A new log starts above the sequences of all logs that the node has forgotten. Only an entry shows where. If the
         record of that sequence or the first outcome is missing later, the node has deleted some of the chord's state.
         """
-        self._parts.position = self._parts.append(b"start", None, id=id)
+        self._parts.position = self._parts.append(_START, None, id=id)
         self.finish(id)
 
     def set_size(self, size: int, id: str) -> None:
@@ -62,6 +63,8 @@ class Chord:
         if not entries or entries[0].sequence > first:
             raise ChordError(LOST)
         for entry in entries:
+            if entry.content == _START:  # the chord is being sent again
+                continue
             head, _, outcome = entry.content.partition(b"\n")
             part, index = json.loads(head)
             parts.setdefault(part, (float("inf") if index is None else index, outcome))

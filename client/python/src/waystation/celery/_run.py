@@ -6,6 +6,7 @@ Celery sends the same rejection for a task that asks to be requeued and for a ta
 
 from __future__ import annotations
 
+import contextlib
 import functools
 import weakref
 from collections.abc import Callable
@@ -67,7 +68,9 @@ class Run:
         def cancel(*args: Any, **kwargs: Any) -> None:
             self.cancelled = True
             if original := method():
-                original(*args, **kwargs)
+                # The solo pool cannot kill a task. Its error would be raised inside the task, and count as its outcome.
+                with contextlib.suppress(NotImplementedError):
+                    original(*args, **kwargs)
 
         request.cancel = cancel
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import sys
 from collections import deque
 from collections.abc import Container, Mapping
@@ -12,6 +13,8 @@ from kombu.utils.encoding import safe_repr
 
 overruns: set[str] = set()
 """The ids of the unsettled tasks that have `Run.overran`. The backend stores no failure for them."""
+if hasattr(os, "register_at_fork"):
+    os.register_at_fork(after_in_child=overruns.clear)  # the process that replaces the killed one may run the same task
 
 _is_worker = False
 _registered: Container[str] | None = None
