@@ -161,3 +161,15 @@ def test_a_panic_of_a_library_counts_as_an_attempt(queue):
     asyncio.run(main())
     assert attempts == [("bad", 1), ("bad", 2), ("good", 1)]
     assert "Panic" in queue.dead()[0]["last_error"]
+
+
+def test_a_cancelled_future_of_one_packet_charges_no_other_of_its_batch(queue):
+    queue.set(max_attempts=1)
+    queue.send_all((f"r{i}", "") for i in range(4))
+    queue.program("""
+        async def handler(packets):
+            if "r2" in [packet.repo for packet in packets]:
+                raise asyncio.CancelledError
+        asyncio.run(AsyncClient(**SETTINGS).work_across("g", handler, size=4, wait=0.5))
+    """)
+    assert [queue.outcome(f"r{i}")["state"] for i in range(4)] == ["done", "done", "dead", "done"]

@@ -82,6 +82,18 @@ def test_marked_packets_do_not_run_again_after_their_process_has_ended(queue, en
     assert [program.line(), program.line()] == ["1", "3"]
 
 
+def test_the_warm_up_after_a_crash_does_not_count_for_the_time_limit(queue):
+    queue.set(max_attempts=1)
+    queue.send("a", "1", "2", "bad")
+    queue.program("""
+        def handler(packets):
+            if packets[-1].text == "bad":
+                os._exit(1)
+        relay.work_batch("g", handler, processes="fork", time_limit=1, warm_up=lambda: time.sleep(4))
+    """)
+    assert [queue.outcome("a", n)["state"] for n in (1, 2, 3)] == ["done", "done", "dead"]
+
+
 def test_a_rejected_batch_is_split_until_the_packet_is_found(queue):
     queue.send("a", *"1234x678")
     committed = []

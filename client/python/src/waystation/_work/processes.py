@@ -10,6 +10,7 @@ A thread of the parent passes each call through a pipe, and waits for the verdic
 from __future__ import annotations
 
 import contextlib
+import math
 import multiprocessing
 import os
 import queue
@@ -141,8 +142,10 @@ class ProcessSlot(ThreadSlot):
             elif kind == "unread":  # the child died before it read the call
                 return self._retire(None)
             elif kind == "ended" and len(packets) > 1:  # split the batch to find the packet that caused the crash
+                self.started = math.inf  # the next child's warm_up does not count for the time limit
                 self._end_process()
                 self._start_process()
+                self.started = monotonic()
                 return [] if isinstance(form, Across) else form.marked(packets)
             elif kind == "ended":
                 return self._retire(ChildProcessError(f"the handler's process died: {detail}"))

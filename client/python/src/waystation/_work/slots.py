@@ -167,7 +167,7 @@ class TaskSlot(Runner):
         except asyncio.CancelledError as error:
             if self.task.cancelling() > self._interrupted:
                 raise
-            return form.fail(packets, error)
+            return form.fail(packets, error) if self._interrupted else form.raised(packets, error)
         except _SHUTDOWN:
             raise
         except BaseException as error:  # includes SystemExit, and the panics of libraries that are written in Rust
