@@ -14,6 +14,7 @@ func TestHoldOfTheUnnamedTenantCanBeEnded(t *testing.T) {
 	mustRun(t, "x", "send", "--repo", "first")
 	pull := &waystationv1.PullRequest{Group: "g", Max: 1, WaitMs: 30_000}
 	d := testkit.Must(node.Pull(t.Context(), pull)).GetDeliveries()[0]
+	testkit.Equal(t, "tenant", d.GetTenant(), "(none)") // a worker that sees no tenant holds the whole group
 	testkit.Must(node.Settle(t.Context(), &waystationv1.SettleRequest{Group: "g", Settlements: []*waystationv1.Settlement{{
 		RepoId: "first", Sequence: 1, LeaseToken: d.GetLeaseToken(), Outcome: waystationv1.Outcome_RETRY, HoldTenant: true, Uncharged: true, RetryAfterMs: 3_600_000,
 	}}}))

@@ -43,7 +43,7 @@ type Delivery struct {
 	// RedriveOf is the sequence of the dead letter that this packet was redriven from; 0 if it was
 	// not redriven.
 	RedriveOf uint64
-	// Tenant is empty unless the group has [GroupSettings.FairBy], and the repository names a tenant. See [HoldTenant].
+	// Tenant is empty unless the group has [GroupSettings.FairBy]. It is "(none)" if the repository names no tenant. See [HoldTenant].
 	Tenant string
 	// Suspect reports that every earlier attempt ended without a settlement, so the packet may have
 	// crashed its workers.

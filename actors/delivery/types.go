@@ -38,7 +38,7 @@ type Delivery struct {
 	Extra bool
 	// StartsFirst is set on the first packet of a lease that the worker should start before those that it has read ahead.
 	StartsFirst bool
-	// Tenant is empty unless the group has tenants, and the repository names one.
+	// Tenant is empty unless the group has tenants. It is "(none)" if the repository names none.
 	Tenant string
 	// Superseded is the number of packets that this packet replaces. SupersededMetadata is the metadata of the oldest
 	// replaced packet, encoded as in wire.DeliveryView.

@@ -115,10 +115,10 @@ func (g *Group) TallyName(tenant string) string { return g.Namespace.Cfg.ID.Qual
 
 // DeliveredTenant returns the tenant that a worker is told. It is empty below LevelProgress, because a worker that knows the tenant relies on holding it.
 func (st *Partition) DeliveredTenant(g *Group, r *Repo, l *Lane) string {
-	if !st.LevelProgress() {
+	if !st.LevelProgress() || g.Cfg.FairBy == "" {
 		return ""
 	}
-	return g.Cfg.ShownTenant(r.ID, l.Tenant)
+	return cmp.Or(g.Cfg.ShownTenant(r.ID, l.Tenant), "(none)") // otherwise the worker would hold the whole group for this tenant's failure
 }
 
 // FormerTallyName returns the name of the tally for the groups that have left a shared limit.

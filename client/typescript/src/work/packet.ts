@@ -29,7 +29,7 @@ export interface PacketData {
   readonly cost: number;
   /** 0 for a packet from a sender. For a packet that a handler published with `next`, its parent's depth plus 1. */
   readonly depth: number;
-  /** The packet's tenant. It is empty unless the group has `fairBy`, and the repository names a tenant. */
+  /** The packet's tenant. It is empty unless the group has `fairBy`, and "(none)" if the repository names none. */
   readonly tenant: string;
   /** How many earlier waiting packets were skipped because this one superseded them, and the metadata of the oldest. */
   readonly superseded: number;

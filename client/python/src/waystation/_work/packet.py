@@ -175,7 +175,7 @@ class Packet:
 
     @property
     def tenant(self) -> str:
-        """The packet's tenant. It is empty unless the group has `fair_by`, and the repository names a tenant."""
+        """The packet's tenant. It is empty unless the group has `fair_by`, and "(none)" if the repository names none."""
         return str(self._delivery.tenant)
 
     @property
@@ -243,7 +243,7 @@ class Packet:
         self._report_mark()
 
     def done(self, result: object = None) -> None:
-        """Mark this packet of a batch as done. It stays done even if the handler later raises an exception."""
+        """Mark this packet of a batch as done. It stays done if the handler later raises, unless it is the last one."""
         self._done = (result,)
         self._report_mark()
 
