@@ -57,6 +57,17 @@ type PacketResult struct {
 	SupersededBy uint64
 }
 
+// answer is a PacketResult, and the cluster and namespace to which its sequence belongs.
+type answer struct {
+	*PacketResult
+	numbering string // empty from an older node
+}
+
+// isAboutAnother reports whether x has come from another cluster or namespace than the first answer, as after a takeover or a restore.
+func (x answer) isAboutAnother(first answer) bool {
+	return x.numbering != first.numbering && x.numbering != "" && first.numbering != ""
+}
+
 // Err returns a [*DeadError], [*CancelledError] or [*SupersededError] if the packet is dead, cancelled or
 // superseded. It returns nil if the packet is done or pending.
 func (x *PacketResult) Err() error {
@@ -100,6 +111,8 @@ const maxWaitPerRequest = 20 * time.Second
 // node. If the packet becomes a dead letter, the error wraps a [*DeadError]. If it is cancelled or
 // superseded, the error wraps a [*CancelledError] or a [*SupersededError].
 //
+// If the cluster behind the address or the namespace is replaced meanwhile, Call sends the packet again with the same id.
+//
 // Any process may repeat a call with the same PacketID. The packet then does not run again, and
 // Call returns the stored result, which is kept for the group's ResultTTL. If p has neither
 // PacketID nor IDByContent, Call uses a random id.
@@ -109,21 +122,27 @@ const maxWaitPerRequest = 20 * time.Second
 //
 // The packet may overtake packets of the same repository that [Client.Publish] is still sending.
 func (c *Client) Call(ctx context.Context, p *Packet, group string) (*PacketResult, error) {
-	x, err := c.startCall(ctx, p, group, waitMs)
-	if err == nil && x.State == ResultPending {
-		x, err = c.awaitResult(ctx, p.RepoID, group, x)
+	for id := randomName(); ; {
+		first, err := c.startCall(ctx, p, id, group, waitMs)
+		x := first
+		if err == nil && x.State == ResultPending {
+			x, err = c.awaitResult(ctx, p.RepoID, group, first)
+		}
+		if x.isAboutAnother(first) {
+			continue
+		}
+		if err == nil {
+			err = x.Err()
+		}
+		if err != nil {
+			return nil, fmt.Errorf("call %s: %w", p.RepoID, err)
+		}
+		return x.PacketResult, nil
 	}
-	if err == nil {
-		err = x.Err()
-	}
-	if err != nil {
-		return nil, fmt.Errorf("call %s: %w", p.RepoID, err)
-	}
-	return x, nil
 }
 
-// startCall publishes p and returns its state. The wait function returns how many milliseconds the node may wait for the result.
-func (c *Client) startCall(ctx context.Context, p *Packet, group string, wait func(context.Context) uint32) (*PacketResult, error) {
+// startCall publishes p and returns its state. The id is for a packet without one. The wait function returns how many milliseconds the node may wait for the result.
+func (c *Client) startCall(ctx context.Context, p *Packet, id, group string, wait func(context.Context) uint32) (answer, error) {
 	event, p := c.newPublishEvent(ctx, p)
 	sent, err := c.prepare(p)
 	if err == nil {
@@ -131,11 +150,11 @@ func (c *Client) startCall(ctx context.Context, p *Packet, group string, wait fu
 	}
 	if err != nil {
 		c.reportPublished(event, Receipt{}, err)
-		return nil, err
+		return answer{}, err
 	}
 	req := &waystationv1.CallRequest{Packet: sent.proto(), Group: group}
 	if p.PacketID == "" && !p.IDByContent {
-		req.Packet.PacketId = randomName()
+		req.Packet.PacketId = id
 	}
 	c.startDiscovery()
 	var resp *waystationv1.CallResponse
@@ -146,26 +165,26 @@ func (c *Client) startCall(ctx context.Context, p *Packet, group string, wait fu
 	}, func() bool { return true })
 	if err != nil {
 		c.reportPublished(event, Receipt{}, markOutcomeUnknown(err))
-		return nil, err
+		return answer{}, err
 	}
 	r, x := resp.GetReceipt(), resultFrom(resp.GetResult())
 	c.reportPublished(event, Receipt{Sequence: r.GetSequence(), Duplicate: r.GetDuplicate()}, nil)
 	x.PacketID, x.ContentDiffers = r.GetPacketId(), r.GetContentDiffers()
-	return x, nil
+	return answer{x, resp.GetResult().GetNumbering()}, nil
 }
 
-// awaitResult waits until a published packet is no longer pending. x is its state just after publishing.
-func (c *Client) awaitResult(ctx context.Context, repo, group string, x *PacketResult) (*PacketResult, error) {
-	repo = x.storedRepo(repo)
+// awaitResult waits until a published packet is no longer pending, or an answer is about another packet.
+func (c *Client) awaitResult(ctx context.Context, repo, group string, first answer) (answer, error) {
+	x, repo := first, first.storedRepo(repo)
 	err := c.invokeUntil(ctx, func(ctx context.Context, s waystationv1.WaystationClient) error {
 		resp, err := s.GetResult(ctx, &waystationv1.GetResultRequest{
 			RepoId: repo, Group: group, Sequence: x.Sequence, WaitMs: waitMs(ctx), Empty: true,
 		})
 		if err == nil {
-			x = resultFrom(resp.GetResult()).withReceiptOf(x)
+			x = answer{resultFrom(resp.GetResult()).withReceiptOf(first.PacketResult), resp.GetResult().GetNumbering()}
 		}
 		return err
-	}, func() bool { return x.State != ResultPending })
+	}, func() bool { return x.State != ResultPending || x.isAboutAnother(first) })
 	return x, err
 }
 

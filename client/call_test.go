@@ -62,6 +62,29 @@ func TestRetriedCallWaitsOnlyForTheTimeThatIsLeft(t *testing.T) {
 	})
 }
 
+func TestFollowedCallIgnoresAnOutcomeFromAnotherCluster(t *testing.T) {
+	withScript(t, "a:1", func(t *testing.T, s *scriptedClient) {
+		outcomes := make(chan ResultState, 2)
+		go func() {
+			for e, err := range s.FollowCall(t.Context(), &Packet{RepoID: "r"}, "g") {
+				testkit.NoError(t, err)
+				outcomes <- e.Outcome.State
+			}
+		}()
+		exchange := func(numbering, state string) string {
+			call := s.next("a:1", 0)
+			id := call.received().(*waystationv1.CallRequest).GetPacket().GetPacketId()
+			call.send(`result {sequence: 1 state: "pending" numbering: "` + numbering + `"}`)
+			read := s.next("a:1", 0)
+			read.received()
+			read.send(`outcome {sequence: 1 state: "` + state + `" numbering: "new"}`)
+			return id
+		}
+		testkit.Equal(t, "the id of the second call", exchange("old", "done"), exchange("new", "dead"))
+		testkit.Equal(t, "outcome", <-outcomes, ResultDead)
+	})
+}
+
 func TestEachCallWithoutAnIDGetsItsOwn(t *testing.T) {
 	withScript(t, "a:1", func(t *testing.T, s *scriptedClient) {
 		p, ids := &Packet{RepoID: "r"}, map[string]bool{}

@@ -33,14 +33,14 @@ type OutputEvent struct {
 // the packet is unknown or no longer stored.
 func (c *Client) Follow(ctx context.Context, repo string, sequence uint64, group string) iter.Seq2[OutputEvent, error] {
 	return func(yield func(OutputEvent, error) bool) {
-		c.follow(ctx, &waystationv1.ReadOutputRequest{RepoId: repo, Sequence: sequence, Group: group}, yield)
+		c.follow(ctx, &waystationv1.ReadOutputRequest{RepoId: repo, Sequence: sequence, Group: group}, answer{}, yield)
 	}
 }
 
 // FollowID iterates over the live output of the packet with the given id, and ends with its outcome.
 func (c *Client) FollowID(ctx context.Context, repo, packetID, group string) iter.Seq2[OutputEvent, error] {
 	return func(yield func(OutputEvent, error) bool) {
-		c.follow(ctx, &waystationv1.ReadOutputRequest{RepoId: repo, PacketId: packetID, Group: group}, yield)
+		c.follow(ctx, &waystationv1.ReadOutputRequest{RepoId: repo, PacketId: packetID, Group: group}, answer{}, yield)
 	}
 }
 
@@ -48,7 +48,7 @@ func (c *Client) FollowID(ctx context.Context, repo, packetID, group string) ite
 // then as a sequence (see [Client.ResultOf]).
 func (c *Client) FollowOf(ctx context.Context, repo, packet, group string) iter.Seq2[OutputEvent, error] {
 	return func(yield func(OutputEvent, error) bool) {
-		c.follow(ctx, &waystationv1.ReadOutputRequest{RepoId: repo, PacketId: packet, OrSequence: true, Group: group}, yield)
+		c.follow(ctx, &waystationv1.ReadOutputRequest{RepoId: repo, PacketId: packet, OrSequence: true, Group: group}, answer{}, yield)
 	}
 }
 
@@ -56,24 +56,26 @@ func (c *Client) FollowOf(ctx context.Context, repo, packet, group string) iter.
 // with the outcome. p is published each time a loop over the returned iterator begins.
 func (c *Client) FollowCall(ctx context.Context, p *Packet, group string) iter.Seq2[OutputEvent, error] {
 	return func(yield func(OutputEvent, error) bool) {
-		first, err := c.startCall(ctx, p, group, func(context.Context) uint32 { return 1 }) // wait only 1 ms; 0 would select the default of 30 s
-		if err != nil {
-			yield(OutputEvent{}, fmt.Errorf("call %s: %w", p.RepoID, err))
-			return
-		}
-		for e, err := range c.Follow(ctx, first.storedRepo(p.RepoID), first.Sequence, group) {
-			if e.Outcome != nil {
-				e.Outcome.withReceiptOf(first)
-			}
-			if !yield(e, err) {
+		for id, replaced := randomName(), true; replaced; {
+			first, err := c.startCall(ctx, p, id, group, func(context.Context) uint32 { return 1 }) // wait only 1 ms; 0 would select the default of 30 s
+			if err != nil {
+				yield(OutputEvent{}, fmt.Errorf("call %s: %w", p.RepoID, err))
 				return
 			}
+			req := &waystationv1.ReadOutputRequest{RepoId: first.storedRepo(p.RepoID), Sequence: first.Sequence, Group: group}
+			replaced = c.follow(ctx, req, first, func(e OutputEvent, err error) bool {
+				if e.Outcome != nil {
+					e.Outcome.withReceiptOf(first.PacketResult)
+				}
+				return yield(e, err)
+			})
 		}
 	}
 }
 
 // follow repeats the request until the outcome arrives. The fields Run and Offset of req record how much output the caller has received.
-func (c *Client) follow(ctx context.Context, req *waystationv1.ReadOutputRequest, yield func(OutputEvent, error) bool) {
+// If the outcome is about another packet than a call's first answer, follow withholds it and returns true.
+func (c *Client) follow(ctx context.Context, req *waystationv1.ReadOutputRequest, first answer, yield func(OutputEvent, error) bool) (replaced bool) {
 	c.startDiscovery()
 	for truncated := false; ; {
 		var resp *waystationv1.ReadOutputResponse
@@ -84,7 +86,10 @@ func (c *Client) follow(ctx context.Context, req *waystationv1.ReadOutputRequest
 		}, func() bool { return true })
 		if err != nil {
 			yield(OutputEvent{}, fmt.Errorf("follow a packet in %s: %w", req.GetRepoId(), err))
-			return
+			return false
+		}
+		if (answer{numbering: resp.GetOutcome().GetNumbering()}).isAboutAnother(first) {
+			return true
 		}
 		if resp.GetSequence() != 0 { // use the sequence from now on, because the cluster may forget the id of a settled packet
 			req.RepoId, req.Sequence, req.PacketId, req.OrSequence = resp.GetRepoId(), resp.GetSequence(), "", false
@@ -107,7 +112,7 @@ func (c *Client) follow(ctx context.Context, req *waystationv1.ReadOutputRequest
 		}
 		for _, e := range events {
 			if e.Attempt = resp.GetAttempt(); !yield(e, nil) || e.Outcome != nil {
-				return
+				return false
 			}
 		}
 	}

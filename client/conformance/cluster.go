@@ -31,6 +31,7 @@ type cluster struct {
 	producers map[[2]string]*producerRecord
 	epoch     uint64   // the last epoch assigned to a producer name
 	reserves  bool     // whether opening a name assigns three epochs
+	replaced  bool     // whether another cluster answers after the next read
 	workers   []string // the workers' ids in order of appearance
 	streams   []*workStream
 }
@@ -92,6 +93,9 @@ func (c *cluster) step(line string) error {
 		return nil
 	case line == "reserves epochs":
 		c.reserves = true
+		return nil
+	case line == "is replaced":
+		c.replaced = true
 		return nil
 	case verb == "recovers":
 		c.rules = nil

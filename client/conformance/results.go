@@ -10,18 +10,26 @@ import (
 	pb "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// answersRead logs a call, or a request for a result. It returns false if a rule refuses the request. Otherwise the packet counts as done.
-func (c *cluster) answersRead(repo string) bool {
+// read logs a call, or a request for a result. It returns nil if a rule refuses the request. Otherwise the packet counts as done,
+// unless the cluster is about to be replaced.
+func (c *cluster) read(repo, group string) *pb.PacketResult {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.observe("read %s", repo).refusal == nil
+	if c.observe("read %s", repo).refusal != nil {
+		return nil
+	}
+	x := &pb.PacketResult{RepoId: repo, Sequence: 1, Group: group, State: "done", Numbering: "new"}
+	if c.replaced {
+		x.State, x.Numbering, c.replaced = "pending", "old", false
+	}
+	return x
 }
 
 func (n *node) result(repo, group string) (*pb.PacketResult, error) {
-	if !n.cluster.answersRead(repo) {
-		return nil, status.Error(codes.Unavailable, "refused by the scripted node")
+	if x := n.cluster.read(repo, group); x != nil {
+		return x, nil
 	}
-	return &pb.PacketResult{RepoId: repo, Sequence: 1, Group: group, State: "done"}, nil
+	return nil, status.Error(codes.Unavailable, "refused by the scripted node")
 }
 
 func (n *node) Call(_ context.Context, r *pb.CallRequest) (*pb.CallResponse, error) {
@@ -35,10 +43,10 @@ func (n *node) GetResult(_ context.Context, r *pb.GetResultRequest) (*pb.GetResu
 }
 
 func (n *node) serveResult(w http.ResponseWriter, r *http.Request) {
-	repo := r.PathValue("repo")
-	if !n.cluster.answersRead(repo) {
+	x := n.cluster.read(r.PathValue("repo"), r.FormValue("group"))
+	if x == nil {
 		refuse(w, http.StatusServiceUnavailable, "UNAVAILABLE")
 		return
 	}
-	writeJSON(w, http.StatusOK, map[string]string{"repo_id": repo, "sequence": "1", "group": r.FormValue("group"), "state": "done"})
+	writeJSON(w, http.StatusOK, map[string]string{"repo_id": x.GetRepoId(), "sequence": "1", "group": x.GetGroup(), "state": x.GetState(), "numbering": x.GetNumbering()})
 }

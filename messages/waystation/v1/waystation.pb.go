@@ -2085,7 +2085,7 @@ type Delivery struct {
 	// StartsFirst is true if the worker should start this lease before the leases that it has read ahead. It is set only on
 	// a lease's first packet. It is a hint, which a worker may ignore.
 	StartsFirst bool `protobuf:"varint,15,opt,name=starts_first,json=startsFirst,proto3" json:"starts_first,omitempty"`
-	// Tenant is empty unless the group has fair_by, the repository names a tenant, and the cluster has feature level 18.
+	// Tenant is empty unless the group has fair_by, and the cluster has feature level 18. It is "(none)" if the repository names no tenant.
 	Tenant        string `protobuf:"bytes,16,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3233,7 +3233,10 @@ type PacketResult struct {
 	Attempts  uint32 `protobuf:"varint,8,opt,name=attempts,proto3" json:"attempts,omitempty"`
 	LastError string `protobuf:"bytes,9,opt,name=last_error,json=lastError,proto3" json:"last_error,omitempty"`
 	// SupersededBy is the sequence of the packet that has replaced this one, if state is superseded.
-	SupersededBy  uint64 `protobuf:"varint,10,opt,name=superseded_by,json=supersededBy,proto3" json:"superseded_by,omitempty"`
+	SupersededBy uint64 `protobuf:"varint,10,opt,name=superseded_by,json=supersededBy,proto3" json:"superseded_by,omitempty"`
+	// Numbering identifies the cluster and the namespace that have assigned the sequence. If it changes between two answers, the
+	// sequence may name another packet: ask by the packet's id, or repeat the call. Nodes before 0.5.0 leave it empty.
+	Numbering     string `protobuf:"bytes,11,opt,name=numbering,proto3" json:"numbering,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3336,6 +3339,13 @@ func (x *PacketResult) GetSupersededBy() uint64 {
 		return x.SupersededBy
 	}
 	return 0
+}
+
+func (x *PacketResult) GetNumbering() string {
+	if x != nil {
+		return x.Numbering
+	}
+	return ""
 }
 
 type WriteOutputRequest struct {
@@ -21741,7 +21751,7 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\vor_sequence\x18\a \x01(\bR\n" +
 	"orSequence\"P\n" +
 	"\x11GetResultResponse\x12;\n" +
-	"\x06result\x18\x01 \x01(\v2\x1b.waystation.v1.PacketResultB\x06\xe2\xf3\x18\x02 \x01R\x06result\"\xb4\x03\n" +
+	"\x06result\x18\x01 \x01(\v2\x1b.waystation.v1.PacketResultB\x06\xe2\xf3\x18\x02 \x01R\x06result\"\xda\x03\n" +
 	"\fPacketResult\x12\x17\n" +
 	"\arepo_id\x18\x01 \x01(\tR\x06repoId\x12\x1a\n" +
 	"\bsequence\x18\x02 \x01(\x04R\bsequence\x12\x14\n" +
@@ -21755,7 +21765,8 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\n" +
 	"last_error\x18\t \x01(\tB\x06\xe2\xf3\x18\x02\b\x03R\tlastError\x12+\n" +
 	"\rsuperseded_by\x18\n" +
-	" \x01(\x04B\x06\xe2\xf3\x18\x02\b\x03R\fsupersededBy:@\xd2\xf3\x18<\n" +
+	" \x01(\x04B\x06\xe2\xf3\x18\x02\b\x03R\fsupersededBy\x12$\n" +
+	"\tnumbering\x18\v \x01(\tB\x06\xe2\xf3\x18\x02\b\x03R\tnumbering:@\xd2\xf3\x18<\n" +
 	"\apending\x12$Pending is true if state is pending.\x1a\x04bool:\x05stateB\t\n" +
 	"\a_result\"\xe7\x01\n" +
 	"\x12WriteOutputRequest\x12\x14\n" +

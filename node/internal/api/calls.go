@@ -29,6 +29,7 @@ type Calls struct {
 	service         waystationv1.WaystationServer // dispatches each call to the method with the same name
 	handlers        map[string]grpc.MethodHandler
 	namespaces      NamespaceResolver
+	ownClusterID    string // empty on the peer port
 	rules           access.Rules
 	gate            *access.Gate // nil: see SetGate
 	waitingBytes    atomic.Int64 // see maxWaitingBytes

@@ -46,7 +46,7 @@ func (c *Calls) ReadOutput(ctx context.Context, q *waystationv1.ReadOutputReques
 			return nil, err
 		}
 		if x.RepoId = spelling; x.Outcome != nil {
-			x.Outcome = namedResult(x.Outcome, spelling, q.GetGroup())
+			x.Outcome = c.namedResult(ctx, x.Outcome, spelling, q.GetGroup())
 		}
 		return x, nil
 	})

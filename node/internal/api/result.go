@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
+	"fmt"
 	"slices"
 	"sync"
 	"time"
@@ -16,6 +17,7 @@ import (
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/internal/cadence"
+	"github.com/waystation/waystation/internal/protocol/namespace"
 	"github.com/waystation/waystation/internal/protocol/wire"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 	"github.com/waystation/waystation/node/internal/access"
@@ -62,7 +64,7 @@ func (c *Calls) awaitResult(ctx context.Context, q query.ResultQuery) (*waystati
 	if err != nil {
 		return nil, err
 	}
-	return namedResult(x, spelling, q.Group), nil
+	return c.namedResult(ctx, x, spelling, q.Group), nil
 }
 
 // awaitIn resolves a repository's name, and passes the resolved name to the given function. If the node starts to
@@ -80,17 +82,23 @@ func awaitIn[T any](ctx context.Context, c *Calls, spelling string, wait func(ct
 	return x, err
 }
 
-// namedResult returns a copy of x in which the repository and the group are set. It must not change x, because the
+// namedResult returns a copy of x in which the repository, the group and the numbering are set. It must not change x, because the
 // cache shares x. The copy is shallow, because proto.Clone would copy the whole result for each read.
-func namedResult(x *waystationv1.PacketResult, repo, group string) *waystationv1.PacketResult {
+func (c *Calls) namedResult(ctx context.Context, x *waystationv1.PacketResult, repo, group string) *waystationv1.PacketResult {
 	out := &waystationv1.PacketResult{}
 	x.ProtoReflect().Range(func(f protoreflect.FieldDescriptor, v protoreflect.Value) bool {
 		out.ProtoReflect().Set(f, v)
 		return true
 	})
 	out.RepoId, out.Group = repo, group
+	if c.ownClusterID != "" {
+		out.Numbering = fmt.Sprintf("%s/%d", c.ownClusterID, namespace.FromContext(ctx).ID)
+	}
 	return out
 }
+
+// SetClusterID sets the id that results carry. It must be called before the first call.
+func (c *Calls) SetClusterID(id string) { c.ownClusterID = id }
 
 // untilDrain returns a context that also ends when the node starts to drain. done must be called.
 func (c *Calls) untilDrain(ctx context.Context) (waitCtx context.Context, done func()) {

@@ -18,6 +18,9 @@ type clientRoutes struct {
 	changed chan struct{}
 }
 
+// ClusterID returns the id that the routes carry.
+func (r *Router) ClusterID() string { return r.cfg.ClusterID }
+
 // publishRoutes updates the routes that clients receive, if t changes them. The caller holds r.mu.
 func (r *Router) publishRoutes(t *leaderTable) {
 	message, err := proto.MarshalOptions{Deterministic: true}.Marshal(&waystationv1.PublishStreamResponse{Routes: r.routesProto(t)})

@@ -84,6 +84,11 @@ def _result_from(answer: dict[str, Any]) -> Result:
     )
 
 
+def _is_about_another(answer: dict[str, Any], first: dict[str, Any]) -> bool:
+    """Report whether the cluster or the namespace was replaced between two answers. An older node does not tell."""
+    return "numbering" in answer and "numbering" in first and answer["numbering"] != first["numbering"]
+
+
 def selector(packet: int | str) -> str:
     """Return the query parameter `by`, which says whether a packet is named by sequence (int) or by id (str)."""
     return "id" if isinstance(packet, str) else "sequence"
@@ -98,15 +103,19 @@ async def get_result(
 ) -> Result:
     deadline = time.monotonic() + wait
 
+    last: dict[str, Any] = {}
+
     def path() -> str:
-        query = {"group": group, "by": selector(packet), "empty": "true", "wait_ms": _wait_ms(deadline)}
-        return path_of("/v1/repos/{}/results/{}", repo, packet, **query)
+        # Once the sequence is known, ask by that, because a settled packet's id may expire.
+        stored, name = (last["repo_id"], int(last["sequence"])) if last else (repo, packet)
+        query = {"group": group, "by": selector(name), "empty": "true", "wait_ms": _wait_ms(deadline)}
+        return path_of("/v1/repos/{}/results/{}", stored, name, **query)
 
     while True:
-        result = _result_from(await transport.call("GET", path, timeout=timeout, lasts=wait > 0, until=deadline))
-        if not result.pending or time.monotonic() >= deadline:
-            return result
-        repo, packet = result.repo, result.sequence  # ask by sequence, because a settled packet's id may expire
+        answer = await transport.call("GET", path, timeout=timeout, lasts=wait > 0, until=deadline)
+        last = {} if _is_about_another(answer, last) else answer
+        if last and (answer["state"] != "pending" or time.monotonic() >= deadline):
+            return _result_from(answer)
 
 
 async def call(transport: Transport, packet: Any, group: str, wait: float | None, timeout: float | None) -> Result:
@@ -117,15 +126,16 @@ async def call(transport: Transport, packet: Any, group: str, wait: float | None
     failures: deque[WaystationError] = deque(maxlen=1)
     request = partial(transport.call, timeout=timeout if wait is None else None, lasts=True, on_failure=failures.append)
     body = json_format.MessageToDict(packet, preserving_proto_field_name=True)
-    path = path_of("/v1/repos/{}/call", packet.repo_id, group=group, wait_ms=round(_MAX_WAIT * 1000))
+    call_path = path_of("/v1/repos/{}/call", packet.repo_id, group=group, wait_ms=round(_MAX_WAIT * 1000))
+    query = {"group": group, "by": "sequence", "empty": "true", "wait_ms": round(_MAX_WAIT * 1000)}
     try:
         async with asyncio.timeout(wait):
-            answer = first = await request("POST", path, body)
-            query = {"group": group, "by": "sequence", "empty": "true", "wait_ms": round(_MAX_WAIT * 1000)}
-            path = path_of("/v1/repos/{}/results/{}", first["repo_id"], first["sequence"], **query)
+            answer = first = await request("POST", call_path, body)
             while answer["state"] == "pending":
                 failures.clear()
-                answer = await request("GET", path)
+                path = path_of("/v1/repos/{}/results/{}", first["repo_id"], first["sequence"], **query)
+                if _is_about_another(answer := await request("GET", path), first):
+                    answer = first = await request("POST", call_path, body)
     except TimeoutError:
         remedy = f"repeat the call with id={packet.packet_id!r}" if packet.packet_id else "repeat the call"
         cause = f" (last failure: {failures[0]})" if failures else ""

@@ -33,8 +33,8 @@ function wait(connection: Connection, path: string, body: object | undefined, de
 export async function getResult(connection: Connection, repo: string, packet: number | string, options: CallOptions & { group: string; waitMs: number }): Promise<Result> {
   const deadline = performance.now() + options.waitMs;
   const timeoutMs = options.timeoutMs ?? Math.max(connection.timeoutMs, options.waitMs);
-  const first = await wait(connection, resultPath(repo, packet, options.group), undefined, deadline, { ...options, timeoutMs });
-  return resultOf(await whilePending(connection, first, deadline, options));
+  const start = () => wait(connection, resultPath(repo, packet, options.group), undefined, deadline, { ...options, timeoutMs });
+  return resultOf(await whilePending(connection, start, deadline, options));
 }
 
 /** Publishes an encoded packet, and waits for its result. The packet must have an id. */
@@ -42,13 +42,16 @@ export async function call(connection: Connection, encoded: Uint8Array, options:
   const deadline = performance.now() + (options.timeoutMs ?? connection.timeoutMs);
   const { repo, body } = packetJson(encoded, options);
   connection.discover();
-  const first = await wait(connection, route`/v1/repos/${repo}/call?group=${options.group}`, body, deadline, options);
-  const result = resultOf({ ...first, ...(await whilePending(connection, first, deadline, options)) });
+  const start = () => wait(connection, route`/v1/repos/${repo}/call?group=${options.group}`, body, deadline, options);
+  const result = resultOf(await whilePending(connection, start, deadline, options));
   if (result.state !== "done") throw new NoResultError(result);
   return result;
 }
 
-async function whilePending(connection: Connection, answer: ResultJson, deadline: number, options: CallOptions): Promise<ResultJson> {
+/** Sends the first request, and then waits. It starts again if the cluster or the namespace is replaced, because the sequence may then name another packet. */
+async function whilePending(connection: Connection, start: () => Promise<ResultJson>, deadline: number, options: CallOptions): Promise<ResultJson> {
+  const first = await start();
+  let answer = first;
   // Ask by sequence, not by packet id, because the node may forget the id once the packet is settled.
   const path = resultPath(answer.repo_id, Number(answer.sequence), answer.group);
   while (answer.state === "pending" && performance.now() < deadline) {
@@ -58,8 +61,9 @@ async function whilePending(connection: Connection, answer: ResultJson, deadline
       if (error instanceof WaystationError && error.retriable) break; // on a timeout, return the last answer, which says "pending"
       throw error;
     }
+    if (first.numbering && answer.numbering && answer.numbering !== first.numbering) return whilePending(connection, start, deadline, options);
   }
-  return answer;
+  return { ...first, ...answer };
 }
 
 function packetJson(encoded: Uint8Array, options: PacketOptions): { repo: string; body: object } {

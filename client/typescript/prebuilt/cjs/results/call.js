@@ -36,21 +36,24 @@ function wait(connection, path, body, deadline, options) {
 async function getResult(connection, repo, packet, options) {
     const deadline = performance.now() + options.waitMs;
     const timeoutMs = options.timeoutMs ?? Math.max(connection.timeoutMs, options.waitMs);
-    const first = await wait(connection, resultPath(repo, packet, options.group), undefined, deadline, { ...options, timeoutMs });
-    return (0, result_js_1.resultOf)(await whilePending(connection, first, deadline, options));
+    const start = () => wait(connection, resultPath(repo, packet, options.group), undefined, deadline, { ...options, timeoutMs });
+    return (0, result_js_1.resultOf)(await whilePending(connection, start, deadline, options));
 }
 /** Publishes an encoded packet, and waits for its result. The packet must have an id. */
 async function call(connection, encoded, options) {
     const deadline = performance.now() + (options.timeoutMs ?? connection.timeoutMs);
     const { repo, body } = packetJson(encoded, options);
     connection.discover();
-    const first = await wait(connection, (0, connection_js_1.route) `/v1/repos/${repo}/call?group=${options.group}`, body, deadline, options);
-    const result = (0, result_js_1.resultOf)({ ...first, ...(await whilePending(connection, first, deadline, options)) });
+    const start = () => wait(connection, (0, connection_js_1.route) `/v1/repos/${repo}/call?group=${options.group}`, body, deadline, options);
+    const result = (0, result_js_1.resultOf)(await whilePending(connection, start, deadline, options));
     if (result.state !== "done")
         throw new result_js_1.NoResultError(result);
     return result;
 }
-async function whilePending(connection, answer, deadline, options) {
+/** Sends the first request, and then waits. It starts again if the cluster or the namespace is replaced, because the sequence may then name another packet. */
+async function whilePending(connection, start, deadline, options) {
+    const first = await start();
+    let answer = first;
     // Ask by sequence, not by packet id, because the node may forget the id once the packet is settled.
     const path = resultPath(answer.repo_id, Number(answer.sequence), answer.group);
     while (answer.state === "pending" && performance.now() < deadline) {
@@ -62,8 +65,10 @@ async function whilePending(connection, answer, deadline, options) {
                 break; // on a timeout, return the last answer, which says "pending"
             throw error;
         }
+        if (first.numbering && answer.numbering && answer.numbering !== first.numbering)
+            return whilePending(connection, start, deadline, options);
     }
-    return answer;
+    return { ...first, ...answer };
 }
 function packetJson(encoded, options) {
     const p = (0, packet_js_1.readPacket)(new reader_js_1.Reader(encoded));

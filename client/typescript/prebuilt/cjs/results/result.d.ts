@@ -33,6 +33,7 @@ export interface ResultJson {
     attempts?: number;
     last_error?: string;
     superseded_by?: string;
+    numbering?: string;
     packet_id?: string;
     content_differs?: boolean;
 }

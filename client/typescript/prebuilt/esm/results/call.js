@@ -31,21 +31,24 @@ function wait(connection, path, body, deadline, options) {
 export async function getResult(connection, repo, packet, options) {
     const deadline = performance.now() + options.waitMs;
     const timeoutMs = options.timeoutMs ?? Math.max(connection.timeoutMs, options.waitMs);
-    const first = await wait(connection, resultPath(repo, packet, options.group), undefined, deadline, { ...options, timeoutMs });
-    return resultOf(await whilePending(connection, first, deadline, options));
+    const start = () => wait(connection, resultPath(repo, packet, options.group), undefined, deadline, { ...options, timeoutMs });
+    return resultOf(await whilePending(connection, start, deadline, options));
 }
 /** Publishes an encoded packet, and waits for its result. The packet must have an id. */
 export async function call(connection, encoded, options) {
     const deadline = performance.now() + (options.timeoutMs ?? connection.timeoutMs);
     const { repo, body } = packetJson(encoded, options);
     connection.discover();
-    const first = await wait(connection, route `/v1/repos/${repo}/call?group=${options.group}`, body, deadline, options);
-    const result = resultOf({ ...first, ...(await whilePending(connection, first, deadline, options)) });
+    const start = () => wait(connection, route `/v1/repos/${repo}/call?group=${options.group}`, body, deadline, options);
+    const result = resultOf(await whilePending(connection, start, deadline, options));
     if (result.state !== "done")
         throw new NoResultError(result);
     return result;
 }
-async function whilePending(connection, answer, deadline, options) {
+/** Sends the first request, and then waits. It starts again if the cluster or the namespace is replaced, because the sequence may then name another packet. */
+async function whilePending(connection, start, deadline, options) {
+    const first = await start();
+    let answer = first;
     // Ask by sequence, not by packet id, because the node may forget the id once the packet is settled.
     const path = resultPath(answer.repo_id, Number(answer.sequence), answer.group);
     while (answer.state === "pending" && performance.now() < deadline) {
@@ -57,8 +60,10 @@ async function whilePending(connection, answer, deadline, options) {
                 break; // on a timeout, return the last answer, which says "pending"
             throw error;
         }
+        if (first.numbering && answer.numbering && answer.numbering !== first.numbering)
+            return whilePending(connection, start, deadline, options);
     }
-    return answer;
+    return { ...first, ...answer };
 }
 function packetJson(encoded, options) {
     const p = readPacket(new Reader(encoded));
