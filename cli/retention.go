@@ -24,13 +24,13 @@ func checkRetention(fs *pflag.FlagSet, retention time.Duration) error {
 // longer retention.
 func warnOverdue(w io.Writer, command, again string, o *backup.Overdue) {
 	if o.Packets > 0 {
-		fmt.Fprintf(w, "waystation: %s: WARNING: %d packets are older than the cluster's retention of %v: as soon as the node starts, they become dead letters (reason retention)\n",
+		fmt.Fprintf(w, "waystation: %s: WARNING: %d packets are older than the cluster's retention of %v, or their namespace's: as soon as the node starts, they become dead letters (reason retention)\n",
 			command, o.Packets, o.Retention)
 	}
 	if o.Dead > 0 {
 		fmt.Fprintf(w, "waystation: %s: WARNING: %d dead letters are older than the cluster keeps them: as soon as the node starts, they are removed\n", command, o.Dead)
 	}
 	if o.Packets > 0 || o.Dead > 0 {
-		fmt.Fprintf(w, "waystation: %s: to keep them, do not start the node yet: %s %s, with a --retention that is longer than their age, such as --retention 60d\n", command, command, again)
+		fmt.Fprintf(w, "waystation: %s: to keep them, do not start the node yet: %s %s, with a --retention that is longer than their age, such as --retention 60d. That does not change a namespace's own retention: redrive its packets after the start\n", command, command, again)
 	}
 }
