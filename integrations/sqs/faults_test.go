@@ -216,6 +216,23 @@ func TestMessageWhoseEarlierMoveHadAnUnknownOutcomeIsNotDelivered(t *testing.T) 
 	})
 }
 
+func TestStalledMoveDoesNotShortenTheTimeoutsOfOtherMessages(t *testing.T) {
+	for _, timeout := range []int{2, 30} {
+		withNode(t, func(c *client) {
+			c.create("dead.fifo")
+			url := c.create("jobs.fifo", "RedrivePolicy", redrive("dead.fifo", 1))
+			c.send(url, "a1")
+			c.receive(url, "a1", "VisibilityTimeout", 0)
+			c.send(url, "b1", "c1")
+			got := c.losingReceipts(func(*waystationv1.Receipt) bool { return true }).receive(url, "b1 c1", "VisibilityTimeout", timeout)
+			pass(time.Duration(timeout)*time.Second - time.Second/2)
+			c.do("DeleteMessage", about(url, got[0]))
+			pass(2 * time.Second)
+			c.counts(url, "2", "0", "0")
+		})
+	}
+}
+
 func TestMovedMessageLeavesItsQueueAlthoughAnotherMoveStalls(t *testing.T) {
 	withNode(t, func(c *client) {
 		dead := c.create("dead.fifo")

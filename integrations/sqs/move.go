@@ -21,6 +21,8 @@ const (
 	moveWindow = 24 * time.Hour
 	// moveLimit is how long each step of a move to a dead-letter queue may delay a receive.
 	moveLimit = 3 * time.Second
+	// movingLeaseMs outlasts all steps of a move.
+	movingLeaseMs = 12_000
 )
 
 // copyOf returns a new message for another queue, with the delivery's body and attributes.
@@ -73,7 +75,9 @@ func (o *op) move(api waystationv1.WaystationClient, from *queue, list []*waysta
 // returned too: it is delivered once more, and the next receive tries again. But if its copy may have been stored, the message
 // is released with the rest of its lease, because it must not be both delivered and moved. If a lease may still be
 // open afterwards, the receive must fail. The node then takes back all its leases, and keeps trying through an outage.
-func (o *op) moveExhausted(q *queue, list []*waystationv1.Delivery) ([]*waystationv1.Delivery, error) {
+//
+// The messages that it returns have leases of leaseMs, however long the move has taken.
+func (o *op) moveExhausted(q *queue, list []*waystationv1.Delivery, leaseMs uint32) ([]*waystationv1.Delivery, error) {
 	if !slices.ContainsFunc(list, func(d *waystationv1.Delivery) bool { return d.GetAttempt() > 1 }) {
 		return list, nil
 	}
@@ -81,6 +85,10 @@ func (o *op) moveExhausted(q *queue, list []*waystationv1.Delivery) ([]*waystati
 	exhausted := slices.DeleteFunc(slices.Clone(list), func(d *waystationv1.Delivery) bool { return int(d.GetAttempt()) <= maxReceives })
 	if name == "" || name == q.name || len(exhausted) == 0 {
 		return list, nil
+	}
+	began, extended := time.Now(), leaseMs < movingLeaseMs
+	if extended {
+		o.setLeases(q, list, movingLeaseMs)
 	}
 	o, cancel := o.detached().within(moveLimit)
 	defer cancel()
@@ -110,6 +118,9 @@ func (o *op) moveExhausted(q *queue, list []*waystationv1.Delivery) ([]*waystati
 	}
 	if slices.ContainsFunc(slices.Concat(unsettled, o.release(q, withheld)), isUnanswered) {
 		return nil, awswire.Errorf(awswire.ServiceUnavailable, "The cluster has not confirmed a move to the dead-letter queue in time. Try again.")
+	}
+	if extended || time.Since(began) > time.Second/4 {
+		o.detached().setLeases(q, rest, leaseMs)
 	}
 	return rest, nil
 }

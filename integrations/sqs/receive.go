@@ -66,7 +66,7 @@ func (o *op) receiveMessage(in *receiveRequest) (any, error) {
 		return nil, awswire.Errorf(awswire.ServiceUnavailable, "This node does not reach a majority of the cluster, so the queue may have messages. Try again, or use another node.")
 	}
 	if visibility == 0 && o.ctx.Err() == nil { // the shortest lease is a second
-		o.endLeases(q, list)
+		o.setLeases(q, list, 0)
 	}
 	out := &receiveAnswer{make([]incoming, len(list))}
 	for i, d := range q.inOrderOfSending(list) {
@@ -91,7 +91,7 @@ func (o *op) take(q *queue, pull *waystationv1.PullRequest, deadline time.Time) 
 		if len(answer.GetDeliveries()) == 0 {
 			return nil, err
 		}
-		if rest, err := o.moveExhausted(q, answer.GetDeliveries()); len(rest) > 0 || err != nil || time.Since(deadline) > movingLimit {
+		if rest, err := o.moveExhausted(q, answer.GetDeliveries(), pull.GetLeaseMs()); len(rest) > 0 || err != nil || time.Since(deadline) > movingLimit {
 			return rest, err
 		}
 	}
@@ -107,11 +107,11 @@ func firstOfLeases(list []*waystationv1.Delivery) (first []handle) {
 	return first
 }
 
-// endLeases makes messages visible again, and counts their receive. If that fails, they return when their leases end.
-func (o *op) endLeases(q *queue, list []*waystationv1.Delivery) {
+// setLeases makes messages visible again after a time, and counts their receive. If that fails, their leases keep their ends.
+func (o *op) setLeases(q *queue, list []*waystationv1.Delivery, leaseMs uint32) {
 	var leases []*waystationv1.LeaseRef
 	for _, h := range firstOfLeases(list) {
-		leases = append(leases, &waystationv1.LeaseRef{RepoId: h.repo, LeaseToken: h.token, LeaseMs: new(uint32(0))})
+		leases = append(leases, &waystationv1.LeaseRef{RepoId: h.repo, LeaseToken: h.token, LeaseMs: &leaseMs})
 	}
 	o, cancel := o.within(releaseLimit)
 	defer cancel()
