@@ -155,7 +155,7 @@ func (j *Judge) retryFree(d *client.Delivery, f *Failure, v *verdict, err error)
 	confirmed := !v.alone && f.RetryAfter > 0 && time.Since(v.first) < j.Grace // other repositories fail too, and the service asks for a delay
 	switch {
 	case wasteful || v.why == closedWhileIdle:
-	case !v.ofGroup && v.tenantWide:
+	case v.tenantWide && (!v.ofGroup || !j.HoldGroup): // the breaker counts each tenant once, so it misses an outage among a few
 		return client.HoldTenant(fmt.Errorf("%w; the tenant is held", err), f.RetryAfter)
 	case v.ofGroup && j.HoldGroup && (v.singledOut == 0 || !v.alone) && (j.takeHold(d) || confirmed):
 		j.doubtTenants(f)

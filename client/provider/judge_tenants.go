@@ -2,6 +2,7 @@ package provider
 
 import (
 	"net/http"
+	"slices"
 	"time"
 
 	"github.com/waystation/waystation/client"
@@ -73,10 +74,12 @@ func (j *Judge) recordTenantSuccess(d *client.Delivery, began time.Time, afterLi
 	}
 }
 
+// keyStatuses can say that a key is invalid or has no credit. Gemini and Anthropic use 400 for that, and Cohere uses 498.
+var keyStatuses = []int{http.StatusBadRequest, http.StatusUnauthorized, http.StatusPaymentRequired, http.StatusForbidden, 498}
+
 // concernsTenantsKey reports whether the service may have refused the tenant's own key. Other tenants' successes then say nothing about the packet.
 func concernsTenantsKey(d *client.Delivery, f *Failure) bool {
-	return d.Tenant != "" && f.Cause == Unavailable &&
-		(f.Status == http.StatusUnauthorized || f.Status == http.StatusPaymentRequired || f.Status == http.StatusForbidden)
+	return d.Tenant != "" && f.Cause == Unavailable && slices.Contains(keyStatuses, f.Status)
 }
 
 // concernsGroup reports whether a failure that is not the packet's fault concerns more than its tenant.

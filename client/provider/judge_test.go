@@ -57,6 +57,7 @@ func TestBlame(t *testing.T) {
 		"tenants: one packet is limited":   "a1 429 free, x1 200 done, a1 429 free, wait, x1 200 done, a1 429 charged",
 		"tenants: a key is always busy":    "a1 429 free, a2 429 tenant, x1 200 done, x2 200 done, x3 200 done, x4 200 done, wait, a2 200 done, a1 429 free",
 		"tenants: a quota ends":            "a1 429 free, a2 429 tenant, a3 200 done, a1 429 free, a2 429 free, wait, x1 200 done, a4 429 free, x1 200 done, a1 429 tenant, a2 429 tenant",
+		"tenants: an outage of three":      "a1 503 free, b1 503 free, c1 503 free, a2 503 tenant, b2 503 tenant, c2 503 tenant",
 		"tenants: one key is revoked":      "a1 401 free, x1 200 done, a1 401 free, x2 200 done, a1 401 free, wait, x3 200 done, a1 401 charged",
 		"hold, tenants: a refused key":     "a1 402 free, x1 200 done, a1 402 free, x2 200 done, a1 403 free, x3 200 done, a1 404 charged",
 		"tenants: two packets are limited": "a1 429 free, a2 429 tenant, a3 200 done, wait, a1 429 charged, a2 429 charged",
@@ -90,6 +91,14 @@ func TestBlame(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+func TestAProvidersOwnErrorForAKeyGetsTheGracePeriod(t *testing.T) {
+	j, expired := &provider.Judge{Grace: time.Hour}, readError(400, "", `{"error":{"code":400,"message":"API key expired.","status":"INVALID_ARGUMENT","details":[{"reason":"API_KEY_INVALID"}]}}`)
+	for i := range uint64(3) {
+		testkit.Equal(t, "verdict", verdict(j.Settle(t.Context(), &client.Delivery{RepoID: "a1", Tenant: "a"}, time.Now(), expired)), "free")
+		testkit.NoError(t, j.Settle(t.Context(), &client.Delivery{RepoID: "x1", Sequence: i, Tenant: "x"}, time.Now().Add(time.Millisecond), nil))
 	}
 }
 
