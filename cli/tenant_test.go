@@ -20,6 +20,12 @@ func TestHoldOfTheUnnamedTenantCanBeEnded(t *testing.T) {
 	}}}))
 	mustRun(t, "x", "send", "--repo", "second")
 	wantOutput(t, "tenant list --group g", exitOK, `\(none\) .*tenant_held`)
+	mustRun(t, "", "group", "create", "owners", "--fair-by", "owner")
+	for line, want := range map[string]string{"pause (none) --group g": "name no tenant", "purge (none) --group g --yes": "name no tenant", "pause e\u0301 --group owners": "NFC"} {
+		if r := cli(t, "", strings.Fields("tenant "+line)...); !strings.Contains(r.err, want) {
+			t.Errorf("%s: %+v", line, r)
+		}
+	}
 	wantOutput(t, "tenant resume (none) --group g", exitOK, `^resumed`)
 	if len(testkit.Must(node.Pull(t.Context(), pull)).GetDeliveries()) != 1 {
 		t.Error("the tenant is still held")

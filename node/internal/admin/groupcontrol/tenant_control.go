@@ -14,8 +14,16 @@ import (
 	"github.com/waystation/waystation/node/internal/api"
 )
 
+// unnamedTenant is how the tenant of the repositories that name none is shown.
+const unnamedTenant = "(none)"
+
+var refusedUnnamed = refuse.Invalid("tenant", "the repositories that name no tenant cannot be paused or purged as one: pause the group, or purge them by their names")
+
 // PauseTenant stops a tenant's deliveries.
 func (c *Control) PauseTenant(ctx context.Context, q *waystationv1.PauseTenantRequest) (*waystationv1.PauseTenantResponse, error) {
+	if q.GetTenant() == unnamedTenant {
+		return nil, refusedUnnamed
+	}
 	return &waystationv1.PauseTenantResponse{}, c.changeTenant(ctx, q.GetGroup(), q.GetTenant(), repository.PauseTenant)
 }
 
@@ -86,7 +94,7 @@ func proposeTenantChange(ctx context.Context, p Partition, x *repository.TenantC
 		return err
 	}
 	others = slices.DeleteFunc(others, func(name string) bool {
-		return name == x.Tenant || cmp.Or(strings.ToValidUTF8(name, ""), "(none)") != x.Tenant
+		return name == x.Tenant || cmp.Or(strings.ToValidUTF8(name, ""), unnamedTenant) != x.Tenant
 	})
 	return propose(ctx, p, func(e *repository.EntryBuilder) {
 		for _, name := range append(others, x.Tenant) {
@@ -125,6 +133,9 @@ func propose(ctx context.Context, p Partition, add func(*repository.EntryBuilder
 
 // PurgeTenant counts a tenant's packets, or removes those up to the mark of an earlier count. A purge blocks until the packets are gone.
 func (c *Control) PurgeTenant(ctx context.Context, q *waystationv1.PurgeTenantRequest) (*waystationv1.PurgeTenantResponse, error) {
+	if q.GetTenant() == unnamedTenant {
+		return nil, refusedUnnamed
+	}
 	id, err := c.groupOfTenant(ctx, q.GetGroup(), q.GetTenant())
 	if err != nil {
 		return nil, err

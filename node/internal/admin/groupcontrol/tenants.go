@@ -9,6 +9,8 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"golang.org/x/text/unicode/norm"
+
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
 	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
@@ -69,6 +71,8 @@ func (c *Control) groupOfTenant(ctx context.Context, group, tenant string) (repo
 		return 0, refuse.Invalid("tenant", "must be a name of 1 to 128 bytes of UTF-8, as `tenant list` shows it")
 	case g.FairBy == "owner" && strings.Contains(tenant, "/"):
 		return 0, refuse.Invalid("tenant", "must not contain a /: with fair_by owner, a tenant is the part of a repository's name before the first /")
+	case g.FairBy == "owner" && !norm.NFC.IsNormalString(tenant):
+		return 0, refuse.Invalid("tenant", "must be in Unicode's form NFC, in which repositories are stored: copy the name from `tenant list`")
 	}
 	return g.ID, nil
 }
