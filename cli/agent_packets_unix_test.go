@@ -150,6 +150,6 @@ func TestAgentEventIsStoredOnceAlthoughItsIDIsForgotten(t *testing.T) {
 	mustRun(t, "", "outbox", "flush", agent.Outbox)
 	stored := testkit.Must(node.LookupPacket(t.Context(), &waystationv1.LookupPacketRequest{RepoId: "r", Sequence: 1}))
 	// Without the id, only the position makes another outbox's copy a duplicate.
-	late := &waystationv1.CodePacket{RepoId: "r", Position: &waystationv1.Position{Producer: stored.GetPacketId(), Epoch: 1, Sequence: 1}}
+	late := &waystationv1.CodePacket{RepoId: "r", Position: &waystationv1.Position{Producer: stored.GetPacket().GetPacket().GetPacketId(), Epoch: 1, Sequence: 1}}
 	testkit.Equal(t, "duplicate", testkit.Must(node.Publish(t.Context(), &waystationv1.PublishRequest{Packet: late})).GetReceipt().GetDuplicate(), true)
 }
