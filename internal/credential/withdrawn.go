@@ -48,6 +48,8 @@ func (w refusalWatcher) HandleRPC(_ context.Context, event stats.RPCStats) {
 	}
 }
 
-func (refusalWatcher) TagRPC(ctx context.Context, _ *stats.RPCTagInfo) context.Context   { return ctx }
+func (refusalWatcher) TagRPC(ctx context.Context, _ *stats.RPCTagInfo) context.Context { return ctx }
+
 func (refusalWatcher) TagConn(ctx context.Context, _ *stats.ConnTagInfo) context.Context { return ctx }
-func (refusalWatcher) HandleConn(context.Context, stats.ConnStats)                       {}
+
+func (refusalWatcher) HandleConn(context.Context, stats.ConnStats) {}

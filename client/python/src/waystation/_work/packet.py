@@ -175,7 +175,7 @@ class Packet:
 
     @property
     def tenant(self) -> str:
-        """The packet's tenant. It is empty unless the group has `fair_by`, and "(none)" if the repository names none."""
+        """The tenant. It is empty unless the group has `fair_by`, and "(none)" if the repository names none."""
         return str(self._delivery.tenant)
 
     @property
