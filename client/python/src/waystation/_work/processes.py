@@ -10,7 +10,6 @@ A thread of the parent passes each call through a pipe, and waits for the verdic
 from __future__ import annotations
 
 import contextlib
-import math
 import multiprocessing
 import os
 import queue
@@ -35,6 +34,7 @@ from .slots import ThreadSlot
 
 _POLL_INTERVAL = 0.05
 _EXIT_TIMEOUT = 5.0
+_WARM_UP_ALLOWANCE = 600.0  # how long a batch waits for the next child after a crash, before the time limit starts
 _starting = threading.Lock()  # children start one at a time, so that none inherits another child's end of a pipe
 
 
@@ -142,7 +142,7 @@ class ProcessSlot(ThreadSlot):
             elif kind == "unread":  # the child died before it read the call
                 return self._retire(None)
             elif kind == "ended" and len(packets) > 1:  # split the batch to find the packet that caused the crash
-                self.started = math.inf  # the next child's warm_up does not count for the time limit
+                self.started = monotonic() + _WARM_UP_ALLOWANCE
                 self._end_process()
                 self._start_process()
                 self.started = monotonic()
