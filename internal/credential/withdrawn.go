@@ -21,7 +21,8 @@ func WithdrawnToken(ctx context.Context) string {
 	return token
 }
 
-// AwaitReplacement reports whether a new token has replaced one that a node has just refused for its signing key. It may block.
+// AwaitReplacement fetches a token again if a node has refused the current token for its signing key. It reports whether the
+// new token is different. It blocks during the fetch.
 func (c *Config) AwaitReplacement(ctx context.Context) bool {
 	s := c.tokens
 	if s == nil {
