@@ -250,9 +250,14 @@ func TestVerifyFindsDamageBehindTheCaches(t *testing.T) {
 	const content = "the packet to damage"
 	dir := dataDir(t)
 	n := start(t, dir)
-	// The log writes its last block again with each commit, so the packet must end in a later block.
-	n.publish("acme/api", content+string(make([]byte, 6<<10)))
+	// The log writes its last block again with each commit, which would undo the damage. So the
+	// packet must end in a later block, even if it is compressed.
+	noise := make([]byte, 6<<10)
+	_, _ = rand.Read(noise)
+	n.publish("acme/api", content+string(noise))
 	n.agree(t, 1)
 	overwriteInLog(t, dir, content)
-	await(t, "verify to report the damage", func() bool { return damagedReplicas(n.verify()) == 1 })
+	if r := n.verify(); damagedReplicas(r) != 1 {
+		t.Errorf("verify must report one damaged replica: %v", r)
+	}
 }
