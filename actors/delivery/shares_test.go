@@ -82,9 +82,12 @@ func TestTenantsShareALimitThatFreesAtOnce(t *testing.T) {
 			withThreeTenants(t, perMinute(50), func(t *testing.T, d *deliveryHarness) {
 				w := d.hire("g", c)
 				first := w.runFor(time.Minute)
-				wantWithinATenth(t, "first minute", byLetter(first, "fto"), 50.0/3, 50.0/3, 50.0/3)
+				had := byLetter(first, "fto")
+				wantWithinATenth(t, "first minute", had, 50.0/3, 50.0/3, 50.0/3)
 				later := w.runFor(62 * time.Second) // a charge counts for 62 s
-				wantWithinATenth(t, "next window", byLetter(later, "fto"), 50.0/3, 50.0/3, 50.0/3)
+				// The next window makes up for what a tenant got above or below its share.
+				due := func(tenant int) float64 { return 100.0/3 - float64(had[tenant]) }
+				wantWithinATenth(t, "next window", byLetter(later, "fto"), due(0), due(1), due(2))
 				testkit.Equal(t, "the most in a minute", busiestWindow(append(first, later...), time.Minute), 50)
 			})
 		})
