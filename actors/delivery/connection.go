@@ -1,7 +1,7 @@
 package delivery
 
 import (
-	"errors"
+	"sync/atomic"
 
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
@@ -17,6 +17,7 @@ type Connection struct {
 	ready       chan struct{}
 	done        chan struct{}
 	err         *refuse.Refusal // why it ended; set before done is closed
+	replaced    atomic.Bool     // set before the successor rewinds the leases
 	pull        bool
 	packed      bool            // copied from SessionConfig.Packed
 	hidesStarts bool            // copied from SessionConfig.HidesStarts
@@ -128,24 +129,7 @@ func (h *Connection) Held() int {
 // A connection that was replaced cannot give back unstarted packets, such as a pull's surplus. Its successor
 // delivers them again, so the worker may have started them by now.
 func (h *Connection) Settle(list []Settlement, done func([]SettleReply)) {
-	if !onlyUnstartedReleases(list) || !errors.Is(h.Err(), refusedReplaced) {
-		h.s.g.settle(h.s, list, done)
-		return
-	}
-	replies := make([]SettleReply, len(list))
-	for i := range list {
-		replies[i] = SettleReply{Index: i, Repo: list[i].Repo, Seq: list[i].Seq, Refusal: refusedReplaced}
-	}
-	done(replies)
-}
-
-func onlyUnstartedReleases(list []Settlement) bool {
-	for i := range list {
-		if list[i].Outcome != OutcomeRelease || !list[i].Unstarted {
-			return false
-		}
-	}
-	return len(list) > 0
+	h.s.g.settle(h, list, done)
 }
 
 // Renew extends leases of the session's group by their full length, or as LeaseRef.LeaseMs says. done is called as in Settle.

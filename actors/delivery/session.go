@@ -102,6 +102,9 @@ func (s *session) attach(h *Connection, cfg *SessionConfig) {
 	s.mu.Lock()
 	old := s.conn
 	old.reportUntaken()
+	if old != nil {
+		old.replaced.Store(true)
+	}
 	if old != nil && s.onDemand.enabled {
 		s.g.onDemandSessions.Add(-1)
 	}

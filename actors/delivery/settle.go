@@ -16,7 +16,10 @@ import (
 )
 
 // settleCall is one call of Settle. A settleTicket identifies one of its settlements.
-type settleCall struct{ done func([]SettleReply) }
+type settleCall struct {
+	from *Connection // nil for Service.Settle
+	done func([]SettleReply)
+}
 
 type settleTicket struct {
 	call  *settleCall
@@ -95,15 +98,17 @@ func (g *consumerGroup) firstUnsettled(x *Settlement) uint64 {
 	return uint64(l.batch.UnsettledBefore(x.Seq))
 }
 
-// settle processes settlements. The lease token alone authorises a settlement, so s may be nil. The
+// settle processes settlements. The lease token alone authorises a settlement, so h may be nil. The
 // settle commands are queued together with the grants that the freed credit allows.
-func (g *consumerGroup) settle(s *session, list []Settlement, done func([]SettleReply)) {
+func (g *consumerGroup) settle(h *Connection, list []Settlement, done func([]SettleReply)) {
 	if g.cfg.Load().LateDone || slices.ContainsFunc(list, func(x Settlement) bool { return isInFIFOQueue(x.Repo) }) {
 		done = g.retryingLate(list, done)
 	}
-	call := &settleCall{done: done}
+	call := &settleCall{from: h, done: done}
 	cb := g.service.newBatch()
-	if s != nil {
+	var s *session
+	if h != nil {
+		s = h.s
 		s.markAlive()
 	}
 	for i := range list {
@@ -193,6 +198,11 @@ func (g *consumerGroup) settleOne(cb *commandBatch, s *session, x *Settlement, t
 	}
 	why := lease.FailureDetail{Text: []byte(excerpt.Of(x.Error, maxStoredError)), AfterMs: uint64(x.RetryAfterMs), Uncharged: (x.Uncharged || x.HoldGroup) && pl.supportsUncharged(), Unstarted: x.Unstarted}
 	l.mu.Lock()
+	if h := t.call.from; x.Outcome == OutcomeRelease && x.Unstarted && h != nil && h.replaced.Load() { // see Connection.Settle
+		l.mu.Unlock()
+		cb.addReply(t, x.Repo, x.Seq, refusedReplaced)
+		return
+	}
 	unseen := 0 // the credit that the queued packets use; after a failure, these packets are never delivered
 	if x.Outcome != OutcomeDone {
 		unseen = l.batch.QueuedCredit()
