@@ -69,6 +69,12 @@ const (
 	catchUpPause = 5 * time.Second
 )
 
+// catchUpOutcome is the outcome of the node's attempt to catch up with the cluster.
+type catchUpOutcome struct {
+	failed   bool
+	nextFrom time.Time // until then, requests use the node's copy of the groups
+}
+
 // resolve returns a queue of the account that the action has entered.
 func (o *op) resolve(api waystationv1.WaystationClient, name string, age freshness) (*queue, error) {
 	if !isQueueName(name) {
@@ -77,8 +83,9 @@ func (o *op) resolve(api waystationv1.WaystationClient, name string, age freshne
 	var answer *waystationv1.ResolveGroupResponse
 	var stale bool
 	err := o.retry(func() (err error) {
-		catchUp := age == current || time.Now().After(*o.currentUntil.Load())
-		stale = !catchUp && o.cutOff.Load()
+		last := o.lastCatchUp.Load()
+		catchUp := age == current || time.Now().After(last.nextFrom)
+		stale = !catchUp && last.failed
 		answer, err = o.resolveOnce(api, name, catchUp)
 		return err
 	})
@@ -98,21 +105,19 @@ func (o *op) resolveOnce(api waystationv1.WaystationClient, name string, catchUp
 	answer, err := api.ResolveGroup(o.ctx, &waystationv1.ResolveGroupRequest{Name: name, Current: catchUp})
 	switch {
 	case catchUp && err == nil:
-		o.currentUntil.Store(new(began.Add(maxCopyAge)))
-		o.cutOff.Store(false)
+		o.lastCatchUp.Store(&catchUpOutcome{nextFrom: began.Add(maxCopyAge)})
 	case catchUp && hasCode(err, codeUnavailable) && o.ctx.Err() == nil:
-		o.cutOff.Store(true) // first, because resolve reads it last
-		o.currentUntil.Store(new(time.Now().Add(catchUpPause)))
+		o.lastCatchUp.Store(&catchUpOutcome{failed: true, nextFrom: time.Now().Add(catchUpPause)})
 	}
 	return answer, err
 }
 
 // isCutOff reports whether the node reaches no majority now. After a failure it tries again, because the outage may have ended since.
 func (o *op) isCutOff(q *queue) bool {
-	if o.cutOff.Load() {
-		_, _ = o.resolveOnce(o.cfg.API, q.name, true) // o.cutOff has the outcome
+	if o.lastCatchUp.Load().failed {
+		_, _ = o.resolveOnce(o.cfg.API, q.name, true) // lastCatchUp has the outcome
 	}
-	return o.cutOff.Load()
+	return o.lastCatchUp.Load().failed
 }
 
 // update changes the settings of a queue's group, and returns the queue as the change has left it.

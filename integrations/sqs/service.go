@@ -24,11 +24,8 @@ type Config struct {
 
 // Service carries out actions. It is safe for concurrent use.
 type Service struct {
-	cfg Config
-	// currentUntil is the time until which the node's copy of the groups may be used without catching up: see op.resolve.
-	currentUntil atomic.Pointer[time.Time]
-	// cutOff is true if the node's last attempt to catch up has failed.
-	cutOff atomic.Bool
+	cfg         Config
+	lastCatchUp atomic.Pointer[catchUpOutcome]
 
 	mu    sync.Mutex      // orders the start of a move task and Close
 	life  context.Context // ends with Close
@@ -39,7 +36,7 @@ type Service struct {
 // New returns a Service. Close must be called.
 func New(cfg Config) *Service {
 	s := &Service{cfg: cfg}
-	s.currentUntil.Store(new(time.Time))
+	s.lastCatchUp.Store(&catchUpOutcome{})
 	s.life, s.stop = context.WithCancel(context.Background())
 	return s
 }

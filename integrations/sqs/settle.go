@@ -175,14 +175,14 @@ func (o *op) stateOf(q *queue, h handle) (string, error) {
 	return "", err
 }
 
-// settle returns an error for each handle. The outcome RETRY sets a message aside for a move task, and counts no receive.
-func (o *op) settle(api waystationv1.WaystationClient, q *queue, handles []handle, outcome waystationv1.Outcome) []error {
+// settle returns an error for each handle. The functions in details complete each settlement.
+func (o *op) settle(api waystationv1.WaystationClient, q *queue, handles []handle, outcome waystationv1.Outcome, details ...func(*waystationv1.Settlement)) []error {
 	return callEach(o, handles, func(handles []handle) ([]error, error) {
 		request := &waystationv1.SettleRequest{Group: q.name, Settlements: make([]*waystationv1.Settlement, len(handles))}
 		for i, h := range handles {
 			request.Settlements[i] = &waystationv1.Settlement{RepoId: h.repo, Sequence: h.sequence, LeaseToken: h.token, Outcome: outcome}
-			if s := request.Settlements[i]; outcome == waystationv1.Outcome_RETRY {
-				s.Error, s.RetryAfterMs, s.Uncharged, s.Started = "it has arrived after the start of a move task", uint32(asideFor.Milliseconds()), true, new(false)
+			for _, add := range details {
+				add(request.Settlements[i])
 			}
 		}
 		answer, err := api.Settle(o.ctx, request)

@@ -118,8 +118,13 @@ func (r *taskRun) pull(o *op, most int64) (older []*waystationv1.Delivery, err e
 	}
 	o, cancel := o.detached().within(releaseLimit)
 	defer cancel()
-	o.settle(o.cfg.Node, r.source, firstOfLeases(newer), waystationv1.Outcome_RETRY) // if this fails, they return when their leases end
+	o.settle(o.cfg.Node, r.source, firstOfLeases(newer), waystationv1.Outcome_RETRY, setAside) // if this fails, they return when their leases end
 	return older, err
+}
+
+// setAside hides a message from the move task for a while, and counts no receive.
+func setAside(s *waystationv1.Settlement) {
+	s.Error, s.RetryAfterMs, s.Uncharged, s.Started = "it has arrived after the start of a move task", uint32(asideFor.Milliseconds()), true, new(false)
 }
 
 // stored returns the task as the source queue has it. It fails if that queue was deleted.
