@@ -5,7 +5,7 @@ import { invalid, messageOf } from "./errors.js";
 import { throwIfAborted } from "./timing.js";
 import { afterRenewals } from "./work/call.js";
 import { Retry } from "./work/outcomes.js";
-import { AWAITS_RENEWAL, type BatchPacket, type Limited, OPEN, type Openable, type Packet, RESTART_LIMIT } from "./work/packet.js";
+import { AWAITS_RENEWAL, type BatchPacket, type Limited, OPEN, type Openable, type Packet, RESTART_LIMIT, type Warn } from "./work/packet.js";
 import { type Child, childProgram, Member, startProcess, startThread } from "./work/pool/member.js";
 
 export interface PoolOptions {
@@ -31,6 +31,7 @@ export function processes(module: string | URL, options: PoolOptions = {}): Pool
 
 const POOL_OPTIONS = new Set(["export"]);
 const LOAD_ALLOWANCE_MS = 600_000;
+const CANNOT_START = "the handler cannot be started";
 
 function pooled(start: typeof startThread, module: string | URL, options: PoolOptions): PooledHandler & Openable {
   checkOptions(options, POOL_OPTIONS);
@@ -38,7 +39,7 @@ function pooled(start: typeof startThread, module: string | URL, options: PoolOp
   const url = path.startsWith("file:") ? path : pathToFileURL(path).href;
   const program = childProgram();
   const pool = new Pool(url, () => start(program, [url, options.export ?? "default"]));
-  return Object.assign((input: Packet | Packet[]) => pool.call(input as BatchPacket | BatchPacket[]), { [OPEN]: (calls: number) => pool.open(calls) });
+  return Object.assign((input: Packet | Packet[]) => pool.call(input as BatchPacket | BatchPacket[]), { [OPEN]: pool.open.bind(pool) });
 }
 
 /** A pool of threads or processes. It has no size limit of its own: a handler call starts a new one if none is idle. */
@@ -46,11 +47,13 @@ class Pool {
   private readonly members = new Set<Member>();
   private idle: Member[] = [];
   private users = 0;
+  private warn: Warn | undefined;
 
   constructor(private readonly url: string, private readonly start: () => Child) {}
 
-  open(calls: number): { ready: Promise<void>; close: () => Promise<void> } {
+  open(calls: number, warn: Warn): { ready: Promise<void>; close: () => Promise<void> } {
     this.users++;
+    this.warn = warn;
     const loading = Array.from({ length: calls }, async () => {
       const member = await this.load();
       this.idle.push(member);
@@ -81,7 +84,8 @@ class Pool {
       for (const packet of packets) packet[RESTART_LIMIT]?.(0);
       return member;
     } catch (cause) {
-      throw new Retry({ message: "the handler cannot be started", uncharged: true, cause });
+      if (!packets[0]?.signal.aborted) this.warn?.(CANNOT_START, cause);
+      throw new Retry({ message: CANNOT_START, uncharged: true, cause });
     }
   }
 

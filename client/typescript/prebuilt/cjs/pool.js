@@ -24,13 +24,14 @@ function processes(module, options = {}) {
 }
 const POOL_OPTIONS = new Set(["export"]);
 const LOAD_ALLOWANCE_MS = 600_000;
+const CANNOT_START = "the handler cannot be started";
 function pooled(start, module, options) {
     (0, check_js_1.checkOptions)(options, POOL_OPTIONS);
     const path = module instanceof URL ? module.href : (0, check_js_1.checkText)("module", module, Infinity);
     const url = path.startsWith("file:") ? path : (0, node_url_1.pathToFileURL)(path).href;
     const program = (0, member_js_1.childProgram)();
     const pool = new Pool(url, () => start(program, [url, options.export ?? "default"]));
-    return Object.assign((input) => pool.call(input), { [packet_js_1.OPEN]: (calls) => pool.open(calls) });
+    return Object.assign((input) => pool.call(input), { [packet_js_1.OPEN]: pool.open.bind(pool) });
 }
 /** A pool of threads or processes. It has no size limit of its own: a handler call starts a new one if none is idle. */
 class Pool {
@@ -39,12 +40,14 @@ class Pool {
     members = new Set();
     idle = [];
     users = 0;
+    warn;
     constructor(url, start) {
         this.url = url;
         this.start = start;
     }
-    open(calls) {
+    open(calls, warn) {
         this.users++;
+        this.warn = warn;
         const loading = Array.from({ length: calls }, async () => {
             const member = await this.load();
             this.idle.push(member);
@@ -79,7 +82,9 @@ class Pool {
             return member;
         }
         catch (cause) {
-            throw new outcomes_js_1.Retry({ message: "the handler cannot be started", uncharged: true, cause });
+            if (!packets[0]?.signal.aborted)
+                this.warn?.(CANNOT_START, cause);
+            throw new outcomes_js_1.Retry({ message: CANNOT_START, uncharged: true, cause });
         }
     }
     async load(signal) {

@@ -20,13 +20,14 @@ export function processes(module, options = {}) {
 }
 const POOL_OPTIONS = new Set(["export"]);
 const LOAD_ALLOWANCE_MS = 600_000;
+const CANNOT_START = "the handler cannot be started";
 function pooled(start, module, options) {
     checkOptions(options, POOL_OPTIONS);
     const path = module instanceof URL ? module.href : checkText("module", module, Infinity);
     const url = path.startsWith("file:") ? path : pathToFileURL(path).href;
     const program = childProgram();
     const pool = new Pool(url, () => start(program, [url, options.export ?? "default"]));
-    return Object.assign((input) => pool.call(input), { [OPEN]: (calls) => pool.open(calls) });
+    return Object.assign((input) => pool.call(input), { [OPEN]: pool.open.bind(pool) });
 }
 /** A pool of threads or processes. It has no size limit of its own: a handler call starts a new one if none is idle. */
 class Pool {
@@ -35,12 +36,14 @@ class Pool {
     members = new Set();
     idle = [];
     users = 0;
+    warn;
     constructor(url, start) {
         this.url = url;
         this.start = start;
     }
-    open(calls) {
+    open(calls, warn) {
         this.users++;
+        this.warn = warn;
         const loading = Array.from({ length: calls }, async () => {
             const member = await this.load();
             this.idle.push(member);
@@ -75,7 +78,9 @@ class Pool {
             return member;
         }
         catch (cause) {
-            throw new Retry({ message: "the handler cannot be started", uncharged: true, cause });
+            if (!packets[0]?.signal.aborted)
+                this.warn?.(CANNOT_START, cause);
+            throw new Retry({ message: CANNOT_START, uncharged: true, cause });
         }
     }
     async load(signal) {

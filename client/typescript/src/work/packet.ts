@@ -85,8 +85,10 @@ export type AcrossHandler = (packets: Packet[]) => unknown;
 /** Names a handler's optional method that starts its threads or processes. The worker calls it before the user's warm-up. */
 export const OPEN = Symbol.for("waystation.handler.open");
 
+export type Warn = (message: string, cause: unknown) => void;
+
 export interface Openable {
-  [OPEN]?: (concurrency: number) => { ready: Promise<void>; close: () => Promise<void> };
+  [OPEN]?: (concurrency: number, warn: Warn) => { ready: Promise<void>; close: () => Promise<void> };
 }
 
 /** Names a packet's optional method that restarts the handler's time limit after a given delay. */

@@ -65,7 +65,7 @@ export class Workers {
     if (config.signal?.aborted) return;
     const worker = new Worker({ connection, compression, config }, runner);
     if (onDrain) worker.draining.addEventListener("abort", onDrain);
-    const resources = (handler as Openable)[OPEN]?.(calls);
+    const resources = (handler as Openable)[OPEN]?.(calls, config.onWarning);
     const unlisten = onAbort([config.signal], () => worker.drain());
     const unsubscribe = config.handleSignals === false ? undefined : onStopSignal(() => worker.onSignal(), () => worker.drain(0), this.flush);
     try {

@@ -1,5 +1,8 @@
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
+import { mkdtemp, rename, rm, writeFile } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
 import { describe, it } from "node:test";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
@@ -63,6 +66,22 @@ describe("a pool", { concurrency: 3 }, () => {
     await g.publish("a", "exit", "id");
     await g.client.work(g.name, threads(`${MODULE.href}?slow`), g.until(2, { timeLimitMs: 1000 }));
     assert.deepEqual(g.settled.map(({ outcome }) => outcome), ["retry", "done"]);
+  });
+
+  it("warns and keeps the packets while its module is gone", LIMIT, async (t) => {
+    const folder = await mkdtemp(join(tmpdir(), "pool-"));
+    t.after(() => rm(folder, { recursive: true }));
+    const module = join(folder, "handler.mjs");
+    await writeFile(module, `import { rmSync } from "node:fs"; export default () => { rmSync(new URL(import.meta.url)); process.exit(3); };`);
+    const g = await newGroup({ max_attempts: 1 });
+    await g.publish("a", "crash", "next");
+    const working = g.client.work(g.name, processes(module), g.until(Infinity));
+    await eventually(() => g.warnings.includes("the handler cannot be started"));
+    await writeFile(`${module}.new`, `export default () => "back";`);
+    await rename(`${module}.new`, module);
+    assert.equal((await g.outcome("a", 2)).text, "back");
+    g.stopper.abort();
+    await working;
   });
 
   it("starts its own program, also from a worker that runs with --eval", LIMIT, async () => {

@@ -73,8 +73,9 @@ export type BatchHandler = (packets: BatchPacket[]) => unknown;
 export type AcrossHandler = (packets: Packet[]) => unknown;
 /** Names a handler's optional method that starts its threads or processes. The worker calls it before the user's warm-up. */
 export declare const OPEN: unique symbol;
+export type Warn = (message: string, cause: unknown) => void;
 export interface Openable {
-    [OPEN]?: (concurrency: number) => {
+    [OPEN]?: (concurrency: number, warn: Warn) => {
         ready: Promise<void>;
         close: () => Promise<void>;
     };

@@ -62,7 +62,7 @@ class Workers {
         const worker = new worker_js_1.Worker({ connection, compression, config }, runner);
         if (onDrain)
             worker.draining.addEventListener("abort", onDrain);
-        const resources = handler[packet_js_1.OPEN]?.(calls);
+        const resources = handler[packet_js_1.OPEN]?.(calls, config.onWarning);
         const unlisten = (0, timing_js_1.onAbort)([config.signal], () => worker.drain());
         const unsubscribe = config.handleSignals === false ? undefined : (0, signals_js_1.onStopSignal)(() => worker.onSignal(), () => worker.drain(0), this.flush);
         try {

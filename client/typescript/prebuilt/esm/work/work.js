@@ -59,7 +59,7 @@ export class Workers {
         const worker = new Worker({ connection, compression, config }, runner);
         if (onDrain)
             worker.draining.addEventListener("abort", onDrain);
-        const resources = handler[OPEN]?.(calls);
+        const resources = handler[OPEN]?.(calls, config.onWarning);
         const unlisten = onAbort([config.signal], () => worker.drain());
         const unsubscribe = config.handleSignals === false ? undefined : onStopSignal(() => worker.onSignal(), () => worker.drain(0), this.flush);
         try {
