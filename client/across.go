@@ -15,8 +15,8 @@ import (
 // other error fails that packet. If the second result, err, is not nil, then every packet is
 // settled with err instead. The handler may keep or change the batch.
 //
-// ctx ends once the contexts of all packets have ended. After a panic the handler is called again with each half of the
-// batch, and so on. A packet is charged an attempt only if the handler panics on a batch that contains no other packet.
+// ctx ends once the contexts of all packets have ended. After a panic or a slice of the wrong length, the handler is called again
+// with each half of the batch, and so on. A packet is charged an attempt only if that happens in a batch that contains no other packet.
 type AcrossHandler func(ctx context.Context, batch []*Delivery) (each []error, err error)
 
 // WorkAcross runs a worker whose handler gets packets of several repositories in each call. `size` limits the packets
@@ -183,12 +183,13 @@ func (b *batcher) call(ctx context.Context, members []*batchMember) {
 		return
 	}
 	each, panicked, err := b.callWithRecover(ctx, members)
-	if panicked && len(members) > 1 && ctx.Err() == nil {
+	miscounted := err == nil && each != nil && len(each) != len(members)
+	if (panicked || miscounted) && len(members) > 1 && ctx.Err() == nil {
 		b.call(ctx, members[:len(members)/2])
 		b.call(ctx, members[len(members)/2:])
 		return
 	}
-	if err == nil && each != nil && len(each) != len(members) {
+	if miscounted {
 		err = fmt.Errorf("the handler returned %d errors for %d packets: return one for each, or nil", len(each), len(members))
 	}
 	for i, m := range members {

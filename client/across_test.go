@@ -75,18 +75,21 @@ func TestBatchAcrossStartsWhenFullOrDueAndKeepsOrder(t *testing.T) {
 }
 
 func TestBatchAcrossFailsAsAWhole(t *testing.T) {
-	for name, h := range map[string]AcrossHandler{
-		"error":          func(context.Context, []*Delivery) ([]error, error) { return nil, errors.New("e") },
-		"too few errors": func(context.Context, []*Delivery) ([]error, error) { return []error{nil}, nil },
-	} {
-		t.Run(name, func(t *testing.T) {
-			withScript(t, "a:1", func(_ *testing.T, s *scriptedClient) {
-				w := s.across(h)
-				w.send(grantOf("a", 1), grantOf("b", 1), grantOf("c", 1))
-				w.settled("a RETRY", "b RETRY", "c RETRY")
-			})
+	withScript(t, "a:1", func(_ *testing.T, s *scriptedClient) {
+		w := s.across(func(context.Context, []*Delivery) ([]error, error) { return nil, errors.New("e") })
+		w.send(grantOf("a", 1), grantOf("b", 1), grantOf("c", 1))
+		w.settled("a RETRY", "b RETRY", "c RETRY")
+	})
+}
+
+func TestPacketWithoutAnOutcomeFailsAloneInABatchAcross(t *testing.T) {
+	withScript(t, "a:1", func(_ *testing.T, s *scriptedClient) {
+		w := s.across(func(_ context.Context, batch []*Delivery) ([]error, error) {
+			return make([]error, len(slices.DeleteFunc(batch, func(d *Delivery) bool { return d.RepoID == "b" }))), nil
 		})
-	}
+		w.send(grantOf("a", 1), grantOf("b", 1), grantOf("c", 1))
+		w.settled("a DONE", "b RETRY", "c DONE")
+	})
 }
 
 func TestPanicInABatchAcrossFailsOnlyItsPacket(t *testing.T) {

@@ -152,6 +152,13 @@ def test_across_charges_only_the_packet_that_fails_alone(queue):
     assert sorted(sizes) == [1, 1, 2, 2, 4, 4, 8, 8]
 
 
+def test_across_charges_only_the_packet_that_gets_no_result(queue):
+    queue.set(max_attempts=1)
+    queue.send_all((f"r{i}", text) for i, text in enumerate(["a", "b", "", "c"]))
+    queue.start(lambda packets: [packet.text for packet in packets if packet.text], "work_across", size=4, wait=600)
+    assert [queue.outcome(f"r{i}")["state"] for i in range(4)] == ["done", "done", "dead", "done"]
+
+
 @pytest.mark.parametrize("processes", [False, "fork"])
 def test_across_charges_only_the_packet_that_hangs_alone(queue, processes):
     queue.set(max_attempts=1)

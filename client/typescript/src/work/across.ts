@@ -1,7 +1,7 @@
 import { afterRenewals, type Call } from "./call.js";
 import type { Delivery } from "./delivery.js";
 import type { WorkConfig } from "./options.js";
-import { isHold, isRetry, Retry, TimeLimitExceeded } from "./outcomes.js";
+import { isHold, isRetry, TimeLimitExceeded } from "./outcomes.js";
 import type { AcrossHandler } from "./packet.js";
 
 const MAX_SINGLED_OUT = 1 << 16;
@@ -139,5 +139,5 @@ export class Batcher {
 function checkResults(results: unknown, count: number): readonly unknown[] | undefined {
   if (results === undefined) return undefined;
   if (Array.isArray(results) && results.length === count) return results as unknown[];
-  throw new Retry(`the handler got ${count} packets: return an array with one result for each, or nothing`);
+  throw new TypeError(`the handler got ${count} packets: return an array with one result for each, or nothing`);
 }

@@ -105,6 +105,14 @@ describe("workAcross", () => {
     assert.deepEqual(g.settled.filter(({ dead }) => dead).map(({ repo }) => repo), [g.repo("X")]);
   });
 
+  it("finds the packet that gets no result", LIMIT, async () => {
+    const g = await newGroup({ max_attempts: 1 });
+    for (const repo of "abXc") await g.publish(repo, repo);
+    const handler = (packets: Packet[]) => packets.map(({ text }) => text).filter((text) => text !== "X");
+    await g.client.workAcross(g.name, handler, { ...g.until(4), size: 4, waitMs: 600_000 });
+    assert.deepEqual(g.settled.filter(({ dead }) => dead).map(({ repo }) => repo), [g.repo("X")]);
+  });
+
   it("charges only the packet that hangs alone", LIMIT, async () => {
     const g = await newGroup({ max_attempts: 1 });
     for (const repo of "abXc") await g.publish(repo, repo);

@@ -108,7 +108,7 @@ class Batch(Single):
             return self.raised(packets, error)
         if len(values) != len(packets):
             cause = f"the handler returned {type(value).__name__} with {len(values)} results for {len(packets)} packets"
-            return self.fail(packets, TypeError(f"{cause}: return a list with one for each, or None"))
+            return self.raised(packets, TypeError(f"{cause}: return a list with one for each, or None"))
         return [
             _reported(packet, each) if isinstance(each, BaseException) else success(packet, each)
             for packet, each in zip(packets, values, strict=True)

@@ -144,5 +144,5 @@ function checkResults(results, count) {
         return undefined;
     if (Array.isArray(results) && results.length === count)
         return results;
-    throw new outcomes_js_1.Retry(`the handler got ${count} packets: return an array with one result for each, or nothing`);
+    throw new TypeError(`the handler got ${count} packets: return an array with one result for each, or nothing`);
 }

@@ -1,5 +1,5 @@
 import { afterRenewals } from "./call.js";
-import { isHold, isRetry, Retry, TimeLimitExceeded } from "./outcomes.js";
+import { isHold, isRetry, TimeLimitExceeded } from "./outcomes.js";
 const MAX_SINGLED_OUT = 1 << 16;
 /**
  * Combines concurrent calls for single packets into one call of the user's batch handler. The worker sees only ordinary
@@ -140,5 +140,5 @@ function checkResults(results, count) {
         return undefined;
     if (Array.isArray(results) && results.length === count)
         return results;
-    throw new Retry(`the handler got ${count} packets: return an array with one result for each, or nothing`);
+    throw new TypeError(`the handler got ${count} packets: return an array with one result for each, or nothing`);
 }
