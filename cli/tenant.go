@@ -10,6 +10,7 @@ import (
 
 	"github.com/waystation/waystation/internal/command"
 	"github.com/waystation/waystation/internal/protocol/apijson"
+	"github.com/waystation/waystation/internal/protocol/wire"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
@@ -55,7 +56,7 @@ func runTenantList(ctx context.Context, cmd *command.Invocation) error {
 			for _, x := range t.GetLimits() {
 				limits = append(limits, useText(x))
 			}
-			fmt.Fprintf(w, "%s\t%d\t%d\t%d\t%s\t%s\n", command.Printable(cmp.Or(t.GetName(), "(none)")), t.GetWaiting(), t.GetRunning(), t.GetDead(),
+			fmt.Fprintf(w, "%s\t%d\t%d\t%d\t%s\t%s\n", command.Printable(cmp.Or(t.GetName(), wire.UnnamedTenant)), t.GetWaiting(), t.GetRunning(), t.GetDead(),
 				cmp.Or(t.GetStatus().GetReason(), "-"), cmp.Or(strings.Join(limits, ", "), "-"))
 		}
 		if more := int(resp.GetTotal()) - len(resp.GetTenants()); more > 0 {

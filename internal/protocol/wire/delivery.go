@@ -2,6 +2,9 @@ package wire
 
 import "google.golang.org/protobuf/encoding/protowire"
 
+// UnnamedTenant is how deliveries and listings show the tenant of the repositories that name none.
+const UnnamedTenant = "(none)"
+
 // DeliveryView is a Delivery whose packet stays encoded.
 type DeliveryView struct {
 	// Packet is the encoded CodePacket as it was sent. Its content may be compressed if the receiver has announced support for that.

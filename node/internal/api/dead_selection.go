@@ -9,8 +9,6 @@ import (
 	"strings"
 	"time"
 
-	"google.golang.org/protobuf/proto"
-
 	"github.com/waystation/waystation/actors/query"
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
@@ -98,7 +96,7 @@ func (c *Calls) countDead(ctx context.Context, q query.DeadLetterQuery) (*waysta
 
 // exportPage converts a page of dead letters to export lines. The dead letters must include their packets.
 func (c *Calls) exportPage(ctx context.Context, group string, list []*waystationv1.DeadLetter, next string) (*waystationv1.ListDeadLettersResponse, error) {
-	out, origin := &waystationv1.ListDeadLettersResponse{Cursor: next}, deadfile.Origin{ClusterID: c.clusterID(ctx), Namespace: namespace.FromContext(ctx).Name, Group: group}
+	out, origin := &waystationv1.ListDeadLettersResponse{Cursor: next}, deadfile.Origin{ClusterID: c.ownClusterID, Namespace: namespace.FromContext(ctx).Name, Group: group}
 	var lines strings.Builder
 	for _, d := range list {
 		if d.GetPacket() == nil {
@@ -109,17 +107,6 @@ func (c *Calls) exportPage(ctx context.Context, group string, list []*waystation
 	}
 	out.Lines = lines.String()
 	return out, nil
-}
-
-// clusterID returns the cluster's id. It prefers the local routing table, because Describe sends a request to every node.
-func (c *Calls) clusterID(ctx context.Context) string {
-	if r, ok := c.relay.(RoutedRelay); ok {
-		var resp waystationv1.PublishStreamResponse
-		if message, _ := r.Routes(); proto.Unmarshal(message, &resp) == nil && resp.GetRoutes() != nil {
-			return resp.GetRoutes().GetClusterId()
-		}
-	}
-	return c.cluster.Describe(ctx).GetClusterId()
 }
 
 // redriveOrDiscardNamed redrives or discards the listed dead letters or, if the list is empty, those that match the filter. Listed dead

@@ -97,7 +97,7 @@ func (c *Calls) namedResult(ctx context.Context, x *waystationv1.PacketResult, r
 	return out
 }
 
-// SetClusterID sets the id that results carry. It must be called before the first call.
+// SetClusterID sets the id that results and exported dead letters carry. It must be called before the first call.
 func (c *Calls) SetClusterID(id string) { c.ownClusterID = id }
 
 // untilDrain returns a context that also ends when the node starts to drain. done must be called.

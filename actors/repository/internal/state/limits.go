@@ -7,6 +7,7 @@ import (
 	"strconv"
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
+	"github.com/waystation/waystation/internal/protocol/wire"
 )
 
 // Allowance is a group's use of its limits in one partition.
@@ -118,7 +119,7 @@ func (st *Partition) DeliveredTenant(g *Group, r *Repo, l *Lane) string {
 	if !st.LevelProgress() || g.Cfg.FairBy == "" {
 		return ""
 	}
-	return cmp.Or(g.Cfg.ShownTenant(r.ID, l.Tenant), "(none)") // otherwise the worker would hold the whole group for this tenant's failure
+	return cmp.Or(g.Cfg.ShownTenant(r.ID, l.Tenant), wire.UnnamedTenant) // otherwise the worker would hold the whole group for this tenant's failure
 }
 
 // FormerTallyName returns the name of the tally for the groups that have left a shared limit.

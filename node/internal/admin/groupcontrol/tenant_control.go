@@ -10,18 +10,16 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/internal/cadence"
 	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
+	"github.com/waystation/waystation/internal/protocol/wire"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 	"github.com/waystation/waystation/node/internal/api"
 )
-
-// unnamedTenant is how the tenant of the repositories that name none is shown.
-const unnamedTenant = "(none)"
 
 var refusedUnnamed = refuse.Invalid("tenant", "the repositories that name no tenant cannot be paused or purged as one: pause the group, or purge them by their names")
 
 // PauseTenant stops a tenant's deliveries.
 func (c *Control) PauseTenant(ctx context.Context, q *waystationv1.PauseTenantRequest) (*waystationv1.PauseTenantResponse, error) {
-	if q.GetTenant() == unnamedTenant {
+	if q.GetTenant() == wire.UnnamedTenant {
 		return nil, refusedUnnamed
 	}
 	return &waystationv1.PauseTenantResponse{}, c.changeTenant(ctx, q.GetGroup(), q.GetTenant(), repository.PauseTenant)
@@ -94,7 +92,7 @@ func proposeTenantChange(ctx context.Context, p Partition, x *repository.TenantC
 		return err
 	}
 	others = slices.DeleteFunc(others, func(name string) bool {
-		return name == x.Tenant || cmp.Or(strings.ToValidUTF8(name, ""), unnamedTenant) != x.Tenant
+		return name == x.Tenant || cmp.Or(strings.ToValidUTF8(name, ""), wire.UnnamedTenant) != x.Tenant
 	})
 	return propose(ctx, p, func(e *repository.EntryBuilder) {
 		for _, name := range append(others, x.Tenant) {
@@ -133,7 +131,7 @@ func propose(ctx context.Context, p Partition, add func(*repository.EntryBuilder
 
 // PurgeTenant counts a tenant's packets, or removes those up to the mark of an earlier count. A purge blocks until the packets are gone.
 func (c *Control) PurgeTenant(ctx context.Context, q *waystationv1.PurgeTenantRequest) (*waystationv1.PurgeTenantResponse, error) {
-	if q.GetTenant() == unnamedTenant {
+	if q.GetTenant() == wire.UnnamedTenant {
 		return nil, refusedUnnamed
 	}
 	id, err := c.groupOfTenant(ctx, q.GetGroup(), q.GetTenant())
