@@ -73,7 +73,7 @@ func (w *jsonClient) try(ctx context.Context, method, path string, body []byte, 
 	if resp.StatusCode >= 300 {
 		var f struct{ Error jsonError }
 		// SQS has its own form of errors. They are expected only at a limit, or from a node whose disk is full.
-		mayRefuse := path == "/" && (bytes.Contains(text, []byte("#RequestThrottled")) || w.node != nil && w.node.full.Load() && bytes.Contains(text, []byte(`"__type"`)))
+		mayRefuse := path == "/" && (bytes.Contains(text, []byte("#RequestThrottled")) || w.node != nil && w.node.free.Load() != nil && bytes.Contains(text, []byte(`"__type"`)))
 		if !mayRefuse && (json.Unmarshal(text, &f) != nil || f.Error.Code == "" || f.Error.Message == "") {
 			w.u.violate("%s %s: %s without an error: %.300s", method, path, resp.Status, text)
 		}

@@ -25,6 +25,9 @@ import (
 	"github.com/waystation/waystation/storage/faultfs"
 )
 
+// diskReserve is small, because the node writes a part of the reserve to the real disk.
+const diskReserve = config.MiB
+
 // machine is a host with a disk. One node at a time runs on it.
 type machine struct {
 	drainTimeout time.Duration // 0 selects the default timeout
@@ -34,8 +37,8 @@ type machine struct {
 	heapLimit    int64         // 0 selects processMemory
 	featureLevel uint32        // of a cluster that the next start creates; 0 selects the newest
 
-	shunned timeline    // from shortly before each fault that may break the node's connections, until its end
-	full    atomic.Bool // the disk reports that it has no free space
+	shunned timeline              // from shortly before each fault that may break the node's connections, until its end
+	free    atomic.Pointer[int64] // the free bytes that the disk reports; nil if it has plenty
 
 	t       *testing.T
 	net     *network
@@ -146,8 +149,8 @@ func (m *machine) config() config.Config {
 	c.Name, c.DataDir, c.Join = m.name, m.dir, m.join
 	c.Listen, c.HTTP, c.Gossip, c.Peer = m.addr(grpcPort), m.addr(httpPort), m.addr(gossipPort), m.addr(peerPort)
 	c.MemoryLimit, c.Partitions, c.Seed = 256*config.MiB, cmp.Or(m.partitions, 3), m.seed
-	c.Limits.Linger = 0               // it uses the kernel's timers, which are not part of the bubble
-	c.Limits.DiskReserve = config.MiB // small, because the node writes a part of the reserve to the real disk
+	c.Limits.Linger = 0 // it uses the kernel's timers, which are not part of the bubble
+	c.Limits.DiskReserve = diskReserve
 	c.DrainTimeout, c.UnusedGroups = cmp.Or(m.drainTimeout, c.DrainTimeout), m.unusedGroups
 	m.secrets.configure(&c)
 	return c
@@ -193,8 +196,8 @@ func (m *machine) open(l *nodeProcess) (*trial.Disk, error) {
 	d := trial.NewDiskOnFS(disk)
 	d.LogBytes, d.FeatureLevel = m.logBytes, m.featureLevel
 	d.Free = func() int64 {
-		if m.full.Load() {
-			return 0
+		if free := m.free.Load(); free != nil {
+			return *free
 		}
 		return 1 << 40
 	}

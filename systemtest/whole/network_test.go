@@ -30,7 +30,8 @@ type networkCard struct {
 	net  *network
 	host string
 
-	unplugged, frozen, inboundBlocked bool // guarded by net.mu
+	unplugged, frozen, inboundBlocked bool         // guarded by net.mu
+	ignored                           *networkCard // guarded by net.mu
 
 	lagsUntil atomic.Int64 // each read is delayed until this time, in Unix nanoseconds
 }
@@ -59,7 +60,7 @@ func (c *networkCard) dial(_ context.Context, _, addr string) (net.Conn, error) 
 		return nil, refused
 	}
 	for _, end := range []*conn{here, there} {
-		end.in.frozen = c.frozen || l.card.frozen || end.card.inboundBlocked
+		end.in.frozen = c.frozen || l.card.frozen || end.card.inboundBlocked || end.card.ignored == end.peer
 		n.conns[end] = struct{}{}
 		end.closed = func() {
 			n.mu.Lock()
@@ -104,6 +105,14 @@ func (c *networkCard) blockInbound(yes bool) {
 	c.inboundBlocked = yes
 	c.net.mu.Unlock()
 	c.eachConn(func(end *conn) { end.in.freeze(yes) })
+}
+
+// ignore stops the inbound stream traffic from one other card. With nil, it resumes that traffic.
+func (c *networkCard) ignore(peer *networkCard) {
+	c.net.mu.Lock()
+	c.ignored = peer
+	c.net.mu.Unlock()
+	c.eachConn(func(end *conn) { end.in.freeze(end.peer == peer) })
 }
 
 // unplug resets the card's connections, closes its listeners, and refuses new ones.

@@ -21,6 +21,7 @@ type jsonDelivery struct {
 	Encoding    string `json:"content_encoding"`
 	Metadata    map[string]string
 	Kind        string
+	Tenant      string
 	Attempt     uint32
 	LeaseToken  uint64    `json:"lease_token,string"`
 	LeaseEnds   time.Time `json:"lease_expires_at"`

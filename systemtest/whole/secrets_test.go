@@ -37,7 +37,7 @@ func newSecrets(t *testing.T) *secrets {
 	s := &secrets{dir: t.TempDir(), root: account{key: apikey.New()}}
 	err := os.WriteFile(filepath.Join(s.dir, "admin.key"), []byte(s.root.key), 0o600)
 	if err == nil {
-		s.ca, s.cert, s.key, err = trial.CreateCertificate(s.dir, hostOf(0), hostOf(1), hostOf(2))
+		s.ca, s.cert, s.key, err = trial.CreateCertificate(s.dir, hostOf(0), hostOf(1), hostOf(2), hostOf(3))
 	}
 	if err == nil {
 		s.tls, err = client.LoadTLS(s.ca, "", "")

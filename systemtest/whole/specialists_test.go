@@ -38,6 +38,9 @@ var specialists = []specialist{
 	{name: "stale", episode: useStaleNode, episodes: 1, nodes: 3, alone: true},
 	{name: "unused", episode: leaveGroup, episodes: 1, nodes: 3, alone: true},
 	{name: "moves", episode: moveMessages, episodes: 1, nodes: 3, alone: true},
+	{name: "stalls", episode: stallMoves, episodes: 1, nodes: 4, alone: true},
+	{name: "reserve", episode: workInReserve, episodes: 1, nodes: 3, alone: true},
+	{name: "holds", episode: holdOneTenant, episodes: 8, nodes: 3, alone: true},
 	{name: "ids", episode: reuseIDs, episodes: 4, nodes: 1, alone: true},
 }
 

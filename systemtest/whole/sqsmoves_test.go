@@ -2,9 +2,11 @@ package whole
 
 import (
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -84,7 +86,13 @@ func moveMessages(e *script) {
 		u.awaitCalm()
 	}
 	sleep(visibility * time.Second)
-	for range sent / 10 {
+	e.requireOneEnd(source, dead, ends, sent)
+}
+
+// requireOneEnd empties both queues, and checks that each message has ended in exactly one way. The bodies are the numbers up to
+// sent. An empty end stands for a receive whose deletion is in doubt.
+func (e *script) requireOneEnd(source, dead *sqsClient, ends map[string][]string, sent int) {
+	for range sent/10 + 1 {
 		for _, m := range source.takeAll() {
 			ends[m.Body] = append(ends[m.Body], "deleted")
 		}
@@ -97,6 +105,52 @@ func moveMessages(e *script) {
 		certain := slices.DeleteFunc(slices.Clone(all), func(end string) bool { return end == "" })
 		e.require(len(all) > 0 && len(certain) < 2, "message %d of %s has ended as %q", i, source.queue.name, all)
 	}
+}
+
+// stallMoves keeps one node's answers from another, which serves a receive that has one message to move and one to return. The move
+// stalls if the first node leads only the dead-letter queue. The receiver must still get its whole visibility timeout.
+func stallMoves(e *script) {
+	var leaders []*machine
+	for began := time.Now(); len(leaders) < 2 && !e.ended; sleep(recoveryTime) { // three idle nodes would keep one leader for all partitions
+		e.require(time.Since(began) < episodeTime, "one node leads all partitions")
+		all := slices.Collect(maps.Values(e.w.u.leaders()))
+		leaders = slices.DeleteFunc(slices.Clone(e.w.u.cluster.machines), func(m *machine) bool { return !slices.Contains(all, m) })
+	}
+	source, dead := e.createQueueWithDeadLetters(true)
+	ends, sent := map[string][]string{}, 0
+	send := func(c *sqsClient) {
+		sent++
+		c.callUntilDone("SendMessage", map[string]any{"MessageBody": fmt.Sprint(sent), "MessageGroupId": fmt.Sprint(sent)})
+	}
+	for i := range 4 * len(leaders) {
+		other, visibility := leaders[i%len(leaders)], pick(e.w.rng, 2, 20)
+		server := pick(e.w.rng, slices.DeleteFunc(slices.Clone(e.w.u.cluster.machines), func(m *machine) bool { return m == other })...)
+		c := &sqsClient{e.w.at(server), source.queue}
+		send(c)
+		c.take(10, 0)
+		e.note("%s does not hear %s, while message %d is moved", server.name, other.name, sent)
+		server.running.card.ignore(other.running.card)
+		var got []sqsEntry
+		var sending sync.WaitGroup
+		var stored atomic.Bool
+		sending.Go(func() { send(c); stored.Store(true) })
+		if sleep(time.Second / 10); stored.Load() { // the server hears the source's leader, so a lease is new when it arrives
+			got = c.take(10, visibility)
+		}
+		server.running.card.ignore(nil)
+		sending.Wait()
+		sleep(time.Duration(visibility)*time.Second - time.Second/2)
+		for _, m := range got {
+			outcome := c.callFor("DeleteMessageBatch", sqsEntry{ID: "0", ReceiptHandle: m.ReceiptHandle})
+			e.require(outcome != refused, "message %s cannot be deleted within its %d s", m.Body, visibility)
+			ends[m.Body] = append(ends[m.Body], map[bool]string{true: "deleted"}[outcome == succeeded])
+		}
+		sleep(recoveryTime)
+		for _, m := range source.takeAll() {
+			ends[m.Body] = append(ends[m.Body], "deleted")
+		}
+	}
+	e.requireOneEnd(source, dead, ends, sent)
 }
 
 // redriveWithPoison redrives a dead-letter queue to which some messages return at once. Each of the others must reach a receiver.

@@ -27,7 +27,7 @@ func useStaleNode(e *script) {
 			e.do("POST", "/v1/keys", map[string]any{"name": "k", "allow": []string{"admin"}}, &got)
 			stale.account.key = got.Secret
 		}
-		m.full.Store(true)
+		m.free.Store(new(int64(0)))
 		sleep(recoveryTime / 2)
 		switch replaced {
 		case "queue":
@@ -56,7 +56,7 @@ func useStaleNode(e *script) {
 			}
 			cancel()
 		}
-		m.full.Store(false)
+		m.free.Store(nil)
 		for _, d := range []door{doors[0], doors[3]} {
 			for list := []handout{{}}; len(list) > 0; {
 				list, _ = d.pull(ctx, e.w, 10, time.Second)
