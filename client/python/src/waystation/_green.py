@@ -27,6 +27,14 @@ def run_loop(loop: asyncio.AbstractEventLoop, selector: selectors.BaseSelector) 
     loop.run_forever()
 
 
+def can_block() -> bool:
+    """Report whether the caller may wait. The hubs of gevent and eventlet may not, and they run signal handlers."""
+    gevent, eventlet = sys.modules.get("gevent.hub"), sys.modules.get("eventlet")
+    if gevent and isinstance(gevent.getcurrent(), gevent.Hub):
+        return False
+    return not eventlet or eventlet.getcurrent() is not eventlet.hubs.get_hub().greenlet
+
+
 class _Switcher:
     """Swaps asyncio's running loop and task whenever control enters or leaves the greenlet that created this object.
 

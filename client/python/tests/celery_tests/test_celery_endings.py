@@ -5,7 +5,7 @@ import signal
 import time
 
 import pytest
-from celery_site import Site, eventually
+from celery_site import Site, eventually, long_test
 
 WAIT = 60
 ORDERED = {"headers": {"repo": "acme/api"}}
@@ -67,6 +67,23 @@ def test_a_cold_shutdown_returns_an_unfinished_ordered_task_uncharged(team, tmp_
         site.worker("second", "-P", "solo")
         results[1].get(WAIT)
         assert site.journal() == ["start 0", "start 0", "end 0", "start 1", "end 1"]
+
+
+@pytest.mark.parametrize(("name", "options"), [("note_late", {}), ("note_late", ORDERED), ("note", ORDERED)])
+@pytest.mark.parametrize("pool", ["gevent", "eventlet"])
+@long_test
+def test_a_cold_shutdown_returns_the_task_of_a_killed_greenlet(team, tmp_path, pool, name, options):
+    create_queue(team, max_attempts=1)
+    with Site(team.url, tmp_path, lease=3600) as site:
+        first = site.worker("first", "-P", pool)
+        result = site.task(name, "only", str(tmp_path / "gate")).apply_async(**options)
+        eventually(site.journal)
+        first.send_signal(signal.SIGQUIT)
+        first.wait(WAIT)
+        (tmp_path / "gate").touch()
+        site.worker("second", "-P", "solo")
+        result.get(WAIT)
+        assert site.journal() == ["start only", "start only", "end only"]
 
 
 def test_a_cold_shutdown_does_not_fail_the_task_of_a_solo_worker(team, tmp_path):

@@ -22,6 +22,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 
 from .._errors import NotFoundError, WaystationError
+from .._green import can_block
 from .._work.consumer import Consumer
 from .._work.options import StreamOptions
 from .._work.outcomes import Dead, Retry
@@ -89,6 +90,7 @@ class Inbox:
         self._feeds: deque[Feed] = deque()
         self._unacked: dict[int, Delivery] = {}
         self._running: list[Delivery] = []
+        self._unclosed: list[Feed] = []  # cancelled by a signal handler that could not wait for the node
         self._acknowledged: list[tuple[Consumer, Packet]] = []
         self._started_at, self._started = 0.0, threading.Event()
         self._tags = itertools.count(1)
@@ -233,7 +235,7 @@ class Inbox:
             for delivery in settled:
                 delivery.feed.unacked -= 1
                 self._finish(delivery, "done" if delivery.tag in finished else "release")
-        for feed in {delivery.feed for delivery in settled}:
+        for feed in {delivery.feed for delivery in settled}.union(self._unclosed):
             self._close_if_finished(feed)
 
     def _open(self, queue: str, credit: int) -> Consumer:
@@ -355,6 +357,9 @@ class Inbox:
 
     def _close_if_finished(self, feed: Feed) -> None:
         if feed.cancelled and not feed.unacked and isinstance(feed.source, Consumer):
+            if not can_block():
+                self._unclosed.append(feed)
+                return
             try:
                 feed.source.close()
             except WaystationError as error:

@@ -88,6 +88,8 @@ class Run:
     def _on_outcome(self, callback: Callable[..., None], outcome: Any) -> None:
         if outcome != _KILLED_GREENLET:
             self.cancelled = False
+        elif self.cancelled:  # the callback would acknowledge the task
+            return
         try:
             callback(outcome)
         except (MemoryError, SystemExit) as error:  # Celery raises these errors of a task again, to stop the worker
