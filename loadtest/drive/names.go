@@ -20,6 +20,8 @@ type runNames struct {
 	prefix string
 	repos  []string
 	index  map[string]int
+
+	openingRepo string // has a driver's first packet, which is no part of the load
 }
 
 // newRunNames ignores the seed: a second test with the same seed must not reuse the first test's
@@ -35,6 +37,7 @@ func newRunNames(repos []string) *runNames {
 		repos:  make([]string, len(repos)),
 		index:  make(map[string]int, len(repos)),
 	}
+	n.openingRepo = n.prefix + "(opening)"
 	for i, repo := range repos {
 		name := shortenRepoID(n.prefix + repo)
 		n.repos[i] = name

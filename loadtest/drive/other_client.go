@@ -1,10 +1,12 @@
 package drive
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/waystation/waystation/client"
 	"github.com/waystation/waystation/loadtest/driver"
@@ -31,12 +33,31 @@ func (r *testRun) startDrivers(ctx context.Context) error {
 	}
 	r.sender = sender
 	r.spawn(&r.background, func() error { return sender.Run(ctx) })
+	if err := r.openProducer(ctx); err != nil {
+		return err
+	}
 	for r.o.Work && len(r.driverWorkers) < r.o.Workers {
 		worker, err := program.StartWorker(ctx)
 		if err != nil {
 			return err
 		}
 		r.driverWorkers = append(r.driverWorkers, worker)
+	}
+	return nil
+}
+
+// openProducer sends one packet through the driver, whose client opens the producer name only then. After a fault, the client
+// could open the name twice. It would get another epoch than the resends have, and those would be stored as new packets.
+func (r *testRun) openProducer(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, time.Minute)
+	defer cancel()
+	var refusal error
+	err := r.sender.PublishAsync(ctx, &client.Packet{RepoID: r.names.openingRepo}, func(_ client.Receipt, err error) { refusal = err })
+	if err = cmp.Or(err, r.sender.Flush(ctx)); err == nil {
+		err = refusal
+	}
+	if err != nil {
+		return fmt.Errorf("--client: send the first packet: %w", err)
 	}
 	return nil
 }

@@ -36,6 +36,9 @@ type workerHandler struct {
 
 // handle is the client.Handler.
 func (w *workerHandler) handle(ctx context.Context, d *client.Delivery) error {
+	if d.RepoID == w.names.openingRepo {
+		return nil
+	}
 	now := w.clock.now()
 	what, repo, index := w.names.identify(d.RepoID, d.Content, d.Metadata)
 	switch what {
