@@ -12,17 +12,26 @@ from waystation import UnauthenticatedError
 @pytest.mark.parametrize("source", ["key_file", "token"])
 def test_a_worker_keeps_its_lease_until_it_has_a_new_token(team, tmp_path, source):
     team.request("POST", "/v1/groups", {"name": "g"})
-    file, first, runs = tmp_path / "token", team.token(5), []
+    file, runs = tmp_path / "token", []
     stop = threading.Event()
-    file.write_text(first)
+    file.write_text(team.token(5))
     client = team.client(key=None, **{source: file if source == "key_file" else file.read_text})
+
+    def renew_until_started():  # on a busy machine, the first token can expire before the worker has its packet
+        while not stop.wait(1) and not runs:
+            file.write_text(team.token(5))
+
+    renewing = threading.Thread(target=renew_until_started, daemon=True)
+    renewing.start()
 
     def handler(packet):
         runs.append((packet.sequence, packet.attempt))
         if packet.sequence > 1:
             stop.set()
             return
-        with User(team.http, ca=team.ca, key=first).client() as fixed, pytest.raises(UnauthenticatedError, match="exp"):
+        renewing.join()
+        last = file.read_text()
+        with User(team.http, ca=team.ca, key=last).client() as fixed, pytest.raises(UnauthenticatedError, match="exp"):
             while fixed.admin.list_groups():
                 time.sleep(0.2)
         file.write_text("null")  # as from a script whose issuer is down

@@ -16,22 +16,27 @@ describe("a client whose token expires", { concurrency: true }, () => {
       t.after(() => rmSync(folder, { recursive: true }));
       await team().client().admin.createGroup({ name: source.toLowerCase(), repos: [source] });
       const file = join(folder, "token");
-      const first = await team().token(5);
-      writeFileSync(file, first);
-      const client = team().client({ key: undefined, ...(source === "token" ? { token: () => Promise.resolve(readFileSync(file, "utf8")) } : { keyFile: file }) });
       const runs: string[] = [];
+      let last = await team().token(5);
+      writeFileSync(file, last);
+      // On a busy machine, the first token can expire before the worker has its packet.
+      const renewing = (async () => {
+        for (await sleep(1000); runs.length === 0 && !t.signal.aborted; await sleep(1000)) writeFileSync(file, (last = await team().token(5)));
+      })();
+      const client = team().client({ key: undefined, ...(source === "token" ? { token: () => Promise.resolve(readFileSync(file, "utf8")) } : { keyFile: file }) });
       const stop = new AbortController();
       await client.publish(source, "first");
       await client.work(source.toLowerCase(), async (packet) => {
         runs.push(`${packet.text} ${packet.attempt}`);
         if (packet.text !== "first") return;
-        await eventually(async () => (await fetch(`${team().address}/v1/cluster`, { headers: { authorization: `Bearer ${first}` } })).status === 401);
+        await renewing;
+        await eventually(async () => (await fetch(`${team().address}/v1/cluster`, { headers: { authorization: `Bearer ${last}` } })).status === 401);
         writeFileSync(file, "null"); // as from a script whose issuer is down
         await sleep(3000); // the worker tries to reconnect with the expired token
         writeFileSync(file, await team().token(600));
         await client.publish(source, "second");
       }, { signal: stop.signal, onSettled: () => {
-        if (runs.length === 2) stop.abort();
+        if (runs.length >= 2) stop.abort();
       }, onWarning: () => undefined });
       assert.deepEqual(runs, ["first 1", "second 1"]);
     });
