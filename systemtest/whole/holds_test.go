@@ -51,5 +51,10 @@ func holdOneTenant(e *script) {
 		try()
 	}
 	send("good")
-	e.require(try() || try() || try(), "bad packets get all trials")
+	for range 3 {
+		if try() {
+			return
+		}
+	}
+	e.require(false, "bad packets get all trials")
 }
