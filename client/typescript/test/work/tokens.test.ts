@@ -21,7 +21,11 @@ describe("a client whose token expires", { concurrency: true }, () => {
       writeFileSync(file, last);
       // On a busy machine, the first token can expire before the worker has its packet.
       const renewing = (async () => {
-        for (await sleep(1000); runs.length === 0 && !t.signal.aborted; await sleep(1000)) writeFileSync(file, (last = await team().token(5)));
+        while (runs.length === 0 && !t.signal.aborted) {
+          last = await team().token(5);
+          writeFileSync(file, last);
+          await sleep(1000);
+        }
       })();
       const client = team().client({ key: undefined, ...(source === "token" ? { token: () => Promise.resolve(readFileSync(file, "utf8")) } : { keyFile: file }) });
       const stop = new AbortController();
