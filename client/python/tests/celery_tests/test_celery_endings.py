@@ -163,10 +163,24 @@ def test_an_ordered_task_keeps_its_repository_when_the_worker_reconnects(team, t
         eventually(lambda: site.app.control.inspect(["w@test"], timeout=WAIT).active()["w@test"])
         site.app.control.broadcast("lose_connection")
         eventually(lambda: site.log().count("Connected to") == 2)
-        site.task("add", 1, 1).delay().get(WAIT)
+        for _ in range(6):  # the pool takes its processes in turn, and must skip the busy one
+            site.task("add", 1, 1).delay().get(WAIT)
         (tmp_path / "gate").touch()
         results[1].get(WAIT)
         assert site.journal() == ["start 0", "end 0", "start 1", "end 1"]
+
+
+def test_a_worker_that_has_reconnected_notices_the_death_of_a_running_task(team, tmp_path):
+    with Site(team.url, tmp_path, lease=3600) as site:
+        site.worker("w", "-c", "1")
+        inspect = site.app.control.inspect(["w@test"], timeout=WAIT)
+        site.task("note", "dies", str(tmp_path / "gate")).apply_async(**ORDERED)
+        (running,) = eventually(lambda: inspect.active()["w@test"])
+        site.app.control.broadcast("lose_connection")
+        eventually(lambda: site.log().count("Connected to") == 2)
+        os.kill(running["worker_pid"], signal.SIGKILL)
+        eventually(lambda: "WorkerLostError" in site.log())
+        site.task("note", "next").apply_async(**ORDERED).get(WAIT)
 
 
 @pytest.mark.parametrize("flags", ["-P prefork", "-P threads", "-P prefork --max-tasks-per-child 1"])

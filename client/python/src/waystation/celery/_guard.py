@@ -42,6 +42,7 @@ class Guard:
         processes: Any = getattr(consumer.pool, "_pool", None)
         self._buffer: Any = getattr(processes, "outbound_buffer", None)
         self._jobs: dict[int, Any] = {} if self._buffer is None else processes._cache
+        self._busy: set[int] = set() if self._buffer is None else processes._busy_workers
         self._sees_starts = True  # false after a job without a request, such as a batch of tasks
         self._flush, consumer.pool.flush = consumer.pool.flush, self._on_flush
         if self._buffer is not None and consumer.hub:
@@ -105,8 +106,10 @@ class Guard:
 
     def _on_flush(self) -> None:
         unaccepted = {number: job for number, job in self._jobs.items() if not job.accepted()}
+        accepted = {number: job for number, job in self._jobs.items() if job.accepted()}
         if self._flush:
             self._flush()
+        self._keep_running(accepted)
         if self._consumer.controller.blueprint.state == bootsteps.RUN:  # a lost connection has released all tasks
             return
         for number, job in unaccepted.items():
@@ -116,6 +119,14 @@ class Guard:
                 message.run.waiting = True
         if self._sees_starts and self._consumer.task_consumer:
             self._consumer.task_consumer.channel.release_waiting()
+
+    def _keep_running(self, jobs: dict[int, Any]) -> None:
+        """Undo that older versions of Celery forget running jobs, miss their ends, and queue tasks behind them."""
+        for number, job in jobs.items():
+            if not job.ready():
+                self._jobs[number] = job
+                if job._write_to and job._write_to._is_alive():
+                    self._busy.add(job._write_to.inqW_fd)
 
     def _admit(self, accept_callback: Any) -> bool:
         """Report whether the request that owns the callback may start. If not, return its task to the queue."""
