@@ -196,6 +196,10 @@ async def run_async(coroutine: Coroutine[Any, Any, T]) -> T:
     return await asyncio.wrap_future(submit(coroutine))
 
 
+def is_io_thread() -> bool:
+    return threading.current_thread() is current().thread
+
+
 def check_may_block() -> None:
-    if threading.current_thread() is current().thread:
+    if is_io_thread():
         raise RuntimeError("a callback of the client must not wait for the client: pass the work to another thread")

@@ -15,7 +15,7 @@ from urllib.parse import quote
 from kombu.transport import base
 
 from .._errors import NotFoundError, OutcomeUnknownError, ResourceExhaustedError, UnavailableError
-from . import _flower, _guard, _options, _outage
+from . import _flower, _guard, _options, _outage, _signals
 from ._bindings import Bindings
 from ._channel import EXCHANGE_TYPES, Channel
 from ._link import Link, hide_key, in_doubt, open_link, split_key
@@ -51,6 +51,7 @@ class Transport(base.Transport):  # type: ignore[misc]
         _allow_mingle_and_gossip()
         _flower.register()
         _guard.install()
+        _signals.install()
 
     def driver_version(self) -> str:
         return version("waystation")
