@@ -100,7 +100,7 @@ func decode(t *testing.T, text string) report.Report {
 	if err := json.Unmarshal([]byte(text), &r); err != nil {
 		t.Fatalf("%v in %q", err, text)
 	}
-	if r.Sent != r.Acked+r.Rejected+r.Unknown || r.Acked == 0 || r.Verdict != "ok" || r.AckedPerS <= 0 {
+	if r.Sent != r.Acked+r.Rejected+r.Unknown || r.Acked == 0 || r.Verdict != "ok" {
 		t.Errorf("got %+v", r)
 	}
 	if r.Nodes != 1 || r.Partitions == 0 {
@@ -135,7 +135,7 @@ func TestPublishAndReadBack(t *testing.T) {
 	for ids, more := range map[string]string{"position": "", "id": " --rate 500 --profile " + profiles} {
 		stdout, stderr := passes(t, "--workload synthetic --repos 50 --phases publish --resend 0.2 --seed 7 --partitions 3 --ids "+ids+more)
 		r := decode(t, stdout)
-		if r.Settled != 0 || r.Seed != 7 || r.Partitions != 3 {
+		if r.Settled != 0 || r.Seed != 7 || r.Partitions != 3 || r.AckedPerS <= 0 {
 			t.Errorf("got %+v", r)
 		}
 		// Each packet is resent with probability 1/5. A busy machine sends few packets, so allow
