@@ -82,7 +82,7 @@ done
 
 echo "-- double under load"
 for client in "${clients[@]}"; do
-	load "$client" --duration "${LOAD:-60s}" > "$work/$client.log" 2>&1 &
+	load "$client" --duration "${LOAD:-180s}" > "$work/$client.log" 2>&1 &
 	loads[$client]=$!
 done
 sleep 8
