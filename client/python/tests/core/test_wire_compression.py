@@ -1,5 +1,6 @@
 import asyncio
 import os
+import threading
 
 import pytest
 
@@ -41,8 +42,14 @@ def test_compression_resumes_after_a_burst_and_after_a_refusal(monkeypatch):
 
 def test_packets_arrive_unchanged(team, repo):
     contents = [TEXT, b"small", os.urandom(10_000), TEXT * 400, *(TEXT[n:] for n in range(50))]
-    seen = []
+    seen, complete = [], threading.Event()
+
+    def keep(packet):
+        seen.append(packet.content)
+        if len(seen) == len(contents):
+            complete.set()
+
     with team.client(wire_compression=True) as relay:
         relay.publish_batch(repo, contents)
-        relay.work("keep", lambda packet: seen.append(packet.content), exit_when_empty=1.0)
+        relay.work("keep", keep, stop=complete, exit_when_empty=60)
     assert seen == contents
