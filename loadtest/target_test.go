@@ -3,14 +3,17 @@ package main
 import (
 	"context"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 
+	"github.com/waystation/waystation/client"
 	"github.com/waystation/waystation/internal/testkit"
 	"github.com/waystation/waystation/loadtest/fleet"
+	"github.com/waystation/waystation/loadtest/options"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
@@ -69,4 +72,22 @@ func TestTargetKeepsNoGroup(t *testing.T) {
 	if left := groups(t, api); len(left) > 0 {
 		t.Errorf("left on the target by a run that was interrupted: %v\n%s", left, errs.String())
 	}
+}
+
+// A packet is deleted when all groups have finished it, so the test's group must exist before its first packet.
+func TestTargetWithAnotherGroupAtWork(t *testing.T) {
+	installDriver(t, options.Python) // its workers start later than Go's
+	addr, api := startTarget(t)
+	_, err := api.CreateGroup(t.Context(), &waystationv1.CreateGroupRequest{Name: "other"})
+	testkit.NoError(t, err)
+	other, err := client.Dial(t.Context(), addr)
+	testkit.NoError(t, err)
+	defer other.Close()
+	ctx, stop := context.WithCancel(t.Context())
+	var worker sync.WaitGroup
+	worker.Go(func() { _ = other.Work(ctx, "other", func(context.Context, *client.Delivery) error { return nil }) })
+	defer worker.Wait()
+	defer stop()
+
+	passes(t, "--client python --drain 20s"+modest+addr)
 }

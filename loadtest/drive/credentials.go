@@ -78,8 +78,8 @@ func (r *testRun) prepareAccess(ctx context.Context) (err error) {
 // inspector returns a client that may see all nodes, and the dead letters of all repositories.
 func (r *testRun) inspector() *client.Client { return cmp.Or(r.adminClient, r.publishClient) }
 
-// createGroup creates the load's consumer group, for workers with a key, which do not create theirs,
-// and for a scenario that publishes before its workers start.
+// createGroup creates the load's consumer group. Workers with a key do not create theirs, and a scenario may
+// publish before its workers start. On a --target, other groups would finish the first packets, which deletes them.
 func (r *testRun) createGroup(ctx context.Context) error {
 	err := r.admin.createGroup(ctx, r.namespace, r.names.group, nil)
 	if status.Code(err) == codes.PermissionDenied {

@@ -23,7 +23,7 @@ func (r *testRun) execute(ctx context.Context) error {
 		})
 	}
 	ownLoad, hasOwnLoad := r.scenario.(loadReplacer)
-	if hasOwnLoad || r.o.Work && r.credentials.Key != nil {
+	if hasOwnLoad || r.o.Work && (r.credentials.Key != nil || r.cfg.Fleet == nil) {
 		if err := r.createGroup(ctx); err != nil {
 			return err
 		}
