@@ -84,6 +84,11 @@ echo "-- double under load"
 for client in "${clients[@]}"; do
 	load "$client" --duration "${LOAD:-180s}" > "$work/$client.log" 2>&1 &
 	loads[$client]=$!
+	# The released load test publishes before its group exists. Another test's group would finish those packets, which deletes them.
+	while [ "$client" = go ] && [[ $(waystation group list) != *loadtest-* ]]; do
+		kill -0 "${loads[go]}" 2> /dev/null || fail "the load of the go client ended before it had a group"
+		sleep 0.1
+	done
 done
 sleep 8
 waystation partitions double --to 12 --wait 2m || fail "the first doubling failed"
