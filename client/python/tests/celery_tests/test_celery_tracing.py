@@ -1,5 +1,7 @@
 """Tests that the transport works with OpenTelemetry's own instrumentation of Celery."""
 
+import threading
+
 from opentelemetry.instrumentation.celery import CeleryInstrumentor
 from opentelemetry.sdk.trace import TracerProvider
 from production import Team
@@ -17,8 +19,12 @@ def test_a_tasks_packet_carries_the_trace(team: Team) -> None:
             instrumentor.uninstrument()
         app.tasks["add"].apply_async((1, 2), task_id="odd", ignore_result=True, headers={"traceparent": 7})
 
-        seen: list[str] = []
-        relay.work(
-            relay.admin.list_groups()["groups"][0]["name"], lambda p: seen.append(p.traceparent), exit_when_empty=1.0
-        )
+        seen, complete = [], threading.Event()
+
+        def keep(packet):
+            seen.append(packet.traceparent)
+            if len(seen) == 2:
+                complete.set()
+
+        relay.work(relay.admin.list_groups()["groups"][0]["name"], keep, stop=complete, exit_when_empty=60)
     assert sorted(each[3:35] for each in seen) == ["", f"{request.get_span_context().trace_id:032x}"]
