@@ -101,6 +101,24 @@ def test_a_cold_shutdown_whose_signal_interrupts_the_client_ends_the_worker(team
         assert site.journal() == ["start only", "start only", "end only"]
 
 
+@pytest.mark.parametrize("pool", ["gevent", "eventlet"])
+@long_test
+def test_a_second_signal_that_interrupts_the_client_during_a_soft_shutdown_ends_the_worker(team, tmp_path, pool):
+    with Site(team.url, tmp_path, lease=3600, module="interrupted_shop", worker_soft_shutdown_timeout=5) as site:
+        first = site.worker("first", "-P", pool)
+        result = site.task("note", "only", str(tmp_path / "gate")).apply_async(**ORDERED)
+        eventually(site.journal)
+        site.app.control.broadcast("quit_during_io")
+        eventually(lambda: "Initiating Soft Shutdown" in site.log())
+        site.app.control.broadcast("quit_during_io")
+        first.wait(WAIT)
+        assert "Waiting gracefully for cold shutdown" in site.log()
+        (tmp_path / "gate").touch()
+        site.worker("second", "-P", "solo")
+        result.get(WAIT)
+        assert site.journal() == ["start only", "start only", "end only"]
+
+
 def test_a_cold_shutdown_does_not_fail_the_task_of_a_solo_worker(team, tmp_path):
     with Site(team.url, tmp_path, lease=3600) as site:
         worker = site.worker("first", "-P", "solo")

@@ -28,8 +28,9 @@ class _Handler:
             self._run(number, frame)
 
     def _run(self, number: int, frame: FrameType | None) -> None:
+        # A handler installs others for the next signal, and may then wait. This greenlet runs at that wait, or later.
+        _thread.start_new_thread(_wrap_handlers, ())
         self._original(number, frame)
-        _wrap_handlers()  # a handler installs others for the next signal
 
 
 def _wrap_handlers() -> None:
