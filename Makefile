@@ -87,11 +87,7 @@ lint-ci: ## Check our workflows and the example ones with actionlint, and the sc
 	bash systemtest/docs/workflows.sh
 
 fuzz: ## Run each fuzz target for FUZZTIME=30s
-	@go list -f '{{.ImportPath}} {{.Dir}}' ./... | while read -r p dir; do \
-		for f in $$(grep -hos '^func Fuzz[[:alnum:]_]*' "$$dir"/*_test.go | cut -d ' ' -f 2); do \
-			echo "== $$p $$f" && go test -vet=off -run '^$$' -fuzz "^$$f$$" -fuzzminimizetime 200x -fuzztime $(FUZZTIME) "$$p" || exit 1; \
-		done; \
-	done
+	@bash systemtest/docs/fuzz.sh $(FUZZTIME)
 
 bench: ## Run each benchmark once
 	go test -pgo=$(PROFILE) -run '^$$' -bench . -benchmem ./...
