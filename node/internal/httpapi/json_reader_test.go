@@ -67,3 +67,14 @@ func TestSyntaxErrorFailsAWholeList(t *testing.T) {
 		testkit.Equal(t, body, []bool{fault != nil, len(faults) == 0}, []bool{whole, whole})
 	}
 }
+
+func TestNumberWithLeadingZerosIsDecimal(t *testing.T) {
+	var req waystationv1.SettleRequest
+	fault := readJSON([]byte(`{"settlements":[{"sequence":010}]}`), func(r *jsonReader) {
+		r.settle(&req, map[int]*refuse.Refusal{}, new(wire.DefaultLimits()))
+	})
+	if fault != nil {
+		t.Fatal(fault)
+	}
+	testkit.Equal(t, "sequence", req.GetSettlements()[0].GetSequence(), 10)
+}
