@@ -8,19 +8,20 @@ import (
 	"unicode/utf8"
 
 	"github.com/waystation/waystation/actors/refuse"
+	"github.com/waystation/waystation/internal/plaintext"
 	"github.com/waystation/waystation/internal/protocol/wire"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
 // FuzzJSON: any input is either accepted or refused with a field name. Accepted input is valid
-// JSON, apart from leading zeros, and has the values that encoding/json reads.
+// JSON, apart from its encoding and leading zeros, and has the values that encoding/json reads.
 func FuzzJSON(f *testing.F) {
 	for _, seed := range []string{
 		`{"packets":[{"repo_id":"a\u00e4\ud83d\ude00\n","content":"aGk=","metadata":{"k":"v"},"position":{"producer":"p","epoch":"1","sequence":2}}]}`,
 		`{"packets":[{"priority":"low","content_encoding":1,"time_to_live":"1s","created_at":"2026-01-02T03:04:05Z","content_crc32c":5}]}`,
 		`{"settlements":[{"repo_id":"a","sequence":"1","lease_token":2,"outcome":"done","result":"-_8"},{"outcome":"retry","retry_after_ms":700}]}`,
 		`{"packets":null}`, `null`, `{"packets":[{}`, `"\ud800"`, `{"a":"\`, "{\"packets\":[{\"repo_id\":\"\xff\"}]}",
-		`{"settlements":[{"retry_after_ms":00}]}`, `{"packets":[{"content_crc32c":05}]}`,
+		`{"settlements":[{"retry_after_ms":00}]}`, `{"packets":[{"content_crc32c":05}]}`, "\ufeff{}",
 	} {
 		f.Add([]byte(seed))
 	}
@@ -47,7 +48,7 @@ var leadingZeros = regexp.MustCompile(`([:,\[]\s*)0+(\d)`)
 func check(t *testing.T, body []byte, fault *refuse.Refusal) {
 	t.Helper()
 	switch {
-	case fault == nil && !json.Valid(leadingZeros.ReplaceAll(body, []byte("$1$2"))):
+	case fault == nil && !json.Valid(leadingZeros.ReplaceAll(plaintext.UTF8(body), []byte("$1$2"))):
 		t.Fatalf("accepted what is no JSON: %q", body)
 	case fault != nil && (fault.Field == "" || fault.Message == ""):
 		t.Fatalf("%q: refused without a reason: %+v", body, fault)
