@@ -18,6 +18,7 @@ func TestPauseIsNoDiskTime(t *testing.T) {
 	e.groups.Store(&groupSet{})
 	var died error
 	e.cfg.Fatal = func(err error) { died = err }
+	e.stopWorking = func() {}
 	var real time.Duration
 	e.awake = newAwakeClock(func() time.Duration { return real }, every)
 	pass := func(d time.Duration) (paused time.Duration) {

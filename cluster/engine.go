@@ -57,7 +57,9 @@ type Engine struct {
 	cancel  context.CancelFunc
 	ended   chan struct{} // closed when shutdown has finished
 
-	failed atomic.Bool
+	failed      atomic.Bool
+	working     context.Context // ends with ctx, or earlier at a fatal error
+	stopWorking context.CancelFunc
 
 	// addMu keeps a new replica from starting while the scrubber deletes the data of a removed one. It
 	// is held during IO; adding replicas takes it for reading.
@@ -85,6 +87,7 @@ func Open(cfg Config) (*Engine, error) {
 		ended: make(chan struct{}), receiveSemaphore: make(chan struct{}, 1), applySemaphore: make(chan struct{}, parallelApplies()),
 	}
 	e.ctx, e.cancel = context.WithCancel(context.Background())
+	e.working, e.stopWorking = context.WithCancel(e.ctx)
 	e.awake = newAwakeClock(e.sinceOpen, time.Duration(cfg.HeartbeatTicks)*cfg.Tick)
 	e.background = newBackgroundPacer(e.ctx, e.sinceOpen)
 	e.groups.Store(&groupSet{})
@@ -184,6 +187,7 @@ func (e *Engine) fatal(err error) {
 		g.fail(err)
 	}
 	e.cfg.Fatal(err)
+	e.stopWorking()
 }
 
 // fatalIfSyncFailed ends the process if err is storage.ErrSync. It returns err.

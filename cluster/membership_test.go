@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"context"
 	"testing"
 
 	pb "go.etcd.io/raft/v3/raftpb"
@@ -59,9 +58,7 @@ func TestNothingIsDeletedIfTheTombstoneFails(t *testing.T) {
 		r.follower()
 		r.failAt("sync", storage.ErrSync)
 		go func() { r.answered("removal", "done", r.RemoveGroup(0)) }()
-		r.expect("sync", "fatal")
-		r.must(r.Stop(context.Background()))
-		r.expect("removal stopped")
+		r.expect("sync", "fatal", "removal stopped") // a node stops its engine only after that
 	})
 }
 

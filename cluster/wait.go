@@ -19,14 +19,14 @@ func (e *Engine) isRunning() bool {
 }
 
 // await calls start and waits until start's callback is called. It returns ErrStopped if the engine
-// is not running or stops meanwhile.
+// is not running, or stops or fails meanwhile.
 func (e *Engine) await(start func(done func())) error {
 	if !e.isRunning() {
 		return ErrStopped
 	}
 	done := make(chan struct{})
 	start(func() { close(done) })
-	if !cadence.Receive(e.ctx, done) {
+	if !cadence.Receive(e.working, done) {
 		return ErrStopped
 	}
 	return nil
