@@ -26,5 +26,7 @@ def test_a_tasks_packet_carries_the_trace(team: Team) -> None:
             if len(seen) == 2:
                 complete.set()
 
-        relay.work(relay.admin.list_groups()["groups"][0]["name"], keep, stop=complete, exit_when_empty=60)
+        group = relay.admin.list_groups()["groups"][0]["name"]
+        relay.work(group, keep, stop=complete, exit_when_empty=60)
+        relay.work(group, keep, exit_when_empty=1.0)  # collects any surplus packet
     assert sorted(each[3:35] for each in seen) == ["", f"{request.get_span_context().trace_id:032x}"]

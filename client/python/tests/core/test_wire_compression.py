@@ -52,4 +52,5 @@ def test_packets_arrive_unchanged(team, repo):
     with team.client(wire_compression=True) as relay:
         relay.publish_batch(repo, contents)
         relay.work("keep", keep, stop=complete, exit_when_empty=60)
+        relay.work("keep", keep, exit_when_empty=1.0)  # collects any surplus packet
     assert seen == contents
