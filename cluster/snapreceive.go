@@ -73,7 +73,7 @@ func (e *Engine) receiveSnapshot(gr *raftGroup, m *pb.Message, body io.Reader) e
 		return errors.Join(gr.stoppedErr(), e.dropStaged(gr))
 	}
 	select {
-	case <-e.ctx.Done():
+	case <-e.working.Done():
 		return ErrStopped // the next start completes or drops the install
 	case err := <-in.done:
 		if errors.Is(err, ErrSnapshot) {

@@ -243,6 +243,21 @@ func TestInstallFailsIfTheNewStateCannotBeRead(t *testing.T) {
 	}
 }
 
+// A node stops its transport before its engine, and the transport waits for the receiver.
+func TestReceiverOfASnapshotEndsIfAnEarlierWriteFails(t *testing.T) {
+	withRig(t, func(r *engineRig) {
+		r.follower()
+		fail := make(chan error)
+		r.on("sync", func() error { return <-fail })
+		go func() { _ = r.writeSynced(func(b *raftlog.LogBatch) { b.PutNodeRecord([]byte("k"), []byte("v")) }) }()
+		r.expect("sync")
+		go func() { r.answered("snapshot", "installed", r.snapshotAt9(6, 0, 9, withLearner(), "")) }()
+		r.expect()
+		fail <- storage.ErrSync
+		r.expect("fatal", "snapshot stopped")
+	})
+}
+
 // The next start completes or drops the install, so the replica has not failed.
 func TestStopInterruptsAnInstall(t *testing.T) {
 	for _, at := range []string{"sync", "install", "reload"} {
