@@ -121,10 +121,7 @@ func (c *cluster) addresses() (list string) {
 func (c *cluster) stop() {
 	c.t.Helper()
 	for _, m := range c.machines {
-		m.running.cancel()
-		if err := <-m.running.ended; err != nil {
-			c.t.Errorf("%s ended: %v", m.name, err)
-		}
+		m.stop()
 	}
 	sleep(time.Minute) // memberlist's last probes must end before the bubble does
 }
@@ -215,8 +212,19 @@ func (m *machine) hasDetached() bool {
 func (m *machine) kill() {
 	m.running.card.unplug()
 	m.running.powerOff.Store(true)
+	_ = m.end() // any error is expected
+}
+
+// end tells the node to stop, and returns its error. Simulated time goes on during a deadlock, so only a limit shows one.
+func (m *machine) end() error {
 	m.running.cancel()
-	<-m.running.ended // any error is expected
+	select {
+	case err := <-m.running.ended:
+		return err
+	case <-time.After(10 * time.Minute):
+		m.abort(errors.New("not stopped after ten minutes"))
+		return nil
+	}
 }
 
 // restart stops the node as SIGTERM does, and starts it again.
@@ -275,8 +283,7 @@ func (m *machine) startUntilAccepted() {
 // stop stops the node as SIGTERM does.
 func (m *machine) stop() {
 	m.t.Helper()
-	m.running.cancel()
-	if err := <-m.running.ended; err != nil {
+	if err := m.end(); err != nil {
 		m.t.Errorf("%s ended: %v", m.name, err)
 	}
 }
