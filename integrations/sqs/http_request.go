@@ -83,13 +83,18 @@ func (x *httpRequest) Terms() plug.Terms {
 		MaxBytes: maxBodyBytes, Copies: bodyCopies, ExistingGroups: true, NoKey: errNoKey,
 		Insecure: func(err error) error { return awswire.Errorf(awswire.InvalidSecurity, "%v", err) },
 	}
-	action := strings.TrimSuffix(x.r.Header.Get("X-Amz-Target"), "Batch") // the older query protocol has the action in its body
-	t.Settles = action == "AmazonSQS.DeleteMessage" || action == "AmazonSQS.ChangeMessageVisibility"
+	t.Settles = settles(strings.TrimPrefix(x.r.Header.Get("X-Amz-Target"), "AmazonSQS.")) // the older query protocol has the action in its body
 	t.Call, t.Try = awswire.TryOf(x.r.Header)
 	if x.signature != nil {
 		t.Signature = x
 	}
 	return t
+}
+
+// settles reports whether an action ends or renews the leases of received messages.
+func settles(action string) bool {
+	action = strings.TrimSuffix(action, "Batch")
+	return action == "DeleteMessage" || action == "ChangeMessageVisibility"
 }
 
 // maxBodyBytes limits the body. The largest packet fits if its escapes make it at most half as large again.
@@ -129,6 +134,9 @@ func (x *httpRequest) Perform(ctx context.Context, key *plug.Key, body []byte) e
 	if key != nil {
 		// The access key id is withheld, because it must never be stored: together with a backup, it reveals the key.
 		x.call.AccessKeyID, x.call.Sender, x.call.Namespace = "", key.Name, key.Namespace
+	}
+	if settles(request.Action) {
+		ctx = plug.AsSettlement(ctx)
 	}
 	x.p.used.Store(true)
 	x.answer, err = x.p.Service().Do(ctx, &x.call)

@@ -1,5 +1,5 @@
-// Package plug is the contract between the server and the integrations that serve on its HTTP port. It has only types, so the
-// server and an integration both import it, and neither imports the other. Package integrations fills in the Integrations.
+// Package plug is the contract between the server and the integrations that serve on its HTTP port. The server and an
+// integration both import it, and neither imports the other. Package integrations fills in the Integrations.
 //
 // The server owns all that protects a node: it checks the origin, identifies the key, applies the limits, writes the audit, and
 // reads the body within its memory budget. An integration then gets the admitted request, and makes calls of the public API.

@@ -40,7 +40,7 @@ type Terms struct {
 	Copies int64
 	// ExistingGroups makes a pull fail if its group does not exist, instead of creating the group.
 	ExistingGroups bool
-	// Settles is true if the request settles or renews packets. Requests that wait for packets cannot keep it out.
+	// Settles admits the request itself as a settlement. Its API calls need a context from AsSettlement.
 	Settles bool
 	// Call and Try identify a client's repeated request, whose pulls take back the leases of its earlier tries. Both may be zero.
 	Call string
@@ -49,6 +49,17 @@ type Terms struct {
 	Insecure func(error) error
 	NoKey    error
 }
+
+type settlementKey struct{}
+
+// AsSettlement returns a context for the API calls that it takes to settle or renew packets, such as the lookup of a queue.
+// Calls that wait for packets cannot keep them out at a limit on requests or connections.
+func AsSettlement(ctx context.Context) context.Context {
+	return context.WithValue(ctx, settlementKey{}, true)
+}
+
+// IsSettlement reports whether ctx comes from AsSettlement.
+func IsSettlement(ctx context.Context) bool { return ctx.Value(settlementKey{}) != nil }
 
 // Signature proves that a client has a key, without sending the key.
 type Signature interface {

@@ -7,25 +7,36 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/waystation/waystation/internal/protocol/apikey"
 )
 
 // settleInCrowd gives a namespace more waiting workers than its limits admit. The worker that has a packet must still
-// be able to end its lease, at the first try. MCP is left out (docs/reference/known-limits.md).
+// be able to end its lease, at the first try. Its key is no administrator's, whose calls would be counted apart.
 func settleInCrowd(e *script) {
 	u, rng, began := e.w.u, e.w.rng, time.Now()
 	s := &shift{books: &books{name: e.group}, kind: standardQueue}
-	d := pick[door](rng, httpDoor{e.group}, grpcDoor{e.group}, sqsDoor{s})
+	d := pick[door](rng, httpDoor{e.group}, grpcDoor{e.group}, sqsDoor{s}, mcpDoor{e.group})
 	(&sqsClient{e.w, &queueLedger{name: e.group}}).createQueue() // a queue is a group for the other doors too
 	ctx, stop := context.WithTimeout(context.Background(), episodeTime)
 	var crowd sync.WaitGroup
 	defer crowd.Wait()
 	defer stop()
 	_ = sqsDoor{s}.send(ctx, e.w, &bookedPacket{key: "p", size: 20}) // the pull shows the outcome
+	worker := e.w.account
+	if worker.key != "" {
+		worker.key = apikey.New()
+		e.post("/v1/keys/worker/put", map[string]any{"allow": []string{"work"}, "groups": []string{e.group}, "secret": worker.key})
+	}
+	e.w = e.w.as(worker)
 	list, _ := d.pull(ctx, e.w, 1, longestPoll)
 	if e.requireIfCalm(began, len(list) == 1, "no packet through %s", d); e.ended {
 		return
 	}
 	limit, how := pick(rng, "requests", "connections"), pick(rng, d.endings()...)
+	if d == (mcpDoor{e.group}) {
+		limit = "requests" // docs/reference/known-limits.md
+	}
 	e.w.as(u.cluster.secrets.root).request("POST", "/v1/namespaces/"+e.w.account.namespace, map[string]any{"limits": map[string]int{limit: 2}}, &struct{}{})
 	for range 4 {
 		w := u.newJSONClient(rand.New(rand.NewPCG(rng.Uint64(), 0))).as(e.w.account)

@@ -12,6 +12,7 @@ import (
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	"github.com/waystation/waystation/node/internal/access/edge"
 	"github.com/waystation/waystation/node/internal/access/quota"
+	"github.com/waystation/waystation/node/plug"
 )
 
 // Caller is the client of one call. A nil *Caller is the node itself, and may do everything. After Enter,
@@ -35,7 +36,7 @@ type Caller struct {
 	undecided  bool    // see Undecided
 
 	deadline     time.Time // a call that exceeds a limit may wait until this time; WaitUntil sets it
-	settles      bool      // see Settles
+	settles      bool      // see plug.AsSettlement
 	share        quota.Share
 	holdsRequest atomic.Bool // the call has a request's slot in the accounts of share
 	heldSince    time.Time   // when the call took that slot
@@ -120,7 +121,7 @@ func (c *Caller) Has(p Permissions) bool { return c.Key() == nil || c.key.allow&
 
 // Enter admits the call in a namespace, and returns its context. It may block briefly.
 func (c *Caller) Enter(ctx context.Context, ns namespace.Ref) (context.Context, error) {
-	c.ns = ns
+	c.ns, c.settles = ns, plug.IsSettlement(ctx)
 	if d := c.checkRule(); d != nil {
 		return ctx, c.deny(d)
 	}

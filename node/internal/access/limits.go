@@ -89,9 +89,6 @@ func (c *Caller) administers() bool {
 	return c.rule.manages() || c.key != nil && c.key.allow&Admin != 0 && (needs == 0 || needs&Monitor != 0)
 }
 
-// Settles marks a call as a settlement or a renewal, if its rule does not say so. It must be called before Enter.
-func (c *Caller) Settles() { c.settles = true }
-
 func (c *Caller) requestSlot() quota.Slot {
 	switch {
 	case c.administers():

@@ -128,16 +128,17 @@ func (x *protocolRequest) admit() error {
 		if err := x.identify(x.terms.Signature); err != nil {
 			return err
 		}
-		if x.terms.Settles {
-			x.caller.Settles()
-		}
 	}
 	if x.caller.Key() == nil {
 		if err := h.origins.checkKeylessChange(r); err != nil {
 			return err
 		}
 	}
-	_, err := h.calls.Enter(r.Context(), x.caller, nil, true)
+	ctx := r.Context()
+	if x.terms.Settles {
+		ctx = plug.AsSettlement(ctx)
+	}
+	_, err := h.calls.Enter(ctx, x.caller, nil, true)
 	return err
 }
 
