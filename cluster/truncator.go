@@ -208,7 +208,9 @@ func (t *truncator) runTruncations(truncations []truncation, budget *int64) bool
 			continue
 		}
 		if !durable {
-			t.engine.cfg.Logger.Error("log not truncated: a flushed state is not durable", "group", c.group.id, "index", c.upTo)
+			if c.group.failure.Load() == nil { // a replica that was removed during the flush has no state
+				t.engine.cfg.Logger.Error("log not truncated: a flushed state is not durable", "group", c.group.id, "index", c.upTo)
+			}
 			continue
 		}
 		c.group.truncateTo.Store(c.upTo)

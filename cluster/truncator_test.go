@@ -85,6 +85,18 @@ func TestTruncationStopsAtAnError(t *testing.T) {
 	}
 }
 
+func TestReplicaThatIsRemovedDuringARoundIsNoError(t *testing.T) {
+	withRig(t, func(r *engineRig) {
+		log := r.logAt(slog.LevelError)
+		g := r.sized(0, 5)
+		g.sm.(*tracedMachine).volatile = true
+		r.on("flush", func() error { g.fail(ErrRemoved); return nil })
+		r.running.Go(r.spiller.loop)
+		r.truncator.runTruncations([]truncation{{group: g, upTo: 6}}, nil)
+		r.equal("logged", log(), "")
+	})
+}
+
 func TestRoundContinuesAfterOneGroupFails(t *testing.T) {
 	withRig(t, func(r *engineRig) {
 		log := r.logAt(slog.LevelError)
