@@ -26,6 +26,8 @@ const (
 	repositories = 20
 	leaseSeconds = 3
 	workTime     = 30 * time.Millisecond // an agent waits this long twice for each piece of work
+
+	rememberedLeases = 4 // by each repository; see docs/reference/protocols.md
 )
 
 // mishap is a failure that the test injects while an agent holds a piece of work.
@@ -77,8 +79,8 @@ type trial struct {
 	over     atomic.Bool // true once all pieces of work are settled
 
 	mu     sync.Mutex
-	faults []fault // the faults that have not started yet
-	takes  int
+	faults []fault          // the faults that have not started yet
+	takes  []hold           // as they were when they began
 	taker  map[piece]string // for each piece of work, the name of its latest hold
 	holds  []hold           // the holds that have ended
 	late   int              // how many paused agents were refused when they tried to finish
@@ -108,7 +110,7 @@ func TestTenClients(t *testing.T) {
 		t.Error(fault)
 	}
 	testkit.Equal(t, "faults that did not happen, paused agents that were refused", []int{len(tr.faults), tr.late}, []int{0, *pieces / 100 * 2})
-	t.Logf("%d pieces were taken %d times in %v, with %d faults", len(results), tr.takes, took.Round(time.Millisecond), len(plannedFaults()))
+	t.Logf("%d pieces were taken %d times in %v, with %d faults", len(results), len(tr.takes), took.Round(time.Millisecond), len(plannedFaults()))
 }
 
 // startAgents starts the agents, and returns once all are connected. The agents then begin to work at the same time.
@@ -159,8 +161,8 @@ func (tr *trial) awaitResult(ctx context.Context, p piece) string {
 func (tr *trial) begin(a *agent, p piece) (hold, mishap) {
 	tr.mu.Lock()
 	defer tr.mu.Unlock()
-	tr.takes++
-	h := hold{piece: p, name: fmt.Sprint("take ", tr.takes, " of ", a.name), from: time.Now()}
+	h := hold{piece: p, name: fmt.Sprint("take ", len(tr.takes)+1, " of ", a.name), from: time.Now()}
+	tr.takes = append(tr.takes, h)
 	tr.taker[p] = h.name
 	i := slices.IndexFunc(tr.faults, func(f fault) bool { return f.overHTTP == a.overHTTP && f.due <= len(tr.taker) })
 	if i < 0 {
@@ -170,6 +172,18 @@ func (tr *trial) begin(a *agent, p piece) (hold, mishap) {
 	tr.faults = slices.Delete(tr.faults, i, i+1)
 	tr.t.Logf("%s is %s in %v", a.name, m, p)
 	return h, m
+}
+
+// takesAfter returns how often h's repository has been taken since h began.
+func (tr *trial) takesAfter(h *hold) (n int) {
+	tr.mu.Lock()
+	defer tr.mu.Unlock()
+	for _, x := range tr.takes {
+		if x.repo == h.repo && x.from.After(h.from) {
+			n++
+		}
+	}
+	return n
 }
 
 // mustYield reports whether the agent must pause. It must if the next fault is overdue and needs an agent with the other transport.
@@ -258,7 +272,7 @@ func (a *agent) workOnce(ctx context.Context) {
 		a.restart()
 	case paused:
 		a.pauseUntilReplaced(ctx, &h)
-		if a.finish(ctx, &h, finish); h.finish == notFinished {
+		if a.finish(ctx, &h, finish); h.finish != finishAccepted {
 			a.locked(func() { a.late++ })
 		}
 	case nodeKilled:
@@ -280,13 +294,18 @@ func (a *agent) pauseUntilReplaced(ctx context.Context, h *hold) {
 
 // finish calls the tool "finish" repeatedly, until the node accepts the call or answers that it is too late.
 func (a *agent) finish(ctx context.Context, h *hold, args arguments) {
-	for sent := time.Now(); ; {
+	for sent, repeated := time.Now(), false; ; repeated = true {
 		switch r := a.call("finish", args); {
 		case r.ok():
 			h.finish, h.until = finishAccepted, sent
 			return
 		case strings.HasPrefix(r.text(), refusedAsLate):
-			return // no earlier try has succeeded either, because the node would then have accepted this repetition
+			// The node accepts the repetition of a try that has succeeded, but only while it remembers the lease.
+			if later := a.takesAfter(h); repeated && later >= rememberedLeases {
+				a.t.Logf("%s repeats its finish of %v after %d later takes", a.name, h.piece, later)
+				h.finish = finishUnknown
+			}
+			return
 		case !cadence.Sleep(ctx, workTime):
 			h.finish = finishUnknown
 			return
