@@ -1,6 +1,7 @@
 package census
 
 import (
+	"cmp"
 	"context"
 	"sync"
 
@@ -85,8 +86,14 @@ const pageRepos = 512
 
 // eachRepo visits the repositories of s that have packets, until ctx ends or the Census stops.
 func (c *Census) eachRepo(ctx context.Context, m *repository.View, s *repository.RepoScan, visit func(*repository.RepoLoad) error) error {
+	visitUnlessStopped := func(r *repository.RepoLoad) error {
+		if err := c.ctx.Err(); err != nil {
+			return err // on a slow disk, the rest of the page could use up the time for the node's stop
+		}
+		return visit(r)
+	}
 	for !s.Done() {
-		if err := c.inTurn(ctx, func() error { return m.ScanRepos(s, pageRepos, visit) }); err != nil {
+		if err := c.inTurn(ctx, func() error { return m.ScanRepos(s, pageRepos, visitUnlessStopped) }); err != nil {
 			return err
 		}
 	}
@@ -97,12 +104,13 @@ func (c *Census) eachRepo(ctx context.Context, m *repository.View, s *repository
 func (c *Census) inTurn(ctx context.Context, read func() error) error {
 	select {
 	case c.turn <- struct{}{}:
+		defer func() { <-c.turn }()
 	case <-ctx.Done():
-		return ctx.Err()
 	case <-c.ctx.Done():
-		return c.ctx.Err()
 	}
-	defer func() { <-c.turn }()
+	if err := cmp.Or(ctx.Err(), c.ctx.Err()); err != nil { // also with the turn, because select chooses at random
+		return err
+	}
 	return read()
 }
 

@@ -118,6 +118,24 @@ func TestASlowSurveyIsAwaitedBrieflyAndThenRests(t *testing.T) {
 	})
 }
 
+// A node's stop waits for the counts, so they must not go on reading.
+func TestCountReadsNothingAfterItsEnd(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
+		p := newPartition(t)
+		p.publish(1000, "a", 1)
+		p.slow = 2 * time.Second
+		for i := range 40 {
+			c := New(actorstest.Partitions[*testPartition]{p}, func() int64 { return 5000 })
+			ctx, cancel := context.WithCancel(t.Context())
+			time.AfterFunc(time.Second, []func(){c.Stop, cancel}[i%2])
+			_, _, err := c.Repos(ctx, &peerv1.RankReposRequest{Limit: 1})
+			testkit.Equal(t, "error", err, context.Canceled)
+			cancel()
+			c.Stop()
+		}
+	})
+}
+
 // Pages of any size, in each order, are the sorted list of all repositories.
 func TestPagesOfARanking(t *testing.T) {
 	p, random := newPartition(t), rand.New(rand.NewPCG(1, 2))

@@ -157,7 +157,7 @@ func (c *Census) watchGroup(p Partition, t repository.GroupTotal, also []string,
 	suspects = slices.DeleteFunc(suspects, func(repo string) bool { return slices.Contains(names, repo) })
 	stuckSuspects := 0
 	for i, repo := range slices.Concat(names, suspects) {
-		if err != nil || stuckSuspects == limit {
+		if err != nil || stuckSuspects == limit || c.ctx.Err() != nil {
 			g.Capped = true
 			break
 		}
