@@ -58,6 +58,17 @@ func (c *PullConfig) Description() *WorkerDescription {
 	return &WorkerDescription{Pulls: true}
 }
 
+// OpenForPull calls open with a time limit. A pull may have no deadline, and its group cannot be created during an outage.
+func OpenForPull[S any](ctx context.Context, cfg *PullConfig, open func(context.Context) (S, error)) (S, error) {
+	opening, cancel := context.WithTimeout(ctx, time.Duration(cfg.WaitMs)*time.Millisecond+groupCreationWait)
+	defer cancel()
+	s, err := open(opening)
+	if errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil {
+		err = refusedGroupTimeout
+	}
+	return s, err
+}
+
 // Pull waits for packets of a group, and returns none if the wait ends first. If ctx ends before
 // there is a packet, it returns ctx's error. Packets that were granted but are not returned are
 // released.
@@ -70,12 +81,7 @@ func (d *Service) Pull(ctx context.Context, cfg PullConfig) ([]Delivery, error) 
 		return nil, refuse.Invalid("wait_ms", "must be at most "+maxPullWait.String())
 	}
 	cfg.Max = cmp.Or(cfg.Max, defaultPull)
-	opening, cancel := context.WithTimeout(ctx, wait+groupCreationWait)
-	defer cancel()
-	h, err := d.connect(opening, cfg.Session(), true)
-	if errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil {
-		return nil, refusedGroupTimeout
-	}
+	h, err := OpenForPull(ctx, &cfg, func(ctx context.Context) (*Connection, error) { return d.connect(ctx, cfg.Session(), true) })
 	if err != nil {
 		return nil, err
 	}
