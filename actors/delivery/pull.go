@@ -3,7 +3,6 @@ package delivery
 import (
 	"cmp"
 	"context"
-	"errors"
 	"slices"
 	"time"
 
@@ -45,7 +44,7 @@ type PullConfig struct {
 func (c *PullConfig) Session() SessionConfig {
 	return SessionConfig{
 		Group: c.Group, Worker: c.Worker, LeaseMs: c.LeaseMs, Description: c.Description(), Variant: c.Variant, MustExist: c.MustExist,
-		Anonymous: c.Anonymous, Handouts: c.Handouts,
+		Anonymous: c.Anonymous, Handouts: c.Handouts, groupWait: time.Duration(c.WaitMs)*time.Millisecond + groupCreationWait,
 	}
 }
 
@@ -56,17 +55,6 @@ func (c *PullConfig) Description() *WorkerDescription {
 		return nil
 	}
 	return &WorkerDescription{Pulls: true}
-}
-
-// OpenForPull calls open with a time limit. A pull may have no deadline, and its group cannot be created during an outage.
-func OpenForPull[S any](ctx context.Context, cfg *PullConfig, open func(context.Context) (S, error)) (S, error) {
-	opening, cancel := context.WithTimeout(ctx, time.Duration(cfg.WaitMs)*time.Millisecond+groupCreationWait)
-	defer cancel()
-	s, err := open(opening)
-	if errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil {
-		err = refusedGroupTimeout
-	}
-	return s, err
 }
 
 // Pull waits for packets of a group, and returns none if the wait ends first. If ctx ends before
@@ -81,7 +69,7 @@ func (d *Service) Pull(ctx context.Context, cfg PullConfig) ([]Delivery, error) 
 		return nil, refuse.Invalid("wait_ms", "must be at most "+maxPullWait.String())
 	}
 	cfg.Max = cmp.Or(cfg.Max, defaultPull)
-	h, err := OpenForPull(ctx, &cfg, func(ctx context.Context) (*Connection, error) { return d.connect(ctx, cfg.Session(), true) })
+	h, err := d.connect(ctx, cfg.Session(), true)
 	if err != nil {
 		return nil, err
 	}
@@ -104,7 +92,7 @@ func (d *Service) Pull(ctx context.Context, cfg PullConfig) ([]Delivery, error) 
 }
 
 // groupCreationWait is how long a pull waits for the creation of its group, in addition to its own
-// wait.
+// wait. A pull may have no deadline, and a group cannot be created while a partition has no majority.
 const groupCreationWait = 5 * time.Second
 
 // windowLoadWait is how long a pull waits for windows to load, however short its own wait is.

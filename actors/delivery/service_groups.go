@@ -2,6 +2,7 @@ package delivery
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -42,13 +43,24 @@ func CheckNewGroup(name string) error {
 	return refuse.Invalid("group", fmt.Sprintf("%q starts or ends with a blank, or contains a control character, which is not allowed for a new group: %s", name, remedy))
 }
 
-// ensureGroup returns the group, and creates it if necessary.
-func (d *Service) ensureGroup(ctx context.Context, name string) (*consumerGroup, error) {
+// ensureGroup returns the group, and creates it if necessary. If limit is not 0, the creation may take at most that long.
+func (d *Service) ensureGroup(ctx context.Context, name string, limit time.Duration) (*consumerGroup, error) {
 	if err := CheckGroup(namespace.Plain(name)); err != nil {
 		return nil, err
 	}
-	cfg, err := d.groupSource.EnsureGroup(ctx, name)
-	if err != nil {
+	if cfg, ok := d.groupSource.Group(name); ok {
+		return d.groupFor(cfg)
+	}
+	creating := ctx
+	if limit > 0 {
+		var cancel context.CancelFunc
+		creating, cancel = context.WithTimeout(ctx, limit)
+		defer cancel()
+	}
+	cfg, err := d.groupSource.EnsureGroup(creating, name)
+	if limit > 0 && errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil {
+		return nil, refusedGroupTimeout
+	} else if err != nil {
 		return nil, err
 	}
 	return d.groupFor(cfg)

@@ -276,7 +276,7 @@ func TestGroupThatIsMissingOrCannotBeCreatedIsARefusal(t *testing.T) {
 		testkit.Equal(t, "a group that must exist", open(SessionConfig{Group: "x", MustExist: true}), "NOT_FOUND group")
 		testkit.Equal(t, "its id", actorstest.CodeOf(testkit.ErrorOf(d.service.GroupID("x"))), "NOT_FOUND group")
 		for err, want := range map[error]string{fakeraft.ErrLeadershipLost: refuse.CodeUnavailable, refuse.Invalid("group", "no"): "INVALID_ARGUMENT group"} {
-			d.service.groupSource = failingGroups{err: err}
+			d.service.groupSource = failingGroups{d.service.groupSource, err}
 			testkit.Equal(t, "a new group", open(SessionConfig{Group: "x"}), want)
 		}
 	})

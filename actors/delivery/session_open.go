@@ -2,6 +2,7 @@ package delivery
 
 import (
 	"context"
+	"time"
 	"unicode/utf8"
 
 	"github.com/waystation/waystation/actors/refuse"
@@ -64,6 +65,8 @@ type SessionConfig struct {
 	// OnRevoked, if set, is called for each of the worker's leases that a cancel, seek or purge has
 	// ended, with the repository's plain name. It is called from any goroutine, and must not block.
 	OnRevoked func(RenewReply)
+
+	groupWait time.Duration // limits the wait for the group's creation; 0 means no limit
 }
 
 const (
@@ -113,7 +116,7 @@ func (d *Service) connect(ctx context.Context, cfg SessionConfig, pull bool) (*C
 			return nil, why
 		}
 	}
-	g, err := d.ensureGroup(ctx, cfg.Group)
+	g, err := d.ensureGroup(ctx, cfg.Group, cfg.groupWait)
 	if err != nil {
 		return nil, refuse.OrUnavailable(err)
 	}

@@ -39,7 +39,7 @@ func (r *Router) Pull(ctx context.Context, cfg delivery.PullConfig) ([]delivery.
 	}
 	cfg.Max = cmp.Or(cfg.Max, defaultPullPackets)
 	identify(&cfg)
-	s, err := delivery.OpenForPull(ctx, &cfg, func(ctx context.Context) (*routedSession, error) { return r.openRouted(ctx, cfg.Session(), 0) })
+	s, err := r.openRouted(ctx, cfg.Session(), 0)
 	if err != nil {
 		return nil, err
 	}
