@@ -272,7 +272,7 @@ func (a *agent) workOnce(ctx context.Context) {
 		a.restart()
 	case paused:
 		a.pauseUntilReplaced(ctx, &h)
-		if a.finish(ctx, &h, finish); h.finish != finishAccepted {
+		if a.finish(ctx, &h, finish) {
 			a.locked(func() { a.late++ })
 		}
 	case nodeKilled:
@@ -293,22 +293,22 @@ func (a *agent) pauseUntilReplaced(ctx context.Context, h *hold) {
 }
 
 // finish calls the tool "finish" repeatedly, until the node accepts the call or answers that it is too late.
-func (a *agent) finish(ctx context.Context, h *hold, args arguments) {
+func (a *agent) finish(ctx context.Context, h *hold, args arguments) (tooLate bool) {
 	for sent, repeated := time.Now(), false; ; repeated = true {
 		switch r := a.call("finish", args); {
 		case r.ok():
 			h.finish, h.until = finishAccepted, sent
-			return
+			return false
 		case strings.HasPrefix(r.text(), refusedAsLate):
 			// The node accepts the repetition of a try that has succeeded, but only while it remembers the lease.
 			if later := a.takesAfter(h); repeated && later >= rememberedLeases {
 				a.t.Logf("%s repeats its finish of %v after %d later takes", a.name, h.piece, later)
 				h.finish = finishUnknown
 			}
-			return
+			return true
 		case !cadence.Sleep(ctx, workTime):
 			h.finish = finishUnknown
-			return
+			return false
 		}
 	}
 }
