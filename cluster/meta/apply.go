@@ -101,7 +101,7 @@ func (c *Init) apply(v *View, at ApplyContext) ApplyEffects {
 
 // LastReserved returns the last of the epochs that an OpenProducer has assigned, from FeatureProgress. A process restarts its
 // numbering within them, because opening the name again would fence a newer process. They are so few that the
-// epochs of a name stay behind clockEpoch, unless the name is opened 100 times in each second.
+// caller can wait for clockEpoch to pass them.
 func LastReserved(epoch uint64) uint64 {
 	if epoch == 1 {
 		return 1

@@ -10,6 +10,7 @@ import (
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/cluster/identity"
 	"github.com/waystation/waystation/cluster/meta"
+	"github.com/waystation/waystation/internal/cadence"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
@@ -43,6 +44,8 @@ func (a *Admin) OpenProducer(ctx context.Context, q *waystationv1.OpenProducerRe
 	out := &waystationv1.OpenProducerResponse{Producer: q.GetProducer(), Epoch: epoch}
 	if reserves {
 		out.LastEpoch = meta.LastReserved(epoch)
+		// Epochs count microseconds. If they ran ahead of the clock, a cluster that has lost the name's record would assign them again.
+		cadence.Sleep(ctx, time.Duration(out.LastEpoch-epoch+1)*time.Microsecond)
 	}
 	return out, a.broadcaster.broadcast(ctx, fence)
 }

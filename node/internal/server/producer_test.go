@@ -31,7 +31,10 @@ func TestProducerOutlivesTheRecordOfItsName(t *testing.T) {
 		return testkit.Must(n.rpc.OpenProducer(ctx, request))
 	}
 	across := func(what string, lose func()) {
-		old := open().GetEpoch()
+		var old uint64
+		for range 20 { // as fast as the node answers
+			old = open().GetEpoch()
+		}
 		lose()
 		testkit.NoError(t, testkit.ErrorOf(n.publishFirst(ctx, what, old)))
 		next := open().GetEpoch()
