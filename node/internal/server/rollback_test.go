@@ -42,6 +42,9 @@ func snapshotDataDir(t *testing.T, dir string) string {
 			data, err := os.ReadFile(path)
 			return errors.Join(err, os.MkdirAll(filepath.Dir(copied), 0o700), os.WriteFile(copied, data, 0o600))
 		})
+		if _, missing := os.Stat(filepath.Join(dir, part)); missing == nil && errors.Is(err, fs.ErrNotExist) {
+			return snapshotDataDir(t, dir) // the node has renamed or removed a listed file
+		}
 		testkit.NoError(t, err)
 	}
 	return to
