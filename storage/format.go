@@ -36,9 +36,12 @@ const (
 	// ProgressStateFormat is the format of a state, an export or a backup that may hold the records of feature level 18.
 	ProgressStateFormat = 20
 
+	// WithdrawnStateFormat is the format of a state, an export or a backup that may hold the records of feature level 19.
+	WithdrawnStateFormat = 21
+
 	// newestStateFormat is the highest version that RaiseStateFormat may write. Records of version 6 are read
 	// unchanged.
-	newestStateFormat = ProgressStateFormat
+	newestStateFormat = WithdrawnStateFormat
 )
 
 const formatFile = "FORMAT"

@@ -121,6 +121,7 @@ const (
 	LevelSplits        = record.LevelSplits
 	LevelQueues        = record.LevelQueues
 	LevelProgress      = record.LevelProgress
+	LevelWithdrawn     = record.LevelWithdrawn
 	LevelNewest        = record.LevelNewest
 
 	second, minute, hour, day = record.Second, record.Minute, record.Hour, record.Day

@@ -93,10 +93,12 @@ const (
 	FeatureQueues = 17
 	// FeatureProgress has all changes of release 0.5.0 (actors/repository, LevelProgress).
 	FeatureProgress = 18
+	// FeatureWithdrawn has all changes of release 0.6.0 (actors/repository, LevelWithdrawn).
+	FeatureWithdrawn = 19
 )
 
 // Supported returns the feature levels that this program supports.
-func Supported() Features { return Features{Min: FeatureFirst, Max: FeatureProgress} }
+func Supported() Features { return Features{Min: FeatureFirst, Max: FeatureWithdrawn} }
 
 // Has reports whether level is in the range.
 func (f Features) Has(level uint32) bool { return f.Min <= level && level <= f.Max }

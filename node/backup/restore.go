@@ -163,7 +163,7 @@ func (t *restoreTarget) openFile(ctx context.Context, f File) (io.Closer, *wayst
 	}
 	known := []uint32{
 		storage.StateFormat, storage.PackedStateFormat, storage.CombinedStateFormat, storage.FinishedStateFormat, storage.TenantsStateFormat,
-		storage.SplitStateFormat, storage.QueuesStateFormat, storage.ProgressStateFormat,
+		storage.SplitStateFormat, storage.QueuesStateFormat, storage.ProgressStateFormat, storage.WithdrawnStateFormat,
 	}
 	if err == nil && !slices.Contains(known, head.GetFormat()) {
 		err = fmt.Errorf("%w: its records are of format %d, this program knows %v: restore with the version that wrote it",

@@ -162,6 +162,8 @@ func (c *Copies) exportLocal(ctx context.Context, g storage.RaftGroupID, send fu
 		level = repository.Read(p, func(m *repository.View) uint64 { return m.Config().FeatureLevel })
 	}
 	switch { // choose the format by feature level, so that older versions refuse records that they would misread
+	case level >= repository.LevelWithdrawn:
+		head.Format = storage.WithdrawnStateFormat
 	case level >= repository.LevelProgress:
 		head.Format = storage.ProgressStateFormat
 	case level >= repository.LevelQueues:

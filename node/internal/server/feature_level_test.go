@@ -98,7 +98,7 @@ func TestUpdateKeepsTheWayBackUntilTheUpgrade(t *testing.T) {
 		resp, err := second.rpc.UpgradeCluster(t.Context(), &waystationv1.UpgradeClusterRequest{})
 		return err == nil && resp.GetFeatureLevel() == meta.Supported().Max
 	})
-	if formats() != "20 20 20 " {
+	if formats() != "21 21 21 " {
 		t.Errorf("after the upgrade: formats %s", formats())
 	}
 	await(t, "a refusal by the corrected rules", func() bool {

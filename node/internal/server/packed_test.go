@@ -208,7 +208,7 @@ func TestEarlierVersionsCanRestoreOnlyBackupsFromBeforeTheUpgrade(t *testing.T) 
 	}
 	testkit.Equal(t, "before", formats(), []uint32{storage.StateFormat, storage.StateFormat})
 	testkit.Must(n.rpc.UpgradeCluster(t.Context(), &waystationv1.UpgradeClusterRequest{}))
-	testkit.Equal(t, "after", formats(), []uint32{storage.ProgressStateFormat, storage.ProgressStateFormat})
+	testkit.Equal(t, "after", formats(), []uint32{storage.WithdrawnStateFormat, storage.WithdrawnStateFormat})
 }
 
 // Packets are stored compressed. Their kind, metadata and cost must still apply, also to a group that is created after them.

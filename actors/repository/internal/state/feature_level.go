@@ -25,3 +25,5 @@ func (st *Partition) LevelTenants() bool { return st.Cfg.FeatureLevel >= record.
 func (st *Partition) LevelQueues() bool { return st.Cfg.FeatureLevel >= record.LevelQueues }
 
 func (st *Partition) LevelProgress() bool { return st.Cfg.FeatureLevel >= record.LevelProgress }
+
+func (st *Partition) LevelWithdrawn() bool { return st.Cfg.FeatureLevel >= record.LevelWithdrawn }
