@@ -120,7 +120,7 @@ const maxWaitPerRequest = 20 * time.Second
 // If ctx ends first, the packet may or may not have been published. If it was published, a worker
 // still processes it. Repeat the call with the same PacketID, or use [Client.ResultID].
 //
-// The packet may overtake packets of the same repository that [Client.Publish] is still sending.
+// Call first waits until this client's earlier packets of the repository are stored or have failed.
 func (c *Client) Call(ctx context.Context, p *Packet, group string) (*PacketResult, error) {
 	for id := randomName(); ; {
 		first, err := c.startCall(ctx, p, id, group, waitMs)
@@ -147,6 +147,9 @@ func (c *Client) startCall(ctx context.Context, p *Packet, id, group string, wai
 	sent, err := c.prepare(p)
 	if err == nil {
 		err = c.checkSupport(ctx, p)
+	}
+	if err == nil && !p.Unordered {
+		err = c.flushRepo(ctx, p.RepoID)
 	}
 	if err != nil {
 		c.reportPublished(event, Receipt{}, err)

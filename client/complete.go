@@ -1,9 +1,11 @@
 package client
 
 import (
+	"context"
 	"errors"
 	"slices"
 
+	"github.com/waystation/waystation/internal/cadence"
 	"github.com/waystation/waystation/internal/prefetch"
 )
 
@@ -31,6 +33,10 @@ func (p *publisher) complete(done []completion) {
 	for i := range done {
 		if f := done[i].packet.flushGroup; f != nil {
 			p.leaveFlushGroup(f)
+		}
+		if l := done[i].packet.lane; l.progress != nil {
+			close(l.progress)
+			l.progress = nil
 		}
 	}
 	p.mu.Unlock()
@@ -65,6 +71,29 @@ func (p *publisher) sealFlushGroup() []chan struct{} {
 		open = append(open, f.done)
 	}
 	return open
+}
+
+// flushLane blocks until the packets that a lane has now are finished. It returns false if ctx ends first.
+func (p *publisher) flushLane(ctx context.Context, hash uint64, repo string) bool {
+	p.mu.Lock()
+	l := p.findLane(hash, repo)
+	if l == nil {
+		p.mu.Unlock()
+		return true
+	}
+	for oldest, end := l.Keys(); oldest < end; oldest, _ = l.Keys() {
+		if l.progress == nil {
+			l.progress = make(chan struct{})
+		}
+		progress := l.progress
+		p.mu.Unlock()
+		if !cadence.Receive(ctx, progress) {
+			return false
+		}
+		p.mu.Lock()
+	}
+	p.mu.Unlock()
+	return true
 }
 
 // abandon is called when the caller stops waiting for a packet. It returns what is known about the

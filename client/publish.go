@@ -130,3 +130,16 @@ func (c *Client) Flush(ctx context.Context) error {
 	}
 	return nil
 }
+
+// flushRepo blocks until the packets that were published to a repository before are stored or have failed.
+func (c *Client) flushRepo(ctx context.Context, repo string) error {
+	repo, err := c.ResolveRepository(ctx, repo)
+	if err != nil {
+		return err
+	}
+	hash := hashtable.HashString(repo)
+	if c.publishers[hash%uint64(len(c.publishers))].flushLane(ctx, hash, repo) {
+		return nil
+	}
+	return errors.Join(context.Cause(ctx), &Error{Code: CodeUnavailable, Message: "not sent: earlier packets of the repository wait for receipts: " + c.delayCause()})
+}

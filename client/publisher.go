@@ -72,6 +72,8 @@ type publishLane struct {
 	used      bool   // a packet was pushed since the last eviction
 	listed    bool   // it is in publisher.busy
 
+	progress chan struct{} // closed when the next packet finishes; nil unless flushLane waits
+
 	stream         *nodeStream // the stream that the lane is pinned to
 	routingVersion uint64      // publisher.routingVersion when the lane was last routed
 	switching      bool        // it waits for answers before it moves to another stream

@@ -101,6 +101,9 @@ func (l *Lane[T]) Push(payload T, resendable bool) (key uint64) {
 	return key
 }
 
+// Keys returns the key of the oldest packet that has not ended, and the key that the next packet gets. They are equal if all have ended.
+func (l *Lane[T]) Keys() (oldest, next uint64) { return l.firstKey, l.nextKey() }
+
 func (l *Lane[T]) nextKey() uint64 { return l.firstKey + uint64(l.packets.Len()) }
 
 func (l *Lane[T]) at(key uint64) *queuedPacket[T] { return &l.packets.Items()[key-l.firstKey] }

@@ -5,12 +5,13 @@ from __future__ import annotations
 import asyncio
 import os
 import ssl
+import time
 from collections.abc import Callable, Coroutine, Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
 from . import _results, _runtime
 from ._compression import compressor
-from ._errors import ClosedError, InvalidArgumentError, UnsentError, WaystationError
+from ._errors import ClosedError, InvalidArgumentError, UnavailableError, UnsentError, WaystationError
 from ._json import Request, from_json, to_json
 from ._packet import Content, PacketOptions, Receipt, build_packet, encode_packet, random_name, to_bytes
 from ._publisher import INTERRUPTED_TIMEOUT, Publisher, report_unsent
@@ -177,7 +178,13 @@ class BaseClient:
         packet = build_packet(repo, content, options, self._compression)
         if not packet.packet_id and not packet.id_by_content:
             packet.packet_id = random_name()
-        return await _results.call(self._transport, packet, group, timeout, self._timeout)
+        began = time.monotonic()
+        if not packet.unordered and (publisher := self._publishers.peek()):
+            try:
+                await publisher.flush_repo(repo, self._limit(timeout))
+            except TimeoutError as error:
+                raise (UnavailableError(str(error)) if timeout is None else error) from None
+        return await _results.call(self._transport, packet, group, timeout, self._timeout, began)
 
     async def _request(self, request: Request) -> Any:
         query = to_json(request.query, request.shape, _SHAPES)

@@ -114,7 +114,7 @@ class Client(WorkMethods):
 
         Raises NoResultError if the packet becomes a dead letter, is cancelled or is superseded. If `timeout` is set,
         TimeoutError is raised after that time, and no outage ends the call earlier. Repeating a call with the same id
-        returns the stored result. The packet may overtake packets that are still queued.
+        returns the stored result. The call first waits for this client's earlier packets of the repository.
         """
         return run(self._call(repo, content, group, timeout, options))
 

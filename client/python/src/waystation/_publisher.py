@@ -133,6 +133,17 @@ class Publisher:
         if unsent := self.window.take_failures():
             raise unsent
 
+    async def flush_repo(self, repo: str, timeout: float | None) -> None:
+        """Wait until the packets that a repository has now are stored or have failed."""
+        normal = functools.partial(unicodedata.normalize, "NFC")
+        repo = normal(repo)
+        packets = [
+            packet for packet in self.window.unfinished() if not packet._unordered and normal(packet.repo) == repo
+        ]
+        await self._wait_for(packets, timeout)
+        if left := [packet for packet in packets if not packet.done()]:
+            raise TimeoutError(f"not sent within {timeout:g} s, because earlier packets have no receipts{_cause(left)}")
+
     async def close(self, timeout: float | None) -> None:
         with self.window.lock:
             self.window.closed = True

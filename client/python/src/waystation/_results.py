@@ -118,8 +118,10 @@ async def get_result(
             return _result_from(answer)
 
 
-async def call(transport: Transport, packet: Any, group: str, wait: float | None, timeout: float | None) -> Result:
-    """Publish a packet, and wait up to `wait` seconds for its result. The packet must have an id.
+async def call(
+    transport: Transport, packet: Any, group: str, wait: float | None, timeout: float | None, began: float
+) -> Result:
+    """Publish a packet, and wait for its result until `wait` seconds after `began`. The packet must have an id.
 
     `timeout` limits the retries during an outage, but only if `wait` is None.
     """
@@ -129,7 +131,7 @@ async def call(transport: Transport, packet: Any, group: str, wait: float | None
     call_path = path_of("/v1/repos/{}/call", packet.repo_id, group=group, wait_ms=round(_MAX_WAIT * 1000))
     query = {"group": group, "by": "sequence", "empty": "true", "wait_ms": round(_MAX_WAIT * 1000)}
     try:
-        async with asyncio.timeout(wait):
+        async with asyncio.timeout(wait and began + wait - time.monotonic()):
             answer = first = await request("POST", call_path, body)
             while answer["state"] == "pending":
                 failures.clear()

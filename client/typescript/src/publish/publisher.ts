@@ -22,7 +22,7 @@ import { Lane, type Entry } from "./lane.js";
 import { Producer } from "./producer.js";
 import type { Routed } from "./router.js";
 import { Sender } from "./sender.js";
-import type { Window } from "./window.js";
+import { wait, type Window } from "./window.js";
 
 const MAX_REQUESTS_PER_NODE = 8;
 const MAX_REQUESTS_PER_FAR_NODE = 32;
@@ -53,6 +53,8 @@ export interface Pending extends Entry {
 class RepoLane extends Lane<Pending> implements Routed {
   /** Whether the lane is waiting to send, sending or backing off. Whatever ends that activity must call `advance`. */
   busy = false;
+  /** These are called whenever a packet of the lane is stored or fails. */
+  waiters: Set<() => void> | undefined;
   partition = 0;
   layout = "";
 
@@ -110,6 +112,22 @@ export class Publisher {
     if (this.window.packets > 0) return;
     this.requests.abort(new Error("no packet waits for the answer any more"));
     this.requests = new AbortController();
+  }
+
+  /** Resolves when the packets that a repository has now are stored or have failed. */
+  async flushRepo(repo: string, deadline: number, signal: AbortSignal | undefined): Promise<void> {
+    const lane = this.lanes.get(repo);
+    if (lane === undefined) return;
+    const late = new AbortController();
+    const cancel = watchdog(deadline - performance.now(), () => {
+      const why = lane.refusal ? `: ${lane.refusal.detail || lane.refusal.code}` : "";
+      late.abort(errorOf("UNAVAILABLE", `the packet for ${JSON.stringify(repo)} was not sent in time, because earlier packets have no receipts${why}`));
+    });
+    try {
+      for (const entry of [...lane.entries]) while (!entry.ended) await wait((lane.waiters ??= new Set()), (done) => done, signal, late.signal);
+    } finally {
+      cancel();
+    }
   }
 
   /** Fails all packets. */
@@ -266,6 +284,7 @@ export class Publisher {
     entry.ended = true;
     entry.unlisten?.();
     this.window.remove(entry.serial, entry.size);
+    entry.lane.waiters?.forEach((wake) => wake());
     if (receipt) entry.send?.stored(receipt);
     else entry.send?.failed(error);
     if (receipt) entry.resolve(receipt, entry.index);

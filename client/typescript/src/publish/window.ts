@@ -54,8 +54,8 @@ export class Window {
   }
 }
 
-/** Adds a waiter to the set, and removes it when its `done` callback is called or the signal aborts. */
-function wait<W>(waiters: Set<W>, make: (done: () => void) => W, signal: AbortSignal | undefined): Promise<void> {
+/** Adds a waiter to the set, and removes it when its `done` callback is called or a signal aborts. */
+export function wait<W>(waiters: Set<W>, make: (done: () => void) => W, ...signals: (AbortSignal | undefined)[]): Promise<void> {
   return new Promise((resolve, reject) => {
     const waiter = make(() => {
       waiters.delete(waiter);
@@ -63,7 +63,7 @@ function wait<W>(waiters: Set<W>, make: (done: () => void) => W, signal: AbortSi
       resolve();
     });
     waiters.add(waiter);
-    const unlisten = onAbort([signal], (reason) => {
+    const unlisten = onAbort(signals, (reason) => {
       waiters.delete(waiter);
       reject(reason);
     });

@@ -38,11 +38,10 @@ export async function getResult(connection: Connection, repo: string, packet: nu
 }
 
 /** Publishes an encoded packet, and waits for its result. The packet must have an id. */
-export async function call(connection: Connection, encoded: Uint8Array, options: CallOptions & PacketOptions & { group: string }): Promise<Result> {
-  const deadline = performance.now() + (options.timeoutMs ?? connection.timeoutMs);
+export async function call(connection: Connection, encoded: Uint8Array, deadline: number, options: CallOptions & PacketOptions & { group: string }): Promise<Result> {
   const { repo, body } = packetJson(encoded, options);
   connection.discover();
-  const start = () => wait(connection, route`/v1/repos/${repo}/call?group=${options.group}`, body, deadline, options);
+  const start = () => wait(connection, route`/v1/repos/${repo}/call?group=${options.group}`, body, deadline, { ...options, timeoutMs: deadline - performance.now() });
   const result = resultOf(await whilePending(connection, start, deadline, options));
   if (result.state !== "done") throw new NoResultError(result);
   return result;
