@@ -60,8 +60,8 @@ func AllOrNothing(h func(ctx context.Context, batch []*Delivery) error) BatchHan
 			if len(batch) <= 1 || !IsDead(err) {
 				return 0, err
 			}
-			if ctx.Err() != nil {
-				return 0, context.Cause(ctx)
+			if err := batch[0].ConfirmLease(ctx); err != nil {
+				return 0, err
 			}
 		}
 	}

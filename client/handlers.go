@@ -166,12 +166,15 @@ func (w *worker) runHandler(ctx context.Context, l *leasedLane, c *handlerCall) 
 			w.onHold(list[n-1].retryAfter)
 		}
 		w.flushOutputs(c.batch)
-		if n > 0 && list[n-1].outcome != outcomeDone && list[n-1].event != nil && l.isStale(c.batch[n-1]) { // this settlement will not be sent
-			e := list[n-1].event
-			list[n-1].event = nil
-			w.mu.Unlock()
-			w.report(e.withAnswer(false, ErrLeaseLost))
-			w.mu.Lock()
+		if n > 0 && list[n-1].outcome != outcomeDone && (l.isStale(c.batch[n-1]) || errors.Is(context.Cause(ctx), ErrLeaseLost)) {
+			// The failure is not sent. If the lease has been regained, the packet is released without a charged attempt.
+			s := list[n-1]
+			list[n-1] = settlement{outcome: outcomeRelease, started: !s.unstarted, reply: reply{cost: s.cost}}
+			if s.event != nil {
+				w.mu.Unlock()
+				w.report(s.event.withAnswer(false, ErrLeaseLost))
+				w.mu.Lock()
+			}
 		}
 		w.running--
 		now := w.observe(time.Now())

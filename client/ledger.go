@@ -366,12 +366,17 @@ func (ld *leaseLedger) forEachDueRenewal(now time.Duration, visit func(l *leased
 	}
 }
 
-// doubt makes all lanes await a renewal, because the clock may have missed some time. Running handlers continue: the
-// wall clock may only have been set.
-func (ld *leaseLedger) doubt(now time.Duration) {
+// maxTimeToAsk limits how long a worker that could not renew a lease in time may wait for a renewal afterwards.
+const maxTimeToAsk = 5 * time.Second
+
+// doubt shortens all leases by the time that the clock may have missed, and makes all lanes await a renewal. Running
+// handlers continue briefly even if their lease has no time left: the wall clock may only have been set.
+func (ld *leaseLedger) doubt(now, missed time.Duration) {
 	ld.doubtedAt = now
 	for _, l := range ld.lanes {
 		l.awaitsRenewal, l.renewAt = true, now
+		l.expiresAt = min(l.expiresAt, max(l.expiresAt-missed, now+min(l.leaseDuration/2, maxTimeToAsk)))
+		ld.noteExpiry(l.expiresAt)
 	}
 }
 

@@ -156,8 +156,9 @@ func (w *worker) now() time.Duration { return time.Since(w.startedAt) }
 // does not count, no further packet starts until its lease is renewed. The caller holds w.mu.
 func (w *worker) observe(current time.Time) time.Duration {
 	now := current.Sub(w.startedAt)
-	if w.wallClock.Jumped(current) {
-		w.ledger.doubt(now)
+	if jump := w.wallClock.Jump(current); jump > 0 {
+		w.ledger.doubt(now, jump)
+		w.armExpiryTimer(now)
 		w.nextScan = now
 		w.wakeSender()
 	}
@@ -272,7 +273,7 @@ func (w *worker) waitToReconnect(d time.Duration) {
 	for {
 		w.mu.Lock()
 		drained := w.drained() || w.settleTimedOut()
-		w.ledger.expire(w.now())
+		w.ledger.expire(w.observe(time.Now()))
 		w.senderIdle = true
 		w.mu.Unlock()
 		if drained {

@@ -31,13 +31,16 @@ func NewWatch(ctx context.Context, now time.Time) Watch {
 	return Watch{began: now, shift: shift}
 }
 
-// Jumped reports whether the wall clock has jumped forward since the last call. The machine was then suspended, or its
-// clock was set. now must come from time.Now.
-func (w *Watch) Jumped(now time.Time) bool {
+// Jump returns how far the wall clock has jumped forward since the last call, or 0. After a jump, the machine was suspended,
+// or its clock was set. now must come from time.Now.
+func (w *Watch) Jump(now time.Time) time.Duration {
 	before := w.ahead
 	w.ahead = time.Duration(now.UnixNano()-w.began.UnixNano()) - now.Sub(w.began)
 	if w.shift != nil {
 		w.ahead += time.Duration(w.shift.Load())
 	}
-	return w.ahead-before >= minJump
+	if jump := w.ahead - before; jump >= minJump {
+		return jump
+	}
+	return 0
 }

@@ -94,7 +94,7 @@ def test_a_handler_is_cancelled_after_a_lease_without_a_stream(queue, nodes, cap
     queue.until(lambda: packets)
     nodes.kill()
     assert packets[0].wait_cancelled(60)
-    assert "1 of 'a' has lost its lease (no node was reachable for 1 s): its handler is cancelled" in caplog.text
+    assert "1 of 'a' has lost its lease (no node has confirmed it for 1 s): its handler is cancelled" in caplog.text
     nodes.start()
     assert queue.result("a") == b"false"
 

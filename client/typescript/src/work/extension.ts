@@ -38,6 +38,6 @@ async function extend({ connection, config }: WorkContext, lane: Lane, packet: D
       if (error instanceof WaystationError && error.retriable) continue;
       throw error;
     }
-    if (!lane.isStale(packet)) lane.extend(until, performance.now());
+    if (!lane.isStale(packet)) lane.extend(until);
   }
 }

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { Call } from "../../src/work/call.js";
 import { Delivery } from "../../src/work/delivery.js";
 import { Ledger } from "../../src/work/ledger.js";
 import { Outcome, type Settlement } from "../../src/work/messages.js";
@@ -25,4 +26,14 @@ test("an old renewal does not confirm a late delivery", () => {
   assert.equal(lane.canStart(100_000), false);
   ledger.onRenewed(lane, 7, undefined, 100_000);
   assert.equal(lane.canStart(100_000), true);
+});
+
+test("a lease ends on time although a busy event loop delays the ticks", () => {
+  const ledger = new Ledger();
+  const lane = ledger.deliver(delivery(1), 0, 0);
+  assert.ok(lane);
+  lane.call = new Call([lane.queue.shift()!], () => true, 0, 0);
+  let now = 0;
+  while (!ledger.age(100, now)) now += 300;
+  assert.equal(now, 30_000);
 });

@@ -11,8 +11,9 @@ from typing import TYPE_CHECKING, Self
 
 from .._errors import WaystationError
 from .options import MAX_CREDIT, StreamOptions, check_count
-from .outcomes import RELEASED, UNSTARTED, Verdict, failure, success
+from .outcomes import RELEASED, UNSTARTED, Settled, Verdict, failure, success
 from .packet import Packet
+from .response import Response
 from .session import Session
 from .stream import WorkStream
 
@@ -35,7 +36,7 @@ class Consumer(Session):
         self._changed = threading.Condition(self.lock)
         self._on_ready = on_ready
         self._owes_notice = True
-        self._expected_gap = 0.0
+        self._connected_until = 0.0  # infinite while there is a stream
         self._stream = WorkStream(client, self)
 
     @classmethod
@@ -69,9 +70,13 @@ class Consumer(Session):
         if self.runnable and self._wanted and not self.draining:
             self._notify()
 
+    def on_response(self, response: Response, now: float) -> list[Settled]:
+        self._connected_until = math.inf
+        return super().on_response(response, now)
+
     def on_close(self) -> None:
         super().on_close()
-        self._expected_gap = _RECONNECT_TIME if self._drain_sent else 0.0
+        self._connected_until = min(self._connected_until, monotonic() + (_RECONNECT_TIME if self._drain_sent else 0))
 
     def _notify(self) -> None:
         if self._owes_notice and self._on_ready is not None:
@@ -128,8 +133,7 @@ class Consumer(Session):
             lane = self.ledger.lanes.get(packet.repo)
             if lane is None or packet.cancelled or packet not in lane.running:
                 return False
-            connected = self._offline is None or self._offline < self._expected_gap
-            return connected and monotonic() < lane.valid_until - lane.lease / 3
+            return monotonic() < min(self._connected_until, lane.valid_until - lane.lease / 3)
 
     def settle(self, packet: Packet, result: object = None) -> None:
         """Settle a packet as done, without blocking. A packet that is already settled is ignored."""

@@ -46,4 +46,4 @@ class Extensions:
                     return
                 with session.lock:
                     if lane.token == packet.lease_token:
-                        lane.valid_until = max(lane.valid_until, asked + seconds)
+                        lane.extend(asked + seconds)

@@ -4,10 +4,10 @@
   order of delivery.
 - A failure ends its grant. The remaining packets are dropped, and are granted again without a counted attempt.
 - After a reconnect, a grant may arrive again. Only unknown packets are added, so nothing runs twice under one lease.
-- A lease is lost only if the node says so, or if the worker was disconnected for the lease's duration and any
-  extension has ended. The local clock proves nothing, because the node renews the leases of a stalled process.
-- But a packet starts only under a lease that is known to be valid. If in doubt, the worker first waits for the answer
-  to a renewal.
+- A lease is valid for its length from the moment when its last confirmed renewal was sent. After that time no packet
+  starts, and the running ones are cancelled.
+- The node renews the leases of a stalled process. So a worker that could not run gets a short time to ask, before it
+  cancels the packets.
 """
 
 from __future__ import annotations
@@ -23,6 +23,7 @@ from .response import Grant
 
 _MAX_ENDED_GRANTS = 1 << 16
 _MIN_RESEND_DELAY = 0.005
+_MAX_TIME_TO_ASK = 5.0  # how long a handler may continue after its worker could not renew the lease in time
 
 
 class Lane:
@@ -32,6 +33,7 @@ class Lane:
     lease = 0.0
     granted_at = 0.0
     valid_until = 0.0
+    unconfirmed_for = 0.0  # how long the worker has run since the first third of the lease has passed
     renew_at = 0.0
     renewals_sent: tuple[float, ...] = ()  # the send times of the unanswered renewals
     refused_for: float | None = None  # how long renewals have been refused (not just delayed) on this stream
@@ -39,7 +41,7 @@ class Lane:
     starts_first = False  # the grant goes before those that the worker has read ahead; cleared when it starts
     failed = False
     lost = False
-    may_regain = False  # the lease was given up while disconnected, so the node may deliver the grant again
+    may_regain = False  # the lease has ended only by the worker's clock, so the next stream may deliver it again
     runnable = False  # whether the lane is listed in Session.runnable
     waiting_since = 0.0
     handled = 0  # the number of packets that handlers have finished
@@ -51,6 +53,12 @@ class Lane:
         self.running: list[Packet] = []
         self.known: set[int] = set()  # the sequences that the grant has delivered
         self.unanswered: list[Settlement] = []
+
+    def extend(self, until: float) -> None:
+        """Record that the node has confirmed the lease until a time."""
+        if until > self.valid_until:
+            self.unconfirmed_for = max(self.unconfirmed_for - (until - self.valid_until), 0.0)
+            self.valid_until = until
 
 
 class Settlement:
@@ -97,7 +105,7 @@ class Ledger:
             self._end(lane, "the node has granted a newer one")
             lane.failed, lane.handled, lane.handler_time, lane.known = False, 0, 0.0, set()
         lane.token, lane.lost, lane.may_regain, lane.renewals_sent = token, False, False, ()
-        lane.granted_at, lane.suspect, lane.refused_for = now, grant.suspect, None
+        lane.granted_at, lane.suspect, lane.refused_for, lane.unconfirmed_for = now, grant.suspect, None, 0.0
         lane.starts_first = grant.starts_first
         lane.lease = lease = max(grant.lease_ms / 1000, 0.03)
         doubtful = age >= lease / 3
@@ -200,7 +208,8 @@ class Ledger:
         sent, lane.renewals_sent = lane.renewals_sent[0], lane.renewals_sent[1:]
         self.drop_if_unused(lane)
         if error is None:
-            lane.valid_until, lane.refused_for = max(lane.valid_until, sent + lane.lease), None
+            lane.extend(sent + lane.lease)
+            lane.refused_for = None
             return lane, sent
         if error.retriable:
             lane.renew_at, lane.refused_for = sent, lane.refused_for or now - sent
@@ -232,12 +241,18 @@ class Ledger:
         self._end(lane, expiry)
         self.drop_if_unused(lane)
 
-    def suspend(self, lane: Lane) -> None:
-        """Give up a lease that has probably expired. The lease is regained if the node delivers it again."""
-        self.lose(lane, f"no node was reachable for {lane.lease:g} s")
-        if not lane.failed:
-            lane.may_regain = True
-            del self._ended[lane.repo]
+    def expire_if_due(self, lane: Lane, tick: float, now: float) -> bool:
+        """Count a tick, and give up the lease if it would expire before the next one. Report whether it was."""
+        left = lane.valid_until - now
+        if left < lane.lease * 2 / 3:
+            lane.unconfirmed_for += tick
+        # Packets that have not started do no harm, so they wait longer for an answer that is queued behind deliveries.
+        time_to_ask = min(lane.lease / 2, _MAX_TIME_TO_ASK) if lane.running else lane.lease
+        if left > tick or lane.unconfirmed_for < time_to_ask:
+            return False
+        self.lose(lane, f"no node has confirmed it for {lane.lease:g} s")
+        lane.may_regain = not lane.failed
+        return True
 
     def drop_if_unused(self, lane: Lane) -> None:
         if lane.renewals_sent and not (lane.lost or lane.failed):

@@ -54,6 +54,7 @@ class Session:
         self.ready = False
         self.served = False  # a node has answered on some stream
         self.renewal_overdue = False  # true if renewals keep failing on this stream, so another node should be tried
+        self.lease_expired = False  # the node may still renew that lease, and only a new stream gets its packets again
         self.sender_idle = False
         self.report_all = False  # if true, `on_response` returns all answers to settlements, not only refusals
         self.tick_interval = _TICK
@@ -69,7 +70,6 @@ class Session:
         self._ranges = False  # true once the stream is known to accept ranges of settlements
         self._released = False  # true once the stream is half-closed; the node then takes back all deliveries
         self._last_sent = 0.0
-        self._offline: float | None = 0.0  # seconds without a stream, or None while connected
         self.read_wall_offset: Callable[[], float] = lambda: 0.0  # returns the wall clock minus the caller's clock
         self._wall_offset = 0.0
         self._node_behind = 0.0  # how far the node's clock is behind the wall clock, at least
@@ -104,7 +104,7 @@ class Session:
         self.ledger.on_reconnect(now)
         self._returns.clear()  # if the node has missed the return of a lease, it delivers that lease again
         self._renewals.clear()
-        self.renewal_overdue = self._ranges = False
+        self.renewal_overdue = self.lease_expired = self._ranges = False
         self.unconfirmed_returns, self._drain_sent, self._released, self._last_sent = 0, False, False, now
         request = _proto.WorkRequest(open=self._open.open)
         request.open.credit = self._credit_sent = max(self.credit(), 1)
@@ -115,7 +115,7 @@ class Session:
     def on_response(self, response: Response, now: float) -> list[Settled]:
         """Record a response. Return the answers to settlements that should be reported."""
         self.notice_suspension()
-        self.served, self._offline = True, None
+        self.served = True
         self._ranges |= response.ranges
         if response.ready:
             self.ready, self.last_active = True, now
@@ -245,16 +245,14 @@ class Session:
     def tick(self, now: float) -> None:
         ledger = self.ledger
         self.notice_suspension()
-        if self._offline is not None:
-            self._offline += self.tick_interval  # count ticks, not clock time, to exclude pauses of this process
         for lane in list(ledger.lanes.values()):
             if lane.lost:
                 continue
             if lane.refused_for is not None and not lane.failed:
                 lane.refused_for += self.tick_interval
                 self.renewal_overdue |= lane.refused_for > max(min(_RENEWAL_PATIENCE, lane.lease / 4), 1.0)
-            if self._offline is not None and self._offline > lane.lease and now >= lane.valid_until:
-                ledger.suspend(lane)
+            if ledger.expire_if_due(lane, self.tick_interval, now):
+                self.lease_expired = True
             elif now >= lane.renew_at:
                 self._renewals[lane] = None
         ledger.unsent.extend(settlement for due, settlement in ledger.refused if due <= now)
@@ -339,7 +337,6 @@ class Session:
 
     def on_close(self) -> None:
         self.ready = False
-        self._offline = self._offline or 0.0
 
     def abort(self, now: float) -> None:
         """Give up all leases, because there will be no further stream."""

@@ -188,6 +188,8 @@ class WorkStream:
                 session.sender_idle = request is None
             if session.renewal_overdue and len(transport.addresses) > 1:
                 raise UnavailableError("it does not get a lease renewed: it may be cut off from the leader")
+            if session.lease_expired and ending is None:
+                raise UnavailableError("it has not confirmed a lease in time")
             if request is not None:
                 await transport.request(stream.address, "POST", path, request, _HEADERS, timeout=_SILENCE_LIMIT)
             elif ending is None:
