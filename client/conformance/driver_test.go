@@ -69,6 +69,10 @@ func drive(addresses string, producer []string) error {
 			})
 		case "work-across":
 			go work(ctx, func(ctx context.Context) error { return c.WorkAcross(ctx, "workers", 2, 0, handleEach) })
+		case "work-batch":
+			go work(ctx, func(ctx context.Context) error { return c.WorkBatch(ctx, "workers", batchHandler(len(words) > 1)) })
+		case "call":
+			go call(ctx, c, words[1], words[2], testkit.Must(time.ParseDuration(words[3]+"ms")))
 		case "timed":
 			ms, _ := strconv.Atoi(words[3])
 			go timed(ctx, addresses, words[1], words[2], time.Duration(ms)*time.Millisecond)
@@ -111,6 +115,17 @@ func timed(ctx context.Context, addresses, method, name string, timeout time.Dur
 	case "publish":
 		_, err = c.Publish(ctx, p)
 	}
+	reportEnd(name, err)
+}
+
+func call(ctx context.Context, c *client.Client, repo, name string, timeout time.Duration) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	_, err := c.Call(ctx, &client.Packet{RepoID: repo, Content: []byte(name)}, "workers")
+	reportEnd(name, err)
+}
+
+func reportEnd(name string, err error) {
 	if err != nil {
 		fmt.Println("gave-up", name)
 	} else {
@@ -127,6 +142,32 @@ func work(ctx context.Context, run func(context.Context) error) {
 	fmt.Println("stopped")
 }
 
+func batchHandler(whole bool) client.BatchHandler {
+	if whole {
+		return client.AllOrNothing(func(ctx context.Context, batch []*client.Delivery) error {
+			reportBatch(batch)
+			return handle(ctx, batch[0])
+		})
+	}
+	return func(ctx context.Context, batch []*client.Delivery) (int, error) {
+		reportBatch(batch)
+		for i, d := range batch {
+			if err := handle(ctx, d); err != nil {
+				return i, err
+			}
+		}
+		return len(batch), nil
+	}
+}
+
+func reportBatch(batch []*client.Delivery) {
+	var names []string
+	for _, d := range batch {
+		names = append(names, string(d.Content))
+	}
+	fmt.Println("batch", strings.Join(names, ","))
+}
+
 func handleEach(ctx context.Context, batch []*client.Delivery) (each []error, _ error) {
 	for _, d := range batch {
 		each = append(each, handle(ctx, d))
@@ -138,19 +179,23 @@ func handle(ctx context.Context, d *client.Delivery) error {
 	name, outcome := string(d.Content), make(chan string, 1)
 	outcomes.Store(name, outcome)
 	fmt.Printf("handle %s sequence=%d attempt=%d token=%d\n", name, d.Sequence, d.Attempt, d.LeaseToken)
+	var how string
 	select {
 	case <-ctx.Done():
 		fmt.Println("cancelled", name)
-		return ctx.Err()
-	case how := <-outcome:
-		if how == "done" {
-			d.SetResult([]byte("result-of-" + name))
+		if name != "stubborn" {
+			return ctx.Err()
 		}
-		failure := errors.New("scripted")
-		return map[string]error{
-			"error": failure, "retry": client.RetryAfter(failure, time.Minute), "uncharged": client.Uncharged(failure),
-			"dead": client.Dead(failure), "hold": client.HoldGroup(failure, time.Minute),
-			"hold-tenant": client.HoldTenant(failure, time.Minute), "unstarted": client.Unstarted(client.Uncharged(failure)),
-		}[how]
+		how = <-outcome
+	case how = <-outcome:
 	}
+	if how == "done" {
+		d.SetResult([]byte("result-of-" + name))
+	}
+	failure := errors.New("scripted")
+	return map[string]error{
+		"error": failure, "retry": client.RetryAfter(failure, time.Minute), "uncharged": client.Uncharged(failure),
+		"dead": client.Dead(failure), "hold": client.HoldGroup(failure, time.Minute),
+		"hold-tenant": client.HoldTenant(failure, time.Minute), "unstarted": client.Unstarted(client.Uncharged(failure)),
+	}[how]
 }

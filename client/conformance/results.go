@@ -15,7 +15,7 @@ import (
 func (c *cluster) read(repo, group string) *pb.PacketResult {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.observe("read %s", repo).refusal != nil {
+	if c.observe("read %s stored=%d", repo, len(c.sequences[repo])).refusal != nil {
 		return nil
 	}
 	x := &pb.PacketResult{RepoId: repo, Sequence: 1, Group: group, State: "done", Numbering: "new"}

@@ -101,9 +101,9 @@ func play(t *testing.T, d Driver, path string) {
 func (p *player) step(ctx context.Context, line string) error {
 	verb, rest, _ := strings.Cut(line, " ")
 	switch {
-	case verb == "http:" && p.driver.GRPC:
+	case verb == "http:" && p.driver.GRPC, verb == "grpc:" && !p.driver.GRPC:
 		return nil
-	case verb == "http:":
+	case verb == "http:", verb == "grpc:":
 		return p.step(ctx, rest)
 	case verb == "start":
 		return p.start(ctx, parseWords(rest))

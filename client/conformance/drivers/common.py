@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Any
 
-from waystation import AsyncClient, Client, Dead, HoldGroup, HoldTenant, Retry, WaystationError
+from waystation import AsyncClient, Client, Dead, HoldGroup, HoldTenant, Packet, Retry, WaystationError
 
 ADDRESSES = sys.argv[1]
 PRODUCER = sys.argv[2] if len(sys.argv) > 2 else None
@@ -26,6 +26,10 @@ def report_receipt(name, pending):
 
 def report_handling(packet):
     report(f"handle {packet.text} sequence={packet.sequence} attempt={packet.attempt} token={packet.lease_token}")
+
+
+def report_batch(batch: list[Packet]) -> None:
+    report("batch " + ",".join(packet.text for packet in batch))
 
 
 def jump_clock() -> None:

@@ -11,13 +11,14 @@ from common import (
     conclude,
     jump_clock,
     report,
+    report_batch,
     report_handling,
     report_receipt,
     reporting_end,
     request,
 )
 
-from waystation import Client
+from waystation import Client, Packet
 
 outcomes = {}  # each running handler waits here for its outcome; the key is the packet's name
 
@@ -31,7 +32,20 @@ def handle(packet):
         except queue.Empty:
             pass
     report(f"cancelled {packet.text}")
+    if packet.text == "stubborn":
+        return conclude(packet, outcome.get())
     raise RuntimeError("cancelled")
+
+
+def handle_batch(whole: bool, batch: list[Packet]) -> None:
+    report_batch(batch)
+    for packet in batch[:1] if whole else batch:
+        packet.done(handle(packet))
+
+
+def call(relay: Client, repo: str, name: str, ms: str) -> None:
+    with reporting_end(name):
+        relay.call(repo, name, group="workers", timeout=int(ms) / 1000)
 
 
 def timed(method: str, name: str, own_ms: str, default_ms: str) -> None:
@@ -70,6 +84,11 @@ def main():
             case ["work-across"]:
                 relay.work_across("workers", lambda batch: [handle(packet) for packet in batch], size=2, wait=0)
                 report("stopped")
+            case ["work-batch", *whole]:
+                relay.work_batch("workers", partial(handle_batch, bool(whole)))
+                report("stopped")
+            case ["call", *arguments]:
+                threading.Thread(target=call, args=[relay, *arguments]).start()
             case ["timed", *arguments]:
                 threading.Thread(target=timed, args=arguments).start()
 

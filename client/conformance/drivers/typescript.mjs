@@ -28,7 +28,7 @@ async function handle(packet) {
   const name = packet.text;
   const how = await new Promise((resolve) => {
     outcomes.set(name, resolve);
-    packet.signal.addEventListener("abort", () => resolve("cancelled"));
+    packet.signal.addEventListener("abort", () => (name === "stubborn" ? report(`cancelled ${name}`) : resolve("cancelled")));
     report(`handle ${name} sequence=${packet.sequence} attempt=${packet.attempt} token=${packet.leaseToken}`);
   });
   if (how === "done") return `result-of-${name}`;
@@ -41,6 +41,15 @@ async function handleEach(batch) {
   const results = [];
   for (const packet of batch) results.push(await handle(packet));
   return results;
+}
+
+async function handleBatch(batch, whole) {
+  report(`batch ${batch.map((packet) => packet.text).join()}`);
+  for (const packet of whole ? batch.slice(0, 1) : batch) packet.done(await handle(packet));
+}
+
+function reportEnd(name, request) {
+  request.then(() => report(`answered ${name}`), () => report(`gave-up ${name}`));
 }
 
 function timed(method, name, ownMs, defaultMs) {
@@ -64,8 +73,12 @@ for await (const line of createInterface({ input: process.stdin })) {
     relay.work("workers", handle, { concurrency, credit: 16, drainTimeoutMs: rest.length > 0 ? 100 : 30_000 }).then(() => report("stopped"));
   } else if (command === "work-across") {
     relay.workAcross("workers", handleEach, { size: 2, waitMs: 0 }).then(() => report("stopped"));
+  } else if (command === "work-batch") {
+    relay.workBatch("workers", (batch) => handleBatch(batch, first === "whole")).then(() => report("stopped"));
+  } else if (command === "call") {
+    reportEnd(rest[0], relay.call(first, rest[0], { group: "workers", timeoutMs: Number(rest[1]) }));
   } else if (command === "timed") {
-    timed(first, ...rest).then(() => report(`answered ${rest[0]}`), () => report(`gave-up ${rest[0]}`));
+    reportEnd(rest[0], timed(first, ...rest));
   } else if (command === "clock-jump") {
     const before = Date.now;
     Date.now = () => before() + 3_600_000;

@@ -10,6 +10,7 @@ from common import (
     conclude,
     jump_clock,
     report,
+    report_batch,
     report_handling,
     report_receipt,
     reporting_end,
@@ -22,12 +23,14 @@ outcomes = {}  # each running handler waits here for its outcome; the key is the
 
 
 async def handle(packet):
-    outcome = outcomes[packet.text] = asyncio.get_running_loop().create_future()
+    outcome = outcomes[packet.text] = asyncio.Queue()
     report_handling(packet)
     try:
-        return conclude(packet, await outcome)
+        return conclude(packet, await outcome.get())
     except asyncio.CancelledError:
         report(f"cancelled {packet.text}")
+        if packet.text == "stubborn":
+            return conclude(packet, await outcome.get())
         raise
 
 
@@ -42,6 +45,21 @@ async def work_across(relay: AsyncClient) -> None:
 
     await relay.work_across("workers", handle_each, size=2, wait=0)
     report("stopped")
+
+
+async def work_batch(relay: AsyncClient, whole: bool) -> None:
+    async def handle_batch(batch: list[Packet]) -> None:
+        report_batch(batch)
+        for packet in batch[:1] if whole else batch:
+            packet.done(await handle(packet))
+
+    await relay.work_batch("workers", handle_batch)
+    report("stopped")
+
+
+async def call(relay: AsyncClient, repo: str, name: str, ms: str) -> None:
+    with reporting_end(name):
+        await relay.call(repo, name, group="workers", timeout=int(ms) / 1000)
 
 
 async def timed(method: str, name: str, own_ms: str, default_ms: str) -> None:
@@ -64,12 +82,16 @@ async def main():
                     tasks.create_task(work(relay, int(option.removeprefix("concurrency=")), 0.1 if impatient else 30))
                 case ["work-across"]:
                     tasks.create_task(work_across(relay))
+                case ["work-batch", *whole]:
+                    tasks.create_task(work_batch(relay, bool(whole)))
+                case ["call", *arguments]:
+                    tasks.create_task(call(relay, *arguments))
                 case ["timed", *arguments]:
                     tasks.create_task(timed(*arguments))
                 case ["clock-jump"]:
                     jump_clock()
                 case ["finish", name, how]:
-                    outcomes[name].set_result(how)
+                    outcomes[name].put_nowait(how)
 
 
 asyncio.run(main())
