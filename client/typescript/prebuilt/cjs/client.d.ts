@@ -78,7 +78,7 @@ export declare class Client {
     /**
      * Publishes a packet, and resolves with the result of a group's worker. It rejects with a NoResultError if the packet is
      * dead, cancelled or superseded, or still pending after `timeoutMs`. Repeating a call with the same `id` returns the stored
-     * result. The packet may overtake packets that `publish` is still sending.
+     * result. It first waits until this client's earlier packets of the repository are stored or have failed.
      */
     call(repo: string, content: Content, options: PacketOptions & GroupOptions): Promise<Result>;
     /**

@@ -149,13 +149,15 @@ export class Client {
     /**
      * Publishes a packet, and resolves with the result of a group's worker. It rejects with a NoResultError if the packet is
      * dead, cancelled or superseded, or still pending after `timeoutMs`. Repeating a call with the same `id` returns the stored
-     * result. The packet may overtake packets that `publish` is still sending.
+     * result. It first waits until this client's earlier packets of the repository are stored or have failed.
      */
     async call(repo, content, options) {
         checkGroupCall(options, PUBLISH_TO_GROUP_OPTIONS);
-        const { bytes, send } = this.#encode(repo, content, options.id || options.idByContent ? options : { ...options, id: randomName() });
-        const answer = (async () => call(this.#connection, await bytes, options))();
-        return send === undefined ? answer : send.call(answer);
+        const packet = this.#encode(repo, content, options.id || options.idByContent ? options : { ...options, id: randomName() });
+        const deadline = performance.now() + (options.timeoutMs ?? this.#connection.timeoutMs);
+        const earlier = packet.unordered ? undefined : this.#publisher.flushRepo(packet.repo, deadline, options.signal);
+        const answer = Promise.all([packet.bytes, earlier]).then(([bytes]) => call(this.#connection, bytes, deadline, options));
+        return packet.send === undefined ? answer : packet.send.call(answer);
     }
     /**
      * Returns a packet's state in a group, and its result. It waits up to `waitMs` while the packet is pending. It rejects with

@@ -3,7 +3,7 @@ import type { Receipt } from "../wire/publish.js";
 import type { Encoded } from "./encoder.js";
 import { Lane, type Entry } from "./lane.js";
 import type { Routed } from "./router.js";
-import type { Window } from "./window.js";
+import { type Window } from "./window.js";
 /** A packet, and the caller that waits for it. */
 export interface Pending extends Entry {
     readonly lane: RepoLane;
@@ -21,6 +21,8 @@ declare class RepoLane extends Lane<Pending> implements Routed {
     readonly repo: string;
     /** Whether the lane is waiting to send, sending or backing off. Whatever ends that activity must call `advance`. */
     busy: boolean;
+    /** These are called whenever a packet of the lane is stored or fails. */
+    waiters: Set<() => void> | undefined;
     partition: number;
     layout: string;
     constructor(repo: string, epoch: number);
@@ -47,6 +49,8 @@ export declare class Publisher {
     push(packet: Encoded, options: CallOptions, resolve: Pending["resolve"], reject: Pending["reject"], index?: number): Pending;
     /** Fails a packet immediately. If the packet was already sent, the node may still store it. */
     withdraw(entry: Pending, error: Error): void;
+    /** Resolves when the packets that a repository has now are stored or have failed. */
+    flushRepo(repo: string, deadline: number, signal: AbortSignal | undefined): Promise<void>;
     /** Fails all packets. */
     close(): void;
     private awaitBytes;

@@ -20,6 +20,7 @@ const timing_js_1 = require("../timing.js");
 const lane_js_1 = require("./lane.js");
 const producer_js_1 = require("./producer.js");
 const sender_js_1 = require("./sender.js");
+const window_js_1 = require("./window.js");
 const MAX_REQUESTS_PER_NODE = 8;
 const MAX_REQUESTS_PER_FAR_NODE = 32;
 const FAR_ROUND_TRIP_MS = 10;
@@ -35,6 +36,8 @@ class RepoLane extends lane_js_1.Lane {
     repo;
     /** Whether the lane is waiting to send, sending or backing off. Whatever ends that activity must call `advance`. */
     busy = false;
+    /** These are called whenever a packet of the lane is stored or fails. */
+    waiters;
     partition = 0;
     layout = "";
     constructor(repo, epoch) {
@@ -99,6 +102,25 @@ class Publisher {
             return;
         this.requests.abort(new Error("no packet waits for the answer any more"));
         this.requests = new AbortController();
+    }
+    /** Resolves when the packets that a repository has now are stored or have failed. */
+    async flushRepo(repo, deadline, signal) {
+        const lane = this.lanes.get(repo);
+        if (lane === undefined)
+            return;
+        const late = new AbortController();
+        const cancel = (0, timing_js_1.watchdog)(deadline - performance.now(), () => {
+            const why = lane.refusal ? `: ${lane.refusal.detail || lane.refusal.code}` : "";
+            late.abort((0, errors_js_1.errorOf)("UNAVAILABLE", `the packet for ${JSON.stringify(repo)} was not sent in time, because earlier packets have no receipts${why}`));
+        });
+        try {
+            for (const entry of [...lane.entries])
+                while (!entry.ended)
+                    await (0, window_js_1.wait)((lane.waiters ??= new Set()), (done) => done, signal, late.signal);
+        }
+        finally {
+            cancel();
+        }
     }
     /** Fails all packets. */
     close() {
@@ -254,6 +276,7 @@ class Publisher {
         entry.ended = true;
         entry.unlisten?.();
         this.window.remove(entry.serial, entry.size);
+        entry.lane.waiters?.forEach((wake) => wake());
         if (receipt)
             entry.send?.stored(receipt);
         else

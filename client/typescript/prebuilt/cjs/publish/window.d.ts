@@ -18,3 +18,5 @@ export declare class Window {
     /** Resolves when each packet that is unconfirmed now is stored or has failed. */
     flush(signal?: AbortSignal): Promise<void>;
 }
+/** Adds a waiter to the set, and removes it when its `done` callback is called or a signal aborts. */
+export declare function wait<W>(waiters: Set<W>, make: (done: () => void) => W, ...signals: (AbortSignal | undefined)[]): Promise<void>;

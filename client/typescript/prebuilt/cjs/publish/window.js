@@ -1,6 +1,7 @@
 "use strict";
 Object.defineProperty(exports, "__esModule", { value: true });
 exports.Window = void 0;
+exports.wait = wait;
 const errors_js_1 = require("../errors.js");
 const timing_js_1 = require("../timing.js");
 /**
@@ -61,8 +62,8 @@ class Window {
     }
 }
 exports.Window = Window;
-/** Adds a waiter to the set, and removes it when its `done` callback is called or the signal aborts. */
-function wait(waiters, make, signal) {
+/** Adds a waiter to the set, and removes it when its `done` callback is called or a signal aborts. */
+function wait(waiters, make, ...signals) {
     return new Promise((resolve, reject) => {
         const waiter = make(() => {
             waiters.delete(waiter);
@@ -70,7 +71,7 @@ function wait(waiters, make, signal) {
             resolve();
         });
         waiters.add(waiter);
-        const unlisten = (0, timing_js_1.onAbort)([signal], (reason) => {
+        const unlisten = (0, timing_js_1.onAbort)(signals, (reason) => {
             waiters.delete(waiter);
             reject(reason);
         });

@@ -8,6 +8,6 @@ export declare function getResult(connection: Connection, repo: string, packet: 
     waitMs: number;
 }): Promise<Result>;
 /** Publishes an encoded packet, and waits for its result. The packet must have an id. */
-export declare function call(connection: Connection, encoded: Uint8Array, options: CallOptions & PacketOptions & {
+export declare function call(connection: Connection, encoded: Uint8Array, deadline: number, options: CallOptions & PacketOptions & {
     group: string;
 }): Promise<Result>;

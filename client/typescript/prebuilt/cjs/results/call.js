@@ -40,11 +40,10 @@ async function getResult(connection, repo, packet, options) {
     return (0, result_js_1.resultOf)(await whilePending(connection, start, deadline, options));
 }
 /** Publishes an encoded packet, and waits for its result. The packet must have an id. */
-async function call(connection, encoded, options) {
-    const deadline = performance.now() + (options.timeoutMs ?? connection.timeoutMs);
+async function call(connection, encoded, deadline, options) {
     const { repo, body } = packetJson(encoded, options);
     connection.discover();
-    const start = () => wait(connection, (0, connection_js_1.route) `/v1/repos/${repo}/call?group=${options.group}`, body, deadline, options);
+    const start = () => wait(connection, (0, connection_js_1.route) `/v1/repos/${repo}/call?group=${options.group}`, body, deadline, { ...options, timeoutMs: deadline - performance.now() });
     const result = (0, result_js_1.resultOf)(await whilePending(connection, start, deadline, options));
     if (result.state !== "done")
         throw new result_js_1.NoResultError(result);

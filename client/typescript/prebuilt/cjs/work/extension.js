@@ -42,6 +42,6 @@ async function extend({ connection, config }, lane, packet, length, until) {
             throw error;
         }
         if (!lane.isStale(packet))
-            lane.extend(until, performance.now());
+            lane.extend(until);
     }
 }

@@ -27,8 +27,8 @@ export declare class Lane implements LeaseRef {
     leaseMs: number;
     /** After this time, packets may not start until the node confirms a renewal. */
     validUntil: number;
-    /** The lease counts as lost once the event loop has run for this long without a confirmed renewal. */
-    patienceMs: number;
+    /** For how long the event loop has run since the first third of the lease has passed, and its renewal became due. */
+    unconfirmedMs: number;
     renewAt: number;
     /** The send times of the unanswered renewals. */
     renewalsSent: number[];
@@ -47,7 +47,7 @@ export declare class Lane implements LeaseRef {
     /** Whether the lease can be returned to the node. All its settlements must be answered first. */
     get canBeReturned(): boolean;
     /** Records that the node has confirmed the lease until a time. */
-    extend(until: number, now: number): void;
+    extend(until: number): void;
     isStale(delivery: Delivery): boolean;
     /** Reports whether this packet of the newest lease is queued, running or being settled. */
     contains(sequence: number): boolean;
@@ -59,9 +59,10 @@ export declare class Lane implements LeaseRef {
  * - A grant is one lease with its packets. A repository's packets run one at a time, in the order of delivery.
  * - A failure ends its grant. The remaining packets are dropped, and the node grants them again.
  * - After a reconnect, a grant may arrive again. Only unknown packets are added, so no packet runs twice.
- * - The clock alone never ends a lease, because the node renews the lease while the event loop is blocked. After a
- *   lease's expiry time, no packet starts until a renewal is confirmed. The lease is lost when the node says so, or
- *   when the event loop has run for a lease's length without a confirmed renewal.
+ * - A lease is valid for its length from the moment when its last confirmed renewal was sent. After that time no packet
+ *   starts, and the running handler is aborted.
+ * - The node renews the leases while the event loop is blocked. So a worker that could not run gets a short time to ask,
+ *   before it aborts the handler.
  */
 export declare class Ledger {
     private readonly onExpired?;
@@ -93,8 +94,8 @@ export declare class Ledger {
      * jumped, the leases have that much less time left, and are renewed at once.
      */
     compareClocks(wallOffsetMs: number): void;
-    /** Advances the lease timers by `ms`, and ends the leases that have gone too long without a renewal. Reports whether any lease ended. */
-    age(ms: number): boolean;
+    /** Counts a tick of `ms`, and ends the leases that would expire before the next tick. Reports whether any lease ended. */
+    age(ms: number, now: number): boolean;
     /** Reports whether renewals have failed for so long that the worker should try another node before the lease expires. */
     renewalOverdue(): boolean;
     /** Drops the queued packets of a lane, and aborts its handler. */

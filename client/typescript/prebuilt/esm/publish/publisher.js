@@ -17,6 +17,7 @@ import { backoffMs, onAbort, unref, watchdog } from "../timing.js";
 import { Lane } from "./lane.js";
 import { Producer } from "./producer.js";
 import { Sender } from "./sender.js";
+import { wait } from "./window.js";
 const MAX_REQUESTS_PER_NODE = 8;
 const MAX_REQUESTS_PER_FAR_NODE = 32;
 const FAR_ROUND_TRIP_MS = 10;
@@ -32,6 +33,8 @@ class RepoLane extends Lane {
     repo;
     /** Whether the lane is waiting to send, sending or backing off. Whatever ends that activity must call `advance`. */
     busy = false;
+    /** These are called whenever a packet of the lane is stored or fails. */
+    waiters;
     partition = 0;
     layout = "";
     constructor(repo, epoch) {
@@ -96,6 +99,25 @@ export class Publisher {
             return;
         this.requests.abort(new Error("no packet waits for the answer any more"));
         this.requests = new AbortController();
+    }
+    /** Resolves when the packets that a repository has now are stored or have failed. */
+    async flushRepo(repo, deadline, signal) {
+        const lane = this.lanes.get(repo);
+        if (lane === undefined)
+            return;
+        const late = new AbortController();
+        const cancel = watchdog(deadline - performance.now(), () => {
+            const why = lane.refusal ? `: ${lane.refusal.detail || lane.refusal.code}` : "";
+            late.abort(errorOf("UNAVAILABLE", `the packet for ${JSON.stringify(repo)} was not sent in time, because earlier packets have no receipts${why}`));
+        });
+        try {
+            for (const entry of [...lane.entries])
+                while (!entry.ended)
+                    await wait((lane.waiters ??= new Set()), (done) => done, signal, late.signal);
+        }
+        finally {
+            cancel();
+        }
     }
     /** Fails all packets. */
     close() {
@@ -251,6 +273,7 @@ export class Publisher {
         entry.ended = true;
         entry.unlisten?.();
         this.window.remove(entry.serial, entry.size);
+        entry.lane.waiters?.forEach((wake) => wake());
         if (receipt)
             entry.send?.stored(receipt);
         else

@@ -57,8 +57,8 @@ export class Window {
             await wait(this.flushes, (done) => ({ lastSerial: this.serial, left: this.packets, done }), signal);
     }
 }
-/** Adds a waiter to the set, and removes it when its `done` callback is called or the signal aborts. */
-function wait(waiters, make, signal) {
+/** Adds a waiter to the set, and removes it when its `done` callback is called or a signal aborts. */
+export function wait(waiters, make, ...signals) {
     return new Promise((resolve, reject) => {
         const waiter = make(() => {
             waiters.delete(waiter);
@@ -66,7 +66,7 @@ function wait(waiters, make, signal) {
             resolve();
         });
         waiters.add(waiter);
-        const unlisten = onAbort([signal], (reason) => {
+        const unlisten = onAbort(signals, (reason) => {
             waiters.delete(waiter);
             reject(reason);
         });

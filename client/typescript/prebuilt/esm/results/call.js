@@ -35,11 +35,10 @@ export async function getResult(connection, repo, packet, options) {
     return resultOf(await whilePending(connection, start, deadline, options));
 }
 /** Publishes an encoded packet, and waits for its result. The packet must have an id. */
-export async function call(connection, encoded, options) {
-    const deadline = performance.now() + (options.timeoutMs ?? connection.timeoutMs);
+export async function call(connection, encoded, deadline, options) {
     const { repo, body } = packetJson(encoded, options);
     connection.discover();
-    const start = () => wait(connection, route `/v1/repos/${repo}/call?group=${options.group}`, body, deadline, options);
+    const start = () => wait(connection, route `/v1/repos/${repo}/call?group=${options.group}`, body, deadline, { ...options, timeoutMs: deadline - performance.now() });
     const result = resultOf(await whilePending(connection, start, deadline, options));
     if (result.state !== "done")
         throw new NoResultError(result);

@@ -24,8 +24,8 @@ export class Lane {
     leaseMs = 0;
     /** After this time, packets may not start until the node confirms a renewal. */
     validUntil = 0;
-    /** The lease counts as lost once the event loop has run for this long without a confirmed renewal. */
-    patienceMs = 0;
+    /** For how long the event loop has run since the first third of the lease has passed, and its renewal became due. */
+    unconfirmedMs = 0;
     renewAt = 0;
     /** The send times of the unanswered renewals. */
     renewalsSent = [];
@@ -50,10 +50,11 @@ export class Lane {
         return this.call === undefined && this.settlements.length === 0 && this.queue.length > 0;
     }
     /** Records that the node has confirmed the lease until a time. */
-    extend(until, now) {
-        this.validUntil = Math.max(this.validUntil, until);
-        // Allow at least half a lease for the next renewal, because a blocked event loop may have delayed this answer.
-        this.patienceMs = Math.max(this.validUntil - now, this.leaseMs / 2);
+    extend(until) {
+        if (until <= this.validUntil)
+            return;
+        this.unconfirmedMs = Math.max(this.unconfirmedMs - (until - this.validUntil), 0);
+        this.validUntil = until;
     }
     isStale(delivery) {
         return this.lost || delivery.leaseToken !== this.token;
@@ -77,6 +78,8 @@ const MIN_RESEND_DELAY_MS = 5;
 const MIN_CLOCK_JUMP_MS = 500;
 /** How long renewals may be refused before another node is tried. It is longer than a leader election. */
 const RENEWAL_PATIENCE_MS = 2500;
+/** The longest time for which a handler continues after its worker could not renew the lease in time. */
+const MAX_TIME_TO_ASK_MS = 5000;
 /**
  * Tracks what a worker holds: leases, their deliveries, and unanswered settlements. It has no clock and no IO; times
  * are milliseconds on the caller's monotonic clock. Its rules:
@@ -84,9 +87,10 @@ const RENEWAL_PATIENCE_MS = 2500;
  * - A grant is one lease with its packets. A repository's packets run one at a time, in the order of delivery.
  * - A failure ends its grant. The remaining packets are dropped, and the node grants them again.
  * - After a reconnect, a grant may arrive again. Only unknown packets are added, so no packet runs twice.
- * - The clock alone never ends a lease, because the node renews the lease while the event loop is blocked. After a
- *   lease's expiry time, no packet starts until a renewal is confirmed. The lease is lost when the node says so, or
- *   when the event loop has run for a lease's length without a confirmed renewal.
+ * - A lease is valid for its length from the moment when its last confirmed renewal was sent. After that time no packet
+ *   starts, and the running handler is aborted.
+ * - The node renews the leases while the event loop is blocked. So a worker that could not run gets a short time to ask,
+ *   before it aborts the handler.
  */
 export class Ledger {
     onExpired;
@@ -136,7 +140,7 @@ export class Ledger {
         lane.refusedMs = undefined;
         const late = ageMs >= lane.leaseMs / 3; // a late grant needs a renewal first, because another worker may have the repository by now
         lane.validUntil = late ? 0 : now - ageMs + lane.leaseMs;
-        lane.patienceMs = late ? lane.leaseMs : lane.leaseMs - ageMs;
+        lane.unconfirmedMs = 0;
         lane.renewAt = late || delivery.redelivered ? now : now - ageMs + lane.leaseMs / 3;
     }
     /** Records a packet's settlement. A failure under a stale lease is not sent, because the node has already taken the packet back. */
@@ -200,7 +204,7 @@ export class Ledger {
         this.dropIfUnused(lane);
         if (error === undefined) {
             lane.refusedMs = undefined;
-            lane.extend(sentAt + lane.leaseMs, now);
+            lane.extend(sentAt + lane.leaseMs);
             return sentAt;
         }
         lane.refusedMs ??= now - sentAt;
@@ -232,13 +236,18 @@ export class Ledger {
             lane.renewalsSent = lane.renewalsSent.map((sentAt) => sentAt - jumpMs);
         }
     }
-    /** Advances the lease timers by `ms`, and ends the leases that have gone too long without a renewal. Reports whether any lease ended. */
-    age(ms) {
+    /** Counts a tick of `ms`, and ends the leases that would expire before the next tick. Reports whether any lease ended. */
+    age(ms, now) {
         let expired = false;
         for (const lane of this.lanes.values()) {
             if (lane.refusedMs !== undefined)
                 lane.refusedMs += ms;
-            if (!lane.lost && (lane.patienceMs -= ms) <= 0) {
+            const leftMs = lane.validUntil - now;
+            if (leftMs < (lane.leaseMs * 2) / 3)
+                lane.unconfirmedMs += ms;
+            // Packets that have not started do no harm, so they wait longer for an answer that is queued behind deliveries.
+            const timeToAskMs = lane.call === undefined ? lane.leaseMs : Math.min(lane.leaseMs / 2, MAX_TIME_TO_ASK_MS);
+            if (!lane.lost && leftMs <= ms && lane.unconfirmedMs >= timeToAskMs) {
                 this.lose(lane, new LeaseLost(`no node has confirmed it for ${lane.leaseMs} ms`));
                 expired = true;
             }

@@ -271,7 +271,7 @@ export class Worker {
         this.ledger.compareClocks(Date.now() - now);
         this.flushWaitMs -= TICK_MS;
         // Reconnect after giving up a lease. If the node still considers the lease valid, it redelivers the packets on the new stream.
-        if (this.ledger.age(TICK_MS))
+        if (this.ledger.age(TICK_MS, now))
             this.stream?.break("does not confirm the renewals");
         if (this.context.connection.addresses.length > 1 && this.ledger.renewalOverdue()) {
             this.stream?.break("does not get a lease renewed: it may be cut off from the leader");
