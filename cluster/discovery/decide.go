@@ -148,7 +148,8 @@ func (h *Home) findCluster(ctx context.Context, cluster string, self Self) (*Dec
 	}
 	clustered := slices.DeleteFunc(all, func(e NodeInfo) bool { return e.parsedClusterID().IsZero() || e.NodeID == self.Node.String() })
 	if !self.Cluster.IsZero() {
-		return h.decideResume(clustered, cluster, self)
+		own := slices.DeleteFunc(clustered, func(e NodeInfo) bool { return e.parsedClusterID() != self.Cluster })
+		return &Decision{Choice: Resume, Nodes: own, home: h}, nil
 	}
 	if len(clustered) == 0 {
 		return nil, checkUnresponsive(silent, self)
@@ -175,23 +176,12 @@ func checkUnresponsive(silent []NodeInfo, self Self) error {
 	return nil
 }
 
-func (h *Home) decideResume(clustered []NodeInfo, cluster string, self Self) (*Decision, error) {
-	mine := slices.DeleteFunc(slices.Clone(clustered), func(e NodeInfo) bool { return e.parsedClusterID() != self.Cluster })
-	if len(mine) == 0 && len(clustered) > 0 {
-		e := clustered[0]
-		return nil, fmt.Errorf("%w: %s belongs to cluster %s, but a node of cluster %s runs under the name %q on this machine (%s, process %d); "+
-			"start this one with another --data-dir to join that cluster, or with --cluster-name or --join none to run beside it",
-			ErrOtherCluster, self.DataDir, self.Cluster, e.ClusterID, cluster, e.DataDir, e.PID)
-	}
-	return &Decision{Choice: Resume, Nodes: mine, home: h}, nil
-}
-
 // checkNoCopyRuns returns ErrCopied if another running process has this node's id. That process
 // must use a copy of the data folder, because the folder itself is locked.
 func checkNoCopyRuns(all []NodeInfo, self Self) error {
 	for _, e := range all {
 		if e.NodeID == self.Node.String() && e.DataDir != self.DataDir {
-			return fmt.Errorf("%w: %s and %s (process %d) both hold node %s; start this one with an empty --data-dir",
+			return fmt.Errorf("%w: %s and %s (process %d) both hold node %s; run only the original, and give an additional node a new --data-dir",
 				ErrCopied, self.DataDir, e.DataDir, e.PID, e.NodeID)
 		}
 	}

@@ -85,7 +85,7 @@ func TestDecide(t *testing.T) {
 		"own data, nobody":           {nil, old, Resume, 0, nil},
 		"own data, its cluster":      {[]meta.ClusterID{red}, old, Resume, 1, nil},
 		"own data, both":             {[]meta.ClusterID{red, blue}, old, Resume, 1, nil},
-		"own data, the other alone":  {[]meta.ClusterID{blue}, old, 0, 0, ErrOtherCluster},
+		"own data, the other alone":  {[]meta.ClusterID{blue}, old, Resume, 0, nil},
 		"own data, one without":      {[]meta.ClusterID{{}}, old, Resume, 0, nil},
 		"own id in a running copy":   {[]meta.ClusterID{8: red}, self, 0, 0, ErrCopied},
 		"own data, in use by a copy": {[]meta.ClusterID{8: red}, old, 0, 0, ErrCopied},

@@ -18,8 +18,4 @@
 // through gossip create one cluster. Before the cluster exists, each node durably promises, once,
 // to one cluster id and one member list. Package expect has the protocol, and [SavePromise] stores
 // the promise.
-//
-// # Refusals
-//
-// [CheckJoin] explains why a node cannot join a cluster, and names the flag to change.
 package discovery

@@ -157,7 +157,7 @@ func checkCompatible(here, there helloResponse) error {
 	case here.label != there.label:
 		return fmt.Errorf("%w: that node belongs to %q and this one to %q (--cluster-name)", ErrClusterName, there.label, here.label)
 	case here.node == there.node:
-		return fmt.Errorf("%w: both have the node id %s; give one of them an empty --data-dir", ErrCopied, here.node)
+		return fmt.Errorf("%w: both have the node id %s; run only the original, and give an additional node a new --data-dir", ErrCopied, here.node)
 	case len(here.keys) == 0 && len(there.keys) > 0:
 		return fmt.Errorf("%w: that node encrypts and this one has no key file", ErrKey)
 	case len(here.keys) > 0 && len(there.keys) == 0:

@@ -25,6 +25,16 @@ groups:
           summary: "{{ $value }} partitions of {{ $labels.job }} have no leader and accept no packets."
           runbook_url: https://github.com/waystation/waystation/blob/main/docs/alerts.md#waystationnoleader
 
+      # Both clusters report each other, so the alert does not name an instance.
+      - alert: WaystationAnotherCluster
+        expr: max by (job) (waystation_cluster_foreign_nodes) > 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "Another cluster runs beside {{ $labels.job }}: find out which has your data, and restart the nodes of the other with a new data folder and --replace."
+          runbook_url: https://github.com/waystation/waystation/blob/main/docs/alerts.md#waystationanothercluster
+
       - alert: WaystationPacketsLost
         expr: max by (job, instance) (waystation_lost_packets) > 0
         labels:

@@ -24,6 +24,7 @@ tests:
       - {series: 'waystation_cluster_quarantined_replicas{job="a", instance="n1"}', values: 0x200}
       - {series: 'waystation_cluster_clock_offset_seconds{job="a", instance="n1"}', values: -0.01x200}
       - {series: 'waystation_lost_packets{job="a", instance="n1"}', values: 0x200}
+      - {series: 'waystation_cluster_foreign_nodes{job="a", instance="n1"}', values: 0x200}
       - {series: 'waystation_server_events_total{job="a", instance="n1", event="replica_quarantined"}', values: 1x200}
       - {series: 'waystation_actors_damaged_payloads_total{job="a", instance="n1"}', values: 0x200}
       - {series: 'waystation_publish_duration_seconds_bucket{job="a", instance="n1", le="0.5"}', values: 0+100x200}
@@ -215,6 +216,19 @@ tests:
         eval_time: 6m
         exp_samples:
           - {labels: '{alertname="WaystationMirrorBehind", job="a", namespace="shop", group="mirror-far"}', value: 1}
+
+  - name: n1 runs as another cluster, and is replaced
+    interval: 1m
+    input_series:
+      - {series: 'waystation_cluster_foreign_nodes{job="a", instance="n1"}', values: 0 2 2 2 0}
+      - {series: 'waystation_cluster_foreign_nodes{job="a", instance="n2"}', values: 0 1 1 1 0}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 1m, exp_samples: []}
+      - expr: *firing
+        eval_time: 3m
+        exp_samples:
+          - {labels: '{alertname="WaystationAnotherCluster", job="a"}', value: 1}
+      - {expr: *firing, eval_time: 4m, exp_samples: []}
 
   - name: packets are lost, and restored
     interval: 1m

@@ -8,7 +8,7 @@
 set -Eeuo pipefail
 cd "$(dirname "$0")/../.."
 
-all_faults=(leak backup certificate keys limit unscraped stuck_log dead_letters refusals group mirror overload slow_disk full_disk clock network damage restarts outage rollback split)
+all_faults=(leak backup certificate keys limit unscraped stuck_log dead_letters refusals group mirror overload slow_disk full_disk clock network damage restarts outage rollback another_cluster split)
 
 if [ -z "${PROVOKE_INSIDE:-}" ]; then
 	for command in go prometheus ip tc unshare nsenter curl jq; do
@@ -390,6 +390,21 @@ fault_rollback() {
 		[[ $file != *.jsonl ]] || ws dead import --same-ids "$file" > /dev/null 2>&1
 		rm "$file"
 	done
+}
+
+# n3 is restored from a backup, while its cluster keeps running.
+fault_another_cluster() {
+	silent AnotherCluster
+	ws backup n3-backup > /dev/null
+	stop KILL n3
+	rm -r disk-n3/data
+	"$tree/waystation" restore n3-backup --data-dir disk-n3/data > /dev/null
+	start n3
+	fires AnotherCluster
+	stop TERM n3
+	rm -r disk-n3/data
+	WAYSTATION_REPLACE=true start n3
+	whole
 }
 
 # --- The run

@@ -206,7 +206,7 @@ func (e *Machine) join(c meta.ClusterID) Effects {
 }
 
 func (e *Machine) fail(format string, args ...any) Effects {
-	e.err = fmt.Errorf("%w: %s; if none of these nodes has data yet, stop them all, clear their data folders and start %d of them; otherwise join the one cluster with --join",
+	e.err = fmt.Errorf("%w: %s; if none of these nodes has data yet, stop them all, and start %d of them with new data folders; otherwise name only one cluster in --join, without --bootstrap-expect",
 		ErrConflictingPromises, fmt.Sprintf(format, args...), e.expected)
 	return Effects{Err: e.err}
 }

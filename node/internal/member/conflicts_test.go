@@ -6,7 +6,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/waystation/waystation/cluster/discovery"
 	"github.com/waystation/waystation/cluster/gossip"
 	"github.com/waystation/waystation/cluster/meta"
 	"github.com/waystation/waystation/internal/testkit"
@@ -25,42 +24,18 @@ func TestRestartProbesItsSeeds(t *testing.T) {
 		"a copy":        {func(n *memoryNetwork) string { return n.announce(nil, memberAt(1, "")) }, gossip.ErrCopied, 0},
 		"another cluster": {func(n *memoryNetwork) string {
 			return n.announce(nil, gossip.Meta{Node: nodeID(2), Cluster: meta.ClusterID{8}})
-		}, discovery.ErrOtherCluster, 0},
+		}, nil, 0},
 	} {
 		inMemory(t, func(t *testing.T, n *memoryNetwork) {
 			f, seed, begin := n.node(1).among(1).open(), c.seed(n), time.Now()
-			f.cfg.Settings.DataDir = "folder"
 			b, err := f.JoinOrCreate(t.Context(), []string{seed}, false)
 			wantError(t, name, err, c.want)
 			testkit.Equal(t, name, []any{b, errors.Is(err, ErrRefused), time.Since(begin)}, []any{*f.Membership(), c.want != nil, c.took})
 			if c.want == nil {
 				testkit.Equal(t, name+": seeds that are kept", f.seeds.Load(), &[]string{seed})
-			} else if errors.Is(c.want, discovery.ErrOtherCluster) {
-				wantText(t, name, err, "join "+seed+": ", "folder belongs to cluster "+b.Cluster.String()+" and that node to "+meta.ClusterID{8}.String())
 			}
 		})
 	}
-}
-
-func TestOnlyASeedOfAnotherClusterStopsTheNode(t *testing.T) {
-	inMemory(t, func(t *testing.T, n *memoryNetwork) {
-		f, other := n.node(1).among(1).open(), n.node(4).open()
-		stranger := n.announce(f, gossip.Meta{Node: nodeID(2), Cluster: meta.ClusterID{8}})
-		seeds := append(f.seed(), n.announce(f, gossip.Meta{Node: nodeID(3)}), other.seed()[0])
-		f.seeds.Store(&seeds)
-		f.tasks.Go(f.watchSeeds)
-		f.meet(other)
-		wantError(t, "a node without a cluster of its own", other.checkSeedClusters(t.Context(), []string{stranger}), nil)
-		wantError(t, "itself and new nodes", f.ended(), nil)
-		_, err := other.JoinOrCreate(t.Context(), nil, true)
-		testkit.NoError(t, err)
-		synctest.Wait()
-		f.meet(other)
-		synctest.Wait()
-		wantError(t, "a seed that founded a cluster", f.ended(), ErrRefused)
-		n.announce(f, memberAt(5, ""))
-		wantError(t, "a second time", f.ended(), nil)
-	})
 }
 
 func TestCopyAtTheLastRecordedAddressIsFound(t *testing.T) {

@@ -16,10 +16,16 @@
 // # Background loops
 //
 //   - recordStart (run.go) records this start in meta and activates the node.
-//   - watchSeeds (conflicts.go) stops the node if a --join address belongs to another cluster.
+//   - watchForeignNodes (foreign.go) finds and logs the nodes of other clusters.
 //   - reconcileLoop (replicas.go) starts and deletes local replicas to match the map.
 //   - leaderTableLoop (leaders.go) tracks the leader of each partition, for routing. It watches other nodes' replicas (leader_reports.go).
 //   - moverLoop (moves.go) runs package mover for each group that this node leads.
 //   - placementLoop (placement.go) runs package placement while this node leads meta.
 //   - watchOutages (outage.go) logs unreachable nodes and leaderless partitions.
+//
+// # When a node stops
+//
+// A member stops for its own removal, or because a copy of its data folder runs in its place. A starting
+// member also stops if all other members refuse its build. A node of another cluster can cause none of these.
+// No message advises emptying the data folder, which may have the only copy of some packets.
 package member

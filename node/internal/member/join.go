@@ -101,6 +101,9 @@ func (m *Member) joinCluster(ctx context.Context, seeds []string) (Membership, e
 			return Membership{}, fmt.Errorf("%w: --join: %w%s", ErrRefused, seedFailures.lastErr, joinRemedy(seedFailures.lastErr))
 		}
 		all := m.joinCandidates(ctx, seeds)
+		if slices.ContainsFunc(all, func(x gossip.Member) bool { return x.Cluster != all[0].Cluster }) {
+			all, last = nil, fmt.Errorf("--join names several clusters: %s: stop the nodes of the wrong cluster, or leave them out of --join", describeClusters(all))
+		}
 		for _, member := range all {
 			b, err := m.requestJoin(ctx, member)
 			if errors.Is(err, errNameTaken) && m.cfg.Settings.Replace {

@@ -40,7 +40,7 @@ func (m *Member) Run(w Callbacks) {
 		cadence.Wake(m.mapChanged)
 		m.NotifyLeaderChanged(meta.MetaGroup)
 	})
-	for _, loop := range []func(){m.recordStart, m.watchSeeds, m.reconcileLoop, m.leaderTableLoop, m.moverLoop, m.placementLoop, m.watchOutages} {
+	for _, loop := range []func(){m.recordStart, m.watchForeignNodes, m.reconcileLoop, m.leaderTableLoop, m.moverLoop, m.placementLoop, m.watchOutages} {
 		m.tasks.Go(loop)
 	}
 }

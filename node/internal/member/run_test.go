@@ -113,11 +113,12 @@ func TestRunStartsEveryLoop(t *testing.T) {
 		testkit.NoError(t, err)
 		testkit.Equal(t, "a call for another node", codeOf(client.Info(within(t, time.Second), &peerv1.InfoRequest{})), codes.Unavailable)
 		testkit.Equal(t, "start recorded", f.startRecorded.Load(), true)
-		wantError(t, "seed of another cluster", f.ended(), ErrRefused)
+		wantError(t, "seed of another cluster", f.ended(), nil)
 		testkit.Equal(t, "replicas", f.p.Engine.Groups(), []storage.RaftGroupID{0, 1, 2})
 		testkit.Equal(t, "learners of meta", f.p.Engine.Status(0).Conf.Learners, []storage.ReplicaID{4})
 		for text, level := range map[string]slog.Level{
 			`msg=partitions led_here=2 voters_here=2 learners_here=0 without_leader=0 of=2`: slog.LevelInfo,
+			`another cluster runs beside this one`:                                          slog.LevelError,
 			`n1 has heard nothing from it for 5s`:                                           slog.LevelWarn,
 		} {
 			testkit.Equal(t, text, f.logged(level, text), 1)

@@ -37,13 +37,9 @@ func TestOnlyNamedNodesDecideBetweenClusters(t *testing.T) {
 	if got := f.joinCandidates(ctx, append([]string{"no port"}, b.seed()...)); len(got) != 1 || got[0].Node != nodeID(2) {
 		t.Errorf("candidates: %v", got)
 	}
-	f.among(3)
-	wantError(t, "seed of the same cluster", f.checkSeedClusters(ctx, a.seed()), nil)
-	wantError(t, "seed of another cluster", f.checkSeedClusters(ctx, b.seed()), ErrRefused)
-	a.seeds.Store(new(b.seed()))
-	a.tasks.Go(a.watchSeeds)
-	a.meet(b)
-	eventually(t, "the end for a seed that appears later", func() bool { return errors.Is(a.ended(), ErrRefused) })
+	short := within(t, time.Second)
+	_, err = f.JoinOrCreate(short, append(a.seed(), b.seed()...), false)
+	wantText(t, "seeds of both clusters", err, "--join names several clusters", a.Membership().Cluster.String(), b.Membership().Cluster.String())
 }
 
 func TestWhichOfTwoCopiesEnds(t *testing.T) {

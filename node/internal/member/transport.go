@@ -44,7 +44,7 @@ func (m *Member) admitPeer(h transport.Hello) error {
 		return fmt.Errorf("%w: its storage format is %d, this node's %d: update the older one", transport.ErrIncompatible, h.Format, m.cfg.Format)
 	}
 	if n, ok := m.attachedView().Node(h.Node); ok && n.State == meta.NodeRemoved {
-		return fmt.Errorf("%w: node %s (%s): start it on an empty --data-dir to join again", transport.ErrRemoved, n.Name, h.Node)
+		return fmt.Errorf("%w: node %s (%s): start it on a new --data-dir to join again", transport.ErrRemoved, n.Name, h.Node)
 	}
 	return m.verifyNode(peerCertificate(h.TLS), h.Node)
 }

@@ -166,7 +166,7 @@ func lockedFolder(t *testing.T) string {
 	return dir
 }
 
-func TestMemberDoesNotStartBesideAnotherClusterOfItsName(t *testing.T) {
+func TestMemberStartsBesideAnotherClusterOfItsName(t *testing.T) {
 	t.Parallel()
 	f := startFixture(t)
 	home, err := discovery.OpenHome(filepath.Join(t.TempDir(), "home"))
@@ -177,7 +177,6 @@ func TestMemberDoesNotStartBesideAnotherClusterOfItsName(t *testing.T) {
 	}
 	bs := &bootstrapper{cfg: f.cfg, home: home}
 	eventually(t, "two other nodes", func() bool { return slices.Equal(bs.localGossipAddresses(identity.NodeID{1})(f.ctx), []string{at, at}) })
-	eventually(t, "a refusal", func() bool {
-		return errors.Is(testkit.ErrorOf(bs.joinOrCreateCluster(f.ctx, f.member)), discovery.ErrOtherCluster)
-	})
+	got, err := bs.joinOrCreateCluster(f.ctx, f.member)
+	testkit.Equal(t, "its own cluster", []any{got.Cluster, err}, []any{f.member.Membership().Cluster, nil})
 }

@@ -34,6 +34,8 @@ func (n *node) registerMetrics(reg prometheus.Registerer, plan resourcePlan) err
 		func() float64 { return float64(n.meta.View().Cluster.FeatureLevel) })
 	s.GaugeFunc("waystation_cluster_clock_offset_seconds", "How far this node's clock is ahead of the voters' median; negative if it is behind.",
 		func() float64 { return n.clock.Skew().Seconds() })
+	s.GaugeFunc("waystation_cluster_foreign_nodes", "Nodes in gossip that belong to another cluster.",
+		func() float64 { return float64(len(n.member.ForeignNodes())) })
 	s.GaugeFunc("waystation_cluster_pending_scrubs", "Replicas on this node whose files still hold erased content.",
 		func() float64 { return float64(n.engine.PendingScrubs()) })
 	s.GaugeFunc("waystation_cluster_split_blocked", "1 if a problem of this node, such as a full disk, keeps it from splitting a partition.", func() float64 {

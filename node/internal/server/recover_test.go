@@ -80,7 +80,7 @@ func TestRecoverAfterTheMajority(t *testing.T) {
 	first.checkRecovered(lease, held)
 	seed := first.Addresses.Gossip
 	for _, old := range []string{m.dir, m.dir + "-2"} {
-		says(t, refusal(t, "--data-dir", old, "--join", seed, "--name", filepath.Base(old)), "removed", "--data-dir")
+		says(t, refusal(t, "--data-dir", old, "--join", seed, "--name", filepath.Base(old)), "removed", "--data-dir", "keep this folder")
 	}
 	start(t, dataDir(t), joining(first, "new-2"))
 	last := start(t, dataDir(t), joining(first, "new-3"))

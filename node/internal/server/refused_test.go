@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/waystation/waystation/internal/testkit"
-	"github.com/waystation/waystation/node/config"
 	"github.com/waystation/waystation/node/internal/server"
 	"github.com/waystation/waystation/storage"
 )
@@ -42,22 +41,6 @@ func TestJoinIsRefused(t *testing.T) {
 		t.Errorf("%d nodes", n)
 	}
 	first.publish("acme/api", "x")
-}
-
-// A node that has its own cluster and is told to join another one stops, and harms neither.
-func TestClustersNeverMerge(t *testing.T) {
-	t.Parallel()
-	first, dir := start(t, dataDir(t)), dataDir(t)
-	other := start(t, dir, func(c *config.Config) { c.Name = "other" })
-	other.publish("acme/mine", "x")
-	mine, theirs := clusterID(other), clusterID(first)
-	other.stop()
-	says(t, refusal(t, "--data-dir", dir, "--join", first.Addresses.Gossip), mine, theirs, "--data-dir", "--join")
-	first.publish("acme/api", "x")
-	other = start(t, dir)
-	if got := other.publish("acme/mine", "x"); got.Sequence != "2" {
-		t.Errorf("receipt %+v", got)
-	}
 }
 
 // TestCopiedFolder: a copy of a data folder does not run beside the original.

@@ -96,6 +96,9 @@ func (o *Overview) check(ctx context.Context) (_ *check, keep time.Duration) {
 		lastBackupMs = max(lastBackupMs, a.GetLastBackupMs())
 	}
 	c.add(clusterFindings(cluster, o.cfg.Member.NameOf(o.cfg.Self), lastBackupMs, c.atMs)...)
+	if problem := o.cfg.Member.ForeignProblem(); problem != "" {
+		c.add(NewFinding(anotherCluster, problem, "status"))
+	}
 	for _, n := range cluster.GetNodes() {
 		c.add(nodeFindings(n, slices.Contains(silent, n.GetName()))...)
 	}

@@ -30,6 +30,7 @@ const (
 
 const (
 	noLeader          Kind = "no_leader"
+	anotherCluster    Kind = "another_cluster"
 	nodeDown          Kind = "node_down"
 	nodeProblem       Kind = "node_problem"
 	nodeChanging      Kind = "node_changing"
@@ -88,6 +89,7 @@ type kindInfo struct {
 // kinds lists all kinds of findings. Among findings of the same severity, the earlier kind comes first.
 var kinds = []kindInfo{
 	{noLeader, critical, "Partitions have no leader", "Start the missing nodes with their data folders, or repair the network between them. All acknowledged packets are then available again. If the other nodes run, ask them too, because this node may be cut off. If most data folders are lost for good, continue with `recover`."},
+	{anotherCluster, critical, "Another cluster runs beside this one", "Ask both clusters for their `status`, to see which has your data. Stop the senders of the other cluster, and mirror or process its packets. Then start each of its nodes with a new --data-dir, --replace, and all nodes in --join. Keep the old folders until you have checked the result. If you need both clusters, give each its own gossip key."},
 	{NodeStalled, critical, "A node stands still", "Restart the node. Stop it with SIGQUIT, so that it logs its stack traces, and report those as a bug."},
 	{PacketsLost, critical, "Acknowledged packets were lost", "Send the saved packets again with `dead import --same-ids`, and then delete their files."},
 	{DiskFull, critical, "The disk is full or nearly full", "Enlarge the disk, let workers process the backlog, discard dead letters, or purge or delete the group that holds the packets. In the data folder, you may delete only the file BALLAST."},
