@@ -82,8 +82,7 @@ func (m *Member) failIfRemoved(p *Components, v *meta.View) {
 		switch r, refused := errors.AsType[*transport.Refusal](s.Err); {
 		case !refused || !r.ByPeer:
 		case errors.Is(r, transport.ErrRemoved):
-			m.cfg.Fatal(fmt.Errorf("%w. If `recover` has removed it, keep this folder, which may have packets that the cluster lacks. "+
-				"If that recovery was a mistake, stop the recovered node and start this one again: %s: %w", errRemoved, m.NameOf(s.Node), s.Err))
+			m.cfg.Fatal(fmt.Errorf("%w: %w", errRemoved, s.Err))
 			return
 		case errors.Is(r, transport.ErrCopied) && !m.startRecorded.Load():
 			// The peers have seen a copy with the same boot counter. failRefused raises the counter for
@@ -121,7 +120,10 @@ func (m *Member) failIfIncompatible(v *meta.View) {
 	}
 }
 
-var errRemoved = errors.New("this node was removed from its cluster; to join again it needs a new --data-dir")
+// removedRemedy is the advice for a removed node. The node cannot tell a `remove` from a `recover`, which may have lost its packets.
+const removedRemedy = "to join again it needs a new --data-dir. If `recover` has removed it, keep this folder, which may have packets that the cluster lacks (docs/operate/recovery.md)"
+
+var errRemoved = errors.New("this node was removed from its cluster; " + removedRemedy)
 
 // ensureReplica starts a desired replica that is not running, or asks meta to replace a quarantined
 // one. It asks only after meta has recorded this start, because this folder may be a copy whose
