@@ -1,10 +1,11 @@
 import asyncio
+import socket
 import uuid
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from waystation import Client, NoResultError, NotFoundError, TooLateError
+from waystation import Client, NoResultError, NotFoundError, TooLateError, UnavailableError, UnsentError
 
 
 @pytest.fixture
@@ -125,3 +126,15 @@ def test_asyncio_calls_and_follows(team, repo, group, worker):
 def test_a_call_that_times_out_in_an_outage_names_the_failure(nowhere):
     with Client(nowhere, timeout=0.01) as relay, pytest.raises(TimeoutError, match="connection refused"):
         relay.call("r", b"", group="g", timeout=2)
+
+
+def test_a_call_behind_unsent_packets_says_that_it_was_not_sent() -> None:
+    with socket.create_server(("127.0.0.1", 0)) as silent:
+        client = Client(f"127.0.0.1:{silent.getsockname()[1]}", timeout=0.1)
+        client.publish_nowait("cafe\u0301", "first")
+        with pytest.raises(TimeoutError, match=r"not sent .* earlier packets"):
+            client.call("caf\u00e9", "second", group="g", timeout=0.1)
+        with pytest.raises(UnavailableError, match=r"not sent .* earlier packets"):
+            client.call("caf\u00e9", "second", group="g")
+        with pytest.raises(UnsentError):
+            client.close()
