@@ -56,3 +56,15 @@ func TestTenantIsShownPausedResetAndPurged(t *testing.T) {
 	wantOutput(t, "tenant list --group g", exitOK, `^TENANT.*\nbeta +1 +0 +0 .*\n$`)
 	wantOutput(t, "tenant show acme", exitUsage, `--group`)
 }
+
+func TestRepoAndResultSayWhenATenantsBudgetHasRoom(t *testing.T) {
+	node := connectTo(t, startNode(t).Addresses.GRPC)
+	mustRun(t, "", "group", "create", "g", "--fair-by", "owner", "--rate-limit", "500/m", "--tenant-budget", "1500/d")
+	mustRun(t, "x", "send", "--repo", "acme/a", "--cost", "1000")
+	testkit.Must(node.Pull(t.Context(), &waystationv1.PullRequest{Group: "g", Max: 1, WaitMs: 30_000, LeaseMs: 3_600_000}))
+	mustRun(t, "x", "send", "--repo", "acme/b", "--cost", "1000", "--id", "job")
+
+	awaitOut(t, func(out string) bool { return strings.Contains(out, "its budget of 1500/d") }, "repo", "acme/b")
+	wantOutput(t, "repo acme/b", exitOK, `g: budget since .* until \d{4}-`)
+	wantOutput(t, "result acme/b job --group g", exitFailure, `has no room for the next packet's cost \(for another 2[34]h`)
+}

@@ -21,8 +21,8 @@ import (
 //     borrowed enough, the remaining steps are skipped.
 //  2. Otherwise the lane waits, and the group's window is blocked: it shows no lanes, so the sessions sleep. If it is another
 //     priority's or tenant's turn, another lane replaces the waiting lane (borrower_turns.go).
-//  3. The method run sends a request to the leader of the group's home (borrower_call.go). There the lender queues the request
-//     (lender.go). The call stays open until the lender's answer changes.
+//  3. If the lane's tenant has room (tenant_screen.go), the method run sends a request to the leader of the group's home
+//     (borrower_call.go). There the lender queues the request (lender.go). The call stays open until the lender's answer changes.
 //  4. The lender lowers the amount that the other partitions may keep, so they return their unused share. The lender then lends that
 //     share, and answers.
 //  5. The method run applies the loan, and opens the window. The lane that waited is picked first.
@@ -38,7 +38,8 @@ type borrower struct {
 
 	// Only the borrower's goroutine uses these times.
 	reportedAt, changedAt time.Duration // when the last report was made, and when a report last differed from its predecessor
-	surveyedAt            time.Duration // see tenantLacksRoom
+	screenAt              time.Duration // see screenPause
+	screened              waitingLane   // zero if the waiting lane must be screened again
 	trialChosenMs         int64         // the end of the last hold for which chooseTrial has run
 
 	mu        sync.Mutex // may be locked inside Partition.View, or while pl.mu is held
@@ -46,7 +47,6 @@ type borrower struct {
 	reporter  lease.Reporter
 	waitSince time.Duration // the time at which the waiting lane began to wait for share
 	held      bool          // true during a group hold; the borrower then requests no share, and the home sends no verdict
-	unfit     string        // a lane that has stopped waiting because its tenant is at a limit, until a session picks it
 	running   bool
 	woken     bool            // true if the wake method has been called since the current step began
 	mustCall  bool            // true if the home may not know the loan's current state
@@ -138,7 +138,7 @@ func (b *borrower) run() {
 		b.mu.Unlock()
 		changed, ready := b.chooseWaiting(call.answer)
 		if now := b.pl.service.mono(); changed || now-checkedAt >= recheckHead {
-			checkedAt = now
+			checkedAt, b.screened = now, waitingLane{}
 			b.recheckWaiting(changed)
 		}
 		step, err := b.plan(&call, ready)
@@ -164,6 +164,9 @@ func (b *borrower) run() {
 		if h := step.request.Loan.Hold; step.request.Ticket != 0 && h.Trials() == 1 && h.UntilMs != b.trialChosenMs {
 			b.trialChosenMs = h.UntilMs
 			b.chooseTrial(h.UntilMs)
+			continue
+		}
+		if b.screenWaiting(step.request.Ticket) {
 			continue
 		}
 		if b.addReport(&step, call.sent); step.idle && b.rest(&call, &step.request) {
@@ -239,7 +242,7 @@ func (pl *partitionLeader) await(ctx context.Context, add func(*repository.Entry
 }
 
 // recheckWaiting rereads the first packet of the lane that a limit delays, and updates the lane's cost. The lane stops waiting if that
-// packet was removed or costs more than the whole budget, or if its tenant is paused, held or at its own limit.
+// packet was removed or costs more than the whole budget, or if its tenant is paused or held.
 func (b *borrower) recheckWaiting(justChosen bool) {
 	b.mu.Lock()
 	repo, inTurn := b.core.Waiting().Repo, b.core.Waiting().InTurn
@@ -248,14 +251,10 @@ func (b *borrower) recheckWaiting(justChosen bool) {
 		return
 	}
 	head, err := b.pl.readHead(b.group, repo, inTurn)
-	unfit := err == nil && b.tenantLacksRoom(&head)
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if unfit {
-		b.unfit = repo
-	}
 	switch {
-	case err == nil && head.seq != 0 && !head.overBudget && !head.stopped && b.unfit != repo:
+	case err == nil && head.seq != 0 && !head.overBudget && !head.stopped:
 		b.core.SetCost(repo, max(head.cost, 1))
 	case justChosen:
 		b.core.Pass(repo)

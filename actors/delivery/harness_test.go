@@ -92,6 +92,7 @@ type harnessSettings struct {
 	relay    actors.Config
 	delivery Config
 	query    query.Config
+	stopped  *deliveryHarness // if set, the new harness takes over its logs and groups
 }
 
 func newDeliveryHarness(t testing.TB, change func(*harnessSettings)) *deliveryHarness {
@@ -102,7 +103,7 @@ func newDeliveryHarness(t testing.TB, change func(*harnessSettings)) *deliveryHa
 // deliveryHarnessOver is newDeliveryHarness with a given state.
 func deliveryHarnessOver(t testing.TB, state *storage.State, change func(*harnessSettings)) *deliveryHarness {
 	t.Helper()
-	set := harnessSettings{testConfig(), DefaultConfig(), query.DefaultConfig()}
+	set := harnessSettings{relay: testConfig(), delivery: DefaultConfig(), query: query.DefaultConfig()}
 	if change != nil {
 		change(&set)
 	}
@@ -112,6 +113,10 @@ func deliveryHarnessOver(t testing.TB, state *storage.State, change func(*harnes
 			d.taps = append(d.taps, &partitionTap{Partition: p})
 		}
 		d.groups = &testGroups{h: h, byName: map[string]repository.GroupConfig{}}
+		if set.stopped != nil {
+			h.proposer.InheritLogs(set.stopped.proposer.Raft)
+			d.groups.byName = set.stopped.groups.byName
+		}
 		logger := slog.New(slog.NewTextHandler(h.log, nil))
 		service, err := New(set.delivery, tappedRelay{h.relay, d}, d.groups, logger, h.registry)
 		if err != nil {

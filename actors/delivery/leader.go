@@ -231,8 +231,8 @@ const (
 	slowWorkerCheck = 5 * time.Second
 )
 
-// RefreshWindows implements maintenance.Groups. It closes the windows of groups without workers,
-// and continues the backfill of the others.
+// RefreshWindows implements maintenance.Groups. It closes the windows of groups without workers.
+// In the others it continues the backfill, and screens the tenants that have arrived.
 func (pl *partitionLeader) RefreshWindows() {
 	now := pl.service.mono()
 	pl.mu.Lock()
@@ -247,6 +247,7 @@ func (pl *partitionLeader) RefreshWindows() {
 	pl.mu.Unlock()
 	for _, w := range list {
 		pl.backfill(w, true)
+		pl.screenArrivals(w)
 	}
 	clear(list)
 	pl.windowBuf = list[:0]

@@ -50,7 +50,11 @@ func (pl *partitionLeader) addLanes(events []repository.LaneEvent) {
 	pl.wakeBuf = pl.wakeBuf[:0]
 	for i := range events {
 		e := &events[i]
-		if w := pl.windows[e.Group]; w != nil {
+		if w := pl.windows[e.Group]; w != nil && e.Changed {
+			if l := w.Lane(e.Repo); l != nil && w.IsParked(l.Tenant) {
+				w.g.gate.recheckTenant(l.Tenant)
+			}
+		} else if w != nil {
 			w.g.variants.observeEvent(e)
 			w.Add(*e, now)
 			delayed = delayed || e.ReadyMs > now

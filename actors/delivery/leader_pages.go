@@ -22,6 +22,7 @@ func (pl *partitionLeader) refillWindows(next time.Duration) time.Duration {
 	pl.mu.Unlock()
 	for i, w := range list {
 		pl.readPage(w)
+		pl.screenArrivals(w)
 		pl.backfill(w, w.fairness.FairBy != "") // a tenant gets no turns until its lanes are indexed
 		list[i] = nil
 	}

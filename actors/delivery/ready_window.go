@@ -22,6 +22,7 @@ type readyWindow struct {
 	loaded       atomic.Bool // see markLoaded
 	variantLanes variantLaneQueue
 	closed       bool
+	unscreened   map[string]bool // the tenants whose lanes have arrived since screenArrivals
 
 	borrower  atomic.Pointer[borrower] // nil if the group has never had a limit or a hold
 	blocked   bool                     // true while a lane waits for share; the window then reports no ready lanes
@@ -49,6 +50,7 @@ func (w *readyWindow) addPage(lanes []repository.LaneEvent) (added []repository.
 			w.Skip(e)
 		} else if e.Tenant = w.fairness.TenantOf(e.Repo, e.Tenant); !w.divertsReady(e, e.Priority) && w.Fill(e) {
 			added = append(added, *e)
+			w.noteArrival(e.Tenant)
 		}
 	}
 	return added
@@ -119,7 +121,10 @@ func (w *readyWindow) Add(e repository.LaneEvent, nowMs int64) (grown bool) {
 	if e.ReadyMs <= nowMs && w.divertsReady(&e, priority) {
 		return false
 	}
-	return w.ReadyWindow.Add(&e, nowMs)
+	if grown = w.ReadyWindow.Add(&e, nowMs); grown {
+		w.noteArrival(e.Tenant)
+	}
+	return grown
 }
 
 // divertsReady queues a ready lane for the variant's workers if it belongs to them, and reports whether it did. A

@@ -124,7 +124,7 @@ picking:
 			n := size.Credit(cb.previews[next].waiting, credit, len(picks)-next-1+laterPicks+max(int(s.readyLanes()), 0))
 			inTurn := cb.previews[next].mixedPriorities
 			if limited || cb.previews[next].restrained != "" {
-				admitted, x, err := pl.admit(p.w, p.lane, n, len(picks)-next-1, inTurn)
+				admitted, x, err := pl.admit(p.w, p.lane, &cb.previews[next], n, len(picks)-next-1)
 				if err != nil {
 					action, readyMs = delayLane, now+refusedGrantDelayMs
 					break

@@ -29,8 +29,16 @@ type laneHead struct {
 	seq        repository.Seq // 0 if the lane has no packet to grant
 	cost       uint32         // 0 if the group has no budget
 	overBudget bool           // true if the packet exceeds the budget; it becomes a dead letter and needs no share
-	tenant     string         // set only if the group has a budget
+	tenant     string         // empty if the group has no tenants
 	stopped    bool           // true if the tenant is paused or held; the tenant gate parks the lane, so it needs no share either
+}
+
+// charge returns the cost for which the packet needs room in its tenant's budget.
+func (h *laneHead) charge() uint64 {
+	if h.overBudget {
+		return 1
+	}
+	return uint64(max(h.cost, 1))
 }
 
 // readHead returns the lane's next packet, and may read from the disk. An unreadable packet gets a cost of 1, so that
@@ -39,17 +47,18 @@ func (pl *partitionLeader) readHead(id repository.GroupID, repo string, inTurn b
 	var ref repository.Ref
 	var budget uint64
 	err = pl.partition.View(func(m *repository.View) error {
-		if c, _ := m.GroupByID(id); c.Counts(repository.ResourceCost) {
-			info, err := m.Lane(id, nocopy.Bytes(repo))
-			if err != nil {
-				return err
-			}
-			head.tenant = c.TenantOf(repo, info.Tenant)
-			restraint, err := m.TenantRestraint(id, head.tenant)
-			if err != nil {
-				return err
-			}
-			budget, head.stopped = c.MaxCost(head.tenant), restraint.Stops(pl.service.cfg.NowMs())
+		c, _ := m.GroupByID(id)
+		info, err := m.Lane(id, nocopy.Bytes(repo))
+		if err != nil {
+			return err
+		}
+		head.tenant = c.TenantOf(repo, info.Tenant)
+		restraint, err := m.TenantRestraint(id, head.tenant)
+		if err != nil {
+			return err
+		}
+		if head.stopped = restraint.Stops(pl.service.cfg.NowMs()); c.Counts(repository.ResourceCost) {
+			budget = c.MaxCost(head.tenant)
 		}
 		next, err := m.NextToGrant(id, nocopy.Bytes(repo), inTurn, pl.service.cfg.NowMs())
 		head.seq, ref = next.Seq, next.Ref
@@ -86,9 +95,10 @@ func (op *grantOp) releaseLimits() {
 
 // admit reserves a part of the group's limits for a grant of l, and returns how many packets may be granted. If it returns 0, the caller
 // must put back l and the lanes that were picked after l. The parameter `later` is the number of those lanes.
-func (pl *partitionLeader) admit(w *readyWindow, l *lease.ReadyLane, want, later int, inTurn bool) (n int, x admission, err error) {
-	if w.g.cfg.Load().Counts(repository.ResourceCost) {
-		if x.head, err = pl.readHead(w.g.id, l.Repo, inTurn); err != nil || x.head.overBudget || x.head.stopped || w.borrower.Load().takeUnfit(l.Repo) {
+func (pl *partitionLeader) admit(w *readyWindow, l *lease.ReadyLane, preview *lanePreview, want, later int) (n int, x admission, err error) {
+	inTurn := preview.mixedPriorities
+	if w.g.cfg.Load().Counts(repository.ResourceCost) || preview.restrained != "" {
+		if x.head, err = pl.readHead(w.g.id, l.Repo, inTurn); err != nil || x.head.overBudget || x.head.stopped {
 			return 1, x, err
 		}
 	}

@@ -25,8 +25,8 @@ type tenantClaim struct {
 	check    lease.Deadline[*tenantClaim]
 	verdict  lease.TenantVerdict
 	judgedAt time.Duration
-	repickAt time.Duration // from then on, a claim that is too costly picks a lane again, because its packet may be gone
-	unknown  bool          // a partition did not answer in the last round
+	outdated bool // something has changed since the last round began
+	unknown  bool // a partition did not answer in the last round
 	// An unparked claim only remembers `since`. Others do not count it, because its lane may wait long for a worker or
 	// for the group's limits.
 	unparked bool
@@ -40,6 +40,11 @@ func (c *tenantClaim) at(now time.Duration) lease.TenantClaim {
 		x.Urgency = lease.Promoted
 	}
 	return x
+}
+
+// lacksBudget reports whether the claim waits for its tenant's budget. The caller holds the gate's lock.
+func (c *tenantClaim) lacksBudget() bool {
+	return c.op == nil && !c.unparked && c.verdict.Lacks.Kind() == repository.ResourceCost
 }
 
 // refusalTimes has, for each tenant, the time since which each of its queues has been refused. A queue's next grant counts as that old.

@@ -17,13 +17,15 @@ import (
 //
 // How a tenant with a limit gets a packet:
 //
-//  1. A session picks a lane and prepares the grant as usual, but hands it to the gate. It becomes a claim.
+//  1. A session picks a lane and prepares the grant as usual, but hands it to the gate. It becomes a claim. If the partition
+//     must first borrow a share of the group's limits, the gate is asked before that too (tenant_screen.go).
 //  2. The gate's goroutine announces all new claims, and then asks all leaders for the tenants' use and claims
 //     (tenant_survey.go). This is a "round".
 //  3. A grant that fits is proposed. Its claim counts until the grant is applied, and the tally has taken over.
-//  4. Any other grant fails. Its lane goes back, and the window parks the tenant. One claim stays for that partition.
-//  5. Later rounds check the waiting claim. Once it fits, the window shows the tenant's lanes again. The next grant
-//     inherits the claim's urgency.
+//  4. Any other grant fails. Its lane goes back, and the window parks the tenant. One claim stays for that partition,
+//     and stands for the tenant's first packet there.
+//  5. A later round checks the waiting claim: when it can fit, or when the limits or that packet change. Once it fits, the
+//     window shows the tenant's lanes again. The next grant inherits the claim's urgency.
 //
 // The goroutine runs only while there are claims.
 type tenantGate struct {
@@ -45,7 +47,8 @@ const (
 	maxRoundChecks = 256
 	// A claim that might fit at any moment is checked after 1/32 of the time for which it has waited, within these bounds.
 	minClaimPoll, maxClaimPoll = 10 * time.Millisecond, 160 * time.Millisecond
-	// maxClaimSleep bounds the effect of a wrong verdict. That can occur while changed limits reach the partitions.
+	// maxClaimSleep bounds the effect of a wrong verdict. That can occur while changed limits reach the partitions, or if
+	// another leader's notice is lost. Such a check only reads: the tenant stays parked.
 	maxClaimSleep = time.Minute
 )
 
@@ -62,11 +65,18 @@ func (t *tenantGate) submit(op *grantOp) {
 		t.remove(waiting)
 	}
 	t.passed.take(c)
+	t.mu.Unlock()
+	t.wake()
+}
+
+// wake starts the goroutine, or makes it begin a round.
+func (t *tenantGate) wake() {
+	t.mu.Lock()
 	start := !t.running
 	t.running = true
 	t.mu.Unlock()
 	if start && !t.g.service.spawn(t.run) {
-		t.run() // fails the grant, because the service has stopped
+		t.run() // fails the grants, because the service has stopped
 	}
 	cadence.Wake(t.wakeup)
 }
@@ -79,8 +89,23 @@ func (t *tenantGate) raisePriority(tenant string, w *readyWindow, priority repos
 	if c == nil || priority >= c.priority {
 		return
 	}
-	if c.priority = priority; c.verdict.TooCostly && !c.unparked { // that lane may be cheaper
-		c.repickAt = 0
+	c.priority = priority
+	t.recheckCostly(c) // that lane may be cheaper
+}
+
+// recheckTenant checks a tenant's waiting claims again, because one of its first packets may have changed.
+func (t *tenantGate) recheckTenant(tenant string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, c := range t.claims[tenant] {
+		t.recheckCostly(c)
+	}
+}
+
+// recheckCostly makes a claim due soon if it waits for its tenant's budget. No other limit depends on the packet. The caller holds t.mu.
+func (t *tenantGate) recheckCostly(c *tenantClaim) {
+	if c.lacksBudget() && !c.outdated {
+		c.outdated = true
 		t.checks.Set(&c.check, t.g.service.mono()+minClaimPoll)
 		cadence.Wake(t.wakeup)
 	}
@@ -137,7 +162,7 @@ func (t *tenantGate) run() {
 		case len(due) == 0:
 			cadence.SleepOrWake(d.ctx, wait, t.wakeup)
 		default:
-			t.roundConfig = t.g.cfg.Load()
+			t.roundConfig, survey.changed = t.g.cfg.Load(), t.followFirstPackets(due)
 			t.endRound(due, t.judge(survey, due))
 		}
 	}
@@ -161,12 +186,35 @@ func (t *tenantGate) beginRound() (due []*tenantClaim, wait time.Duration, more 
 		if c := check.Value; c.unparked || t.g.windows.Load(c.leader.id) != c.w {
 			t.remove(c)
 		} else {
-			due = append(due, c)
+			due, c.outdated = append(due, c), false
 		}
 	}
 	next, waits := t.checks.Next()
 	t.running = len(due) > 0 || waits && !stopped
 	return due, next - now, t.running
+}
+
+// followFirstPackets updates the claims that wait for a budget. It returns the tenants whose claims have changed, because
+// their claims in other partitions may sleep behind these.
+func (t *tenantGate) followFirstPackets(due []*tenantClaim) (changed [][]byte) {
+	for _, c := range due {
+		t.mu.Lock()
+		costly := c.lacksBudget()
+		t.mu.Unlock()
+		if !costly {
+			continue
+		}
+		head, priority := c.leader.readFirstOf(c.w, c.tenant)
+		t.mu.Lock()
+		differs := c.cost != head.charge() || c.priority != priority
+		c.cost, c.priority = head.charge(), priority
+		t.mu.Unlock()
+		if differs {
+			t.recheckTenant(c.tenant)
+			changed = append(changed, []byte(c.tenant))
+		}
+	}
+	return changed
 }
 
 // judge returns a verdict for each claim. It returns nil if a partition has not answered.
@@ -237,7 +285,7 @@ func (t *tenantGate) endRound(due []*tenantClaim, verdicts map[*tenantClaim]leas
 	var fitting []*tenantClaim
 	for _, c := range due {
 		switch v, op := verdicts[c], c.op; {
-		case op == nil && (v.Fits || v.TooCostly && t.isRepickDue(c)):
+		case op == nil && v.Fits:
 			fitting = append(fitting, c)
 		case op == nil:
 			t.wait(c, v, verdicts == nil)
@@ -256,12 +304,6 @@ func (t *tenantGate) endRound(due []*tenantClaim, verdicts map[*tenantClaim]leas
 	}
 }
 
-func (t *tenantGate) isRepickDue(c *tenantClaim) bool {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return t.g.service.mono() >= c.repickAt
-}
-
 // wait makes a claim wait for its next check. A grant's claim becomes its partition's waiting claim. If there is one
 // already, it stands for the lane with the higher priority.
 func (t *tenantGate) wait(c *tenantClaim, v lease.TenantVerdict, unknown bool) {
@@ -271,7 +313,7 @@ func (t *tenantGate) wait(c *tenantClaim, v lease.TenantVerdict, unknown bool) {
 	if c.op != nil {
 		t.passed.record(c, now)
 	}
-	waiting := t.waitingClaim(c.tenant, c.w)
+	waiting, followed := t.waitingClaim(c.tenant, c.w), c.lacksBudget()
 	switch {
 	case waiting == nil:
 		c.op.claim = nil
@@ -282,18 +324,14 @@ func (t *tenantGate) wait(c *tenantClaim, v lease.TenantVerdict, unknown bool) {
 	default:
 		return
 	}
-	if now >= waiting.repickAt {
-		waiting.repickAt = now + min(max((now-waiting.since)/8, time.Second), maxClaimSleep)
-	}
-	if v.TooCostly {
-		v.Wait = min(v.Wait, waiting.repickAt-now)
-	}
 	delay := checkDelay(v, now-waiting.since)
-	if t.changed { // the verdict may be outdated, and recheckAll has missed the claim
+	if t.changed || waiting.outdated { // the change came during the round
 		delay = 0
 	}
 	waiting.verdict, waiting.judgedAt, waiting.unknown, waiting.unparked = v, now, unknown, false
-	t.checks.Set(&waiting.check, now+delay)
+	if t.checks.Set(&waiting.check, now+delay); !followed { // its cost may be that of a packet that is no longer the first
+		t.recheckCostly(waiting)
+	}
 }
 
 // checkDelay returns the time until the next check of a refused claim.
@@ -306,7 +344,7 @@ func checkDelay(v lease.TenantVerdict, waited time.Duration) time.Duration {
 // unpark lets the sessions pick the lanes of a waiting claim's tenant again.
 func (t *tenantGate) unpark(c *tenantClaim, v lease.TenantVerdict) {
 	t.mu.Lock()
-	c.unparked, c.verdict, c.unknown = true, v, false
+	c.unparked, c.verdict, c.unknown, c.outdated = true, v, false, false
 	t.checks.Set(&c.check, t.g.service.mono()+maxClaimSleep)
 	t.mu.Unlock()
 	c.leader.unparkTenant(c.w, c.tenant)
@@ -360,12 +398,12 @@ func (pl *partitionLeader) unparkTenant(w *readyWindow, tenant string) {
 	w.g.wake(grown)
 }
 
-// isExhausted reports whether a parked tenant has waited for longer than placeKept, and not merely for one of its leases to end.
+// isExhausted reports whether a parked tenant waits for longer than placeKept in all, and not merely for one of its leases to end.
 func (t *tenantGate) isExhausted(tenant string, w *readyWindow) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	c := t.waitingClaim(tenant, w)
-	return c != nil && c.verdict.Lacks != repository.ResourceSlots && t.g.service.mono()-c.since > placeKept
+	return c != nil && c.verdict.Lacks != repository.ResourceSlots && max(t.g.service.mono(), c.judgedAt+c.verdict.Wait)-c.since > placeKept
 }
 
 // status returns the limit for which a tenant's lanes wait in a partition.
@@ -373,12 +411,12 @@ func (t *tenantGate) status(tenant string, pl *partitionLeader) (x diagnosis.Lim
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	c := t.waitingClaim(tenant, t.g.windows.Load(pl.id))
-	if c == nil || c.verdict.Fits { // a packet that is too costly still waits, although its tenant is unparked
+	if c == nil || c.unparked {
 		return x
 	}
 	x = diagnosis.Limit{Waits: true, OfTenant: true, Resource: c.verdict.Lacks, Unanswered: c.unknown}
-	if c.verdict.Wait > 0 && !c.verdict.TooCostly {
-		x.UntilMs = t.g.service.cfg.NowMs() + (c.judgedAt + c.verdict.Wait - t.g.service.mono()).Milliseconds()
+	if c.verdict.FitsIn > 0 {
+		x.UntilMs = t.g.service.cfg.NowMs() + (c.judgedAt + c.verdict.FitsIn - t.g.service.mono()).Milliseconds()
 	}
 	return x
 }

@@ -28,13 +28,15 @@ type tenantReport struct {
 	trialRanks [lease.TrialRules]uint64
 }
 
-// tenantSurvey asks the leaders of all partitions about a group's tenants. Only the gate's goroutine uses it.
+// tenantSurvey asks the leaders of all partitions about a group's tenants. It is not safe for concurrent use.
 type tenantSurvey struct {
 	g *consumerGroup
 	// byNode has the partitions for which each other node answered in the last round. These nodes are asked at the same time.
 	byNode [][]uint32
 	// missingSince has the time since which each missing partition has not answered.
 	missingSince map[uint32]time.Duration
+	// changed is as in peerv1.TenantUseRequest.
+	changed [][]byte
 }
 
 func newTenantSurvey(g *consumerGroup) *tenantSurvey {
@@ -102,7 +104,7 @@ func (s *tenantSurvey) call(ctx context.Context, p uint32, partitions []uint32, 
 	if d.cfg.CallLeader == nil {
 		return nil
 	}
-	q, out := &peerv1.TenantUseRequest{Group: uint32(s.g.id), Partitions: partitions, HeldUntilMs: heldUntilMs}, &peerv1.TenantUseResponse{}
+	q, out := &peerv1.TenantUseRequest{Group: uint32(s.g.id), Partitions: partitions, HeldUntilMs: heldUntilMs, Changed: s.changed}, &peerv1.TenantUseResponse{}
 	for _, tenant := range tenants {
 		q.Tenants = append(q.Tenants, []byte(tenant))
 	}
@@ -130,6 +132,9 @@ func (r *tenantReport) add(x *peerv1.TenantUse) {
 	var use repository.Use
 	copy(use.Used[:], x.GetUsed())
 	copy(use.FreesInMs[:], x.GetFreesInMs())
+	for e := x.GetExpiries(); len(e) >= 3; e = e[3:] {
+		use.Expiries = append(use.Expiries, repository.Expiry{Resource: repository.Resource(e[0]), InMs: e[1], Amount: e[2]})
+	}
 	r.use.Add(&use)
 	r.holds = max(r.holds, x.GetHolds())
 	for rule, rank := range x.GetTrialRanks()[:min(len(x.GetTrialRanks()), lease.TrialRules)] {
@@ -142,6 +147,11 @@ func (r *tenantReport) add(x *peerv1.TenantUse) {
 
 // TenantUse implements peerv1.PeerServer.
 func (d *Service) TenantUse(_ context.Context, q *peerv1.TenantUseRequest) (*peerv1.TenantUseResponse, error) {
+	if g := d.knownGroup(repository.GroupID(q.GetGroup())); g != nil {
+		for _, tenant := range q.GetChanged() {
+			g.gate.recheckTenant(string(tenant))
+		}
+	}
 	var tenants []string
 	for _, tenant := range q.GetTenants() {
 		tenants = append(tenants, string(tenant))
@@ -177,6 +187,9 @@ func (d *Service) reportTenants(
 			})
 		}
 		x.Used, x.FreesInMs = sum.Used[:], sum.FreesInMs[:]
+		for _, e := range sum.Expiries {
+			x.Expiries = append(x.Expiries, uint64(e.Resource), e.InMs, e.Amount)
+		}
 		out.Tenants = append(out.Tenants, x)
 	}
 	return out
@@ -188,7 +201,8 @@ func (t *tenantGate) claimsOf(tenant string, partitions []uint32, except map[*te
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, c := range t.claims[tenant] {
-		if except[c] || c.unparked || c.op != nil && !c.announced || !slices.Contains(partitions, uint32(c.leader.id)) {
+		waits := c.op == nil && !c.unparked && t.g.windows.Load(c.leader.id) == c.w
+		if except[c] || !waits && !c.announced || !slices.Contains(partitions, uint32(c.leader.id)) {
 			continue
 		}
 		x := c.at(now)

@@ -82,6 +82,13 @@ func (b *Borrower) Pass(repo string) {
 	}
 }
 
+// Refuse ends the wait of a lane whose tenant has no room. Its priority has used its turn, so that a costly lane is not
+// chosen again and again before a cheaper one.
+func (b *Borrower) Refuse(repo string) {
+	b.Withdraw(repo)
+	b.turns.next(b.readyPriorities())
+}
+
 func (b *Borrower) readyPriorities() *[repository.Priorities]int {
 	var ready [repository.Priorities]int
 	for r, repo := range b.fronts.Repos {

@@ -8,24 +8,48 @@ import "github.com/waystation/waystation/actors/repository"
 // Park returns a taken lane like Put, and parks its tenant. The lane belongs to that tenant from now on, and is no
 // longer promoted. Return several lanes in reverse order. Park returns the highest priority of the tenant's lanes.
 func (w *ReadyWindow) Park(l *ReadyLane, tenant string) (highest repository.Priority) {
-	parkedBefore, newTenant := w.parked[tenant], ""
+	newTenant := ""
 	if l.again != nil && l.again.Tenant != tenant { // a packet has named another tenant meanwhile
 		newTenant = l.again.Tenant
 	}
 	l.catchUp()
 	l.Tenant, l.Turn, l.newTenant = tenant, max(l.Turn, 0), newTenant
-	w.setParked(tenant, true)
+	w.park(tenant)
 	w.queues[l.Priority].pushFront(l)
-	if w.followTenant(l); !parkedBefore {
-		for _, x := range w.LanesOf(tenant) {
-			w.followTenant(x)
+	w.followTenant(l)
+	return w.highestOf(tenant)
+}
+
+// ParkTenant parks a tenant without a taken lane. If the given repository is ready but promoted, or has the turns of a former
+// tenant, its lane is parked too. ParkTenant returns the highest priority of the tenant's lanes, and whether that lane was promoted.
+func (w *ReadyWindow) ParkTenant(tenant, repo string) (highest repository.Priority, promoted bool) {
+	if l := w.lanes[repo]; l != nil && l.state == laneReady && l.Tenant != tenant {
+		promoted = l.IsPromoted()
+		w.queues[l.Priority].remove(l)
+		return w.Park(l, tenant), promoted
+	}
+	w.park(tenant)
+	return w.highestOf(tenant), false
+}
+
+func (w *ReadyWindow) park(tenant string) {
+	if !w.parked[tenant] {
+		w.setParked(tenant, true)
+		for _, l := range w.LanesOf(tenant) {
+			w.followTenant(l)
 		}
 	}
-	for highest < repository.PriorityLow && w.queues[highest].tenants[tenant] == nil {
-		highest++
-	}
-	return highest
 }
+
+func (w *ReadyWindow) highestOf(tenant string) (r repository.Priority) {
+	for r < repository.PriorityLow && w.queues[r].tenants[tenant] == nil {
+		r++
+	}
+	return r
+}
+
+// Lane returns a repository's lane, or nil if the window lacks it.
+func (w *ReadyWindow) Lane(repo string) *ReadyLane { return w.lanes[repo] }
 
 // followTenant moves a ready lane to its new tenant if its present tenant is parked. It could otherwise wait for hours
 // for a limit that no longer applies to it.
@@ -57,7 +81,7 @@ func (w *ReadyWindow) ParkedTenants(limit int) (list []string) {
 	return list
 }
 
-// LanesOf returns the lanes of a tenant that are in the window and not taken.
+// LanesOf returns the lanes of a tenant that are in the window and not taken, by priority and then in their order.
 func (w *ReadyWindow) LanesOf(tenant string) (list []*ReadyLane) {
 	for r := range w.queues {
 		t := w.queues[r].tenants[tenant]

@@ -40,15 +40,16 @@ type TenantVerdict struct {
 	Fits bool
 	// Lacks is the limit that has no room.
 	Lacks repository.Resource
+	// FitsIn is the time until enough of the tenant's charges have expired. It is 0 if the claim does not wait for that.
+	FitsIn time.Duration
 	// Wait is the time for which the claim cannot fit. It is 0 if it might fit at any moment, for example when a lease ends.
 	Wait time.Duration
-	// TooCostly is true if only the claim's own cost keeps it from fitting.
-	TooCostly bool
 }
 
 // JudgeClaims returns a verdict for each of the claims in `own`. `use` is the tenant's use in all partitions, and
 // `others` are all its other claims. A claim fits if the limits have room for it and for all more urgent claims. But a
-// claim that is too costly for the remaining budget does not delay those of a higher priority.
+// claim that is too costly for the remaining budget does not delay those of a higher priority. A claim that it
+// does delay cannot fit earlier than it.
 func JudgeClaims(limits *repository.LimitSet, use *repository.Use, own, others []TenantClaim) []TenantVerdict {
 	all := slices.Concat(own, others) // own claims win a tie, because otherwise each partition would wait for the other
 	order := make([]int, len(all))
@@ -57,20 +58,28 @@ func JudgeClaims(limits *repository.LimitSet, use *repository.Use, own, others [
 	}
 	slices.SortStableFunc(order, func(a, b int) int { return cmp.Compare(all[b].Urgency, all[a].Urgency) })
 	verdicts := make([]TenantVerdict, len(own))
-	var ahead [repository.Priorities]setAmount // what the claims so far need, as a claim of each priority counts it
+	var ahead [repository.Priorities]setAmount       // what the claims so far need, as a claim of each priority counts it
+	var longest [repository.Priorities]TenantVerdict // of these claims, the one that fits last
 	for _, i := range order {
 		c, need := &all[i], needOf(limits, all[i].Cost)
-		v, from := judge(limits, use, &need, &setAmount{}), repository.Priority(0)
+		alone := judge(limits, use, &need, &setAmount{})
+		v, from := alone, repository.Priority(0)
 		if !v.Fits && v.Lacks.Kind() == repository.ResourceCost && c.Urgency != Announced {
 			from = c.Priority
 		}
 		if v.Fits {
 			v = judge(limits, use, &need, &ahead[c.Priority])
 		}
+		if longest[c.Priority].FitsIn > v.FitsIn {
+			v = longest[c.Priority]
+		}
 		if i < len(own) {
 			verdicts[i] = v
 		}
 		for p := from; p < repository.Priorities; p++ {
+			if alone.FitsIn > longest[p].FitsIn && c.Urgency != Announced { // an announced claim ends with its round
+				longest[p] = alone
+			}
 			for r, n := range need {
 				ahead[p][r] += n
 			}
@@ -95,13 +104,16 @@ func judge(limits *repository.LimitSet, use *repository.Use, need, ahead *setAmo
 		if limit.Most == 0 || use.Used[r]+ahead[r]+need[r] <= limit.Most {
 			continue
 		}
-		wait, exceeds := time.Duration(0), use.Used[r]+need[r] > limit.Most
-		if exceeds && use.Used[repository.ResourceSlots] == 0 { // without a lease there is no refund
-			wait = time.Duration(use.FreesInMs[r]) * time.Millisecond
+		x := TenantVerdict{Lacks: repository.Resource(r)}
+		if use.Used[r]+need[r] > limit.Most {
+			x.FitsIn = time.Duration(use.FallsToInMs(x.Lacks, limit.Most-need[r])) * time.Millisecond
 		}
-		if v.Fits || wait > v.Wait {
-			v = TenantVerdict{Lacks: repository.Resource(r), Wait: wait, TooCostly: exceeds && use.Used[r] < limit.Most}
+		if v.Fits || x.FitsIn > v.FitsIn {
+			v = x
 		}
+	}
+	if use.Used[repository.ResourceSlots] == 0 { // without a lease there is no refund
+		v.Wait = v.FitsIn
 	}
 	return v
 }

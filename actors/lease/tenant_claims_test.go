@@ -13,6 +13,7 @@ func TestClaimsAreJudgedByUrgency(t *testing.T) {
 	const budget, high, normal = repository.ResourceCost, repository.PriorityHigh, repository.PriorityNormal
 	limits := repository.LimitSet{budget: {Most: 100, Period: 60_000}}
 	fits, soon := TenantVerdict{Fits: true}, TenantVerdict{Lacks: budget}
+	sleeps := TenantVerdict{Lacks: budget, FitsIn: time.Second, Wait: time.Second}
 	for name, c := range map[string]struct {
 		used, leases uint64
 		own, others  []TenantClaim
@@ -21,11 +22,12 @@ func TestClaimsAreJudgedByUrgency(t *testing.T) {
 		"the more urgent of two":        {40, 0, []TenantClaim{{8, normal, 50}, {9, normal, 50}}, nil, []TenantVerdict{soon, fits}},
 		"a grant under way":             {40, 0, []TenantClaim{{8, high, 50}}, []TenantClaim{{Announced, normal, 61}}, []TenantVerdict{soon}},
 		"a less urgent claim":           {40, 0, []TenantClaim{{9, normal, 60}}, []TenantClaim{{8, normal, 60}}, []TenantVerdict{fits}},
-		"a cheap one does not pass":     {40, 0, []TenantClaim{{8, normal, 1}}, []TenantClaim{{9, normal, 61}}, []TenantVerdict{soon}},
+		"a cheap one does not pass":     {40, 0, []TenantClaim{{8, normal, 1}}, []TenantClaim{{9, normal, 61}}, []TenantVerdict{sleeps}},
 		"unless its priority is higher": {40, 0, []TenantClaim{{8, high, 1}}, []TenantClaim{{9, normal, 61}}, []TenantVerdict{fits}},
-		"the window is full":            {100, 0, []TenantClaim{{8, normal, 1}}, nil, []TenantVerdict{{Lacks: budget, Wait: time.Second}}},
-		"a cheaper one would fit":       {40, 0, []TenantClaim{{8, normal, 61}}, nil, []TenantVerdict{{Lacks: budget, Wait: time.Second, TooCostly: true}}},
-		"a lease may be refunded":       {100, 1, []TenantClaim{{8, normal, 1}}, nil, []TenantVerdict{soon}},
+		"even behind one that waits":    {40, 0, []TenantClaim{{7, high, 1}}, []TenantClaim{{9, normal, 61}, {8, normal, 1}}, []TenantVerdict{fits}},
+		"the window is full":            {100, 0, []TenantClaim{{8, normal, 1}}, nil, []TenantVerdict{sleeps}},
+		"a cheaper one would fit":       {40, 0, []TenantClaim{{8, normal, 61}}, nil, []TenantVerdict{sleeps}},
+		"a lease may be refunded":       {100, 1, []TenantClaim{{8, normal, 1}}, nil, []TenantVerdict{{Lacks: budget, FitsIn: time.Second}}},
 		"the budget has been halved":    {0, 0, []TenantClaim{{8, normal, 200}}, nil, []TenantVerdict{fits}},
 	} {
 		var use repository.Use

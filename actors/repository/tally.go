@@ -17,6 +17,9 @@ const (
 	tallyCheckMs = minute
 )
 
+// Expiry is an element of Use.Expiries.
+type Expiry = record.Expiry
+
 // tally is a loaded record.Tally. Its name is empty if no tally counts the lease.
 type tally struct {
 	record.Tally

@@ -1,6 +1,7 @@
 package record
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/waystation/waystation/internal/decode"
@@ -68,10 +69,33 @@ type Use struct {
 	Used [SetResources]uint64
 	// FreesInMs is the time until the oldest charge expires, or 0 if there is no charge.
 	FreesInMs [SetResources]uint64
+	// Expiries lists the charges, in any order. It may be incomplete.
+	Expiries []Expiry
+}
+
+// Expiry says when a part of a Use stops counting.
+type Expiry struct {
+	Resource     Resource
+	InMs, Amount uint64
+}
+
+// FallsToInMs returns the time until the use of a resource has fallen to an amount that it now exceeds. Charges that
+// Expiries lacks are taken to be as old as the oldest, so the time is never too long.
+func (u *Use) FallsToInMs(r Resource, amount uint64) uint64 {
+	list := slices.DeleteFunc(slices.Clone(u.Expiries), func(x Expiry) bool { return x.Resource != r })
+	slices.SortFunc(list, func(a, b Expiry) int { return cmp.Compare(b.InMs, a.InMs) })
+	for _, x := range list {
+		if x.Amount > amount {
+			return x.InMs
+		}
+		amount -= x.Amount
+	}
+	return u.FreesInMs[r]
 }
 
 // Add adds the use in another partition.
 func (u *Use) Add(other *Use) {
+	u.Expiries = append(u.Expiries, other.Expiries...)
 	for r, ms := range other.FreesInMs {
 		if u.Used[r] += other.Used[r]; ms != 0 && (u.FreesInMs[r] == 0 || ms < u.FreesInMs[r]) {
 			u.FreesInMs[r] = ms
@@ -89,6 +113,18 @@ func (t *Tally) Use(s *LimitSet, nowMs int64) (u Use) {
 		}
 	}
 	return u
+}
+
+// Expiries returns Use.Expiries, which the method Use omits because Apply does not need them.
+func (t *Tally) Expiries(s *LimitSet, nowMs int64) (list []Expiry) {
+	for r := range Resource(SetResources) {
+		if period := s[r].Period; r.HasPeriod() && s[r].Most != 0 {
+			for _, x := range t.meter(r.Kind(), period).at(period, nowMs) {
+				list = append(list, Expiry{r, uint64(x.atMs + period.KeptMs() - nowMs), x.n})
+			}
+		}
+	}
+	return list
 }
 
 // EmptyAtMs returns the log time at which the last charge and the hold have expired, or 0 if there is neither.

@@ -27,7 +27,10 @@ func (m *View) TenantUse(id record.GroupID, tenant string, now int64) (record.Us
 	}
 	var t record.Tally
 	_, err := m.state.GetRecord(m.state.Keys.Tally(id, g.TallyName(tenant)), t.Decode)
-	return t.Use(new(g.Cfg.LimitsOf(tenant)), max(now, m.state.LogTimeMs)), err
+	limits, now := g.Cfg.LimitsOf(tenant), max(now, m.state.LogTimeMs)
+	use := t.Use(&limits, now)
+	use.Expiries = t.Expiries(&limits, now)
+	return use, err
 }
 
 // SharedUse returns a group's shared limit, and how much of it the group uses in this partition. Both are zero if it has none.

@@ -16,6 +16,7 @@ type LaneEvent struct {
 	Matched  bool // one of its packets matched the group's variant; ReadyLanes does not set this
 	Promoted bool
 	Skipped  bool // set by a reader of the index that wants to pass the lane over
+	Changed  bool // the event only says that a ready lane may now begin with another packet, or with none; it has Group and Repo
 	Repo     string
 	Tenant   string // the tenant that its packets' metadata names, or ""
 	ReadyMs  int64  // 0: at once

@@ -583,7 +583,9 @@ type TenantUseRequest struct {
 	Partitions []uint32 `protobuf:"varint,2,rep,packed,name=partitions,proto3" json:"partitions,omitempty"`
 	Tenants    [][]byte `protobuf:"bytes,3,rep,name=tenants,proto3" json:"tenants,omitempty"`
 	// HeldUntilMs has, for each tenant, the end of the hold whose trial is being chosen, or 0. The tenant "" is the whole group.
-	HeldUntilMs   []int64 `protobuf:"varint,4,rep,packed,name=held_until_ms,json=heldUntilMs,proto3" json:"held_until_ms,omitempty"`
+	HeldUntilMs []int64 `protobuf:"varint,4,rep,packed,name=held_until_ms,json=heldUntilMs,proto3" json:"held_until_ms,omitempty"`
+	// Changed has the tenants for which a waiting claim of the caller has changed. The callee checks their waiting claims again.
+	Changed       [][]byte `protobuf:"bytes,5,rep,name=changed,proto3" json:"changed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -642,6 +644,13 @@ func (x *TenantUseRequest) GetTenants() [][]byte {
 func (x *TenantUseRequest) GetHeldUntilMs() []int64 {
 	if x != nil {
 		return x.HeldUntilMs
+	}
+	return nil
+}
+
+func (x *TenantUseRequest) GetChanged() [][]byte {
+	if x != nil {
+		return x.Changed
 	}
 	return nil
 }
@@ -708,7 +717,9 @@ type TenantUse struct {
 	// Holds counts the earlier holds that the callee was asked about.
 	Holds uint64 `protobuf:"varint,4,opt,name=holds,proto3" json:"holds,omitempty"`
 	// TrialRanks has the rank of the callee's best lane for each lease.TrialRule.
-	TrialRanks    []uint64 `protobuf:"varint,5,rep,packed,name=trial_ranks,json=trialRanks,proto3" json:"trial_ranks,omitempty"`
+	TrialRanks []uint64 `protobuf:"varint,5,rep,packed,name=trial_ranks,json=trialRanks,proto3" json:"trial_ranks,omitempty"`
+	// Expiries has three numbers for each repository.Expiry: the resource, the time and the amount. Nodes before 0.6.0 send none.
+	Expiries      []uint64 `protobuf:"varint,6,rep,packed,name=expiries,proto3" json:"expiries,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -774,6 +785,13 @@ func (x *TenantUse) GetHolds() uint64 {
 func (x *TenantUse) GetTrialRanks() []uint64 {
 	if x != nil {
 		return x.TrialRanks
+	}
+	return nil
+}
+
+func (x *TenantUse) GetExpiries() []uint64 {
+	if x != nil {
+		return x.Expiries
 	}
 	return nil
 }
@@ -892,26 +910,28 @@ const file_waystation_peer_v1_loan_proto_rawDesc = "" +
 	"\x05group\x18\x01 \x01(\rR\x05group\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\rR\tpartition\x12\x12\n" +
 	"\x04loan\x18\x03 \x01(\fR\x04loan\"\x18\n" +
-	"\x16NotifyBorrowerResponse\"\x86\x01\n" +
+	"\x16NotifyBorrowerResponse\"\xa0\x01\n" +
 	"\x10TenantUseRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\rR\x05group\x12\x1e\n" +
 	"\n" +
 	"partitions\x18\x02 \x03(\rR\n" +
 	"partitions\x12\x18\n" +
 	"\atenants\x18\x03 \x03(\fR\atenants\x12\"\n" +
-	"\rheld_until_ms\x18\x04 \x03(\x03R\vheldUntilMs\"l\n" +
+	"\rheld_until_ms\x18\x04 \x03(\x03R\vheldUntilMs\x12\x18\n" +
+	"\achanged\x18\x05 \x03(\fR\achanged\"l\n" +
 	"\x11TenantUseResponse\x12\x1e\n" +
 	"\n" +
 	"partitions\x18\x01 \x03(\rR\n" +
 	"partitions\x127\n" +
-	"\atenants\x18\x02 \x03(\v2\x1d.waystation.peer.v1.TenantUseR\atenants\"\xaf\x01\n" +
+	"\atenants\x18\x02 \x03(\v2\x1d.waystation.peer.v1.TenantUseR\atenants\"\xcb\x01\n" +
 	"\tTenantUse\x12\x12\n" +
 	"\x04used\x18\x01 \x03(\x04R\x04used\x12\x1e\n" +
 	"\vfrees_in_ms\x18\x02 \x03(\x04R\tfreesInMs\x127\n" +
 	"\x06claims\x18\x03 \x03(\v2\x1f.waystation.peer.v1.TenantClaimR\x06claims\x12\x14\n" +
 	"\x05holds\x18\x04 \x01(\x04R\x05holds\x12\x1f\n" +
 	"\vtrial_ranks\x18\x05 \x03(\x04R\n" +
-	"trialRanks\"W\n" +
+	"trialRanks\x12\x1a\n" +
+	"\bexpiries\x18\x06 \x03(\x04R\bexpiries\"W\n" +
 	"\vTenantClaim\x12\x18\n" +
 	"\aurgency\x18\x01 \x01(\x04R\aurgency\x12\x1a\n" +
 	"\bpriority\x18\x02 \x01(\rR\bpriority\x12\x12\n" +
