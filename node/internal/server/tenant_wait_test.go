@@ -2,6 +2,7 @@ package server
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -27,7 +28,9 @@ func TestSpentTenantIsToldItsWaitAndWakesOnAllLeaders(t *testing.T) {
 			awaitCopies(t, nodes)
 		}
 		c.fixture = nodes[1]
-		testkit.Prints(t, "partitions that each node leads", "1 1 1", len(nodes[0].led()), len(nodes[1].led()), len(nodes[2].led()))
+		advanceUntil(t, "leaders on several nodes", func() bool {
+			return !slices.ContainsFunc(nodes, func(f *fixture) bool { return len(f.led()) == len(f.relay.Partitions()) })
+		})
 		c.sendToTenants("beta")
 		testkit.Equal(t, "served after a restart", c.workFor(2*time.Second, always(succeed)), map[string]int{"beta": 12})
 		c.sendToTenants("acme")
