@@ -16,7 +16,7 @@ import (
 // problem describes what is wrong with this node although it serves, or returns "". The other nodes
 // show it as this node's state.
 func (n *node) problem() string {
-	for _, describe := range []func() string{n.health.Stall, n.stopProblem, n.clockProblem, n.disk.problem, n.lossProblem, n.quarantineProblem} {
+	for _, describe := range []func() string{n.health.Stall, n.stopProblem, n.clockProblem, n.disk.problem, n.lossProblem, n.quarantineProblem, n.security.certificateProblem} {
 		if text := describe(); text != "" {
 			return text
 		}

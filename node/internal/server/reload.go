@@ -2,11 +2,13 @@ package server
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"sync/atomic"
 	"time"
 
 	"github.com/waystation/waystation/internal/cadence"
+	"github.com/waystation/waystation/node/config"
 )
 
 // reloadInterval is how often certificates and --admin-key-file are read again. Reading them, instead of
@@ -23,7 +25,8 @@ type reloaded[T any] struct {
 	logger  *slog.Logger
 
 	current          atomic.Pointer[T]
-	seen, lastLogged string // errors
+	seen, lastLogged string                              // errors
+	refused          atomic.Pointer[config.SettingError] // why the files could not be loaded at the last poll, or nil
 }
 
 // start reads the files for the first time.
@@ -45,6 +48,8 @@ func (r *reloaded[T]) set(content *T) {
 // if it occurs twice in a row, and then once.
 func (r *reloaded[T]) poll() {
 	next, err := r.load()
+	refused, _ := errors.AsType[*config.SettingError](err)
+	r.refused.Store(refused)
 	switch {
 	case err == nil && r.same(next, r.current.Load()):
 		r.seen, r.lastLogged = "", ""

@@ -28,6 +28,7 @@ type security struct {
 	audit     *audit.Recorder
 	strangers *edge.Strangers
 	clientTLS *reloaded[edge.TLSFiles]    // nil without --tls-cert
+	peerTLS   *peerTLS                    // nil without --peer-cert
 	expiries  map[string]func() time.Time // the expiry time of each certificate, keyed by the name of its flag
 	polls     []func()                    // read the files again
 
@@ -87,7 +88,7 @@ func (s *security) watchPeerTLS(p *peerTLS, reg prometheus.Registerer) error {
 	if p == nil {
 		return nil
 	}
-	s.polls = append(s.polls, p.poll)
+	s.peerTLS, s.polls = p, append(s.polls, p.poll)
 	return errors.Join(
 		s.watchExpiry(reg, "peer-cert", func() time.Time {
 			chain := p.current.Load().chain
@@ -98,6 +99,27 @@ func (s *security) watchPeerTLS(p *peerTLS, reg prometheus.Registerer) error {
 			return chain[len(chain)-1].NotAfter
 		}),
 	)
+}
+
+// certificateProblem describes a certificate that has expired, or TLS files with which the node could not start again, or returns "".
+// Open connections outlive both, so nothing else would keep an operator from restarting a node. It does not block.
+func (s *security) certificateProblem() string {
+	for _, flag := range []string{"peer-ca", "peer-cert", "tls-cert"} { // an expired CA in --tls-client-ca concerns only its clients
+		if notAfter := s.expiries[flag]; notAfter != nil && time.Now().After(notAfter()) {
+			return "certificate expired: --" + flag
+		}
+	}
+	var refused *config.SettingError
+	if s.peerTLS != nil {
+		refused = s.peerTLS.refused.Load()
+	}
+	if s.clientTLS != nil && refused == nil {
+		refused = s.clientTLS.refused.Load()
+	}
+	if refused == nil {
+		return ""
+	}
+	return "cannot restart: --" + refused.Flag + " is not usable"
 }
 
 // watchExpiry reports a certificate's expiry in the findings and the metrics. It must be called before the node is opened.

@@ -155,7 +155,8 @@ func verifyCertificate(cert *tls.Certificate, signers *x509.CertPool, at string,
 		case errors.As(err, &invalid) && invalid.Reason == x509.Expired && !invalid.Cert.Equal(leaf):
 			return nil, fmt.Errorf("depends on the CA %q, which is valid from %v to %v: renew that CA, or set this machine's clock", invalid.Cert.Subject, invalid.Cert.NotBefore, invalid.Cert.NotAfter)
 		case errors.As(err, &invalid) && invalid.Reason == x509.Expired:
-			return nil, fmt.Errorf("is valid from %v to %v: issue a new one, or set this machine's clock: %w", leaf.NotBefore, leaf.NotAfter, err)
+			// The text omits err, which has the current time: poll logs only an error that repeats.
+			return nil, fmt.Errorf("is valid from %v to %v: issue a new one, or set this machine's clock", leaf.NotBefore, leaf.NotAfter)
 		case err != nil:
 			return nil, err
 		}
