@@ -9,11 +9,13 @@ import (
 	"strings"
 	"time"
 
+	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/waystation/waystation/integrations/webhook"
 	"github.com/waystation/waystation/internal/command"
 	"github.com/waystation/waystation/internal/days"
+	"github.com/waystation/waystation/internal/plaintext"
 	"github.com/waystation/waystation/internal/protocol/apijson"
 	"github.com/waystation/waystation/internal/protocol/apikey"
 	"github.com/waystation/waystation/internal/protocol/namespace"
@@ -89,11 +91,16 @@ func (f keyFlags) secretFileFlag(into *string) (read func() error) {
 		if err != nil {
 			return command.Usagef("%s: --secret-file %s %v", f.Name(), *path, err)
 		}
-		if *into, err = webhook.ParseSecret(string(data)); err != nil {
+		if *into, err = webhookSecret(data); err != nil {
 			return command.Usagef("%s: --secret-file %s: %v", f.Name(), *path, err)
 		}
 		return nil
 	}
+}
+
+// webhookSecret returns the secret in the content of a file, for --secret-file and for apply.
+func webhookSecret(content []byte) (string, error) {
+	return webhook.ParseSecret(plaintext.Secret(content))
 }
 
 // grantFlags defines the flags for permissions and patterns. more ends the help of --repos.
@@ -344,11 +351,11 @@ func grantText(g *waystationv1.Grant) string {
 	return command.Printable(text)
 }
 
-// keysJSON encodes keys for embedding in a larger JSON object. The result is never nil.
-func keysJSON(keys []*waystationv1.Key) []json.RawMessage {
-	list := make([]json.RawMessage, len(keys))
-	for i, k := range keys {
-		list[i] = apijson.Marshal(k)
+// listJSON encodes messages for embedding in a larger JSON object. The result is never nil.
+func listJSON[M proto.Message](messages []M) []json.RawMessage {
+	list := make([]json.RawMessage, len(messages))
+	for i, m := range messages {
+		list[i] = apijson.Marshal(m)
 	}
 	return list
 }

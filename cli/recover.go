@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -54,8 +55,9 @@ func runRecover(_ context.Context, cmd *command.Invocation) (err error) {
 	if cmd.JSON() {
 		err = command.PrintJSON(cmd.Out, struct {
 			*backup.Plan
-			Keys []json.RawMessage `json:"keys,omitempty"`
-		}{plan, keysJSON(plan.Keys)})
+			Keys  []json.RawMessage `json:"keys,omitempty"`
+			Rules []json.RawMessage `json:"rules,omitempty"`
+		}{plan, listJSON(plan.Keys), listJSON(plan.Rules)})
 	} else {
 		err = printPlan(cmd.Out, plan)
 	}
@@ -98,9 +100,9 @@ func printPlan(w io.Writer, p *backup.Plan) error {
 	}
 	_, err = fmt.Fprintf(w, "\n%s is the only node of the cluster now: start it with --data-dir %s\nthe old databases are in %s: remove them once all is well\n",
 		command.Printable(p.Node), p.Folder, p.Before)
-	if err != nil || len(p.Keys) == 0 {
-		return err
+	if err == nil && len(p.Keys) > 0 {
+		fmt.Fprint(w, "\nThe keys below are valid. The recovery may have undone the latest changes to keys.\nIf you had revoked or rotated one of them, do that again.\n\n")
+		err = printKeys(w, p.Keys)
 	}
-	fmt.Fprint(w, "\nThe keys below are valid. The recovery may have undone the latest changes to keys.\nIf you had revoked or rotated one of them, do that again.\n\n")
-	return printKeys(w, p.Keys)
+	return cmp.Or(err, printRestoredRules(w, p.Rules))
 }

@@ -170,7 +170,7 @@ func (c *restoreCommand) report(r *backup.Restored, more map[string]any) error {
 	if c.JSON() {
 		fields := map[string]any{
 			"cluster": r.Name, "cluster_id": r.ID.String(), "node": c.RestoreOptions.Node, "data_dir": c.DataDir,
-			"expiring_packets": r.Packets, "expiring_dead_letters": r.Dead, "keys": keysJSON(r.Keys),
+			"expiring_packets": r.Packets, "expiring_dead_letters": r.Dead, "keys": listJSON(r.Keys), "rules": listJSON(r.Rules),
 		}
 		maps.Copy(fields, more)
 		return command.PrintJSON(c.Out, fields)
@@ -180,10 +180,10 @@ func (c *restoreCommand) report(r *backup.Restored, more map[string]any) error {
 		fmt.Fprintln(c.Out, "If a cluster that was restored or recovered after this backup has accepted packets, restore with --above-sequence instead. Otherwise its sequences are used again.")
 	}
 	warnOverdue(c.Err, "restore", "again into another folder", &r.Overdue)
-	if err != nil || len(r.Keys) == 0 {
-		return err
+	if err == nil && len(r.Keys) > 0 {
+		fmt.Fprint(c.Out, "\nThe keys below are valid in the new cluster. If you revoked or rotated one of them after the backup, do that again.\n"+
+			"If the old cluster is still in use, rotate all of them: each key now works in both clusters.\n\n")
+		err = printKeys(c.Out, r.Keys)
 	}
-	fmt.Fprint(c.Out, "\nThe keys below are valid in the new cluster. If you revoked or rotated one of them after the backup, do that again.\n"+
-		"If the old cluster is still in use, rotate all of them: each key now works in both clusters.\n\n")
-	return printKeys(c.Out, r.Keys)
+	return cmp.Or(err, printRestoredRules(c.Out, r.Rules))
 }

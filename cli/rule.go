@@ -58,7 +58,20 @@ func runRuleList(ctx context.Context, cmd *command.Invocation) error {
 }
 
 func printRules(cmd *command.Invocation, answer any, list ...*waystationv1.Rule) error {
-	return cmd.PrintTable(answer, func(w io.Writer) {
+	return cmd.PrintTable(answer, ruleTable(list))
+}
+
+// printRestoredRules lists the rules that a restore or a recovery has brought back, if there are any.
+func printRestoredRules(w io.Writer, list []*waystationv1.Rule) error {
+	if len(list) == 0 {
+		return nil
+	}
+	fmt.Fprint(w, "\nThe rules below admit tokens. If you had deleted or changed one of them, do that again.\n\n")
+	return command.PrintTable(w, ruleTable(list))
+}
+
+func ruleTable(list []*waystationv1.Rule) func(io.Writer) {
+	return func(w io.Writer) {
 		fmt.Fprintln(w, "RULE\tNAMESPACE\tISSUER\tCLAIMS\tALLOWS")
 		for _, x := range list {
 			claims := "aud=" + strings.Join(x.GetTrust().GetAudiences(), "|")
@@ -68,7 +81,7 @@ func printRules(cmd *command.Invocation, answer any, list ...*waystationv1.Rule)
 			fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", command.Printable(x.GetName()), namespaceOrCluster(x.GetNamespace()),
 				command.Printable(x.GetTrust().GetIssuer()), command.Printable(claims), grantText(x.GetGrant()))
 		}
-	})
+	}
 }
 
 // runRuleDelete fails unless all nodes have confirmed.

@@ -35,6 +35,8 @@ type Plan struct {
 	Overdue
 	// Keys are the valid keys, and are set only if Done is true. A revocation may have been lost.
 	Keys []*waystationv1.Key `json:"-"`
+	// Rules are set only if Done is true. A deletion may have been lost.
+	Rules []*waystationv1.Rule `json:"-"`
 }
 
 // Member is a node of the cluster.

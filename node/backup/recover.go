@@ -78,7 +78,7 @@ func (all survivingFolders) recover(empty []uint, retention time.Duration, logge
 	if err := markComplete(first.dir, filepath.Base(p.Before)); err != nil {
 		return nil, err
 	}
-	p.Done, p.GivenUp, p.Overdue, p.Keys = true, r.removed, r.overdue, r.keys
+	p.Done, p.GivenUp, p.Overdue, p.Keys, p.Rules = true, r.removed, r.overdue, r.keys, r.rules
 	return p, swapDatabases(first.dir, filepath.Base(p.Before))
 }
 
@@ -92,6 +92,7 @@ type recovery struct {
 	groups  []meta.ConsumerGroup
 	removed []Member
 	keys    []*waystationv1.Key
+	rules   []*waystationv1.Rule
 
 	namespaces []meta.Namespace
 	collected  map[[2]uint64]bool // the ids and versions in groups and namespaces
@@ -130,7 +131,7 @@ func (r *recovery) build() error {
 	if err != nil {
 		return err
 	}
-	if r.keys, err = keys.Restored(&made); err != nil {
+	if r.keys, r.rules, err = keys.Restored(&made); err != nil {
 		return err
 	}
 	if err := parts.createReplicas(&made, sources[0].newPosition()); err != nil {

@@ -40,6 +40,8 @@ type Restored struct {
 	Overdue
 	// Keys are those that are valid in the new cluster. They may have been revoked since the backup.
 	Keys []*waystationv1.Key
+	// Rules may have been deleted or changed since the backup.
+	Rules []*waystationv1.Rule
 }
 
 // RestoreOptions describes the first node of the new cluster.
@@ -127,7 +129,7 @@ func (t *restoreTarget) build(ctx context.Context, m *Manifest, node meta.Node) 
 		return c, err
 	}
 	c.Cluster = made.Cluster
-	if c.Keys, err = keys.Restored(&made); err != nil {
+	if c.Keys, c.Rules, err = keys.Restored(&made); err != nil {
 		return c, err
 	}
 	if err := parts.createReplicas(&made, metaAt); err != nil {

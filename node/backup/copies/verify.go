@@ -29,6 +29,7 @@ const armTimeout = 10 * time.Second
 // Verify compares the replicas of each raft group in turn, within limit. The response names the
 // groups and replicas that could not be compared.
 func (c *Copies) Verify(ctx context.Context, limit time.Duration) (*waystationv1.VerifyClusterResponse, error) {
+	call := ctx
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	out := &waystationv1.VerifyClusterResponse{Groups: []*waystationv1.VerifiedGroup{{Meta: true}}}
@@ -43,6 +44,9 @@ func (c *Copies) Verify(ctx context.Context, limit time.Duration) (*waystationv1
 		} else {
 			todo, verified, out.Groups = todo[1:], append(verified, id), append(out.Groups, v)
 		}
+	}
+	if call.Err() != nil { // as when the caller's token expires; the replicas' errors would only say "context canceled"
+		return nil, context.Cause(call)
 	}
 	l := c.layout()
 	for i, id := range verified {

@@ -1,6 +1,7 @@
 package keys
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -142,17 +143,21 @@ func Describe(k *access.Key, now time.Time) *waystationv1.Key {
 	return out
 }
 
-// Restored describes the keys of a restored or recovered cluster that are still valid.
-func Restored(made *meta.RebootstrapResult) (list []*waystationv1.Key, _ error) {
+// Restored describes the rules of a restored or recovered cluster, and the keys that are still valid.
+func Restored(made *meta.RebootstrapResult) (keys []*waystationv1.Key, rules []*waystationv1.Rule, _ error) {
 	now := time.Now()
 	for _, r := range made.Access {
-		k, err := access.DecodeKey(r, made.NamespaceNames[namespace.Of(r.Name)])
-		if err != nil {
-			return nil, err
-		}
-		if k != nil && k.State(now) == access.StateActive {
-			list = append(list, Describe(k, now))
+		ns := made.NamespaceNames[namespace.Of(r.Name)]
+		k, keyErr := access.DecodeKey(r, ns)
+		rule, ruleErr := access.DecodeRule(r, ns)
+		switch err := cmp.Or(keyErr, ruleErr); {
+		case err != nil:
+			return nil, nil, err
+		case rule != nil:
+			rules = append(rules, describeRule(rule))
+		case k != nil && k.State(now) == access.StateActive:
+			keys = append(keys, Describe(k, now))
 		}
 	}
-	return list, nil
+	return keys, rules, nil
 }
