@@ -59,7 +59,7 @@ func readApplyFile(s command.Streams, path string) (*apply.File, error) {
 	if err != nil {
 		return nil, command.Usagef("apply: %v", err)
 	}
-	return apply.Parse(name, data, apply.Sources{Variable: s.Variable, ReadFile: func(content string) ([]byte, error) {
+	return apply.Parse(name, data, apply.Sources{Variable: s.Variable, WebhookSecret: webhookSecret, ReadFile: func(content string) ([]byte, error) {
 		if content = filepath.FromSlash(content); !filepath.IsAbs(content) {
 			content = filepath.Join(filepath.Dir(path), content)
 		}

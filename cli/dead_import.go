@@ -10,6 +10,9 @@ import (
 	"iter"
 	"os"
 
+	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
+
 	"github.com/waystation/waystation/client"
 	"github.com/waystation/waystation/internal/command"
 	"github.com/waystation/waystation/node/backup/deadfile"
@@ -76,12 +79,12 @@ func runDeadImport(ctx context.Context, cmd *command.Invocation) error {
 // deadLetterInputs yields the packets of an exported file. It updates notes before each.
 func deadLetterInputs(in io.Reader, sameIDs bool, notes *importNotes) iter.Seq[packetInput] {
 	return func(yield func(packetInput) bool) {
-		lines := bufio.NewScanner(in)
+		lines := bufio.NewScanner(transform.NewReader(in, unicode.BOMOverride(transform.Nop))) // PowerShell 5 writes UTF-16
 		lines.Buffer(nil, maxLineBytes)
 		n := 0
 		for lines.Scan() {
 			n++
-			text := bytes.TrimSpace(bytes.TrimPrefix(lines.Bytes(), []byte("\ufeff"))) // some editors write a byte order mark
+			text := bytes.TrimSpace(bytes.TrimPrefix(lines.Bytes(), []byte("\ufeff"))) // each of several joined files may have a byte order mark
 			if len(text) == 0 {
 				continue
 			}

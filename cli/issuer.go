@@ -4,9 +4,11 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"os"
 	"strings"
 
 	"github.com/waystation/waystation/internal/command"
+	"github.com/waystation/waystation/internal/pemfile"
 	"github.com/waystation/waystation/internal/plaintext"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 	"github.com/waystation/waystation/node/config"
@@ -54,11 +56,20 @@ func readFileFlag(cmd *command.Invocation, flag string, into *string) error {
 	if err := command.ExpandPaths(cmd.Name(), &path); err != nil {
 		return err
 	}
-	data, err := config.ReadFile(path)
+	data, err := os.ReadFile(path)
 	if err != nil {
-		return command.Usagef("%s: --%s %v", cmd.Name(), flag, err)
+		return command.Usagef("%s: --%s %v", cmd.Name(), flag, config.WithoutPath(err))
 	}
-	if *into = strings.TrimSpace(string(plaintext.UTF8(data))); *into == "" {
+	text := string(plaintext.Joined(data))
+	switch flag {
+	case "client-secret-file":
+		text = plaintext.Secret(data)
+	case "ca-file":
+		if text, err = pemfile.Plain(data); err != nil {
+			return command.Usagef("%s: --%s has %v", cmd.Name(), flag, err)
+		}
+	}
+	if *into = strings.TrimSpace(text); *into == "" {
 		return command.Usagef("%s: --%s names an empty file: fill it, or leave the flag out", cmd.Name(), flag)
 	}
 	return nil

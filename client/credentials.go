@@ -27,10 +27,13 @@ func WithKey(key string) Option {
 }
 
 // WithKeyFile is [WithKey] for the key or token in a file. The file is read again for new calls, so a rotated key
-// or a renewed token needs no restart.
+// or a renewed token needs no restart. If the file becomes unusable, the client logs that and keeps the previous key.
 func WithKeyFile(path string) Option {
 	return func(c *config) {
-		if c.setKey(credential.KeyFile(path)); apikey.IsToken(path) && c.keyErr != nil {
+		warn := func(err error) {
+			c.logger.Warn("the key file cannot be used, so the previous key stays in use", slog.Any("error", err))
+		}
+		if c.setKey(credential.KeyFileWithWarning(path, warn)); apikey.IsToken(path) && c.keyErr != nil {
 			c.keyErr = errors.New("WithKeyFile needs a file's name, not a token: use WithKey")
 		} else if c.keyErr != nil {
 			c.keyErr = fmt.Errorf("%s: %w", apikey.Redact(path), c.keyErr)

@@ -7,6 +7,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/waystation/waystation/internal/pemfile"
 	"github.com/waystation/waystation/internal/plaintext"
 	"github.com/waystation/waystation/internal/protocol/apikey"
 	"github.com/waystation/waystation/internal/protocol/namespace"
@@ -120,6 +121,12 @@ func (r *reader) prepareSecret(k *wantedKey) {
 	case (q.Secret == "") == (q.SecretHash == ""):
 		r.faults.add(k.line, "the key %q needs one of secret_file, secret_env, hash, hash_file and hash_env", k.name)
 		return
+	case q.Grant.Webhook != "" && k.lines["secret_file"] != 0:
+		var err error
+		if q.Secret, err = r.sources.WebhookSecret([]byte(q.Secret)); err != nil {
+			r.faults.add(k.lineOf("secret"), "secret_file: %v", err)
+		}
+		return
 	case q.Grant.Webhook != "":
 		return
 	case q.Secret != "":
@@ -164,13 +171,27 @@ func (r *reader) supplied(p pair, at *place, field string, into *string) {
 			return
 		}
 		r.spend(p.key, len(data)/bytesPerValue)
-		text = string(plaintext.UTF8(data))
+		if text, err = textOf(field, data); err != nil {
+			r.fail(p.key, "%s: the file has %v", key, err)
+			return
+		}
 	}
 	if *into = strings.TrimSpace(text); *into == "" {
 		r.fail(p.key, "%s: what it names is empty or not set: supply the value before you apply the file", p.key.Value)
 	} else if !utf8.ValidString(text) {
 		r.fail(p.key, "%s: what it names is not text: save it as UTF-8", p.key.Value)
 	}
+}
+
+// textOf returns the value of an API field from the content of its file.
+func textOf(field string, data []byte) (string, error) {
+	switch field {
+	case "ca":
+		return pemfile.Plain(data)
+	case "keys":
+		return string(plaintext.Joined(data)), nil
+	}
+	return plaintext.Secret(data), nil
 }
 
 func (r *reader) rule(at pair) *wantedRule {

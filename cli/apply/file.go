@@ -6,7 +6,6 @@
 package apply
 
 import (
-	"bytes"
 	"cmp"
 	"errors"
 	"io"
@@ -17,6 +16,7 @@ import (
 
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	"github.com/waystation/waystation/internal/protocol/wire"
+	"github.com/waystation/waystation/internal/yamltext"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
@@ -39,6 +39,8 @@ type Sources struct {
 	ReadFile func(path string) ([]byte, error)
 	// Variable returns an environment variable, or "".
 	Variable func(name string) string
+	// WebhookSecret returns the secret in the content of a webhook's secret_file.
+	WebhookSecret func(content []byte) (string, error)
 }
 
 // place is the name of an object in the file, and the lines of the object and of its keys.
@@ -74,10 +76,10 @@ func Parse(name string, data []byte, sources Sources) (*File, error) {
 	r := &reader{faults: Faults{file: name}, sources: sources, budget: maxValues, bareTags: map[[2]int]bool{}, secrets: map[string]int{}}
 	f := &File{name: name, lines: map[string]int{}}
 	text := r.decodeText(data)
-	documents, empty := yaml.NewDecoder(bytes.NewReader(text)), true
+	next, empty := yamltext.Documents(text), true
 	for len(r.faults.list) < maxFaults {
 		var doc yaml.Node
-		if err := documents.Decode(&doc); err != nil {
+		if err := next(&doc); err != nil {
 			if !errors.Is(err, io.EOF) {
 				r.failSyntax(text, err)
 			}

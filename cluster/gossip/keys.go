@@ -1,7 +1,6 @@
 package gossip
 
 import (
-	"bufio"
 	"bytes"
 	"cmp"
 	"encoding/base64"
@@ -10,7 +9,6 @@ import (
 	"io"
 	"os"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/hashicorp/memberlist"
@@ -49,12 +47,7 @@ func LoadKeys(path string) ([][]byte, error) {
 
 func parseKeys(data []byte) ([][]byte, error) {
 	var keys [][]byte
-	lines := bufio.NewScanner(bytes.NewReader(plaintext.Joined(data)))
-	for n := 1; lines.Scan(); n++ {
-		line := strings.TrimSpace(lines.Text())
-		if line == "" || strings.HasPrefix(line, "#") {
-			continue
-		}
+	for n, line := range plaintext.Lines(data) {
 		key, err := base64.StdEncoding.DecodeString(line)
 		if err != nil {
 			return nil, fmt.Errorf("line %d is not base64", n) // do not quote the line: it is a secret
@@ -66,9 +59,6 @@ func parseKeys(data []byte) ([][]byte, error) {
 			return nil, fmt.Errorf("line %d repeats a key", n)
 		}
 		keys = append(keys, key)
-	}
-	if err := lines.Err(); err != nil {
-		return nil, err
 	}
 	if len(keys) == 0 {
 		return nil, errors.New("the file has no key")

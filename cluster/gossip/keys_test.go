@@ -29,6 +29,7 @@ func TestParseKeys(t *testing.T) {
 		"several":   {"# new\n" + key(1) + "\n\n  " + key(2) + "\r\n", 2, ""},
 		"short key": {"MTIzNDU2Nzg5MDEyMzQ1Ng==", 1, ""},
 		"Notepad":   {"\ufeff" + key(1) + "\r\n", 1, ""},
+		"CR":        {"# old\r" + key(1) + "\r" + key(2), 2, ""},
 		"joined":    {"\ufeff" + key(1) + "\r\n\ufeff" + key(2), 2, ""},
 		"empty":     {"\n# nothing\n", 0, "no key"},
 		"no base64": {key(1) + "\nsecret word", 0, "line 2"},

@@ -13,6 +13,7 @@ import (
 	"github.com/waystation/waystation/client"
 	"github.com/waystation/waystation/integrations/work/forward"
 	"github.com/waystation/waystation/internal/command"
+	"github.com/waystation/waystation/internal/plaintext"
 	"github.com/waystation/waystation/node/config"
 )
 
@@ -150,12 +151,12 @@ func readHeaders(values []string) (http.Header, error) {
 			if err != nil {
 				return nil, err
 			}
-			lines = strings.Split(string(text), "\n")
+			lines = nil
+			for _, line := range plaintext.Lines(text) {
+				lines = append(lines, line)
+			}
 		}
 		for _, line := range lines {
-			if line = strings.TrimSpace(line); line == "" && len(lines) > 1 {
-				continue
-			}
 			name, value, ok := strings.Cut(line, ":")
 			if name = strings.TrimSpace(name); !ok || name == "" {
 				return nil, errors.New("want a name and a value, such as 'Content-Type: application/json'") // do not quote the line: it may be a secret

@@ -133,7 +133,7 @@ func TestStartRetriesOnlyWhatPasses(t *testing.T) {
 }
 
 func TestHeadersFromFlagsAndFiles(t *testing.T) {
-	h, err := readHeaders([]string{"A: 1", "@" + file(t, "headers", "a : 2\r\n\nB: x:y\n")})
+	h, err := readHeaders([]string{"A: 1", "@" + file(t, "headers", "# for the gateway\na : 2\r\n\nB: x:y\n")})
 	if err != nil || fmt.Sprint(h) != "map[A:[1 2] B:[x:y]]" {
 		t.Errorf("%v, %v", h, err)
 	}

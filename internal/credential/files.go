@@ -45,8 +45,19 @@ func IsPipe(path string) bool {
 
 // KeyFile returns a Config.Key for the key or token in a file. A new one is used once it is in the file. While the
 // file is missing or has no key, the previous one stays in use. The error does not name the file.
-func KeyFile(path string) (func() string, error) {
-	return reread(rereadInterval, func() (string, error) { return apikey.ReadKeyOrToken(path) }, path)
+func KeyFile(path string) (func() string, error) { return KeyFileWithWarning(path, func(error) {}) }
+
+// KeyFileWithWarning is KeyFile, and calls warn when a file that has worked becomes unusable.
+func KeyFileWithWarning(path string, warn func(error)) (func() string, error) {
+	worked := false
+	return reread(rereadInterval, func() (string, error) {
+		key, err := apikey.ReadKeyOrToken(path)
+		if err != nil && worked {
+			warn(err)
+		}
+		worked = err == nil
+		return key, err
+	}, path)
 }
 
 // LoadTLS builds a client's TLS configuration from PEM files: the CAs to trust (empty for the system's CAs), and

@@ -19,6 +19,7 @@ import (
 	"go.opentelemetry.io/otel/sdk/resource"
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
 	"go.opentelemetry.io/otel/trace"
+	"google.golang.org/grpc/credentials"
 
 	"github.com/waystation/waystation/internal/metric"
 	"github.com/waystation/waystation/node/config"
@@ -93,11 +94,17 @@ func newClient(s *settings, noRetries bool) otlptrace.Client {
 		if noRetries {
 			options = append(options, otlptracegrpc.WithRetry(otlptracegrpc.RetryConfig{}))
 		}
+		if s.tls != nil {
+			options = append(options, otlptracegrpc.WithTLSCredentials(credentials.NewTLS(s.tls)))
+		}
 		return otlptracegrpc.NewClient(options...)
 	}
 	options := []otlptracehttp.Option{otlptracehttp.WithEndpointURL(s.url.String()), otlptracehttp.WithTimeout(s.timeout)}
 	if noRetries {
 		options = append(options, otlptracehttp.WithRetry(otlptracehttp.RetryConfig{}))
+	}
+	if s.tls != nil {
+		options = append(options, otlptracehttp.WithTLSClientConfig(s.tls))
 	}
 	return otlptracehttp.NewClient(options...)
 }

@@ -113,6 +113,22 @@ func TestSpansReachTheEndpoint(t *testing.T) {
 	}
 }
 
+func TestCollectorsCAMayBeSavedInAnyForm(t *testing.T) {
+	for _, protocol := range []string{"http/protobuf", "grpc"} {
+		c, ca := otlptest.New(t), filepath.Join(t.TempDir(), "ca.pem")
+		c.StartTLS()
+		text := string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: c.Certificate().Raw}))
+		testkit.NoError(t, os.WriteFile(ca, []byte("\ufeff"+strings.ReplaceAll(text, "\n", " ")), 0o600))
+		e := open(t, c.URL, "_PROTOCOL="+protocol, "_CERTIFICATE="+ca)
+		if e.Exporter == nil {
+			t.Fatal(e.log.String())
+		}
+		e.record(1)
+		e.Close()
+		testkit.Equal(t, protocol, len(c.Spans()), 1)
+	}
+}
+
 func TestVariablesShapeTheRequest(t *testing.T) {
 	for _, protocol := range []string{"http/protobuf", "grpc"} {
 		c, ca := otlptest.New(t), filepath.Join(t.TempDir(), "ca.pem")

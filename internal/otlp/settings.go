@@ -3,7 +3,6 @@ package otlp
 import (
 	"cmp"
 	"crypto/tls"
-	"crypto/x509"
 	"fmt"
 	"log/slog"
 	"math"
@@ -17,6 +16,7 @@ import (
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
 	"golang.org/x/net/http/httpguts"
 
+	"github.com/waystation/waystation/internal/pemfile"
 	"github.com/waystation/waystation/node/config"
 )
 
@@ -25,6 +25,7 @@ import (
 type settings struct {
 	url             *url.URL // the URL to which traces are sent
 	grpc            bool
+	tls             *tls.Config // nil unless a variable names a PEM file
 	sampler         sdktrace.Sampler
 	queue, batch    int // the maximum numbers of spans in the queue and in a batch
 	delay, deadline time.Duration
@@ -54,7 +55,7 @@ func readSettings(endpoint string, logger *slog.Logger) (s settings, ok bool) {
 	e.choice(exporterVariable("COMPRESSION"), "none", "gzip")
 	e.checkHeaders(exporterPrefix + "HEADERS")
 	e.checkHeaders(tracesPrefix + "HEADERS")
-	e.checkCertificates(s.url)
+	s.tls = e.certificates(s.url)
 	s.sampler = e.sampler()
 	s.queue = e.number("OTEL_BSP_MAX_QUEUE_SIZE", "spans", sdktrace.DefaultMaxQueueSize, 1, maxQueue)
 	s.batch = min(e.number("OTEL_BSP_MAX_EXPORT_BATCH_SIZE", "spans", sdktrace.DefaultMaxExportBatchSize, 1, maxQueue), s.queue)
@@ -154,7 +155,7 @@ func (e *environment) checkHeaders(name string) {
 	}
 }
 
-func (e *environment) checkCertificates(endpoint *url.URL) {
+func (e *environment) certificates(endpoint *url.URL) *tls.Config {
 	ca, cert := exporterVariable("CERTIFICATE"), exporterVariable("CLIENT_CERTIFICATE")
 	key := strings.TrimSuffix(cert, "CERTIFICATE") + "KEY"
 	for _, name := range []string{ca, cert} {
@@ -162,18 +163,24 @@ func (e *environment) checkCertificates(endpoint *url.URL) {
 			e.fail(name, "is set, but the endpoint has no TLS: begin the endpoint with https://, or unset the variable")
 		}
 	}
+	if variable(ca)+variable(cert)+variable(exporterVariable("CLIENT_KEY")) == "" {
+		return nil
+	}
+	c := &tls.Config{MinVersion: tls.VersionTLS12}
 	if file := variable(ca); file != "" {
-		if pem, err := os.ReadFile(file); err != nil {
-			e.fail(ca, "%s %v", file, config.WithoutPath(err))
-		} else if !x509.NewCertPool().AppendCertsFromPEM(pem) {
-			e.fail(ca, "%s has no certificate: name a PEM file with the CA of the collector", file)
+		list, err := pemfile.Certificates(file)
+		if c.RootCAs = pemfile.Pool(list); err != nil {
+			e.fail(ca, "%v", config.WithoutPath(err))
 		}
 	}
 	if variable(cert)+variable(exporterVariable("CLIENT_KEY")) != "" {
-		if _, err := tls.LoadX509KeyPair(variable(cert), variable(key)); err != nil {
+		if pair, err := pemfile.KeyPair(variable(cert), variable(key)); err != nil {
 			e.fail(cert, "%v: name a PEM file with a certificate, and in %s one with its key", err, key)
+		} else {
+			c.Certificates = []tls.Certificate{*pair}
 		}
 	}
+	return c
 }
 
 func (e *environment) sampler() sdktrace.Sampler {

@@ -3,6 +3,7 @@ package pemfile
 import (
 	"encoding/base64"
 	"encoding/pem"
+	"errors"
 	"fmt"
 	"regexp"
 	"slices"
@@ -17,6 +18,9 @@ var (
 // decode returns the PEM blocks of a file. Unlike pem.Decode, it tolerates mixed encodings and changed line breaks,
 // which occur in joined or pasted files. A damaged block is an error.
 func decode(data []byte) (blocks []*pem.Block, _ error) {
+	if len(data) > 1 && data[0] == 0x30 && (data[1] >= 0x80 || int(data[1]) == len(data)-2) { // binary (DER) files start with an ASN.1 sequence
+		return nil, errors.New("binary DER or PKCS #12 instead of PEM: convert it with `openssl x509 -inform der`, `openssl pkey -inform der` or `openssl pkcs12 -nodes`")
+	}
 	// PEM is ASCII. Dropping zero bytes and non-ASCII bytes removes byte order marks, and converts UTF-16 to ASCII.
 	ascii := slices.DeleteFunc(data, func(b byte) bool { return b == 0 || b > '~' })
 	text := strings.NewReplacer(`\n`, "\n", `\r`, "\n").Replace(comment.ReplaceAllString(string(ascii), ""))

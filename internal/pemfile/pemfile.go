@@ -17,9 +17,10 @@ import (
 
 const (
 	// maxFileBytes limits a file's size. It is far larger than a system's CA bundle, which has about 200 KiB.
-	maxFileBytes = 4 << 20
-	encryptedKey = "ENCRYPTED PRIVATE KEY"
-	wantPair     = "want a certificate and its key, both as PEM"
+	maxFileBytes     = 4 << 20
+	encryptedKey     = "ENCRYPTED PRIVATE KEY"
+	wantCertificates = "want PEM, with BEGIN CERTIFICATE"
+	wantPair         = "want a certificate and its key, both as PEM"
 )
 
 // Error is the type of all errors of this package.
@@ -41,7 +42,17 @@ func (e *Error) Unwrap() error { return e.Err }
 
 // Certificates returns the certificates in a file. A file without certificates is an error.
 func Certificates(path string) ([]*x509.Certificate, error) {
-	return readCertificates(path, "want PEM, with BEGIN CERTIFICATE")
+	return readCertificates(path, wantCertificates)
+}
+
+// Plain returns the certificates in a file's content as plain PEM, which every library reads. The error's text follows "has".
+func Plain(content []byte) (string, error) {
+	list, err := parseCertificates(slices.Clone(content), wantCertificates)
+	var text []byte
+	for _, c := range list {
+		text = append(text, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: c.Raw})...)
+	}
+	return string(text), err
 }
 
 // Pool returns the certificates as a pool.
@@ -89,9 +100,20 @@ func chain(last *x509.Certificate, others []*x509.Certificate) [][]byte {
 }
 
 func readCertificates(path, want string) (list []*x509.Certificate, _ error) {
-	blocks, err := readBlocks(path)
+	data, err := read(path)
+	if err == nil {
+		list, err = parseCertificates(data, want)
+	}
 	if err != nil {
 		return nil, &Error{path, err}
+	}
+	return list, nil
+}
+
+func parseCertificates(data []byte, want string) (list []*x509.Certificate, _ error) {
+	blocks, err := decode(data)
+	if err != nil {
+		return nil, err
 	}
 	for i, b := range blocks {
 		switch b.Type {
@@ -100,29 +122,33 @@ func readCertificates(path, want string) (list []*x509.Certificate, _ error) {
 			if err == nil {
 				list = append(list, c)
 			} else if len(blocks) == 1 || !strings.Contains(err.Error(), "negative serial number") { // older CA bundles contain a negative serial number
-				return nil, &Error{path, fmt.Errorf("an invalid certificate in block %d: %w; replace or remove it", i+1, err)}
+				return nil, fmt.Errorf("an invalid certificate in block %d: %w; replace or remove it", i+1, err)
 			}
 		case "TRUSTED CERTIFICATE", "X509 CERTIFICATE":
-			return nil, &Error{path, fmt.Errorf("a %s in block %d: convert it with `openssl x509 -in FILE`", b.Type, i+1)}
+			return nil, fmt.Errorf("a %s in block %d: convert it with `openssl x509 -in FILE`", b.Type, i+1)
 		case "PKCS7":
-			return nil, &Error{path, errors.New("certificates as PKCS #7: convert them with `openssl pkcs7 -print_certs -in FILE`")}
+			return nil, errors.New("certificates as PKCS #7: convert them with `openssl pkcs7 -print_certs -in FILE`")
 		}
 	}
 	if len(list) == 0 {
-		return nil, missing(path, "certificate", blocks, want)
+		return nil, missing("certificate", blocks, want)
 	}
 	return list, nil
 }
 
 // readKey returns the first private key in a file, as PEM.
 func readKey(path string) ([]byte, error) {
-	blocks, err := readBlocks(path)
+	data, err := read(path)
+	if err != nil {
+		return nil, &Error{path, err}
+	}
+	blocks, err := decode(data)
 	if err != nil {
 		return nil, &Error{path, err}
 	}
 	switch i := slices.IndexFunc(blocks, func(b *pem.Block) bool { return strings.HasSuffix(b.Type, "PRIVATE KEY") }); {
 	case i < 0:
-		return nil, missing(path, "private key", blocks, wantPair)
+		return nil, &Error{path, missing("private key", blocks, wantPair)}
 	case blocks[i].Type == encryptedKey:
 		return nil, &Error{path, errors.New("a key that is encrypted with a password: write it without one, with `openssl pkey -in FILE -out NEW`")}
 	default:
@@ -130,27 +156,22 @@ func readKey(path string) ([]byte, error) {
 	}
 }
 
-func missing(path, what string, blocks []*pem.Block, want string) error {
+func missing(what string, blocks []*pem.Block, want string) error {
 	if len(blocks) > 0 {
-		return &Error{path, fmt.Errorf("no %s in it, but a block %s: %s", what, blocks[0].Type, want)}
+		return fmt.Errorf("no %s in it, but a block %s: %s", what, blocks[0].Type, want)
 	}
-	return &Error{path, fmt.Errorf("no %s in it: %s", what, want)}
+	return fmt.Errorf("no %s in it: %s", what, want)
 }
 
-func readBlocks(path string) ([]*pem.Block, error) {
+func read(path string) ([]byte, error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return nil, err
 	}
 	defer f.Close()
 	data, err := io.ReadAll(io.LimitReader(f, maxFileBytes+1))
-	switch {
-	case err != nil:
-		return nil, err
-	case len(data) > maxFileBytes:
+	if len(data) > maxFileBytes {
 		return nil, fmt.Errorf("more than %d MiB: want a PEM file", maxFileBytes>>20)
-	case len(data) > 1 && data[0] == 0x30 && (data[1] >= 0x80 || int(data[1]) == len(data)-2): // binary (DER) files start with an ASN.1 sequence
-		return nil, errors.New("binary DER or PKCS #12 instead of PEM: convert it with `openssl x509 -inform der`, `openssl pkey -inform der` or `openssl pkcs12 -nodes`")
 	}
-	return decode(data)
+	return data, err
 }

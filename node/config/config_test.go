@@ -347,6 +347,7 @@ func TestSettingsFilesAsTheyAreWritten(t *testing.T) {
 	for name, x := range map[string]struct{ text, want string }{
 		"byte-order mark":     {"\ufefflog-level: debug\r\n", ""},
 		"UTF-16":              {"\xff\xfel\x00o\x00g\x00-\x00l\x00e\x00v\x00e\x00l\x00:\x00 \x00d\x00e\x00b\x00u\x00g\x00", ""},
+		"JSON":                {"\t{\"log-level\"\n: \"debug\", \"data-dir\": \"a\\/\\ud83c\\udf89\"}", ""},
 		"capitals":            {"log-level: DEBUG", ""},
 		"Latin-1":             {"log-level: debug\nname: gr\xf6\xdfe", "line 2 is not UTF-8"},
 		"no-break space":      {"log-level:\u00a0debug", "line 1 has a no-break space"},

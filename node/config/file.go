@@ -11,6 +11,7 @@ import (
 	yaml "go.yaml.in/yaml/v3"
 
 	"github.com/waystation/waystation/internal/lazy"
+	"github.com/waystation/waystation/internal/yamltext"
 )
 
 const syntaxHint = "want lines such as `http: 127.0.0.1:7401`"
@@ -26,9 +27,9 @@ func (l *loader) readFile(path string) {
 		l.errs = append(l.errs, fmt.Errorf("%s: %s", path, why))
 		return
 	}
-	documents := yaml.NewDecoder(bytes.NewReader(data))
+	next := yamltext.Documents(data)
 	var doc, more yaml.Node
-	if err := documents.Decode(&doc); err != nil {
+	if err := next(&doc); err != nil {
 		if !errors.Is(err, io.EOF) { // EOF means an empty file
 			l.addSyntaxError(path, err)
 		}
@@ -42,7 +43,7 @@ func (l *loader) readFile(path string) {
 	default:
 		l.readSettings(path, root)
 	}
-	if err := documents.Decode(&more); err == nil {
+	if err := next(&more); err == nil {
 		l.addErrorAt(path, &more, "begins a second document, which would be ignored: remove the line ---")
 	} else if !errors.Is(err, io.EOF) {
 		l.addSyntaxError(path, err)

@@ -180,7 +180,7 @@ func TestReadKeys(t *testing.T) {
 	// Key files may be written by Notepad or PowerShell, joined with cat, or copied from a .env file.
 	for _, text := range []string{
 		"\ufeffwhsec_" + good + "\r\n", "\xff\xfe" + strings.Join(strings.Split(good+"\r\n", ""), "\x00") + "\x00",
-		"# old\n\ufeff" + good, `"whsec_` + good + `"`, "SECRET=" + good, "export SECRET='whsec_" + good + "'",
+		"# old\n\ufeff" + good, "# old\r" + good, `"whsec_` + good + `"`, "SECRET=" + good, "export SECRET='whsec_" + good + "'",
 	} {
 		if keys, err := ReadKeys(strings.NewReader(text)); err != nil || len(keys) != 1 || string(keys[0]) != strings.Repeat("k", 24) {
 			t.Errorf("%q: %d keys, %v", text, len(keys), err)

@@ -1,8 +1,6 @@
 package forward
 
 import (
-	"bufio"
-	"bytes"
 	"crypto/hmac"
 	"crypto/sha256"
 	"encoding/base64"
@@ -34,13 +32,8 @@ func ReadKeys(r io.Reader) ([]Key, error) {
 		return nil, fmt.Errorf("read keys: %w", err)
 	}
 	var keys []Key
-	lines := bufio.NewScanner(bytes.NewReader(plaintext.Joined(text)))
-	for n := 1; lines.Scan(); n++ {
-		text := strings.TrimSpace(strings.TrimPrefix(lines.Text(), "\ufeff")) // files joined with `cat` can each begin with a byte order mark
-		if text == "" || text[0] == '#' {
-			continue
-		}
-		key, err := base64.StdEncoding.DecodeString(strings.TrimPrefix(webhook.BareSecret(text), keyPrefix))
+	for n, line := range plaintext.Lines(text) {
+		key, err := base64.StdEncoding.DecodeString(strings.TrimPrefix(webhook.BareSecret(line), keyPrefix))
 		switch {
 		case err != nil:
 			return nil, fmt.Errorf("read keys: line %d is not base64", n) // without the text, which is secret
@@ -48,9 +41,6 @@ func ReadKeys(r io.Reader) ([]Key, error) {
 			return nil, fmt.Errorf("read keys: line %d is a key of %d bytes, want %d to %d", n, len(key), minKeyBytes, maxKeyBytes)
 		}
 		keys = append(keys, key)
-	}
-	if err := lines.Err(); err != nil {
-		return nil, fmt.Errorf("read keys: %w", err)
 	}
 	if len(keys) == 0 || len(keys) > maxKeys {
 		return nil, fmt.Errorf("read keys: found %d, want 1 to %d", len(keys), maxKeys)

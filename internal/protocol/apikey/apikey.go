@@ -109,14 +109,11 @@ func readFile(path string, check func(string) error) (string, error) {
 func Parse(data []byte) (string, error) { return parseFile(data, Check) }
 
 func parseFile(data []byte, check func(string) error) (key string, err error) {
-	for _, line := range strings.FieldsFunc(string(plaintext.UTF8(data)), func(r rune) bool { return r == '\n' || r == '\r' }) {
-		switch line = strings.TrimSpace(line); {
-		case line == "" || line[0] == '#':
-		case key != "":
+	for _, line := range plaintext.Lines(data) {
+		if key != "" {
 			return "", errors.New("has more than one line: want a file with one key")
-		default:
-			key = line
 		}
+		key = line
 	}
 	if key == "" {
 		return "", errors.New("is empty: write a key into it")

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/aws/smithy-go/aws-http-auth/credentials"
+
+	"github.com/waystation/waystation/internal/plaintext"
 )
 
 // issuerTimeout limits one request for credentials.
@@ -98,7 +100,7 @@ func readToken(variable, file string) (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("%s: %w", variable, err)
 	}
-	token := strings.TrimSpace(strings.TrimPrefix(string(text), "\ufeff"))
+	token := plaintext.Secret(text)
 	if token == "" || strings.ContainsAny(token, "\r\n") {
 		return "", fmt.Errorf("%s: want one line with the token in %s", variable, file)
 	}

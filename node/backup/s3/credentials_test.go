@@ -173,7 +173,7 @@ func TestCredentialsAreRenewedDuringAnUpload(t *testing.T) {
 			u := m.open(t, variables+" MAX_ATTEMPTS=1").Create(t.Context(), "k")
 			for minute := range 300 {
 				token = fmt.Sprint(s3test.Token, minute)
-				m.writeToken(t, token)
+				m.writeToken(t, "\ufeff# renewed\r\n"+token+"\r\n")
 				_, err := u.Write(make([]byte, 1025))
 				testkit.NoError(t, err)
 				time.Sleep(time.Minute)
