@@ -2,18 +2,20 @@
 
 from __future__ import annotations
 
-import contextlib
 import ipaddress
+import logging
 import os
 import re
 import ssl
 import time
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
-from pathlib import Path
 
 from ._errors import InvalidArgumentError
+from ._files import read_lines, tls_context
 from ._tokens import Tokens, check_successor
+
+log = logging.getLogger("waystation")
 
 StrPath = str | os.PathLike[str]
 
@@ -66,6 +68,8 @@ class Settings:
         if key and key_file:
             raise InvalidArgumentError("both a key and a key file are set: remove one", field="key")
         self._key_file, self._key_read_at = key_file, time.monotonic()
+        self._rereads_key = os.path.isfile(os.path.expanduser(key_file or ""))  # not a pipe
+        self._kept: set[str] = set()  # "key" or "TLS configuration", while its files are unusable
         self._key = _read_key(key_file) if key_file else _check_key(key) if key else ""
 
         self._tls = _tls_from_environment() if tls is None else tls_files_from_environment() if tls is True else tls
@@ -81,11 +85,13 @@ class Settings:
 
     def headers(self) -> dict[str, str]:
         """Return the headers that every request must carry."""
-        if self._key_file and time.monotonic() - self._key_read_at > _KEY_REREAD_INTERVAL:
+        if self._key_file and self._rereads_key and time.monotonic() - self._key_read_at > _KEY_REREAD_INTERVAL:
             self._key_read_at = time.monotonic()
-            if os.path.isfile(self._key_file):  # a pipe can be read only once
-                with contextlib.suppress(InvalidArgumentError):  # keep the old key while the file is being replaced
-                    self._key = check_successor(self._key, _read_key(self._key_file))
+            try:
+                self._key = check_successor(self._key, _read_key(self._key_file))
+                self._kept.discard("key")
+            except InvalidArgumentError as error:
+                self._keep("key", error)
         key = self.tokens.current if self.tokens else self._key
         headers = {"Authorization": "Bearer " + key} if key else {}
         if key.startswith("e") and (self.tokens or self._key_file):  # a token: a refusal may pass with the next one
@@ -111,10 +117,18 @@ class Settings:
             version = [os.stat(path).st_mtime_ns for path in (files.ca, files.cert, files.key) if path]
             if self._context is None or version != self._context_version:
                 self._context, self._context_version = _load_tls(files), version
+            self._kept.discard("TLS configuration")
         except OSError as error:
-            if self._context is None:  # otherwise keep the old context, as the files may be partly updated
+            if self._context is None:
                 raise InvalidArgumentError(f"load {files}: {error}", field="tls") from None
+            self._keep("TLS configuration", error)
         return self._context
+
+    def _keep(self, what: str, error: Exception) -> None:
+        """Warn once of unusable files. They may be in the middle of an update, so the client continues."""
+        if what not in self._kept:
+            self._kept.add(what)
+            log.warning("a file cannot be used, so the previous %s stays in use: %s", what, error)
 
 
 def split_address(address: str) -> tuple[str, int]:
@@ -159,10 +173,13 @@ def _check_key(key: str) -> str:
 
 def _read_key(path: StrPath) -> str:
     try:
-        return _check_key(Path(path).expanduser().read_text("ascii", "replace"))
+        lines = read_lines(path)
     except OSError as error:
         # The message omits the path: the user may have passed the secret key itself as the file name.
         raise InvalidArgumentError(f"read the key's file: {error.strerror}", field="key_file") from None
+    if len(lines) != 1:
+        raise InvalidArgumentError(f"has {len(lines)} lines with text: it must have one key", field="key_file")
+    return _check_key(lines[0])
 
 
 def _tls_from_environment() -> bool | TLS | None:
@@ -183,7 +200,4 @@ def tls_files_from_environment() -> TLS:
 def _load_tls(files: TLS) -> ssl.SSLContext:
     if bool(files.cert) != bool(files.key):
         raise InvalidArgumentError("a client certificate needs both its file and that of its key", field="tls")
-    context = ssl.create_default_context(cafile=files.ca)
-    if files.cert:
-        context.load_cert_chain(files.cert, files.key)
-    return context
+    return tls_context(files.ca, files.cert, files.key)

@@ -8,6 +8,7 @@ without site-packages, so it may import only the standard library.
 import contextlib
 import functools
 import http.client
+import importlib.machinery
 import json
 import os
 import signal
@@ -16,6 +17,7 @@ import subprocess
 import sys
 import threading
 import time
+import types
 from typing import Any
 
 _PULSE = b"\x40\x01"  # an encoded WorkRequest with only the field `pulse` set
@@ -34,9 +36,10 @@ def _is_running(pid: int) -> bool:
 
 @functools.lru_cache(8)
 def _tls_context(ca: str | None, cert: str | None, key: str | None, *_versions: int) -> ssl.SSLContext:
-    context = ssl.create_default_context(cafile=ca)
-    if cert:
-        context.load_cert_chain(cert, key, password="")
+    path = os.path.join(os.path.dirname(os.path.dirname(__file__)), "_files.py")
+    files = types.ModuleType("_files")  # importing it would import the whole package
+    importlib.machinery.SourceFileLoader(files.__name__, path).exec_module(files)
+    context: ssl.SSLContext = files.tls_context(ca, cert, key)
     return context
 
 

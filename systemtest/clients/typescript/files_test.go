@@ -1,0 +1,15 @@
+package typescript_test
+
+import (
+	"path/filepath"
+	"testing"
+
+	"github.com/waystation/waystation/systemtest/clients/files"
+)
+
+func TestConformanceOfFiles(t *testing.T) {
+	t.Parallel()
+	env := typescript.Install(t)
+	driver := filepath.Join(env.Root, "client", "conformance", "drivers", "files.mjs")
+	files.Run(t, files.Program(t, env.Interpreter, driver))
+}
