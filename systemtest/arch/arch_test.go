@@ -33,17 +33,17 @@ var table = map[string][]string{
 	"docs":                      {},
 	"examples":                  {"client"},
 	"examples/reviewer/trial":   {"client", "systemtest/production", "internal/cadence"},
-	"node":                      {"node", "docs", "actors", "cluster", "storage", "client", "messages", "internal/protocol", "internal/atomicfile", "internal/cadence", "internal/check", "internal/cpulabel", "internal/days", "internal/decode", "internal/distance", "internal/enum", "internal/event", "internal/host", "internal/inflight", "internal/invariant", "internal/lazy", "internal/otlp", "internal/parallel", "internal/metric", "internal/size", "internal/tokenbucket", "internal/credential", "internal/errorgroup", "internal/excerpt", "internal/noreplay", "internal/pemfile", "internal/plaintext", "internal/shell"},
+	"node":                      {"node", "docs", "actors", "cluster", "storage", "client", "messages", "internal/protocol", "internal/atomicfile", "internal/cadence", "internal/check", "internal/cpulabel", "internal/days", "internal/decode", "internal/distance", "internal/enum", "internal/event", "internal/host", "internal/inflight", "internal/invariant", "internal/lazy", "internal/otlp", "internal/parallel", "internal/metric", "internal/size", "internal/tokenbucket", "internal/credential", "internal/errorgroup", "internal/excerpt", "internal/noreplay", "internal/pemfile", "internal/plaintext", "internal/shell", "internal/yamltext"},
 	"node/serve":                {"node", "internal/command", "internal/host"},
 	"node/program":              {"node", "cli", "integrations", "actors/idfill", "storage", "internal/certs", "internal/command", "internal/host"},
 	"node/embedded":             {"node", "integrations/webhook", "cluster/gossip", "storage/memfs"},
 	"node/plug":                 {"messages"},
-	"cli":                       {"cli", "integrations", "node", "actors", "docs", "client", "messages", "internal/protocol", "internal/atomicfile", "internal/cadence", "internal/certs", "internal/check", "internal/command", "internal/days", "internal/errorgroup", "internal/freeport", "internal/host", "internal/lazy", "internal/login", "internal/owner", "internal/pemfile", "internal/plaintext"},                                                                 // narrowed in rooms_test.go
+	"cli":                       {"cli", "integrations", "node", "actors", "docs", "client", "messages", "internal/protocol", "internal/atomicfile", "internal/cadence", "internal/certs", "internal/check", "internal/command", "internal/days", "internal/errorgroup", "internal/freeport", "internal/host", "internal/lazy", "internal/login", "internal/owner", "internal/pemfile", "internal/plaintext", "internal/yamltext"},                                            // narrowed in rooms_test.go
 	"integrations":              {"integrations", "node", "actors", "client", "messages", "internal/protocol", "internal/atomicfile", "internal/cadence", "internal/check", "internal/command", "internal/credential", "internal/days", "internal/decode", "internal/excerpt", "internal/filelock", "internal/host", "internal/lazy", "internal/nearby", "internal/owner", "internal/parallel", "internal/plaintext", "internal/shell", "internal/size", "internal/workerid"}, // narrowed in rooms_test.go
 	"loadtest":                  {"loadtest", "client", "messages", "internal/protocol", "internal/alarm", "internal/cadence", "internal/check", "internal/clientenv", "internal/cpulabel", "internal/enum", "internal/freeport", "internal/host", "internal/parallel", "internal/prefetch", "internal/tokenbucket", "internal/credential", "internal/shell"},
 	"systemtest/sim":            {"systemtest/sim", "actors", "cluster", "storage", "messages", "internal/protocol", "internal/invariant", "internal/distance"},
 	"internal/command":          {"client", "messages", "node/config", "cluster/discovery", "internal/protocol", "internal/cadence", "internal/credential", "internal/excerpt", "internal/host", "internal/lazy", "internal/login", "internal/nearby", "internal/otlp", "internal/parallel", "internal/shell"},
-	"internal/otlp":             {"actors/timing", "node/config", "internal/protocol", "internal/metric"},
+	"internal/otlp":             {"actors/timing", "node/config", "internal/protocol", "internal/metric", "internal/pemfile"},
 	"internal/certs":            {"internal/atomicfile", "internal/pemfile"},
 	"internal/filelock":         {"internal/cadence"},
 	"internal/owner":            {},
@@ -54,6 +54,7 @@ var table = map[string][]string{
 	"internal/nearby":           {},
 	"internal/noreplay":         {},
 	"internal/pemfile":          {},
+	"internal/yamltext":         {},
 	"internal/plaintext":        {},
 	"internal/shell":            {},
 	"internal/workerid":         {"internal/excerpt"},
@@ -85,6 +86,7 @@ var table = map[string][]string{
 	"systemtest/cisteps":        {},
 	"systemtest/combined":       {},
 	"systemtest/tokens":         {},
+	"systemtest/clients/files":  {"internal/certs", "internal/pemfile", "internal/protocol", "internal/testkit"},
 	"systemtest/clients":        {"internal/clientenv", "systemtest/production", "internal/testkit", "node/program"},
 	"systemtest/crash":          {},
 	"systemtest/planted":        {},
@@ -111,7 +113,7 @@ var exceptions = map[string]string{
 
 // libraries lists the packages that may import each third-party library.
 var libraries = map[string][]string{
-	"google.golang.org/grpc":              {"messages", "internal/protocol", "internal/credential", "internal/nearby", "internal/noreplay", "client", "node", "cli", "integrations", "internal/command", "internal/otlp/otlptest", "cluster/transport", "loadtest", "internal/testkit/fakenode"},
+	"google.golang.org/grpc":              {"messages", "internal/protocol", "internal/credential", "internal/nearby", "internal/noreplay", "client", "node", "cli", "integrations", "internal/command", "internal/otlp", "cluster/transport", "loadtest", "internal/testkit/fakenode"},
 	"github.com/cockroachdb/pebble":       {"storage", "internal/host"}, // internal/host uses it to read the free disk space on systems other than Linux
 	"go.etcd.io/raft":                     {"cluster"},
 	"github.com/hashicorp/memberlist":     {"cluster/gossip"},
