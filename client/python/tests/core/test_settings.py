@@ -1,5 +1,6 @@
 import json
 import subprocess
+import sys
 import threading
 
 import pytest
@@ -15,6 +16,7 @@ from waystation import (
     WaystationError,
 )
 from waystation._settings import Settings
+from waystation._work import pulse_program
 from waystation.testing import TemporaryNode
 
 
@@ -73,6 +75,22 @@ def test_a_key_is_limited_and_its_file_is_read_again(secured, files, tls, tmp_pa
         assert not may_administer()
         (tmp_path / "key").write_text((files / "admin.key").read_text())
         eventually(may_administer)
+
+
+def test_the_pulse_program_reads_pem_files_as_the_client_does(files, tmp_path):
+    names = ["node-ca.pem", "me.pem", "me-key.pem"]
+    for name in names:
+        (tmp_path / name).write_text((files / name).read_text(), "utf-16")
+    script = "import runpy, sys; runpy.run_path(sys.argv[1])['_tls_context'](*sys.argv[2:])"
+    subprocess.run([sys.executable, "-P", "-S", "-c", script, pulse_program.__file__, *names], cwd=tmp_path, check=True)
+
+
+def test_unusable_tls_files_are_reported_once(files, tmp_path, caplog):
+    (tmp_path / "ca.pem").write_text((files / "node-ca.pem").read_text())
+    settings = Settings(tls=TLS(tmp_path / "ca.pem"))
+    (tmp_path / "ca.pem").unlink()
+    assert settings.tls_for("127.0.0.1:7401") is settings.tls_for("127.0.0.1:7401")
+    assert caplog.text.count("previous TLS configuration stays in use") == 1
 
 
 def test_a_worker_uses_its_key_and_tls(secured, files, tls):
