@@ -1,6 +1,7 @@
 "use strict";
 Object.defineProperty(exports, "__esModule", { value: true });
 exports.nodePlatform = void 0;
+const node_crypto_1 = require("node:crypto");
 const node_fs_1 = require("node:fs");
 const http = require("node:http");
 const https = require("node:https");
@@ -13,6 +14,7 @@ const zlib = require("node:zlib");
 const errors_js_1 = require("../errors.js");
 const zstd_js_1 = require("../wire/zstd.js");
 const context_js_1 = require("../work/context.js");
+const files_js_1 = require("./files.js");
 const node_pulses_js_1 = require("./node-pulses.js");
 // Node.js has zstd from 22.15 on.
 const { zstdCompressSync, zstdDecompressSync } = zlib;
@@ -47,6 +49,7 @@ exports.nodePlatform = {
     isolate: context_js_1.isolate,
     transport: (tls) => new NodeTransport(tls),
     readFile: (path) => (0, node_fs_1.readFileSync)(path),
+    isPipe: (path) => !(0, node_fs_1.statSync)(path).isFile(),
     defer: (task) => void (0, node_timers_1.setImmediate)(task),
     warnAtExit(message) {
         if (exitWarnings.size === 0)
@@ -123,10 +126,14 @@ function loadCertificates(tls) {
             const source = tls[name] ?? (file === undefined ? undefined : (0, node_fs_1.readFileSync)(file));
             if (source === undefined)
                 return undefined;
-            const pem = Buffer.from(source);
-            if (!pem.includes("-----BEGIN "))
-                throw new Error(`it is not PEM: pass the text as ${name}, or its path as ${name}File`);
-            return pem.toString();
+            const kind = name === "key" ? "PRIVATE KEY" : "CERTIFICATE";
+            const blocks = (0, files_js_1.pemBlocksOf)(Buffer.from(source), kind);
+            if (blocks.length === 0)
+                throw new Error(`it is not PEM with a ${kind}: pass the text as ${name}, or its path as ${name}File`);
+            if (name === "ca")
+                for (const block of blocks)
+                    new node_crypto_1.X509Certificate(block); // createSecureContext ignores an invalid CA
+            return blocks;
         }
         catch (error) {
             throw (0, errors_js_1.invalid)(`tls.${name}${file === undefined ? "" : "File"}`, (0, errors_js_1.messageOf)(error));
@@ -135,10 +142,18 @@ function loadCertificates(tls) {
     if (!cert !== !key)
         throw (0, errors_js_1.invalid)("tls", "a client certificate needs its key: set both or neither");
     try {
-        const texts = { ca, cert, key };
+        const texts = { ca: ca?.join(""), cert: cert && key && leafFirst(cert, key[0]).join(""), key: key?.[0] };
         return { texts, context: (0, node_tls_1.createSecureContext)(texts) };
     }
     catch (error) {
         throw (0, errors_js_1.invalid)("tls", `the certificate and its key cannot be used: ${(0, errors_js_1.messageOf)(error)}`);
     }
+}
+/** Moves the key's certificate to the front, where OpenSSL wants it. */
+function leafFirst(chain, key) {
+    const secret = (0, node_crypto_1.createPrivateKey)(key);
+    const leaf = chain.find((block) => new node_crypto_1.X509Certificate(block).checkPrivateKey(secret));
+    if (leaf === undefined)
+        throw new Error("no certificate matches the key");
+    return [leaf, ...chain.filter((block) => block !== leaf)];
 }

@@ -73,6 +73,8 @@ export interface Platform {
     isolate?<Input>(handler: (input: Input) => unknown): (input: Input) => unknown;
     transport(tls: TlsOptions): Transport;
     readFile(path: string): Uint8Array;
+    /** Reports whether an existing file can be read only once. */
+    isPipe?(path: string): boolean;
     /** Runs `task` after the current task and its promise callbacks have finished. */
     defer(task: () => void): void;
     /** Prints the message if the process exits before the returned function is called. */

@@ -31,6 +31,7 @@ export declare class Settings {
     private readonly keyFile;
     private key;
     private keyReadAt;
+    private keyFileFails;
     constructor(address: string | readonly string[] | undefined, options: AccessOptions, platform: Platform);
     /** Adds the scheme and port to an address. Sending a key to another host requires TLS, unless `tls` is false. */
     origin(address: string): string;

@@ -5,6 +5,7 @@ exports.isLoopback = isLoopback;
 // The settings for addresses, key, TLS and namespace. The client reads the same environment variables as the command line.
 const check_js_1 = require("../check.js");
 const errors_js_1 = require("../errors.js");
+const files_js_1 = require("./files.js");
 const tokens_js_1 = require("./tokens.js");
 const TLS_OPTIONS = new Set(["ca", "caFile", "cert", "certFile", "key", "keyFile"]);
 const KEY_FILE_TTL_MS = 1000;
@@ -22,6 +23,7 @@ class Settings {
     keyFile;
     key;
     keyReadAt = performance.now();
+    keyFileFails = false;
     constructor(address, options, platform) {
         this.platform = platform;
         const env = (name) => platform.env[`WAYSTATION_${name}`] || undefined;
@@ -35,6 +37,8 @@ class Settings {
         this.tokens = token && new tokens_js_1.Tokens(token, (text) => checkKey("token", text));
         this.keyFile = options.keyFile ?? (key === undefined ? env("KEY_FILE") : undefined);
         this.key = this.keyFile ? this.readKey(this.keyFile) : checkKey("key", key ?? env("KEY") ?? "");
+        if (this.keyFile && platform.isPipe?.(this.keyFile))
+            this.keyReadAt = Infinity;
         this.namespace = checkNamespace(options.namespace ?? env("NAMESPACE") ?? "");
         const { tls = parseSwitch(env("TLS")) } = options;
         if (typeof tls === "boolean" || tls === undefined) {
@@ -72,9 +76,13 @@ class Settings {
             this.keyReadAt = performance.now();
             try {
                 this.key = (0, tokens_js_1.checkSuccessor)(this.key, this.readKey(this.keyFile));
+                this.keyFileFails = false;
             }
-            catch {
+            catch (error) {
                 // The key file may be in the middle of an update. Keep the previous key, which stays valid for a while after a rotation.
+                if (!this.keyFileFails)
+                    console.warn(`waystation: the key file cannot be used, so the previous key stays in use: ${(0, errors_js_1.messageOf)(error)}`);
+                this.keyFileFails = true;
             }
         }
         const headers = {};
@@ -97,8 +105,7 @@ class Settings {
             // Show only the error code. The message contains the path, and the user may have passed the secret key itself as the path.
             throw (0, errors_js_1.invalid)("keyFile", `cannot be read (${error.code ?? (0, errors_js_1.messageOf)(error)}): name a file that this user may read`);
         }
-        const text = new TextDecoder(bytes[0] === 0xff ? "utf-16le" : "utf-8").decode(bytes); // PowerShell writes UTF-16
-        const lines = text.split("\n").map((line) => line.trim()).filter((line) => line !== "" && !line.startsWith("#"));
+        const lines = (0, files_js_1.linesOf)(bytes);
         if (lines.length !== 1)
             throw (0, errors_js_1.invalid)("keyFile", `has ${lines.length} lines with text: it must have one key`);
         return checkKey("keyFile", lines[0]);

@@ -1,4 +1,5 @@
-import { readFileSync, writeSync } from "node:fs";
+import { createPrivateKey, X509Certificate } from "node:crypto";
+import { readFileSync, statSync, writeSync } from "node:fs";
 import * as http from "node:http";
 import * as https from "node:https";
 import { hostname } from "node:os";
@@ -10,6 +11,7 @@ import * as zlib from "node:zlib";
 import { invalid, messageOf } from "../errors.js";
 import { decodeFrames } from "../wire/zstd.js";
 import { isolate } from "../work/context.js";
+import { pemBlocksOf } from "./files.js";
 import { repeatInThread, startPulseThread } from "./node-pulses.js";
 // Node.js has zstd from 22.15 on.
 const { zstdCompressSync, zstdDecompressSync } = zlib;
@@ -44,6 +46,7 @@ export const nodePlatform = {
     isolate,
     transport: (tls) => new NodeTransport(tls),
     readFile: (path) => readFileSync(path),
+    isPipe: (path) => !statSync(path).isFile(),
     defer: (task) => void setImmediate(task),
     warnAtExit(message) {
         if (exitWarnings.size === 0)
@@ -120,10 +123,14 @@ function loadCertificates(tls) {
             const source = tls[name] ?? (file === undefined ? undefined : readFileSync(file));
             if (source === undefined)
                 return undefined;
-            const pem = Buffer.from(source);
-            if (!pem.includes("-----BEGIN "))
-                throw new Error(`it is not PEM: pass the text as ${name}, or its path as ${name}File`);
-            return pem.toString();
+            const kind = name === "key" ? "PRIVATE KEY" : "CERTIFICATE";
+            const blocks = pemBlocksOf(Buffer.from(source), kind);
+            if (blocks.length === 0)
+                throw new Error(`it is not PEM with a ${kind}: pass the text as ${name}, or its path as ${name}File`);
+            if (name === "ca")
+                for (const block of blocks)
+                    new X509Certificate(block); // createSecureContext ignores an invalid CA
+            return blocks;
         }
         catch (error) {
             throw invalid(`tls.${name}${file === undefined ? "" : "File"}`, messageOf(error));
@@ -132,10 +139,18 @@ function loadCertificates(tls) {
     if (!cert !== !key)
         throw invalid("tls", "a client certificate needs its key: set both or neither");
     try {
-        const texts = { ca, cert, key };
+        const texts = { ca: ca?.join(""), cert: cert && key && leafFirst(cert, key[0]).join(""), key: key?.[0] };
         return { texts, context: createSecureContext(texts) };
     }
     catch (error) {
         throw invalid("tls", `the certificate and its key cannot be used: ${messageOf(error)}`);
     }
+}
+/** Moves the key's certificate to the front, where OpenSSL wants it. */
+function leafFirst(chain, key) {
+    const secret = createPrivateKey(key);
+    const leaf = chain.find((block) => new X509Certificate(block).checkPrivateKey(secret));
+    if (leaf === undefined)
+        throw new Error("no certificate matches the key");
+    return [leaf, ...chain.filter((block) => block !== leaf)];
 }

@@ -1,6 +1,7 @@
 // The settings for addresses, key, TLS and namespace. The client reads the same environment variables as the command line.
 import { checkOptions, checkText } from "../check.js";
 import { invalid, messageOf } from "../errors.js";
+import { linesOf } from "./files.js";
 import { checkSuccessor, Tokens } from "./tokens.js";
 const TLS_OPTIONS = new Set(["ca", "caFile", "cert", "certFile", "key", "keyFile"]);
 const KEY_FILE_TTL_MS = 1000;
@@ -18,6 +19,7 @@ export class Settings {
     keyFile;
     key;
     keyReadAt = performance.now();
+    keyFileFails = false;
     constructor(address, options, platform) {
         this.platform = platform;
         const env = (name) => platform.env[`WAYSTATION_${name}`] || undefined;
@@ -31,6 +33,8 @@ export class Settings {
         this.tokens = token && new Tokens(token, (text) => checkKey("token", text));
         this.keyFile = options.keyFile ?? (key === undefined ? env("KEY_FILE") : undefined);
         this.key = this.keyFile ? this.readKey(this.keyFile) : checkKey("key", key ?? env("KEY") ?? "");
+        if (this.keyFile && platform.isPipe?.(this.keyFile))
+            this.keyReadAt = Infinity;
         this.namespace = checkNamespace(options.namespace ?? env("NAMESPACE") ?? "");
         const { tls = parseSwitch(env("TLS")) } = options;
         if (typeof tls === "boolean" || tls === undefined) {
@@ -68,9 +72,13 @@ export class Settings {
             this.keyReadAt = performance.now();
             try {
                 this.key = checkSuccessor(this.key, this.readKey(this.keyFile));
+                this.keyFileFails = false;
             }
-            catch {
+            catch (error) {
                 // The key file may be in the middle of an update. Keep the previous key, which stays valid for a while after a rotation.
+                if (!this.keyFileFails)
+                    console.warn(`waystation: the key file cannot be used, so the previous key stays in use: ${messageOf(error)}`);
+                this.keyFileFails = true;
             }
         }
         const headers = {};
@@ -93,8 +101,7 @@ export class Settings {
             // Show only the error code. The message contains the path, and the user may have passed the secret key itself as the path.
             throw invalid("keyFile", `cannot be read (${error.code ?? messageOf(error)}): name a file that this user may read`);
         }
-        const text = new TextDecoder(bytes[0] === 0xff ? "utf-16le" : "utf-8").decode(bytes); // PowerShell writes UTF-16
-        const lines = text.split("\n").map((line) => line.trim()).filter((line) => line !== "" && !line.startsWith("#"));
+        const lines = linesOf(bytes);
         if (lines.length !== 1)
             throw invalid("keyFile", `has ${lines.length} lines with text: it must have one key`);
         return checkKey("keyFile", lines[0]);
