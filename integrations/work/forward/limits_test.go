@@ -79,7 +79,7 @@ func TestKeysThatCannotBeReadAreAnError(t *testing.T) {
 	for text, want := range map[string]string{
 		"\n" + good + "!":                   "read keys: line 3 is not base64",
 		"# a\nc2hvcnQ=":                     "read keys: line 2 is a key of 5 bytes, want 24 to 64",
-		strings.Repeat("#", 64<<10):         "read keys: bufio.Scanner: token too long",
+		strings.Repeat("#", 64<<10):         "read keys: found 0, want 1 to 8",
 		strings.Repeat("\n", 64<<10) + good: "read keys: found 0, want 1 to 8",
 	} {
 		if _, err := ReadKeys(strings.NewReader(text)); err == nil || err.Error() != want {
