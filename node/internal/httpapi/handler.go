@@ -17,6 +17,7 @@ import (
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/internal/protocol/apijson"
 	"github.com/waystation/waystation/internal/protocol/apikey"
+	"github.com/waystation/waystation/internal/protocol/clusterid"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
 	"github.com/waystation/waystation/node/internal/access"
@@ -32,6 +33,8 @@ type Config struct {
 	Health  *api.Health
 	Gate    *access.Gate // admits each call, even while the node is starting
 	Logger  *slog.Logger
+	// ClusterID returns the id of the node's cluster, or "" while it has none. It must not block, and may be nil.
+	ClusterID func() string
 	// Registerer gets the integrations' metrics. It may be nil.
 	Registerer prometheus.Registerer
 	// GroupMetrics returns the handler for the metrics of a group's remaining work, by its stored name.
@@ -168,10 +171,29 @@ func (h *Handler) serve(w http.ResponseWriter, r *http.Request) error {
 	if err := h.guard.checkHost(r); err != nil {
 		return err
 	}
+	if err := h.checkCluster(w, r); err != nil {
+		return err
+	}
 	if f := h.consoleFile(r); f != nil { // the origin is not checked, so that links from other sites can open the console
 		return h.serveConsoleFile(w, r, f)
 	}
 	return h.serveRoute(w, r)
+}
+
+// checkCluster states the id of the node's cluster in the response, and refuses a request that expects another cluster.
+func (h *Handler) checkCluster(w http.ResponseWriter, r *http.Request) error {
+	if h.cfg.ClusterID == nil {
+		return nil
+	}
+	own := h.cfg.ClusterID()
+	if own != "" {
+		w.Header().Set(clusterid.Header, own)
+	}
+	err := api.CheckCluster(own, r.Header[clusterid.Header])
+	if err != nil {
+		w.Header().Set("Connection", "close") // behind a load balancer, the next connection may reach another node
+	}
+	return err
 }
 
 func (h *Handler) serveRoute(w http.ResponseWriter, r *http.Request) (err error) {

@@ -46,7 +46,8 @@ type apiServers struct {
 	handler     atomic.Pointer[http.Handler] // replaced when the node starts to serve
 	calls       *api.GRPC                    // nil until startGRPC
 	start       *startGate
-	streams     *api.Streams // the work streams over HTTP; nil until the node serves
+	clusterID   func() string // returns "" while the node has no cluster
+	streams     *api.Streams  // the work streams over HTTP; nil until the node serves
 	logger      *slog.Logger
 	serving     sync.WaitGroup
 	failed      chan error   // receives the error of a server that stopped by itself
@@ -73,7 +74,7 @@ func newAPIServers(l wire.Limits, largest, window int, withTLS bool, logger *slo
 	if withTLS { // TLS has a buffer of its own, and gRPC would keep a second one for each connection's life
 		readBuffer = 0
 	}
-	f := &apiServers{health: health.NewServer(), start: newStartGate(), logger: logger, failed: make(chan error, 2)}
+	f := &apiServers{health: health.NewServer(), start: newStartGate(), logger: logger, failed: make(chan error, 2), clusterID: func() string { return "" }}
 	pool := codec.NewPool() // gRPC's own pool would clear each buffer before it receives into it
 	f.grpc = grpc.NewServer(
 		grpc.ForceServerCodecV2(codec.NewServer(pool, l)), experimental.BufferPool(pool),
@@ -84,7 +85,8 @@ func newAPIServers(l wire.Limits, largest, window int, withTLS bool, logger *slo
 		grpc.ConnectionTimeout(handshakeTimeout), grpc.WaitForHandlers(true),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: 5 * time.Second, PermitWithoutStream: true}),
 		grpc.KeepaliveParams(keepalive.ServerParameters{Time: keepaliveInterval, Timeout: keepaliveTimeout, MaxConnectionIdle: 15 * time.Minute}),
-		grpc.StatsHandler(budgetStats{}), grpc.ChainUnaryInterceptor(f.recoverUnary, uncompressedUnary), grpc.ChainStreamInterceptor(f.nameFullDisks, f.recoverStream, uncompressedStream),
+		grpc.StatsHandler(budgetStats{}), grpc.ChainUnaryInterceptor(f.keepClusterUnary, f.recoverUnary, uncompressedUnary),
+		grpc.ChainStreamInterceptor(f.keepClusterStream, f.nameFullDisks, f.recoverStream, uncompressedStream),
 	)
 	healthv1.RegisterHealthServer(f.grpc, f.health)
 	f.setReady(false)
@@ -232,6 +234,9 @@ func (s *apiServers) recoverStream(srv any, stream grpc.ServerStream, info *grpc
 		if err := s.start.admit(stream.Context(), info.FullMethod); err != nil {
 			return err
 		}
+	}
+	if err := s.checkCluster(stream.Context()); err != nil { // a starting node may have learned its cluster only now
+		return err
 	}
 	if _, ours := srv.(*api.GRPC); !ours {
 		return s.calls.AdmitOther(info.FullMethod, srv, stream, handle)

@@ -155,6 +155,7 @@ func (in *instance) startAndServe(ctx, starting context.Context) error {
 	in.health = api.NewHealth(func() error { return in.node.ready.check() })
 	in.health.SetWarning(func() error { return in.node.checkService() })
 	in.servers = newAPIServers(wireLimits(&in.cfg.Limits), s.maxMessageBytes(), s.streamWindowBytes(), in.cfg.Security.TLSCert != "", in.logger)
+	in.servers.clusterID = in.bootstrap.ownClusterID
 	in.servers.startHTTP(in.security.listener(open.http, "http/1.1", "", s.spareStrangers()), in.httpHandler(nil))
 	memberConfig, err := in.memberConfig()
 	if err != nil {
@@ -276,6 +277,7 @@ func (in *instance) httpHandler(calls *api.Calls) http.Handler {
 		Integrations: in.hooks.Integrations, WebhookSecrets: in.cfg.WebhookSecretNames(),
 		Metrics: metricsHandler(in.registry, in.node, in.logger), GroupMetrics: in.groupMetrics, MetricsTargets: in.metricsTargets,
 		Cluster: in.endpoints.Cluster, Node: in.endpoints.Name, Advertise: in.cfg.Advertise, TraceURL: in.cfg.TraceURL,
+		ClusterID: in.bootstrap.ownClusterID,
 	}
 	c.TrustedOrigins, _ = in.cfg.Security.Origins() // Validate has checked them
 	if calls != nil {
