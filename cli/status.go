@@ -36,7 +36,16 @@ func runStatus(ctx context.Context, cmd *command.Invocation) error {
 	if err != nil {
 		return err
 	}
-	err = cmd.PrintTable(resp, func(w io.Writer) { printStatus(w, resp) })
+	others := cmd.OtherClusters(ctx, resp.GetClusterId())
+	if cmd.JSON() {
+		command.PrintWarnings(cmd.Streams, cmd.Name(), others)
+	}
+	err = cmd.PrintTable(resp, func(w io.Writer) {
+		for _, text := range others {
+			fmt.Fprintf(w, "warning\t%s: give the addresses of one cluster only\n", text)
+		}
+		printStatus(w, resp)
+	})
 	if err == nil && !cmd.JSON() {
 		noteWorstFindings(ctx, cmd, resp)
 	}

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/hex"
@@ -54,6 +55,7 @@ type Client struct {
 // Dial returns a client for the cluster. `targets` is a comma-separated list of "host:port" addresses. One
 // address is enough, because the client discovers the other nodes. If you give several addresses, the client
 // can start while one of them is down. Their order does not matter: the client prefers the near nodes.
+// It stays in one cluster while any node of that cluster answers, and logs a warning when it changes to another.
 //
 // Normally Dial does not block, and does not fail if the cluster is down: connections are opened on demand.
 // Use [Client.WaitReady] to wait for a connection. With [WithProducer], however, Dial blocks until the
@@ -69,6 +71,7 @@ func Dial(ctx context.Context, targets string, opts ...Option) (*Client, error) 
 		return nil, fmt.Errorf("dial %s: %w", targets, err)
 	}
 	cfg.warnOfUnits()
+	cfg.cluster = cmp.Or(nearby.ClusterOf(ctx), nearby.NewCluster("", cfg.warnOfCluster))
 	pool := codec.NewPool()
 	connSets, err := newConnSets(targets, &cfg, pool)
 	if err != nil {

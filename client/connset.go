@@ -64,7 +64,7 @@ func newConnSets(list string, cfg *config, pool *codec.Pool) ([]*connSet, error)
 		return nil, errors.New("no target: give at least one address as host:port")
 	}
 	n := cmp.Or(cfg.connections, len(targets))
-	connSets, nodes := make([]*connSet, n), nearby.New(targets, cfg.probeOptions)
+	connSets, nodes := make([]*connSet, n), nearby.New(cfg.cluster, targets, cfg.probeOptions)
 	for i := range connSets {
 		connSets[i] = &connSet{
 			seeds: targets, targets: slices.Clone(targets), current: i % len(targets), nodes: nodes,

@@ -114,8 +114,8 @@
 //
 // # Logs, metrics and tests
 //
-// The client logs nothing without [WithLogger]. [WithObserver] adds hooks for metrics and traces. Package
-// [github.com/waystation/waystation/client/clienttest] runs a node inside a test.
+// Without [WithLogger], the client logs only that it has met another cluster. [WithObserver] adds hooks for
+// metrics and traces. Package [github.com/waystation/waystation/client/clienttest] runs a node inside a test.
 //
 // # Reading the source
 //

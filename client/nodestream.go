@@ -151,7 +151,7 @@ func (s *nodeStream) onEnded(answered bool, err error) {
 	if ErrorCode(err) == CodeInvalidArgument {
 		done = p.isolateInvalid(s, err, done)
 	}
-	done = s.failInFlight(isFatal(err) && !answered, done)
+	done = s.failInFlight((isFatal(err) || isOtherCluster(err)) && !answered, done)
 	p.routeAll()
 	disconnected := p.firstUsableStream() == nil
 	level := slog.LevelInfo

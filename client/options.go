@@ -12,6 +12,7 @@ import (
 
 	"github.com/waystation/waystation/internal/check"
 	"github.com/waystation/waystation/internal/credential"
+	"github.com/waystation/waystation/internal/nearby"
 )
 
 // Option configures a [Client]. Pass options to [Dial].
@@ -32,6 +33,8 @@ type config struct {
 	usePositions    bool
 	retry           RetryPolicy
 	logger          *slog.Logger
+	cluster         *nearby.Cluster // set by Dial
+	ownLogger       bool
 	observer        Observer
 	tracer          Tracer // nil: none
 	access          credential.Config
@@ -55,6 +58,15 @@ func defaultConfig() config {
 		logger:          slog.New(slog.DiscardHandler),
 		credentials:     insecure.NewCredentials(),
 	}
+}
+
+// warnOfCluster logs a change of cluster, or an address of another cluster. Nobody may miss that, so it is logged even without WithLogger.
+func (c *config) warnOfCluster(text string) {
+	logger := c.logger
+	if !c.ownLogger {
+		logger = slog.Default()
+	}
+	logger.Warn("waystation: the client has met another cluster", slog.String("detail", text))
 }
 
 // validate returns all configuration errors, joined.
@@ -121,9 +133,10 @@ func WithoutPosition() Option { return func(c *config) { c.usePositions = false 
 // [DefaultRetryPolicy].
 func WithRetry(p RetryPolicy) Option { return func(c *config) { c.retry = p.withDefaults() } }
 
-// WithLogger sets the logger. By default nothing is logged. Failed handlers and unreachable nodes
-// are logged as warnings; dead letters, panics and abandoned handlers as errors.
-func WithLogger(l *slog.Logger) Option { return func(c *config) { c.logger = l } }
+// WithLogger sets the logger. Failed handlers and unreachable nodes are logged as warnings; dead letters,
+// panics and abandoned handlers as errors. Without a logger, only the warnings about another cluster are
+// logged, with [slog.Default].
+func WithLogger(l *slog.Logger) Option { return func(c *config) { c.logger, c.ownLogger = l, true } }
 
 // WithTransportCredentials sets gRPC's credentials, instead of [WithTLS]. Without either, and without
 // a key, connections are not encrypted, which is what nodes on loopback expect.

@@ -136,6 +136,8 @@ func (s *nodeStream) handleRoutes(routes []byte) error {
 	if !validRoutes(&r) {
 		return nil // the node can still forward packets
 	}
+	s.p.c.cfg.cluster.Heard(s.addr, r.GetClusterId()) // a stream has no trailer until its end
+	s.p.c.cfg.cluster.Choose()
 	if !s.p.c.mergeRoutes(&r, s.isSeed) {
 		return errForeignCluster
 	}

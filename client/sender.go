@@ -65,6 +65,8 @@ func (s *nodeStream) serve() (answered bool, err error) {
 	if err != nil {
 		return false, err
 	}
+	conn.Connect()
+	c.nodes.Await(c.ctx, s.addr) // the client's first call chooses its cluster, so the nodes must have stated theirs
 	ctx, cancel := context.WithCancelCause(c.ctx)
 	defer cancel(nil)
 	node := waystationv1.NewWaystationClient(conn)

@@ -9,6 +9,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/waystation/waystation/internal/protocol/clusterid"
 	"github.com/waystation/waystation/internal/protocol/wire"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
@@ -77,6 +78,12 @@ func codeOf(c codes.Code) string {
 // a revoked or expired key does not count, because the key's file may have another key by now.
 func endsStreams(err error, admitted bool) bool {
 	return isFatal(err) && (!admitted || ErrorCode(err) != CodeUnauthenticated)
+}
+
+// isOtherCluster reports whether a node has refused a call because it belongs to another cluster.
+func isOtherCluster(err error) bool {
+	e, ok := errors.AsType[*Error](err)
+	return ok && e.Code == CodeUnavailable && e.Field == clusterid.Field
 }
 
 // isFatal reports whether a call that failed with err would fail in the same way again.

@@ -19,6 +19,8 @@ const (
 	lockFile     = "sender.lock"
 	reportFile   = "sender.json"
 	failureFile  = "last-failure"
+	clusterFile  = "cluster"
+	warningFile  = "last-warning"
 	ignoreFile   = ".gitignore"
 	incomingDir  = "incoming"
 	waitingDir   = "waiting"
@@ -113,7 +115,7 @@ func (o *Outbox) checkUnused() error {
 	if err != nil {
 		return fmt.Errorf("create outbox: %w", err)
 	}
-	allowed := []string{settingsFile, ledgerFile, lockFile, reportFile, failureFile, ignoreFile, incomingDir, waitingDir, asideDir, gitDirsDir, "lost+found", ".DS_Store"}
+	allowed := []string{settingsFile, ledgerFile, lockFile, reportFile, failureFile, clusterFile, warningFile, ignoreFile, incomingDir, waitingDir, asideDir, gitDirsDir, "lost+found", ".DS_Store"}
 	for _, e := range entries {
 		if !slices.Contains(allowed, e.Name()) {
 			return fmt.Errorf("%s is not an outbox, and has other files, such as %q: name a new or empty folder", o.Dir, e.Name())

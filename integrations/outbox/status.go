@@ -25,6 +25,8 @@ type Status struct {
 	Unreachable bool   `json:"unreachable,omitempty"`
 	// LastFailure is the last error of a sender that cannot print errors, such as an agent's hook. It may be nil.
 	LastFailure *Failure `json:"last_failure,omitempty"`
+	// LastWarning reports a change of cluster, or an address of another cluster. It may be nil.
+	LastWarning *Failure `json:"last_warning,omitempty"`
 	// Repos lists the repositories that have waiting packets. SetAside lists the refused packets. Both lists start with the oldest entry.
 	Repos    []*RepoStatus `json:"repos"`
 	SetAside []AsidePacket `json:"set_aside"`
@@ -65,7 +67,7 @@ func (o *Outbox) Status() (*Status, error) {
 	}
 	s := &Status{
 		Dir: o.Dir, Addr: o.Settings.Addr, Namespace: o.Settings.NamespaceToSend(), MaxPackets: o.Settings.MaxPackets, MaxBytes: o.Settings.MaxBytes,
-		LastFailure: o.LastFailure(), Repos: []*RepoStatus{}, SetAside: []AsidePacket{},
+		LastFailure: o.LastFailure(), LastWarning: readFailure(o.path(warningFile)), Repos: []*RepoStatus{}, SetAside: []AsidePacket{},
 	}
 	o.describeWaiting(s, waiting)
 	for _, e := range aside {

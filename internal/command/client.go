@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/waystation/waystation/client"
+	"github.com/waystation/waystation/internal/nearby"
 )
 
 const (
@@ -43,7 +44,7 @@ func DialWithNamespace(ctx context.Context, s Streams, addr string, opts ...clie
 }
 
 func dialNodes(ctx context.Context, s Streams, found []string, opts []client.Option) (*client.Client, error) {
-	c, err := client.Dial(ctx, strings.Join(found, ","), slices.Concat(opts, CredentialsOf(ctx).clientOptions(s), []client.Option{client.WithNamespace(namespaceToSend(ctx))})...)
+	c, err := client.Dial(nearby.WithCluster(ctx, clusterOf(ctx)), strings.Join(found, ","), slices.Concat(opts, CredentialsOf(ctx).clientOptions(s), []client.Option{client.WithNamespace(namespaceToSend(ctx))})...)
 	if err != nil {
 		return nil, err
 	}

@@ -35,7 +35,7 @@ type Conn struct {
 
 	turn    *semaphore.Weighted         // a lock that guards the fields below during concurrent calls
 	err     error                       // the error that chooseNode returned
-	nodes   *nearby.Monitor             // the health monitor; nil unless the watched field is true
+	nodes   *nearby.Monitor             // the health monitor; it probes the nodes only if the watched field is true
 	Addr    string                      // the node that receives new calls
 	conns   map[string]*grpc.ClientConn // open connections by address; old ones stay open because calls may still use them
 	reached bool                        // a node has answered at least once since monitoring began
@@ -81,8 +81,8 @@ func (n *Conn) chooseNode(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if n.watched {
-		n.nodes = WatchNodes(ctx, found)
+	if n.nodes = newMonitor(ctx, found); n.watched {
+		n.nodes.Start()
 	}
 	if n.shared {
 		n.Addr = found[0]
@@ -127,15 +127,20 @@ func DialGRPC(ctx context.Context, addr string, nodes *nearby.Monitor, more ...g
 	return conn, nil
 }
 
-// WatchNodes returns a monitor for a command that retries its calls. Commands that do not retry use no monitor, because leaving a
+// WatchNodes returns a monitor for a command that retries its calls. Commands that do not retry start no monitor, because leaving a
 // paused node would make them fail. It is better for them to wait.
 func WatchNodes(ctx context.Context, found []string) *nearby.Monitor {
-	creds := CredentialsOf(ctx)
-	nodes := nearby.New(found, func(addr string) []grpc.DialOption {
-		return []grpc.DialOption{grpc.WithTransportCredentials(creds.Transport(addr))}
-	})
+	nodes := newMonitor(ctx, found)
 	nodes.Start()
 	return nodes
+}
+
+// newMonitor returns a monitor that is not started. It only keeps the calls in the command's cluster.
+func newMonitor(ctx context.Context, found []string) *nearby.Monitor {
+	creds := CredentialsOf(ctx)
+	return nearby.New(clusterOf(ctx), found, func(addr string) []grpc.DialOption {
+		return []grpc.DialOption{grpc.WithTransportCredentials(creds.Transport(addr))}
+	})
 }
 
 // Close closes the connections and the monitor. It must not run concurrently with a call. A later call connects again.

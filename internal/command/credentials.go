@@ -11,6 +11,7 @@ import (
 
 	"github.com/waystation/waystation/client"
 	"github.com/waystation/waystation/internal/credential"
+	"github.com/waystation/waystation/internal/nearby"
 	"github.com/waystation/waystation/internal/protocol/apikey"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 	"github.com/waystation/waystation/node/config"
@@ -30,6 +31,8 @@ type Credentials struct {
 	namespace string
 	// LoginNamespace is login.Login.Namespace, if the command uses a login.
 	LoginNamespace string
+	// Cluster remembers which cluster the command uses. FindNodes sets it if it is nil.
+	Cluster *nearby.Cluster
 	// IgnoreBadFiles lets Load succeed although a key file or TLS file is unusable. Such credentials cannot connect.
 	IgnoreBadFiles bool
 }

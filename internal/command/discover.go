@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/waystation/waystation/cluster/discovery"
+	"github.com/waystation/waystation/internal/nearby"
 	"github.com/waystation/waystation/node/config"
 )
 
@@ -23,11 +24,17 @@ func FindNodes(ctx context.Context, s Streams, addr string) ([]string, error) {
 	if err != nil { // a call would retry this, and report an unreachable node
 		return nil, err
 	}
-	found, err := probeNodes(ctx, addr)
-	if err == nil {
-		err = CredentialsOf(ctx).checkToken(ctx, token, found)
+	if c := CredentialsOf(ctx); c.Cluster == nil {
+		c.Cluster = nearby.NewCluster("", func(text string) { WarnOfCluster(s, text) })
 	}
-	return found, err
+	found, err := probeNodes(ctx, addr)
+	if err != nil {
+		return nil, err
+	}
+	if strings.Contains(addr, ",") {
+		found = chooseCluster(ctx, found)
+	}
+	return found, CredentialsOf(ctx).checkToken(ctx, token, found)
 }
 
 // AddrOrVariable returns addr if it is not empty. Otherwise it returns the value of WAYSTATION_ADDR.

@@ -42,7 +42,7 @@ func (invoker) NewStream(context.Context, *grpc.StreamDesc, string, ...grpc.Call
 // The retries then end after the time maxUnavailable, or never if that is 0.
 func (cmd *Invocation) WithFailover(ctx context.Context, maxUnavailable time.Duration) waystationv1.WaystationClient {
 	n := cmd.Node
-	n.Close() // reconnect, because an existing connection has no monitor
+	n.Close() // reconnect, because an existing connection's monitor is not started
 	n.watched = true
 	_, _ = n.Connect(ctx) // ignore the error, because the command's first call reports it
 	var failingSince time.Time

@@ -19,6 +19,7 @@ import (
 	"github.com/waystation/waystation/client"
 	"github.com/waystation/waystation/internal/nearby"
 	"github.com/waystation/waystation/internal/parallel"
+	"github.com/waystation/waystation/internal/protocol/clusterid"
 	"github.com/waystation/waystation/node/config"
 )
 
@@ -140,10 +141,13 @@ func clusterAddrsOverHTTP(ctx context.Context, conn net.Conn, addr string) (foun
 		return nil, true, nil
 	}
 	defer resp.Body.Close()
+	known := clusterOf(ctx)
+	known.Heard(addr, resp.Header.Get(clusterid.Header))
 	if resp.StatusCode == http.StatusServiceUnavailable {
 		return nil, true, &UnreachableError{Message: "the node at " + addr + " is starting or overloaded: ask its gRPC port what it waits for, or read its log"}
 	}
 	var cluster struct {
+		ID    string `json:"cluster_id"`
 		Nodes []struct {
 			Addresses config.Addresses `json:"addresses"`
 		} `json:"nodes"`
@@ -155,6 +159,7 @@ func clusterAddrsOverHTTP(ctx context.Context, conn net.Conn, addr string) (foun
 	if cluster.Error.Code == client.CodeUnauthenticated {
 		return nil, true, errors.New(Printable(cluster.Error.Message))
 	}
+	known.Heard(addr, cluster.ID) // an older node has no header
 	for _, n := range cluster.Nodes {
 		found = append(found, n.Addresses.GRPC)
 	}

@@ -7,6 +7,8 @@ import (
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	healthv1 "google.golang.org/grpc/health/grpc_health_v1"
+	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 )
 
@@ -15,16 +17,23 @@ var errSilent = status.Error(codes.Unavailable, "connection error: the node has 
 
 // DialOptions starts to watch the node at addr, and returns gRPC options for connecting to it. If that node stops answering while other
 // nodes still answer, the options make its calls fail with codes.Unavailable. Such a failed call may still have taken effect. Place the
-// options before any other interceptor that makes calls.
+// options before any other interceptor that makes calls. The options also keep the calls in the monitor's [Cluster].
 func (m *Monitor) DialOptions(addr string) []grpc.DialOption {
 	m.Add(addr)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	n := m.find(addr)
-	if n == nil {
-		return nil
+	if n == nil { // too many addresses: the node is not probed
+		n = newNode(addr)
 	}
-	return []grpc.DialOption{grpc.WithChainUnaryInterceptor(n.interceptCall), grpc.WithChainStreamInterceptor(n.interceptStream)}
+	w := watchedNode{n, m}
+	return []grpc.DialOption{grpc.WithChainUnaryInterceptor(w.interceptCall), grpc.WithChainStreamInterceptor(w.interceptStream)}
+}
+
+// watchedNode intercepts the calls to one node.
+type watchedNode struct {
+	*node
+	monitor *Monitor
 }
 
 // beginCall returns a context that is cancelled if the node stops answering. The returned function also cancels it, and is idempotent.
@@ -51,30 +60,36 @@ func explain(ctx context.Context, err error) error {
 	return err
 }
 
-func (n *node) interceptCall(ctx context.Context, method string, req, reply any, cc *grpc.ClientConn, invoke grpc.UnaryInvoker, opts ...grpc.CallOption) error {
+func (n watchedNode) interceptCall(ctx context.Context, method string, req, reply any, cc *grpc.ClientConn, invoke grpc.UnaryInvoker, opts ...grpc.CallOption) error {
 	ctx, end := n.beginCall(ctx)
 	defer end()
-	err := invoke(ctx, method, req, reply, cc, opts...)
+	expected, trailer := n.monitor.cluster.Choose(), metadata.MD(nil)
+	err := invoke(expecting(ctx, expected), method, req, reply, cc, append(slices.Clip(opts), grpc.Trailer(&trailer))...)
+	if method != healthv1.Health_Check_FullMethodName { // a command checks all its nodes before it chooses one
+		n.monitor.onTrailer(ctx, n.node, expected, trailer)
+	}
 	if err == nil {
 		n.heard.Store(true)
 	}
 	return explain(ctx, err)
 }
 
-func (n *node) interceptStream(ctx context.Context, desc *grpc.StreamDesc, cc *grpc.ClientConn, method string, open grpc.Streamer, opts ...grpc.CallOption) (grpc.ClientStream, error) {
+func (n watchedNode) interceptStream(ctx context.Context, desc *grpc.StreamDesc, cc *grpc.ClientConn, method string, open grpc.Streamer, opts ...grpc.CallOption) (grpc.ClientStream, error) {
+	callers, expected := ctx, n.monitor.cluster.Choose()
 	ctx, end := n.beginCall(ctx)
-	s, err := open(ctx, desc, cc, method, append(slices.Clip(opts), grpc.OnFinish(func(error) { end() }))...)
+	s, err := open(expecting(ctx, expected), desc, cc, method, append(slices.Clip(opts), grpc.OnFinish(func(error) { end() }))...)
 	if err != nil {
 		end()
 		return nil, explain(ctx, err)
 	}
-	return &watchedStream{s, ctx, n}, nil
+	return &watchedStream{s, ctx, n.node, func() { n.monitor.onTrailer(callers, n.node, expected, s.Trailer()) }}, nil
 }
 
 type watchedStream struct {
 	grpc.ClientStream
-	ctx  context.Context
-	node *node
+	ctx   context.Context
+	node  *node
+	onEnd func()
 }
 
 // SendMsg implements grpc.ClientStream.
@@ -88,6 +103,8 @@ func (s *watchedStream) RecvMsg(m any) error {
 	err := s.ClientStream.RecvMsg(m)
 	if err == nil {
 		s.node.heard.Store(true)
+	} else {
+		s.onEnd()
 	}
 	return explain(s.ctx, err)
 }

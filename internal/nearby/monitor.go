@@ -1,5 +1,5 @@
-// Package nearby tells a client which nodes are near. It also aborts the client's calls to a node that has stopped answering. The Go
-// client and the command line use this package.
+// Package nearby tells a client which nodes are near. It also aborts the client's calls to a node that has stopped answering, and keeps
+// the client in one [Cluster]. The Go client and the command line use this package.
 //
 // A [Monitor] probes nodes with gRPC's health check. That check needs no key, and nodes of all versions answer it. A node's round trip is
 // its shortest response time. After the first measurements, the monitor probes only nodes that are in use or have failed. When a probe is
@@ -38,6 +38,7 @@ const (
 // Monitor watches the nodes of one cluster. It sends probes only after its first use, and only if it knows several
 // addresses. It is safe for concurrent use.
 type Monitor struct {
+	cluster *Cluster
 	dial    func(addr string) []grpc.DialOption
 	ctx     context.Context
 	cancel  context.CancelFunc
@@ -48,12 +49,14 @@ type Monitor struct {
 	used, started bool
 	firstAnswer   time.Time
 	changed       chan struct{}
+	rollCallEnded chan struct{} // nil unless a roll call is running
 }
 
 // New returns a monitor of the given addresses. The callback supplies the gRPC options for the connections that carry
 // the probes. The caller must call Close.
-func New(given []string, dial func(addr string) []grpc.DialOption) *Monitor {
-	m := &Monitor{dial: dial, changed: make(chan struct{})}
+func New(cluster *Cluster, given []string, dial func(addr string) []grpc.DialOption) *Monitor {
+	cluster.Give(given)
+	m := &Monitor{cluster: cluster, dial: dial, changed: make(chan struct{})}
 	m.ctx, m.cancel = context.WithCancel(context.Background())
 	for _, addr := range given {
 		m.Trust(addr)
@@ -106,6 +109,7 @@ func (m *Monitor) startIfNeeded() {
 }
 
 // Await starts probing, and blocks until the given address has been measured or is clearly slower than another node, or ctx ends.
+// If the cluster is still to be chosen, Await waits in the same way for all addresses.
 func (m *Monitor) Await(ctx context.Context, usual string) {
 	m.Start()
 	for ctx.Err() == nil && m.ctx.Err() == nil {
@@ -127,12 +131,13 @@ func (m *Monitor) pendingMeasurement(usual string) (changed <-chan struct{}, wai
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	n := m.find(usual)
+	_, undecided := m.cluster.chosen()
 	switch {
 	case !m.started || n == nil || !slices.ContainsFunc(m.nodes, func(n *node) bool { return n.state == unknown }):
 		return nil, 0
 	case m.firstAnswer.IsZero():
 		return m.changed, probeTimeout
-	case n.state != unknown:
+	case n.state != unknown && !undecided:
 		return nil, 0
 	}
 	return m.changed, time.Until(m.firstAnswer.Add(Grace))
@@ -233,8 +238,9 @@ func (m *Monitor) RoundTrip(addr string) time.Duration {
 	return 0
 }
 
-// Silences returns how often the node at addr has stopped answering. When this number rises, replace the older connections to the node.
-// A router may have forgotten those connections, and TCP retransmits only after a long back-off.
+// Silences returns how often the node at addr has stopped answering, or has answered for another cluster. When this number rises, replace
+// the older connections to the node. A router may have forgotten those connections, and TCP retransmits only after a long back-off.
+// A load balancer may give the next connection to another node.
 func (m *Monitor) Silences(addr string) int {
 	m.mu.Lock()
 	defer m.mu.Unlock()

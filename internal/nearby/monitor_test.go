@@ -36,7 +36,7 @@ func TestNodeThatIsNotReadyIsLeftUnlessAllAre(t *testing.T) {
 				grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return ports[addr].DialContext(ctx) }),
 			}
 		}
-		m := nearby.New([]string{"a:1", "b:1"}, dial)
+		m := nearby.New(nearby.NewCluster("", nil), []string{"a:1", "b:1"}, dial)
 		defer m.Close()
 		m.Await(t.Context(), "a:1")
 		for addr := range nodes { // the monitor watches only nodes that are in use
@@ -69,7 +69,7 @@ func TestLateProbeDoesNotLeadBackToAFailedNode(t *testing.T) {
 		healthv1.RegisterHealthServer(server, health.NewServer())
 		go server.Serve(port)
 		defer server.Stop()
-		m := nearby.New([]string{"a:1", "b:1"}, func(addr string) []grpc.DialOption {
+		m := nearby.New(nearby.NewCluster("", nil), []string{"a:1", "b:1"}, func(addr string) []grpc.DialOption {
 			return []grpc.DialOption{
 				grpc.WithTransportCredentials(insecure.NewCredentials()),
 				grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return port.DialContext(ctx) }),

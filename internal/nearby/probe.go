@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/connectivity"
 	healthv1 "google.golang.org/grpc/health/grpc_health_v1"
+	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 )
 
@@ -81,7 +82,7 @@ func (m *Monitor) startProbe(n *node, now time.Time) {
 }
 
 func (m *Monitor) probeLoop(n *node) {
-	p := &prober{addr: n.addr, dial: m.dial}
+	p := m.newProber(n.addr)
 	defer p.close()
 	for {
 		select {
@@ -108,14 +109,20 @@ type probeResult struct {
 	state     state
 	roundTrip time.Duration
 	timedOut  bool
+	cluster   string // the id that the node has stated, or ""
 }
 
 // prober checks one node's health. It closes its connection after a failure, so that the next probe is not delayed by
-// the back-off of gRPC or TCP.
+// the back-off of gRPC or TCP. It does the same after another cluster has answered, because the address may be a load balancer.
 type prober struct {
-	addr string
-	dial func(addr string) []grpc.DialOption
-	conn *grpc.ClientConn
+	addr    string
+	dial    func(addr string) []grpc.DialOption
+	cluster *Cluster
+	conn    *grpc.ClientConn
+}
+
+func (m *Monitor) newProber(addr string) *prober {
+	return &prober{addr: addr, dial: m.dial, cluster: m.cluster}
 }
 
 func (p *prober) probe(ctx context.Context) probeResult {
@@ -127,7 +134,8 @@ func (p *prober) probe(ctx context.Context) probeResult {
 		p.close()
 		r = p.check(ctx)
 	}
-	if r.state == down {
+	p.cluster.Heard(p.addr, r.cluster)
+	if own, _ := p.cluster.chosen(); r.state == down || own != "" && r.cluster != "" && r.cluster != own {
 		p.close()
 	}
 	return r
@@ -137,15 +145,18 @@ func (p *prober) check(ctx context.Context) probeResult {
 	if p.connect(ctx) != nil {
 		return probeResult{state: down}
 	}
+	own, _ := p.cluster.chosen() // to a client of another cluster, a node reports that it is not ready
+	var trailer metadata.MD
 	begin := time.Now()
-	resp, err := healthv1.NewHealthClient(p.conn).Check(ctx, &healthv1.HealthCheckRequest{})
+	resp, err := healthv1.NewHealthClient(p.conn).Check(expecting(ctx, own), &healthv1.HealthCheckRequest{}, grpc.Trailer(&trailer))
 	switch code := status.Code(err); {
 	case code == codes.Unavailable || code == codes.DeadlineExceeded || ctx.Err() != nil:
 		return probeResult{state: down, timedOut: code == codes.DeadlineExceeded}
 	case resp.GetStatus() == healthv1.HealthCheckResponse_NOT_SERVING:
-		return probeResult{state: unready, roundTrip: time.Since(begin)}
+		return probeResult{state: unready, roundTrip: time.Since(begin), cluster: StatedID(trailer)}
 	}
-	return probeResult{state: serving, roundTrip: time.Since(begin)} // a proxy may refuse the check, but any answer shows that the address is reachable
+	// A proxy may refuse the check, but any answer shows that the address is reachable.
+	return probeResult{state: serving, roundTrip: time.Since(begin), cluster: StatedID(trailer)}
 }
 
 // connect waits for the handshake, which must not count as part of the round trip.

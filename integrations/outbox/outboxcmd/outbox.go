@@ -83,7 +83,7 @@ func runOutboxFlush(ctx context.Context, cmd *command.Invocation) error {
 	err := eachOutbox(cmd, func(o *outbox.Outbox) error {
 		if *background {
 			o.Remember()
-			nodes := outboxDialer{ofProcess: cmd.OfProcess}
+			nodes := outboxDialer{streams: cmd.Streams, outbox: o}
 			defer nodes.close()
 			return o.Serve(ctx, nodes.dial)
 		}
@@ -110,7 +110,7 @@ func awaitEmptyOutbox(ctx context.Context, cmd *command.Invocation, o *outbox.Ou
 	limited, cancel := context.WithCancel(ctx) // no deadline, because gRPC would pass it to the node, and its expiry would look like a node's failure
 	defer cancel()
 	defer time.AfterFunc(cmp.Or(timeout, math.MaxInt64), cancel).Stop()
-	nodes := outboxDialer{ofProcess: cmd.OfProcess}
+	nodes := outboxDialer{streams: cmd.Streams, outbox: o}
 	defer nodes.close()
 	err := o.Flush(limited, nodes.dial)
 	if err != nil && limited.Err() == nil {

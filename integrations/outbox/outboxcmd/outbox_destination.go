@@ -94,7 +94,10 @@ func endsWithProcess(path string) bool {
 
 // outboxDialer chooses the node for an outbox's sender. It is not safe for concurrent use, and must be closed.
 type outboxDialer struct {
-	ofProcess   bool // as in command.Streams
+	streams     command.Streams // of the command; its variables are not used
+	outbox      *outbox.Outbox
+	cluster     *nearby.Cluster // the cluster at clusterAddr
+	clusterAddr string
 	destination outbox.Destination
 	nodes       *nearby.Monitor // monitors the destination's nodes; nil until a node is found
 	addr        string          // the address of the last connection
@@ -106,8 +109,12 @@ func (o *outboxDialer) dial(ctx context.Context, d outbox.Destination) (*grpc.Cl
 		config.KeyVariable: d.Key, config.KeyFileVariable: d.KeyFile, config.TLSVariable: d.TLS,
 		config.TLSCAVariable: d.TLSCA, config.TLSClientCertVariable: d.TLSClientCert, config.TLSClientKeyVariable: d.TLSClientKey,
 	}
-	s := command.Streams{OfProcess: o.ofProcess, Getenv: func(name string) (string, bool) { return variables[name], variables[name] != "" }}
+	s := command.Streams{OfProcess: o.streams.OfProcess, Getenv: func(name string) (string, bool) { return variables[name], variables[name] != "" }}
 	ctx = command.WithNamespace(command.WithCredentials(ctx, nil, ""), d.NamespaceToSend())
+	if o.cluster == nil || d.Addr != o.clusterAddr {
+		o.resumeCluster(d.Addr)
+	}
+	command.CredentialsOf(ctx).Cluster = o.cluster
 	found, err := command.FindNodes(ctx, s, d.Addr)
 	if err != nil {
 		return nil, err
@@ -126,6 +133,18 @@ func (o *outboxDialer) dial(ctx context.Context, d outbox.Destination) (*grpc.Cl
 	return command.DialGRPC(ctx, o.addr, o.nodes, grpc.WithChainUnaryInterceptor(refuseIfLeft(o.nodes, o.addr)))
 }
 
+// resumeCluster continues with the cluster that the outbox has last used at addr.
+func (o *outboxDialer) resumeCluster(addr string) {
+	o.close()
+	var cluster *nearby.Cluster
+	cluster = nearby.NewCluster(o.outbox.Cluster(addr), func(text string) {
+		o.outbox.NoteCluster(addr, cluster.Choose())
+		o.outbox.NoteWarning(text)
+		command.WarnOfCluster(o.streams, text)
+	})
+	o.cluster, o.clusterAddr = cluster, addr
+}
+
 // refuseIfLeft returns an interceptor that makes the sender reconnect. It rejects calls if this node is not ready or another node is nearer.
 func refuseIfLeft(nodes *nearby.Monitor, addr string) grpc.UnaryClientInterceptor {
 	return func(ctx context.Context, method string, req, reply any, conn *grpc.ClientConn, invoke grpc.UnaryInvoker, opts ...grpc.CallOption) error {
@@ -139,5 +158,7 @@ func refuseIfLeft(nodes *nearby.Monitor, addr string) grpc.UnaryClientIntercepto
 func (o *outboxDialer) close() {
 	if o.nodes != nil {
 		o.nodes.Close()
+		o.outbox.NoteCluster(o.clusterAddr, o.cluster.Choose())
+		o.nodes = nil
 	}
 }

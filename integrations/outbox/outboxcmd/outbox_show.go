@@ -80,6 +80,9 @@ func PrintOutbox(w io.Writer, o *outbox.Outbox, s *outbox.Status) {
 	if s.LastFailure != nil {
 		fmt.Fprintf(w, "not stored\t%s\n", describeFailure(s.LastFailure))
 	}
+	if x := s.LastWarning; x != nil {
+		fmt.Fprintf(w, "warning\t%s\n", command.Printable(fmt.Sprintf("at %s: %s (delete %s to clear this)", x.Time.Format(time.DateTime), x.Message, x.File)))
+	}
 	printOutboxRows(w, "REPOSITORY\tWAITING\tSINCE\tWHY", s.Repos, func(r *outbox.RepoStatus) {
 		fmt.Fprintf(w, "%s\t%d\t%s\t%s\n", command.OrDash(r.Repo), r.Waiting, r.Oldest.Format(time.DateTime), command.OrDash(r.Reason))
 	})
