@@ -10,6 +10,7 @@ from collections.abc import Callable, Coroutine, Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
 from . import _results, _runtime
+from ._cluster import Cluster
 from ._compression import compressor
 from ._errors import ClosedError, InvalidArgumentError, UnavailableError, UnsentError, WaystationError
 from ._json import Request, from_json, to_json
@@ -81,7 +82,8 @@ class BaseClient:
         self._timeout = timeout
         self._tracing = _load_tracing(tracing) if tracing else None
         self._closed = False
-        self._transports = transports = PerProcess(lambda: Transport(settings, wire_compression))
+        self._cluster = cluster = Cluster(settings.addresses)
+        self._transports = transports = PerProcess(lambda: Transport(settings, cluster, wire_compression))
         pid = os.getpid()
         self._publishers = PerProcess(
             lambda: Publisher(transports.get(), producer if os.getpid() == pid else None, window, window_bytes, timeout)

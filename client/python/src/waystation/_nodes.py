@@ -26,7 +26,8 @@ from ._errors import WaystationError
 _TICK = 0.2
 _CHECK_INTERVAL = 2.0  # the longest time between probes of a node that is in use
 _MAX_RETRY_INTERVAL = 5.0  # the longest time between probes of a node that has failed
-_PROBE_TIMEOUT = 3.0
+PROBE_TIMEOUT = 3.0
+UNREADY_STATUSES = (502, 503, 504)
 _GRACE = 0.025  # how long to wait for other nodes after the first answer; slower nodes are far or down
 _MAX_MEASURING_TIME = 1.0  # how long the first requests wait for any node to answer a probe
 _AVOID_TIME = 5.0  # how long a failed node is avoided, because its /readyz may report the failure this late
@@ -96,7 +97,7 @@ class Prober(Protocol):
 
     def addresses_in_use(self) -> set[str]: ...
     def hang_up(self, address: str) -> None: ...
-    async def probe(self, address: str, timeout: float) -> tuple[int, float]: ...
+    async def probe(self, address: str, timeout: float) -> tuple[int, float, str]: ...
 
 
 class Nodes:
@@ -136,12 +137,12 @@ class Nodes:
         return [address for address, round_trip in in_order.items() if round_trip <= limit], limit
 
     async def measure(self, transport: Prober) -> None:
-        """Wait until enough probes are answered for `pick` to choose a node."""
+        """Wait until enough probes are answered to choose a cluster and a node."""
         while len(self._addresses) > 1 and not transport.closed:
             states = [self[address].state for address in self._addresses]
             self._measured_at = min(self._measured_at, monotonic() + _MAX_MEASURING_TIME)
             wait = self._measured_at - monotonic()
-            if wait <= 0 or _State.UNKNOWN not in states or states[0] is _State.SERVING:
+            if wait <= 0 or _State.UNKNOWN not in states:
                 return
             self.watch(transport)
             self._probed.clear()
@@ -196,8 +197,8 @@ class Nodes:
 
     async def _probe(self, transport: Prober, address: str) -> None:
         try:
-            status, took = await transport.probe(address, _PROBE_TIMEOUT)
-            state = _State.UNREADY if status in (502, 503, 504) else _State.SERVING
+            status, took, _ = await transport.probe(address, PROBE_TIMEOUT)
+            state = _State.UNREADY if status in UNREADY_STATUSES else _State.SERVING
             self._measured_at = min(self._measured_at, monotonic() + _GRACE)
         except WaystationError:
             state, took = _State.DOWN, 0.0

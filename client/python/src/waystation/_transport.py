@@ -17,6 +17,7 @@ from urllib.parse import quote, urlencode
 
 from . import _runtime
 from ._backoff import RECONNECT_LIMIT, backoff
+from ._cluster import HEADER, Cluster
 from ._connection import Connection, connect
 from ._discovery import Discovery
 from ._errors import (
@@ -88,14 +89,16 @@ class Stream:
 class Transport:
     """The connections of one client in one process."""
 
-    def __init__(self, settings: Settings, wire_compression: bool | None = None) -> None:
+    def __init__(self, settings: Settings, cluster: Cluster, wire_compression: bool | None = None) -> None:
         self.settings = settings
+        self.cluster = cluster
         self.compression = WireCompression(wire_compression)
         self.addresses = list(settings.addresses)  # the configured addresses, followed by the discovered addresses
         self.closed = False
         self.nodes = Nodes(self.addresses)
         self._untried = set(settings.addresses)
         self._has_connected = False
+        self._roll_call_runs = False
         self._connecting: dict[asyncio.Timeout, str] = {}
         self._idle: dict[str, list[tuple[Connection, float]]] = {}
         self._busy: set[Connection] = set()
@@ -142,9 +145,25 @@ class Transport:
         if "Waystation-Routes" not in (headers or ()):
             self.discovery.refresh(address)
         stream = Stream(self, connection)
+        self._check_cluster(stream)
         if stream.status >= 300:
             raise error_from_response(address, stream.status, await stream.read_all(timeout))
         return stream
+
+    def _check_cluster(self, answer: Stream) -> None:
+        """Record which cluster has answered. If it is another one, find out whether the client must change to it."""
+        stated = answer.headers.get(HEADER.lower(), "")
+        self.cluster.heard(answer.address, stated)
+        self.cluster.choose()
+        if stated and self.cluster.id not in ("", stated) and not self._roll_call_runs:
+            self._roll_call_runs = True
+            _runtime.current().spawn(self._roll_call())
+
+    async def _roll_call(self) -> None:
+        try:
+            await self.cluster.roll_call(list(self.addresses), self)
+        finally:
+            self._roll_call_runs = False
 
     async def request(
         self,
@@ -226,19 +245,22 @@ class Transport:
             if to == address and not limit.expired():
                 limit.reschedule(0)
 
-    async def probe(self, address: str, timeout: float) -> tuple[int, float]:
-        """Request a node's /readyz. Return the status, and the seconds that the answer took after connecting."""
+    async def probe(self, address: str, timeout: float) -> tuple[int, float, str]:
+        """Request /readyz. Return the status, the seconds that the answer took after connecting, and its cluster."""
         connection = self._take_idle(address) or await self._connect(address)
         began = time.monotonic()
-        self._start(connection, None, request_head("GET", "/readyz", {"Host": address}), b"")
+        self._start(connection, None, request_head("GET", "/readyz", {"Host": address, **self.cluster.headers()}), b"")
         response = connection.response
         await Stream(self, connection).read_all(timeout)
-        return response.status, time.monotonic() - began
+        stated = response.headers.get(HEADER.lower(), "")
+        self.cluster.heard(address, stated)
+        return response.status, time.monotonic() - began, stated
 
     async def _send(self, address: str, method: str, path: str, body: bytes, headers: Mapping[str, str]) -> Connection:
         if self.settings.tokens:
             await self.settings.tokens.refresh()
-        fields = {"Host": address, **self.settings.headers(), **headers}
+        self.cluster.choose()
+        fields = {"Host": address, **self.settings.headers(), **self.cluster.headers(), **headers}
         if method == "POST" or body:
             fields["Content-Length"] = str(len(body))
         head = request_head(method, path, fields)

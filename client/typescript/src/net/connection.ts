@@ -3,8 +3,9 @@ import { closedError, WaystationError } from "../errors.js";
 import { backoffMs, onAbort, sleep, throwIfAborted, watchdog } from "../timing.js";
 import { readAll, toBytes } from "../wire/bytes.js";
 import { decodeText, malformed } from "../wire/reader.js";
+import { Cluster, CLUSTER_HEADER, type Probed } from "./cluster.js";
 import { errorFromNetwork, errorFromResponse } from "./failures.js";
-import { Nodes, type NodeState } from "./nodes.js";
+import { Nodes } from "./nodes.js";
 import type { HttpResponse, Platform, Pulses, Transport } from "./platform.js";
 import { isLoopback, type Settings } from "./settings.js";
 import { WireCompression } from "./wire-compression.js";
@@ -59,6 +60,7 @@ export class Connection {
   /** The configured addresses, followed by the discovered addresses. */
   readonly addresses: string[];
   readonly nodes: Nodes;
+  readonly cluster: Cluster;
   readonly compression: WireCompression;
   private readonly transport: Transport;
   private readonly closing = new AbortController();
@@ -70,7 +72,8 @@ export class Connection {
   constructor(readonly settings: Settings, readonly platform: Platform, readonly timeoutMs: number, wireCompression?: boolean) {
     this.compression = new WireCompression(wireCompression, platform.wireGzip);
     this.addresses = [...settings.addresses];
-    this.nodes = new Nodes(this.addresses, (address, signal) => this.probe(address, signal));
+    this.nodes = new Nodes(this.addresses, async (address, signal) => (await this.probe(address, signal)).state);
+    this.cluster = new Cluster(settings.addresses, (address) => this.probe(address));
     this.transport = platform.transport(settings.certificates);
   }
 
@@ -94,14 +97,15 @@ export class Connection {
     this.nodes.avoid(address);
   }
 
-  private async probe(address: string, signal: AbortSignal): Promise<NodeState> {
+  private async probe(address: string, signal?: AbortSignal): Promise<Probed> {
     try {
-      const { status, body } = await this.stream(address, { ...PROBE, signal });
-      await readAll(body, MAX_ANSWER);
-      return status === PROBE.accept ? "unready" : "serving";
+      const response = await this.stream(address, { ...PROBE, signal });
+      await readAll(response.body, MAX_ANSWER);
+      return { state: response.status === PROBE.accept ? "unready" : "serving", stated: response.header(CLUSTER_HEADER) };
     } catch (error) {
       // The node counts as serving even after an HTTP error status, because a proxy may block only the probe's route.
-      return error instanceof WaystationError && error.cause === undefined && !["UNKNOWN", "CLOSED"].includes(error.code) ? "serving" : "down";
+      const answered = error instanceof WaystationError && error.cause === undefined && !["UNKNOWN", "CLOSED"].includes(error.code);
+      return { state: answered ? "serving" : "down", stated: undefined };
     }
   }
 
@@ -148,6 +152,9 @@ export class Connection {
     throwIfAborted(signal);
     throwIfAborted(this.closed);
     const headers = Object.assign(this.settings.headers(), request.headers);
+    const isProbe = path === PROBE.path;
+    if (!isProbe) this.cluster.choose();
+    if (this.cluster.id !== undefined) headers[CLUSTER_HEADER] = this.cluster.id;
     const binary = isBytes(body);
     if (body) headers["content-type"] = binary ? "application/x-protobuf" : "application/json";
     const bytes = binary ? body : body && toBytes(JSON.stringify(body));
@@ -215,6 +222,8 @@ export class Connection {
       throw error;
     });
     if (size) this.uploadMsPerByte = Math.min(this.uploadMsPerByte, (2 * (performance.now() - sentAt)) / size);
+    this.cluster.heard(address, response.header(CLUSTER_HEADER));
+    if (!isProbe) this.checkCluster(response.header(CLUSTER_HEADER));
     const forEach = response.forEach.bind(response);
     response.body = chunks(response.body);
     response.forEach = (take) => guard(forEach((chunk) => {
@@ -224,6 +233,12 @@ export class Connection {
     })).then(unlisten);
     if ((response.status >= 200 && response.status < 300) || response.status === request.accept) return response;
     throw errorFromResponse(address, response, await readAll(response.body, MAX_ANSWER));
+  }
+
+  /** If another cluster has answered, finds out in the background whether the client must change to it. */
+  private checkCluster(stated: string | undefined): void {
+    this.cluster.choose();
+    if (stated && this.cluster.id !== undefined && stated !== this.cluster.id) void this.cluster.rollCall(this.addresses, this.closed);
   }
 
   /** Sends one request to one node, and returns the whole response body. */

@@ -52,7 +52,7 @@ class Shortcut:
             return None
         address, connection, response, sent = self._address, None, ResponseParser(), False
         patience = min(timeout, _PATIENCE)
-        headers = {"Host": address, **self._client._settings.headers()}
+        headers = {"Host": address, **self._client._settings.headers(), **self._client._cluster.headers()}
         if body:
             headers |= {"Content-Type": _proto.CONTENT_TYPE, "Content-Length": str(len(body))}
         try:

@@ -1,3 +1,4 @@
+import { Cluster } from "./cluster.js";
 import { Nodes } from "./nodes.js";
 import type { HttpResponse, Platform, Pulses } from "./platform.js";
 import { type Settings } from "./settings.js";
@@ -40,6 +41,7 @@ export declare class Connection {
     /** The configured addresses, followed by the discovered addresses. */
     readonly addresses: string[];
     readonly nodes: Nodes;
+    readonly cluster: Cluster;
     readonly compression: WireCompression;
     private readonly transport;
     private readonly closing;
@@ -67,6 +69,8 @@ export declare class Connection {
      * body. Both this method and reading the body can throw a WaystationError, or the reason of the request's signal.
      */
     stream(address: string, request: Request): Promise<HttpResponse>;
+    /** If another cluster has answered, finds out in the background whether the client must change to it. */
+    private checkCluster;
     /** Sends one request to one node, and returns the whole response body. */
     send(address: string, request: Request): Promise<Uint8Array>;
     /** Sends one request to one node, and parses the response as JSON. */

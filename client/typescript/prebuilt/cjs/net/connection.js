@@ -8,6 +8,7 @@ const errors_js_1 = require("../errors.js");
 const timing_js_1 = require("../timing.js");
 const bytes_js_1 = require("../wire/bytes.js");
 const reader_js_1 = require("../wire/reader.js");
+const cluster_js_1 = require("./cluster.js");
 const failures_js_1 = require("./failures.js");
 const nodes_js_1 = require("./nodes.js");
 const settings_js_1 = require("./settings.js");
@@ -27,6 +28,7 @@ class Connection {
     /** The configured addresses, followed by the discovered addresses. */
     addresses;
     nodes;
+    cluster;
     compression;
     transport;
     closing = new AbortController();
@@ -40,7 +42,8 @@ class Connection {
         this.timeoutMs = timeoutMs;
         this.compression = new wire_compression_js_1.WireCompression(wireCompression, platform.wireGzip);
         this.addresses = [...settings.addresses];
-        this.nodes = new nodes_js_1.Nodes(this.addresses, (address, signal) => this.probe(address, signal));
+        this.nodes = new nodes_js_1.Nodes(this.addresses, async (address, signal) => (await this.probe(address, signal)).state);
+        this.cluster = new cluster_js_1.Cluster(settings.addresses, (address) => this.probe(address));
         this.transport = platform.transport(settings.certificates);
     }
     /** A signal that aborts with a ClosedError when the client is closed. */
@@ -62,13 +65,14 @@ class Connection {
     }
     async probe(address, signal) {
         try {
-            const { status, body } = await this.stream(address, { ...PROBE, signal });
-            await (0, bytes_js_1.readAll)(body, MAX_ANSWER);
-            return status === PROBE.accept ? "unready" : "serving";
+            const response = await this.stream(address, { ...PROBE, signal });
+            await (0, bytes_js_1.readAll)(response.body, MAX_ANSWER);
+            return { state: response.status === PROBE.accept ? "unready" : "serving", stated: response.header(cluster_js_1.CLUSTER_HEADER) };
         }
         catch (error) {
             // The node counts as serving even after an HTTP error status, because a proxy may block only the probe's route.
-            return error instanceof errors_js_1.WaystationError && error.cause === undefined && !["UNKNOWN", "CLOSED"].includes(error.code) ? "serving" : "down";
+            const answered = error instanceof errors_js_1.WaystationError && error.cause === undefined && !["UNKNOWN", "CLOSED"].includes(error.code);
+            return { state: answered ? "serving" : "down", stated: undefined };
         }
     }
     /** Adds the address of a confirmed cluster member. If the list is full, the oldest discovered address is removed. */
@@ -118,6 +122,11 @@ class Connection {
         (0, timing_js_1.throwIfAborted)(signal);
         (0, timing_js_1.throwIfAborted)(this.closed);
         const headers = Object.assign(this.settings.headers(), request.headers);
+        const isProbe = path === PROBE.path;
+        if (!isProbe)
+            this.cluster.choose();
+        if (this.cluster.id !== undefined)
+            headers[cluster_js_1.CLUSTER_HEADER] = this.cluster.id;
         const binary = (0, check_js_1.isBytes)(body);
         if (body)
             headers["content-type"] = binary ? "application/x-protobuf" : "application/json";
@@ -195,6 +204,9 @@ class Connection {
         });
         if (size)
             this.uploadMsPerByte = Math.min(this.uploadMsPerByte, (2 * (performance.now() - sentAt)) / size);
+        this.cluster.heard(address, response.header(cluster_js_1.CLUSTER_HEADER));
+        if (!isProbe)
+            this.checkCluster(response.header(cluster_js_1.CLUSTER_HEADER));
         const forEach = response.forEach.bind(response);
         response.body = chunks(response.body);
         response.forEach = (take) => guard(forEach((chunk) => {
@@ -206,6 +218,12 @@ class Connection {
         if ((response.status >= 200 && response.status < 300) || response.status === request.accept)
             return response;
         throw (0, failures_js_1.errorFromResponse)(address, response, await (0, bytes_js_1.readAll)(response.body, MAX_ANSWER));
+    }
+    /** If another cluster has answered, finds out in the background whether the client must change to it. */
+    checkCluster(stated) {
+        this.cluster.choose();
+        if (stated && this.cluster.id !== undefined && stated !== this.cluster.id)
+            void this.cluster.rollCall(this.addresses, this.closed);
     }
     /** Sends one request to one node, and returns the whole response body. */
     async send(address, request) {

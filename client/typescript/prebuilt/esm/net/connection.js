@@ -3,6 +3,7 @@ import { closedError, WaystationError } from "../errors.js";
 import { backoffMs, onAbort, sleep, throwIfAborted, watchdog } from "../timing.js";
 import { readAll, toBytes } from "../wire/bytes.js";
 import { decodeText, malformed } from "../wire/reader.js";
+import { Cluster, CLUSTER_HEADER } from "./cluster.js";
 import { errorFromNetwork, errorFromResponse } from "./failures.js";
 import { Nodes } from "./nodes.js";
 import { isLoopback } from "./settings.js";
@@ -22,6 +23,7 @@ export class Connection {
     /** The configured addresses, followed by the discovered addresses. */
     addresses;
     nodes;
+    cluster;
     compression;
     transport;
     closing = new AbortController();
@@ -35,7 +37,8 @@ export class Connection {
         this.timeoutMs = timeoutMs;
         this.compression = new WireCompression(wireCompression, platform.wireGzip);
         this.addresses = [...settings.addresses];
-        this.nodes = new Nodes(this.addresses, (address, signal) => this.probe(address, signal));
+        this.nodes = new Nodes(this.addresses, async (address, signal) => (await this.probe(address, signal)).state);
+        this.cluster = new Cluster(settings.addresses, (address) => this.probe(address));
         this.transport = platform.transport(settings.certificates);
     }
     /** A signal that aborts with a ClosedError when the client is closed. */
@@ -57,13 +60,14 @@ export class Connection {
     }
     async probe(address, signal) {
         try {
-            const { status, body } = await this.stream(address, { ...PROBE, signal });
-            await readAll(body, MAX_ANSWER);
-            return status === PROBE.accept ? "unready" : "serving";
+            const response = await this.stream(address, { ...PROBE, signal });
+            await readAll(response.body, MAX_ANSWER);
+            return { state: response.status === PROBE.accept ? "unready" : "serving", stated: response.header(CLUSTER_HEADER) };
         }
         catch (error) {
             // The node counts as serving even after an HTTP error status, because a proxy may block only the probe's route.
-            return error instanceof WaystationError && error.cause === undefined && !["UNKNOWN", "CLOSED"].includes(error.code) ? "serving" : "down";
+            const answered = error instanceof WaystationError && error.cause === undefined && !["UNKNOWN", "CLOSED"].includes(error.code);
+            return { state: answered ? "serving" : "down", stated: undefined };
         }
     }
     /** Adds the address of a confirmed cluster member. If the list is full, the oldest discovered address is removed. */
@@ -113,6 +117,11 @@ export class Connection {
         throwIfAborted(signal);
         throwIfAborted(this.closed);
         const headers = Object.assign(this.settings.headers(), request.headers);
+        const isProbe = path === PROBE.path;
+        if (!isProbe)
+            this.cluster.choose();
+        if (this.cluster.id !== undefined)
+            headers[CLUSTER_HEADER] = this.cluster.id;
         const binary = isBytes(body);
         if (body)
             headers["content-type"] = binary ? "application/x-protobuf" : "application/json";
@@ -190,6 +199,9 @@ export class Connection {
         });
         if (size)
             this.uploadMsPerByte = Math.min(this.uploadMsPerByte, (2 * (performance.now() - sentAt)) / size);
+        this.cluster.heard(address, response.header(CLUSTER_HEADER));
+        if (!isProbe)
+            this.checkCluster(response.header(CLUSTER_HEADER));
         const forEach = response.forEach.bind(response);
         response.body = chunks(response.body);
         response.forEach = (take) => guard(forEach((chunk) => {
@@ -201,6 +213,12 @@ export class Connection {
         if ((response.status >= 200 && response.status < 300) || response.status === request.accept)
             return response;
         throw errorFromResponse(address, response, await readAll(response.body, MAX_ANSWER));
+    }
+    /** If another cluster has answered, finds out in the background whether the client must change to it. */
+    checkCluster(stated) {
+        this.cluster.choose();
+        if (stated && this.cluster.id !== undefined && stated !== this.cluster.id)
+            void this.cluster.rollCall(this.addresses, this.closed);
     }
     /** Sends one request to one node, and returns the whole response body. */
     async send(address, request) {

@@ -139,7 +139,7 @@ export class Nodes {
             const limit = setTimeout(finish, MAX_MEASURING_MS); // this timer also keeps the process alive during the probes
             this.onProbed = () => {
                 const states = this.all.map((node) => node.state);
-                if (states[0] === "serving" || !states.includes("unknown"))
+                if (!states.includes("unknown"))
                     finish();
                 else if (states.includes("serving") || states.includes("unready"))
                     grace ??= setTimeout(finish, GRACE_MS);

@@ -1,0 +1,80 @@
+"use strict";
+Object.defineProperty(exports, "__esModule", { value: true });
+exports.Cluster = exports.CLUSTER_HEADER = void 0;
+exports.CLUSTER_HEADER = "x-waystation-cluster";
+/** Behind a load balancer, each new connection may reach another node. */
+const ROLL_CALL_TRIES = 8;
+/** Remembers the client's cluster. */
+class Cluster {
+    given;
+    probe;
+    id;
+    /** The id that each address has stated last. */
+    stated = new Map();
+    /** The other clusters that a warning has named. */
+    reported = new Set();
+    calling = false;
+    /** `probe` never rejects. */
+    constructor(given, probe) {
+        this.given = given;
+        this.probe = probe;
+    }
+    /** Records the id that a node has stated. */
+    heard(address, stated) {
+        if (!stated)
+            return;
+        this.stated.set(address, stated);
+        this.reportOthers();
+    }
+    /** Chooses a cluster, unless the client has one. */
+    choose() {
+        if (this.id !== undefined)
+            return;
+        this.id = this.commonest();
+        this.reportOthers();
+    }
+    /** Leaves the cluster unless one of its nodes answers. Earlier probes do not count: they may have failed while the client's own network was down. */
+    async rollCall(addresses, closed) {
+        if (this.calling)
+            return;
+        this.calling = true;
+        const present = await Promise.all(addresses.map((address) => this.answers(address)));
+        this.calling = false;
+        const chosen = this.commonest();
+        if (present.includes(true) || closed.aborted || chosen === undefined || chosen === this.id)
+            return;
+        console.warn(`waystation: changed from cluster ${this.id} to cluster ${chosen}, because no node of the former answers`);
+        this.id = chosen;
+    }
+    /** Whether a node of the cluster answers, even if it is not ready. An older node counts if it is ready, unless its address has stated another id before. */
+    async answers(address) {
+        for (let tries = 0; tries < ROLL_CALL_TRIES; tries++) {
+            const { state, stated } = await this.probe(address);
+            if (stated === this.id)
+                return true;
+            if (stated)
+                continue;
+            if (state === "serving")
+                return (this.stated.get(address) ?? this.id) === this.id;
+            this.stated.delete(address);
+            break;
+        }
+        return false;
+    }
+    /** The id that most of the given addresses have stated. In a tie, the earlier address wins. */
+    commonest() {
+        const ids = this.given.flatMap((address) => this.stated.get(address) ?? []);
+        const votes = ids.map((id) => ids.filter((other) => other === id).length);
+        return ids[votes.indexOf(Math.max(...votes))];
+    }
+    reportOthers() {
+        for (const address of this.given) {
+            const other = this.stated.get(address);
+            if (this.id === undefined || other === undefined || other === this.id || this.reported.has(other))
+                continue;
+            this.reported.add(other);
+            console.warn(`waystation: ${address} belongs to cluster ${other}, but cluster ${this.id} is in use: give the addresses of one cluster only`);
+        }
+    }
+}
+exports.Cluster = Cluster;
