@@ -82,7 +82,7 @@ func (c *cluster) step(line string) error {
 		c.nodes[number-1].stop() // called without the lock, because stop waits for requests that need the lock
 		return nil
 	}
-	if number >= 1 && number <= len(c.nodes) && c.nodes[number-1].link.step(rest) {
+	if number >= 1 && number <= len(c.nodes) && (c.nodes[number-1].link.step(rest) || c.nodes[number-1].identity.step(rest)) {
 		return nil
 	}
 	c.mu.Lock()

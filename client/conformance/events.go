@@ -116,8 +116,11 @@ func (l *eventLog) unexpected() error {
 
 func (l *eventLog) note(line string) { _, _ = fmt.Fprintln(l, line) }
 
-// Write appends to the transcript.
+// Write appends to the transcript. A warning about another cluster also becomes an event.
 func (l *eventLog) Write(b []byte) (int, error) {
+	for _, event := range clusterWarnings(string(b)) {
+		l.add("%s", event)
+	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.transcript.Write(b)

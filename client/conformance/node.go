@@ -33,6 +33,7 @@ type node struct {
 	stop    func()
 
 	draining atomic.Bool
+	identity identity
 }
 
 func startNode(t *testing.T, c *cluster, number int) *node {
@@ -45,7 +46,7 @@ func startNode(t *testing.T, c *cluster, number int) *node {
 	n := &node{cluster: c, number: number, route: &pb.RouteNode{
 		Id: fmt.Sprint("node-", number), Grpc: grpcPort.Addr().String(), Http: httpPort.Addr().String(),
 	}}
-	grpcServer, httpServer := grpc.NewServer(), &http.Server{Handler: n.routes(), ReadHeaderTimeout: patience}
+	grpcServer, httpServer := grpc.NewServer(n.identityOptions()...), &http.Server{Handler: n.withIdentity(n.routes()), ReadHeaderTimeout: patience}
 	pb.RegisterWaystationServer(grpcServer, n)
 	healthv1.RegisterHealthServer(grpcServer, healthService{node: n})
 	go func() { _ = grpcServer.Serve(linkListener{grpcPort, &n.link}) }()

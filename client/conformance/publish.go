@@ -57,8 +57,11 @@ func (c *cluster) publish(at *node, frame *pb.PublishStreamRequest, first uint64
 }
 
 func (c *cluster) routes(at *node) *pb.Routes {
+	if at.identity.stranger.Load() {
+		return &pb.Routes{ClusterId: otherCluster, NodeId: at.route.GetId(), Nodes: []*pb.RouteNode{at.route}, Partitions: []*pb.RoutePartition{{Leader: 1, Term: 1}}}
+	}
 	return &pb.Routes{
-		ClusterId: "scripted", NodeId: at.route.GetId(), Nodes: []*pb.RouteNode{c.nodes[0].route, c.nodes[1].route},
+		ClusterId: ownCluster, NodeId: at.route.GetId(), Nodes: []*pb.RouteNode{c.nodes[0].route, c.nodes[1].route},
 		Partitions: []*pb.RoutePartition{{Leader: uint32(c.leader), Term: c.term}},
 	}
 }
