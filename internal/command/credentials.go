@@ -125,7 +125,10 @@ func (c *Credentials) loadKey(s Streams) error {
 	case c.TokenCommand(s) != "" && (path != "" || key != "") && !strings.HasPrefix(source, "--"):
 		return Usagef("both a key and %s are set: unset one", c.variable(config.TokenCommandVariable))
 	case path != "":
-		if c.Key, err = credential.KeyFile(path); err != nil && c.IgnoreBadFiles {
+		warn := func(err error) {
+			fmt.Fprintf(s.Err, "waystation: the previous key stays in use: %s: %v\n", path, err)
+		}
+		if c.Key, err = credential.KeyFileWithWarning(path, warn); err != nil && c.IgnoreBadFiles {
 			c.Key, err = func() string { return "" }, nil
 		}
 		source, c.renewable = source+" "+path, !credential.IsPipe(path)
