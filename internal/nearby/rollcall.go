@@ -4,10 +4,10 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"sync"
 
 	"google.golang.org/grpc/metadata"
 
-	"github.com/waystation/waystation/internal/parallel"
 	"github.com/waystation/waystation/internal/protocol/clusterid"
 )
 
@@ -61,13 +61,15 @@ func (m *Monitor) rollCall() {
 	slices.Sort(addrs)
 	ctx, cancel := context.WithCancel(m.ctx)
 	defer cancel()
-	parallel.Each(slices.Compact(addrs), func(addr string) bool {
-		present := m.answersFor(ctx, addr, own)
-		if present {
-			cancel()
-		}
-		return present
-	})
+	var asking sync.WaitGroup
+	for _, addr := range slices.Compact(addrs) {
+		asking.Go(func() {
+			if m.answersFor(ctx, addr, own) {
+				cancel()
+			}
+		})
+	}
+	asking.Wait()
 	if ctx.Err() == nil {
 		m.cluster.leave(own)
 	}

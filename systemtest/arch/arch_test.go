@@ -51,7 +51,7 @@ var table = map[string][]string{
 	"internal/credential":       {"internal/pemfile", "internal/protocol/apikey"},
 	"internal/errorgroup":       {"internal/excerpt", "messages"},
 	"internal/excerpt":          {},
-	"internal/nearby":           {},
+	"internal/nearby":           {"internal/protocol/clusterid"},
 	"internal/noreplay":         {},
 	"internal/pemfile":          {},
 	"internal/yamltext":         {},
