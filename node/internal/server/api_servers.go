@@ -86,7 +86,7 @@ func newAPIServers(l wire.Limits, largest, window int, withTLS bool, logger *slo
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: 5 * time.Second, PermitWithoutStream: true}),
 		grpc.KeepaliveParams(keepalive.ServerParameters{Time: keepaliveInterval, Timeout: keepaliveTimeout, MaxConnectionIdle: 15 * time.Minute}),
 		grpc.StatsHandler(budgetStats{}), grpc.ChainUnaryInterceptor(f.keepClusterUnary, f.recoverUnary, uncompressedUnary),
-		grpc.ChainStreamInterceptor(f.keepClusterStream, f.nameFullDisks, f.recoverStream, uncompressedStream),
+		grpc.ChainStreamInterceptor(f.nameFullDisks, f.recoverStream, f.keepClusterStream, uncompressedStream),
 	)
 	healthv1.RegisterHealthServer(f.grpc, f.health)
 	f.setReady(false)
@@ -234,9 +234,6 @@ func (s *apiServers) recoverStream(srv any, stream grpc.ServerStream, info *grpc
 		if err := s.start.admit(stream.Context(), info.FullMethod); err != nil {
 			return err
 		}
-	}
-	if err := s.checkCluster(stream.Context()); err != nil { // a starting node may have learned its cluster only now
-		return err
 	}
 	if _, ours := srv.(*api.GRPC); !ours {
 		return s.calls.AdmitOther(info.FullMethod, srv, stream, handle)

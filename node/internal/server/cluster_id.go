@@ -40,7 +40,7 @@ func (s *apiServers) keepClusterUnary(ctx context.Context, req any, info *grpc.U
 	return handle(ctx, req)
 }
 
-// keepClusterStream refuses the clients of another cluster.
+// keepClusterStream refuses the clients of another cluster. It must follow the startGate, because a starting node may not know its cluster yet.
 func (s *apiServers) keepClusterStream(srv any, stream grpc.ServerStream, _ *grpc.StreamServerInfo, handle grpc.StreamHandler) error {
 	defer s.stateCluster(stream.Context())
 	if err := s.checkCluster(stream.Context()); err != nil {
