@@ -158,6 +158,8 @@ func changeDeadLetters(ctx context.Context, cmd *command.Invocation, node waysta
 		return done, looked, next, err
 	})
 	switch failed := cutShort || cmd.HasReconnected(); {
+	case err != nil && failed: // the refusal of a later try says nothing about an earlier one
+		return withPartialProgress(fmt.Errorf("%w (an earlier try may still take effect)", orOlderNode(req, err)), what, count, cursor)
 	case err != nil:
 		return withPartialProgress(orOlderNode(req, err), what, count, cursor)
 	case failed && until != nil:

@@ -30,7 +30,7 @@ func runErase(ctx context.Context, cmd *command.Invocation) error {
 		return command.Usagef("erase: --wait %v: want 0 or more", *wait)
 	}
 	q := &waystationv1.ErasePacketRequest{RepoId: p.repo, PacketId: p.id, Sequence: p.sequence, OrSequence: p.orSequence(), Forgotten: *forgotten}
-	x, err := awaitErasure(ctx, cmd.Streams, cmd.WithFailover(ctx, time.Minute), q, *wait)
+	x, err := awaitErasure(ctx, cmd, q, *wait)
 	if err != nil {
 		return err
 	}
@@ -39,13 +39,14 @@ func runErase(ctx context.Context, cmd *command.Invocation) error {
 
 // awaitErasure erases a packet, and repeats the call until all nodes have confirmed or wait has passed.
 // It returns the last response, or an error if there was none.
-func awaitErasure(ctx context.Context, s command.Streams, conn waystationv1.WaystationClient, q *waystationv1.ErasePacketRequest, wait time.Duration) (*waystationv1.ErasePacketResponse, error) {
+func awaitErasure(ctx context.Context, cmd *command.Invocation, q *waystationv1.ErasePacketRequest, wait time.Duration) (*waystationv1.ErasePacketResponse, error) {
+	conn := cmd.WithFailover(ctx, time.Minute)
 	deadline := time.Now().Add(wait)
 	limited, cancel := context.WithDeadline(ctx, deadline.Add(command.CallTimeout))
 	defer cancel()
 	// The first call does not wait, so that a later failure cannot hide the sequence.
 	last, err := conn.ErasePacket(limited, q)
-	if err != nil && limited.Err() != nil {
+	if err != nil && (limited.Err() != nil || cmd.HasReconnected()) { // the refusal of a later try says nothing about an earlier one
 		return nil, fmt.Errorf("%w. The erase may still take effect: see `findings`, and then repeat it", err)
 	}
 	if err != nil {
@@ -61,7 +62,7 @@ func awaitErasure(ctx context.Context, s command.Streams, conn waystationv1.Ways
 			continue
 		}
 		if err != nil {
-			fmt.Fprintf(s.Err, "waystation: erase: stopped waiting: %v\n", err)
+			fmt.Fprintf(cmd.Err, "waystation: erase: stopped waiting: %v\n", err)
 			break
 		}
 		// Only the first call still finds the packets. Later calls just wait for the nodes to confirm, so keep these fields from the first response.

@@ -33,10 +33,10 @@ func (h *Handler) CancelChain(ctx context.Context, repo string, name PacketName)
 				"packet %d may be one of its steps, but does not record that, so nothing was cancelled: cancel the steps one by one, without chain", c.doubtful))
 		}
 		if pending = append(pending, steps...); err != nil || len(pending) == 0 && !missed {
-			return resp, err
+			return resp, refuse.AfterPart(resp.GetCancelled(), err)
 		}
 		if err := h.cancelTogether(ctx, p, pending, w, resp); err != nil {
-			return nil, err
+			return nil, refuse.AfterPart(resp.GetCancelled(), err)
 		}
 		pending = nil
 	}

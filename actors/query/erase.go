@@ -87,7 +87,7 @@ func (h *Handler) eraseAll(ctx context.Context, p Partition, list []repository.W
 	for _, x := range list {
 		out, err := h.withdraw(ctx, p, &x, (*repository.EntryBuilder).AddErase)
 		if err != nil {
-			return nil, err
+			return nil, refuse.AfterPart(len(erased) > 0, err)
 		}
 		if erased = append(erased, out.Sequence); out.Index >= last.Index {
 			last = out
@@ -99,7 +99,7 @@ func (h *Handler) eraseAll(ctx context.Context, p Partition, list []repository.W
 		tag := h.commandTag.Add(1)
 		last.Index, err = runCommand(ctx, p, func(e *repository.EntryBuilder) { e.AddEraseID(&steps[i], tag) }, tag, findEraseIndex)
 	}
-	return last, err
+	return last, refuse.AfterPart(len(erased) > 0, err)
 }
 
 func findEraseIndex(res *repository.Results, tag uint64) (uint64, error) {

@@ -60,6 +60,8 @@ func (p *stubPartition) View(f func(*repository.View) error) error {
 	return p.state.View(f)
 }
 
+func (p *stubPartition) ViewSnapshot(f func(*repository.View) error) error { return p.state.View(f) }
+
 func (p *stubPartition) Command(add func(*repository.EntryBuilder), done func(*repository.Results, error)) {
 	done(p.command(encode(add)))
 }

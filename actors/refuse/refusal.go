@@ -139,6 +139,18 @@ func OrInternal(err error) error {
 	return &Refusal{Code: CodeInternal, Message: err.Error()}
 }
 
+// AfterPart returns the error of a request whose later step has failed. If partDone is true and err is a refusal, the
+// result says that the earlier steps remain. Otherwise it is err.
+func AfterPart(partDone bool, err error) error {
+	r, ok := errors.AsType[*Refusal](err)
+	if !ok || !partDone {
+		return err
+	}
+	c := *r
+	c.Message = "a part of the request has taken effect, but the rest has failed: " + r.Message
+	return &c
+}
+
 // CheckRepository is CheckPlainRepository for a stored name.
 func CheckRepository(stored string) error { return CheckPlainRepository(namespace.Plain(stored)) }
 

@@ -108,7 +108,7 @@ func (a *Admin) eraseEverywhere(ctx context.Context, q *waystationv1.ErasePacket
 	if api.IsNoUnordered(err) {
 		return []erasedIn{first}, nil
 	}
-	return []erasedIn{first, second}, err
+	return []erasedIn{first, second}, refuse.AfterPart(true, err)
 }
 
 // confirmedByBoth merges two erase results: a node that is still pending in either result is pending in the merged one. other may be nil.

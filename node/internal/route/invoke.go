@@ -14,6 +14,7 @@ import (
 	"github.com/waystation/waystation/internal/parallel"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
+	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 	"github.com/waystation/waystation/node/internal/access"
 	"github.com/waystation/waystation/node/internal/api"
 )
@@ -59,10 +60,11 @@ func (r *Router) CallLeader(ctx context.Context, p repository.PartitionID, metho
 }
 
 // commandMethods are the calls with which an operator changes a partition. They are refused while full disks keep it from committing.
-// Otherwise they would time out, and take effect whenever there is room again.
+// Otherwise they would time out, and take effect whenever there is room again. That still happens until this node has heard of the disks.
 var commandMethods = []string{
 	peerv1.Peer_Cancel_FullMethodName, peerv1.Peer_MarkGroup_FullMethodName, peerv1.Peer_Expedite_FullMethodName,
 	peerv1.Peer_ChangeTenant_FullMethodName, peerv1.Peer_PurgeLanes_FullMethodName,
+	waystationv1.Waystation_RedriveDeadLetters_FullMethodName, waystationv1.Waystation_DiscardDeadLetters_FullMethodName,
 }
 
 // CallLeaderOf implements api.RoutedRelay.
@@ -81,6 +83,9 @@ func (r *Router) invoke(ctx context.Context, leader leaderAddr, method string, r
 	if err = callError(ctx, conn.Invoke(callCtx, method, req, answer, r.callOption, grpc.WaitForReady(false))); errors.Is(err, refusedNoAnswer) {
 		if _, unencodable := proto.Marshal(req); unencodable != nil { // the request contains invalid UTF-8, which can only come from a URL
 			return refusedNotUTF8
+		}
+		if slices.Contains(commandMethods, method) {
+			return refusedChangeInDoubt
 		}
 	}
 	return err

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -11,6 +12,7 @@ import (
 	"github.com/waystation/waystation/actors/query"
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
+	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
 	"github.com/waystation/waystation/internal/protocol/wire"
 	"github.com/waystation/waystation/internal/testkit"
 )
@@ -206,6 +208,14 @@ func TestCallToASilentLeaderTimesOut(t *testing.T) {
 			elapse(1)
 			out.expect(t, name, refusedNoAnswer)
 		}
+	})
+}
+
+func TestUnansweredChangeMayStillTakeEffect(t *testing.T) {
+	withStubs(t, func(t *testing.T, c *stubCluster) {
+		c.rawPeers()
+		_, err := c.r.CallLeaderOf(t.Context(), c.repos[1], peerv1.Peer_Cancel_FullMethodName, &peerv1.CancelRequest{}, &peerv1.CancelResponse{})
+		testkit.Equal(t, "states the doubt", strings.Contains(err.Error(), "may still take effect"), true)
 	})
 }
 

@@ -66,11 +66,19 @@ func TestOnlyTheDamagedPartitionIsRefusedAsLost(t *testing.T) {
 	})
 }
 
+// unansweredRefusal returns what one of callsAbout must report if the leader does not answer.
+func unansweredRefusal(call string) *refuse.Refusal {
+	if call == "redrive" || call == "discard" {
+		return refusedChangeInDoubt
+	}
+	return refusedNoAnswer
+}
+
 func TestUnreachableLeaderIsRefusedAtOnce(t *testing.T) {
 	withStubs(t, func(t *testing.T, c *stubCluster) {
 		c.refuseConnections()
 		for name, call := range callsAbout(c, c.repos[2]) {
-			errorFrom(call).expect(t, name, refusedNoAnswer)
+			errorFrom(call).expect(t, name, unansweredRefusal(name))
 		}
 	})
 }
@@ -81,7 +89,7 @@ func TestNodeAtAnotherNodesAddressServesNothing(t *testing.T) {
 			c.leaders, c.others = []string{"a", "b", "b"}, []Node{{ID: "b", PeerAddr: "c:1", GRPCAddr: "b:2"}}
 		})
 		for name, call := range callsAbout(c, c.repos[1]) {
-			errorFrom(call).expect(t, name, refusedNoAnswer)
+			errorFrom(call).expect(t, name, unansweredRefusal(name))
 		}
 		remoteCalls(t.Context(), c, c.repos[1])["spelling"]()
 		c.offer(1)

@@ -128,7 +128,11 @@ func TestCommandsNameFullDisksThatStopAPartition(t *testing.T) {
 			return strings.Contains(string(answer), "BALLAST")
 		})
 	}
-	if code, out := first.eraseCommand("acme/api", sequence); code != 1 || !strings.Contains(out, "BALLAST") {
+	// A node's state and the leader's diagnosis do not show whether this node has heard of the disks. Until it has, it accepts an erase.
+	await(t, "this node to refuse changes", func() bool {
+		return first.http("DELETE", "/v1/repos/acme/api/packets/unknown", "", nil) == http.StatusTooManyRequests
+	})
+	if code, out := first.eraseCommand("acme/api", sequence); code != 1 || !strings.Contains(out, "BALLAST") || strings.Contains(out, "may still take effect") {
 		t.Errorf("exit code %d: %s", code, out)
 	}
 	await(t, "the error of an outage to name its cause", func() bool {
