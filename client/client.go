@@ -157,12 +157,14 @@ func unary[Req, Resp any](
 	ctx context.Context, c *Client, method func(waystationv1.WaystationClient, context.Context, *Req, ...grpc.CallOption) (*Resp, error), req *Req,
 ) (resp *Resp, err error) {
 	_, hasDeadline := ctx.Deadline()
-	var refusal error
+	var refusal, unknown error
 	for round := 1; ; round++ {
 		err = c.invoke(ctx, func(ctx context.Context, s waystationv1.WaystationClient) (err error) {
 			var reached peer.Peer // stays empty if the try got no connection
 			if resp, err = method(s, ctx, req, grpc.Peer(&reached)); err == nil || ctx.Err() != nil && reached.Addr != nil {
 				refusal = nil // its code could claim that nothing was done
+			} else if failure := fromStatus(ctx, err); ctx.Err() == nil && ErrorCode(failure) == CodeUnknown {
+				unknown = failure
 			}
 			return err
 		})
@@ -173,6 +175,9 @@ func unary[Req, Resp any](
 		}
 		if refusal != nil && ctx.Err() != nil {
 			err = fmt.Errorf("%w; last failure: %w", context.Cause(ctx), refusal)
+		}
+		if e, ok := errors.AsType[*Error](err); unknown != nil && ok && e.Retriable() && e.Code != CodeUnknown {
+			err = fmt.Errorf("%w; a later try: %w", unknown, err) // the earlier try may still take effect
 		}
 		return resp, err
 	}

@@ -78,6 +78,17 @@ func TestTimedOutCallQuotesItsLastFailure(t *testing.T) {
 	}
 }
 
+func TestRefusalDoesNotHideAnEarlierUnknownOutcome(t *testing.T) {
+	withScript(t, "a:1", func(t *testing.T, s *scriptedClient) {
+		out := background(func() []any { return testkit.Values(s.Cancel(t.Context(), "r", 1)) })
+		s.next("a:1", 0).end(codes.Unknown)
+		s.next("a:1", millis(100)).end(codes.ResourceExhausted)
+		s.next("a:1", millis(200)).end(codes.ResourceExhausted)
+		elapse(time.Second)
+		testkit.Equal(t, "code", ErrorCode(lastError(out)), CodeUnknown)
+	})
+}
+
 func TestRepeatedCallBacksOffBetweenItsRounds(t *testing.T) {
 	withScript(t, "a:1", func(_ *testing.T, s *scriptedClient) {
 		go s.ResolveRepository(s.t.Context(), "o\u0308")
