@@ -31,6 +31,8 @@ type Connection struct {
 	concurrency int       // copied from SessionConfig.Concurrency
 	handouts    *Handouts // copied from SessionConfig.Handouts
 	untaken     int       // packets that were granted for this connection, and that Take has not returned; guarded by s.mu
+
+	taken atomic.Uint64 // deliveries that Take has returned
 }
 
 // Name is the session's name: the worker's, or a random one.

@@ -77,7 +77,9 @@ func (h *Connection) takeUpTo(limit, maxBytes int, dst []Delivery) []Delivery {
 	if d.cfg.Tracer != nil {
 		traceHandouts(d.cfg.Tracer, r.list)
 	}
-	return h.appendDeliveries(dst, r.list)
+	all := h.appendDeliveries(dst, r.list)
+	h.taken.Add(uint64(len(all) - len(dst)))
+	return all
 }
 
 // appendDeliveries appends the packets that could be read to dst, and settles the others.
@@ -144,6 +146,11 @@ func (h *Connection) dequeue(limit, maxBytes int, list []handout) []handout {
 		l.mu.Lock()
 		if end := time.Duration(l.settledEnd.Load()); l.redelivered && end > now {
 			l.promisedMs = max(l.promisedMs, nowMs+(end-now).Milliseconds())
+		}
+		if l.redelivered { // the worker may have the packets from an earlier connection
+			l.confirmation = confirmation{}
+		} else if l.batch.Undelivered() > 0 {
+			l.confirmation = h.nextConfirmation()
 		}
 		expiresMs := min(l.promisedMs, nowMs+int64(l.leaseMs)) // clients derive this node's clock from it, so it hides an extension
 		for len(list) < limit && size < maxBytes {

@@ -20,6 +20,7 @@
 //	renew.go          renewals
 //	renew_logged.go   renewals with a length, and leases with a stored end
 //	take_back.go      leases that reached no worker
+//	confirmation.go   leases that expire before their entry node has answered
 //	revoke.go         leases that a cancel, seek or purge ends
 //	*_limiter.go      pacing of groups and workers
 //	borrower*.go      a partition's share of a group's limits, and holds

@@ -21,8 +21,10 @@ const maxHandoutLeases = 1 << 15
 //
 // The zero value is ready for use. It is safe for concurrent use.
 type Handouts struct {
-	outlet  uint32
-	inDoubt atomic.Bool
+	outlet    uint32
+	inDoubt   atomic.Bool
+	confirms  bool // see confirmation.go
+	confirmed atomic.Uint64
 
 	mu         sync.Mutex
 	leases     map[string]handedOutLease // by plain name; a repository has one lease at a time
@@ -35,7 +37,7 @@ type handedOutLease struct {
 	open  []repository.Seq // the unsettled packets, in order
 }
 
-// HandoutsOf returns the record on a leader for a pull or stream of another node. It collects only doubt.
+// HandoutsOf returns the record on a leader for a pull or stream of another node. It collects only doubt and confirmations.
 func HandoutsOf(outlet uint32) *Handouts { return &Handouts{outlet: outlet} }
 
 // Outlet distinguishes the pulls and streams of a named worker, which share a session. It is 0 for an anonymous worker. x may be nil.

@@ -62,6 +62,8 @@ type openLease struct {
 	timing      leaseTiming
 
 	refusedSeq repository.Seq // the first packet whose settlement on a stream was refused, or 0
+
+	confirmation confirmation // of the last delivery
 }
 
 func newLease(s *session, pl *partitionLeader, repo string, leaseMs uint32, res *repository.GrantResult) *openLease {
@@ -202,7 +204,7 @@ func (l *openLease) expiry() repository.Settle {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	s := repository.Settle{Group: l.s.g.id, Repo: nocopy.Bytes(l.repo), Token: l.token, Kind: repository.SettleExpire, Unstarted: l.refundable(l.batch.Unstarted())}
-	if excused || !l.redelivered && l.batch.NoneDelivered() {
+	if excused || l.confirmation.isMissing() || !l.redelivered && l.batch.NoneDelivered() {
 		s.Kind = repository.SettleRelease
 	} else if l.times != nil {
 		s.Failed = l.batch.LastReceived()

@@ -7,10 +7,10 @@ import (
 	"github.com/waystation/waystation/actors/delivery"
 )
 
-// answer collects what must be undone if the answer to a client's request does not leave the node.
+// answer collects the functions that wait to learn whether the answer to a client's request has left the node.
 type answer struct {
 	mu       sync.Mutex
-	undo     []func()
+	waiting  []func(sent bool)
 	finished bool
 }
 
@@ -22,34 +22,35 @@ func TrackAnswer(ctx context.Context) (_ context.Context, finish func(sent bool)
 	a := new(answer)
 	return context.WithValue(ctx, answerKey{}, a), func(sent bool) {
 		a.mu.Lock()
-		list := a.undo
-		a.undo, a.finished = nil, true
+		list := a.waiting
+		a.waiting, a.finished = nil, true
 		a.mu.Unlock()
-		for _, undo := range list {
+		for _, then := range list {
 			if sent {
-				IfUnanswered(ctx, undo)
+				AfterAnswer(ctx, then)
 			} else {
-				undo()
+				then(false)
 			}
 		}
 	}
 }
 
-// IfUnanswered calls undo if the request of ctx ends without sending its answer. undo must not block. It is never called
+// AfterAnswer calls the function once, when the request of ctx has ended. The function must not block. It is called at once
 // if ctx does not come from TrackAnswer, or belongs to background work that outlives its request.
-func IfUnanswered(ctx context.Context, undo func()) {
+func AfterAnswer(ctx context.Context, then func(sent bool)) {
 	a, ok := ctx.Value(answerKey{}).(*answer)
 	if !ok {
+		then(true)
 		return
 	}
 	a.mu.Lock()
 	late := a.finished
 	if !late {
-		a.undo = append(a.undo, undo)
+		a.waiting = append(a.waiting, then)
 	}
 	a.mu.Unlock()
-	if late && ctx.Err() != nil {
-		undo()
+	if late {
+		then(ctx.Err() == nil)
 	}
 }
 

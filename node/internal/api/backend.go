@@ -69,7 +69,7 @@ type Session interface {
 	SetCredit(n uint32)
 	Settle(list []delivery.Settlement, done func([]delivery.SettleReply))
 	Renew(list []delivery.LeaseRef, done func([]delivery.RenewReply))
-	// Return returns leases on which the worker has not started. No attempt is counted.
+	// Return returns leases on which the worker has not started. No attempt is counted. The return may be lost in an election.
 	Return(list []delivery.LeaseRef)
 	// Returnable reports whether all nodes support Return.
 	Returnable() bool

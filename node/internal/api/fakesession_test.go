@@ -30,6 +30,8 @@ type fakeSession struct {
 	returned []string
 	onSettle func([]delivery.Settlement, func([]delivery.SettleReply))
 	onHeld   func() // called before Held counts
+
+	losesReturns bool // otherwise a return ends all leases
 }
 
 func newFakeSession() *fakeSession {
@@ -95,8 +97,12 @@ func (s *fakeSession) Settle(list []delivery.Settlement, done func([]delivery.Se
 func (s *fakeSession) Renew(list []delivery.LeaseRef, done func([]delivery.RenewReply)) {
 	s.mu.Lock()
 	s.renewed += len(list)
+	replies := renewAll(list)
+	for i := 0; i < len(replies) && len(s.returned) > 0 && !s.losesReturns; i++ {
+		replies[i].Refusal = stale
+	}
 	s.mu.Unlock()
-	done(renewAll(list))
+	done(replies)
 }
 
 func (s *fakeSession) Return(list []delivery.LeaseRef) {

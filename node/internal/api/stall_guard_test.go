@@ -65,7 +65,7 @@ func TestNodeRenewsOnlyLeasesThatAWorkerHolds(t *testing.T) {
 		testkit.Bubble(t, func(t *testing.T) {
 			w := stallingWorker(t)
 			w.request(request)
-			w.takeCalls()
+			w.callsDuring(returnCheckDelay)
 			testkit.Equal(t, request, strings.Contains(w.callsDuring(5*time.Second), "renew"), renewed)
 		})
 	}

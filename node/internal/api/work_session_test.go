@@ -56,13 +56,17 @@ func (s sessionCalls) note(call ...any) {
 	s.log.calls = append(s.log.calls, fmt.Sprint(call...))
 }
 
-func (s sessionCalls) Err() error                      { return s.log.err }
-func (s sessionCalls) Returnable() bool                { return !s.log.old }
-func (s sessionCalls) SetCredit(n uint32)              { s.note("credit ", n) }
-func (s sessionCalls) Return(list []delivery.LeaseRef) { s.note("return ", len(list)) }
-func (s sessionCalls) Drain()                          { s.note("drain") }
-func (s sessionCalls) Release()                        { s.note("release") }
-func (s sessionCalls) Close()                          { s.note("close") }
+func (s sessionCalls) Err() error         { return s.log.err }
+func (s sessionCalls) Returnable() bool   { return !s.log.old }
+func (s sessionCalls) SetCredit(n uint32) { s.note("credit ", n) }
+func (s sessionCalls) Drain()             { s.note("drain") }
+func (s sessionCalls) Release()           { s.note("release") }
+func (s sessionCalls) Close()             { s.note("close") }
+
+func (s sessionCalls) Return(list []delivery.LeaseRef) {
+	s.note("return ", len(list))
+	s.fakeSession.Return(list)
+}
 
 func (s sessionCalls) Settle(list []delivery.Settlement, done func([]delivery.SettleReply)) {
 	s.note("settle ", len(list))
@@ -174,12 +178,12 @@ func TestWorkRequestsBecomeSessionCalls(t *testing.T) {
 			{`{"settlements":[{},{}]}`, "settle 2", []string{"settlements=2"}},
 			{`{"renewals":[{}],"credit":7}`, "renew 1, credit 7", []string{"renewals=1"}},
 			{`{"renewals":[{}]}`, "renew 1", []string{"renewals=1"}},
-			{`{"returns":[{},{}]}`, "return 2", []string{"returned=2"}},
-			{`{"returns":[{}],"credit":2}`, "credit 2, return 1", []string{"returned=1"}},
+			{`{"returns":[{},{}]}`, "return 2, renew 2", []string{"returned=2"}},
+			{`{"returns":[{}],"credit":2}`, "credit 2, return 1, renew 1", []string{"returned=1"}},
 			{`{"drain":true}`, "drain", nil},
 		} {
 			w.request(x.request)
-			testkit.Equal(t, x.request, w.takeCalls(), x.calls)
+			testkit.Equal(t, x.request, w.callsDuring(returnCheckDelay), x.calls)
 			testkit.Equal(t, x.request, w.responses(), x.responses)
 			testkit.Equal(t, "unread answers", w.api.unread.count.Load(), 0)
 		}
@@ -254,6 +258,7 @@ func TestDeliveriesAreSplitIntoMessagesThatClientsReceive(t *testing.T) {
 			w := newPipedWorker(t, largeOpen)
 			w.waiting, w.old = x.waiting, x.old // without a signal, so that they leave with the answer
 			w.request(x.request)
+			w.callsDuring(returnCheckDelay)
 			testkit.Equal(t, name, w.responses(), x.want)
 		})
 	}

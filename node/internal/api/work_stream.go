@@ -23,7 +23,7 @@ import (
 )
 
 const (
-	// maxUnansweredRequests limits the settlements and renewals of one stream whose answers are not
+	// maxUnansweredRequests limits the settlements, renewals and returns of one stream whose answers are not
 	// yet sent. At the limit, the node stops reading from the stream.
 	maxUnansweredRequests = 16_384
 	// maxDeliveriesPerTake limits the deliveries that are taken from the session at once.
@@ -74,6 +74,7 @@ type workStream struct {
 	*Window                                        // the Window's mutex guards the fields below
 	settlements   []*waystationv1.SettlementResult // answers to send
 	renewals      []*waystationv1.RenewResult      // answers to send
+	returning     int                              // returned leases that may still be open
 	returned      uint32                           // returned leases not yet confirmed to the worker
 	workerDrained bool                             // the worker asked for no more deliveries
 }
@@ -102,10 +103,24 @@ func (w *workStream) run(first *waystationv1.WorkRequest, wg *sync.WaitGroup, op
 	}
 	wg.Go(func() { w.EndReading(w.readLoop(first)) })
 	err := w.sendLoop()
-	if w.probe.isWithholding() {
+	w.giveUpLeases()
+	return err
+}
+
+// giveUpLeases runs when the stream ends. It leaves the leases that the worker will not run to the take-back, because
+// their release may be lost in an election.
+func (w *workStream) giveUpLeases() {
+	w.Lock()
+	_, _, cause := w.State()
+	left, returning := w.workerDrained && errors.Is(cause, io.EOF), w.returning > 0
+	w.Unlock()
+	if left {
+		w.session.Release()
+		w.handouts.ForgetAll()
+	}
+	if returning || w.probe.isWithholding() {
 		w.handouts.Doubt()
 	}
-	return err
 }
 
 // open opens the session that the first request describes.
@@ -220,17 +235,13 @@ func (w *workStream) sendLoop() error {
 func (w *workStream) finished(drained bool) (bool, error) {
 	holds := w.session.Held() > 0 // before counting the answers, because the last settlement still needs one
 	w.Lock()
-	idle, ended, cause := w.State()
-	workerDrained := w.workerDrained
+	_, ended, cause := w.State()
+	idle := w.unanswered+w.unsent == w.returning
 	w.Unlock()
 	switch {
 	case !idle:
 		return false, nil
 	case ended && errors.Is(cause, io.EOF):
-		if workerDrained { // the worker drained and left, so it will never run its unsettled packets
-			w.session.Release()
-			w.handouts.ForgetAll() // the release may be lost in an election
-		}
 		return true, nil
 	case ended:
 		return true, cause
@@ -247,7 +258,7 @@ func (w *workStream) sendPending() (bool, error) {
 	ended := w.readerDone
 	w.returned = 0
 	w.Unlock()
-	n := packetsOf(answers.GetSettlements()) + len(answers.GetRenewals())
+	n := packetsOf(answers.GetSettlements()) + len(answers.GetRenewals()) + int(answers.Returned)
 	var taken []delivery.Delivery
 	if !ended { // a worker that sends no more requests could not settle
 		pooled := pooledSlice[delivery.Delivery](&w.calls.deliveryPool)
@@ -258,7 +269,7 @@ func (w *workStream) sendPending() (bool, error) {
 			w.calls.deliveryPool.Put(pooled)
 		}()
 	}
-	if len(taken) == 0 && n == 0 && answers.Returned == 0 {
+	if len(taken) == 0 && n == 0 {
 		return false, nil
 	}
 	returnable, ranges := len(taken) > 0 && w.session.Returnable(), len(taken) > 0 && w.ranges
@@ -343,8 +354,8 @@ func (w *workStream) handleRequest(req *waystationv1.WorkRequest) error {
 	if err != nil {
 		return err
 	}
-	if !w.Reserve(len(settlements) + len(req.GetRenewals())) {
-		return io.EOF
+	if !w.Reserve(len(settlements) + len(req.GetRenewals()) + len(req.GetReturns())) {
+		return context.Canceled
 	}
 	if req.GetDrain() { // handle the drain first, because the settlements would free credit for more packets
 		w.drain.Record(time.Duration(req.GetBreakerOpenMs()) * time.Millisecond)
@@ -370,12 +381,11 @@ func (w *workStream) handleRequest(req *waystationv1.WorkRequest) error {
 		w.session.SetCredit(credit)
 	}
 	if list := LeaseRefsOf(req.GetReturns()); len(list) > 0 { // after the credit, or the worker would get the same leases again
-		w.session.Return(list)
-		w.handouts.Forget(list...)
 		w.Lock()
-		w.returned += uint32(len(list))
+		w.returning += len(list)
 		w.Unlock()
-		cadence.Wake(w.Wake)
+		w.handouts.Forget(list...)
+		w.returnUntilEnded(list)
 	}
 	if withdrawn && !w.workerDrained {
 		return errWithdrawn

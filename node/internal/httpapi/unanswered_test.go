@@ -28,7 +28,11 @@ type leasingBackend struct {
 
 func (b *leasingBackend) Pull(ctx context.Context, _ delivery.PullConfig) ([]delivery.Delivery, error) {
 	b.leased.Add(1)
-	api.IfUnanswered(ctx, func() { b.takenBack.Add(1) })
+	api.AfterAnswer(ctx, func(sent bool) {
+		if !sent {
+			b.takenBack.Add(1)
+		}
+	})
 	b.afterLease()
 	return []delivery.Delivery{{Repo: "r", Seq: 1, Token: 2, Attempt: 1, Packet: wire.AppendPacket(nil, &wire.PacketFields{RepoID: "r"})}}, nil
 }

@@ -46,12 +46,12 @@ func (s *routedSession) remoteShare() float64 {
 	return ratio * ratio * ratio * ratio
 }
 
-// useEqualShares lends the credit to all nodes equally, starting at a random one. It is for
-// sessions that are too short to learn where packets wait longest.
-func (s *routedSession) useEqualShares() {
+// beginPull lends the credit to all nodes equally, starting at a random one, because a pull is too short to learn
+// where packets wait longest. Deliveries are then confirmed only by endPull.
+func (s *routedSession) beginPull() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.equalShares, s.rotation = true, rand.IntN(len(s.subSessions))
+	s.isPull, s.rotation = true, rand.IntN(len(s.subSessions))
 }
 
 // lendCredit divides the free credit among the sub-sessions that may have packets, by their shares.
@@ -80,7 +80,7 @@ func (s *routedSession) usableCredit() int {
 // every node. The caller holds s.mu.
 func (s *routedSession) assignShares() (sum float64) {
 	remote := float64(localShare)
-	if !s.equalShares && !s.local.Sticky() {
+	if !s.isPull && !s.local.Sticky() {
 		remote = s.remoteShare()
 	}
 	for i, x := range s.subSessions {
@@ -193,9 +193,5 @@ func (s *routedSession) admitDelivery(x *subSession, d *delivery.Delivery, now t
 		}
 	}
 	x.recordWait(d, now.UnixMilli())
-	if s.ledger.addDelivery(d, now) {
-		return true
-	}
-	s.repeatReturn(x, d)
-	return false
+	return s.ledger.addDelivery(d, now)
 }

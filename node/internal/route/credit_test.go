@@ -39,7 +39,7 @@ func TestLending(t *testing.T) {
 	} {
 		for _, credit := range []int{1, 7, 600} {
 			s, local := lendingSession(credit, c.waits[:]...), &askCountingSession{sticky: c.stick}
-			s.local, s.equalShares = local, c.even
+			s.local, s.isPull = local, c.even
 			total := 0
 			for total < 3600 {
 				s.lendCredit()

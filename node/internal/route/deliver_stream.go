@@ -38,6 +38,8 @@ type deliverStream struct {
 	buffers *codec.Pool
 	room    deliveryRoom
 
+	handouts *delivery.Handouts
+
 	*api.Window                             // the Window's mutex guards the fields below
 	settlements []*peerv1.DeliverOutcome    // answers to send
 	renewals    []*peerv1.DeliverOutcome    // answers to send
@@ -67,16 +69,18 @@ func (v *Service) Deliver(stream peerv1.Peer_DeliverServer) error {
 	}
 	d := &deliverStream{stream: stream, caller: caller, buffers: v.r.buffers, Window: api.NewWindow(stream.Context(), maxUnanswered)}
 	d.room.open(o.GetRoomBytes())
-	handouts := delivery.HandoutsOf(o.GetOutlet())
+	if d.handouts = delivery.HandoutsOf(o.GetOutlet()); o.GetConfirms() {
+		d.handouts.ExpectConfirmations()
+	}
 	d.session, err = v.r.openLocal(ctx, delivery.SessionConfig{
 		Group: o.GetGroup(), Worker: o.GetWorker(), Name: o.GetName(), LeaseMs: o.GetLeaseMs(), MaxBatch: o.GetMaxBatch(), Anonymous: o.GetAnonymous(), OnDemand: true,
-		KnownGroup: true, Variant: o.GetVariant(), Weight: o.GetWeight(), Version: o.GetVersion(), Handouts: handouts,
+		KnownGroup: true, Variant: o.GetVariant(), Weight: o.GetWeight(), Version: o.GetVersion(), Handouts: d.handouts,
 		LargeLeases: o.GetLargeLeases(), ExtraPackets: o.GetExtraPackets(), GrowingLeases: o.GetGrowingLeases(), HidesStarts: o.GetHidesStarts(), OnRevoked: d.onRevoked, Packed: codec.CallerAcceptsPacked(stream.Context()),
 	})
 	if err != nil {
 		return statusOf(err)
 	}
-	if err := d.serve(&v.readers); err != nil || !handouts.InDoubt() {
+	if err := d.serve(&v.readers); err != nil || !d.handouts.InDoubt() {
 		return err
 	}
 	return errUnsentPackets
@@ -215,6 +219,9 @@ func (d *deliverStream) readLoop() error {
 }
 
 func (d *deliverStream) handleRequest(req *peerv1.DeliverRequest) {
+	if n := req.GetConfirmed(); n > 0 {
+		d.handouts.Confirm(n)
+	}
 	if req.GetRelease() {
 		defer d.session.Release()
 	}

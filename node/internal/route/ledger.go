@@ -28,8 +28,7 @@ type leaseRecord struct {
 	held     int            // packets that the worker holds
 	settling int            // unanswered settlements
 	ended    bool           // no further packet of this lease is passed to the worker
-	// returned is true if the worker returned the lease.
-	returned       bool
+
 	finishedWeight int           // its part of leaseLedger.finishedWeight; 0 if it is not in that list
 	duration       time.Duration // a minute, until a delivery states the real duration
 	expiredBy      time.Time     // the lease has certainly expired by then, unless it is renewed
@@ -228,12 +227,6 @@ func (l *leaseLedger) endLeaseAt(k deliveryKey) {
 			l.setHeld(rec, &rec.packets[at], false)
 		}
 	}
-}
-
-// returnLease is endLease for a lease that the worker returned.
-func (l *leaseLedger) returnLease(k leaseKey) {
-	l.lookupOrAdd(k).returned = true
-	l.endLease(k)
 }
 
 // releasePackets ends a lease and stops counting its packets as held.

@@ -43,27 +43,37 @@ func (r *Router) Pull(ctx context.Context, cfg delivery.PullConfig) ([]delivery.
 	if err != nil {
 		return nil, err
 	}
-	defer func() {
-		s.Drain()
-		s.Close()
-	}()
-	s.useEqualShares()
+	s.beginPull()
 	p := &routedPull{s: s, maxPackets: int(cfg.Max), wait: s.local.PullWait(time.Duration(cfg.WaitMs) * time.Millisecond), start: time.Now()}
 	p.timer = time.NewTimer(remoteWait)
 	defer p.timer.Stop()
 	if err := p.awaitSubSessions(ctx); err != nil {
+		s.Drain()
+		s.Close()
 		return nil, err
 	}
 	out, err := p.collect(ctx)
+	s.Drain()
 	out, surplus := fitAnswer(out, p.maxPackets)
 	if surplus = append(surplus, s.takeQueued()...); len(surplus) > 0 {
 		cfg.Handouts.Doubt()
-		s.Drain()
 		s.Settle(delivery.ReleaseSettlements(surplus), func([]delivery.SettleReply) {}) // sooner than the take-back, and older leaders know it
 	}
 	out = r.renewLate(ctx, &cfg, out, s.delay())
-	s.owner.handOut(ctx, out)
+	s.owner.handOut(ctx, out, s.endPull)
 	return out, err
+}
+
+// endPull closes the session. If the answer has left, it first confirms the deliveries to the other nodes.
+func (s *routedSession) endPull(answered bool) {
+	s.mu.Lock()
+	for _, x := range s.remotes {
+		if answered && x.streamOpen {
+			x.request.Confirmed = x.received
+		}
+	}
+	s.mu.Unlock()
+	s.Close()
 }
 
 // identify gives a pull its own record of handouts, and a name if it has none.
@@ -71,6 +81,7 @@ func identify(cfg *delivery.PullConfig) {
 	if cfg.Handouts = new(delivery.Handouts); cfg.Worker == "" {
 		cfg.Worker, cfg.Anonymous = cfg.Try.SessionName(), true
 	}
+	cfg.Handouts.ExpectConfirmations()
 	cfg.Worker, cfg.Anonymous = cfg.Handouts.Identify(cfg.Worker, cfg.Anonymous)
 }
 
@@ -89,8 +100,7 @@ func (r *Router) pullLocally(ctx context.Context, cfg delivery.PullConfig) (out 
 	out, err = r.delivery.Pull(local, cfg)
 	out = r.renewLate(ctx, &cfg, out, 0)
 	owner := r.ownerOf(ctx, cfg.Session())
-	owner.handOut(ctx, out)
-	owner.takeBackIfInDoubt(nil)
+	owner.handOut(ctx, out, func(bool) { owner.takeBackIfInDoubt(nil) })
 	return out, err != nil && local.Err() != nil && ctx.Err() == nil, err
 }
 

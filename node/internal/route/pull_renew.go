@@ -17,7 +17,8 @@ const (
 )
 
 // renewLate restarts the leases that reach their worker late, so that it gets their whole length. It removes the packets whose
-// leases have ended meanwhile, such as those from a leader that was frozen. A lease whose leader does not answer is handed out without a renewal.
+// leases have ended meanwhile, such as those from a leader that was frozen. A lease whose leader does not answer is handed out without a renewal,
+// unless its whole length may have passed, as on a node that was frozen itself.
 //
 // The delay is the age of the pull's oldest lease at most. A redelivered lease is always late for an anonymous worker. A named worker may
 // have received it before, and does not extend it by pulling again.
@@ -35,19 +36,19 @@ func (r *Router) renewLate(ctx context.Context, cfg *delivery.PullConfig, list [
 	ctx, cancel := context.WithTimeout(ctx, lateRenewalWait)
 	defer cancel()
 	replies, _ := r.Renew(ctx, cfg.Group, late) // after an error there may be no replies
-	for _, x := range replies {
-		inLease := func(d delivery.Delivery) bool { return d.Token == x.Token && d.Repo == x.Repo }
-		if x.Refusal != nil && x.Refusal.Code == refuse.CodeStaleLease {
-			list = slices.DeleteFunc(list, inLease)
+	kept := list[:0]
+	for _, d := range list {
+		at := slices.IndexFunc(replies, func(x delivery.RenewReply) bool { return x.Token == d.Token && x.Repo == d.Repo })
+		switch {
+		case at >= 0 && replies[at].Refusal == nil:
+			d.ExpiresMs = replies[at].ExpiresMs
+		case at >= 0 && replies[at].Refusal.Code == refuse.CodeStaleLease, !d.Redelivered && delay > time.Duration(d.LeaseMs)*time.Millisecond:
 			cfg.Handouts.Doubt()
+			continue
 		}
-		for i := range list {
-			if x.Refusal == nil && inLease(list[i]) {
-				list[i].ExpiresMs = x.ExpiresMs
-			}
-		}
+		kept = append(kept, d)
 	}
-	return list
+	return kept
 }
 
 // delay returns how long ago the session asked for the earliest of the packets that it has received.

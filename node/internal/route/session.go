@@ -44,7 +44,7 @@ type routedSession struct {
 	remotes       map[string]*subSession // by node ID
 	subSessions   []*subSession          // the local one first, then the remote ones
 	rotation      int
-	equalShares   bool                          // see useEqualShares
+	isPull        bool                          // see beginPull
 	settlements   map[uint64]*pendingSettlement // unanswered, by id
 	lastRequestID uint64
 	resendTimer   *time.Timer

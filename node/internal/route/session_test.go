@@ -223,7 +223,6 @@ func TestReturnedLeaseStaysReturned(t *testing.T) {
 		d.Redelivered = true
 		h.leader.answer(0, false, d)
 		testkit.Equal(t, "taken", len(h.s.Take(9, nil)), 0)
-		h.leader.calls.expect(t, "returned again", list)
 		h.leader.asks.expect(t, "a redelivery uses no credit")
 	})
 }
@@ -376,8 +375,7 @@ func TestListsOfASessionAreSplitByLeaderAndAnsweredWhole(t *testing.T) {
 		leader.calls.expect(t, "returned", []delivery.LeaseRef{leases[1], leases[3]})
 		testkit.Equal(t, "held after the return", s.Held(), 0)
 		leader.answer(0, false, second)
-		s.Take(9, nil)
-		leader.calls.expect(t, "returned again", leases[3:])
+		testkit.Equal(t, "taken after the return", len(s.Take(9, nil)), 0)
 		other.calls.expect(t, "at a node that leads none of the leases")
 	})
 }

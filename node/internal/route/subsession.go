@@ -41,6 +41,7 @@ type subSession struct {
 	declined       bool // it was told that there is no credit
 	lent           int
 	usedRoom       int       // bytes that the node has sent on this stream, and for which it has not got room back
+	received       uint64    // deliveries on this stream
 	askedAt        time.Time // since when lent is above 0
 	meanWaitMs     float64   // moving average of the time from acceptance to delivery
 	share          float64   // its weight in the current distribution of credit
@@ -54,6 +55,7 @@ type subSession struct {
 	request        *peerv1.DeliverRequest // the next request to send; not nil while up
 	settlementSlab []settlementMessage    // preallocated for queueSettlement
 	renewals       map[uint64]*pendingRenewal
+	confirmTimer   *time.Timer
 }
 
 func (x *subSession) isRemote() bool { return x.wake != nil }
@@ -66,7 +68,7 @@ func (x *subSession) recordWait(d *delivery.Delivery, nowMs int64) {
 	}
 }
 
-// wakeSender makes sendLoop send x.request. The caller holds routedSession.mu.
+// wakeSender makes sendLoop send x.request.
 func (x *subSession) wakeSender() { cadence.Wake(x.wake) }
 
 // settlementMessage has the two messages of one settlement, so that many settlements can share an
@@ -100,6 +102,19 @@ func (x *subSession) queueRenewal(number uint64, y *pendingRenewal) {
 func (x *subSession) queueReturn(l delivery.LeaseRef) {
 	x.request.Returns = append(x.request.Returns, leaseProto(&l))
 	x.wakeSender()
+}
+
+// confirmDelay is how long a confirmation waits to share a request with a settlement or an Ask. It is far below the shortest lease.
+const confirmDelay = 20 * time.Millisecond
+
+// confirmSoon confirms the deliveries so far, so that their expiry counts. The caller holds routedSession.mu.
+func (x *subSession) confirmSoon() {
+	if x.confirmTimer == nil {
+		x.confirmTimer = time.AfterFunc(confirmDelay, x.wakeSender)
+	} else if x.request.Confirmed == 0 {
+		x.confirmTimer.Reset(confirmDelay)
+	}
+	x.request.Confirmed = x.received
 }
 
 // closeTimeout is how long a closed session waits for the remote node to end the stream.
@@ -145,7 +160,7 @@ func (x *subSession) onStreamEnd(err error) (final bool) {
 	}
 	x.streamOpen, x.offered, x.declined, x.firstOpenDone, x.request = false, false, false, true, nil
 	s.lent -= x.lent
-	x.lent, x.usedRoom = 0, 0
+	x.lent, x.usedRoom, x.received = 0, 0, 0
 	renewals := x.renewals
 	x.renewals = nil
 	for _, y := range s.settlements {
@@ -186,7 +201,7 @@ func (x *subSession) runStream() (opened bool, err error) {
 	err = st.SendMsg(&peerv1.DeliverRequest{Open: &peerv1.DeliverOpen{
 		Group: c.Group, Worker: c.Worker, Name: c.Name, LeaseMs: c.LeaseMs, MaxBatch: c.MaxBatch, Anonymous: c.Anonymous,
 		Variant: c.Variant, Weight: c.Weight, Version: c.Version, LargeLeases: c.LargeLeases, ExtraPackets: c.ExtraPackets,
-		GrowingLeases: c.GrowingLeases, HidesStarts: c.HidesStarts, Outlet: c.Handouts.Outlet(), RoomBytes: uint64(x.s.r.cfg.DeliveryBytes),
+		GrowingLeases: c.GrowingLeases, HidesStarts: c.HidesStarts, Outlet: c.Handouts.Outlet(), RoomBytes: uint64(x.s.r.cfg.DeliveryBytes), Confirms: true,
 	}})
 	if err != nil && !errors.Is(err, io.EOF) {
 		return false, err
@@ -286,7 +301,7 @@ func sendInParts(st grpc.ClientStream, q *peerv1.DeliverRequest) error {
 }
 
 func hasContent(q *peerv1.DeliverRequest) bool {
-	return q.Ask > 0 || q.RoomBytes > 0 || q.Decline || q.Drain || q.Release || len(q.Settlements)+len(q.Renewals)+len(q.Returns) > 0
+	return q.Ask > 0 || q.RoomBytes > 0 || q.Confirmed > 0 || q.Decline || q.Drain || q.Release || len(q.Settlements)+len(q.Renewals)+len(q.Returns) > 0
 }
 
 // receiveLoop handles the node's responses until the stream ends.
@@ -323,6 +338,9 @@ func (x *subSession) handleResponse(resp *peerv1.DeliverResponse) error {
 		return errors.New("the node has left the cluster")
 	}
 	x.usedRoom += room
+	if x.received += uint64(len(list)); len(list) > 0 && !s.isPull {
+		x.confirmSoon()
+	}
 	for i := range list {
 		if s.admitDelivery(x, &list[i], now) {
 			s.queue = append(s.queue, list[i])

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"maps"
+	"math"
 	"slices"
 	"time"
 
@@ -87,15 +88,21 @@ func (r *Router) startTakeBack(request func() *peerv1.TakeBackRequest) {
 	})
 }
 
-// handOut records a pull's packets. They are taken back if the answer to the client's request does not leave this node.
-func (o leaseOwner) handOut(ctx context.Context, list []delivery.Delivery) {
+// handOut records a pull's packets. Once it is known whether the answer with them has left this node, it calls end, which
+// must take back what is in doubt.
+func (o leaseOwner) handOut(ctx context.Context, list []delivery.Delivery, end func(answered bool)) {
 	if len(list) == 0 {
+		end(false)
 		return
 	}
 	o.handouts.Add(list)
-	api.IfUnanswered(ctx, func() {
-		o.handouts.ForgetAll()
-		o.takeBackIfInDoubt(nil)
+	api.AfterAnswer(ctx, func(sent bool) {
+		if sent {
+			o.handouts.Confirm(math.MaxUint64)
+		} else {
+			o.handouts.ForgetAll()
+		}
+		end(sent)
 	})
 }
 

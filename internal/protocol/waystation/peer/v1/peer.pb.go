@@ -1913,7 +1913,9 @@ type DeliverRequest struct {
 	// Returns are as in waystation.v1.WorkRequest. They need feature level 6.
 	Returns []*v1.LeaseRef `protobuf:"bytes,8,rep,name=returns,proto3" json:"returns,omitempty"`
 	// RoomBytes is added to the room for deliveries, because the worker has taken that much.
-	RoomBytes     uint64 `protobuf:"varint,9,opt,name=room_bytes,json=roomBytes,proto3" json:"room_bytes,omitempty"`
+	RoomBytes uint64 `protobuf:"varint,9,opt,name=room_bytes,json=roomBytes,proto3" json:"room_bytes,omitempty"`
+	// Confirmed, unless 0, is how many of this stream's deliveries the entry node has passed on or will take back.
+	Confirmed     uint64 `protobuf:"varint,10,opt,name=confirmed,proto3" json:"confirmed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2011,6 +2013,13 @@ func (x *DeliverRequest) GetRoomBytes() uint64 {
 	return 0
 }
 
+func (x *DeliverRequest) GetConfirmed() uint64 {
+	if x != nil {
+		return x.Confirmed
+	}
+	return 0
+}
+
 type DeliverOpen struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Group string                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
@@ -2039,7 +2048,9 @@ type DeliverOpen struct {
 	// Outlet distinguishes this pull or stream from others of the same worker. It is 0 for an anonymous worker.
 	Outlet uint32 `protobuf:"varint,47,opt,name=outlet,proto3" json:"outlet,omitempty"`
 	// RoomBytes is the room for deliveries. Each uses its unpacked size, and none is sent while no room is left. 0 means no limit.
-	RoomBytes     uint64 `protobuf:"varint,48,opt,name=room_bytes,json=roomBytes,proto3" json:"room_bytes,omitempty"`
+	RoomBytes uint64 `protobuf:"varint,48,opt,name=room_bytes,json=roomBytes,proto3" json:"room_bytes,omitempty"`
+	// Confirms promises DeliverRequest.confirmed. A lease that expires with an unconfirmed delivery counts no attempt.
+	Confirms      bool `protobuf:"varint,49,opt,name=confirms,proto3" json:"confirms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2177,6 +2188,13 @@ func (x *DeliverOpen) GetRoomBytes() uint64 {
 		return x.RoomBytes
 	}
 	return 0
+}
+
+func (x *DeliverOpen) GetConfirms() bool {
+	if x != nil {
+		return x.Confirms
+	}
+	return false
 }
 
 // DeliverSettlement is a settlement with an id that its DeliverOutcome repeats.
@@ -3451,7 +3469,7 @@ const file_waystation_peer_v1_peer_proto_rawDesc = "" +
 	"\arepo_id\x18\x01 \x01(\tR\x06repoId\"@\n" +
 	"\x10SpellingResponse\x12\x14\n" +
 	"\x05taken\x18\x01 \x01(\bR\x05taken\x12\x16\n" +
-	"\x06closed\x18\x02 \x01(\bR\x06closed\"\xfc\x02\n" +
+	"\x06closed\x18\x02 \x01(\bR\x06closed\"\x9a\x03\n" +
 	"\x0eDeliverRequest\x123\n" +
 	"\x04open\x18\x01 \x01(\v2\x1f.waystation.peer.v1.DeliverOpenR\x04open\x12\x10\n" +
 	"\x03ask\x18\x02 \x01(\rR\x03ask\x12\x18\n" +
@@ -3462,7 +3480,9 @@ const file_waystation_peer_v1_peer_proto_rawDesc = "" +
 	"\arelease\x18\a \x01(\bR\arelease\x121\n" +
 	"\areturns\x18\b \x03(\v2\x17.waystation.v1.LeaseRefR\areturns\x12\x1d\n" +
 	"\n" +
-	"room_bytes\x18\t \x01(\x04R\troomBytes\"\xba\x03\n" +
+	"room_bytes\x18\t \x01(\x04R\troomBytes\x12\x1c\n" +
+	"\tconfirmed\x18\n" +
+	" \x01(\x04R\tconfirmed\"\xd6\x03\n" +
 	"\vDeliverOpen\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x16\n" +
 	"\x06worker\x18\x02 \x01(\tR\x06worker\x12\x19\n" +
@@ -3479,7 +3499,8 @@ const file_waystation_peer_v1_peer_proto_rawDesc = "" +
 	"\fhides_starts\x18. \x01(\bR\vhidesStarts\x12\x16\n" +
 	"\x06outlet\x18/ \x01(\rR\x06outlet\x12\x1d\n" +
 	"\n" +
-	"room_bytes\x180 \x01(\x04R\troomBytes\"^\n" +
+	"room_bytes\x180 \x01(\x04R\troomBytes\x12\x1a\n" +
+	"\bconfirms\x181 \x01(\bR\bconfirms\"^\n" +
 	"\x11DeliverSettlement\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x129\n" +
 	"\n" +
