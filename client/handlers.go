@@ -32,8 +32,13 @@ func (q *runQueue) pop() *leasedLane {
 	return l
 }
 
-// schedule queues l for a handler if it has packets that can start.
+// schedule queues l for a handler if it has packets that can start. During a drain it releases them instead. The drain
+// then waits for the answer, as for any settlement.
 func (w *worker) schedule(l *leasedLane) {
+	if w.draining && l.running == nil && len(l.queue) > 0 {
+		l.awaitsRenewal = false // a release needs no valid lease
+		w.releaseRest(l)
+	}
 	if l.runnable || l.available() == 0 || !w.mayStart() {
 		return
 	}

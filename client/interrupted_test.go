@@ -57,7 +57,7 @@ func TestInterruptedHandlerIsNotCharged(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			got := r.Settled()
+			got := settledAfterStart(r)
 			if len(got) != 1 || got[0].GetOutcome() != cmp.Or(c.want, waystationv1.Outcome_RELEASE) || got[0].GetStarted() != (c.want == 0) {
 				t.Fatalf("settled: %v, want %v", got, c.want)
 			}

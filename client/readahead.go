@@ -14,8 +14,8 @@ import (
 //  - The worker holds only as many packets as it can start within readAheadTime, judging by
 //    recent handler times. It reads nothing ahead until the first handler has returned.
 //  - A lease that has waited maxHandlerWait for a handler is returned to the cluster, uncharged,
-//    because another worker may be free. All waiting leases are returned when the worker drains
-//    or its circuit breaker opens.
+//    because another worker may be free. All waiting leases are returned when the worker's
+//    circuit breaker opens.
 //  - A suspect packet, which may have killed its previous workers, starts only when nothing else
 //    waits here. Otherwise packets that were lost together would be redelivered together, and
 //    the harmless ones would become dead letters along with the harmful one.
@@ -113,14 +113,14 @@ func (w *worker) appendReturns(b []byte, now time.Duration) ([]byte, time.Durati
 	a := &w.readAhead
 	// Wake up for the next check even if nothing waits now: a delivery that arrives before then
 	// does not wake the sender.
-	if now < a.nextReturnCheck && !w.draining { // rate-limited, because the leader may redeliver returned leases at once
+	if now < a.nextReturnCheck { // rate-limited, because the leader may redeliver returned leases at once
 		return b, a.nextReturnCheck - now
 	}
-	if !a.canReturn || w.releasing || w.runnable.Len() == 0 && !w.draining {
+	if !a.canReturn || w.releasing || w.runnable.Len() == 0 || w.draining {
 		return b, maxScanInterval
 	}
 	a.nextReturnCheck = now + returnCheckInterval
-	busy, returnAll := w.running >= w.handlerLimit(), w.draining || w.pausedFor() > 0
+	busy, returnAll := w.running >= w.handlerLimit(), w.pausedFor() > 0
 	for range w.runnable.Len() {
 		l := w.runnable.pop()
 		if !busy {
@@ -134,13 +134,6 @@ func (w *worker) appendReturns(b []byte, now time.Duration) ([]byte, time.Durati
 			continue
 		}
 		b = w.appendReturn(b, l)
-	}
-	if w.draining {
-		for _, l := range w.ledger.lanes {
-			if l.canBeReturned() && len(l.queue) > 0 && !l.runnable {
-				b = w.appendReturn(b, l)
-			}
-		}
 	}
 	return b, returnCheckInterval
 }

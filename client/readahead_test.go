@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"slices"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -81,8 +82,8 @@ func TestLeaseIsReturnedOnlyAfterItsSettlementsAreAnswered(t *testing.T) {
 		w.says()
 		w.send(answerOf("x", 1))
 		w.says() // the next check is not due
-		w.stop()
-		w.says(returnOf("x"), `drain:true`)
+		elapse(returnCheckInterval)
+		w.says(returnOf("x"))
 	}, WithConcurrency(1))
 }
 
@@ -91,7 +92,12 @@ func TestDrainReturnsWaitingLeasesAtOnce(t *testing.T) {
 		w.send(grantOf("x", 1), grantOf("y", 1), grantOf("late", 1, `lease_expires_at{seconds:1}`), `returnable:true`)
 		w.says(renewalOf("late")) // a lease that waits for its renewal does not wait for a handler
 		w.stop()
-		w.says(returnOf("y"), returnOf("late"), `drain:true`)
+		var released []string
+		for _, s := range w.received().(*waystationv1.WorkRequest).GetSettlements() {
+			released = append(released, s.GetRepoId()+" "+s.GetOutcome().String())
+		}
+		slices.Sort(released)
+		testkit.Equal(w.t, "settlements", released, []string{"late RELEASE", "y RELEASE"})
 	}, WithConcurrency(1))
 }
 

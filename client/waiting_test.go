@@ -3,7 +3,6 @@ package client
 import (
 	"context"
 	"errors"
-	"fmt"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -96,8 +95,8 @@ func TestDrainWhilePacketsWait(t *testing.T) {
 				if d := time.Since(begin); d > 10*time.Second {
 					t.Errorf("the other worker was done after %v", d)
 				}
-				if fmt.Sprint(len(r.Settled()), len(attempts)) != "16 16" {
-					t.Errorf("%d settled of %d delivered", len(r.Settled()), len(attempts))
+				if n := len(settledAfterStart(r)); n != 16 || len(attempts) != 16 {
+					t.Errorf("%d settled of %d delivered", n, len(attempts))
 				}
 				for key, n := range attempts {
 					if n != 1 {

@@ -16,8 +16,8 @@ import (
 // time and in order; different repositories run concurrently (see [WithConcurrency]).
 //
 // When ctx ends, Work drains: it starts no more handlers, waits for the running ones (see
-// [WithDrainTimeout]) and for the answers to their settlements, and returns unstarted packets to
-// the cluster. It then returns nil. [WithMaxPackets] and [WithExitWhenEmpty] end it in the same way.
+// [WithDrainTimeout]), releases unstarted packets, and waits for the answers to all these
+// settlements. It then returns nil. [WithMaxPackets] and [WithExitWhenEmpty] end it in the same way.
 //
 // Each Work call uses one stream, and calls are spread over the client's connections. A broken
 // stream is reopened while the handlers keep running. Apart from invalid options and a failed
@@ -224,7 +224,7 @@ func (w *worker) shouldExit(ready bool, err error) (done bool, _ error) {
 	switch {
 	case w.drained():
 		return true, nil
-	case errors.Is(err, errDrained), w.settleTimedOut():
+	case w.settleTimedOut():
 		return true, fmt.Errorf("drain: %d settlements without an answer", w.ledger.unanswered)
 	case w.c.ctx.Err() != nil:
 		return true, ErrClosed
@@ -321,6 +321,9 @@ func (w *worker) startDrain() {
 	}
 	w.draining, w.drainSince = true, w.now()
 	w.drainTimer = time.AfterFunc(w.cfg.drainTimeout, func() { w.cancelHandlers(ErrDrainTimeout) })
+	for _, l := range w.ledger.lanes {
+		w.schedule(l)
+	}
 	w.wakeSender()
 }
 

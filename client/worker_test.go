@@ -199,7 +199,7 @@ func TestWorkDrainsWhenContextEnds(t *testing.T) {
 	if err := <-worked; err != nil {
 		t.Fatal(err)
 	}
-	if n := len(r.Settled()); n != 2 {
+	if n := len(settledAfterStart(r)); n != 2 {
 		t.Errorf("%d settlements, want those of the 2 that ran", n)
 	}
 	// Packets that were delivered but not started are available to another worker at once.

@@ -208,7 +208,7 @@ func (w *worker) handleSettled(resp *workResponse, a *wire.SettlementResultView,
 		case !ended && token != 0:
 			w.unsentSettlements++
 		}
-		if ended && refusal != nil {
+		if ended && refusal != nil && !released {
 			w.c.cfg.logger.Warn("settlement refused", "group", w.cfg.group, "repo", repo, "sequence", sequence, "error", refusal)
 		}
 	}

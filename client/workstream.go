@@ -27,7 +27,7 @@ func (w *worker) runStream() (ready bool, err error) {
 	w.c.startDiscovery()
 	w.addr = w.conns.address(target)
 	defer func() {
-		if !errors.Is(err, errDrained) && !reopensAtOnce(err) {
+		if !reopensAtOnce(err) {
 			w.c.failOver(w.conns, target, err)
 			err = explainUnreachable(w.conns.address(target), err)
 		}
@@ -90,7 +90,7 @@ func (w *worker) onStreamOpened() (credit uint32, drain bool, breakerOpenMs uint
 	w.ready, w.acceptsRanges, w.unansweredFrames, w.nextScan = false, false, 0, 0
 	w.readAhead.canReturn, w.readAhead.unconfirmedReturns = false, 0 // the node redelivers returns that it did not receive
 	w.unblockHandlers()
-	return w.credit(), w.pausedFor() > 0, w.breakerOpenMs()
+	return w.credit(), w.draining || w.pausedFor() > 0, w.breakerOpenMs()
 }
 
 // credit returns how many packets the worker wants to hold, given all limits.
@@ -108,7 +108,7 @@ func (w *worker) credit() uint32 {
 	return clampU32(n)
 }
 
-// closeGracefully half-closes the stream, so that the node reclaims the unstarted packets at once.
+// closeGracefully half-closes the stream, so that the node reclaims the unsettled packets at once.
 // It waits at most a second for the node to end the stream.
 func (w *worker) closeGracefully(s grpc.ClientStream, broken <-chan struct{}) {
 	if s.CloseSend() == nil {

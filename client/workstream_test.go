@@ -241,11 +241,11 @@ func TestDrainWaitsForAnswers(t *testing.T) {
 			elapse(10 * time.Second)
 			w.starts("r").finish(nil)
 			elapse(5 * time.Second)
-			w.says(doneOf("r", 1))
+			w.says(doneOf("r", 1), releaseOf("r", 2))
+			w.send(answerOf("r", 1))
 			testkit.Equal(t, "closed early", w.closed.Load(), false)
 			if answered {
-				w.send(answerOf("r", 1))
-				w.says(returnOf("r"))
+				w.send(answerOf("r", 2))
 				w.result.expect(t, "returned before the relay ended the stream")
 			} else {
 				elapse(10 * time.Second) // let the rest of the drain timeout pass

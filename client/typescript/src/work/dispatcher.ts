@@ -86,6 +86,7 @@ export class Dispatcher {
   pump(now: number): void {
     this.now = now;
     if (this.pumping) return;
+    this.releaseIfDraining();
     this.pumping = true;
     try {
       while (this.runnable.length > 0 && this.mayStart()) {
@@ -133,6 +134,12 @@ export class Dispatcher {
   private mustRelease(lane: Lane): boolean {
     if (lane.heldToken === lane.token) return true;
     return this.config.largeLeases && lane.handled >= this.config.maxBatch && lane.handlerMs > MAX_WAIT_MS;
+  }
+
+  /** Gives back the unstarted packets with settlements, so that the drain waits for the answers. */
+  private releaseIfDraining(): void {
+    if (!this.draining) return;
+    for (const lane of this.ledger.lanes.values()) if (lane.call === undefined) this.release(lane);
   }
 
   private release(lane: Lane): void {
@@ -262,7 +269,7 @@ export class Dispatcher {
   /** Removes and returns the unstarted leases to give back, such as those that waited too long. If `all` is true, none is kept. */
   takeReturns(now: number, all: boolean): LeaseRef[] {
     const returns: LeaseRef[] = [];
-    if (!this.canReturn) return returns;
+    if (!this.canReturn || this.draining) return returns;
     for (const lane of this.ledger.lanes.values()) {
       const waitsInVain = lane.runnable && now - lane.waitingSince >= MAX_WAIT_MS;
       const makesRoom = this.isolated !== undefined && this.isolated !== lane;

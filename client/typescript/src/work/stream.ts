@@ -54,8 +54,8 @@ export class WorkStream {
   }
 
   /** Tells the node that no more messages follow. The node then takes back the unstarted packets without counting an attempt, and ends the stream. */
-  halfClose(): void {
-    this.closing = true;
+  halfClose(keepReading: boolean): void {
+    this.closing = !keepReading;
     this.endIn(2 * LAST_FRAME_MS, "does not end the stream");
     this.request("DELETE", undefined, () => undefined);
   }

@@ -161,7 +161,7 @@ export class Worker implements DispatcherHost {
       // If the worker leaves the stream before all work is settled, for example to change nodes, it keeps the leases for the next stream.
       if (!this.drainSent || !this.allSettled || !stream.idle) return;
       for (const lane of this.ledger.lanes.values()) this.ledger.giveBack(lane);
-      stream.halfClose();
+      stream.halfClose(this.dispatcher.draining); // a drain releases late deliveries on the next stream
       await this.until(() => stream.failure !== undefined);
     } finally {
       this.stream = undefined;
@@ -317,7 +317,7 @@ export class Worker implements DispatcherHost {
   private send(stream: WorkStream, now: number): boolean {
     const { dispatcher, writer } = this;
     this.writeSettlements(now);
-    for (const lease of dispatcher.takeReturns(now, dispatcher.draining || this.pausedFor() > 0)) writer.giveBack(lease);
+    for (const lease of dispatcher.takeReturns(now, this.pausedFor() > 0)) writer.giveBack(lease);
     for (const lease of this.ledger.takeDueRenewals(now)) writer.renew(lease);
     const credit = dispatcher.readAhead.credit(dispatcher.isolated);
     if (credit !== this.credit || now - this.lastSentAt >= HEARTBEAT_MS / 2) writer.credit((this.credit = credit));

@@ -19,7 +19,7 @@ from .. import _proto
 from .._errors import WaystationError, error_from_proto
 from .ledger import Lane, Ledger
 from .options import HEARTBEAT, StreamOptions
-from .outcomes import DONE, OUTCOME_NAMES, PLAIN_DONE, RELEASE, RELEASED, Settled, Verdict
+from .outcomes import DONE, OUTCOME_NAMES, PLAIN_DONE, RELEASE, RELEASED, UNSTARTED, Settled, Verdict
 from .packet import Origin, Packet
 from .response import Grant, Response
 
@@ -30,6 +30,7 @@ _ENTRY_BYTES = 128  # the assumed size of an entry, chosen so that a request has
 _TICK = 0.1
 _MIN_CLOCK_JUMP = 0.5  # the smallest jump of the wall clock that counts as a suspension of the machine
 _RENEWAL_PATIENCE = 2.5  # how long renewals may be refused before another node is tried; longer than an election
+_UNSEEN = UNSTARTED._replace()  # a copy that is not reported, because the user has never seen the packet
 
 
 class Ending(enum.Enum):
@@ -97,7 +98,10 @@ class Session:
 
     @property
     def settled(self) -> bool:
-        return not self.running and not self.ledger.unanswered
+        """Whether nothing runs or awaits an answer. In a drain, queued packets must be released first."""
+        if self.running or self.ledger.unanswered:
+            return False
+        return not self.draining or not any(lane.queue for lane in list(self.ledger.lanes.values()))
 
     def first_request(self, now: float) -> bytes:
         """Return the first request of a new stream."""
@@ -123,7 +127,7 @@ class Session:
         reports = self._on_answers(response, now)
         for renewal in response.renewals:
             self._on_renewal(renewal, now)
-        if response.grants and not self._released:
+        if response.grants and (self.draining or not self._released):
             self.returnable, self.last_active = response.returnable, now
             self.packet_size = max(response.packet_size, self.packet_size * 0.9)
             for grant in response.grants:
@@ -137,7 +141,7 @@ class Session:
         for repo, sequences, answer in response.answers:
             error, dead = (None, False) if answer is None else (_error_of(answer), answer.dead)
             for final in self.ledger.on_answers(repo, sequences, error, now):
-                if error or self.report_all:
+                if (error or self.report_all) and final.verdict is not _UNSEEN:
                     outcome = OUTCOME_NAMES[final.verdict.outcome]
                     reports += (Settled(repo, number, final.token, outcome, dead, error) for number in final.sequences)
         return reports
@@ -261,13 +265,21 @@ class Session:
         self.offer(now)
 
     def _return_unwanted(self, now: float) -> None:
-        if self.draining or self.paused_for(now):
+        if self.draining:
+            self._release_queued()
+        elif self.paused_for(now):
             for lane in list(self.ledger.lanes.values()):
                 self.try_return(lane)
 
+    def _release_queued(self) -> None:
+        """Give back the unstarted packets with settlements, so that the drain waits for the answers."""
+        for lane in self.ledger.lanes.values():
+            if lane.queue and not lane.running:
+                self.ledger.settle(lane, lane.queue[0], _UNSEEN)
+
     def try_return(self, lane: Lane) -> bool:
         """Give a lease back if none of its packets is running or being settled. Return whether that was possible."""
-        if not self.returnable or not lane.queue or lane.running or lane.unanswered:
+        if self.draining or not self.returnable or not lane.queue or lane.running or lane.unanswered:
             return False
         self._returns.append((lane.repo, lane.token))
         self.unconfirmed_returns += 1
@@ -276,6 +288,8 @@ class Session:
 
     def next_request(self, now: float) -> bytes | None:
         """Return the next WorkRequest, or None if there is nothing to send."""
+        if self.draining:
+            self._release_queued()
         request = _proto.WorkRequest()
         room = self._add_settlements(request, self._add_leases(request, now), now)
         self._add_drain(request, now)

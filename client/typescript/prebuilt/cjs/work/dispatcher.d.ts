@@ -54,6 +54,8 @@ export declare class Dispatcher {
     private takeNext;
     /** Reports whether to give back a lease's remaining packets: the group is paused, or an oversized lease is going too slowly. */
     private mustRelease;
+    /** Gives back the unstarted packets with settlements, so that the drain waits for the answers. */
+    private releaseIfDraining;
     private release;
     private start;
     /** Decides a call's outcome. `value` is the error if the call has failed. */

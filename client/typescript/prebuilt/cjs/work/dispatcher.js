@@ -80,6 +80,7 @@ class Dispatcher {
         this.now = now;
         if (this.pumping)
             return;
+        this.releaseIfDraining();
         this.pumping = true;
         try {
             while (this.runnable.length > 0 && this.mayStart()) {
@@ -132,6 +133,14 @@ class Dispatcher {
         if (lane.heldToken === lane.token)
             return true;
         return this.config.largeLeases && lane.handled >= this.config.maxBatch && lane.handlerMs > MAX_WAIT_MS;
+    }
+    /** Gives back the unstarted packets with settlements, so that the drain waits for the answers. */
+    releaseIfDraining() {
+        if (!this.draining)
+            return;
+        for (const lane of this.ledger.lanes.values())
+            if (lane.call === undefined)
+                this.release(lane);
     }
     release(lane) {
         const [first] = lane.queue;
@@ -274,7 +283,7 @@ class Dispatcher {
     /** Removes and returns the unstarted leases to give back, such as those that waited too long. If `all` is true, none is kept. */
     takeReturns(now, all) {
         const returns = [];
-        if (!this.canReturn)
+        if (!this.canReturn || this.draining)
             return returns;
         for (const lane of this.ledger.lanes.values()) {
             const waitsInVain = lane.runnable && now - lane.waitingSince >= MAX_WAIT_MS;

@@ -22,7 +22,7 @@ export declare class WorkStream {
     constructor(connection: Connection, address: string, group: string, open: Uint8Array, listener: StreamListener);
     send(message: Uint8Array): void;
     /** Tells the node that no more messages follow. The node then takes back the unstarted packets without counting an attempt, and ends the stream. */
-    halfClose(): void;
+    halfClose(keepReading: boolean): void;
     /** Breaks the connection. The worker keeps its leases, and its next stream takes them over. */
     break(why: string): void;
     private receive;

@@ -43,8 +43,8 @@ class WorkStream {
         });
     }
     /** Tells the node that no more messages follow. The node then takes back the unstarted packets without counting an attempt, and ends the stream. */
-    halfClose() {
-        this.closing = true;
+    halfClose(keepReading) {
+        this.closing = !keepReading;
         this.endIn(2 * LAST_FRAME_MS, "does not end the stream");
         this.request("DELETE", undefined, () => undefined);
     }

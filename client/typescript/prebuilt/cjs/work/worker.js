@@ -161,7 +161,7 @@ class Worker {
                 return;
             for (const lane of this.ledger.lanes.values())
                 this.ledger.giveBack(lane);
-            stream.halfClose();
+            stream.halfClose(this.dispatcher.draining); // a drain releases late deliveries on the next stream
             await this.until(() => stream.failure !== undefined);
         }
         finally {
@@ -325,7 +325,7 @@ class Worker {
     send(stream, now) {
         const { dispatcher, writer } = this;
         this.writeSettlements(now);
-        for (const lease of dispatcher.takeReturns(now, dispatcher.draining || this.pausedFor() > 0))
+        for (const lease of dispatcher.takeReturns(now, this.pausedFor() > 0))
             writer.giveBack(lease);
         for (const lease of this.ledger.takeDueRenewals(now))
             writer.renew(lease);

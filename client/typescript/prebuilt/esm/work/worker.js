@@ -158,7 +158,7 @@ export class Worker {
                 return;
             for (const lane of this.ledger.lanes.values())
                 this.ledger.giveBack(lane);
-            stream.halfClose();
+            stream.halfClose(this.dispatcher.draining); // a drain releases late deliveries on the next stream
             await this.until(() => stream.failure !== undefined);
         }
         finally {
@@ -322,7 +322,7 @@ export class Worker {
     send(stream, now) {
         const { dispatcher, writer } = this;
         this.writeSettlements(now);
-        for (const lease of dispatcher.takeReturns(now, dispatcher.draining || this.pausedFor() > 0))
+        for (const lease of dispatcher.takeReturns(now, this.pausedFor() > 0))
             writer.giveBack(lease);
         for (const lease of this.ledger.takeDueRenewals(now))
             writer.renew(lease);
