@@ -147,7 +147,7 @@ func (m *Machine) reindexLanes(g *state.Group) {
 	switch {
 	case g.IsDormant():
 	case g.Backfill != nil && g.StartCount.Until != 0: // a backfill that counts packets cannot restart, so let a walk index the lanes
-		m.queueCompare(g)
+		m.queueCompare(g, TenantScope{})
 	default: // Start at a name that sorts before all of the namespace's repositories. An empty name would mark the group as dormant.
 		g.Backfill, g.StartCount = append(record.AppendEscapedPrefix(nil, g.Namespace.Cfg.ID), 0), record.StartCount{}
 	}

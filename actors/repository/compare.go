@@ -13,17 +13,21 @@ import (
 // packet is superseded while a purge is pending.
 
 // startCompare queues a background pass that supersedes outdated waiting packets, if the group has NewestBy set.
-func (m *Machine) startCompare(g *state.Group) {
+func (m *Machine) startCompare(g *state.Group, scope TenantScope) {
 	if m.state.Supersedes(g) {
-		m.queueCompare(g)
+		m.queueCompare(g, scope)
 	}
 }
 
 // queueCompare ensures that a new comparison (see above) will start after the group's pending seeks and purges.
-func (m *Machine) queueCompare(g *state.Group) {
+func (m *Machine) queueCompare(g *state.Group, scope TenantScope) {
+	var last Mark
+	if g.IsWalking() {
+		last = g.Walk.Pending[len(g.Walk.Pending)-1]
+	}
 	switch {
-	case !g.IsWalking() || g.Walk.Pending[len(g.Walk.Pending)-1].Kind != record.MarkCompare:
-		m.startWalk(g, Mark{Kind: record.MarkCompare})
+	case last.Kind != record.MarkCompare || last.Scope != scope:
+		m.startWalk(g, Mark{Kind: record.MarkCompare, Scope: scope})
 	case len(g.Walk.Pending) == 1:
 		m.restartCompare(g)
 	}

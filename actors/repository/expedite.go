@@ -79,7 +79,7 @@ func (m *Machine) expedite(g *state.Group, x *Expedite) (ExpediteEffect, error) 
 		return Unchanged, err
 	case x.Action == Promote:
 		return Promoted, m.promote(g, r, l)
-	case l.Token != 0 || l.IsHalted() || len(g.MarksFor(r.ID)) > 0:
+	case l.Token != 0 || l.IsHalted() || len(g.MarksFor(r, l)) > 0:
 		return Unchanged, nil
 	}
 	return m.endWait(g, r, l, x)

@@ -11,7 +11,7 @@ func (m *Machine) enterLevelCombined() error {
 			return err
 		}
 		if m.state.Supersedes(g) {
-			m.queueCompare(g)
+			m.queueCompare(g, TenantScope{})
 			m.touchGroup(g)
 		}
 	}

@@ -99,7 +99,7 @@ func (m *Machine) grantLane(g *state.Group, q *grantRequest) (GrantResult, error
 		return GrantResult{Code: Leased}, nil
 	case l.IsHalted():
 		return GrantResult{Code: Halted}, nil
-	case len(g.MarksFor(r.ID)) > 0:
+	case len(g.MarksFor(r, l)) > 0:
 		m.touchLane(g, r, l) // it leaves the ready index until the walk arrives
 		return GrantResult{Code: Halted}, nil
 	case l.Ended[0].Token == Token(m.index): // one grant per lane and entry, or two leases would share a token

@@ -37,7 +37,7 @@ func (m *Machine) applySetGroup(body []byte) error {
 			}
 			compares := c.NewestBy != g.Cfg.NewestBy || c.StopSuperseded && !g.Cfg.StopSuperseded && m.state.LevelCombined()
 			if g.Cfg = c; compares {
-				m.startCompare(g)
+				m.startCompare(g, TenantScope{})
 			}
 			m.endResumedHold(g)
 			m.groupWasSet(g)
@@ -71,7 +71,7 @@ func (m *Machine) applySetGroup(body []byte) error {
 	if g.IsFiltered() {
 		m.startFiltered(g)
 	} else if g.Backfill != nil { // the new group receives packets that are already stored
-		m.startCompare(g)
+		m.startCompare(g, TenantScope{})
 	}
 	if len(ns.Groups) == 1 {
 		m.presumeSpare(ns)

@@ -17,8 +17,8 @@ func revokeCauseOf(k MarkKind) RevokeCause {
 	return RevokedBySeek
 }
 
-// AddMark adds a command that seeks or purges a group. Later maintenance commands move its lanes. It
-// requires [LevelManaged].
+// AddMark adds a command that seeks or purges a group, or purges one of its tenants. Later maintenance commands move
+// the lanes. It requires [LevelManaged].
 func (e *EntryBuilder) AddMark(x *Mark) {
 	e.add(cmdMark, x.Append(record.AppendUvarints(nil, uint64(x.Group), x.Request)))
 }
@@ -39,6 +39,12 @@ func (m *Machine) applyMark(body []byte) error {
 	g := m.state.Group(x.Group)
 	if g == nil || !m.state.LevelManaged() {
 		return nil
+	}
+	if x.Scope.Tenant != "" {
+		if g.Cfg.FairBy == "" || !m.state.LevelWithdrawn() {
+			return nil
+		}
+		x.Scope.FairBy, x.Scope.Request, x.Scope.Counted = g.Cfg.FairBy, x.Request, min(x.Index, m.index-1)
 	}
 	if g.Walk == nil {
 		g.Walk = &record.Walk{}
@@ -89,7 +95,7 @@ func (m *Machine) startWalk(g *state.Group, x Mark) {
 	g.Walk.Pending = append(g.Walk.Pending, x)
 	m.eff.Results.WalkStarted = true
 	if x.Kind != record.MarkCompare {
-		m.startCompare(g)
+		m.startCompare(g, x.Scope)
 	}
 }
 

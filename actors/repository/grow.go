@@ -10,7 +10,7 @@ import "github.com/waystation/waystation/actors/repository/internal/state"
 // mayGrow reports whether packets may be added to the lane's open lease. Some features need a new lease for each batch: priorities take
 // turns between leases, limits are checked per lease, and only a packet without a lease can be superseded.
 func (m *Machine) mayGrow(g *state.Group, r *state.Repo, l *state.Lane) bool {
-	if _, mixed := l.PriorityOrder(r, false); mixed || g.Cfg.NewestBy != "" || len(g.MarksFor(r.ID)) > 0 {
+	if _, mixed := l.PriorityOrder(r, false); mixed || g.Cfg.NewestBy != "" || len(g.MarksFor(r, l)) > 0 {
 		return false
 	}
 	if !m.state.MayBeLimited(g) {

@@ -435,7 +435,7 @@ func (c *stateRecount) checkPlaces(g *state.Group, name string, l *state.Lane, m
 		if first != 0 {
 			c.t.Fatalf("lane %d %q can't run, and is in the index: %+v", g.Cfg.ID, name, *l)
 		}
-	case len(g.MarksFor(name)) > 0: // the walk will index it
+	case len(g.MarksFor(&state.Repo{ID: name}, l)) > 0: // the walk will index it
 	case first == 0 && g.IsIndexed(name):
 		c.t.Fatalf("lane %d %q waits for ever: %+v", g.Cfg.ID, name, *l)
 	case first > max(may, c.m.state.LogTimeMs) && g.IsIndexed(name):

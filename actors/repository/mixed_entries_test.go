@@ -38,6 +38,8 @@ type mixedRun struct {
 
 	moreRepos int  // in each namespace, beyond two
 	forgets   bool // every packet has forget_idle, and some have an id_window
+
+	purgesTenants bool // half of the marks purge a tenant, and no packet has a delay
 }
 
 func TestMixedEntries(t *testing.T) {
@@ -102,6 +104,9 @@ func (x *mixedRun) setGroup(id namespace.ID, g GroupID) func(*EntryBuilder) {
 func (x *mixedRun) packet() *PublishPacket {
 	p := valued([]string{"a", "b", "c"}[x.rng.IntN(3)], []string{"", "x", "y", "z"}[x.rng.IntN(4)], fmt.Sprint(x.next()))
 	p.Priority, p.TTLMs, p.DeliverAfterMs = Priority(x.oneOf(0, 1, 1, 1, 2)), x.oneOf(0, 0, 0, 0, minute), x.oneOf(0, 0, 0, 0, second)
+	if x.purgesTenants {
+		p.DeliverAfterMs = 0
+	}
 	if x.rng.IntN(2) == 0 {
 		p.ID = fmt.Append(nil, x.rng.IntN(20))
 	}
@@ -158,6 +163,9 @@ func (x *mixedRun) command() func(*EntryBuilder) {
 		return x.configure()
 	case k < 20:
 		mark := Mark{Group: g, Request: x.next(), Kind: MarkKind(x.oneOf(1, 1, 2)), AtMs: x.now - int64(x.oneOf(0, minute, day)), Index: x.index() - x.oneOf(0, 1)}
+		if x.purgesTenants && x.rng.IntN(2) == 0 {
+			mark.Kind, mark.Scope.Tenant = MarkPurge, []string{"x", "y", "r0"}[x.rng.IntN(3)]
+		}
 		return func(e *EntryBuilder) { e.AddMark(&mark) }
 	case k < 28:
 		action, limit := DeadAction(x.oneOf(1, 1, 2)), x.limit()

@@ -5,8 +5,8 @@ import "slices"
 // A run of the model uses the newest feature level. One seed in five starts at the level of an earlier release
 // instead, and rises to the newest during the run.
 
-// releasedLevels are those of the releases 0.2.0 to 0.4.0. The model does not know the rules of release 0.1.0.
-var releasedLevels = []uint64{9, 12, 17}
+// releasedLevels are those of the releases 0.2.0 to 0.5.0. The model does not know the rules of release 0.1.0.
+var releasedLevels = []uint64{9, 12, 17, 18}
 
 // startLevel returns the level at which a seed starts, given the level that the test's features need.
 func startLevel(seed, least uint64) uint64 {

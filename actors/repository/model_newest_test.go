@@ -63,6 +63,7 @@ func TestCostlyWorkAgainstModel(t *testing.T) {
 	for _, event := range []string{
 		"superseded", "superseded in a comparison", "stopped", "debounced", "cancelled in a group", "limited", "too costly", "held", "output", "next", "grown", "beyond the batch",
 		"back-off ended", "delay ended", "debounce ended", "promoted", "limited by a further window", "limited by a shared limit", "limited by a tenant's limit", "held by another group",
+		"purged for its tenant", "spared by a tenant's purge",
 	} {
 		if seen[event] == 0 && seeds >= 12 && !t.Failed() {
 			t.Errorf("no seed had the event %q", event)
@@ -96,7 +97,7 @@ func (m *referenceModel) addCostlySettings(c *GroupConfig) {
 	if m.first().Config().FeatureLevel >= LevelTenants {
 		c.FairBy = []string{"", "owner", "meta:v"}[m.rng.IntN(3)]
 		if addLevelTenantsLimits(c, m.rng); c.FairBy != "owner" {
-			c.TenantLimits = nil // the model does not follow the tenants that metadata names
+			c.TenantLimits = nil // the model counts the use of only one tenant
 		}
 	}
 }
@@ -380,7 +381,7 @@ func (m *referenceModel) freeLanes(g *modelGroup) {
 	for _, r := range m.repos {
 		l := r.lanes[g.cfg.ID]
 		for priority := range Priority(Priorities) {
-			if next := r.next(l, priority); x.Kind == MarkSeek || len(next) > 0 && modelPasses(x, next[0]) {
+			if next := r.next(l, priority); x.Kind == MarkSeek || len(next) > 0 && modelPasses(x, next[0]) && !g.spared[r.name] {
 				m.revoke(l, priority)
 				if l.heads[priority] = (modelHead{}); l.blocked != 0 && r.packets[l.blocked-1].priority == priority {
 					l.blocked = 0
@@ -413,7 +414,8 @@ func (m *referenceModel) endWalks() {
 		for len(g.marks) > 0 && g.marks[0].Kind != record.MarkCompare {
 			m.runChecked(m.walk(uint32(m.anyOf(2, 5, 20, 100))))
 		}
-		if !g.compares {
+		spared := g.spared
+		if g.spared = nil; !g.compares {
 			continue
 		}
 		g.marks, g.compares = nil, false
@@ -422,7 +424,9 @@ func (m *referenceModel) endWalks() {
 		for _, r := range m.repos {
 			for priority := range Priority(Priorities) {
 				for _, p := range r.next(r.lanes[id], priority) {
-					m.compare(r, r.lanes[id], p)
+					if !spared[r.name] {
+						m.compare(r, r.lanes[id], p)
+					}
 				}
 			}
 		}

@@ -67,6 +67,7 @@ func (m *referenceModel) newPacket(r *modelRepo, it *PublishPacket) *modelPacket
 		if !m.groups[g].asked(x) {
 			l.settled[x.seq] = before
 		}
+		m.nameTenant(m.groups[g], l, x)
 	}
 	return x
 }

@@ -233,7 +233,7 @@ func (m *referenceModel) checkLaneAnswers(x *Machine, r *modelRepo, g GroupID) {
 			testkit.Equal(m.t, "has an error", got.Heads[priority].LastError != "", h.failures > 0)
 		}
 	}
-	want.MixedPriorities, want.Tenant = priorities > 1, got.Tenant // the model does not follow the tenants that metadata names
+	want.MixedPriorities, want.Tenant = priorities > 1, l.tenant
 	if want.Waiting = priorities > 0 && l.blocked == 0 && l.parkTo == 0; want.Waiting && readyMs > m.now {
 		want.ReadyMs = readyMs
 	}

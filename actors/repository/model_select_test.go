@@ -37,6 +37,7 @@ type modelWalk struct {
 	marks    []Mark
 	passed   map[string]Priority // how many priorities of each repository marks[0] has finished
 	moving   bool
+	spared   map[string]bool // the repositories that the latest mark leaves alone, because it is of another tenant
 }
 
 // modelKeep is why a packet that waits in no lane may be deleted.
@@ -122,6 +123,9 @@ func (w *modelWalk) takes(p *modelPacket) bool {
 
 // marksFor returns the seeks and purges that have not yet been applied to the given repository.
 func (w *modelWalk) marksFor(repo string) []Mark {
+	if w.spared[repo] {
+		return nil
+	}
 	if w.passed[repo] == Priorities {
 		return w.marks[1:]
 	}
@@ -257,6 +261,9 @@ func (m *referenceModel) markIn(id GroupID) modelCommand {
 			x = m.purgeThrough(x, r.packets[m.rng.IntN(len(r.packets))])
 		}
 	}
+	if g := m.groups[id]; g != nil && g.cfg.FairBy != "" && m.level() >= LevelWithdrawn && m.rng.IntN(2) == 0 {
+		x = m.tenantPurge(g, x)
+	}
 	if m.instantMarks() && !m.mayMark(x.Group) {
 		return m.publish()
 	}
@@ -267,6 +274,7 @@ func (m *referenceModel) markIn(id GroupID) modelCommand {
 		}
 		g.requests, g.sought = append(g.requests, x.Request), g.sought || x.Kind == MarkSeek
 		if m.startWalk(x.Group, x); m.instantMarks() && len(g.marks) > 0 {
+			m.spareOtherTenants(g, x)
 			m.freeLanes(g)
 			m.expectComparison(x.Group, m.costly)
 		}
@@ -350,7 +358,7 @@ func (m *referenceModel) adoptLane(g *modelGroup, r *modelRepo, finished Priorit
 			continue
 		}
 		was := !p.gone && l.settled[p.seq] == ""
-		want := was && !modelPasses(x, p) || x.Kind == MarkSeek && !p.gone && p.only == 0 && p.acceptAt >= x.AtMs && g.takes(p)
+		want := was && (!modelPasses(x, p) || g.spared[r.name]) || x.Kind == MarkSeek && !p.gone && p.only == 0 && p.acceptAt >= x.AtMs && g.takes(p)
 		if _, lost := l.lost[p.seq]; lost && !was && len(g.filter.Kinds) > 0 && !m.first().state.LevelCombined() {
 			want = want && waiting[p.seq] // below LevelCombined, a seek does not requeue removed packets above the cursor
 		}

@@ -69,6 +69,8 @@ type modelDead struct {
 }
 
 type modelLane struct {
+	tenant   string // that the metadata has named last
+	namedIn  uint64 // the entry that did so, from LevelWithdrawn on
 	settled  map[Seq]string
 	dead     map[Seq]modelDead
 	blocked  Seq // the dead letter that blocks the lane

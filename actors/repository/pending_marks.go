@@ -18,6 +18,8 @@ import (
 //     holds the seek or purge. The other states end at the first command that would act on them.
 //   - AfterMarks decides whether a packet counts as waiting.
 //   - A packet that a seek will queue again does not expire before the walk reaches it (see heldExemptionMs).
+//
+// A tenant's purge is the same mark with a TenantScope. None of these rules applies to the lanes outside it.
 
 // skipIfMarked checks whether an unfinished seek or purge would skip the packet. If so, it records the packet as skipped, and returns true.
 // Call it before a waiting packet leaves its lane for another reason.

@@ -209,17 +209,21 @@ type markTwins struct {
 	// expired packet that an unfinished earlier seek or purge is about to delete.
 	expiring bool
 	costly   bool // packets are also cancelled in one group, which leaves gaps
+	tenants  bool // packets move the repository between two tenants, and most purges are of one tenant
 }
 
 // TestPendingMarksLookComplete checks that every command and query has the same answer, whether or not a seek or purge has reached all lanes.
 func TestPendingMarksLookComplete(t *testing.T) {
-	for seed := *modelFirst; seed < *modelFirst+uint64(max(*modelSeeds, 15)); seed++ {
+	for seed := *modelFirst; seed < *modelFirst+uint64(max(*modelSeeds, 30)); seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			w := &markTwins{t: t, rng: rand.New(rand.NewPCG(seed, 2)), kinds: map[Seq]string{}, expiring: seed%3 == 0, costly: seed%2 == 1}
 			for _, twin := range []**markTwin{&w.eager, &w.lazy} {
 				*twin = &markTwin{newClusterAt10(t, twinGroup(1, OrderBlock), twinGroup(2, OrderPark)), map[GroupID]GrantResult{}, map[GroupID]Mark{}}
 				if seed%5 == 4 {
 					(*twin).setLevel(LevelPacked) // a released level
+				} else if w.tenants = seed%30 >= 15; w.tenants {
+					(*twin).changeGroup(1, fairBy("meta:v"))
+					(*twin).changeGroup(2, fairBy("meta:v"))
 				}
 			}
 			for w.steps = 1; w.steps <= 200 && !t.Failed(); w.steps++ {
@@ -273,7 +277,7 @@ func (w *markTwins) step(g GroupID) {
 		w.withdraw()
 	case k < 78:
 		policy := OrderPolicy(w.rng.IntN(3))
-		w.both(fmt.Sprint("policy ", g, policy), func(c *markTwin) any { return c.setPolicy(g, policy, uint64(w.steps+1)) })
+		w.both(fmt.Sprint("policy ", g, policy), func(c *markTwin) any { return c.setPolicy(g, policy, uint64(w.steps+2)) })
 	case k < 80:
 		w.expire()
 	case k < 82:
@@ -290,6 +294,9 @@ func (w *markTwins) step(g GroupID) {
 func (w *markTwins) publish() {
 	kind := []string{"a", "a", "b"}[w.rng.IntN(3)]
 	p := kinded(kind, "x")
+	if w.tenants {
+		p = valued(kind, w.anyTenant(), "")
+	}
 	if p.Priority = []Priority{PriorityNormal, PriorityNormal, PriorityHigh}[w.rng.IntN(3)]; w.expiring && w.rng.IntN(4) == 0 {
 		p.TTLMs = minute
 	}
@@ -299,6 +306,8 @@ func (w *markTwins) publish() {
 		return res
 	})
 }
+
+func (w *markTwins) anyTenant() string { return []string{"", "acme", "acme", "beta"}[w.rng.IntN(4)] }
 
 func (c *markTwin) grant(g GroupID, n uint32) any {
 	x := c.do(grantOf(g, "r", n)).Grants[0]
@@ -365,6 +374,10 @@ func (w *markTwins) mark(g GroupID) {
 	if w.marks++; w.expiring || w.marks%MaxPendingMarks == 0 {
 		w.lazy.walkAll(3)
 	}
+	tenant := ""
+	if w.tenants && purge {
+		tenant = w.anyTenant()
+	}
 	head := func() Seq { info, _, _ := w.eager.first().Repo([]byte("r")); return info.Head }
 	w.both(fmt.Sprint("mark ", g, " ", purge, " ", at%hour), func(c *markTwin) any {
 		x, counted := c.counted[g]
@@ -373,7 +386,7 @@ func (w *markTwins) mark(g GroupID) {
 		} else if !counted {
 			x = c.purgeOfCount(g, 0)
 		}
-		x.Request = uint64(w.steps)
+		x.Request, x.Scope.Tenant = uint64(w.steps), tenant
 		return len(c.do(markOf(x)).Revoked)
 	})
 	before := head()

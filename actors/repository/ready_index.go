@@ -14,7 +14,7 @@ import (
 // becomes ready at a priority or stops being ready, so a ready lane keeps its place in the queue.
 func (m *Machine) updateReadyIndex(g *state.Group, r *state.Repo, l *state.Lane) error {
 	var want [Priorities]int64
-	if l.Token == 0 && len(g.MarksFor(r.ID)) == 0 {
+	if l.Token == 0 && len(g.MarksFor(r, l)) == 0 {
 		var err error
 		if want, err = m.state.ReadyTimes(g, r, l); err != nil {
 			return err
@@ -74,10 +74,24 @@ func (m *Machine) noteTenant(g *state.Group, r *state.Repo, p *commandPacket) er
 	}
 	l, err := m.state.LoadLane(g, r)
 	if err == nil && l.Tenant != string(tenant) {
+		if m.state.LevelWithdrawn() {
+			l.Naming = m.namingOf(g, r, l)
+		}
 		l.Tenant, l.Dirty = string(tenant), true
 		m.relabelLane(g, r, l)
 	}
 	return err
+}
+
+// namingOf returns the record that keeps a lane in the same scopes when this entry changes its tenant.
+func (m *Machine) namingOf(g *state.Group, r *state.Repo, l *state.Lane) *record.TenantNaming {
+	naming := &record.TenantNaming{Index: m.index}
+	for _, x := range g.MarksFor(r, l) {
+		if x.Scope.Tenant != "" {
+			naming.Purges = append(naming.Purges, x.Scope.Request)
+		}
+	}
+	return naming
 }
 
 // emitLaneEvent notifies the leader that a lane is ready now or at a later time.

@@ -19,6 +19,7 @@ type (
 	PacketTimes     = record.PacketTimes
 	SettleKind      = record.SettleKind
 	Mark            = record.Mark
+	TenantScope     = record.TenantScope
 	MarkKind        = record.MarkKind
 	ScheduleTime    = record.ScheduleTime
 	Config          = record.Config

@@ -66,8 +66,9 @@ func (m *Machine) noteArrival(g *state.Group, r *state.Repo, p *commandPacket) e
 func (m *Machine) compareArrivals(r *state.Repo) (err error) {
 	slices.SortStableFunc(m.arrivals, func(a, b arrival) int { return cmp.Compare(a.g.Cfg.ID, b.g.Cfg.ID) })
 	for rest := m.arrivals; len(rest) > 0 && err == nil; {
-		s := supersession{m: m, g: rest[0].g, r: r, deferred: rest[0].g.WillMove(r.ID)}
+		s := supersession{m: m, g: rest[0].g, r: r}
 		s.l, err = m.state.LoadLane(s.g, r)
+		s.deferred = err == nil && s.g.WillMove(r, s.l)
 		for ; len(rest) > 0 && rest[0].g == s.g && err == nil; rest = rest[1:] {
 			err = s.compare(s.setValue(nil, &rest[0].valuedPacket))
 		}
@@ -209,7 +210,7 @@ func (s *supersession) finish() (err error) {
 
 // supersedeOutdated is called when a lease has ended. It supersedes each unsettled packet of the lease if a newer packet has arrived.
 func (m *Machine) supersedeOutdated(g *state.Group, r *state.Repo, l *state.Lane) error {
-	if l.Valued == 0 || !m.state.Supersedes(g) || g.WillMove(r.ID) {
+	if l.Valued == 0 || !m.state.Supersedes(g) || g.WillMove(r, l) {
 		return nil
 	}
 	list, err := m.state.ListValued(g, r, l, l.LeasePriority, l.Cursors[l.LeasePriority], l.LeaseLast)

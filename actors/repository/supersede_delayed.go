@@ -109,7 +109,7 @@ func (m *Machine) makeDue(g *state.Group, r *state.Repo, l *state.Lane, priority
 	m.unlistDelayed(g, r, v)
 	m.storeValued(g, r, v)
 	// A pending comparison defers too, because the stored values may be those of an earlier NewestBy.
-	s := supersession{m: m, g: g, r: r, l: l, deferred: !m.state.Supersedes(g) || len(g.MarksFor(r.ID)) > 0}
+	s := supersession{m: m, g: g, r: r, l: l, deferred: !m.state.Supersedes(g) || len(g.MarksFor(r, l)) > 0}
 	if err := s.compare(v); err != nil {
 		return err
 	}

@@ -105,6 +105,7 @@ func (m *Machine) updateTenantHold(g *state.Group, r *state.Repo, l *state.Lane,
 }
 
 // AddPurgeLane adds a command that applies a purge to one lane, for about `limit` packets. It requires [LevelProgress].
+// Workers can lease the lane between two such commands, so use AddMark from [LevelWithdrawn] on.
 func (e *EntryBuilder) AddPurgeLane(x *Mark, repo string, limit uint32) {
 	e.add(cmdPurgeLane, record.AppendBytes(record.AppendUvarints(nil, uint64(x.Group), uint64(limit), x.Index, uint64(x.AtMs)), repo))
 }

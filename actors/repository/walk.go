@@ -93,8 +93,8 @@ func (x *laneMover) moveLane(name string) (done bool, err error) {
 	if !x.g.TakesRepo(name) {
 		return true, nil
 	}
-	if x.r, x.l, err = x.m.loadFreedLane(x.g, []byte(name)); err != nil {
-		return false, err
+	if x.r, x.l, err = x.m.loadFreedLane(x.g, []byte(name)); err != nil || !x.mark.Scope.Selects(name, &x.l.LaneExtras) {
+		return err == nil, err
 	}
 	for w := x.g.Walk; w.Priority < Priorities; w.Priority++ {
 		if x.priority = w.Priority; x.mark.Kind == record.MarkCompare {

@@ -17,7 +17,11 @@ func (x *withdrawal) cancelInGroup(out *WithdrawOutcome) error {
 	if g == nil || !m.state.LevelCostly() || g.Namespace.Cfg.ID != namespace.Of(r.ID) || !g.TakesRepo(r.ID) {
 		return nil
 	}
-	if out.Walking = g.WillMove(r.ID); out.Walking {
+	l, err := m.state.CachedLane(g, r)
+	if err != nil {
+		return err
+	}
+	if out.Walking = g.WillMove(r, l); out.Walking {
 		return nil
 	}
 	if err := x.leaveGroup(g); err != nil {

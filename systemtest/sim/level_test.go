@@ -12,7 +12,7 @@ import (
 // raises the level in meta, among all the faults, and each partition's leader follows.
 
 // releasedLevels are the levels of the releases, without the newest level.
-var releasedLevels = []int{4, 9, 12, 17}
+var releasedLevels = []int{4, 9, 12, 17, 18}
 
 // updating returns s with the starting level of a release, in one seed of five.
 func (s settings) updating() settings {

@@ -11,7 +11,7 @@ import (
 
 // releasedLevels are the feature levels of the releases (docs/reference/versions.md). From an older level, the first use of
 // each feature raises the cluster step by step, until the queues of SQS need level 17.
-var releasedLevels = []uint32{4, 9, 12, 17}
+var releasedLevels = []uint32{4, 9, 12, 17, 18}
 
 // level returns the cluster's feature level.
 func (u *randomUser) level() (level uint32) {

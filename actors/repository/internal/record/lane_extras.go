@@ -23,6 +23,8 @@ type LaneExtras struct {
 	LeaseOutlet uint32 // the pull or stream that may take the open lease back, or 0; requires LevelProgress
 	RenewedMs   int64  // the log time at which a long lease was last granted, renewed or partly settled, or 0; requires LevelProgress
 	LeaseLeftMs uint32 // a new leader gives the open lease this time instead of its length, unless it is 0; requires LevelProgress
+
+	Naming *TenantNaming // requires LevelWithdrawn
 }
 
 // Wait identifies a waiting packet. SinceMs is when that packet, or the oldest packet that it has superseded, began to wait.
@@ -37,6 +39,8 @@ const longestWaitSection, tenantSection, endedWaitSection, chargedTenantSection,
 const leaseEndSection, expiredLeasesSection, packetTimesSection = 0x49, 0x4a, 0x50
 
 const leaseOutletSection, leaseRenewedSection, leaseLeftSection = 0x58, 0x59, 0x5a
+
+const tenantNamingSection = 0x60
 
 func (x *LaneExtras) appendExtras(b []byte) []byte {
 	b = AppendUvarints(AppendUvarints(AppendUvarints(b, x.Gaps[:]...), x.GapFloors[:]...), uint64(x.Valued), uint64(x.OutputThrough))
@@ -70,6 +74,9 @@ func (x *LaneExtras) appendExtras(b []byte) []byte {
 	}
 	if x.LeaseLeftMs != 0 {
 		b = AppendUvarints(append(b, leaseLeftSection), x.LeaseLeftMs)
+	}
+	if x.Naming != nil {
+		b = x.Naming.append(append(b, tenantNamingSection))
 	}
 	c := x.Charge
 	if c == nil {
@@ -121,6 +128,9 @@ func (x *LaneExtras) decodeExtras(d *decode.Decoder) {
 	}
 	if d.Tag(leaseLeftSection) {
 		x.LeaseLeftMs = uint32(d.Uvarint())
+	}
+	if d.Tag(tenantNamingSection) {
+		x.Naming = readTenantNaming(d)
 	}
 	tenant, windows := "", WindowSet{}
 	if d.Tag(chargedTenantSection) {

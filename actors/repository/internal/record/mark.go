@@ -17,6 +17,8 @@ type Mark struct {
 	AtMs int64
 	// Index is the applied index at a purge's count. Packets of later entries stay.
 	Index uint64
+	// Scope limits a purge to one tenant. A command sets only Scope.Tenant, which requires LevelWithdrawn.
+	Scope TenantScope
 }
 
 // MarkKind is the kind of a Mark.
@@ -62,14 +64,25 @@ const (
 	walkIndex    = 1 << 3 // the record includes Walk.SoughtIndex
 )
 
+// markScoped is added to a stored kind if a TenantScope follows. An older program then fails, instead of purging the whole group.
+const markScoped = 0x80
+
 // Append appends the encoding to b.
 func (x *Mark) Append(b []byte) []byte {
+	if x.Scope.Tenant != "" {
+		return x.Scope.append(AppendUvarints(append(b, byte(x.Kind)|markScoped), uint64(x.AtMs), x.Index))
+	}
 	return binary.AppendUvarint(binary.AppendUvarint(append(b, byte(x.Kind)), uint64(x.AtMs)), x.Index)
 }
 
 // Decode reads what Append wrote.
 func (x *Mark) Decode(d *decode.Decoder) {
 	x.Kind, x.AtMs, x.Index = MarkKind(d.Byte()), int64(d.Uvarint()), d.Uvarint()
+	if x.Kind&markScoped != 0 {
+		if x.Kind, x.Scope = x.Kind&^markScoped, readScope(d); x.Kind == MarkSeek || x.Scope.Tenant == "" {
+			d.Fail()
+		}
+	}
 	if x.Kind < MarkSeek || x.Kind > MarkCompare {
 		d.Fail()
 	}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"math"
 	"slices"
+	"strings"
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/internal/invariant"
@@ -27,7 +28,7 @@ func (st *Partition) Skips(x *record.Mark, l *Lane, priority record.Priority, p 
 //
 // If in doubt, it reports that the packet waits: it assumes that a seek takes every kind, and that every packet is still stored.
 func (st *Partition) AfterMarks(g *Group, r *Repo, l *Lane, priority record.Priority, p *record.Packet, waits bool) (willWait bool, skipped SkipCause) {
-	marks := g.MarksFor(r.ID)
+	marks := g.MarksFor(r, l)
 	for i := range marks {
 		switch x := &marks[i]; {
 		case waits && st.Skips(x, l, priority, p):
@@ -55,7 +56,7 @@ func (st *Partition) PassesHead(x *record.Mark, g *Group, r *Repo, l *Lane, prio
 // RestartedBy returns the kind of the first unfinished seek or purge that affects a priority's first waiting packet, or 0. A seek affects
 // every lane, because it either skips that packet or delivers it anew.
 func (st *Partition) RestartedBy(g *Group, r *Repo, l *Lane, priority record.Priority) (record.MarkKind, error) {
-	marks := g.MarksFor(r.ID)
+	marks := g.MarksFor(r, l)
 	for i := 0; i < len(marks) && st.LevelInstantMarks(); i++ {
 		if marks[i].Kind == record.MarkSeek {
 			return record.MarkSeek, nil
@@ -134,7 +135,16 @@ func (st *Partition) ReposToWalk(g *Group, limit int) (names []string, err error
 			from = append(from, 0)
 		}
 	}
-	return st.ReposFrom(g, from, limit)
+	scope := &g.Walk.Pending[0].Scope
+	if scope.FairBy != "owner" {
+		return st.ReposFrom(g, from, limit)
+	}
+	prefix := g.Namespace.Cfg.ID.Qualify(scope.Tenant) // an owner's repositories are adjacent
+	if g.Walk.At < prefix {
+		from = record.AppendRepo(nil, prefix)
+	}
+	names, err = st.ReposFrom(g, from, limit)
+	return slices.DeleteFunc(names, func(name string) bool { return !strings.HasPrefix(name, prefix) }), err
 }
 
 // ReposFrom lists the repositories that a group's patterns may include, up to the given limit. It starts at a name that is escaped as in keys.
@@ -216,9 +226,19 @@ func SkipCauseOf(k record.MarkKind) SkipCause {
 // IsWalking reports whether the group has a seek, a purge or a superseding pass that has not reached all repositories.
 func (g *Group) IsWalking() bool { return g.Walk != nil && len(g.Walk.Pending) > 0 }
 
-// MarksFor returns the group's seeks, purges and superseding passes that have not yet finished a repository. Its lane is not granted while
+// MarksFor returns the group's seeks, purges and superseding passes that have yet to be applied to a lane. The lane is not granted while
 // there are any.
-func (g *Group) MarksFor(repo string) []record.Mark {
+func (g *Group) MarksFor(r *Repo, l *Lane) []record.Mark {
+	marks := g.marksBefore(r.ID)
+	ofOtherTenant := func(x record.Mark) bool { return !x.Scope.Selects(r.ID, &l.LaneExtras) }
+	if slices.ContainsFunc(marks, ofOtherTenant) {
+		return slices.DeleteFunc(slices.Clone(marks), ofOtherTenant)
+	}
+	return marks
+}
+
+// marksBefore returns the marks whose walks have not yet finished a repository, whatever their scope.
+func (g *Group) marksBefore(repo string) []record.Mark {
 	if !g.IsWalking() {
 		return nil
 	}
@@ -229,7 +249,7 @@ func (g *Group) MarksFor(repo string) []record.Mark {
 }
 
 // WillMove reports whether a pending seek or purge has not yet reached the group's lane of a repository.
-func (g *Group) WillMove(repo string) bool { return CountMoves(g.MarksFor(repo)) > 0 }
+func (g *Group) WillMove(r *Repo, l *Lane) bool { return CountMoves(g.MarksFor(r, l)) > 0 }
 
 // CountMoves counts the seeks and purges.
 func CountMoves(marks []record.Mark) (n int) {
@@ -243,7 +263,7 @@ func CountMoves(marks []record.Mark) (n int) {
 
 // WillPass reports whether an unfinished seek or purge will remove a waiting packet from its lane. It is used only below LevelInstantMarks.
 func (g *Group) WillPass(repo string, p *record.Packet) bool {
-	return slices.ContainsFunc(g.MarksFor(repo), func(x record.Mark) bool { return x.Passes(p) })
+	return slices.ContainsFunc(g.marksBefore(repo), func(x record.Mark) bool { return x.Passes(p) })
 }
 
 // notHeld is the time from which packets are held if none are.
@@ -252,7 +272,7 @@ const notHeld = math.MaxInt64
 // HeldFromMs returns the earliest time to which a pending seek will move the group's lane.
 func (g *Group) HeldFromMs(repo string) int64 {
 	at := int64(notHeld)
-	for _, x := range g.MarksFor(repo) {
+	for _, x := range g.marksBefore(repo) {
 		if x.Kind == record.MarkSeek && g.TakesRepo(repo) {
 			at = min(at, x.AtMs)
 		}

@@ -64,7 +64,7 @@ func (m *View) Lane(id record.GroupID, repo []byte) (info LaneInfo, err error) {
 		return info, err
 	}
 	info = LaneInfo{Cursors: l.Cursors, Blocked: l.BlockedSeq, Parking: l.ParkThrough != 0}
-	info.Matched, info.AwaitsWalk, info.Tenant = l.MatchesVariant(g), len(g.MarksFor(r.ID)) > 0, l.Tenant
+	info.Matched, info.AwaitsWalk, info.Tenant = l.MatchesVariant(g), len(g.MarksFor(r, l)) > 0, l.Tenant
 	if info.AwaitsWalk && l.IsHalted() {
 		kind, err := m.state.RestartedBy(g, r, l, l.BlockedPriority)
 		if err != nil {

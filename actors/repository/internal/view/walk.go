@@ -73,6 +73,9 @@ func (p *walkPlanner) planLane(name string) error {
 		return err
 	}
 	l, err := p.m.state.LoadLane(p.g, r)
+	if err != nil || !p.g.Walk.Pending[0].Scope.Selects(name, &l.LaneExtras) {
+		return err
+	}
 	priority := record.Priority(0)
 	if name == p.g.Walk.At {
 		priority = p.g.Walk.Priority

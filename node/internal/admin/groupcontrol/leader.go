@@ -112,7 +112,12 @@ func (s *leaderService) mark(ctx context.Context, q *peerv1.MarkGroupRequest) er
 	// millisecond, and those of a leader whose clock is slightly behind the caller's.
 	s.awaitTime(q.GetAtMs())
 	x := &repository.Mark{Group: repository.GroupID(q.GetGroup()), Request: q.GetRequest(), Kind: repository.MarkKind(q.GetKind()), AtMs: q.GetAtMs(), Index: q.GetIndex()}
-	err = cadence.Await(ctx, func(done func(error)) {
+	return storeMark(ctx, p, x)
+}
+
+// storeMark returns once a partition has stored a mark, and has had some time to move the lanes.
+func storeMark(ctx context.Context, p Partition, x *repository.Mark) error {
+	err := cadence.Await(ctx, func(done func(error)) {
 		p.Command(func(e *repository.EntryBuilder) { e.AddMark(x) }, func(_ *repository.Results, err error) { done(err) })
 	})
 	if err != nil {

@@ -3,6 +3,7 @@ package groupcontrol
 import (
 	"cmp"
 	"context"
+	"math/rand/v2"
 	"slices"
 	"strings"
 
@@ -129,7 +130,7 @@ func propose(ctx context.Context, p Partition, add func(*repository.EntryBuilder
 	})
 }
 
-// PurgeTenant counts a tenant's packets, or removes those up to the mark of an earlier count. A purge blocks until the packets are gone.
+// PurgeTenant counts a tenant's packets, or removes those up to the mark of an earlier count.
 func (c *Control) PurgeTenant(ctx context.Context, q *waystationv1.PurgeTenantRequest) (*waystationv1.PurgeTenantResponse, error) {
 	if q.GetTenant() == wire.UnnamedTenant {
 		return nil, refusedUnnamed
@@ -159,7 +160,9 @@ func (c *Control) PurgeTenant(ctx context.Context, q *waystationv1.PurgeTenantRe
 }
 
 func (c *Control) purgeLanes(ctx context.Context, tenant string, counted *count) error {
-	if err := c.cfg.RequireLevel(ctx, repository.LevelProgress, managingTenants); err != nil {
+	// A purge does not raise the cluster to LevelWithdrawn, because release 0.5.0 has the command, and the way back must stay open.
+	level := min(max(c.cfg.FeatureLevel(), repository.LevelProgress), repository.LevelWithdrawn)
+	if err := c.cfg.RequireLevel(ctx, level, managingTenants); err != nil {
 		return err
 	}
 	return inRounds(ctx, c, "some packets may be gone: repeat the purge with the same mark", (*peerv1.PurgeLanesResponse).GetDone,
@@ -179,16 +182,29 @@ func (c *Control) PurgeLanes(ctx context.Context, q *peerv1.PurgeLanesRequest) (
 // packetsPerEntry is about how many packets one entry purges.
 const packetsPerEntry = 1024
 
-// purgeLanes purges a part of the next page of repositories. It moves on only when it finds nothing left to purge in that page.
+// purgeLanes stores the mark of a tenant's purge. Each attempt stores its own, which then finds nothing left to remove.
 func (s *leaderService) purgeLanes(ctx context.Context, q *peerv1.PurgeLanesRequest) (*peerv1.PurgeLanesResponse, error) {
 	mark := &repository.Mark{Group: repository.GroupID(q.GetGroup()), Kind: repository.MarkPurge, Index: q.GetIndex(), AtMs: q.GetAtMs()}
 	p, err := s.withTenants(ctx, q.GetPartition(), mark.Group)
 	if err != nil {
 		return nil, err
 	}
+	if repository.Read(p, (*repository.View).Config).FeatureLevel < repository.LevelWithdrawn {
+		return purgeNextPage(ctx, p, mark, q)
+	}
+	if q.GetTenant() == "" {
+		return nil, refuse.Invalid("tenant", "is missing") // the mark would purge the whole group
+	}
+	mark.Request, mark.Scope.Tenant = rand.Uint64(), q.GetTenant()
+	return &peerv1.PurgeLanesResponse{Done: true}, storeMark(ctx, p, mark)
+}
+
+// purgeNextPage purges a part of the next page of repositories, below LevelWithdrawn. It moves on only when it finds nothing left to
+// purge in that page.
+func purgeNextPage(ctx context.Context, p Partition, mark *repository.Mark, q *peerv1.PurgeLanesRequest) (*peerv1.PurgeLanesResponse, error) {
 	var repos []string
 	var next string
-	err = p.View(func(m *repository.View) (err error) {
+	err := p.View(func(m *repository.View) (err error) {
 		if progress, _ := m.GroupProgress(mark.Group); progress.Walking {
 			return refusedWalking
 		}
