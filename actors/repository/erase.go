@@ -21,6 +21,9 @@ func (x *withdrawal) eraseTraces() error {
 		if err := x.eraseFailuresOfDeleted(g); err != nil {
 			return err
 		}
+		if err := x.eraseTakenOfDeleted(g); err != nil {
+			return err
+		}
 		if err := x.eraseOutputAndMetadata(g); err != nil {
 			return err
 		}
@@ -150,6 +153,24 @@ func (x *withdrawal) eraseFailuresOfDeleted(g *state.Group) error {
 			l.Heads[priority] = record.HeadAttempts{}
 			m.vbuf = l.Append(m.vbuf[:0])
 			m.eff.set(key, m.vbuf)
+		}
+	}
+	return nil
+}
+
+// eraseTakenOfDeleted deletes the packet's taken record in a deleted group, because it has the packet's checksum. The lane's
+// count of such records stays too high, which does not matter to the group's removal.
+func (x *withdrawal) eraseTakenOfDeleted(g *state.Group) error {
+	m := x.m
+	if g.Removal.Since == 0 || !g.ByKind() || !m.state.LevelWithdrawn() {
+		return nil
+	}
+	for priority := range Priority(Priorities) {
+		key := m.state.Keys.Taken(g.Cfg.ID, x.r.ID, priority, x.seq)
+		if _, found, err := m.state.Get(key); err != nil {
+			return err
+		} else if found {
+			m.eff.delete(key)
 		}
 	}
 	return nil

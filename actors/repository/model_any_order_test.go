@@ -180,7 +180,7 @@ func (m *referenceModel) expectLate(r *modelRepo, s *Settle, p *modelPacket, got
 		return Stale
 	case uint64(s.Token) < r.packets[cmp.Or(p.first, p.seq)-1].index && (m.level() < LevelProgress || !l.remembers(s.Token)): // the lease grew
 		return Stale
-	case l.holds(p):
+	case m.takeFromLease(l, p):
 		m.revoke(l, p.priority)
 		m.sel.seen["done late under another lease"]++
 	}
@@ -232,6 +232,21 @@ func (m *referenceModel) settleReturned(l *modelLane, s *Settle, rest []*modelPa
 		s.Kind = SettleRelease
 		m.sel.seen["only returned packets left"]++
 	}
+}
+
+func (m *referenceModel) isReturned(l *modelLane, seq Seq) bool {
+	return l.returnedFrom != 0 && seq >= l.returnedFrom && m.level() >= LevelWithdrawn
+}
+
+// takeFromLease is called before a packet leaves its lane, and reports whether that must end the lease. A packet that the
+// worker has given up just leaves the lease.
+func (m *referenceModel) takeFromLease(l *modelLane, p *modelPacket) (inFlight bool) {
+	if !l.holds(p) || !m.isReturned(l, p.seq) {
+		return l.holds(p)
+	}
+	l.held = slices.DeleteFunc(slices.Clone(l.held), func(x *modelPacket) bool { return x == p })
+	m.sel.seen["withdrawn after its return"]++
+	return false
 }
 
 // countExpiry counts an expired lease for the packets behind its first one, if the worker has received them and attempts are unlimited.

@@ -184,7 +184,7 @@ func (m *referenceModel) withdrawFromLane(r *modelRepo, g GroupID, p *modelPacke
 	if p.gone || l.settled[p.seq] != "" {
 		return
 	}
-	if l.lease != 0 && l.holds(p) {
+	if l.lease != 0 && m.takeFromLease(l, p) {
 		if !slices.ContainsFunc(res.Revoked, func(x Revocation) bool { return x.Group == g && x.Token == l.lease && x.Repo == r.name }) {
 			m.t.Fatalf("entry %d does not report the lease on %q/%d of group %d: %+v", m.index(), r.name, p.seq, g, res.Revoked)
 		}

@@ -51,7 +51,8 @@ func TestCombinationsAgainstModel(t *testing.T) {
 		})
 	}
 	for _, event := range []string{
-		"done ahead", "done late", "only returned packets left", "done late before a seek", "sought after expired leases", "redriven after expired leases",
+		"done ahead", "done late", "only returned packets left", "withdrawn after its return",
+		"done late before a seek", "sought after expired leases", "redriven after expired leases",
 		"dead letter outlives its replay", "copy with a known id", "copy sent again", "imported again",
 	} {
 		if seen[event] == 0 && seeds >= 10 && !t.Failed() {
@@ -91,7 +92,9 @@ func (m *referenceModel) combine(r *modelRepo, g GroupID) {
 		if other := m.rng.IntN(len(l.held)); other != at {
 			s.Ahead = []Seq{l.held[other].seq}
 		}
-		m.run(m.settleOf(r, s))
+		if m.run(m.settleOf(r, s)); m.rng.IntN(3) == 0 {
+			m.withdrawReturned(r, g, s.Failed)
+		}
 	case k < 65:
 		last := l.held[len(l.held)-1].seq
 		m.run(m.settleOf(r, Settle{Group: g, Repo: []byte(r.name), Token: l.lease, Kind: SettleExpire, Failed: min(last, cmp.Or(l.returnedFrom, last+1)-1)}))
@@ -101,6 +104,15 @@ func (m *referenceModel) combine(r *modelRepo, g GroupID) {
 		m.settleOutOfOrder(r, g)
 	default:
 		m.run(m.settleIn(r, g))
+	}
+}
+
+// withdrawReturned cancels a packet that the worker has given up. Sometimes the leader then reports the packet's failure.
+func (m *referenceModel) withdrawReturned(r *modelRepo, g GroupID, seq Seq) {
+	l := r.lanes[g]
+	m.run(m.cancelInGroup(r, g, r.packets[seq-1]))
+	if l.lease != 0 && m.rng.IntN(2) == 0 {
+		m.run(m.settleOf(r, Settle{Group: g, Repo: []byte(r.name), Token: l.lease, Kind: SettleRetry, Through: seq - 1, Failed: seq}))
 	}
 }
 

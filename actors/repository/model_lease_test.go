@@ -97,7 +97,10 @@ func (m *referenceModel) expectGrant(r *modelRepo, g GroupID, n, size int, inTur
 			return GrantResult{Code: code, ReadyMs: m.now}, nil
 		}
 		if h := &l.heads[priority]; h.seq != next[0].seq {
-			*h = modelHead{seq: next[0].seq, attempts: l.expiries[next[0]]}
+			*h = modelHead{seq: next[0].seq}
+			if l.renewed[h.seq] == 0 || m.level() < LevelProgress { // a redrive resets the attempts, even one from before that level
+				h.attempts = l.expiries[next[0]]
+			}
 		}
 		l.heads[priority].attempts++
 		if l.turn++; !inTurn {
@@ -168,6 +171,9 @@ func (m *referenceModel) expectSettle(r *modelRepo, s *Settle) SettleOutcome {
 	for len(rest) > 0 && rest[0].seq <= s.Through {
 		done, rest = done+1, rest[1:]
 	}
+	if s.Kind.IsFailure() && m.isReturned(l, s.Failed) && s.Through < s.Failed && s.Failed <= l.last && (len(rest) == 0 || rest[0].seq > s.Failed) {
+		s.Kind, s.Failed = SettleRelease, 0 // the failed packet was withdrawn
+	}
 	if s.Through > l.last || s.Kind.IsFailure() && (len(rest) == 0 || rest[0].seq != s.Failed) {
 		return SettleOutcome{Code: BadSettlement}
 	}
@@ -192,6 +198,9 @@ func (m *referenceModel) expectSettle(r *modelRepo, s *Settle) SettleOutcome {
 		return SettleOutcome{}
 	}
 	out := SettleOutcome{Ended: true}
+	if m.isReturned(l, l.done) {
+		l.done = max(l.returnedFrom-1, s.Through)
+	}
 	l.over = slices.Insert(l.over, 0, modelEnded{record.EndedLease{Token: l.lease, Kind: s.Kind, Through: l.done}, l.last})
 	l.lease, l.held, l.returnedFrom = 0, nil, 0
 	if len(rest) == 0 {

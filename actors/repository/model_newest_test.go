@@ -233,7 +233,7 @@ func (m *referenceModel) compareValue(r *modelRepo, l *modelLane, p *modelPacket
 	if l.newest[v.value] = newer; older == 0 || l.group.cfg.NewestBy == "" || !l.maySupersede(older) {
 		return
 	}
-	if old := r.packets[older-1]; l.holds(old) {
+	if old := r.packets[older-1]; m.takeFromLease(l, old) {
 		if !l.group.cfg.StopSuperseded {
 			return
 		}

@@ -92,6 +92,9 @@ func (m *Machine) settleLane(s *Settle) (SettleOutcome, error) {
 	}
 	priority := l.LeasePriority
 	through := max(l.Cursors[priority], s.Through)
+	if err := m.releaseIfWithdrawn(g, r, l, s, through); err != nil {
+		return SettleOutcome{}, err
+	}
 	if bad, err := m.badSettlement(g, r, l, s, through); bad || err != nil {
 		return SettleOutcome{Code: BadSettlement}, err
 	}
@@ -165,8 +168,12 @@ func (m *Machine) endLease(g *state.Group, r *state.Repo, l *state.Lane, s *Sett
 	if l.Times != nil {
 		m.keepHidden(l, s.Kind)
 	}
+	through := min(l.Cursors[priority], l.LeaseLast)
+	if m.state.IsReturned(l, through) { // the cursor also passes returned packets that were withdrawn, and those are not done
+		through = max(l.ReturnedFrom-1, s.Through)
+	}
 	l.Worker, l.LeasedMs, l.LeaseEndMs, l.RenewedMs, l.LeaseLeftMs, l.ReturnedFrom, l.LeaseOutlet = nil, 0, 0, 0, 0, 0, 0
-	l.Ended.Add(record.EndedLease{Token: token, Kind: s.Kind, Through: min(l.Cursors[priority], l.LeaseLast)})
+	l.Ended.Add(record.EndedLease{Token: token, Kind: s.Kind, Through: through})
 	if m.state.LevelQueues() {
 		rememberLease(g, l)
 	}

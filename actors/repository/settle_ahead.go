@@ -46,15 +46,28 @@ func (m *Machine) settleAhead(g *state.Group, r *state.Repo, l *state.Lane, s *S
 
 // returnAhead records that the worker has given up the packets from s.Failed on, while it still has earlier ones. A new
 // leader would otherwise wait for them, and the lease's expiry would count an attempt. If only such packets are left,
-// the settlement becomes a release.
+// or they were withdrawn, the settlement becomes a release.
 func (m *Machine) returnAhead(g *state.Group, r *state.Repo, l *state.Lane, s *Settle) error {
 	if s.Failed != 0 && (l.ReturnedFrom == 0 || s.Failed < l.ReturnedFrom) {
 		l.ReturnedFrom, l.Dirty = s.Failed, true
 		m.touchLane(g, r, l)
 	}
 	head, err := m.state.NextWaiting(g, r, l, l.LeasePriority, l.Cursors[l.LeasePriority])
-	if head.Info.Seq >= l.ReturnedFrom {
+	if head.Info.Seq >= l.ReturnedFrom || head.Info.Seq == 0 && m.state.LevelWithdrawn() {
 		s.Kind = SettleRelease
+	}
+	return err
+}
+
+// releaseIfWithdrawn turns the failure of a returned packet into a release, if the packet has left the lane since it was returned.
+// The leader reports that failure only when the earlier packets are done, and does not know of the packet's removal.
+func (m *Machine) releaseIfWithdrawn(g *state.Group, r *state.Repo, l *state.Lane, s *Settle, through Seq) error {
+	if !s.Kind.IsFailure() || !m.state.IsReturned(l, s.Failed) || s.Failed <= through || s.Failed > l.LeaseLast {
+		return nil
+	}
+	next, err := m.state.NextWaiting(g, r, l, l.LeasePriority, through)
+	if next.Info.Seq == 0 || next.Info.Seq > s.Failed {
+		s.Kind, s.Failed = SettleRelease, 0
 	}
 	return err
 }
@@ -157,7 +170,7 @@ func (m *Machine) settleLate(g *state.Group, r *state.Repo, l *state.Lane, s *Se
 		return Stale, nil
 	}
 	revoked := len(m.eff.Results.Revoked)
-	if l.LeaseCovers(priority, seq) {
+	if m.state.IsInFlight(l, priority, seq) {
 		if err := m.revokeLease(g, r, l, RevokedByLateDone, seq); err != nil {
 			return Stale, err
 		}

@@ -152,7 +152,7 @@ func (m *Machine) linkPeers(g *state.Group, r *state.Repo, peers []*record.Value
 // supersede replaces the old packet with its successor and records the outcome, unless the old packet cannot leave the lane yet.
 func (s *supersession) supersede(old, successor *record.Valued) error {
 	m, g, r, l := s.m, s.g, s.r, s.l
-	leased := l.LeaseCovers(old.Priority, old.Seq)
+	leased := m.state.IsInFlight(l, old.Priority, old.Seq)
 	if s.deferred || leased && !g.Cfg.StopSuperseded || !m.mayBeSuperseded(l, old) {
 		return nil
 	}

@@ -114,7 +114,28 @@ func (m *Machine) removeAndRelease(g *state.Group, r *state.Repo, l *state.Lane,
 		l.Cursors[priority] = list[n].Info.Seq
 		m.deleteTaken(g, r, l, priority, list[n].Info.Seq)
 	}
-	return n, n < limit, m.releasePassed(g, r, priority, list[:n], l.IsSparse(priority))
+	if list = list[:n]; l.ByKind && m.state.LevelWithdrawn() {
+		list, err = m.onlyStored(r, priority, list)
+	}
+	if err != nil {
+		return 0, false, err
+	}
+	return n, n < limit, m.releasePassed(g, r, priority, list, l.IsSparse(priority))
+}
+
+// onlyStored removes the packets that are no longer stored from the list. A cancel or an expiry leaves the taken records of a
+// deleted group. Releasing such a packet would end it a second time, and replace the record of why it has ended.
+func (m *Machine) onlyStored(r *state.Repo, priority Priority, list []record.Packet) ([]record.Packet, error) {
+	stored := list[:0]
+	for _, p := range list {
+		switch found, err := m.state.HasStored(r, priority, p.Info.Seq-1, p.Info.Seq); {
+		case err != nil:
+			return nil, err
+		case found:
+			stored = append(stored, p)
+		}
+	}
+	return stored, nil
 }
 
 // From LevelManaged on, a full backlog evicts its oldest unclaimed packets to make room for a new packet. A packet

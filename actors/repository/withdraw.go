@@ -282,14 +282,14 @@ func (x *withdrawal) removeFromGroup(g *state.Group) error {
 	return err
 }
 
-// leaveLane revokes a lease on a waiting packet, and advances the cursor if the packet is the lane's
+// leaveLane revokes the lease of a packet in flight, and advances the cursor if the packet is the lane's
 // head. Otherwise the caller must remove it from the middle of the lane.
 func (x *withdrawal) leaveLane(g *state.Group, l *state.Lane, priority Priority, p *record.Packet) (head bool, err error) {
 	m, r, seq := x.m, x.r, p.Info.Seq
 	if !m.skipIfMarked(g, r, l, priority, p) {
 		x.noteGroup(g, seq)
 	}
-	if l.LeaseCovers(priority, seq) && !invariant.Broken(invariant.CancelKeepsLease) {
+	if m.state.IsInFlight(l, priority, seq) && !invariant.Broken(invariant.CancelKeepsLease) {
 		if err := m.revokeLease(g, r, l, RevokedByCancel, seq); err != nil {
 			return false, err
 		}

@@ -95,3 +95,41 @@ func TestKeptPacketDoesNotKeepItsID(t *testing.T) {
 	testkit.Equal(t, "waiting ids", c.records(record.TableWaitingID), []int{1})
 	testkit.Equal(t, "resends", answer(c.publishOne("b", packetWithID("8")).Code, c.publishOne("b", packetWithID("9")).Code), answer(OK, Duplicate))
 }
+
+// newDeletingCluster has a packet that waits in two groups that filter by kind. Group 2 is deleted, but not removed yet.
+func newDeletingCluster(t *testing.T, p *PublishPacket) *testCluster {
+	byKind := func(g *GroupConfig) { g.Filter.Kinds, g.OnExpiry = []string{"push"}, record.ExpiryDelete }
+	c := newCancelCluster(t, byKind, byKind)
+	c.finishWalks()
+	c.do(publishOf("a", packetOfKind("0", "push"), p))
+	c.complete(1, "a", 1)
+	c.do(dropOf(2))
+	return c
+}
+
+func TestRemovalOfAGroupKeepsWhyAPacketWasWithdrawn(t *testing.T) {
+	for want, withdraw := range map[string]func(*testCluster){
+		"cancelled": func(c *testCluster) { c.cancel("a", 2, "x") },
+		"erased":    func(c *testCluster) { c.erase("a", 2, "x") },
+		"expired":   func(c *testCluster) { c.now += minute; c.do(expireOf(9)) },
+	} {
+		p := packetOfKind("x", "push")
+		p.TTLMs = minute
+		c := newDeletingCluster(t, p)
+		withdraw(c)
+		c.removeAll(9)
+		how, _, err := c.first().Withdrawn([]byte("a"), 2, c.now)
+		testkit.NoError(t, err)
+		testkit.Equal(t, want, answer(c.stateOf(1, "a", 2), how), answer(StateCancelled, want))
+		checkState(t, c.replicas[0])
+	}
+}
+
+// The record that queues a packet for a group with kinds has the packet's checksum.
+func TestEraseReachesTheQueueOfADeletedGroup(t *testing.T) {
+	c := newDeletingCluster(t, packetOfKind("x", "push"))
+	c.erase("a", 2, "x")
+	testkit.Equal(t, "queued packets", c.records(record.TableTaken), []int{1})
+	c.removeAll(9)
+	testkit.Equal(t, "after the removal", c.records(record.TableTaken, record.TableRun), []int{0, 0})
+}

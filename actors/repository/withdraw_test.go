@@ -269,3 +269,41 @@ func FuzzCancelRecords(f *testing.F) {
 		}
 	})
 }
+
+// returnSecond leases two packets of the repository "a" in group 1, and gives up the second one.
+func (c *testCluster) returnSecond() Settle {
+	x := c.mustGrant(1, "a", 2)
+	c.settle(Settle{Group: 1, Repo: []byte("a"), Token: x.Token, Failed: x.Packets[1].Seq})
+	return Settle{Group: 1, Repo: []byte("a"), Token: x.Token, Through: x.Packets[0].Seq}
+}
+
+func TestCancelOfAReturnedPacketByLevel(t *testing.T) {
+	for level, want := range map[uint64]Code{LevelProgress: Stale, LevelWithdrawn: OK} {
+		c := newClusterAt(t, level, func(g *GroupConfig) { g.Filter.Kinds = []string{"push"} })
+		c.finishWalks()
+		c.do(publishOf("a", packetOfKind("1", "push"), packetOfKind("2", "push")))
+		first := c.returnSecond()
+		c.cancel("a", 2, "2")
+		testkit.Equal(t, fmt.Sprint("level ", level), c.settle(first), SettleOutcome{Code: want, Ended: true})
+	}
+}
+
+func TestLateDoneOfAReturnedPacketKeepsTheLease(t *testing.T) {
+	c := newCancelCluster(t, func(g *GroupConfig) { g.LateDone = true })
+	c.publishRun("a", 2)
+	late := Settle{Group: 1, Repo: []byte("a"), Token: c.mustGrant(1, "a", 2).Token, Ahead: []Seq{2}, Late: true}
+	c.release(1, "a")
+	first := c.returnSecond()
+	testkit.Equal(t, "codes", answer(c.settle(late).Code, c.settle(first).Code), answer(OK, OK))
+	testkit.Equal(t, "delivered afterwards", c.got(1, "a"), nil)
+}
+
+// The leader may still have the error text of a returned packet, and logs it with the end of the lease.
+func TestErasedPacketIsLostToTheLeaseThatReturnedIt(t *testing.T) {
+	c := newCancelCluster(t, nil)
+	c.publishRun("a", 2)
+	token := c.returnSecond().Token
+	c.erase("a", 2, "")
+	lost := func(seq Seq) bool { return c.first().LostSinceErase(1, []byte("a"), token, seq) }
+	testkit.Equal(t, "lost", answer(lost(1), lost(2)), answer(false, true))
+}

@@ -279,7 +279,8 @@ func (t *groupModel) checkSettlement(w *world, part repository.PartitionID, s *r
 		}
 		left = append(left, seq)
 	}
-	if f.kind == repository.SettleDone && l.holder.storeReturn(w, s.Failed, left) {
+	withdrawn := f.kind.IsFailure() && t.isReturned(l, s.Failed) && l.ended[s.Failed]
+	if withdrawn || f.kind == repository.SettleDone && l.holder.storeReturn(w, s.Failed, left) {
 		f.kind = repository.SettleRelease
 	}
 	if f.kind != repository.SettleDone && len(left) > 0 {

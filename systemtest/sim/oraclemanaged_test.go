@@ -199,6 +199,16 @@ func (e *entryCheck) isLeased(k laneKey, seq repository.Seq) bool {
 	return !l.ended[seq] && slices.Contains(l.items, seq)
 }
 
+// isInFlight reports whether a packet cannot leave its lane without ending the lease.
+func (e *entryCheck) isInFlight(k laneKey, seq repository.Seq) bool {
+	return e.isLeased(k, seq) && !e.isReturned(e.lane(k.group, k.repo), seq)
+}
+
+// isReturned reports whether the log says that the worker has given up a packet, at a level at which that protects the rest of the lease.
+func (t *groupModel) isReturned(l *laneModel, seq repository.Seq) bool {
+	return t.level >= repository.LevelWithdrawn && l.holder.storedReturn != 0 && seq >= l.holder.storedReturn
+}
+
 func isGranted(x *proposedEntry, res *repository.Results, y *expiry) bool {
 	for i := range x.grants {
 		if c := &x.grants[i].cmd; c.Group == y.group && string(c.Repo) == y.repo &&
@@ -317,7 +327,7 @@ func (e *entryCheck) grant(x *proposedEntry, i int) {
 func (e *entryCheck) revoke(x *repository.Revocation) {
 	l := e.lane(x.Group, x.Repo)
 	open := l.openItems()
-	if l.token != x.Token || x.Cause == repository.RevokedByCancel && !slices.Contains(open, x.Seq) {
+	if l.token != x.Token || x.Cause == repository.RevokedByCancel && !slices.Contains(open, x.Seq) || e.isReturned(l, x.Seq) {
 		e.w.violate("lane %q of group %d: revoked %+v, the lease is %d of %v", x.Repo, x.Group, *x, l.token, open)
 	}
 	e.w.endHeldLeases(x.Group, x.Repo, x.Token)

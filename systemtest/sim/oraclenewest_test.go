@@ -78,7 +78,7 @@ func (e *entryCheck) expiresNow(k laneKey, seq repository.Seq) bool {
 func (e *entryCheck) supersede(k laneKey, from repository.Seq) {
 	for i := range e.supersessions {
 		x := &e.supersessions[i]
-		if x.checked || x.laneKey != k || x.successor < from || x.successor > e.repos[k.repo].head || e.isLeased(k, x.seq) && !e.stopSuperseded(x) {
+		if x.checked || x.laneKey != k || x.successor < from || x.successor > e.repos[k.repo].head || e.isInFlight(k, x.seq) && !e.stopSuperseded(x) {
 			continue
 		}
 		l, r, by := e.lane(k.group, k.repo), e.repos[k.repo], e.consumers[k.group].NewestBy
@@ -194,7 +194,7 @@ func (e *entryCheck) compareDue(k laneKey, seq repository.Seq) {
 	e.supersede(k, seq)
 	revoked := slices.ContainsFunc(e.res.Revoked, func(y repository.Revocation) bool { return y.Group == k.group && y.Repo == k.repo })
 	for _, old := range older {
-		inFlight := (e.isLeased(k, old) || revoked) && !c.StopSuperseded
+		inFlight := (e.isInFlight(k, old) || revoked) && !c.StopSuperseded
 		if old < seq && e.mayBeSuperseded(k, old) && !inFlight {
 			e.w.violate("%s has not superseded packet %d in group %d", r.bySeq[seq], old, k.group)
 		}
@@ -345,7 +345,7 @@ func (e *entryCheck) cancelInGroup(x *repository.Withdraw) {
 	}
 	p, waits := r.bySeq[x.Seq], false
 	for _, seq := range r.seqsOf(x.Seq) {
-		if e.isLeased(k, seq) {
+		if e.isInFlight(k, seq) {
 			e.w.violate("%s is cancelled in group %d, which keeps its lease", p, k.group)
 		}
 		if l.blocked == seq {

@@ -39,7 +39,7 @@ func (t *groupModel) checkLate(w *world, s *repository.Settle, out *repository.S
 	case !l.wasLeased(seq):
 		w.violate("lane %s of group %d: packet %d is settled late, and no lease has had it", repo, s.Group, seq)
 	default:
-		if open := l.openItems(); slices.Contains(open, seq) {
+		if open := l.openItems(); slices.Contains(open, seq) && !t.isReturned(l, seq) {
 			w.endHeldLeases(s.Group, repo, l.token)
 			l.endLease(endedLease{through: open[0] - 1, kind: repository.SettleRelease})
 		}

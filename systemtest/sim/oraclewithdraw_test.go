@@ -52,7 +52,7 @@ func (e *entryCheck) withdraw(x *repository.Withdraw, erase bool) {
 	for _, g := range groups {
 		l := e.lane(g.id, repo)
 		for _, seq := range r.seqsOf(x.Seq) {
-			if e.isLeased(laneKey{g.id, repo}, seq) {
+			if e.isInFlight(laneKey{g.id, repo}, seq) {
 				w.violate("%s is withdrawn, and group %d keeps its lease", p, g.id)
 			}
 			if l.ended[seq] = true; l.blocked == seq {

@@ -27,6 +27,17 @@ func (l *Lane) LeaseCovers(priority record.Priority, seq record.Seq) bool {
 	return l.Token != 0 && l.LeasePriority == priority && seq > l.Cursors[priority] && seq <= l.LeaseLast
 }
 
+// IsReturned reports whether the worker has given up a packet of the open lease, and keeps only earlier ones. Such a packet
+// may leave the lane while the lease continues. Below LevelWithdrawn the result is always false.
+func (st *Partition) IsReturned(l *Lane, seq record.Seq) bool {
+	return l.ReturnedFrom != 0 && seq >= l.ReturnedFrom && st.LevelWithdrawn()
+}
+
+// IsInFlight reports whether the lane's worker may be processing a waiting packet. To remove such a packet, revoke the lease first.
+func (st *Partition) IsInFlight(l *Lane, priority record.Priority, seq record.Seq) bool {
+	return l.LeaseCovers(priority, seq) && !st.IsReturned(l, seq)
+}
+
 // ExemptionMs returns for how long the lane protects a packet from expiry and retention, or 0. A
 // packet is protected while it is leased or blocks the lane.
 func (l *Lane) ExemptionMs(priority record.Priority, seq record.Seq) int64 {

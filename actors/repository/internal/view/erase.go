@@ -104,8 +104,12 @@ func (m *View) LostSinceErase(id record.GroupID, repo []byte, token record.Token
 		return earlier
 	}
 	defer m.state.Repos.Trim()
-	_, l, err := m.state.LoadRepoLane(g, repo)
-	return err == nil && (l.Token != token || seq <= l.Cursors[l.LeasePriority] || l.DoneAhead.Has(token, seq)) // a read error is left for Apply to report
+	r, l, err := m.state.LoadRepoLane(g, repo)
+	if err != nil || l.Token != token || seq <= l.Cursors[l.LeasePriority] {
+		return err == nil // a read error is left for Apply to report
+	}
+	p, err := m.state.NextWaiting(g, r, l, l.LeasePriority, seq-1) // it may be done ahead, or returned and then withdrawn
+	return err == nil && p.Info.Seq != seq
 }
 
 // ReplacedSinceErase returns what a leased packet has superseded, without erased metadata. granted is the description in the lease's grant.

@@ -87,7 +87,7 @@ func (m *View) describeWaiting(g *state.Group, r *state.Repo, l *state.Lane, x *
 	x.DeliverAtMs = l.EndedWait.Limit(seq, x.DeliverAtMs)
 	head := l.Heads[priority].ForPacket(seq)
 	x.Attempts, x.Failures, x.RetryMs = head.Attempts, head.Failures, head.NotBeforeMs
-	x.Leased = l.Token != 0 && l.LeasePriority == priority && seq <= l.LeaseLast
+	x.Leased = m.state.IsInFlight(l, priority, seq)
 	x.DebounceMs, err = m.state.DebouncedUntil(g, r, l, priority, seq, x.AcceptedMs)
 	return err
 }

@@ -43,7 +43,7 @@ func (m *View) PositionOf(id record.GroupID, repo []byte, seq record.Seq, now in
 		}
 		list, err := m.state.ListWaiting(g, r, l, x.Priority, l.Cursors[x.Priority], cmp.Or(seq, math.MaxUint64-1), maxPositionReads)
 		for i := range list {
-			leased := l.LeaseCovers(x.Priority, list[i].Info.Seq)
+			leased := m.state.IsInFlight(l, x.Priority, list[i].Info.Seq)
 			if list[i].Info.Seq == seq || seq == 0 && !leased {
 				x.Queued = !leased && list[i].Info.DeliverAtMs <= now
 				return x, err
