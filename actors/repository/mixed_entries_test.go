@@ -104,9 +104,6 @@ func (x *mixedRun) setGroup(id namespace.ID, g GroupID) func(*EntryBuilder) {
 func (x *mixedRun) packet() *PublishPacket {
 	p := valued([]string{"a", "b", "c"}[x.rng.IntN(3)], []string{"", "x", "y", "z"}[x.rng.IntN(4)], fmt.Sprint(x.next()))
 	p.Priority, p.TTLMs, p.DeliverAfterMs = Priority(x.oneOf(0, 1, 1, 1, 2)), x.oneOf(0, 0, 0, 0, minute), x.oneOf(0, 0, 0, 0, second)
-	if x.purgesTenants {
-		p.DeliverAfterMs = 0
-	}
 	if x.rng.IntN(2) == 0 {
 		p.ID = fmt.Append(nil, x.rng.IntN(20))
 	}

@@ -108,8 +108,12 @@ func (m *Machine) makeDue(g *state.Group, r *state.Repo, l *state.Lane, priority
 	}
 	m.unlistDelayed(g, r, v)
 	m.storeValued(g, r, v)
-	// A pending comparison defers too, because the stored values may be those of an earlier NewestBy.
-	s := supersession{m: m, g: g, r: r, l: l, deferred: !m.state.Supersedes(g) || len(g.MarksFor(r, l)) > 0}
+	// If a comparison will still read this packet, it decides, because the stored value may be that of an earlier NewestBy.
+	deferred, err := m.state.WillCompare(g, r, l, priority, seq)
+	if err != nil {
+		return err
+	}
+	s := supersession{m: m, g: g, r: r, l: l, deferred: deferred || !m.state.Supersedes(g)}
 	if err := s.compare(v); err != nil {
 		return err
 	}

@@ -316,6 +316,20 @@ func (st *Partition) UnreadThrough(g *Group, r *Repo, l *Lane, priority record.P
 	return max(l.Cursors[priority], r.Priorities[priority].Last)
 }
 
+// WillCompare reports whether a pending comparison has yet to read a waiting packet. The running comparison does not return to a packet
+// that it has passed, and omits those that are newer than its start. Below LevelWithdrawn, every pending mark counts.
+func (st *Partition) WillCompare(g *Group, r *Repo, l *Lane, priority record.Priority, seq record.Seq) (bool, error) {
+	marks, w := g.MarksFor(r, l), g.Walk
+	if len(marks) != 1 || marks[0] != w.Pending[0] || marks[0].Kind != record.MarkCompare || !st.LevelWithdrawn() {
+		return len(marks) > 0, nil
+	}
+	if w.At == r.ID && (priority < w.Priority || priority == w.Priority && seq <= w.Compared) {
+		return false, nil
+	}
+	p, err := st.PacketAfter(r, nil, priority, seq-1)
+	return p.Ref.Index <= marks[0].Index, err
+}
+
 // ListUncompared returns a priority's packets that the running pass has yet to check for superseding, up to the given limit.
 func (st *Partition) ListUncompared(g *Group, r *Repo, l *Lane, priority record.Priority, limit int) ([]record.Packet, error) {
 	w, after := g.Walk, l.Cursors[priority]
