@@ -18,10 +18,11 @@ import type { Result } from "./results/result.js";
 import { throwIfAborted, watchdog } from "./timing.js";
 import { configureTracing, type TracingOptions } from "./tracing/tracing.js";
 import { randomName } from "./wire/bytes.js";
+import { type JsonContent, splitJson, takeJson, type WithJson } from "./wire/json.js";
 import { PACKET_OPTIONS, type Content, type PacketOptions } from "./wire/packet.js";
 import type { Receipt } from "./wire/publish.js";
 import type { AcrossOptions, WorkOptions } from "./work/options.js";
-import type { AcrossHandler, BatchHandler, Handler } from "./work/packet.js";
+import type { AcrossHandler, BatchHandler, BatchPacket, DeliveredPacket, Handler } from "./work/packet.js";
 import { Workers } from "./work/work.js";
 
 export interface ClientOptions extends AccessOptions, CompressionOptions, TracingOptions {
@@ -45,11 +46,17 @@ export interface PublishOptions extends PacketOptions, CallOptions {}
 /** A packet of a batch. It is either just the content, or an object that has the content and the options. */
 export type BatchItem = Content | (PacketOptions & { content: Content });
 
+/** A packet whose content is a value in JSON. */
+export type JsonPacket = JsonContent & PacketOptions;
+
 /** A packet of `publishMany`. */
 export interface RepoPacket extends PacketOptions {
   repo: string;
   content: Content;
 }
+
+type RepoJson = JsonPacket & { repo: string };
+type Item = PacketOptions & { content?: Content };
 
 export interface GroupOptions extends CallOptions {
   /** The consumer group whose worker has the packet. */
@@ -59,7 +66,7 @@ export interface GroupOptions extends CallOptions {
 const CLIENT_OPTIONS = new Set(["key", "keyFile", "token", "namespace", "tls", "compression", "wireCompression", "zstd", "timeoutMs", "producer", "window", "windowBytes", "tracing", "tracerProvider"]);
 const CALL_OPTIONS = new Set(["signal", "timeoutMs"]);
 const PUBLISH_OPTIONS = new Set([...PACKET_OPTIONS, ...CALL_OPTIONS]);
-const ITEM_OPTIONS = new Set(["content", ...PACKET_OPTIONS]);
+const ITEM_OPTIONS = new Set(["content", "json", ...PACKET_OPTIONS]);
 const REPO_PACKET_OPTIONS = new Set(["repo", ...ITEM_OPTIONS]);
 const PUBLISH_MANY_OPTIONS = new Set(["onReceipt", ...CALL_OPTIONS]);
 const WAIT_OPTIONS = new Set(["signal"]);
@@ -115,9 +122,12 @@ export class Client {
    * Publishes a packet, and resolves once it is durable. Calls that are not awaited are pipelined. A repository's packets are
    * stored exactly once, in the order of the calls. The content is copied immediately. Failures are retried for `timeoutMs`.
    * After an OutcomeUnknownError or an abort, the packet may have been stored. After any other error, it was not stored.
+   *
+   * @param body The content, or `{ json: value }`. That object may also have the options.
    */
-  publish(repo: string, content: Content, options: PublishOptions = NO_OPTIONS): Promise<Receipt> {
+  publish(repo: string, body: Content | (JsonContent & PublishOptions), given: PublishOptions = NO_OPTIONS): Promise<Receipt> {
     return new Promise((resolve, reject) => {
+      const [content, options] = splitJson(body, given);
       checkCall(options, PUBLISH_OPTIONS);
       const packet = this.#encode(repo, content, options);
       try {
@@ -134,13 +144,13 @@ export class Client {
    * Publishes packets of one repository. If an ordered packet fails, no later ordered packet is accepted. The BatchError
    * then has the receipts of the earlier packets. If the client's own checks find an invalid packet, no packet is sent.
    */
-  async publishBatch(repo: string, items: Iterable<BatchItem>, options: CallOptions = {}): Promise<Receipt[]> {
+  async publishBatch(repo: string, items: Iterable<BatchItem | JsonPacket>, options: CallOptions = {}): Promise<Receipt[]> {
     checkCall(options, CALL_OPTIONS);
     checkIterable("items", items, [Symbol.iterator]);
-    const encode = (item: BatchItem) => {
+    const encode = (item: Content | Item) => {
       if (typeof item === "string" || isBytes(item)) return this.#encode(repo, item, NO_OPTIONS);
       checkOptions(item, ITEM_OPTIONS);
-      return this.#encode(repo, item.content, item);
+      return this.#encode(repo, ...takeJson(item.content, item));
     };
     const packets: Encoded[] = [];
     try {
@@ -159,13 +169,13 @@ export class Client {
    * wait for receipts. If a packet fails, no later packet of its repository is accepted. The call then stops reading,
    * waits for the other packets, and rejects with an UnsentError. `timeoutMs` applies to each packet.
    */
-  async publishMany(packets: Iterable<RepoPacket> | AsyncIterable<RepoPacket>, options: PublishManyOptions = {}): Promise<number> {
+  async publishMany(packets: Iterable<RepoPacket | RepoJson> | AsyncIterable<RepoPacket | RepoJson>, options: PublishManyOptions = {}): Promise<number> {
     checkCall(options, PUBLISH_MANY_OPTIONS);
     if (options.onReceipt !== undefined && typeof options.onReceipt !== "function") throw invalid("onReceipt", "must be a function");
     checkIterable("packets", packets, [Symbol.iterator, Symbol.asyncIterator]);
-    const encode = (packet: RepoPacket) => {
+    const encode = (packet: Item & { repo: string }) => {
       checkOptions(packet, REPO_PACKET_OPTIONS);
-      return this.#encode(packet.repo, packet.content, packet);
+      return this.#encode(packet.repo, ...takeJson(packet.content, packet));
     };
     return publishMany(this.#publisher, this.#window, packets, encode, options);
   }
@@ -192,7 +202,10 @@ export class Client {
    * dead, cancelled or superseded, or still pending after `timeoutMs`. Repeating a call with the same `id` returns the stored
    * result. It first waits until this client's earlier packets of the repository are stored or have failed.
    */
-  async call(repo: string, content: Content, options: PacketOptions & GroupOptions): Promise<Result> {
+  call(repo: string, packet: JsonPacket & GroupOptions): Promise<Result & WithJson>;
+  call(repo: string, content: Content | JsonPacket, options: PacketOptions & GroupOptions): Promise<Result & WithJson>;
+  async call(repo: string, body: Content | JsonPacket, given?: PacketOptions & GroupOptions): Promise<Result & WithJson> {
+    const [content, options] = splitJson(body, given!);
     checkGroupCall(options, PUBLISH_TO_GROUP_OPTIONS);
     const packet = this.#encode(repo, content, options.id || options.idByContent ? options : { ...options, id: randomName() });
     const deadline = performance.now() + (options.timeoutMs ?? this.#connection.timeoutMs);
@@ -207,7 +220,7 @@ export class Client {
    *
    * @param packet The packet's sequence (a number) or its id (a string).
    */
-  async result(repo: string, packet: number | string, options: GroupOptions & { waitMs?: number | undefined }): Promise<Result> {
+  async result(repo: string, packet: number | string, options: GroupOptions & { waitMs?: number | undefined }): Promise<Result & WithJson> {
     checkGroupCall(options, RESULT_OPTIONS);
     return getResult(this.#connection, repo, packet, { ...options, waitMs: checkNumber("waitMs", options.waitMs ?? 0, 0, Infinity) });
   }
@@ -251,17 +264,17 @@ export class Client {
    * reconnects automatically. The promise resolves once the worker has finished its packets. The promise rejects only
    * if a node refuses the worker permanently, or if the worker stops before the node has answered.
    */
-  work(group: string, handler: Handler, options: WorkOptions = {}): Promise<void> {
+  work(group: string, handler: Handler<DeliveredPacket>, options: WorkOptions = {}): Promise<void> {
     return this.#workers.work(group, handler, options);
   }
 
   /** Runs a worker whose handler gets up to `maxBatch` consecutive packets of one repository in each call. */
-  workBatch(group: string, handler: BatchHandler, options: WorkOptions = {}): Promise<void> {
+  workBatch(group: string, handler: BatchHandler<DeliveredPacket & BatchPacket>, options: WorkOptions = {}): Promise<void> {
     return this.#workers.workBatch(group, handler, options);
   }
 
   /** Runs a worker whose handler gets up to `size` packets of different repositories in each call. */
-  workAcross(group: string, handler: AcrossHandler, options: AcrossOptions = {}): Promise<void> {
+  workAcross(group: string, handler: AcrossHandler<DeliveredPacket>, options: AcrossOptions = {}): Promise<void> {
     return this.#workers.workAcross(group, handler, options);
   }
 

@@ -1,6 +1,6 @@
 // The package's public API, for any runtime with fetch. Node.js loads node.ts instead.
 export type * from "./admin/generated.js";
-export { Client, type BatchItem, type ClientOptions, type GroupOptions, type PublishOptions, type RepoPacket } from "./client.js";
+export { Client, type BatchItem, type ClientOptions, type GroupOptions, type JsonPacket, type PublishOptions, type RepoPacket } from "./client.js";
 export {
   ClosedError,
   FencedError,
@@ -21,10 +21,11 @@ export { type PublishManyOptions, UnsentError } from "./publish/many.js";
 export type { OutputEvent } from "./results/follow.js";
 export { NoResultError, type Result, type ResultState } from "./results/result.js";
 export type { OpenTelemetry, TracerProvider } from "./tracing/api.js";
+export type { JsonContent, WithJson } from "./wire/json.js";
 export type { Content, ContentEncoding, PacketOptions, Priority } from "./wire/packet.js";
 export type { Receipt } from "./wire/publish.js";
 export type { BreakerOptions, BreakerState } from "./work/breaker.js";
 export { extendLease } from "./work/extension.js";
 export type { AcrossOptions, Settled, WorkOptions } from "./work/options.js";
 export { Dead, DrainTimedOut, HoldGroup, HoldTenant, LeaseLost, Retry, type RetryOptions, TimeLimitExceeded } from "./work/outcomes.js";
-export type { AcrossHandler, BatchHandler, BatchPacket, Handler, NextOptions, Output, Packet, PacketData } from "./work/packet.js";
+export type { AcrossHandler, BatchHandler, BatchPacket, DeliveredPacket, Handler, NextOptions, Output, Packet, PacketData } from "./work/packet.js";

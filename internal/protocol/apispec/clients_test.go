@@ -60,7 +60,7 @@ type adminObject struct {
 type adminField struct {
 	name, doc string
 	// kind is the name of an object, or one of: string, bool, int, int64, float, bytes, time, duration, quantity (a
-	// number, or a text with a unit) and packet (a sequence or an id).
+	// number, or a text with a unit), packet (a sequence or an id) and json (a value that the client encodes as the content).
 	kind                              string
 	isList, isMap, required, nullable bool
 }
@@ -76,6 +76,9 @@ func (f adminField) conversion() string {
 	}
 	return kind
 }
+
+// isMilliseconds reports whether the field is a duration that the API states as a whole number of milliseconds.
+func (f adminField) isMilliseconds() bool { return f.kind == "int" && strings.HasSuffix(f.name, "_ms") }
 
 func newAdminAPI() *adminAPI {
 	a := &adminAPI{}
@@ -136,6 +139,9 @@ func (a *adminAPI) named(name, doc string, keys []*apijson.Key, inRequest bool) 
 		o := &adminObject{name: name, doc: doc, inRequest: inRequest}
 		a.objects = append(a.objects, o)
 		o.fields = a.fields(keys, inRequest)
+		if name == "CodePacketInput" {
+			o.fields = append(o.fields, adminField{name: "json", kind: "json", doc: "JSON replaces content with a value that is sent as JSON."})
+		}
 	}
 	return name
 }

@@ -11,14 +11,14 @@ import (
 const pythonHead = `# ` + generatedNotice + `
 """The methods of Client.admin and AsyncClient.admin, and the types of their answers.
 
-Durations are seconds; a request also takes a text such as "7d". A packet is named by its sequence as an int, or by its
-id as a str. Arguments that are None are not sent.
+Durations are seconds; a request also takes a timedelta, or a text such as "7d". A packet is named by its sequence as
+an int, or by its id as a str. Arguments that are None are not sent.
 """
 
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Mapping, Sequence
-from datetime import datetime
+from datetime import datetime, timedelta
 from typing import Any, NotRequired, TypedDict, cast
 
 from ._json import Request, Shapes
@@ -112,7 +112,9 @@ func pythonItems(fields []adminField) (items []string) {
 func pythonShape(name string, fields []adminField) string {
 	var items []string
 	for _, f := range fields {
-		if f.conversion() != "" {
+		if f.isMilliseconds() {
+			items = append(items, fmt.Sprintf(`%q: "ms"`, f.name))
+		} else if f.conversion() != "" {
 			items = append(items, fmt.Sprintf("%q: %q", f.name, f.conversion()))
 		}
 	}
@@ -123,9 +125,12 @@ func pythonShape(name string, fields []adminField) string {
 }
 
 func pythonType(f adminField, inRequest bool) string {
-	typ := cmp.Or(map[string]string{"string": "str", "int64": "int", "time": "datetime", "duration": "float", "quantity": "int | str", "packet": "int | str"}[f.kind], f.kind)
+	typ := cmp.Or(map[string]string{"string": "str", "int64": "int", "time": "datetime", "duration": "float", "quantity": "int | str", "packet": "int | str", "json": "object"}[f.kind], f.kind)
 	list, dict := "list", "dict"
 	if inRequest {
+		if f.kind == "duration" || f.isMilliseconds() {
+			typ += " | timedelta"
+		}
 		if list, dict = "Sequence", "Mapping"; slices.Contains([]string{"time", "duration", "bytes"}, f.kind) {
 			typ += " | str"
 		}

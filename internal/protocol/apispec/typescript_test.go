@@ -86,7 +86,7 @@ func typeScriptName(f adminField) string {
 func typeScriptType(f adminField, inRequest bool) string {
 	typ := cmp.Or(map[string]string{
 		"bool": "boolean", "int": "number", "int64": "number", "float": "number", "duration": "number", "time": "Date", "bytes": "Uint8Array",
-		"quantity": "number | string", "packet": "number | string",
+		"quantity": "number | string", "packet": "number | string", "json": "unknown",
 	}[f.kind], f.kind)
 	if inRequest && f.kind == "bytes" {
 		typ += " | string"
@@ -101,7 +101,7 @@ func typeScriptType(f adminField, inRequest bool) string {
 	case f.nullable:
 		typ += " | null"
 	}
-	if inRequest && !f.required {
+	if inRequest && !f.required && f.kind != "json" {
 		typ += " | undefined"
 	}
 	return typ

@@ -7,6 +7,7 @@ from typing import Self, Unpack
 
 from ._base import BatchPacket
 from ._bulk import Bulk, BulkPacket
+from ._duration import Duration, to_seconds
 from ._packet import Content, PacketOptions, Receipt
 from ._results import Follower, OutputEvent, Result, get_result
 from ._runtime import run_async, submit
@@ -28,7 +29,12 @@ class AsyncClient(AsyncWorkMethods):
         await run_async(self._leave(error))
 
     async def publish(
-        self, repo: str, content: Content, *, timeout: float | None = None, **options: Unpack[PacketOptions]
+        self,
+        repo: str,
+        content: Content | None = None,
+        *,
+        timeout: Duration | None = None,
+        **options: Unpack[PacketOptions],
     ) -> Receipt:
         """Publish a packet, and wait until it is stored durably. Cancelling the call withdraws an unsent packet."""
         packet, limit = self._prepare(repo, content, options), self._limit(timeout)
@@ -43,7 +49,12 @@ class AsyncClient(AsyncWorkMethods):
         return packet.result()
 
     async def publish_nowait(
-        self, repo: str, content: Content, *, timeout: float | None = None, **options: Unpack[PacketOptions]
+        self,
+        repo: str,
+        content: Content | None = None,
+        *,
+        timeout: Duration | None = None,
+        **options: Unpack[PacketOptions],
     ) -> Pending:
         """Queue a packet, and return a Pending to await for its receipt. Waits only if too many are unconfirmed."""
         packet, limit = self._prepare(repo, content, options), self._limit(timeout)
@@ -56,12 +67,12 @@ class AsyncClient(AsyncWorkMethods):
         return packet
 
     async def publish_batch(
-        self, repo: str, packets: Iterable[BatchPacket], *, timeout: float | None = None
+        self, repo: str, packets: Iterable[BatchPacket], *, timeout: Duration | None = None
     ) -> list[Receipt]:
-        """Publish packets, and wait until all are stored. Each item is a content or a (content, options) pair."""
+        """Publish packets, and wait until all are stored. An item is a content, (content, options) or options."""
         return await run_async(self._publish_batch(*self._prepare_batch(repo, packets), timeout))
 
-    async def publish_many(self, packets: Iterable[BulkPacket], *, timeout: float | None = None) -> int:
+    async def publish_many(self, packets: Iterable[BulkPacket], *, timeout: Duration | None = None) -> int:
         """Publish (repo, content) or (repo, content, options) tuples, and return their number once all are stored."""
         bulk = Bulk(self, self._limit(timeout))
         with contextlib.closing(bulk.run(packets)) as jobs:
@@ -69,23 +80,29 @@ class AsyncClient(AsyncWorkMethods):
                 await job.wait_async()
         return bulk.stored
 
-    async def flush(self, timeout: float | None = None) -> None:
+    async def flush(self, timeout: Duration | None = None) -> None:
         """Wait until each currently queued packet is stored or has failed."""
         await run_async(self._flush(timeout))
 
-    async def close(self, timeout: float | None = None) -> None:
+    async def close(self, timeout: Duration | None = None) -> None:
         """Send the queued packets and close the connections."""
         await run_async(self._close(timeout))
 
     async def call(
-        self, repo: str, content: Content, *, group: str, timeout: float | None = None, **options: Unpack[PacketOptions]
+        self,
+        repo: str,
+        content: Content | None = None,
+        *,
+        group: str,
+        timeout: Duration | None = None,
+        **options: Unpack[PacketOptions],
     ) -> Result:
         """Publish a packet, and wait until a worker of `group` has processed it."""
         return await run_async(self._call(repo, content, group, timeout, options))
 
-    async def result(self, repo: str, packet: int | str, *, group: str, wait: float = 0.0) -> Result:
+    async def result(self, repo: str, packet: int | str, *, group: str, wait: Duration = 0.0) -> Result:
         """Return a packet's state and result in a group. If the packet is pending, wait up to `wait` seconds."""
-        return await run_async(get_result(self._transport, repo, packet, group, wait, self._timeout))
+        return await run_async(get_result(self._transport, repo, packet, group, to_seconds(wait), self._timeout))
 
     async def follow(self, repo: str, packet: int | str, *, group: str) -> AsyncIterator[OutputEvent]:
         """Iterate over the live output of a packet's latest attempt, from its first byte to the packet's outcome."""

@@ -7,14 +7,16 @@ import os
 import ssl
 import time
 from collections.abc import Callable, Coroutine, Iterable, Mapping, Sequence
+from datetime import timedelta
 from typing import TYPE_CHECKING, Any
 
 from . import _results, _runtime
 from ._cluster import Cluster
 from ._compression import compressor
+from ._duration import Duration, to_seconds
 from ._errors import ClosedError, InvalidArgumentError, UnavailableError, UnsentError, WaystationError
 from ._json import Request, from_json, to_json
-from ._packet import Content, PacketOptions, Receipt, build_packet, encode_packet, random_name, to_bytes
+from ._packet import Content, PacketOptions, Receipt, build_packet, content_of, encode_packet, random_name, to_bytes
 from ._publisher import INTERRUPTED_TIMEOUT, Publisher, report_unsent
 from ._runtime import PerProcess
 from ._settings import TLS, Settings, StrPath
@@ -27,7 +29,7 @@ if TYPE_CHECKING:
 
     from ._tracing import Tracing
 
-BatchPacket = Content | tuple[Content, PacketOptions]
+BatchPacket = Content | tuple[Content, PacketOptions] | PacketOptions
 
 
 class BaseClient:
@@ -43,7 +45,7 @@ class BaseClient:
         producer: str | None = None,
         compression: str | None = None,
         wire_compression: bool | None = None,
-        timeout: float | None = 30.0,
+        timeout: Duration | None = 30.0,
         window: int = 4096,
         window_bytes: int = 64 << 20,
         tracing: bool | TracerProvider | None = None,
@@ -62,7 +64,7 @@ class BaseClient:
             with that name. A forked child process uses a random name instead.
         compression: "gzip" or "zstd". Content of 1 KiB or more is compressed if that saves an eighth of its size.
         wire_compression: whether packets are compressed while they travel. By default they are, except on loopback.
-        timeout: the seconds for which a blocking method retries, or None for no limit.
+        timeout: the time for which a blocking method retries, or None for no limit.
         window, window_bytes: how many packets, and how many bytes, may wait for their receipts.
         tracing: pass an OpenTelemetry TracerProvider to create spans, or True to use the global provider. The package
             must be installed with the extra `otel`.
@@ -74,19 +76,20 @@ class BaseClient:
             raise InvalidArgumentError(f"is {wire_compression!r}: pass True, False or None", field="wire_compression")
         if producer is not None and not 0 < len(producer.encode()) <= 128:
             raise InvalidArgumentError("must have 1 to 128 bytes", field="producer")
-        for name, value in (("timeout", timeout), ("window", window), ("window_bytes", window_bytes)):
+        limit = to_seconds(timeout)
+        for name, value in (("timeout", limit), ("window", window), ("window_bytes", window_bytes)):
             if not (isinstance(value, int | float) and value > 0) and (name, value) != ("timeout", None):
                 raise InvalidArgumentError(f"is {value!r}: pass a number above 0", field=name)
         self._settings = settings
         self._compression = compression
-        self._timeout = timeout
+        self._timeout = limit
         self._tracing = _load_tracing(tracing) if tracing else None
         self._closed = False
         self._cluster = cluster = Cluster(settings.addresses)
         self._transports = transports = PerProcess(lambda: Transport(settings, cluster, wire_compression))
         pid = os.getpid()
         self._publishers = PerProcess(
-            lambda: Publisher(transports.get(), producer if os.getpid() == pid else None, window, window_bytes, timeout)
+            lambda: Publisher(transports.get(), producer if os.getpid() == pid else None, window, window_bytes, limit)
         )
 
     @property
@@ -96,17 +99,17 @@ class BaseClient:
             raise ClosedError("the client is closed")
         return self._transports.get()
 
-    def _limit(self, timeout: float | None) -> float | None:
+    def _limit(self, timeout: Duration | None) -> float | None:
         if timeout is None:
             return self._timeout
-        if not isinstance(timeout, int | float):
-            raise InvalidArgumentError(f"is {timeout!r}: pass seconds, or None", field="timeout")
-        return timeout
+        if not isinstance(timeout, int | float | timedelta):
+            raise InvalidArgumentError(f"is {timeout!r}: pass seconds, a timedelta or None", field="timeout")
+        return to_seconds(timeout)
 
-    def _prepare(self, repo: str, content: Content, options: Mapping[str, Any]) -> Pending:
+    def _prepare(self, repo: str, content: Content | None, options: Mapping[str, Any]) -> Pending:
         if self._closed:
             raise ClosedError("the client is closed")
-        id, unordered = "", False
+        content, id, unordered = content_of(content, options), "", False
         if options:
             id, unordered = options.get("id") or "", bool(options.get("unordered"))
             if unordered and not id and not options.get("id_by_content"):
@@ -129,7 +132,8 @@ class BaseClient:
             raise InvalidArgumentError("is one content: pass a list", field="packets")
         prepared = []
         for packet in packets:
-            content, options = packet if isinstance(packet, tuple) else (packet, {})
+            item = (None, packet) if isinstance(packet, dict) else packet
+            content, options = item if isinstance(item, tuple) else (item, {})
             try:
                 prepared.append(self._prepare(repo, content, options))
             except InvalidArgumentError as error:
@@ -137,7 +141,7 @@ class BaseClient:
         return prepared, None
 
     async def _publish_batch(
-        self, packets: list[Pending], invalid: WaystationError | None, timeout: float | None
+        self, packets: list[Pending], invalid: WaystationError | None, timeout: Duration | None
     ) -> list[Receipt]:
         receipts = await self._publishers.get().publish_batch(packets, self._limit(timeout))
         if invalid:
@@ -161,14 +165,15 @@ class BaseClient:
         packet._seen = True
         _runtime.submit(self._abandon(packet))
 
-    async def _flush(self, timeout: float | None) -> None:
+    async def _flush(self, timeout: Duration | None) -> None:
         if publisher := self._publishers.peek():
             await publisher.flush(self._limit(timeout))
 
     def _call(
-        self, repo: str, content: Content, group: str, timeout: float | None, options: Mapping[str, Any]
+        self, repo: str, content: Content | None, group: str, timeout: Duration | None, options: Mapping[str, Any]
     ) -> Coroutine[Any, Any, _results.Result]:
         """Return a coroutine that publishes and awaits the result. Start its span now, under the caller's span."""
+        content, timeout = content_of(content, options), to_seconds(timeout)
         if self._tracing is None:
             return self._send_call(repo, content, group, timeout, options)
         send = self._tracing.send(repo, content := to_bytes(content), options)
@@ -202,7 +207,7 @@ class BaseClient:
         )
         return from_json(answer, request.answer, _SHAPES)
 
-    async def _close(self, timeout: float | None = None) -> None:
+    async def _close(self, timeout: Duration | None = None) -> None:
         self._closed = True
         try:
             if publisher := self._publishers.peek():

@@ -17,12 +17,12 @@ from ._frame import TARGET_BYTES, Bundle
 from ._lane import MAX_IN_FLIGHT
 from ._packet import Content, PacketOptions, encode_packet
 from ._runtime import Job
-from ._window import Failure, unsent_error
+from ._window import Failure, Pending, unsent_error
 
 if TYPE_CHECKING:
     from ._base import BaseClient
 
-BulkPacket = tuple[str, Content] | tuple[str, Content, PacketOptions]
+BulkPacket = tuple[str, Content | PacketOptions] | tuple[str, Content, PacketOptions]
 
 _TRACKS = 6  # chosen so that, with the default window, a bundle of 1 KiB packets fills a request
 _NO_OPTIONS: PacketOptions = {}
@@ -67,8 +67,12 @@ class Bulk:
         max_count = min(window.max_packets // _TRACKS, MAX_IN_FLIGHT)
         max_size = min(window.max_size // _TRACKS, TARGET_BYTES)
         traced = self._client._tracing is not None
+        prepared: Pending | None
         for packet in packets:
             match packet:
+                case repo, dict() as options:
+                    prepared = self._client._prepare(repo, None, options)
+                    data = prepared._data
                 case repo, content if not traced:
                     data, prepared = encode_packet(repo, content, _NO_OPTIONS, compression), None
                 case repo, content:

@@ -7,6 +7,7 @@ from typing import Any, Self, Unpack
 
 from ._base import BatchPacket
 from ._bulk import Bulk, BulkPacket
+from ._duration import Duration, to_seconds
 from ._packet import Content, PacketOptions, Receipt
 from ._results import Follower, OutputEvent, Result, get_result
 from ._runtime import check_may_block, run, submit
@@ -18,8 +19,8 @@ from .admin import Admin, CancelPacketResponse, DeadLetter
 class Client(WorkMethods):
     """A client of one cluster. Threads may share it, and it keeps working after a fork.
 
-    Durations are in seconds. The argument `packet` is either a packet's sequence (int) or its id (str).
-    Refusals are subclasses of WaystationError.
+    Durations are seconds or timedeltas. The option `json` replaces a packet's content. The argument `packet` is either
+    a packet's sequence (int) or its id (str). Refusals are subclasses of WaystationError.
     """
 
     def __enter__(self) -> Self:
@@ -29,7 +30,12 @@ class Client(WorkMethods):
         run(self._leave(error))
 
     def publish(
-        self, repo: str, content: Content, *, timeout: float | None = None, **options: Unpack[PacketOptions]
+        self,
+        repo: str,
+        content: Content | None = None,
+        *,
+        timeout: Duration | None = None,
+        **options: Unpack[PacketOptions],
     ) -> Receipt:
         """Publish a packet, and block until it is stored durably.
 
@@ -39,7 +45,12 @@ class Client(WorkMethods):
         return self._publish(repo, content, options, timeout)
 
     def _publish(
-        self, repo: str, content: Content, options: Mapping[str, Any], timeout: float | None, upload: float = 0
+        self,
+        repo: str,
+        content: Content | None,
+        options: Mapping[str, Any],
+        timeout: Duration | None,
+        upload: float = 0,
     ) -> Receipt:
         """Wait `upload` more seconds after the timeout, unless a refusal shows that the upload is not the cause."""
         check_may_block()
@@ -55,7 +66,12 @@ class Client(WorkMethods):
         return packet.result()
 
     def publish_nowait(
-        self, repo: str, content: Content, *, timeout: float | None = None, **options: Unpack[PacketOptions]
+        self,
+        repo: str,
+        content: Content | None = None,
+        *,
+        timeout: Duration | None = None,
+        **options: Unpack[PacketOptions],
     ) -> Pending:
         """Queue a packet. The packets of a repository are stored in the order of the calls, and each only once.
 
@@ -72,21 +88,21 @@ class Client(WorkMethods):
         return packet
 
     def publish_batch(
-        self, repo: str, packets: Iterable[BatchPacket], *, timeout: float | None = None
+        self, repo: str, packets: Iterable[BatchPacket], *, timeout: Duration | None = None
     ) -> list[Receipt]:
-        """Publish packets, and block until all are stored. Each item is a content or a (content, options) pair.
+        """Publish packets, and block until all are stored. An item is a content, (content, options) or options.
 
         If a packet is refused, no later ordered packet is stored. The error lists earlier packets' `receipts`.
         """
         return run(self._publish_batch(*self._prepare_batch(repo, packets), timeout))
 
-    def publish_many(self, packets: Iterable[BulkPacket], *, timeout: float | None = None) -> int:
+    def publish_many(self, packets: Iterable[BulkPacket], *, timeout: Duration | None = None) -> int:
         """Publish (repo, content) or (repo, content, options) tuples, and return their number once all are stored.
 
         This is the fastest way to publish. The iterable is read only while fewer than `window` packets wait for
         receipts. A request is sent only when it is full or the iterable ends. `timeout` applies to each request. After
         a failure, the iterable is not read further, and no later packet of the same repository is stored. UnsentError
-        then lists each packet that was read and has no receipt.
+        then lists each packet that was read and has no receipt. With the option `json`, a tuple is (repo, options).
         """
         check_may_block()
         bulk = Bulk(self, self._limit(timeout))
@@ -95,7 +111,7 @@ class Client(WorkMethods):
                 job.wait()
         return bulk.stored
 
-    def flush(self, timeout: float | None = None) -> None:
+    def flush(self, timeout: Duration | None = None) -> None:
         """Block until each currently queued packet is stored or has failed.
 
         Raises UnsentError if a packet has failed and the program has not read its outcome. After TimeoutError, the
@@ -103,12 +119,18 @@ class Client(WorkMethods):
         """
         run(self._flush(timeout))
 
-    def close(self, timeout: float | None = None) -> None:
+    def close(self, timeout: Duration | None = None) -> None:
         """Send the queued packets, then close the connections. Raises UnsentError for unsent or unreported failures."""
         run(self._close(timeout))
 
     def call(
-        self, repo: str, content: Content, *, group: str, timeout: float | None = None, **options: Unpack[PacketOptions]
+        self,
+        repo: str,
+        content: Content | None = None,
+        *,
+        group: str,
+        timeout: Duration | None = None,
+        **options: Unpack[PacketOptions],
     ) -> Result:
         """Publish a packet, and block until a worker of `group` has processed it.
 
@@ -118,9 +140,9 @@ class Client(WorkMethods):
         """
         return run(self._call(repo, content, group, timeout, options))
 
-    def result(self, repo: str, packet: int | str, *, group: str, wait: float = 0.0) -> Result:
+    def result(self, repo: str, packet: int | str, *, group: str, wait: Duration = 0.0) -> Result:
         """Return a packet's state and result in a group. If the packet is pending, block up to `wait` seconds."""
-        return run(get_result(self._transport, repo, packet, group, wait, self._timeout))
+        return run(get_result(self._transport, repo, packet, group, to_seconds(wait), self._timeout))
 
     def follow(self, repo: str, packet: int | str, *, group: str) -> Iterator[OutputEvent]:
         """Iterate over the live output of a packet's latest attempt, from its first byte to the packet's outcome."""

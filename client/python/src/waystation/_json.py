@@ -5,13 +5,15 @@ from __future__ import annotations
 import base64
 import re
 from collections.abc import Mapping
-from datetime import datetime
+from datetime import datetime, timedelta
 from typing import Any, NamedTuple
 
+from ._duration import to_seconds
 from ._errors import InvalidArgumentError
+from ._packet import content_of
 
 # Maps an object's name to the keys that need a conversion, and each key to its kind: "int64", "duration", "time",
-# "bytes" or an object's name. The prefix "{}" means a map of such values. A list has the kind of its elements.
+# "bytes", "ms", "json" or an object's name. The prefix "{}" means a map of such values. A list has its elements' kind.
 Shapes = Mapping[str, Mapping[str, str]]
 
 _SECONDS = {"ns": 1e-9, "us": 1e-6, "µs": 1e-6, "ms": 1e-3, "s": 1, "m": 60, "h": 3600, "d": 86400}
@@ -34,11 +36,15 @@ class Request(NamedTuple):
 def to_json(value: Any, kind: str, shapes: Shapes) -> Any:
     """Convert an argument to JSON. Strings stay unchanged, because the node itself parses forms such as "7d"."""
     if isinstance(value, Mapping):
+        if "json" in value and _kind_of("json", kind, shapes) == "json":
+            value = {**value, "content": content_of(value.get("content"), value), "json": None}
         return {k: to_json(v, _kind_of(k, kind, shapes), shapes) for k, v in value.items() if v is not None}
     if isinstance(value, list | tuple):
         return [to_json(element, kind, shapes) for element in value]
-    if kind == "duration" and isinstance(value, int | float):
-        return f"{value:.9f}".rstrip("0").rstrip(".") + "s"
+    if kind == "ms" and isinstance(value, timedelta):
+        return round(value.total_seconds() * 1000)
+    if kind == "duration" and isinstance(value, int | float | timedelta):
+        return f"{to_seconds(value):.9f}".rstrip("0").rstrip(".") + "s"
     if kind == "bytes" and isinstance(value, bytes | str):
         return base64.b64encode(value.encode() if isinstance(value, str) else value).decode()
     if isinstance(value, datetime):

@@ -3,16 +3,19 @@
 from __future__ import annotations
 
 import functools
+import json
 import os
 from collections.abc import Mapping
-from typing import Any, Literal, NamedTuple, TypedDict
+from typing import Any, Literal, NamedTuple, TypedDict, TypeVar
 
 from . import _proto
 from ._compression import MAX_DECODED, compressor
+from ._duration import Duration, to_seconds
 from ._errors import InvalidArgumentError
 
 Content = bytes | bytearray | memoryview | str
 
+_T = TypeVar("_T")
 _MAX_CONTENT = 8 << 20
 _MAX_REPO = 512
 _MAX_OVERHEAD = 60 << 10  # a node allows 64 KiB besides the content, and the position needs a part of that
@@ -25,24 +28,26 @@ _PLAIN_OPTIONS = {"id": "packet_id"} | {
 
 
 class PacketOptions(TypedDict, total=False):
-    """The optional fields of a packet. None means the default, and durations are in seconds."""
+    """The optional fields of a packet. None means the default, and durations are seconds or timedeltas."""
 
+    json: object
+    """A value to send as JSON, instead of the content. Without content, None is sent as null."""
     id: str | None
     """A second packet with this id in the same repository is not stored again."""
     kind: str | None
     """A label by which groups can filter."""
     metadata: Mapping[str, str] | None
     priority: Literal["normal", "high", "low"] | None
-    time_to_live: float | None
+    time_to_live: Duration | None
     """The packet becomes a dead letter if it still waits after this time."""
-    deliver_after: float | None
+    deliver_after: Duration | None
     cost: int | None
     """The packet's estimated share of a group's budget."""
     unordered: bool | None
     """The packet neither waits for the repository's other packets, nor holds them up."""
     id_by_content: bool | None
     """The node derives the id from the content, kind and metadata."""
-    id_window: float | None
+    id_window: Duration | None
     """The id lasts for exactly this long, from a second to 7 days, even if the packet waits longer."""
     forget_idle: bool | None
     """If the repository is new, the node forgets it once it is idle. Its sequences need not start at 1."""
@@ -71,6 +76,20 @@ def random_name() -> str:
     return os.urandom(16).hex()
 
 
+def content_of(content: _T | None, options: Mapping[str, Any], field: str = "content") -> _T | bytes:
+    """Return the content, or else the option `json` in compact UTF-8, as httpx sends it."""
+    if content is not None:
+        if options.get("json") is not None:
+            raise InvalidArgumentError(f"is set together with {field}: remove one of them", field="json")
+        return content
+    if "json" not in options:
+        raise InvalidArgumentError("is missing: pass bytes or str, or a value as the option json", field=field)
+    try:
+        return json.dumps(options["json"], ensure_ascii=False, allow_nan=False, separators=(",", ":")).encode()
+    except (TypeError, ValueError, RecursionError) as error:
+        raise InvalidArgumentError(f"is not a JSON value: {error}", field="json") from None
+
+
 def to_bytes(content: Content, field: str = "content") -> bytes:
     """Convert content to bytes. Text is encoded as UTF-8, and a mutable buffer is copied."""
     if isinstance(content, str):
@@ -80,7 +99,8 @@ def to_bytes(content: Content, field: str = "content") -> bytes:
             raise InvalidArgumentError(f"is not valid Unicode: {error}", field=field) from None
     if isinstance(content, bytes | bytearray | memoryview):
         return bytes(content)
-    raise InvalidArgumentError(f"is {type(content).__name__}: pass bytes or str, as from json.dumps", field=field)
+    remedy = "pass bytes or str" + (", or a value as json=" if field == "content" else "")
+    raise InvalidArgumentError(f"is {type(content).__name__}: {remedy}", field=field)
 
 
 def build_packet(repo: str, content: Content, options: Mapping[str, Any], compression: str | None = None) -> Any:
@@ -104,7 +124,7 @@ def build_packet(repo: str, content: Content, options: Mapping[str, Any], compre
         for name, value in options.items():
             if name not in PacketOptions.__optional_keys__ and name != "from_worker":  # only Celery's workers set it
                 raise ValueError("is not an option: use " + ", ".join(PacketOptions.__annotations__))
-            if value is not None:
+            if value is not None and name != "json":  # `content_of` has made it the content
                 _set_option(packet, name, value)
     except (TypeError, ValueError) as error:
         raise InvalidArgumentError(str(error), field=name) from None
@@ -146,7 +166,7 @@ def _set_option(packet: Any, name: str, value: Any) -> None:
         if value not in _PRIORITIES:
             raise ValueError(f"{value!r} is not a priority: use 'normal', 'high' or 'low'")
         packet.priority = _PRIORITIES[value]
-    elif not isinstance(value, int | float) or not 0 <= value <= _MAX_DURATION:
-        raise ValueError(f"{value!r} is not a duration: pass seconds, 0 or more")
+    elif not isinstance(value := to_seconds(value), int | float) or not 0 <= value <= _MAX_DURATION:
+        raise ValueError(f"{value!r} is not a duration: pass seconds or a timedelta, 0 or more")
     elif value:
         getattr(packet, name).FromMilliseconds(max(round(value * 1000), 1))

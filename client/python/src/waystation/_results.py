@@ -49,6 +49,10 @@ class Result:
     def text(self) -> str:
         return (self.content or b"").decode()
 
+    def json(self) -> Any:
+        """Parse the content as JSON, or raise ValueError. Returns None if there is no content."""
+        return json.loads(self.content) if self.content else None
+
 
 @dataclass(frozen=True)
 class OutputEvent:

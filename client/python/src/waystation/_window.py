@@ -18,6 +18,7 @@ from contextvars import copy_context
 from typing import Any
 
 from . import _runtime
+from ._duration import Duration, to_seconds
 from ._errors import ClosedError, UnsentError, WaystationError
 from ._lane import Ended, Entry
 from ._packet import Receipt
@@ -53,7 +54,7 @@ class Pending(Entry):
     def done(self) -> bool:
         return self._outcome is not None
 
-    def result(self, timeout: float | None = None) -> Receipt:
+    def result(self, timeout: Duration | None = None) -> Receipt:
         """Block until the packet has its receipt, or raise its error. A TimeoutError does not stop the sending."""
         if error := self.exception(timeout):
             raise error
@@ -63,9 +64,9 @@ class Pending(Entry):
             repo = f"{unicodedata.normalize('NFC', repo)}~unordered-{hashlib.sha256(id.encode()).hexdigest()[:32]}"
         return Receipt(repo, id, r.sequence, r.duplicate, r.content_differs, r.dead_group, r.dead_sequence, r.withdrawn)
 
-    def exception(self, timeout: float | None = None) -> WaystationError | None:
+    def exception(self, timeout: Duration | None = None) -> WaystationError | None:
         """Block until the packet is stored or has failed. Return its error, or None if it was stored."""
-        if self._outcome is None and not self._wait(timeout):
+        if self._outcome is None and not self._wait(timeout := to_seconds(timeout)):
             cause = f": {error}" if (error := self._last_error()) else ""
             raise TimeoutError(f"no receipt for a packet of {self.repo} within {timeout:g} s{cause}")
         self._seen = True

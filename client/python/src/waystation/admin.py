@@ -1,14 +1,14 @@
 # Code generated from waystation.proto by `make generate`. DO NOT EDIT.
 """The methods of Client.admin and AsyncClient.admin, and the types of their answers.
 
-Durations are seconds; a request also takes a text such as "7d". A packet is named by its sequence as an int, or by its
-id as a str. Arguments that are None are not sent.
+Durations are seconds; a request also takes a timedelta, or a text such as "7d". A packet is named by its sequence as
+an int, or by its id as a str. Arguments that are None are not sent.
 """
 
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Mapping, Sequence
-from datetime import datetime
+from datetime import datetime, timedelta
 from typing import Any, NotRequired, TypedDict, cast
 
 from ._json import Request, Shapes
@@ -1456,7 +1456,7 @@ class LimitsInput(TypedDict):
     does not set."""
     packets_per_second: NotRequired[int]
     bytes_per_second: NotRequired[int | str]
-    burst: NotRequired[float | str]
+    burst: NotRequired[float | timedelta | str]
     """Burst is the time for which unused packets and bytes are saved up. 0 means one second."""
     connections: NotRequired[int]
     requests: NotRequired[int]
@@ -1619,9 +1619,9 @@ class CodePacketInput(TypedDict):
     content_encoding: NotRequired[str]
     kind: NotRequired[str]
     """Kind is the packet's type, for metrics and routing: at most 64 bytes. Use a small set of values."""
-    time_to_live: NotRequired[float | str]
+    time_to_live: NotRequired[float | timedelta | str]
     """TimeToLive counts from acceptance. After it, the packet becomes a dead letter with the reason `expired`."""
-    deliver_after: NotRequired[float | str]
+    deliver_after: NotRequired[float | timedelta | str]
     """DeliverAfter delays delivery, counted from acceptance. It must be shorter than time_to_live."""
     created_at: NotRequired[datetime | str]
     """CreatedAt is the sender's timestamp. The cluster stores it and does not interpret it."""
@@ -1642,7 +1642,7 @@ class CodePacketInput(TypedDict):
     depth: NotRequired[int]
     """Depth is set by the cluster. It is 0 for a packet that a sender published. For a packet from
     Settlement.next, it is the settled packet's depth plus 1."""
-    id_window: NotRequired[float | str]
+    id_window: NotRequired[float | timedelta | str]
     """IDWindow, from a second to 7 days, makes packet_id last for exactly this long after the packet's
     acceptance. It replaces the dedup window, and the id does not last longer while the packet waits."""
     forget_idle: NotRequired[bool]
@@ -1651,6 +1651,8 @@ class CodePacketInput(TypedDict):
     at 1 and may have gaps."""
     text: NotRequired[str]
     """Text replaces content with plain text."""
+    json: NotRequired[object]
+    """JSON replaces content with a value that is sent as JSON."""
 
 
 class PositionInput(TypedDict):
@@ -2591,7 +2593,7 @@ class Admin:
         *,
         from_: int | None = None,
         limit: int | None = None,
-        wait_ms: int | None = None,
+        wait_ms: int | timedelta | None = None,
     ) -> ReadPacketsResponse:
         """ReadPackets returns a repository's stored packets in order. It takes no lease.
 
@@ -2824,18 +2826,18 @@ class Admin:
         *,
         start: str | None = None,
         max_attempts: int | None = None,
-        backoff_base: float | str | None = None,
-        backoff_max: float | str | None = None,
-        lease: float | str | None = None,
+        backoff_base: float | timedelta | str | None = None,
+        backoff_max: float | timedelta | str | None = None,
+        lease: float | timedelta | str | None = None,
         max_batch: int | None = None,
         order_policy: str | None = None,
-        time_to_live: float | str | None = None,
+        time_to_live: float | timedelta | str | None = None,
         strategy: str | None = None,
         rate_limit: int | str | None = None,
         worker_rate: int | None = None,
         worker_rate_min: int | None = None,
-        result_ttl: float | str | None = None,
-        kind_result_ttl: Mapping[str, float | str] | None = None,
+        result_ttl: float | timedelta | str | None = None,
+        kind_result_ttl: Mapping[str, float | timedelta | str] | None = None,
         variant: str | None = None,
         variant_share: str | None = None,
         variant_match: str | None = None,
@@ -2844,12 +2846,12 @@ class Admin:
         kinds: Sequence[str] | None = None,
         paused: bool | None = None,
         newest_by: str | None = None,
-        debounce: float | str | None = None,
-        debounce_max: float | str | None = None,
+        debounce: float | timedelta | str | None = None,
+        debounce_max: float | timedelta | str | None = None,
         stop_superseded: bool | None = None,
-        rate_period: float | str | None = None,
+        rate_period: float | timedelta | str | None = None,
         budget: int | str | None = None,
-        budget_period: float | str | None = None,
+        budget_period: float | timedelta | str | None = None,
         max_in_flight: int | None = None,
         fair_by: str | None = None,
         tenant_weight: Mapping[str, int] | None = None,
@@ -2957,18 +2959,18 @@ class Admin:
         *,
         start: str | None = None,
         max_attempts: int | None = None,
-        backoff_base: float | str | None = None,
-        backoff_max: float | str | None = None,
-        lease: float | str | None = None,
+        backoff_base: float | timedelta | str | None = None,
+        backoff_max: float | timedelta | str | None = None,
+        lease: float | timedelta | str | None = None,
         max_batch: int | None = None,
         order_policy: str | None = None,
-        time_to_live: float | str | None = None,
+        time_to_live: float | timedelta | str | None = None,
         strategy: str | None = None,
         rate_limit: int | str | None = None,
         worker_rate: int | None = None,
         worker_rate_min: int | None = None,
-        result_ttl: float | str | None = None,
-        kind_result_ttl: Mapping[str, float | str] | None = None,
+        result_ttl: float | timedelta | str | None = None,
+        kind_result_ttl: Mapping[str, float | timedelta | str] | None = None,
         variant: str | None = None,
         variant_share: str | None = None,
         variant_match: str | None = None,
@@ -2977,12 +2979,12 @@ class Admin:
         kinds: Sequence[str] | None = None,
         paused: bool | None = None,
         newest_by: str | None = None,
-        debounce: float | str | None = None,
-        debounce_max: float | str | None = None,
+        debounce: float | timedelta | str | None = None,
+        debounce_max: float | timedelta | str | None = None,
         stop_superseded: bool | None = None,
-        rate_period: float | str | None = None,
+        rate_period: float | timedelta | str | None = None,
         budget: int | str | None = None,
-        budget_period: float | str | None = None,
+        budget_period: float | timedelta | str | None = None,
         max_in_flight: int | None = None,
         fair_by: str | None = None,
         tenant_weight: Mapping[str, int] | None = None,
@@ -3386,7 +3388,7 @@ class Admin:
         repo: str,
         packet: int | str,
         *,
-        wait_ms: int | None = None,
+        wait_ms: int | timedelta | None = None,
         forgotten: bool | None = None,
     ) -> ErasePacketResponse:
         """ErasePacket cancels a packet, and removes its content, results and dead letters from the disks of all
@@ -3405,13 +3407,13 @@ class Admin:
         self,
         name: str,
         *,
-        retention: float | str | None = None,
-        dedup_window: float | str | None = None,
+        retention: float | timedelta | str | None = None,
+        dedup_window: float | timedelta | str | None = None,
         max_packet_bytes: int | str | None = None,
         backlog_packets: int | None = None,
         backlog_bytes: int | str | None = None,
         disk_bytes: int | str | None = None,
-        keep: float | str | None = None,
+        keep: float | timedelta | str | None = None,
         limits: LimitsInput | None = None,
     ) -> CreateNamespaceResponse:
         """CreateNamespace creates a namespace.
@@ -3433,13 +3435,13 @@ class Admin:
         self,
         name: str,
         *,
-        retention: float | str | None = None,
-        dedup_window: float | str | None = None,
+        retention: float | timedelta | str | None = None,
+        dedup_window: float | timedelta | str | None = None,
         max_packet_bytes: int | str | None = None,
         backlog_packets: int | None = None,
         backlog_bytes: int | str | None = None,
         disk_bytes: int | str | None = None,
-        keep: float | str | None = None,
+        keep: float | timedelta | str | None = None,
         limits: LimitsInput | None = None,
     ) -> UpdateNamespaceResponse:
         """UpdateNamespace changes the settings that are present in the request. It returns once every partition
@@ -3814,7 +3816,7 @@ class Admin:
         webhook: str | None = None,
         sqs: bool | None = None,
         limits: LimitsInput | None = None,
-        expires: float | str | None = None,
+        expires: float | timedelta | str | None = None,
         webhook_secret: str | None = None,
         cluster: bool | None = None,
     ) -> CreateKeyResponse:
@@ -3843,7 +3845,7 @@ class Admin:
         name: str,
         *,
         limits: LimitsInput | None = None,
-        expires: float | str | None = None,
+        expires: float | timedelta | str | None = None,
         cluster: bool | None = None,
     ) -> UpdateKeyResponse:
         """UpdateKey changes a key's limits or expiry. Its permissions are fixed.
@@ -3857,8 +3859,8 @@ class Admin:
         self,
         name: str,
         *,
-        overlap: float | str | None = None,
-        expires: float | str | None = None,
+        overlap: float | timedelta | str | None = None,
+        expires: float | timedelta | str | None = None,
         webhook_secret: str | None = None,
         cluster: bool | None = None,
     ) -> RotateKeyResponse:
@@ -3911,7 +3913,7 @@ class Admin:
         secret: str | None = None,
         secret_hash: str | None = None,
         access_key_id: str | None = None,
-        overlap: float | str | None = None,
+        overlap: float | timedelta | str | None = None,
         dry_run: bool | None = None,
         cluster: bool | None = None,
     ) -> PutKeyResponse:
@@ -4101,7 +4103,7 @@ class AsyncAdmin:
         *,
         from_: int | None = None,
         limit: int | None = None,
-        wait_ms: int | None = None,
+        wait_ms: int | timedelta | None = None,
     ) -> ReadPacketsResponse:
         """ReadPackets returns a repository's stored packets in order. It takes no lease.
 
@@ -4334,18 +4336,18 @@ class AsyncAdmin:
         *,
         start: str | None = None,
         max_attempts: int | None = None,
-        backoff_base: float | str | None = None,
-        backoff_max: float | str | None = None,
-        lease: float | str | None = None,
+        backoff_base: float | timedelta | str | None = None,
+        backoff_max: float | timedelta | str | None = None,
+        lease: float | timedelta | str | None = None,
         max_batch: int | None = None,
         order_policy: str | None = None,
-        time_to_live: float | str | None = None,
+        time_to_live: float | timedelta | str | None = None,
         strategy: str | None = None,
         rate_limit: int | str | None = None,
         worker_rate: int | None = None,
         worker_rate_min: int | None = None,
-        result_ttl: float | str | None = None,
-        kind_result_ttl: Mapping[str, float | str] | None = None,
+        result_ttl: float | timedelta | str | None = None,
+        kind_result_ttl: Mapping[str, float | timedelta | str] | None = None,
         variant: str | None = None,
         variant_share: str | None = None,
         variant_match: str | None = None,
@@ -4354,12 +4356,12 @@ class AsyncAdmin:
         kinds: Sequence[str] | None = None,
         paused: bool | None = None,
         newest_by: str | None = None,
-        debounce: float | str | None = None,
-        debounce_max: float | str | None = None,
+        debounce: float | timedelta | str | None = None,
+        debounce_max: float | timedelta | str | None = None,
         stop_superseded: bool | None = None,
-        rate_period: float | str | None = None,
+        rate_period: float | timedelta | str | None = None,
         budget: int | str | None = None,
-        budget_period: float | str | None = None,
+        budget_period: float | timedelta | str | None = None,
         max_in_flight: int | None = None,
         fair_by: str | None = None,
         tenant_weight: Mapping[str, int] | None = None,
@@ -4467,18 +4469,18 @@ class AsyncAdmin:
         *,
         start: str | None = None,
         max_attempts: int | None = None,
-        backoff_base: float | str | None = None,
-        backoff_max: float | str | None = None,
-        lease: float | str | None = None,
+        backoff_base: float | timedelta | str | None = None,
+        backoff_max: float | timedelta | str | None = None,
+        lease: float | timedelta | str | None = None,
         max_batch: int | None = None,
         order_policy: str | None = None,
-        time_to_live: float | str | None = None,
+        time_to_live: float | timedelta | str | None = None,
         strategy: str | None = None,
         rate_limit: int | str | None = None,
         worker_rate: int | None = None,
         worker_rate_min: int | None = None,
-        result_ttl: float | str | None = None,
-        kind_result_ttl: Mapping[str, float | str] | None = None,
+        result_ttl: float | timedelta | str | None = None,
+        kind_result_ttl: Mapping[str, float | timedelta | str] | None = None,
         variant: str | None = None,
         variant_share: str | None = None,
         variant_match: str | None = None,
@@ -4487,12 +4489,12 @@ class AsyncAdmin:
         kinds: Sequence[str] | None = None,
         paused: bool | None = None,
         newest_by: str | None = None,
-        debounce: float | str | None = None,
-        debounce_max: float | str | None = None,
+        debounce: float | timedelta | str | None = None,
+        debounce_max: float | timedelta | str | None = None,
         stop_superseded: bool | None = None,
-        rate_period: float | str | None = None,
+        rate_period: float | timedelta | str | None = None,
         budget: int | str | None = None,
-        budget_period: float | str | None = None,
+        budget_period: float | timedelta | str | None = None,
         max_in_flight: int | None = None,
         fair_by: str | None = None,
         tenant_weight: Mapping[str, int] | None = None,
@@ -4896,7 +4898,7 @@ class AsyncAdmin:
         repo: str,
         packet: int | str,
         *,
-        wait_ms: int | None = None,
+        wait_ms: int | timedelta | None = None,
         forgotten: bool | None = None,
     ) -> ErasePacketResponse:
         """ErasePacket cancels a packet, and removes its content, results and dead letters from the disks of all
@@ -4915,13 +4917,13 @@ class AsyncAdmin:
         self,
         name: str,
         *,
-        retention: float | str | None = None,
-        dedup_window: float | str | None = None,
+        retention: float | timedelta | str | None = None,
+        dedup_window: float | timedelta | str | None = None,
         max_packet_bytes: int | str | None = None,
         backlog_packets: int | None = None,
         backlog_bytes: int | str | None = None,
         disk_bytes: int | str | None = None,
-        keep: float | str | None = None,
+        keep: float | timedelta | str | None = None,
         limits: LimitsInput | None = None,
     ) -> CreateNamespaceResponse:
         """CreateNamespace creates a namespace.
@@ -4943,13 +4945,13 @@ class AsyncAdmin:
         self,
         name: str,
         *,
-        retention: float | str | None = None,
-        dedup_window: float | str | None = None,
+        retention: float | timedelta | str | None = None,
+        dedup_window: float | timedelta | str | None = None,
         max_packet_bytes: int | str | None = None,
         backlog_packets: int | None = None,
         backlog_bytes: int | str | None = None,
         disk_bytes: int | str | None = None,
-        keep: float | str | None = None,
+        keep: float | timedelta | str | None = None,
         limits: LimitsInput | None = None,
     ) -> UpdateNamespaceResponse:
         """UpdateNamespace changes the settings that are present in the request. It returns once every partition
@@ -5324,7 +5326,7 @@ class AsyncAdmin:
         webhook: str | None = None,
         sqs: bool | None = None,
         limits: LimitsInput | None = None,
-        expires: float | str | None = None,
+        expires: float | timedelta | str | None = None,
         webhook_secret: str | None = None,
         cluster: bool | None = None,
     ) -> CreateKeyResponse:
@@ -5353,7 +5355,7 @@ class AsyncAdmin:
         name: str,
         *,
         limits: LimitsInput | None = None,
-        expires: float | str | None = None,
+        expires: float | timedelta | str | None = None,
         cluster: bool | None = None,
     ) -> UpdateKeyResponse:
         """UpdateKey changes a key's limits or expiry. Its permissions are fixed.
@@ -5367,8 +5369,8 @@ class AsyncAdmin:
         self,
         name: str,
         *,
-        overlap: float | str | None = None,
-        expires: float | str | None = None,
+        overlap: float | timedelta | str | None = None,
+        expires: float | timedelta | str | None = None,
         webhook_secret: str | None = None,
         cluster: bool | None = None,
     ) -> RotateKeyResponse:
@@ -5421,7 +5423,7 @@ class AsyncAdmin:
         secret: str | None = None,
         secret_hash: str | None = None,
         access_key_id: str | None = None,
-        overlap: float | str | None = None,
+        overlap: float | timedelta | str | None = None,
         dry_run: bool | None = None,
         cluster: bool | None = None,
     ) -> PutKeyResponse:
@@ -5651,7 +5653,7 @@ _SHAPES: Shapes = {
     "Namespace": {"retention": "duration", "dedup_window": "duration", "max_packet_bytes": "int64", "backlog_packets": "int64", "backlog_bytes": "int64", "disk_bytes": "int64", "keep": "duration", "limits": "Limits"},
     "CreateScheduleResponse": {"packet": "ScheduleDefinitionCodePacket", "last_at": "time", "next_at": "time"},
     "ScheduleDefinitionCodePacket": {"content": "bytes", "metadata": "{}", "time_to_live": "duration"},
-    "CodePacketInput": {"content": "bytes", "metadata": "{}", "position": "PositionInput", "time_to_live": "duration", "deliver_after": "duration", "created_at": "time", "id_window": "duration"},
+    "CodePacketInput": {"content": "bytes", "metadata": "{}", "position": "PositionInput", "time_to_live": "duration", "deliver_after": "duration", "created_at": "time", "id_window": "duration", "json": "json"},
     "PositionInput": {"epoch": "int64", "sequence": "int64"},
     "UpdateScheduleResponse": {"packet": "ScheduleDefinitionCodePacket", "last_at": "time", "next_at": "time"},
     "ListSchedulesResponse": {"schedules": "Schedule"},
@@ -5667,12 +5669,12 @@ _SHAPES: Shapes = {
     "SlowPacket": {"sequence": "int64", "settled_at": "time"},
     "ListFindingsResponse": {"findings": "Finding", "checked_at": "time"},
     "Finding": {"since": "time"},
-    "GetFiguresResponse": {"points": "FigurePoint", "now": "time", "next_since": "time"},
+    "GetFiguresResponse": {"points": "FigurePoint", "step_ms": "ms", "now": "time", "next_since": "time"},
     "FigurePoint": {"at": "time", "receipt_ms": "Percentiles", "wait_ms": "Percentiles"},
     "DescribeClusterResponse": {"nodes": "Node", "partitions": "Partition", "operations": "Operation", "events": "NodeEvent", "update": "UpdateSafety", "zones": "Zone", "zone_survival": "ZoneSurvival", "doubling": "Doubling"},
     "Node": {"addresses": "Addresses", "disk": "NodeDisk"},
     "NodeDisk": {"free_bytes": "int64", "size_bytes": "int64", "reserve_bytes": "int64"},
-    "Partition": {"applied": "int64"},
+    "Partition": {"applied": "int64", "busy_ms": "ms"},
     "Operation": {"at": "time"},
     "NodeEvent": {"at": "time"},
     "Zone": {"round_trips": "RoundTrip"},
@@ -5696,7 +5698,7 @@ _SHAPES: Shapes = {
     "ListRulesResponse": {"rules": "Rule"},
     "ListAuditResponse": {"records": "AuditRecord"},
     "AuditRecord": {"at": "time", "first_at": "time", "count": "int64"},
-    "ReadPacketsRequest": {"from": "int64"},
+    "ReadPacketsRequest": {"from": "int64", "wait_ms": "ms"},
     "ReadLaneRequest": {"from": "int64"},
     "ListDeadLettersRequest": {"since": "time", "until": "time"},
     "CountDeadLettersRequest": {"since": "time", "until": "time"},
@@ -5706,6 +5708,7 @@ _SHAPES: Shapes = {
     "UpdateGroupRequest": {"backoff_base": "duration", "backoff_max": "duration", "lease": "duration", "time_to_live": "duration", "result_ttl": "duration", "kind_result_ttl": "{}duration", "debounce": "duration", "debounce_max": "duration", "rate_period": "duration", "budget_period": "duration", "tenant_weight": "{}", "tenant_max_in_flight": "{}", "tenant_rate_limit": "{}", "tenant_budget": "{}", "labels": "{}"},
     "GetPositionRequest": {"sequence": "int64"},
     "RetryNowRequest": {"sequence": "int64"},
+    "ErasePacketRequest": {"wait_ms": "ms"},
     "CreateNamespaceRequest": {"retention": "duration", "dedup_window": "duration", "backlog_packets": "int64", "keep": "duration", "limits": "LimitsInput"},
     "UpdateNamespaceRequest": {"retention": "duration", "dedup_window": "duration", "backlog_packets": "int64", "keep": "duration", "limits": "LimitsInput"},
     "CreateScheduleRequest": {"packet": "CodePacketInput"},

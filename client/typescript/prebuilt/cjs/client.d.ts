@@ -7,10 +7,11 @@ import { type PublishManyOptions } from "./publish/many.js";
 import { type OutputEvent } from "./results/follow.js";
 import type { Result } from "./results/result.js";
 import { type TracingOptions } from "./tracing/tracing.js";
+import { type JsonContent, type WithJson } from "./wire/json.js";
 import { type Content, type PacketOptions } from "./wire/packet.js";
 import type { Receipt } from "./wire/publish.js";
 import type { AcrossOptions, WorkOptions } from "./work/options.js";
-import type { AcrossHandler, BatchHandler, Handler } from "./work/packet.js";
+import type { AcrossHandler, BatchHandler, BatchPacket, DeliveredPacket, Handler } from "./work/packet.js";
 export interface ClientOptions extends AccessOptions, CompressionOptions, TracingOptions {
     /** How long a publish or another call keeps trying. Default: 60 s. Pass `Infinity` to retry without a limit. */
     timeoutMs?: number | undefined;
@@ -32,11 +33,16 @@ export interface PublishOptions extends PacketOptions, CallOptions {
 export type BatchItem = Content | (PacketOptions & {
     content: Content;
 });
+/** A packet whose content is a value in JSON. */
+export type JsonPacket = JsonContent & PacketOptions;
 /** A packet of `publishMany`. */
 export interface RepoPacket extends PacketOptions {
     repo: string;
     content: Content;
 }
+type RepoJson = JsonPacket & {
+    repo: string;
+};
 export interface GroupOptions extends CallOptions {
     /** The consumer group whose worker has the packet. */
     group: string;
@@ -55,20 +61,22 @@ export declare class Client {
      * Publishes a packet, and resolves once it is durable. Calls that are not awaited are pipelined. A repository's packets are
      * stored exactly once, in the order of the calls. The content is copied immediately. Failures are retried for `timeoutMs`.
      * After an OutcomeUnknownError or an abort, the packet may have been stored. After any other error, it was not stored.
+     *
+     * @param body The content, or `{ json: value }`. That object may also have the options.
      */
-    publish(repo: string, content: Content, options?: PublishOptions): Promise<Receipt>;
+    publish(repo: string, body: Content | (JsonContent & PublishOptions), given?: PublishOptions): Promise<Receipt>;
     /**
      * Publishes packets of one repository. If an ordered packet fails, no later ordered packet is accepted. The BatchError
      * then has the receipts of the earlier packets. If the client's own checks find an invalid packet, no packet is sent.
      */
-    publishBatch(repo: string, items: Iterable<BatchItem>, options?: CallOptions): Promise<Receipt[]>;
+    publishBatch(repo: string, items: Iterable<BatchItem | JsonPacket>, options?: CallOptions): Promise<Receipt[]>;
     /**
      * Publishes all packets of an iterable, and resolves with their number once all are durable. This is the fastest way
      * to publish. The packets may belong to different repositories, and are read only while fewer than `window` packets
      * wait for receipts. If a packet fails, no later packet of its repository is accepted. The call then stops reading,
      * waits for the other packets, and rejects with an UnsentError. `timeoutMs` applies to each packet.
      */
-    publishMany(packets: Iterable<RepoPacket> | AsyncIterable<RepoPacket>, options?: PublishManyOptions): Promise<number>;
+    publishMany(packets: Iterable<RepoPacket | RepoJson> | AsyncIterable<RepoPacket | RepoJson>, options?: PublishManyOptions): Promise<number>;
     /** Whether too many packets or bytes wait for receipts. `publish` still queues more, so a loop should await `room()`. */
     get full(): boolean;
     /** Resolves once the packets that wait for receipts are below the limits `window` and `windowBytes`. */
@@ -80,7 +88,8 @@ export declare class Client {
      * dead, cancelled or superseded, or still pending after `timeoutMs`. Repeating a call with the same `id` returns the stored
      * result. It first waits until this client's earlier packets of the repository are stored or have failed.
      */
-    call(repo: string, content: Content, options: PacketOptions & GroupOptions): Promise<Result>;
+    call(repo: string, packet: JsonPacket & GroupOptions): Promise<Result & WithJson>;
+    call(repo: string, content: Content | JsonPacket, options: PacketOptions & GroupOptions): Promise<Result & WithJson>;
     /**
      * Returns a packet's state in a group, and its result. It waits up to `waitMs` while the packet is pending. It rejects with
      * a NotFoundError if there is no such packet or group.
@@ -89,7 +98,7 @@ export declare class Client {
      */
     result(repo: string, packet: number | string, options: GroupOptions & {
         waitMs?: number | undefined;
-    }): Promise<Result>;
+    }): Promise<Result & WithJson>;
     /**
      * Iterates over the live output of a packet's latest attempt, from its first byte to the outcome. Each byte arrives once,
      * even if a node fails. `timeoutMs` limits only the time during which no node is reachable.
@@ -107,11 +116,11 @@ export declare class Client {
      * reconnects automatically. The promise resolves once the worker has finished its packets. The promise rejects only
      * if a node refuses the worker permanently, or if the worker stops before the node has answered.
      */
-    work(group: string, handler: Handler, options?: WorkOptions): Promise<void>;
+    work(group: string, handler: Handler<DeliveredPacket>, options?: WorkOptions): Promise<void>;
     /** Runs a worker whose handler gets up to `maxBatch` consecutive packets of one repository in each call. */
-    workBatch(group: string, handler: BatchHandler, options?: WorkOptions): Promise<void>;
+    workBatch(group: string, handler: BatchHandler<DeliveredPacket & BatchPacket>, options?: WorkOptions): Promise<void>;
     /** Runs a worker whose handler gets up to `size` packets of different repositories in each call. */
-    workAcross(group: string, handler: AcrossHandler, options?: AcrossOptions): Promise<void>;
+    workAcross(group: string, handler: AcrossHandler<DeliveredPacket>, options?: AcrossOptions): Promise<void>;
     /**
      * Drains the workers, sends the queued packets, and ends all other calls. A packet fails if it has no receipt after
      * `timeoutMs`. A program needs to call this method only if the program ends with `process.exit`.
@@ -119,3 +128,4 @@ export declare class Client {
     close(options?: Pick<CallOptions, "timeoutMs">): Promise<void>;
     [Symbol.asyncDispose](): Promise<void>;
 }
+export {};

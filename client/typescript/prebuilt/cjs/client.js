@@ -19,12 +19,13 @@ const follow_js_1 = require("./results/follow.js");
 const timing_js_1 = require("./timing.js");
 const tracing_js_1 = require("./tracing/tracing.js");
 const bytes_js_1 = require("./wire/bytes.js");
+const json_js_1 = require("./wire/json.js");
 const packet_js_1 = require("./wire/packet.js");
 const work_js_1 = require("./work/work.js");
 const CLIENT_OPTIONS = new Set(["key", "keyFile", "token", "namespace", "tls", "compression", "wireCompression", "zstd", "timeoutMs", "producer", "window", "windowBytes", "tracing", "tracerProvider"]);
 const CALL_OPTIONS = new Set(["signal", "timeoutMs"]);
 const PUBLISH_OPTIONS = new Set([...packet_js_1.PACKET_OPTIONS, ...CALL_OPTIONS]);
-const ITEM_OPTIONS = new Set(["content", ...packet_js_1.PACKET_OPTIONS]);
+const ITEM_OPTIONS = new Set(["content", "json", ...packet_js_1.PACKET_OPTIONS]);
 const REPO_PACKET_OPTIONS = new Set(["repo", ...ITEM_OPTIONS]);
 const PUBLISH_MANY_OPTIONS = new Set(["onReceipt", ...CALL_OPTIONS]);
 const WAIT_OPTIONS = new Set(["signal"]);
@@ -77,9 +78,12 @@ class Client {
      * Publishes a packet, and resolves once it is durable. Calls that are not awaited are pipelined. A repository's packets are
      * stored exactly once, in the order of the calls. The content is copied immediately. Failures are retried for `timeoutMs`.
      * After an OutcomeUnknownError or an abort, the packet may have been stored. After any other error, it was not stored.
+     *
+     * @param body The content, or `{ json: value }`. That object may also have the options.
      */
-    publish(repo, content, options = NO_OPTIONS) {
+    publish(repo, body, given = NO_OPTIONS) {
         return new Promise((resolve, reject) => {
+            const [content, options] = (0, json_js_1.splitJson)(body, given);
             checkCall(options, PUBLISH_OPTIONS);
             const packet = this.#encode(repo, content, options);
             try {
@@ -103,7 +107,7 @@ class Client {
             if (typeof item === "string" || (0, check_js_1.isBytes)(item))
                 return this.#encode(repo, item, NO_OPTIONS);
             (0, check_js_1.checkOptions)(item, ITEM_OPTIONS);
-            return this.#encode(repo, item.content, item);
+            return this.#encode(repo, ...(0, json_js_1.takeJson)(item.content, item));
         };
         const packets = [];
         try {
@@ -131,7 +135,7 @@ class Client {
         (0, check_js_1.checkIterable)("packets", packets, [Symbol.iterator, Symbol.asyncIterator]);
         const encode = (packet) => {
             (0, check_js_1.checkOptions)(packet, REPO_PACKET_OPTIONS);
-            return this.#encode(packet.repo, packet.content, packet);
+            return this.#encode(packet.repo, ...(0, json_js_1.takeJson)(packet.content, packet));
         };
         return (0, many_js_1.publishMany)(this.#publisher, this.#window, packets, encode, options);
     }
@@ -149,12 +153,8 @@ class Client {
         checkCall(options, WAIT_OPTIONS);
         await this.#window.flush(options.signal);
     }
-    /**
-     * Publishes a packet, and resolves with the result of a group's worker. It rejects with a NoResultError if the packet is
-     * dead, cancelled or superseded, or still pending after `timeoutMs`. Repeating a call with the same `id` returns the stored
-     * result. It first waits until this client's earlier packets of the repository are stored or have failed.
-     */
-    async call(repo, content, options) {
+    async call(repo, body, given) {
+        const [content, options] = (0, json_js_1.splitJson)(body, given);
         checkGroupCall(options, PUBLISH_TO_GROUP_OPTIONS);
         const packet = this.#encode(repo, content, options.id || options.idByContent ? options : { ...options, id: (0, bytes_js_1.randomName)() });
         const deadline = performance.now() + (options.timeoutMs ?? this.#connection.timeoutMs);

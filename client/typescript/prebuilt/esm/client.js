@@ -16,12 +16,13 @@ import { follow } from "./results/follow.js";
 import { throwIfAborted, watchdog } from "./timing.js";
 import { configureTracing } from "./tracing/tracing.js";
 import { randomName } from "./wire/bytes.js";
+import { splitJson, takeJson } from "./wire/json.js";
 import { PACKET_OPTIONS } from "./wire/packet.js";
 import { Workers } from "./work/work.js";
 const CLIENT_OPTIONS = new Set(["key", "keyFile", "token", "namespace", "tls", "compression", "wireCompression", "zstd", "timeoutMs", "producer", "window", "windowBytes", "tracing", "tracerProvider"]);
 const CALL_OPTIONS = new Set(["signal", "timeoutMs"]);
 const PUBLISH_OPTIONS = new Set([...PACKET_OPTIONS, ...CALL_OPTIONS]);
-const ITEM_OPTIONS = new Set(["content", ...PACKET_OPTIONS]);
+const ITEM_OPTIONS = new Set(["content", "json", ...PACKET_OPTIONS]);
 const REPO_PACKET_OPTIONS = new Set(["repo", ...ITEM_OPTIONS]);
 const PUBLISH_MANY_OPTIONS = new Set(["onReceipt", ...CALL_OPTIONS]);
 const WAIT_OPTIONS = new Set(["signal"]);
@@ -74,9 +75,12 @@ export class Client {
      * Publishes a packet, and resolves once it is durable. Calls that are not awaited are pipelined. A repository's packets are
      * stored exactly once, in the order of the calls. The content is copied immediately. Failures are retried for `timeoutMs`.
      * After an OutcomeUnknownError or an abort, the packet may have been stored. After any other error, it was not stored.
+     *
+     * @param body The content, or `{ json: value }`. That object may also have the options.
      */
-    publish(repo, content, options = NO_OPTIONS) {
+    publish(repo, body, given = NO_OPTIONS) {
         return new Promise((resolve, reject) => {
+            const [content, options] = splitJson(body, given);
             checkCall(options, PUBLISH_OPTIONS);
             const packet = this.#encode(repo, content, options);
             try {
@@ -100,7 +104,7 @@ export class Client {
             if (typeof item === "string" || isBytes(item))
                 return this.#encode(repo, item, NO_OPTIONS);
             checkOptions(item, ITEM_OPTIONS);
-            return this.#encode(repo, item.content, item);
+            return this.#encode(repo, ...takeJson(item.content, item));
         };
         const packets = [];
         try {
@@ -128,7 +132,7 @@ export class Client {
         checkIterable("packets", packets, [Symbol.iterator, Symbol.asyncIterator]);
         const encode = (packet) => {
             checkOptions(packet, REPO_PACKET_OPTIONS);
-            return this.#encode(packet.repo, packet.content, packet);
+            return this.#encode(packet.repo, ...takeJson(packet.content, packet));
         };
         return publishMany(this.#publisher, this.#window, packets, encode, options);
     }
@@ -146,12 +150,8 @@ export class Client {
         checkCall(options, WAIT_OPTIONS);
         await this.#window.flush(options.signal);
     }
-    /**
-     * Publishes a packet, and resolves with the result of a group's worker. It rejects with a NoResultError if the packet is
-     * dead, cancelled or superseded, or still pending after `timeoutMs`. Repeating a call with the same `id` returns the stored
-     * result. It first waits until this client's earlier packets of the repository are stored or have failed.
-     */
-    async call(repo, content, options) {
+    async call(repo, body, given) {
+        const [content, options] = splitJson(body, given);
         checkGroupCall(options, PUBLISH_TO_GROUP_OPTIONS);
         const packet = this.#encode(repo, content, options.id || options.idByContent ? options : { ...options, id: randomName() });
         const deadline = performance.now() + (options.timeoutMs ?? this.#connection.timeoutMs);

@@ -2,6 +2,7 @@
 import { checkText, typeName } from "../check.js";
 import { invalid } from "../errors.js";
 import { fromBase64, toBase64 } from "../wire/bytes.js";
+import { takeJson } from "../wire/json.js";
 
 export interface AdminOptions {
   signal?: AbortSignal | undefined;
@@ -74,6 +75,10 @@ function toJson(value: unknown, kind: string, shapes: Shapes): unknown {
   if (typeof value !== "object" || value === null) return value;
   if (kind.startsWith("{}")) return mapValues(value, (element) => toJson(element, kind.slice(2), shapes));
   const fields = shapes[kind] ?? [];
+  if ("json" in value && fields.some((f) => f[2] === "json")) {
+    const [content, rest] = takeJson((value as { content?: string }).content, value);
+    return toJson({ ...rest, content }, kind, shapes);
+  }
   const out: Record<string, unknown> = {};
   for (const [name, element] of Object.entries(value)) {
     const field = fields.find((f) => f[0] === name);

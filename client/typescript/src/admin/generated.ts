@@ -2051,6 +2051,8 @@ export interface CodePacketInput {
   forgetIdle?: boolean | undefined;
   /** Text replaces content with plain text. */
   text?: string | undefined;
+  /** JSON replaces content with a value that is sent as JSON. */
+  json?: unknown;
 }
 
 /**
@@ -4078,7 +4080,7 @@ const shapes: Shapes = {
   Namespace: [["name", "name", ""], ["version", "version", ""], ["retentionMs", "retention", "duration"], ["dedupWindowMs", "dedup_window", "duration"], ["maxPacketBytes", "max_packet_bytes", "int64"], ["backlogPackets", "backlog_packets", "int64"], ["backlogBytes", "backlog_bytes", "int64"], ["diskBytes", "disk_bytes", "int64"], ["keepMs", "keep", "duration"], ["limits", "limits", "Limits"]],
   CreateScheduleResponse: [["name", "name", ""], ["version", "version", ""], ["cron", "cron", ""], ["timeZone", "time_zone", ""], ["packet", "packet", "ScheduleDefinitionCodePacket"], ["lastAt", "last_at", "time"], ["nextAt", "next_at", "time"]],
   ScheduleDefinitionCodePacket: [["repoId", "repo_id", ""], ["priority", "priority", ""], ["content", "content", "bytes"], ["contentEncoding", "content_encoding", ""], ["metadata", "metadata", "{}"], ["kind", "kind", ""], ["timeToLiveMs", "time_to_live", "duration"], ["traceparent", "traceparent", ""], ["cost", "cost", ""]],
-  CodePacketInput: [["repoId", "repo_id", ""], ["content", "content", "bytes"], ["metadata", "metadata", "{}"], ["packetId", "packet_id", ""], ["position", "position", "PositionInput"], ["priority", "priority", ""], ["contentEncoding", "content_encoding", ""], ["kind", "kind", ""], ["timeToLiveMs", "time_to_live", "duration"], ["deliverAfterMs", "deliver_after", "duration"], ["createdAt", "created_at", "time"], ["traceparent", "traceparent", ""], ["contentCrc32c", "content_crc32c", ""], ["cost", "cost", ""], ["unordered", "unordered", ""], ["idByContent", "id_by_content", ""], ["depth", "depth", ""], ["idWindowMs", "id_window", "duration"], ["forgetIdle", "forget_idle", ""], ["text", "text", ""]],
+  CodePacketInput: [["repoId", "repo_id", ""], ["content", "content", "bytes"], ["metadata", "metadata", "{}"], ["packetId", "packet_id", ""], ["position", "position", "PositionInput"], ["priority", "priority", ""], ["contentEncoding", "content_encoding", ""], ["kind", "kind", ""], ["timeToLiveMs", "time_to_live", "duration"], ["deliverAfterMs", "deliver_after", "duration"], ["createdAt", "created_at", "time"], ["traceparent", "traceparent", ""], ["contentCrc32c", "content_crc32c", ""], ["cost", "cost", ""], ["unordered", "unordered", ""], ["idByContent", "id_by_content", ""], ["depth", "depth", ""], ["idWindowMs", "id_window", "duration"], ["forgetIdle", "forget_idle", ""], ["text", "text", ""], ["json", "json", "json"]],
   PositionInput: [["producer", "producer", ""], ["epoch", "epoch", "int64"], ["sequence", "sequence", "int64"]],
   UpdateScheduleResponse: [["name", "name", ""], ["version", "version", ""], ["cron", "cron", ""], ["timeZone", "time_zone", ""], ["packet", "packet", "ScheduleDefinitionCodePacket"], ["lastAt", "last_at", "time"], ["nextAt", "next_at", "time"]],
   DeleteScheduleResponse: [["deleted", "deleted", ""]],

@@ -1,5 +1,6 @@
 import { WaystationError } from "../errors.js";
 import { fromBase64 } from "../wire/bytes.js";
+import type { WithJson } from "../wire/json.js";
 import { decodeText } from "../wire/reader.js";
 
 export type ResultState = "pending" | "done" | "dead" | "cancelled" | "superseded";
@@ -43,9 +44,9 @@ export interface ResultJson {
   content_differs?: boolean;
 }
 
-export function resultOf(json: ResultJson): Result {
+export function resultOf(json: ResultJson): Result & WithJson {
   const content = json.result === undefined ? undefined : fromBase64(json.result);
-  return {
+  const result: Result = {
     repo: json.repo_id,
     sequence: Number(json.sequence),
     group: json.group,
@@ -62,6 +63,8 @@ export function resultOf(json: ResultJson): Result {
     id: json.packet_id ?? "",
     contentDiffers: json.content_differs ?? false,
   };
+  // The method is not enumerable, so that a result can still be cloned and compared.
+  return Object.defineProperty(result, "json", { value: (): unknown => (result.text ? JSON.parse(result.text) : undefined) }) as Result & WithJson;
 }
 
 /** Thrown by `call` if its packet was stored but is not done. The code is the packet's state: `DEAD`, `CANCELLED`, `SUPERSEDED` or `PENDING`. */

@@ -99,7 +99,7 @@ export class Send {
   }
 
   /** Awaits a call's result and ends the span. A NoResultError counts as success, because the packet was stored. */
-  async call(answer: Promise<Result>): Promise<Result> {
+  async call<R extends Result>(answer: Promise<R>): Promise<R> {
     try {
       this.stored(await answer);
     } catch (error) {

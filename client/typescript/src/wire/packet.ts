@@ -87,7 +87,7 @@ export function checkRepo(repo: string, unordered = false): void {
 
 export function checkContent(content: Content): void {
   if (typeof content !== "string" && !isBytes(content)) {
-    throw invalid("content", `must be a string or a Uint8Array, not ${typeName(content)}: encode it first, such as with JSON.stringify`);
+    throw invalid("content", `must be a string or a Uint8Array, not ${typeName(content)}: to send it as JSON, pass { json: value }`);
   }
 }
 

@@ -27,7 +27,7 @@ export class Batcher {
   private stopped: Error | undefined;
 
   constructor(
-    private readonly handler: AcrossHandler,
+    private readonly handler: AcrossHandler<Delivery>,
     private readonly size: number,
     private readonly waitMs: number,
     private readonly concurrency: number,

@@ -1,6 +1,7 @@
 import { checkInteger, checkOptions } from "../check.js";
 import { errorOf, invalid, WaystationError } from "../errors.js";
 import { crc32c } from "../wire/crc32c.js";
+import { type JsonContent, splitJson, type WithJson } from "../wire/json.js";
 import { type Content, type ContentEncoding, PACKET_OPTIONS, type Priority, readPacket, type WirePacket, writePacket } from "../wire/packet.js";
 import { decodeText, malformed, Reader } from "../wire/reader.js";
 import { Writer } from "../wire/writer.js";
@@ -23,7 +24,7 @@ export interface DeliveryContext extends WorkContext {
 }
 
 /** A decoded `Delivery` message, plus the values that the handler sets for the settlement. Handlers see it as a `Packet`. */
-export class Delivery implements BatchPacket, Extendable, Limited {
+export class Delivery implements BatchPacket, Extendable, Limited, WithJson {
   readonly repo: string;
   /** The verified, decompressed content. It is empty until `prepare` has run. */
   content = NO_BYTES;
@@ -156,11 +157,16 @@ export class Delivery implements BatchPacket, Extendable, Limited {
     return (this.#output ??= new OutputWriter(this.#context, this, () => this.#call!));
   }
 
+  json(): unknown {
+    return JSON.parse(this.text);
+  }
+
   setCost(cost: number): void {
     this.reportedCost = checkInteger("cost", cost, 0, 0xffffffff);
   }
 
-  next(content: Content, options: NextOptions = {}): void {
+  next(body: Content | JsonContent, given: NextOptions = {}): void {
+    const [content, options] = splitJson(body, given);
     checkOptions(options, NEXT_OPTIONS);
     const writer = new Writer();
     const inherited = (this as Traced)[TRACE]?.next;

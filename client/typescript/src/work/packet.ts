@@ -1,3 +1,4 @@
+import type { JsonContent, WithJson } from "../wire/json.js";
 import type { Content, PacketOptions, Priority } from "../wire/packet.js";
 
 /** The plain fields of a delivered packet. */
@@ -65,6 +66,11 @@ export interface Packet extends PacketData {
   next(content: Content, options?: NextOptions): void;
 }
 
+/** A packet as `work` passes it to a handler. It adds JSON to `Packet`, which stays as it is because the tests of users implement it. */
+export interface DeliveredPacket extends Packet, WithJson {
+  next(content: Content | (JsonContent & NextOptions), options?: NextOptions): void;
+}
+
 /** A packet of `workBatch`. */
 export interface BatchPacket extends Packet {
   /** Marks the packet as done, with an optional result. If the handler then throws, the first unmarked packet fails. */
@@ -72,13 +78,13 @@ export interface BatchPacket extends Packet {
 }
 
 /** Handles one packet and returns its result. Values other than text and bytes are stored as JSON. Throwing or returning an `Error` fails the attempt. */
-export type Handler = (packet: Packet) => unknown;
+export type Handler<P = Packet> = (packet: P) => unknown;
 
 /** Handles consecutive packets of one repository. If the handler returns normally, all packets are done. The return value is ignored. */
-export type BatchHandler = (packets: BatchPacket[]) => unknown;
+export type BatchHandler<P = BatchPacket> = (packets: P[]) => unknown;
 
 /** Handles packets of different repositories. It returns either nothing, or an array that has a result or an `Error` for each packet. */
-export type AcrossHandler = (packets: Packet[]) => unknown;
+export type AcrossHandler<P = Packet> = (packets: P[]) => unknown;
 
 // The hooks for "waystation/pool". They are global symbols, because a bundled program and the pool may load separate copies of this package.
 

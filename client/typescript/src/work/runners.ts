@@ -5,7 +5,7 @@ import { isDead } from "./outcomes.js";
 import type { BatchHandler, Handler } from "./packet.js";
 import { refuseGenerator } from "./settlement.js";
 
-export function singleRunner(handler: Handler): Runner {
+export function singleRunner(handler: Handler<Delivery>): Runner {
   return (call) => {
     const [packet] = call.packets;
     const decoding = packet.prepare();
@@ -17,7 +17,7 @@ export function singleRunner(handler: Handler): Runner {
  * Runs the handler of `workBatch`. If the handler throws `Dead` before marking any packet as done, the faulty packet
  * is unknown. The batch is then halved repeatedly to find that packet.
  */
-export function batchRunner(handler: BatchHandler): Runner {
+export function batchRunner(handler: BatchHandler<Delivery>): Runner {
   return async (call) => {
     for (let batch = await intactPackets(call); ; batch = batch.slice(0, batch.length >> 1)) {
       try {

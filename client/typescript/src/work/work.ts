@@ -6,6 +6,7 @@ import type { Connection } from "../net/connection.js";
 import { onAbort, throwIfAborted } from "../timing.js";
 import type { Tracing } from "../tracing/tracing.js";
 import { Batcher } from "./across.js";
+import type { Delivery } from "./delivery.js";
 import type { Runner } from "./dispatcher.js";
 import { type AcrossOptions, configure, type WorkConfig, type WorkOptions } from "./options.js";
 import { type AcrossHandler, type BatchHandler, type Handler, OPEN, type Openable, type Packet } from "./packet.js";
@@ -26,17 +27,17 @@ export class Workers {
     private readonly tracing?: Tracing,
   ) {}
 
-  async work(group: string, handler: Handler, options: WorkOptions): Promise<void> {
+  async work(group: string, handler: Handler<Delivery>, options: WorkOptions): Promise<void> {
     const config = configure(group, options, false, this.connection.platform.processName?.());
     await this.run(config, singleRunner(this.wrapped(handler, config)), handler, config.concurrency);
   }
 
-  async workBatch(group: string, handler: BatchHandler, options: WorkOptions): Promise<void> {
+  async workBatch(group: string, handler: BatchHandler<Delivery>, options: WorkOptions): Promise<void> {
     const config = configure(group, options, true, this.connection.platform.processName?.());
     await this.run(config, batchRunner(this.wrapped(handler, config)), handler, config.concurrency);
   }
 
-  async workAcross(group: string, handler: AcrossHandler, { size = 32, waitMs = 20, ...options }: AcrossOptions): Promise<void> {
+  async workAcross(group: string, handler: AcrossHandler<Delivery>, { size = 32, waitMs = 20, ...options }: AcrossOptions): Promise<void> {
     checkInteger("size", size, 1, MAX_ACROSS);
     checkNumber("waitMs", waitMs, 0, 86_400_000);
     const batches = checkInteger("concurrency", options.concurrency ?? 1, 1);

@@ -4,6 +4,7 @@ from collections.abc import Callable
 from typing import Unpack
 
 from .._base import BaseClient
+from .._duration import Duration
 from .calls import Single
 from .options import WorkOptions
 from .packet import Packet
@@ -37,7 +38,7 @@ class WorkMethods(BaseClient):
         handler: Callable[[list[Packet]], object],
         *,
         size: int = 32,
-        wait: float = 0.02,
+        wait: Duration = 0.02,
         **options: Unpack[WorkOptions],
     ) -> None:
         """Run a worker whose handler gets up to `size` packets of different repositories in each call.
@@ -69,7 +70,7 @@ class AsyncWorkMethods(BaseClient):
         handler: Callable[[list[Packet]], object],
         *,
         size: int = 32,
-        wait: float = 0.02,
+        wait: Duration = 0.02,
         **options: Unpack[WorkOptions],
     ) -> None:
         """Run a worker whose async handler gets up to `size` packets of different repositories."""

@@ -1,4 +1,4 @@
-"""A worker's options, and their checks. Durations are in seconds."""
+"""A worker's options, and their checks. Durations are seconds or timedeltas."""
 
 from __future__ import annotations
 
@@ -10,6 +10,7 @@ from dataclasses import dataclass, field
 from typing import Any, Protocol, TypedDict
 
 from .. import _proto
+from .._duration import Duration
 from .._errors import InvalidArgumentError
 from .._packet import random_name
 from .durations import MAX_LEASE, check_seconds
@@ -35,7 +36,7 @@ class CircuitBreaker:
     """
 
     failures: int = 5
-    rest: float = 60.0
+    rest: Duration = 60.0
     trials: int = 1
 
     def __post_init__(self) -> None:
@@ -51,17 +52,17 @@ class WorkOptions(TypedDict, total=False):
     """How many handler calls run at once, each for other repositories. The default is 1."""
     processes: bool | str | None
     """Run handlers in child processes. A str names the start method of multiprocessing, such as "spawn"."""
-    exit_when_empty: float | None
+    exit_when_empty: Duration | None
     """Return after this long without a packet."""
     stop: StopEvent | None
     """Drain and return once this event is set."""
     handle_signals: bool | None
     """Drain and return on SIGTERM and Ctrl-C. It is the default in the main thread."""
-    drain_timeout: float | None
+    drain_timeout: Duration | None
     """How long running handlers may continue in a drain: 25 s. Their packets are then released, uncharged."""
-    time_limit: float | None
+    time_limit: Duration | None
     """A handler call that takes longer fails. The default is one hour, and None means no limit."""
-    lease: float | None
+    lease: Duration | None
     """How long a dead worker keeps its packets: 1 s to 12 h. The default is the group's."""
     credit: int | None
     """The most packets that the worker holds at once. The default follows the handler's speed."""

@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import json
 import traceback
+from datetime import timedelta
 from typing import Any, NamedTuple
 
+from .._duration import Duration, to_seconds
 from .._errors import WaystationError
 from .packet import Packet
 
@@ -29,14 +31,14 @@ class Retry(Exception):
         self,
         message: object = "to be tried again",
         *,
-        after: float = 0.0,
+        after: Duration = 0.0,
         uncharged: bool = False,
         started: bool = True,
     ) -> None:
-        if isinstance(message, int | float):
-            raise TypeError(f"the first argument is a message: for a delay, write after={message}")
+        if isinstance(message, int | float | timedelta):
+            raise TypeError(f"the first argument is a message: for a delay, write after={message!r}")
         super().__init__(message)
-        self.after = min(max(0.0, float(after)), _MAX_DELAY)
+        self.after = min(max(0.0, float(to_seconds(after))), _MAX_DELAY)
         self.uncharged = bool(uncharged)
         self.started = bool(started)
 
@@ -44,14 +46,14 @@ class Retry(Exception):
 class HoldGroup(Retry):
     """A handler raises this to pause deliveries to the whole group for `after` seconds. The attempt does not count."""
 
-    def __init__(self, message: object = "the group is held", *, after: float = 0.0, started: bool = True) -> None:
+    def __init__(self, message: object = "the group is held", *, after: Duration = 0.0, started: bool = True) -> None:
         super().__init__(message, after=after, uncharged=True, started=started)
 
 
 class HoldTenant(Retry):
     """Like HoldGroup, but it pauses only the packet's tenant. In a group without tenants, only the packet waits."""
 
-    def __init__(self, message: object = "the tenant is held", *, after: float = 0.0, started: bool = True) -> None:
+    def __init__(self, message: object = "the tenant is held", *, after: Duration = 0.0, started: bool = True) -> None:
         super().__init__(message, after=after, uncharged=True, started=started)
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import logging
 
+from .._duration import to_seconds
 from .options import CircuitBreaker
 from .outcomes import RETRY, Verdict
 
@@ -81,7 +82,7 @@ class Breaker:
     def __init__(self, policy: CircuitBreaker, group: str) -> None:
         self.open_until = 0.0
         self.trials_left = 0
-        self._policy = policy
+        self._policy, self._rest = policy, to_seconds(policy.rest)
         self._group = group
         self._failures = 0
         self._tenant_failures: dict[str, int] = {}
@@ -99,7 +100,7 @@ class Breaker:
         """Return the verdict, which now holds the tenant if that has failed often enough."""
         if verdict.outcome != RETRY or failures < max(self._policy.failures, 2):
             return verdict
-        delay = max(verdict.fields.get("retry_after_ms", 0), round(self._policy.rest * 1000))
+        delay = max(verdict.fields.get("retry_after_ms", 0), round(self._rest * 1000))
         return verdict._replace(fields=verdict.fields | {"hold_tenant": True, "retry_after_ms": delay})
 
     def record(self, started: float, now: float, error: str | None) -> bool:
@@ -114,7 +115,7 @@ class Breaker:
         self._failures += 1
         if self._failures < self._policy.failures and not self.trials_left:
             return False
-        self.open_until, self.trials_left, self._failures = now + self._policy.rest, self._policy.trials, 0
+        self.open_until, self.trials_left, self._failures = now + self._rest, self._policy.trials, 0
         cause = error.partition("\n")[0]
-        log.warning("the circuit breaker of %s is open for %g s, after: %s", self._group, self._policy.rest, cause)
+        log.warning("the circuit breaker of %s is open for %g s, after: %s", self._group, self._rest, cause)
         return True

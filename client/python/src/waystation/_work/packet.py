@@ -1,6 +1,7 @@
 from __future__ import annotations
 
 import concurrent.futures
+import json
 import re
 import threading
 from collections.abc import Callable
@@ -9,8 +10,9 @@ from typing import Any, Protocol, Unpack
 
 from .. import _proto
 from .._compression import decompress
+from .._duration import Duration, to_seconds
 from .._errors import InvalidArgumentError
-from .._packet import Content, PacketOptions, build_packet, to_bytes
+from .._packet import Content, PacketOptions, build_packet, content_of, to_bytes
 from .checksum import crc32c
 from .durations import MAX_LEASE, check_seconds
 
@@ -112,6 +114,10 @@ class Packet:
         """The content as UTF-8."""
         return self.content.decode()
 
+    def json(self) -> Any:
+        """Parse the content as JSON, or raise ValueError."""
+        return json.loads(self.content)
+
     @property
     def attempt(self) -> int:
         """The number of this attempt, starting at 1."""
@@ -198,10 +204,10 @@ class Packet:
             self._heeded = True
         return self._heeded
 
-    def wait_cancelled(self, timeout: float | None = None) -> bool:
+    def wait_cancelled(self, timeout: Duration | None = None) -> bool:
         """Block until the packet is cancelled, for at most `timeout` seconds. Return `cancelled`."""
         event = vars(self).setdefault("_cancellation", threading.Event())  # setdefault is atomic, so no lock is needed
-        return self.cancelled or (event.wait(timeout) and self.cancelled)
+        return self.cancelled or (event.wait(to_seconds(timeout)) and self.cancelled)
 
     @property
     def output(self) -> Output:
@@ -209,14 +215,13 @@ class Packet:
         output: Output = self._output or vars(self).setdefault("_output", self._source.origin.open_output(self))
         return output
 
-    def extend_lease(self, seconds: float) -> None:
+    def extend_lease(self, seconds: Duration) -> None:
         """Make the lease last for at least `seconds` from now, up to 12 hours, even without renewals.
 
         The handler then continues through an outage of that length. If the worker dies, the repository waits until the
         time has passed. This never shortens the lease. It does not wait for the network, and a refusal is logged.
         """
-        check_seconds("seconds", seconds, 0, MAX_LEASE)
-        self._source.origin.extend_lease(self, seconds)
+        self._source.origin.extend_lease(self, check_seconds("seconds", seconds, 0, MAX_LEASE))
 
     def set_cost(self, cost: int) -> None:
         """Report the attempt's actual cost to the group's budget. The cost applies even if the handler fails."""
@@ -225,7 +230,7 @@ class Packet:
         self._cost = int(cost)
         self._report_mark()
 
-    def then(self, content: Content, **options: Unpack[PacketOptions]) -> None:
+    def then(self, content: Content | None = None, **options: Unpack[PacketOptions]) -> None:
         """Publish a packet to the same repository, if and only if this one is settled as done."""
         if options.get("unordered"):
             raise InvalidArgumentError("a next packet stays in its repository: use publish", field="unordered")
@@ -233,7 +238,9 @@ class Packet:
             options["traceparent"] = self._next_traceparent
         following = (
             *self._next,
-            build_packet("", content, options, self._source.origin.compression).SerializeToString(),
+            build_packet(
+                "", content_of(content, options), options, self._source.origin.compression
+            ).SerializeToString(),
         )
         size = sum(map(len, following))
         if len(following) > _MAX_NEXT_PACKETS or size > _MAX_NEXT_BYTES:
@@ -242,9 +249,9 @@ class Packet:
         self._next = following
         self._report_mark()
 
-    def done(self, result: object = None) -> None:
+    def done(self, result: object = None, *, json: object = None) -> None:
         """Mark this packet of a batch as done. It stays done if the handler later raises, unless it is the last one."""
-        self._done = (result,)
+        self._done = (result if json is None else content_of(result, {"json": json}, "result"),)
         self._report_mark()
 
     def _report_mark(self) -> None:

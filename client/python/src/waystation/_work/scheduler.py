@@ -17,6 +17,7 @@ import logging
 import math
 from time import sleep
 
+from .._duration import to_seconds
 from .calls import Across, Batch, Single
 from .ledger import Lane
 from .options import MAX_CREDIT, StreamOptions, WorkOptions
@@ -58,13 +59,13 @@ class Scheduler(Session):
         super().__init__(stream)
         self.form = form
         self.concurrency = options.get("concurrency") or 1
-        self.time_limit = options.get("time_limit", 3600.0) or math.inf
-        drain_timeout = options.get("drain_timeout")
+        self.time_limit = to_seconds(options.get("time_limit", 3600.0) or math.inf)
+        drain_timeout = to_seconds(options.get("drain_timeout"))
         self.drain_timeout = 25.0 if drain_timeout is None else drain_timeout
         self.after_expiry = "its handler is cancelled, and it may run again"
         self.signalled = False
         self.stop = options.get("stop")
-        self._exit_when_empty = options.get("exit_when_empty")
+        self._exit_when_empty = to_seconds(options.get("exit_when_empty"))
         self._abandon_after = self.time_limit + (_KILL_TIME if options.get("processes") else 0)
         self._draining_since = math.inf
         self._across = form if isinstance(form, Across) else None

@@ -12,6 +12,7 @@ from time import monotonic, sleep
 from typing import TYPE_CHECKING, Any
 
 from .. import _runtime
+from .._duration import Duration, to_seconds
 from .._errors import InvalidArgumentError
 from .._packet import random_name
 from . import signals
@@ -36,10 +37,9 @@ def batch_form(handler: Callable[[Any], object], options: WorkOptions) -> Batch:
     return Batch(handler, options.get("max_batch") or _DEFAULT_BATCH)
 
 
-def across_form(handler: Callable[[Any], object], size: int, wait: float) -> Across:
+def across_form(handler: Callable[[Any], object], size: int, wait: Duration) -> Across:
     check_count("size", size, 1, _MAX_ACROSS)
-    check_seconds("wait", wait, 0, 86_400)
-    return Across(handler, size, wait)
+    return Across(handler, size, check_seconds("wait", wait, 0, 86_400))
 
 
 class Worker:
@@ -198,8 +198,8 @@ def _stream_options(group: str, form: Single, options: WorkOptions) -> StreamOpt
         max_batch = max_batch or (1 if isinstance(form, Across) else form.size)
     elif not max_batch and (credit := options.get("credit")):
         max_batch = max(credit // concurrency, 1)  # divide the credit, so that each handler can get a repository
-    declared: dict[str, Any] = {name: value for name, value in options.items() if name in _DECLARED and value}
-    stall = options.get("time_limit", 3600.0) or math.inf
+    declared: dict[str, Any] = {name: to_seconds(value) for name in _DECLARED if (value := options.get(name))}
+    stall = to_seconds(options.get("time_limit", 3600.0) or math.inf)
     return StreamOptions(
         group, max_batch=max_batch, large_leases=large, concurrency=concurrency * form.size, stall=stall, **declared
     )

@@ -18,6 +18,7 @@ from celery import signals
 from celery._state import get_current_worker_task
 from celery.exceptions import SoftTimeLimitExceeded
 
+from .._duration import to_seconds
 from .._errors import InvalidArgumentError, WaystationError
 from . import _worker
 
@@ -78,7 +79,7 @@ def fails_fast() -> bool:
 def shortest(*timeouts: Any) -> float | None:
     """Return the shortest of the timeouts that are set."""
     try:
-        return min((float(timeout) for timeout in timeouts if timeout), default=None)
+        return min((float(to_seconds(timeout)) for timeout in timeouts if timeout), default=None)
     except (TypeError, ValueError) as error:
         raise InvalidArgumentError(f"{error}: give a number of seconds", field="timeout") from None
 

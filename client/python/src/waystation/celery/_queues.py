@@ -14,6 +14,7 @@ from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 from urllib.parse import quote
 
+from .._duration import to_seconds
 from .._errors import InvalidArgumentError, NotFoundError, PermissionDeniedError, WaystationError
 from .._transport import path_of
 from . import _message, _options, _outage
@@ -54,8 +55,8 @@ class Queues:
     def __init__(self, link: Link, options: Mapping[str, Any]) -> None:
         self._link = link
         self._confirm = options.get("confirm_publish", True)
-        self._eta_lead = float(options.get("eta_lead", 0))
-        self.lease: float | None = options.get("lease")
+        self._eta_lead = float(to_seconds(options.get("eta_lead", 0)))
+        self.lease: float | None = to_seconds(options.get("lease"))
         # These options exist only for Redis, so they imply its order of priorities.
         from_redis = "priority_steps" in options or "queue_order_strategy" in options
         self._order = options.get("priority_order", "redis" if from_redis else None)

@@ -5,6 +5,7 @@ exports.invoke = invoke;
 const check_js_1 = require("../check.js");
 const errors_js_1 = require("../errors.js");
 const bytes_js_1 = require("../wire/bytes.js");
+const json_js_1 = require("../wire/json.js");
 const MILLISECONDS = { ns: 1e-6, µs: 1e-3, ms: 1, s: 1e3, m: 6e4, h: 36e5, d: 864e5 };
 async function invoke(send, shapes, route, variables, request, options) {
     if ((0, check_js_1.typeName)(request) !== "object")
@@ -48,6 +49,10 @@ function toJson(value, kind, shapes) {
     if (kind.startsWith("{}"))
         return mapValues(value, (element) => toJson(element, kind.slice(2), shapes));
     const fields = shapes[kind] ?? [];
+    if ("json" in value && fields.some((f) => f[2] === "json")) {
+        const [content, rest] = (0, json_js_1.takeJson)(value.content, value);
+        return toJson({ ...rest, content }, kind, shapes);
+    }
     const out = {};
     for (const [name, element] of Object.entries(value)) {
         const field = fields.find((f) => f[0] === name);

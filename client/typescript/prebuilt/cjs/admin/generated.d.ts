@@ -1972,6 +1972,8 @@ export interface CodePacketInput {
     forgetIdle?: boolean | undefined;
     /** Text replaces content with plain text. */
     text?: string | undefined;
+    /** JSON replaces content with a value that is sent as JSON. */
+    json?: unknown;
 }
 /**
  * Position numbers the packets that one producer sends to one repository. The cluster uses it to keep them

@@ -1,4 +1,5 @@
 import { WaystationError } from "../errors.js";
+import type { WithJson } from "../wire/json.js";
 export type ResultState = "pending" | "done" | "dead" | "cancelled" | "superseded";
 /** The state of a packet in a consumer group, and the worker's result if there is one. */
 export interface Result {
@@ -37,7 +38,7 @@ export interface ResultJson {
     packet_id?: string;
     content_differs?: boolean;
 }
-export declare function resultOf(json: ResultJson): Result;
+export declare function resultOf(json: ResultJson): Result & WithJson;
 /** Thrown by `call` if its packet was stored but is not done. The code is the packet's state: `DEAD`, `CANCELLED`, `SUPERSEDED` or `PENDING`. */
 export declare class NoResultError extends WaystationError {
     readonly result: Result;

@@ -7,7 +7,7 @@ const bytes_js_1 = require("../wire/bytes.js");
 const reader_js_1 = require("../wire/reader.js");
 function resultOf(json) {
     const content = json.result === undefined ? undefined : (0, bytes_js_1.fromBase64)(json.result);
-    return {
+    const result = {
         repo: json.repo_id,
         sequence: Number(json.sequence),
         group: json.group,
@@ -24,6 +24,8 @@ function resultOf(json) {
         id: json.packet_id ?? "",
         contentDiffers: json.content_differs ?? false,
     };
+    // The method is not enumerable, so that a result can still be cloned and compared.
+    return Object.defineProperty(result, "json", { value: () => (result.text ? JSON.parse(result.text) : undefined) });
 }
 /** Thrown by `call` if its packet was stored but is not done. The code is the packet's state: `DEAD`, `CANCELLED`, `SUPERSEDED` or `PENDING`. */
 class NoResultError extends errors_js_1.WaystationError {

@@ -35,5 +35,5 @@ export declare class Send {
     }): void;
     failed(error: unknown): void;
     /** Awaits a call's result and ends the span. A NoResultError counts as success, because the packet was stored. */
-    call(answer: Promise<Result>): Promise<Result>;
+    call<R extends Result>(answer: Promise<R>): Promise<R>;
 }

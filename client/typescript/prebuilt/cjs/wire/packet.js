@@ -30,7 +30,7 @@ function checkRepo(repo, unordered = false) {
 }
 function checkContent(content) {
     if (typeof content !== "string" && !(0, check_js_1.isBytes)(content)) {
-        throw (0, errors_js_1.invalid)("content", `must be a string or a Uint8Array, not ${(0, check_js_1.typeName)(content)}: encode it first, such as with JSON.stringify`);
+        throw (0, errors_js_1.invalid)("content", `must be a string or a Uint8Array, not ${(0, check_js_1.typeName)(content)}: to send it as JSON, pass { json: value }`);
     }
 }
 /**

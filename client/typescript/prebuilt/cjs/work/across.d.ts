@@ -1,4 +1,5 @@
 import { type Call } from "./call.js";
+import type { Delivery } from "./delivery.js";
 import type { WorkConfig } from "./options.js";
 import type { AcrossHandler } from "./packet.js";
 /**
@@ -17,7 +18,7 @@ export declare class Batcher {
     private running;
     private timer;
     private stopped;
-    constructor(handler: AcrossHandler, size: number, waitMs: number, concurrency: number, onWarning: WorkConfig["onWarning"]);
+    constructor(handler: AcrossHandler<Delivery>, size: number, waitMs: number, concurrency: number, onWarning: WorkConfig["onWarning"]);
     /** The worker's handler for single packets. It adds the packet to the next batch, and resolves with that packet's result. */
     readonly join: (call: Call) => Promise<unknown>;
     /** Rejects the packets that wait for a batch. It uses an `AbortError`, so that the draining worker does not count an attempt. */

@@ -1,3 +1,4 @@
+import { type JsonContent, type WithJson } from "../wire/json.js";
 import { type Content, type Priority } from "../wire/packet.js";
 import { Reader } from "../wire/reader.js";
 import type { WorkContext } from "./options.js";
@@ -7,7 +8,7 @@ export interface DeliveryContext extends WorkContext {
     extendLease(packet: Delivery, ms: number): void;
 }
 /** A decoded `Delivery` message, plus the values that the handler sets for the settlement. Handlers see it as a `Packet`. */
-export declare class Delivery implements BatchPacket, Extendable, Limited {
+export declare class Delivery implements BatchPacket, Extendable, Limited, WithJson {
     #private;
     readonly repo: string;
     /** The verified, decompressed content. It is empty until `prepare` has run. */
@@ -47,8 +48,9 @@ export declare class Delivery implements BatchPacket, Extendable, Limited {
     get depth(): number;
     get signal(): AbortSignal;
     get output(): Output;
+    json(): unknown;
     setCost(cost: number): void;
-    next(content: Content, options?: NextOptions): void;
+    next(body: Content | JsonContent, given?: NextOptions): void;
     done(result?: unknown): void;
     [EXTEND_LEASE](ms: number): void;
     get [AWAITS_RENEWAL](): boolean;

@@ -4,6 +4,7 @@ exports.Delivery = void 0;
 const check_js_1 = require("../check.js");
 const errors_js_1 = require("../errors.js");
 const crc32c_js_1 = require("../wire/crc32c.js");
+const json_js_1 = require("../wire/json.js");
 const packet_js_1 = require("../wire/packet.js");
 const reader_js_1 = require("../wire/reader.js");
 const writer_js_1 = require("../wire/writer.js");
@@ -176,10 +177,14 @@ class Delivery {
     get output() {
         return (this.#output ??= new output_js_1.OutputWriter(this.#context, this, () => this.#call));
     }
+    json() {
+        return JSON.parse(this.text);
+    }
     setCost(cost) {
         this.reportedCost = (0, check_js_1.checkInteger)("cost", cost, 0, 0xffffffff);
     }
-    next(content, options = {}) {
+    next(body, given = {}) {
+        const [content, options] = (0, json_js_1.splitJson)(body, given);
         (0, check_js_1.checkOptions)(options, NEXT_OPTIONS);
         const writer = new writer_js_1.Writer();
         const inherited = this[packet_js_2.TRACE]?.next;

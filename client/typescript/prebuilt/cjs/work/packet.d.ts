@@ -1,3 +1,4 @@
+import type { JsonContent, WithJson } from "../wire/json.js";
 import type { Content, PacketOptions, Priority } from "../wire/packet.js";
 /** The plain fields of a delivered packet. */
 export interface PacketData {
@@ -60,17 +61,21 @@ export interface Packet extends PacketData {
     /** Publishes a packet to the same repository when this packet is settled as done. The limit is 16 packets and 1 MiB in total. */
     next(content: Content, options?: NextOptions): void;
 }
+/** A packet as `work` passes it to a handler. It adds JSON to `Packet`, which stays as it is because the tests of users implement it. */
+export interface DeliveredPacket extends Packet, WithJson {
+    next(content: Content | (JsonContent & NextOptions), options?: NextOptions): void;
+}
 /** A packet of `workBatch`. */
 export interface BatchPacket extends Packet {
     /** Marks the packet as done, with an optional result. If the handler then throws, the first unmarked packet fails. */
     done(result?: unknown): void;
 }
 /** Handles one packet and returns its result. Values other than text and bytes are stored as JSON. Throwing or returning an `Error` fails the attempt. */
-export type Handler = (packet: Packet) => unknown;
+export type Handler<P = Packet> = (packet: P) => unknown;
 /** Handles consecutive packets of one repository. If the handler returns normally, all packets are done. The return value is ignored. */
-export type BatchHandler = (packets: BatchPacket[]) => unknown;
+export type BatchHandler<P = BatchPacket> = (packets: P[]) => unknown;
 /** Handles packets of different repositories. It returns either nothing, or an array that has a result or an `Error` for each packet. */
-export type AcrossHandler = (packets: Packet[]) => unknown;
+export type AcrossHandler<P = Packet> = (packets: P[]) => unknown;
 /** Names a handler's optional method that starts its threads or processes. The worker calls it before the user's warm-up. */
 export declare const OPEN: unique symbol;
 export type Warn = (message: string, cause: unknown) => void;

@@ -1,6 +1,7 @@
 import type { Compression } from "../compression.js";
 import type { Connection } from "../net/connection.js";
 import type { Tracing } from "../tracing/tracing.js";
+import type { Delivery } from "./delivery.js";
 import { type AcrossOptions, type WorkOptions } from "./options.js";
 import { type AcrossHandler, type BatchHandler, type Handler } from "./packet.js";
 /** The workers of one client. */
@@ -11,9 +12,9 @@ export declare class Workers {
     private readonly tracing?;
     private readonly running;
     constructor(connection: Connection, compression: Compression, flush: () => Promise<void>, tracing?: Tracing | undefined);
-    work(group: string, handler: Handler, options: WorkOptions): Promise<void>;
-    workBatch(group: string, handler: BatchHandler, options: WorkOptions): Promise<void>;
-    workAcross(group: string, handler: AcrossHandler, { size, waitMs, ...options }: AcrossOptions): Promise<void>;
+    work(group: string, handler: Handler<Delivery>, options: WorkOptions): Promise<void>;
+    workBatch(group: string, handler: BatchHandler<Delivery>, options: WorkOptions): Promise<void>;
+    workAcross(group: string, handler: AcrossHandler<Delivery>, { size, waitMs, ...options }: AcrossOptions): Promise<void>;
     /** Drains all workers, and resolves when they have ended. Running handlers are aborted, and their packets released. */
     stop(): Promise<void>;
     private wrapped;

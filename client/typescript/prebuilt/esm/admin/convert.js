@@ -2,6 +2,7 @@
 import { checkText, typeName } from "../check.js";
 import { invalid } from "../errors.js";
 import { fromBase64, toBase64 } from "../wire/bytes.js";
+import { takeJson } from "../wire/json.js";
 const MILLISECONDS = { ns: 1e-6, µs: 1e-3, ms: 1, s: 1e3, m: 6e4, h: 36e5, d: 864e5 };
 export async function invoke(send, shapes, route, variables, request, options) {
     if (typeName(request) !== "object")
@@ -45,6 +46,10 @@ function toJson(value, kind, shapes) {
     if (kind.startsWith("{}"))
         return mapValues(value, (element) => toJson(element, kind.slice(2), shapes));
     const fields = shapes[kind] ?? [];
+    if ("json" in value && fields.some((f) => f[2] === "json")) {
+        const [content, rest] = takeJson(value.content, value);
+        return toJson({ ...rest, content }, kind, shapes);
+    }
     const out = {};
     for (const [name, element] of Object.entries(value)) {
         const field = fields.find((f) => f[0] === name);

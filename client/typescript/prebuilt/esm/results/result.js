@@ -3,7 +3,7 @@ import { fromBase64 } from "../wire/bytes.js";
 import { decodeText } from "../wire/reader.js";
 export function resultOf(json) {
     const content = json.result === undefined ? undefined : fromBase64(json.result);
-    return {
+    const result = {
         repo: json.repo_id,
         sequence: Number(json.sequence),
         group: json.group,
@@ -20,6 +20,8 @@ export function resultOf(json) {
         id: json.packet_id ?? "",
         contentDiffers: json.content_differs ?? false,
     };
+    // The method is not enumerable, so that a result can still be cloned and compared.
+    return Object.defineProperty(result, "json", { value: () => (result.text ? JSON.parse(result.text) : undefined) });
 }
 /** Thrown by `call` if its packet was stored but is not done. The code is the packet's state: `DEAD`, `CANCELLED`, `SUPERSEDED` or `PENDING`. */
 export class NoResultError extends WaystationError {

@@ -23,7 +23,7 @@ export function checkRepo(repo, unordered = false) {
 }
 export function checkContent(content) {
     if (typeof content !== "string" && !isBytes(content)) {
-        throw invalid("content", `must be a string or a Uint8Array, not ${typeName(content)}: encode it first, such as with JSON.stringify`);
+        throw invalid("content", `must be a string or a Uint8Array, not ${typeName(content)}: to send it as JSON, pass { json: value }`);
     }
 }
 /**

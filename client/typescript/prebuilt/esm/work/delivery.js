@@ -1,6 +1,7 @@
 import { checkInteger, checkOptions } from "../check.js";
 import { errorOf, invalid, WaystationError } from "../errors.js";
 import { crc32c } from "../wire/crc32c.js";
+import { splitJson } from "../wire/json.js";
 import { PACKET_OPTIONS, readPacket, writePacket } from "../wire/packet.js";
 import { decodeText, malformed, Reader } from "../wire/reader.js";
 import { Writer } from "../wire/writer.js";
@@ -173,10 +174,14 @@ export class Delivery {
     get output() {
         return (this.#output ??= new OutputWriter(this.#context, this, () => this.#call));
     }
+    json() {
+        return JSON.parse(this.text);
+    }
     setCost(cost) {
         this.reportedCost = checkInteger("cost", cost, 0, 0xffffffff);
     }
-    next(content, options = {}) {
+    next(body, given = {}) {
+        const [content, options] = splitJson(body, given);
         checkOptions(options, NEXT_OPTIONS);
         const writer = new Writer();
         const inherited = this[TRACE]?.next;

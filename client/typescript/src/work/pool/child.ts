@@ -3,8 +3,9 @@ import { parentPort, Worker } from "node:worker_threads";
 
 import { isOpenTelemetry } from "../../tracing/api.js";
 import { contextOf, parseTraceparent } from "../../tracing/traceparent.js";
+import { splitJson } from "../../wire/json.js";
 import { isolate } from "../context.js";
-import { type BatchPacket, EXTEND_LEASE, type Extendable, type PacketData } from "../packet.js";
+import { type BatchPacket, type DeliveredPacket, EXTEND_LEASE, type Extendable, type PacketData } from "../packet.js";
 import { encodeResult, refuseGenerator } from "../settlement.js";
 import { descendants, killAll } from "./descendants.js";
 import { importModule, ownUrl } from "./native.js";
@@ -35,7 +36,7 @@ async function load(url: string, name: string): Promise<ModuleHandler> {
   return (input, span) => (api && span ? api.context.with(contextOf(api, parseTraceparent(span)), () => handler(input)) : handler(input));
 }
 
-function remotePacket(data: PacketData, index: number, controller: AbortController): BatchPacket & Extendable {
+function remotePacket(data: PacketData, index: number, controller: AbortController): BatchPacket & DeliveredPacket & Extendable {
   const send = (message: Report): void => {
     if (controllers[index] === controller) report(message); // messages from a call that has ended are dropped
   };
@@ -44,6 +45,7 @@ function remotePacket(data: PacketData, index: number, controller: AbortControll
     get text() {
       return new TextDecoder().decode(data.content);
     },
+    json: (): unknown => JSON.parse(new TextDecoder().decode(data.content)),
     get signal() {
       return controller.signal;
     },
@@ -58,7 +60,8 @@ function remotePacket(data: PacketData, index: number, controller: AbortControll
     [EXTEND_LEASE](ms) {
       send({ type: "extend", index, ms });
     },
-    next(content, options) {
+    next(body, given) {
+      const [content, options] = splitJson(body, given); // before the message is cloned, which would lose a method toJSON
       send({ type: "next", index, content, options });
     },
     done(result) {

@@ -4,6 +4,7 @@ Object.defineProperty(exports, "__esModule", { value: true });
 const node_worker_threads_1 = require("node:worker_threads");
 const api_js_1 = require("../../tracing/api.js");
 const traceparent_js_1 = require("../../tracing/traceparent.js");
+const json_js_1 = require("../../wire/json.js");
 const context_js_1 = require("../context.js");
 const packet_js_1 = require("../packet.js");
 const settlement_js_1 = require("../settlement.js");
@@ -40,6 +41,7 @@ function remotePacket(data, index, controller) {
         get text() {
             return new TextDecoder().decode(data.content);
         },
+        json: () => JSON.parse(new TextDecoder().decode(data.content)),
         get signal() {
             return controller.signal;
         },
@@ -54,7 +56,8 @@ function remotePacket(data, index, controller) {
         [packet_js_1.EXTEND_LEASE](ms) {
             send({ type: "extend", index, ms });
         },
-        next(content, options) {
+        next(body, given) {
+            const [content, options] = (0, json_js_1.splitJson)(body, given); // before the message is cloned, which would lose a method toJSON
             send({ type: "next", index, content, options });
         },
         done(result) {

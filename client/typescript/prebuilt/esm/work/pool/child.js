@@ -2,6 +2,7 @@
 import { parentPort, Worker } from "node:worker_threads";
 import { isOpenTelemetry } from "../../tracing/api.js";
 import { contextOf, parseTraceparent } from "../../tracing/traceparent.js";
+import { splitJson } from "../../wire/json.js";
 import { isolate } from "../context.js";
 import { EXTEND_LEASE } from "../packet.js";
 import { encodeResult, refuseGenerator } from "../settlement.js";
@@ -38,6 +39,7 @@ function remotePacket(data, index, controller) {
         get text() {
             return new TextDecoder().decode(data.content);
         },
+        json: () => JSON.parse(new TextDecoder().decode(data.content)),
         get signal() {
             return controller.signal;
         },
@@ -52,7 +54,8 @@ function remotePacket(data, index, controller) {
         [EXTEND_LEASE](ms) {
             send({ type: "extend", index, ms });
         },
-        next(content, options) {
+        next(body, given) {
+            const [content, options] = splitJson(body, given); // before the message is cloned, which would lose a method toJSON
             send({ type: "next", index, content, options });
         },
         done(result) {
