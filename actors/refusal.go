@@ -130,6 +130,7 @@ func (p *Partition) checkDelay(id namespace.ID, deliverAfterMs int64) *refuse.Re
 		return nil
 	}
 	return invalidPacketRefusal(&wire.FieldError{Field: "deliver_after", Message: fmt.Sprintf(
-		"is %v, and packets are retained for %v: the packet would be dropped before it is delivered; send it later",
+		"is %v, and packets are retained for %v: the packet would be dropped before it is delivered; "+
+			"shorten the delay, or raise the namespace's retention with `namespace set --retention`",
 		time.Duration(deliverAfterMs)*time.Millisecond, time.Duration(retained)*time.Millisecond)})
 }
