@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/json"
@@ -34,7 +35,7 @@ func runCall(ctx context.Context, cmd *command.Invocation) error {
 		return err
 	}
 	packet, err := o.packet(cmd.FlagSet)
-	if err != nil {
+	if err = cmp.Or(err, textAsInput(cmd, cmd.Args())); err != nil {
 		return err
 	}
 	if *follow && !cmd.Changed("wait") {

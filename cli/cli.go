@@ -40,7 +40,7 @@ type Program struct {
 	Integrations []command.Command
 }
 
-// commands returns all commands. The usage text keeps this order within each heading.
+// commands returns all commands. `help commands` keeps this order within each heading. Their examples are in examples.txt.
 func (p Program) commands() []command.Command {
 	all := []command.Command{
 		{Name: "send", Heading: command.HeadingPackets, Args: "--repo REPO [FILE…|-]", Summary: "send files, or standard input, as packets", Run: runSend},
@@ -126,7 +126,7 @@ func (p Program) Main(ctx context.Context, s command.Streams, args []string) int
 	case err == nil:
 		return exitOK
 	case errors.As(err, &help):
-		fmt.Fprint(s.Out, help)
+		fmt.Fprint(s.Out, commandHelp(help))
 		return exitOK
 	case errors.Is(err, command.ErrReported):
 		return code
@@ -143,6 +143,12 @@ func (p Program) Main(ctx context.Context, s command.Streams, args []string) int
 func StartsNode(args []string) bool {
 	_, args = command.SplitCommonFlags(args)
 	return len(args) == 0 || strings.HasPrefix(args[0], "-")
+}
+
+// otherQueuesCommands maps the words that users bring from other queues to our commands.
+var otherQueuesCommands = map[string]string{
+	"publish": "send", "produce": "send", "enqueue": "send",
+	"consume": "work", "receive": "work", "subscribe": "work", "worker": "work",
 }
 
 func (p Program) dispatch(ctx context.Context, s command.Streams, args []string) error {
@@ -169,16 +175,12 @@ func (p Program) dispatch(ctx context.Context, s command.Streams, args []string)
 	case completeCommand:
 		return p.runComplete(ctx, s, rest)
 	case "help":
-		if len(rest) > 0 {
-			return p.dispatch(ctx, s, append(rest, "--help"))
-		}
-		fmt.Fprint(s.Out, p.usage())
-		return nil
+		return p.runHelp(ctx, s, rest)
 	case "serve", "server", "start", "run":
 		return command.Usagef("to run a node, give no subcommand: leave out %q", name)
 	}
-	if near := config.Nearest(name, command.NamesOf(p.commands())); near != "" {
+	if near := cmp.Or(otherQueuesCommands[name], config.Nearest(name, append(command.NamesOf(p.commands()), "help"))); near != "" {
 		return command.Usagef("unknown command %q: did you mean %s?", name, near)
 	}
-	return command.Usagef("unknown command %q: see --help", name)
+	return command.Usagef("unknown command %q: see `waystation help commands`", name)
 }

@@ -229,8 +229,8 @@ func TestUsageAndReach(t *testing.T) {
 		code int
 		want string // on standard error, or output when the code is 0
 	}{
-		"help":               {[]string{"--help"}, 0, "--data-dir"},
-		"help command":       {[]string{"help"}, 0, "Commands (each has its own --help):"},
+		"help":               {[]string{"help", "node"}, 0, "--data-dir"},
+		"help command":       {[]string{"help", "commands"}, 0, "Commands (each has its own --help):"},
 		"help of a command":  {[]string{"send", "--help"}, 0, "--repo"},
 		"help of work":       {[]string{"work", "-h"}, 0, "-- CMD"},
 		"help of dead":       {[]string{"dead", "--help"}, 0, "--group"},

@@ -87,7 +87,7 @@ func printText(cmd *command.Invocation, text string) error {
 	case cmd.NArg() > 0:
 		return command.Usagef("%s: takes no arguments: leave out %q", cmd.Name(), cmd.Arg(0))
 	case cmd.JSON():
-		return command.Usagef("%s: prints only text: leave out --output", cmd.Name())
+		return command.Usagef("%s: prints only text: leave out --output and --json", cmd.Name())
 	}
 	_, err := io.WriteString(cmd.Out, text)
 	return err
@@ -121,13 +121,17 @@ func (p Program) runComplete(ctx context.Context, s command.Streams, words []str
 }
 
 // candidates returns the words that may follow the words before. last is the beginning of that word.
-func (p Program) candidates(ctx context.Context, before []string, last string) []candidate {
+func (p Program) candidates(ctx context.Context, before []string, last string) (found []candidate) {
 	if slices.Contains(before, "--") { // a worker's command follows
 		return nil
 	}
 	common, rest := command.SplitCommonFlags(before)
 	if len(common) == 0 && len(rest) > 0 && rest[0] == "help" {
-		rest = rest[1:]
+		if rest = rest[1:]; len(rest) == 0 {
+			for _, t := range p.topics() {
+				found = append(found, candidate{word: t.name})
+			}
+		}
 	} else if len(common) == 0 && strings.HasPrefix(append(slices.Clone(rest), last)[0], "-") {
 		return flagCandidates(nodeFlags(), rest, last)
 	}
@@ -147,9 +151,8 @@ func (p Program) candidates(ctx context.Context, before []string, last string) [
 		list = list[i].Subs
 		_, rest = command.SplitCommonFlags(rest[1:])
 	}
-	found := make([]candidate, len(list))
-	for i, c := range list {
-		found[i] = candidate{c.Name, c.Summary}
+	for _, c := range list {
+		found = append(found, candidate{c.Name, c.Summary})
 	}
 	return found
 }

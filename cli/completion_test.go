@@ -25,6 +25,9 @@ func TestCompletion(t *testing.T) {
 		"rep":                               "repo repos",
 		"help rep":                          "repo repos",
 		"--addr a:1 --tls rep":              "repo repos",
+		"help no":                           "node nodes",
+		"status -o ":                        "text json",
+		"--json rep":                        "repo repos",
 		"group p":                           "pause purge",
 		"group --namespace n p":             "pause purge",
 		"--data-":                           "--data-dir",
@@ -56,18 +59,19 @@ func TestCompletion(t *testing.T) {
 }
 
 func TestCompletionOffersEveryCommandAndFlag(t *testing.T) {
-	check := func(words ...string) {
+	flags := visibleFlags(t)
+	check := func(name string, words ...string) {
 		line := strings.Join(append(words, "--"), " ")
 		offered := completed(t, line)
-		for _, m := range flagInHelp.FindAllStringSubmatch(cli(t, "", append(words, "--help")...).out, -1) {
-			if !slices.Contains(offered, "--"+m[1]) {
-				t.Errorf("%q does not offer --%s", line, m[1])
+		for _, flag := range flags[name] {
+			if !slices.Contains(offered, "--"+flag) {
+				t.Errorf("%q does not offer --%s", line, flag)
 			}
 		}
 	}
-	check()
+	check("node")
 	everyCommand(func(words ...string) {
-		check(words...)
+		check(strings.Join(words, " "), words...)
 		n := len(words) - 1
 		if !slices.Contains(completed(t, strings.Join(append(words[:n:n], ""), " ")), words[n]) {
 			t.Errorf("%q is not offered", words)

@@ -7,6 +7,7 @@ import (
 	"net"
 	"os"
 	"os/signal"
+	"slices"
 
 	"github.com/spf13/pflag"
 
@@ -57,7 +58,11 @@ func (p Program) runNode(ctx context.Context, s command.Streams, args []string) 
 	run := func(ctx context.Context) error {
 		err := p.Serve(ctx, s, args)
 		if errors.Is(err, pflag.ErrHelp) {
-			fmt.Fprint(s.Out, p.usage())
+			text := nodeHelp()
+			if slices.Contains([]string{"--help", "-help", "-h"}, args[0]) { // no flag of a node precedes it
+				text = overview
+			}
+			fmt.Fprint(s.Out, text)
 			return nil
 		}
 		return err

@@ -96,10 +96,10 @@ func TestPlaceholdersAreTypesOrUnits(t *testing.T) {
 	}
 }
 
-// describeFlag returns a flag's line in testdata/released_flags.txt.
-func describeFlag(f *pflag.Flag) string {
+// describeFlag returns a flag's line in testdata/released_flags.txt. A flag that was released without a short form may gain one.
+func describeFlag(f *pflag.Flag, released string) string {
 	name := "--" + f.Name
-	if f.Shorthand != "" {
+	if f.Shorthand != "" && strings.HasPrefix(released, name+" -") {
 		name += " -" + f.Shorthand
 	}
 	return strings.TrimSpace(fmt.Sprintf("%s %s %s", name, f.Value.Type(), f.DefValue))
@@ -125,7 +125,7 @@ func TestReleasedFlagsStillExist(t *testing.T) {
 			f := sets[command].Lookup(strings.Fields(line)[0][2:])
 			if f == nil {
 				t.Errorf("%s: %q is gone", command, line)
-			} else if now := describeFlag(f); now != line {
+			} else if now := describeFlag(f, line); now != line {
 				t.Errorf("%s: %q has become %q", command, line, now)
 			}
 		}

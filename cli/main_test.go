@@ -31,6 +31,9 @@ const childFlag = "-as-command"
 // childCommand makes the test binary run Main, with one argument per line of the variable.
 const childCommand = "WAYSTATION_TEST_COMMAND"
 
+// AsProgram is the variable that makes the test binary the program, with its own arguments.
+const AsProgram = "TEST_AS_PROGRAM"
+
 // childFailsOnOutput makes that child's node stop if it cannot write its banner. A real process drops the banner instead.
 const childFailsOnOutput = "TEST_FAILS_ON_OUTPUT"
 
@@ -43,7 +46,8 @@ func TestMain(m *testing.M) {
 	if len(os.Args) == 3 && os.Args[1] == childFlag {
 		os.Exit(child(os.Args[2]))
 	}
-	if len(os.Args) > 1 && (os.Args[1] == "outbox" || os.Args[1] == "git") { // the test binary was started as an outbox's sending process or a Git hook
+	// The test binary was started by an example, as an outbox's sending process, or as a Git hook.
+	if os.Getenv(AsProgram) != "" || len(os.Args) > 1 && (os.Args[1] == "outbox" || os.Args[1] == "git") {
 		os.Exit(Main(context.Background(), command.OSStreams(), os.Args[1:]))
 	}
 	if args := os.Getenv(childCommand); args != "" {

@@ -24,7 +24,7 @@ waystation \- replicated message queue that keeps each repository's packets in o
 .I COMMAND
 [flags]
 .SH DESCRIPTION
-Waystation relays code packets: durable, ordered per repository, and deduplicated.
+Waystation is a durable, replicated queue for jobs and events.
 Without a command,
 .B waystation
 runs a node until it receives SIGINT or SIGTERM.
@@ -32,7 +32,9 @@ runs a node until it receives SIGINT or SIGTERM.
 A DURATION has a unit: 500ms, 30s, 12h or 7d.
 A SIZE is a number of bytes with an optional unit: 64KiB, 8MiB or 1GiB.
 An ADDR is a host and a port: 127.0.0.1:7400.
-.SH FLAGS OF A NODE
+`
+
+const manualNode = `.SH FLAGS OF A NODE
 Each flag can also be set by a variable (\-\-data\-dir: WAYSTATION_DATA_DIR)
 or in the \-\-config file (data\-dir: DIR).
 A flag overrides its variable, and a variable overrides the file.
@@ -47,19 +49,7 @@ The settings of waystation.service.
 .I /var/lib/waystation
 Its data folder.
 .SH EXIT STATUS
-0 success, 1 refused or failed, 2 usage error, 3 no node could be reached, 4 the packet of call or result was superseded.
-.SH EXAMPLES
-Start a node, send a packet, and process it:
-.PP
-.RS
-.nf
-waystation &
-waystation status \-\-wait 30s
-echo hello | waystation send \-\-repo acme/api
-waystation work \-\-group ci \-\-max 1 \-\- cat
-.fi
-.RE
-.SH SEE ALSO
+` + exitCodes + `.SH SEE ALSO
 https://github.com/waystation/waystation
 `
 
@@ -76,24 +66,23 @@ func (p Program) runManual(ctx context.Context, cmd *command.Invocation) error {
 }
 
 // manual collects the manual page.
-type manual struct {
-	strings.Builder
-	connecting *pflag.FlagSet // listed once for all commands
-}
+type manual struct{ strings.Builder }
 
 func (m *manual) write(ctx context.Context, commands []command.Command) error {
 	fmt.Fprintf(m, ".TH WAYSTATION 1 %q \"Waystation %s\"\n.nh\n.ad l\n%s", commitDate(), config.Version(), manualStart)
+	m.WriteString(".SH EXAMPLES\nEach command has more examples below.\n")
+	m.writeExamples(strings.Split(strings.TrimSpace(firstExamples), "\n"))
+	m.WriteString(manualNode)
 	defaults := config.Default()
 	for _, g := range defaults.FlagGroups() {
 		fmt.Fprintf(m, ".SS %s\n", roff(g.Title))
 		g.Flags.VisitAll(m.writeFlag)
 	}
-	m.connecting = command.NewInvocation(&command.Command{}, command.Streams{}, nil).FlagSet
 	m.WriteString(".SH COMMON FLAGS\nThe commands that call a node have these flags.\n")
-	m.connecting.VisitAll(m.writeFlag)
+	connectionFlags().VisitAll(m.writeFlag)
 	m.WriteString(".SH COMMANDS\n")
 	for _, c := range commands {
-		if err := m.writeCommand(ctx, c, c.Name); err != nil {
+		if err := m.writeCommand(ctx, c); err != nil {
 			return err
 		}
 	}
@@ -101,10 +90,10 @@ func (m *manual) write(ctx context.Context, commands []command.Command) error {
 	return nil
 }
 
-func (m *manual) writeCommand(ctx context.Context, c command.Command, name string) error {
+func (m *manual) writeCommand(ctx context.Context, c command.Command) error {
 	if c.Subs != nil {
 		for _, sub := range c.Subs {
-			if err := m.writeCommand(ctx, sub, name+" "+sub.Name); err != nil {
+			if err := m.writeCommand(ctx, sub); err != nil {
 				return err
 			}
 		}
@@ -114,17 +103,22 @@ func (m *manual) writeCommand(ctx context.Context, c command.Command, name strin
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(m, ".SS %s\n\\fBwaystation\\fR %s\n.PP\n%s.\n", name, roff(help.UsageLine), roff(strings.ToUpper(c.Summary[:1])+c.Summary[1:]))
-	connects := help.Flags.Lookup("addr") != nil
-	if connects {
+	fmt.Fprintf(m, ".SS %s\n\\fBwaystation\\fR %s\n.PP\n%s\n", c.FullName(), roff(help.UsageLine), roff(sentence(c.Summary)))
+	own, connecting := splitFlags(help)
+	if len(connecting) > 0 {
 		m.WriteString("It takes the common flags.\n")
 	}
-	help.Flags.VisitAll(func(f *pflag.Flag) {
-		if common := m.connecting.Lookup(f.Name); !connects || common == nil || common.Usage != f.Usage {
-			m.writeFlag(f)
-		}
-	})
+	m.writeExamples(examplesOf(c))
+	own.VisitAll(m.writeFlag)
 	return nil
+}
+
+func (m *manual) writeExamples(lines []string) {
+	m.WriteString(".PP\n.RS\n.nf\n")
+	for _, line := range lines {
+		fmt.Fprintln(m, roff(strings.TrimSpace(line)))
+	}
+	m.WriteString(".fi\n.RE\n")
 }
 
 // writeFlag describes a flag with the words of --help, its default included.

@@ -15,17 +15,21 @@ func TestManualHasEveryCommandAndFlag(t *testing.T) {
 		text, _, _ = strings.Cut(text, "\n"+end)
 		return text
 	}
+	flags := visibleFlags(t)
 	check := func(text string, words ...string) {
 		if strings.Contains(text, "the common flags") {
 			text += section(".SH COMMON FLAGS", ".SH")
 		}
-		for _, m := range flagInHelp.FindAllStringSubmatch(cli(t, "", append(words, "--help")...).out, -1) {
-			if !strings.Contains(text, "--"+m[1]) {
-				t.Errorf("%q lacks --%s", words, m[1])
+		for _, flag := range flags[strings.Join(words, " ")] {
+			if !strings.Contains(text, "--"+flag) {
+				t.Errorf("%q lacks --%s", words, flag)
 			}
 		}
 	}
-	check(section(".SH FLAGS OF A NODE", ".SH"))
+	check(section(".SH FLAGS OF A NODE", ".SH"), "node")
+	if text := section(".SS send", ".S"); !strings.Contains(text, "\nwaystation send --repo emails --text hello\n") {
+		t.Errorf("send has no example: %s", text)
+	}
 	everyCommand(func(words ...string) { check(section(".SS "+strings.Join(words, " "), ".S"), words...) })
 	if want := ".TP\n\\fB--http ADDR\\fR\nserve HTTP on ADDR (default \"127.0.0.1:7401\")\n"; !strings.Contains(page, want) {
 		t.Errorf("the manual lacks %q", want)

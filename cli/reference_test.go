@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"os"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 
@@ -22,7 +21,7 @@ func reference(t *testing.T) string {
 	var b strings.Builder
 	b.WriteString(`# Commands and flags
 
-The ` + "`--help`" + ` output of every command, with each flag described once. A test compares this page with the program, and
+The ` + "`--help`" + ` output of every command, without its examples and with each flag described once. A test compares this page with the program, and
 ` + "`go test ./cli -run TestReference -update`" + ` regenerates it. ` + "`waystation`" + ` is the installed program, or
 ` + "`go run ./node`" + ` in the source tree. [The manual](../README.md) explains how to use the commands. The load test has
 its own help: ` + "`go run ./loadtest --help`" + `.
@@ -31,7 +30,7 @@ Exit codes of a command: 0 success, 1 refused or failed, 2 usage, 3 no node coul
 ` + "`go run`" + ` turns every code but 0 into 1. ` + "`WAYSTATION_ADDR`" + ` sets
 ` + "`--addr`" + ` if the flag is not given.
 
-Every command has the flag ` + "`--output`" + `, unless its section says otherwise. The default is ` + "`text`" + `. With ` + "`--output json`" + ` a command prints one JSON object per line.
+Every command has the flag ` + "`--output`" + `. With ` + "`--output json`, `-o json` or `--json`" + ` a command prints one JSON object per line.
 
 A ` + "`DURATION`" + ` has a unit: 500ms, 30s, 12h or 7d. A ` + "`SIZE`" + ` is a number of bytes with an optional unit: 64KiB, 8MiB or 1GiB.
 An ` + "`ADDR`" + ` is a host and a port: 127.0.0.1:7400.
@@ -41,23 +40,16 @@ An ` + "`ADDR`" + ` is a host and a port: 127.0.0.1:7400.
 		fmt.Fprintf(&b, "## %s\n\n```text\n%s\n```\n\n", title, strings.TrimSpace(text))
 	}
 	section("waystation: without a command, run a node", "Usage: waystation [flags]\n\n"+config.Usage())
-	connecting := regexp.MustCompile(`(?m)^ +--(?:addr|namespace|key-file|tls|tls-ca|tls-client-cert|tls-client-key) .*\n(?: {10,}.*\n)*`)
-	common := connecting.FindAllString(cli(t, "", "nodes", "--help").out, -1)
-	section("Flags for connecting", "Every command that calls a node has these flags.\n\n"+strings.Join(common, ""))
-	withoutCommon := func(text string) string {
-		found := connecting.FindAllString(text, -1)
-		if !slices.Equal(strings.Fields(strings.Join(found, "")), strings.Fields(strings.Join(common, ""))) {
-			return text
-		}
-		return strings.TrimSpace(connecting.ReplaceAllString(text, "")) + "\n\nAlso the flags for connecting."
-	}
+	section("Flags for connecting", cli(t, "", "help", "connection").out)
+	connecting := regexp.MustCompile(`(?m)^Connection flags: .*`)
 	described := map[string]string{}
 	help := func(c command.Command, args ...string) {
 		r := cli(t, "", append(args, "--help")...)
 		if r.code != 0 {
 			t.Fatalf("%v --help: %+v", args, r)
 		}
-		section(strings.Join(args, " ")+": "+c.Summary, withoutRepeats(withoutCommon(r.out), strings.Join(args, " "), described))
+		text := connecting.ReplaceAllString(r.out[strings.Index(r.out, "Usage: "):], "Also the flags for connecting.")
+		section(strings.Join(args, " ")+": "+c.Summary, withoutRepeats(strings.Replace(text, "Flags:\n", "", 1), strings.Join(args, " "), described))
 	}
 	for _, c := range commands() {
 		if c.Subs == nil {
@@ -73,16 +65,13 @@ An ` + "`ADDR`" + ` is a host and a port: 127.0.0.1:7400.
 // withoutRepeats removes the usual --output from a command's help, and only names the flags that an earlier command has with the
 // same text. The map has the first command for each text.
 func withoutRepeats(help, name string, described map[string]string) string {
-	if !strings.Contains(help, " --output ") {
-		help += "\nIt has no --output."
-	}
 	var earlier []string
 	flags := map[string][]string{}
 	help = regexp.MustCompile(`(?m)^(?:  -\w, | {6})(--\S+).*\n?(?: {10,}.*\n?)*`).ReplaceAllStringFunc(help, func(lines string) string {
 		text := strings.Join(strings.Fields(lines), " ")
 		first := described[text]
 		switch {
-		case text == `--output FORMAT output FORMAT: text or json (default "text")`:
+		case text == `-o, --output FORMAT output FORMAT: text or json; --json means -o json (default "text")`:
 			return ""
 		case first == "":
 			described[text] = name
@@ -93,7 +82,6 @@ func withoutRepeats(help, name string, described map[string]string) string {
 		flags[first] = append(flags[first], regexp.MustCompile(`--\S+`).FindString(text))
 		return ""
 	})
-	help = regexp.MustCompile(`(?m)^Flags:\n(?:\n|\z)`).ReplaceAllString(help, "")
 	help = strings.TrimSpace(regexp.MustCompile(`\n{3,}`).ReplaceAllString(help, "\n\n"))
 	for _, first := range earlier {
 		help += fmt.Sprintf("\nAs for '%s': %s", first, strings.Join(flags[first], ", "))

@@ -42,6 +42,7 @@ func scheduleFlags(fs *pflag.FlagSet) *scheduleOptions {
 	fs.StringVar(&o.cron, "cron", "", "`CRON` expression of the times, in quotes: minute, hour, day of the month, month and day of the week, as in '0 2 * * *'")
 	fs.StringVar(&o.zone, "time-zone", "UTC", "IANA `NAME` of the zone in which the times count, such as Europe/Berlin")
 	fs.StringVar(&o.packet.repo, "repo", "", "repository `REPO` that the packets belong to")
+	contentFlag(fs)
 	fs.StringVar(&o.packet.priority, "priority", "normal", "`NAME` of the priority: "+wire.PriorityChoices())
 	fs.StringVar(&o.packet.kind, "kind", "", "`NAME` of the packets' kind, for metrics and routing")
 	fs.StringArrayVar(&o.packet.meta, "meta", nil, "packet metadata as `KEY=VALUE`; repeatable; replaces all earlier metadata, and \"\" removes it")
@@ -67,7 +68,7 @@ func (o *scheduleOptions) parse(cmd *command.Invocation, usage string) error {
 			return command.Usagef("%s: --cron %v", fs.Name(), err)
 		}
 	}
-	return nil
+	return textAsInput(cmd, fs.Args()[1:])
 }
 
 // copyTo sets the fields of d whose flags were given, and reads the content unless file is empty.
@@ -140,7 +141,11 @@ func runScheduleSet(ctx context.Context, cmd *command.Invocation) error {
 	if err != nil {
 		return err
 	}
-	if err := o.copyTo(old.GetDefinition(), cmd.In, cmd.Arg(1)); err != nil {
+	file := cmd.Arg(1)
+	if cmd.Changed("text") {
+		file = "-"
+	}
+	if err := o.copyTo(old.GetDefinition(), cmd.In, file); err != nil {
 		return err
 	}
 	resp, err := cmd.Node.UpdateSchedule(ctx, &waystationv1.UpdateScheduleRequest{Name: cmd.Arg(0), Definition: old.GetDefinition()})

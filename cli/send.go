@@ -53,7 +53,7 @@ func runSend(ctx context.Context, cmd *command.Invocation) error {
 		return err
 	}
 	packet, err := o.packet(cmd.FlagSet)
-	if err != nil {
+	if err = cmp.Or(err, textAsInput(cmd, cmd.Args())); err != nil {
 		return err
 	}
 	names := cmd.Args()
@@ -124,19 +124,38 @@ type sendOptions struct {
 func sendFlags(fs *pflag.FlagSet) *sendOptions {
 	o := &sendOptions{}
 	fs.StringVar(&o.repo, "repo", "", "repository `REPO` that the packets belong to (required)")
+	contentFlag(fs)
 	fs.StringVar(&o.id, "id", "", "packet `ID`; a second packet with the same id is a duplicate and is not stored")
 	fs.StringVar(&o.priority, "priority", "normal", "`NAME` of the priority: "+wire.PriorityChoices()+"; high gets most turns, but not all")
 	fs.StringVar(&o.kind, "kind", "", "`NAME` of the packet's kind, for metrics and routing")
 	fs.StringArrayVar(&o.meta, "meta", nil, "packet metadata as `KEY=VALUE`; repeatable")
 	fs.StringVar(&o.encoding, "encoding", "identity", "`FORMAT` in which the content is already compressed: identity, gzip or zstd")
 	fs.DurationVar(&o.ttl, "ttl", 0, "time to live: the packet becomes a dead letter after `DURATION`")
-	fs.DurationVar(&o.delay, "deliver-after", 0, "delay the delivery by `DURATION`")
+	fs.DurationVar(&o.delay, "deliver-after", 0, "delay the delivery by `DURATION`; also spelt --delay")
+	fs.DurationVar(&o.delay, "delay", 0, "")
+	fs.Lookup("delay").Hidden = true
 	fs.Uint32Var(&o.cost, "cost", 0, "expected cost `N` of each packet, which counts against a group's --budget (default 1)")
 	fs.BoolVar(&o.unordered, "unordered", false, "let each packet be processed independently of the repository's others, and leave no record once its id and result have expired")
 	fs.BoolVar(&o.idByContent, "id-by-content", false, "derive the id from the content, kind and metadata, so that a repeated packet is a duplicate and has the stored result")
 	fs.DurationVar(&o.idWindow, "id-window", 0, "remember the id for exactly `DURATION`, even if the packet waits longer")
 	fs.BoolVar(&o.forgetIdle, "forget-idle", false, "if the repository is new, leave no record of it once it is idle")
 	return o
+}
+
+func contentFlag(fs *pflag.FlagSet) {
+	fs.String("text", "", "send this `TEXT` instead of a file or standard input")
+}
+
+// textAsInput puts the value of --text, if it was given, in the place of standard input. It refuses files beside it.
+func textAsInput(cmd *command.Invocation, files []string) error {
+	if !cmd.Changed("text") {
+		return nil
+	}
+	if len(files) > 0 {
+		return command.Usagef("%s: both --text and %q give the content: leave one out, or put the whole text in quotes", cmd.Name(), files[0])
+	}
+	cmd.In = strings.NewReader(cmd.Lookup("text").Value.String())
+	return nil
 }
 
 func (o *sendOptions) packet(fs *pflag.FlagSet) (client.Packet, error) {
@@ -205,11 +224,13 @@ func checkFiles(names []string, encoding uint8) error {
 	return wrong.Err()
 }
 
+var errNoSuchFile = errors.New("there is no such file: correct its name, or give the content with --text or on standard input")
+
 func checkFile(name string, encoding uint8) error {
 	info, err := os.Stat(name)
 	switch {
 	case errors.Is(err, os.ErrNotExist):
-		return errors.New("there is no such file: correct its name or leave it out")
+		return errNoSuchFile
 	case err != nil:
 		return err
 	case info.IsDir():
@@ -235,6 +256,9 @@ func checkFile(name string, encoding uint8) error {
 func readContent(in io.Reader, file string) ([]byte, error) {
 	if file != "-" {
 		f, err := os.Open(file)
+		if errors.Is(err, os.ErrNotExist) {
+			return nil, fmt.Errorf("read packet %s: %w", file, errNoSuchFile)
+		}
 		if err != nil {
 			return nil, fmt.Errorf("read packet: %w", err)
 		}

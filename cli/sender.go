@@ -167,8 +167,9 @@ func (s *sender) print(a sendResult) error {
 
 // failure explains why a packet has no receipt. After the timeout it also says how to send the packet again.
 func (s *sender) failure(a sendResult) error {
+	what := strings.TrimSuffix("send "+a.name, " -") // standard input and --text have no name
 	if !errors.Is(a.err, client.ErrClosed) {
-		return classifyClientError(fmt.Errorf("send %s: %w", a.name, a.err))
+		return classifyClientError(fmt.Errorf("%s: %w", what, a.err))
 	}
 	last, ok := errors.AsType[*client.Error](a.err)
 	if !ok {
@@ -184,5 +185,5 @@ func (s *sender) failure(a sendResult) error {
 		remedy = fmt.Sprintf("It may still be stored, and has no id, so a resend could store it twice: look for it with `tail %s%s` once the cluster answers. "+
 			"A packet that is sent with --id can always be resent", command.ShellWord(a.repo), a.flag)
 	}
-	return classifyClientError(fmt.Errorf("send %s: no receipt within %v (%w). %s", a.name, s.timeout, last, remedy))
+	return classifyClientError(fmt.Errorf("%s: no receipt within %v (%w). %s", what, s.timeout, last, remedy))
 }

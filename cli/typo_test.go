@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/spf13/pflag"
+
 	"github.com/waystation/waystation/integrations/agent"
 	"github.com/waystation/waystation/internal/command"
 )
@@ -24,17 +26,29 @@ func everyCommand(visit func(words ...string)) {
 	}
 }
 
-var flagInHelp = regexp.MustCompile(`(?m)^ +(?:-\w, )?--([a-z][a-z0-9-]*)`)
+// visibleFlags returns the names of the flags that users should find, by the full name of their command.
+func visibleFlags(t *testing.T) map[string][]string {
+	t.Helper()
+	names := map[string][]string{}
+	for name, fs := range flagSets(t) {
+		fs.VisitAll(func(f *pflag.Flag) {
+			if !f.Hidden {
+				names[name] = append(names[name], f.Name)
+			}
+		})
+	}
+	return names
+}
 
 // Every flag of every command is suggested for its name with one dash, with underscores, and with a letter too many.
 func TestMisspeltFlags(t *testing.T) {
-	checked := 0
+	checked, flags := 0, visibleFlags(t)
 	everyCommand(func(words ...string) {
+		names := flags[strings.Join(words, " ")]
 		if agent.IsSilentHook(words) {
 			words = append(words, "--verbose")
 		}
-		for _, m := range flagInHelp.FindAllStringSubmatch(cli(t, "", append(words, "--help")...).out, -1) {
-			name := m[1]
+		for _, name := range names {
 			for _, typo := range []string{"-" + name, "--" + strings.ReplaceAll(name, "-", "_"), "--" + name + name[len(name)-1:]} {
 				if typo == "--"+name {
 					continue
@@ -52,11 +66,11 @@ func TestMisspeltFlags(t *testing.T) {
 	}
 }
 
-// The usage names every command, and `help` shows each.
+// `help commands` names every command, and `help` shows each.
 func TestUsageNamesEveryCommand(t *testing.T) {
-	text := cli(t, "", "--help").out
+	text := cli(t, "", "help", "commands").out
 	everyCommand(func(words ...string) {
-		if r := cli(t, "", append([]string{"help"}, words...)...); r.code != 0 || !strings.HasPrefix(r.out, "Usage: waystation "+strings.Join(words, " ")) {
+		if r := cli(t, "", append([]string{"help"}, words...)...); r.code != 0 || !strings.Contains(r.out, "\nUsage: waystation "+strings.Join(words, " ")) {
 			t.Errorf("help %v: %+v", words, r)
 		}
 		line := regexp.MustCompile(`(?m)^  ` + words[0] + `( .*)?$`).FindString(text)
@@ -69,6 +83,13 @@ func TestUsageNamesEveryCommand(t *testing.T) {
 func TestMisspeltCommands(t *testing.T) {
 	for args, want := range map[string]string{
 		"snd":                         `unknown command "snd": did you mean send?`,
+		"publish --repo r":            `unknown command "publish": did you mean send?`,
+		"consume":                     `unknown command "consume": did you mean work?`,
+		"help consume":                `unknown command "consume": did you mean work?`,
+		"hlep":                        `unknown command "hlep": did you mean help?`,
+		"help comands":                `help: unknown topic "comands": did you mean commands?`,
+		"status -output=json":         "status: -output: flags begin with two dashes: did you mean --output?",
+		"send --dealy 1s":             "send: --dealy: there is no such flag: did you mean --delay?",
 		"group delte g":               `group: unknown command "delte": did you mean delete?`,
 		"start":                       `to run a node, give no subcommand: leave out "start"`,
 		"group of":                    `group: unknown command "of": want one of: create`,
@@ -80,6 +101,20 @@ func TestMisspeltCommands(t *testing.T) {
 			t.Errorf("%s: %+v", args, r)
 		}
 	}
+}
+
+func TestEveryMisspeltCommandIsRecognized(t *testing.T) {
+	isolate(t)
+	t.Chdir(t.TempDir())
+	env := map[string]string{"WAYSTATION_ADDR": unusedAddr(t)}
+	everyCommand(func(words ...string) {
+		last := len(words) - 1
+		meant := words[last]
+		words[last] = meant[:1] + meant
+		if r := cliEnv(t, "", env, words...); r.code == exitOK || !regexp.MustCompile(`did you mean .*\b`+meant+`\b`).MatchString(r.err) {
+			t.Errorf("%v: %+v", words, r)
+		}
+	})
 }
 
 // A probable misspelling of WAYSTATION_ADDR causes a notice, not an error.

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -24,7 +25,7 @@ func TestWrongCommandsGetAdvice(t *testing.T) {
 		"serve":                `to run a node, give no subcommand: leave out "serve"`,
 		"server":               `to run a node, give no subcommand: leave out "server"`,
 		"run":                  `to run a node, give no subcommand: leave out "run"`,
-		"xylophone":            `unknown command "xylophone": see --help`,
+		"xylophone":            `unknown command "xylophone": see ` + "`waystation help commands`",
 		"--output json --nope": "--output needs a command, as in: --output json status",
 		"--output=json --nope": "--output=json needs a command, as in: --output=json status",
 		"--version --nope":     "--version: there is no such flag: see --help",
@@ -40,7 +41,7 @@ func TestWrongCommandsGetAdvice(t *testing.T) {
 // A list of commands shows the same first argument as each command's own help.
 func TestListsAgreeWithTheHelpOfEachCommand(t *testing.T) {
 	check := func(c command.Command, words ...string) {
-		line, _, _ := strings.Cut(cli(t, "", append(words, "--help")...).out, "\n")
+		line := regexp.MustCompile(`(?m)^Usage: .*`).FindString(cli(t, "", append(words, "--help")...).out)
 		own := strings.Fields(strings.Replace(line, "[flags]", "", 1))[2+len(words):]
 		if listed := strings.Fields(c.Args); !slices.Equal(listed[:min(len(listed), 1)], own[:min(len(own), 1)]) {
 			t.Errorf("%q is listed with %q", line, c.Args)

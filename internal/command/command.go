@@ -4,7 +4,6 @@ package command
 
 import (
 	"context"
-	"fmt"
 	"io"
 	"os"
 	"os/signal"
@@ -42,6 +41,9 @@ type Command struct {
 	Implied bool      // if true, the first subcommand runs when the user gives no subcommand
 }
 
+// FullName returns the words that select the command, such as "group set".
+func (c Command) FullName() string { return strings.TrimSpace(c.Family + " " + c.Name) }
+
 // Execute runs the command, or the subcommand that the arguments select. The parameter `common` holds the flags that
 // came before the command's name.
 func (c Command) Execute(ctx context.Context, s Streams, common, args []string) error {
@@ -51,17 +53,12 @@ func (c Command) Execute(ctx context.Context, s Streams, common, args []string) 
 	more, args := SplitCommonFlags(args)
 	names := NamesOf(c.Subs)
 	switch {
-	case c.Implied && (len(args) == 0 || args[0] != "--help" && args[0] != "-h" && !slices.Contains(names, args[0])):
+	case len(args) > 0 && (args[0] == "--help" || args[0] == "-h"):
+		return &HelpRequest{Command: c, UsageLine: c.Name + " COMMAND [flags]"}
+	case c.implies(args):
 		return c.Subs[0].Start(ctx, s, slices.Concat(common, more, args))
 	case len(args) == 0:
 		return Usagef("%s: want one of: %s", c.Name, strings.Join(names, ", "))
-	case args[0] == "--help" || args[0] == "-h":
-		fmt.Fprintf(s.Out, "Usage: waystation %s COMMAND [flags]\n\n", c.Name)
-		return PrintTable(s.Out, func(w io.Writer) {
-			for _, sub := range c.Subs {
-				fmt.Fprintf(w, "  %s %s %s\t%s\n", c.Name, sub.Name, sub.Args, sub.Summary)
-			}
-		})
 	}
 	if i := slices.Index(names, args[0]); i >= 0 {
 		return c.Subs[i].Start(ctx, s, slices.Concat(common, more, args[1:]))
@@ -70,6 +67,11 @@ func (c Command) Execute(ctx context.Context, s Streams, common, args []string) 
 		return Usagef("%s: unknown command %q: did you mean %s?", c.Name, args[0], near)
 	}
 	return Usagef("%s: unknown command %q: want one of: %s", c.Name, args[0], strings.Join(names, ", "))
+}
+
+// implies reports whether the arguments are meant for the implied subcommand. If that takes no operands, a word is a misspelt subcommand.
+func (c Command) implies(args []string) bool {
+	return c.Implied && (len(args) == 0 || strings.HasPrefix(args[0], "-") || c.Subs[0].Args != "" && !slices.Contains(NamesOf(c.Subs), args[0]))
 }
 
 // Start runs a command that has no subcommands. It takes the namespace from the arguments or from the environment.

@@ -15,33 +15,39 @@ import (
 // valueHints describes the valid values of a flag, by its type.
 var valueHints = map[string]string{
 	"int": "a whole number", "uint32": "a whole number of 0 or more", "uint64": "a whole number of 0 or more", "float64": "a number",
-	"duration": "a duration such as 30s, 1h30m or 7d", "bool": "true or false", "stringToString": "key=value",
+	"duration": "a duration such as 30s, 1h30m or 7d", "bool": "true or false", "boolfunc": "true or false", "stringToString": "key=value",
 }
 
 // nonEmptyFlags are the flags that refuse an empty value. Scripts pass one when a variable is
 // unset, and the command would then do something unintended: use another cluster, select all
 // repositories, or send a packet without an id.
-var nonEmptyFlags = []string{"addr", "checkout-cache", "checkout-from", "id", "key-name", "mark", "order-policy", "outbox", "reason", "repo", "start", "strategy", "then-kind", "tier", "time-zone", "to-namespace", "webhook"}
+var nonEmptyFlags = []string{"addr", "checkout-cache", "checkout-from", "id", "key-name", "mark", "order-policy", "outbox", "reason", "repo", "start", "strategy", "text", "then-kind", "tier", "time-zone", "to-namespace", "webhook"}
 
-// parseFlags parses args into fs. It returns a *HelpRequest for --help.
-func parseFlags(fs *pflag.FlagSet, args []string, usageLine string) error {
+// parseFlags parses args into fs. It returns pflag.ErrHelp for --help.
+func parseFlags(fs *pflag.FlagSet, args []string) error {
 	err := fs.ParseAll(args, func(f *pflag.Flag, value string) error {
 		if err := config.CheckMissingValue(fs, args, f, value); err != nil {
 			return err
 		}
-		if long := f.Shorthand + value; f.Shorthand != "" && fs.Lookup(long) != nil && slices.Contains(args, "-"+long) {
-			return fmt.Errorf("-%s: flags begin with two dashes: did you mean --%[1]s?", long) // pflag reads -namespace as -n amespace
+		for _, arg := range args { // pflag reads -namespace as -n amespace, and -follow as -f -o llow
+			word, _, _ := strings.Cut(arg, "=")
+			if long, dashed := strings.CutPrefix(word, "-"); dashed && fs.Lookup(long) != nil && f.Shorthand != "" && strings.HasSuffix(arg, f.Shorthand+value) {
+				return fmt.Errorf("-%s: flags begin with two dashes: did you mean --%[1]s?", long)
+			}
 		}
 		if value == "" && slices.Contains(nonEmptyFlags, f.Name) {
 			return fmt.Errorf("--%s has no value: give one, or leave it out", f.Name)
 		}
 		return fs.Set(f.Name, config.NormalizeFlagValue(f, value))
 	})
+	if unknown, ok := errors.AsType[*pflag.NotExistError](err); ok && unknown.GetSpecifiedName() == "delay" {
+		return Usagef("%s: --delay: there is no such flag: the sender delays a packet, with `send --deliver-after`", fs.Name())
+	}
 	if err != nil {
 		err = config.FlagError(fs, args, err)
 	}
 	if errors.Is(err, pflag.ErrHelp) {
-		return &HelpRequest{usageLine, fs}
+		return err
 	}
 	if wrong, ok := errors.AsType[*pflag.InvalidValueError](err); ok {
 		if hint, ok := errors.AsType[numberError](err); ok {
@@ -62,21 +68,20 @@ func parseFlags(fs *pflag.FlagSet, args []string, usageLine string) error {
 
 // HelpRequest is the error that a command returns if --help was given. cli.Main then prints the help text.
 type HelpRequest struct {
+	Command   Command
 	UsageLine string
-	Flags     *pflag.FlagSet
+	Flags     *pflag.FlagSet // nil if the command has subcommands
 }
 
-func (h *HelpRequest) Error() string {
-	return fmt.Sprintf("Usage: waystation %s\n\n%s", h.UsageLine, h.Flags.FlagUsagesWrapped(100))
-}
+func (h *HelpRequest) Error() string { return "usage: waystation " + h.UsageLine }
 
 // SplitCommonFlags separates the leading common flags from the other arguments. Common flags set the address, namespace, credentials and output.
 func SplitCommonFlags(args []string) (flags, rest []string) {
-	common := []string{"--addr", "--namespace", "--output", "--tls", "--key-file", "--tls-ca", "--tls-client-cert", "--tls-client-key"}
+	common := []string{"--addr", "--namespace", "--output", "-o", "--json", "--tls", "--key-file", "--tls-ca", "--tls-client-cert", "--tls-client-key"}
 	for rest = args; len(rest) > 0; {
 		name, _, whole := strings.Cut(rest[0], "=")
 		n := 2
-		if whole || name == "--tls" {
+		if whole || name == "--tls" || name == "--json" {
 			n = 1
 		}
 		if !slices.Contains(common, name) || len(rest) < n {

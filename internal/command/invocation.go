@@ -2,8 +2,10 @@ package command
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
+	"strconv"
 	"strings"
 
 	"github.com/spf13/pflag"
@@ -15,6 +17,7 @@ type Invocation struct {
 	Streams
 	*pflag.FlagSet // the FlagSet's name is the command's full name
 
+	command        *Command
 	RawArgs        []string
 	Format, Addr   string // the values of --output and --addr
 	Node           *Conn  // the connection to the cluster, which is opened at the first call
@@ -24,21 +27,38 @@ type Invocation struct {
 
 // NewInvocation returns an Invocation that has the flag --output. Unless c.Local is set, it also defines the connection flags.
 func NewInvocation(c *Command, s Streams, args []string) *Invocation {
-	cmd := &Invocation{Streams: s, FlagSet: pflag.NewFlagSet(strings.TrimSpace(c.Family+" "+c.Name), pflag.ContinueOnError), RawArgs: args}
+	cmd := &Invocation{Streams: s, FlagSet: pflag.NewFlagSet(c.FullName(), pflag.ContinueOnError), command: c, RawArgs: args}
 	cmd.SortFlags, cmd.Usage = false, func() {}
-	cmd.StringVar(&cmd.Format, "output", "text", "output `FORMAT`: text or json")
+	cmd.StringVarP(&cmd.Format, "output", "o", "text", "output `FORMAT`: text or json; --json means -o json")
+	cmd.BoolFunc("json", "", func(value string) error {
+		on, err := strconv.ParseBool(value)
+		if cmd.Format = "text"; on {
+			cmd.Format = "json"
+		}
+		return err
+	})
+	cmd.Lookup("json").Hidden = true
 	cmd.Node = NewConn(func(ctx context.Context) ([]string, error) { return FindNodes(ctx, s, cmd.Addr) })
 	if !c.Local {
-		cmd.StringVar(&cmd.Addr, "addr", "", "gRPC or HTTP `ADDR` of a node, or several separated by commas (default: WAYSTATION_ADDR, else the nodes on this machine)")
-		cmd.String("namespace", "", "`NAME` of the namespace (default: WAYSTATION_NAMESPACE, else the key's, else default)") // EnterNamespace reads it
-		CredentialFlags(cmd.FlagSet, "", "")
+		ConnectionFlags(cmd.FlagSet, &cmd.Addr)
 	}
 	return cmd
 }
 
+// ConnectionFlags defines the flags of every command that calls a node.
+func ConnectionFlags(fs *pflag.FlagSet, addr *string) {
+	fs.StringVar(addr, "addr", "", "gRPC or HTTP `ADDR` of a node, or several separated by commas (default: WAYSTATION_ADDR, else the nodes on this machine)")
+	fs.String("namespace", "", "`NAME` of the namespace (default: WAYSTATION_NAMESPACE, else the key's, else default)") // EnterNamespace reads it
+	CredentialFlags(fs, "", "")
+}
+
 // ParseFlags parses the arguments. For --help it returns a *HelpRequest, which shows the usage string after the command's name.
 func (cmd *Invocation) ParseFlags(usage string) error {
-	return parseFlags(cmd.FlagSet, cmd.RawArgs, strings.TrimSpace(cmd.Name()+" "+usage))
+	err := parseFlags(cmd.FlagSet, cmd.RawArgs)
+	if errors.Is(err, pflag.ErrHelp) {
+		return &HelpRequest{Command: *cmd.command, UsageLine: strings.TrimSpace(cmd.Name() + " " + usage), Flags: cmd.FlagSet}
+	}
+	return err
 }
 
 // ParseOperands parses the arguments, and requires exactly n operands. Otherwise it returns a usage error with the given text.

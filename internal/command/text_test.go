@@ -14,7 +14,7 @@ import (
 func TestNumbersPaddedWithZeros(t *testing.T) {
 	fs := pflag.NewFlagSet("dead discard", pflag.ContinueOnError)
 	sequence := fs.Uint64("sequence", 0, "")
-	if err := parseFlags(fs, []string{"--sequence", "010"}, ""); err != nil || *sequence != 10 {
+	if err := parseFlags(fs, []string{"--sequence", "010"}); err != nil || *sequence != 10 {
 		t.Errorf("--sequence 010 is %d, %v", *sequence, err)
 	}
 }

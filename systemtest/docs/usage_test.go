@@ -36,11 +36,25 @@ func newChecker(t *testing.T) checker {
 	t.Helper()
 	c := checker{t, make(map[string]usage)}
 	flag := regexp.MustCompile(`(?m)^  (?:(-\w), |    )(--[a-z0-9-]+)(?: (\S+))?`)
+	_, connecting := command(t, "help", "connection")
 	for _, name := range matches(`(?m)^Usage: waystation((?: [a-z]+)*)`, read(t, "docs/reference/commands.md")) {
-		_, help := command(t, strings.Fields(name+" --help")...)
+		_, help := command(t, strings.Fields("help "+cmp.Or(name, "node"))...)
 		u := usage{strings.TrimSpace(name), matches(`Usage: waystation`+name+`((?: \S+)*)`, help)[0], make(map[string]flagUsage)}
 		for _, m := range flag.FindAllStringSubmatch(help, -1) {
 			u.flags[m[2]], u.flags[cmp.Or(m[1], m[2])] = flagUsage{m[2], m[3]}, flagUsage{m[2], m[3]}
+		}
+		for _, named := range matches(`(?m)^Connection flags: (.*)…`, help) {
+			for _, m := range flag.FindAllStringSubmatch(connecting, -1) {
+				if strings.Contains(named, m[2]) || strings.HasPrefix(m[2], "--tls-") {
+					u.flags[m[2]] = flagUsage{m[2], m[3]}
+				}
+			}
+		}
+		if strings.Contains(help, "--json means") {
+			u.flags["--json"] = flagUsage{name: "--json"}
+		}
+		if strings.Contains(help, "--delay") {
+			u.flags["--delay"] = u.flags["--deliver-after"]
 		}
 		c.usages[u.name] = u
 	}
