@@ -134,7 +134,7 @@ func TestOldDataIsAnnouncedBeforeItExpires(t *testing.T) {
 		t.Fatalf("%+v, %v", r, err)
 	}
 	id := fmt.Sprint(got["cluster_id"])
-	want := map[string]any{"cluster": "embedded", "cluster_id": id, "node": "n", "data_dir": data, "expiring_packets": 2.0, "expiring_dead_letters": 1.0, "keys": []any{}}
+	want := map[string]any{"cluster": "embedded", "cluster_id": id, "node": "n", "data_dir": data, "expiring_packets": 2.0, "expiring_dead_letters": 1.0, "keys": []any{}, "rules": []any{}}
 	if !reflect.DeepEqual(got, want) {
 		t.Errorf("got %v, want %v", got, want)
 	}
