@@ -220,6 +220,11 @@ func (a *openAPI) parameters(routes []*Route) []object {
 	for i := 0; r.GetBody() == waystationv1.HttpRoute_PACKET && i < len(packetHeaders); i++ {
 		list = append(list, parameter(packetHeaders[i][0], "header", "The packet's "+packetHeaders[i][1]+".", stringSchema))
 	}
+	if r.GetBody() == waystationv1.HttpRoute_PACKET {
+		list = append(list, parameter("Idempotency-Key", "header", "The packet's id, unless the request gives one. It may be in quotes.", stringSchema))
+	} else if r.Name == "PublishMany" {
+		list = append(list, parameter("Idempotency-Key", "header", "The id of each packet that has none. With several packets, it gets the suffix ~1, ~2 and so on.", stringSchema))
+	}
 	if !r.GetAlwaysServed() && !r.Call.Is(waystationv1.CallSpec_NO_NAMESPACE) {
 		list = append(list, object{"$ref", "#/components/parameters/Namespace"})
 	}

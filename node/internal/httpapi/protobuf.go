@@ -96,6 +96,11 @@ func (h *Handler) publishFrame(w http.ResponseWriter, r *http.Request) (err erro
 	if err != nil {
 		return err
 	}
+	if err := h.applyKeyToFrame(r.Header, body); err != nil {
+		h.calls.Buffers().Put(body)
+		release()
+		return err
+	}
 	call, err := h.calls.OfferFrame(r.Context(), body)
 	release() // from here on, the frame counts against the relay's budget instead
 	if err != nil {

@@ -78,7 +78,7 @@ func (h *Handler) readPacket(w http.ResponseWriter, r *http.Request, repo string
 		err = h.parseJSONPacket(body, repo, &p)
 	}
 	p.RepoID = repo
-	if err = cmp.Or(err, h.checkSize(&p), wire.CheckEncoding(p.Encoding, p.Content)); err != nil {
+	if err = cmp.Or(err, h.applyKey(r.Header, &p, 0, 1), h.checkSize(&p), wire.CheckEncoding(p.Encoding, p.Content)); err != nil {
 		release()
 		return p, nil, err
 	}
@@ -138,6 +138,12 @@ func (h *Handler) publishMany(w http.ResponseWriter, r *http.Request, _ requestP
 	if len(packets) == 0 {
 		release()
 		return refuse.Invalid("packets", "is empty: send at least one packet")
+	}
+	for i := range packets {
+		if err := h.applyKey(r.Header, &packets[i], i, len(packets)); err != nil {
+			release()
+			return err
+		}
 	}
 	results := make([]*waystationv1.PublishResult, len(packets))
 	valid, indexes, err := filterValid(packets, faults, func(i int, fault *waystationv1.Error) { results[i] = &waystationv1.PublishResult{Error: fault} })
