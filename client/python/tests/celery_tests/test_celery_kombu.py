@@ -379,3 +379,10 @@ def test_the_suggested_command_creates_the_queues_group(team):
     flags = ["--addr", team.grpc, "--tls-ca", team.ca, "--key-file", team.root.key_file]
     subprocess.run(["bash", "-c", f'"$0" {command} "$@"', TemporaryNode().binary, *flags], check=True)
     assert [group["name"] for group in team.request("GET", "/v1/groups")["groups"]] == ["celery.it's\u202e1"]
+
+
+def test_the_transport_options_take_timedeltas(url):
+    options = dict.fromkeys(("lease", "eta_lead", "socket_timeout"), timedelta(seconds=WAIT))
+    with Connection(url, transport_options=options) as connection, connection.SimpleQueue("timed") as queue:
+        queue.put("one")
+        assert queue.get(timeout=WAIT).payload == "one"
