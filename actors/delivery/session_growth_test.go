@@ -74,7 +74,8 @@ func TestLeaseGrowsOnlyIfTheWorkerIsSlowerThanTheLog(t *testing.T) {
 		w := d.open(growing)
 		first := w.take(32)
 		release := d.tap("r").holdGrants()
-		w.allDone(first) // the next lease has 32 packets too, because the worker's speed was unknown
+		// The next lease has 32 packets too, because the worker's speed was unknown. Polling for the answer would lengthen the grant.
+		w.settle(dones(first)...)
 		actorstest.Pass(10 * time.Millisecond)
 		release()
 		held := w.atOnce()
