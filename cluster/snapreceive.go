@@ -73,8 +73,11 @@ func (e *Engine) receiveSnapshot(gr *raftGroup, m *pb.Message, body io.Reader) e
 		return errors.Join(gr.stoppedErr(), e.dropStaged(gr))
 	}
 	select {
-	case <-e.working.Done():
-		return ErrStopped // the next start completes or drops the install
+	case <-e.working.Done(): // the next start completes or drops the install
+		if len(in.done) > 0 {
+			return <-in.done // the install's own failure has stopped the engine
+		}
+		return ErrStopped
 	case err := <-in.done:
 		if errors.Is(err, ErrSnapshot) {
 			err = errors.Join(err, e.dropStaged(gr))
