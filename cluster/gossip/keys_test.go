@@ -221,8 +221,9 @@ func TestKeyFileErrorsNameTheFile(t *testing.T) {
 	putFile(t, path, "# a comment\n\n"+key(1)+"!")
 	_, err = LoadKeys(path)
 	testkit.Prints(t, "a damaged line", "read gossip keys: "+path+": line 3 is not base64", err)
-	_, err = parseKeys([]byte(key(1) + "\n" + strings.Repeat("#", 1<<17)))
-	testkit.Prints(t, "a line that is too long", "true", err != nil)
+	putFile(t, path, key(1)+"\n"+strings.Repeat("#", 1<<17))
+	_, err = LoadKeys(path)
+	testkit.Prints(t, "a line that is too long", "true", strings.Contains(fmt.Sprint(err), path+" is larger than"))
 	all, err := parseKeys([]byte(strings.Join(many(maxKeys), "\n")))
 	testkit.Prints(t, "the most keys", "16 <nil>", len(all), err)
 }
