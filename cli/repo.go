@@ -74,7 +74,7 @@ func printRepo(ctx context.Context, w io.Writer, resp *waystationv1.GetRepositor
 func hasUnordered(g *waystationv1.GroupCursor) bool { return g.GetUnordered() != nil }
 
 func printLanes(w io.Writer, groups []*waystationv1.GroupCursor) {
-	fmt.Fprintf(w, "\nGROUP\tWAITING\tDEAD\tATTEMPTS\tLEASED UNTIL\tWORKER\tRATE\tNOT BEFORE\tSETTLED UP TO\n")
+	fmt.Fprintf(w, "\nGROUP\tWAITING\tDEAD\tATTEMPTS\tLEASED UNTIL\tWORKER\tRATE\tNOT BEFORE\tMOVED PAST\n")
 	for _, g := range groups {
 		fmt.Fprintf(w, "%s\t%s\t%s\t%d\t%s\t%s\t%s\t%s\t%s\n", command.Printable(g.GetGroup()), cappedCount(g.GetWaiting(), g.GetWaitingCapped()), deadCount(g),
 			g.GetAttempts(), command.LocalTime(g.GetLeasedUntil()), command.OrDash(command.Printable(g.GetWorker())), command.PerSecond(g.GetRate()),
@@ -82,7 +82,8 @@ func printLanes(w io.Writer, groups []*waystationv1.GroupCursor) {
 	}
 }
 
-// cursorsText names the packet up to which each priority is settled. It omits the priorities in which none is.
+// cursorsText names the packet up to which nothing waits in each priority. The group may have settled those packets, or
+// never got them. It omits the priorities whose cursor is at the start.
 func cursorsText(c *waystationv1.Cursors) string {
 	var parts []string
 	for i, seq := range []uint64{c.GetHigh(), c.GetNormal(), c.GetLow()} {

@@ -97,7 +97,7 @@ func (t *tailer) run(ctx context.Context, out io.Writer) error {
 			return fmt.Errorf("nothing was ever accepted for %q%s", t.repo, t.node.InNamespace(ctx))
 		default:
 			if !shown && t.lines > 0 {
-				fmt.Fprintf(t.stderr, "waystation: tail: nothing to show%s: the newest packet had number %d, and packets that every group has settled are no longer kept\n",
+				fmt.Fprintf(t.stderr, "waystation: tail: nothing to show%s: the newest packet had number %d, and packets that no group needs any more are not kept\n",
 					t.node.InNamespace(ctx), page.GetHead())
 			}
 			return nil
@@ -118,7 +118,7 @@ func (t *tailer) checkOrdered(ctx context.Context) error {
 		t.repo, command.ShellWord(t.repo), command.NamespaceArg(ctx), command.ShellWord(prefix))
 }
 
-// reportMissed prints how many new packets cannot be shown, because every group settled them
+// reportMissed prints how many new packets cannot be shown, because they were deleted
 // between two polls.
 func (t *tailer) reportMissed(next uint64, page *waystationv1.ReadPacketsResponse) {
 	first, n := next, uint64(0)
@@ -132,7 +132,7 @@ func (t *tailer) reportMissed(next uint64, page *waystationv1.ReadPacketsRespons
 		n += head + 1 - next
 	}
 	if n > 0 && n < repository.RecoveryIndexGap/2 { // a larger gap means that the cluster was recovered, which skips sequence numbers
-		fmt.Fprintf(t.stderr, "waystation: tail: starting at number %d, %d new packets are not shown: every group has settled them already\n", first, n)
+		fmt.Fprintf(t.stderr, "waystation: tail: starting at number %d, %d new packets are not shown: they are already deleted, because no group needs them any more\n", first, n)
 	}
 }
 

@@ -173,7 +173,7 @@ func (f *Facts) emptyStatus() Status {
 	case f.BacklogAtLimit:
 		return Status{Reason: BacklogFull, Text: f.fullBacklogText(), Remedy: "workers --group " + shell.Quote(f.Slowest)}
 	case first.Seq == 0:
-		return Status{Reason: Idle, Text: "nothing waits" + skippedText(f.Group.Start) + filterText(&f.Group.Filter)}
+		return Status{Reason: Idle, Text: "nothing waits" + missedText(f.Lane.Missed) + skippedText(f.Group.Start) + filterText(&f.Group.Filter)}
 	case count.Parked > 0:
 		return Status{Reason: Parked, SinceMs: first.AtMs, Remedy: f.deadCommand("redrive"), Text: f.parkedText()}
 	}
@@ -185,6 +185,14 @@ func (f *Facts) emptyStatus() Status {
 
 func (f *Facts) parkedText() string {
 	return fmt.Sprintf("%s parked among the dead letters. First dead letter: %s", Plural(f.Lane.Count.Parked, "packet is", "packets are"), formatDeadLetter(&f.Lane.DeadLetter, ""))
+}
+
+// missedText says which packets the group's cursors have passed before its first lease.
+func missedText(missed repository.Seq) string {
+	if missed == 0 {
+		return ""
+	}
+	return fmt.Sprintf("; the group got nothing up to packet %d (already deleted, withdrawn, or not meant for it)", missed)
 }
 
 // skippedText says which packets a group never gets because of its start. Its cursors look as if it

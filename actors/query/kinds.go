@@ -34,14 +34,15 @@ func (info *PacketInfo) resolveKinds(packet []byte, filters map[string]*reposito
 	}
 }
 
-// resolvePassed changes repository.StatePassed to StateNotTaken if the payload shows that, and
-// otherwise to StateDone.
+// resolvePassed changes repository.StatePassed to StateNotTaken or StateDone, if the payload is still stored.
 func (a *resultCall) resolvePassed(at *repository.PacketStatus, filter *repository.Filter) error {
-	if at.State = repository.StateDone; at.Ref == (repository.Ref{}) {
+	if at.Ref == (repository.Ref{}) {
 		return nil
 	}
 	packet, err := readPayload(a.p, at.Ref)
-	if packet != nil && !filter.TakesKind(string(wire.KindOf(packet))) {
+	if packet != nil && filter.TakesKind(string(wire.KindOf(packet))) {
+		at.State = repository.StateDone
+	} else if packet != nil {
 		at.State = repository.StateNotTaken
 	}
 	return err

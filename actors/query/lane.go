@@ -134,6 +134,8 @@ func (r *laneReader) describe(p Partition, seq repository.Seq, x *repository.Lan
 		out.State, out.Successor = ResultSuperseded, uint64(at.Successor)
 	case at.State == repository.StateNotTaken, at.State == repository.StatePassed && !r.lane.Group.Filter.TakesKind(out.Kind):
 		out.State = "not_taken"
+	case x.NeverGot:
+		out.State = statePassed
 	default:
 		out.State = ResultDone
 	}

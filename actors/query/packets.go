@@ -158,6 +158,11 @@ func (h *Handler) addGroupStates(m *repository.View, repo string, o LookupOption
 		if err != nil {
 			return err
 		}
+		if never, err := m.NeverGot(g.ID, nocopy.Bytes(repo), &at); err != nil {
+			return err
+		} else if never {
+			continue
+		}
 		switch letter := &at.Dead; at.State {
 		case repository.StateDead:
 			found(letter.Ref, letter.AcceptedMs)

@@ -24,6 +24,9 @@ const (
 	ResultSuperseded = "superseded"
 )
 
+// ReasonPassed is the reason of a done packet that the group may instead have left out because of its kind. See kinds.go.
+const ReasonPassed = statePassed
+
 // ResultQuery identifies a packet, like PacketName, and the group whose result is wanted.
 type ResultQuery struct {
 	Repo, Group string
@@ -163,13 +166,17 @@ func (a *resultCall) isFinal(x *waystationv1.PacketResult) bool {
 // settledResult returns the answer for a settled packet. It is NOT_FOUND if the packet was done
 // before the call and has no stored result.
 func (a *resultCall) settledResult(x *waystationv1.PacketResult, first bool) (*waystationv1.PacketResult, error) {
-	if x.State == ResultDone && x.Result == nil && first && !a.q.AllowEmpty {
-		return nil, &refuse.Refusal{
-			Code: refuse.CodeNotFound, Field: "sequence",
-			Message: "the packet is done, and no result is stored: the worker returned none, or the result has expired",
-		}
+	if x.Reason == ReasonPassed && !first { // the packet has waited for this group
+		x.Reason = ""
 	}
-	return x, nil
+	if x.State != ResultDone || x.Result != nil || !first || a.q.AllowEmpty {
+		return x, nil
+	}
+	message := "the packet is done, and no result is stored: the worker returned none, or the result has expired"
+	if x.Reason == ReasonPassed {
+		message = "either the group did not take the packet's kind, or " + message
+	}
+	return nil, &refuse.Refusal{Code: refuse.CodeNotFound, Field: "sequence", Message: message}
 }
 
 var refusedGroupDeleted = &refuse.Refusal{Code: refuse.CodeNotFound, Field: "group", Message: "the group or its namespace was deleted, so it will not process the packet"}
@@ -202,7 +209,7 @@ func (a *resultCall) wait(ctx context.Context, w *applied.Watch, over <-chan tim
 func (a *resultCall) check() (x *waystationv1.PacketResult, at repository.PacketStatus, err error) {
 	var kept repository.Result
 	var group repository.GroupConfig
-	found, leased, seq, now := false, false, a.q.Seq, a.h.cfg.NowMs()
+	found, neverGot, seq, now := false, false, a.q.Seq, a.h.cfg.NowMs()
 	err = a.p.View(func(m *repository.View) error {
 		var exists bool
 		if group, exists = m.GroupByID(a.group); !exists {
@@ -225,9 +232,7 @@ func (a *resultCall) check() (x *waystationv1.PacketResult, at repository.Packet
 			return err
 		}
 		found = found && at.State == repository.StateDone
-		if at.State == repository.StateDone || at.State == repository.StatePassed { // resolvePassed may turn StatePassed into StateDone
-			leased, err = m.WasLeased(a.group, nocopy.Bytes(a.q.Repo))
-		}
+		neverGot, err = m.NeverGot(a.group, nocopy.Bytes(a.q.Repo), &at)
 		return err
 	})
 	switch {
@@ -245,7 +250,7 @@ func (a *resultCall) check() (x *waystationv1.PacketResult, at repository.Packet
 			return nil, at, err
 		}
 	}
-	if at.State == repository.StateDone && !leased { // the cursor has passed the packet, but no worker ever leased the lane
+	if neverGot && at.State != repository.StateNotTaken {
 		return nil, at, refusedNeverDelivered
 	}
 	x, err = resultWithoutData(&at)
@@ -274,6 +279,8 @@ func resultWithoutData(at *repository.PacketStatus) (*waystationv1.PacketResult,
 		return &waystationv1.PacketResult{Sequence: uint64(at.Seq), State: ResultPending}, nil
 	case repository.StateDone:
 		return &waystationv1.PacketResult{Sequence: uint64(at.Seq), State: ResultDone}, nil
+	case repository.StatePassed:
+		return &waystationv1.PacketResult{Sequence: uint64(at.Seq), State: ResultDone, Reason: ReasonPassed}, nil
 	case repository.StateNotTaken:
 		return nil, errNotTaken
 	case repository.StateCancelled:

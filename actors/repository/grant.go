@@ -258,6 +258,7 @@ func (m *Machine) startLease(g *state.Group, r *state.Repo, l *state.Lane, prior
 			h.Attempts = l.Expired.Count(priority, first)
 		}
 	}
+	m.updateMissed(r, l)
 	h.Attempts++ // counted at the grant, so that a packet that crashes its workers uses up its attempts
 	l.Token, l.LeasePriority, l.LeaseLast = Token(m.index), priority, m.picked[len(m.picked)-1].Seq
 	l.LeaseMs, l.Dirty = leaseMs, true
@@ -281,6 +282,17 @@ func (m *Machine) startLease(g *state.Group, r *state.Repo, l *state.Lane, prior
 		res.OtherPriorities = res.OtherPriorities || other != priority && state.HasWaiting(r, l, other)
 	}
 	m.touchLane(g, r, l)
+}
+
+// updateMissed records which packets lie before all of the lane's leases, including the one for m.picked. The cursors pass
+// such packets as if they were settled, for example if they were deleted before the group existed.
+func (m *Machine) updateMissed(r *state.Repo, l *state.Lane) {
+	before := m.picked[0].Seq - 1
+	if l.Ended[0].Token != 0 {
+		l.Missed = min(l.Missed, before)
+	} else if before > r.BaseSeq && l.Redriven == [Priorities]uint64{} && m.state.LevelWithdrawn() {
+		l.Missed = before
+	}
 }
 
 // keepPicked returns a copy of m.picked that stays valid as long as the entry's results.

@@ -42,6 +42,7 @@ func (m *Machine) redriveToTail(g *state.Group, r *state.Repo, l *state.Lane, de
 	m.addPayloadRef(&x.Ref, record.PayloadRedriven, g.Cfg.ID, r.ID, x.Seq)
 	m.rememberRedrive(r, &x)
 	l.Redriven[dead.Priority]++
+	l.Missed = min(l.Missed, record.FirstSeq(x.RedriveOf, x.EarlierSeqs)-1) // it will be leased under its new sequence
 	l.Dirty = true
 	m.addWaiting(g, dead.Priority, 1)
 	m.updateTakers(g, r, l)

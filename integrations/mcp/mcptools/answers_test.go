@@ -138,10 +138,11 @@ func TestWorkThatAGroupNeverHadIsNotReportedAsDone(t *testing.T) {
 			a.refused("wait", args{"repo": "acme/api", "sequence": 1, "group": group}, "NOT_FOUND")
 		}
 
-		// The group "late" now finishes a later packet. After that, the node cannot tell whether the group processed packet 1 or never got it.
+		// The group "late" now finishes a later packet. The node still knows that the group never got packet 1.
 		a.send("acme/api", "more")
 		a.call("finish", args{"handle": a.call("take", args{"group": "late"})["handle"]})
-		a.call("wait", args{"repo": "acme/api", "sequence": 1, "group": "late"}).advises(t, "or this group never got it")
+		a.refused("wait", args{"repo": "acme/api", "sequence": 1, "group": "late"}, "no worker of the group has had this packet")
+		a.call("wait", args{"repo": "acme/api", "sequence": 2, "group": "late"}).advises(t, "or this group never got it")
 		a.call("wait", args{"repo": "acme/api", "sequence": 1, "group": "agents"}).advises(t, "The work is done.")
 	})
 }

@@ -169,6 +169,9 @@ func (c *Calls) CallFrame(ctx context.Context, frame []byte, q *waystationv1.Cal
 	if err != nil {
 		return nil, err
 	}
+	if x.GetReason() == query.ReasonPassed { // awaitGroup has checked the packet's kind
+		x.Reason = ""
+	}
 	return &waystationv1.CallResponse{Receipt: receipt, Result: x}, nil
 }
 

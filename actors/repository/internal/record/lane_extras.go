@@ -25,6 +25,7 @@ type LaneExtras struct {
 	LeaseLeftMs uint32 // a new leader gives the open lease this time instead of its length, unless it is 0; requires LevelProgress
 
 	Naming *TenantNaming // requires LevelWithdrawn
+	Missed Seq           // no packet up to here has ever been leased; 0 if the first lease was granted below LevelWithdrawn
 }
 
 // Wait identifies a waiting packet. SinceMs is when that packet, or the oldest packet that it has superseded, began to wait.
@@ -40,7 +41,7 @@ const leaseEndSection, expiredLeasesSection, packetTimesSection = 0x49, 0x4a, 0x
 
 const leaseOutletSection, leaseRenewedSection, leaseLeftSection = 0x58, 0x59, 0x5a
 
-const tenantNamingSection = 0x60
+const tenantNamingSection, missedSection = 0x60, 0x61
 
 func (x *LaneExtras) appendExtras(b []byte) []byte {
 	b = AppendUvarints(AppendUvarints(AppendUvarints(b, x.Gaps[:]...), x.GapFloors[:]...), uint64(x.Valued), uint64(x.OutputThrough))
@@ -77,6 +78,9 @@ func (x *LaneExtras) appendExtras(b []byte) []byte {
 	}
 	if x.Naming != nil {
 		b = x.Naming.append(append(b, tenantNamingSection))
+	}
+	if x.Missed != 0 {
+		b = AppendUvarints(append(b, missedSection), uint64(x.Missed))
 	}
 	c := x.Charge
 	if c == nil {
@@ -131,6 +135,9 @@ func (x *LaneExtras) decodeExtras(d *decode.Decoder) {
 	}
 	if d.Tag(tenantNamingSection) {
 		x.Naming = readTenantNaming(d)
+	}
+	if d.Tag(missedSection) {
+		x.Missed = Seq(d.Uvarint())
 	}
 	tenant, windows := "", WindowSet{}
 	if d.Tag(chargedTenantSection) {

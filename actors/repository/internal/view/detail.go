@@ -18,6 +18,8 @@ type LaneDetail struct {
 	LeasedMs int64
 	// PartlySettled is true if part of the lease is settled.
 	PartlySettled bool
+	// Missed is the sequence up to which no worker of the group has had a packet, as far as that is recorded.
+	Missed record.Seq
 	// Promoted is true while the lane goes before all others.
 	Promoted bool
 	// DeadLetter is the dead letter that blocks the lane, or else the lane's first one. Its Seq is 0 if
@@ -56,7 +58,7 @@ func (m *View) LaneDetail(id record.GroupID, repo []byte, now int64) (x LaneDeta
 	if l.Token != 0 {
 		x.Holder, x.LeasedMs, x.PartlySettled = l.Leaseholder(), l.LeasedMs, l.Heads[l.LeasePriority].Seq != x.Next.Seq
 	}
-	x.Count, x.Promoted = m.beginCount(g, r, l), g.Promoted.Index(r.ID) >= 0
+	x.Count, x.Promoted, x.Missed = m.beginCount(g, r, l), g.Promoted.Index(r.ID) >= 0, missed(r, l)
 	if x.Blocked != 0 {
 		x.DeadLetter, _, err = m.DeadLetter(id, repo, l.BlockedSeq)
 	} else if g.Dead > 0 {

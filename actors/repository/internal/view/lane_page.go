@@ -18,6 +18,7 @@ type LanePacket struct {
 	// These fields hold the ends of the packet's delivery delay, debounce and retry back-off. Each is 0 if it does not apply.
 	DeliverAtMs, DebounceMs, RetryMs int64
 	Leased, Blocks                   bool
+	NeverGot                         bool // see [View.NeverGot]
 	Attempts                         uint32
 	Failures                         []record.Failure
 }
@@ -39,6 +40,9 @@ func (m *View) LanePackets(id record.GroupID, repo []byte, first, last record.Se
 // LanePacket describes one packet as a group sees it. It checks a result's expiry at the given time, or at the log time if that is later.
 func (m *View) LanePacket(id record.GroupID, repo []byte, seq record.Seq, now int64) (x LanePacket, err error) {
 	if x.Status, err = m.PacketStatus(id, repo, seq, now); err != nil {
+		return x, err
+	}
+	if x.NeverGot, err = m.NeverGot(id, repo, &x.Status); err != nil {
 		return x, err
 	}
 	defer m.state.Repos.Trim()

@@ -32,15 +32,24 @@ func (m *View) PacketStatus(id record.GroupID, repo []byte, seq record.Seq, now 
 	return x, err
 }
 
-// WasLeased reports whether a worker of the group has ever held the repository.
-func (m *View) WasLeased(id record.GroupID, repo []byte) (bool, error) {
+// NeverGot reports whether a packet is done or passed only because the lane's cursors lie beyond it: no worker of the group
+// has had it. A packet after the lane's first lease is not recognised.
+func (m *View) NeverGot(id record.GroupID, repo []byte, x *state.PacketStatus) (bool, error) {
 	g := m.state.Group(id)
-	if g == nil {
+	if g == nil || x.State != state.StateDone && x.State != state.StatePassed {
 		return false, nil
 	}
 	defer m.state.Repos.Trim()
-	_, l, err := m.state.LoadRepoLane(g, repo)
-	return err == nil && (l.Token != 0 || l.Ended[0].Token != 0), err
+	r, l, err := m.state.LoadRepoLane(g, repo)
+	return err == nil && x.Seq <= missed(r, l), err
+}
+
+// missed returns the sequence up to which no worker of the group has had a packet of the repository.
+func missed(r *state.Repo, l *state.Lane) record.Seq {
+	if l.Token == 0 && l.Ended[0].Token == 0 {
+		return r.LastSeq
+	}
+	return l.Missed
 }
 
 // finalStatus completes x for a packet that does not wait. A result takes precedence over a dead letter,
