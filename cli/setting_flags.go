@@ -88,7 +88,7 @@ func readSettingFlag(fs *pflag.FlagSet, s setting.Setting, m protoreflect.Messag
 	} else if ok && s.Field.IsMap() {
 		return readTexts(list.GetSlice(), m.Mutable(s.Field).Map())
 	} else if ok {
-		for _, pattern := range splitPatterns(list.GetSlice()) {
+		for _, pattern := range setting.SplitPatterns(list.GetSlice()) {
 			m.Mutable(s.Field).List().Append(protoreflect.ValueOfString(pattern))
 		}
 		return nil
@@ -161,15 +161,4 @@ func readRateFlag(text string, s setting.Setting, m protoreflect.Message) error 
 		return fmt.Errorf("%q: %w", text, err)
 	}
 	return nil
-}
-
-// splitPatterns splits the values of a flag at commas. It keeps empty patterns, which the node
-// refuses: an unset variable in a script must not create a group that takes everything.
-func splitPatterns(values []string) (list []string) {
-	for _, value := range values {
-		for pattern := range strings.SplitSeq(value, ",") {
-			list = append(list, strings.TrimSpace(pattern))
-		}
-	}
-	return list
 }

@@ -114,7 +114,7 @@
 //
 // # Logs, metrics and tests
 //
-// Without [WithLogger], the client logs only that it has met another cluster. [WithObserver] adds hooks for
+// Without [WithLogger], the client logs only that it has met another cluster, or created a group without a filter. [WithObserver] adds hooks for
 // metrics and traces. Package [github.com/waystation/waystation/client/clienttest] runs a node inside a test.
 //
 // # Reading the source

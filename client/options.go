@@ -60,13 +60,17 @@ func defaultConfig() config {
 	}
 }
 
-// warnOfCluster logs a change of cluster, or an address of another cluster. Nobody may miss that, so it is logged even without WithLogger.
-func (c *config) warnOfCluster(text string) {
-	logger := c.logger
-	if !c.ownLogger {
-		logger = slog.Default()
+// visibleLogger returns the logger for warnings that nobody may miss. They are logged even without WithLogger.
+func (c *config) visibleLogger() *slog.Logger {
+	if c.ownLogger {
+		return c.logger
 	}
-	logger.Warn("waystation: the client has met another cluster", slog.String("detail", text))
+	return slog.Default()
+}
+
+// warnOfCluster logs a change of cluster, or an address of another cluster.
+func (c *config) warnOfCluster(text string) {
+	c.visibleLogger().Warn("waystation: the client has met another cluster", slog.String("detail", text))
 }
 
 // validate returns all configuration errors, joined.
@@ -134,7 +138,7 @@ func WithoutPosition() Option { return func(c *config) { c.usePositions = false 
 func WithRetry(p RetryPolicy) Option { return func(c *config) { c.retry = p.withDefaults() } }
 
 // WithLogger sets the logger. Failed handlers and unreachable nodes are logged as warnings; dead letters,
-// panics and abandoned handlers as errors. Without a logger, only the warnings about another cluster are
+// panics and abandoned handlers as errors. Without a logger, only the warnings about another cluster and a new group are
 // logged, with [slog.Default].
 func WithLogger(l *slog.Logger) Option { return func(c *config) { c.logger, c.ownLogger = l, true } }
 

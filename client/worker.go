@@ -12,7 +12,8 @@ import (
 )
 
 // Work calls h for each packet of a consumer group, and blocks until ctx ends. It creates the group
-// if necessary, unless [WithExistingGroup] is given. Packets of one repository are handled one at a
+// if necessary, unless the client has a key or [WithExistingGroup] is given. A new group gets every
+// packet, unless [WithRepos] or [WithKinds] is given. Packets of one repository are handled one at a
 // time and in order; different repositories run concurrently (see [WithConcurrency]).
 //
 // When ctx ends, Work drains: it starts no more handlers, waits for the running ones (see
@@ -23,7 +24,7 @@ import (
 // stream is reopened while the handlers keep running. Apart from invalid options and a failed
 // [WithWarmUp], Work returns an error only if:
 //
-//   - the cluster refuses the worker permanently, or the group is deleted;
+//   - the cluster refuses the worker permanently, or the group is deleted or has another filter;
 //   - the client is closed ([ErrClosed]);
 //   - settlements are still unanswered at the end of the drain;
 //   - ctx ends after failed tries and no node has ever answered, as with a wrong address. The
@@ -105,6 +106,7 @@ type worker struct {
 	drainIdleSince  time.Duration // since when the drain has waited only for answers; 0 if not yet
 	ready           bool
 	acceptsRanges   bool // the current stream accepts ranges of settlements
+	served          bool // a node has answered on the current stream
 	everServed      bool // a node has answered on some stream
 	slowStart       slowStart
 	lastActive      time.Duration // when the worker last had work

@@ -15,7 +15,8 @@ var (
 // reopensAtOnce reports whether to open the next stream without a back-off, because the old
 // stream's node has not failed.
 func reopensAtOnce(err error) bool {
-	return errors.Is(err, errDrained) || errors.Is(err, errBreakerDrained) || errors.Is(err, errDrainCanceled) || errors.Is(err, errBetterNode)
+	return errors.Is(err, errDrained) || errors.Is(err, errBreakerDrained) || errors.Is(err, errDrainCanceled) || errors.Is(err, errBetterNode) ||
+		errors.Is(err, errGroupCreated)
 }
 
 // renewalCheckInterval is how often unconfirmed renewals are checked, if there is another node to try.

@@ -41,6 +41,8 @@ type workConfig struct {
 	fallbackFor    func(error) bool
 	slowStart      bool
 	existingGroup  bool
+	repos, kinds   []string
+	groupCreated   func()
 	breaker        *CircuitBreaker
 	rateLimit      *rateLimit
 	adaptive       bool

@@ -119,7 +119,7 @@ func (w *worker) handleResponse(resp *workResponse) {
 	wallClock := time.Now()
 	now := w.observe(wallClock)
 	scanInterval := w.ledger.scanInterval
-	w.ready, w.acceptsRanges, w.everServed = w.ready || resp.Ready, w.acceptsRanges || resp.Ranges, true
+	w.ready, w.acceptsRanges, w.served, w.everServed = w.ready || resp.Ready, w.acceptsRanges || resp.Ranges, true, true
 	if resp.Ready || len(resp.parsed) > 0 {
 		w.lastActive = now
 	}

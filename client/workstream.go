@@ -36,7 +36,7 @@ func (w *worker) runStream() (ready bool, err error) {
 	defer cancel(nil)
 	node := waystationv1.NewWaystationClient(conn)
 	if err := w.checkGroup(ctx, node); err != nil {
-		return false, err
+		return false, w.createMissingGroup(err)
 	}
 	s, err := node.Work(codec.AcceptPacked(ctx))
 	if err != nil {
@@ -50,7 +50,7 @@ func (w *worker) runStream() (ready bool, err error) {
 		Group: w.cfg.group, Worker: w.cfg.id, Name: w.cfg.name, LeaseMs: clampU32(int(w.cfg.lease.Milliseconds())),
 		MaxBatch: clampU32(w.cfg.maxBatch), Credit: credit,
 		Version: w.cfg.version, Weight: w.cfg.weight, Metadata: w.cfg.metadata, HeartbeatMs: clampU32(int(heartbeatInterval.Milliseconds())),
-		Variant: w.cfg.variant, LargeMessages: true, ExistingGroup: w.cfg.existingGroup,
+		Variant: w.cfg.variant, LargeMessages: true, ExistingGroup: true,
 		LargeLeases: w.cfg.largeLeases, ExtraPackets: w.cfg.extraPackets, GrowingLeases: w.cfg.largeLeases, ReportsStarted: true, Concurrency: clampU32(w.cfg.packetsAtOnce()),
 		Ranges: true,
 	}}) // if Send fails, the receiver gets the reason
@@ -72,12 +72,15 @@ func (w *worker) runStream() (ready bool, err error) {
 		w.forgetReleased()
 	}
 	w.mu.Lock()
-	ready = w.ready
+	ready, served := w.ready, w.served
 	w.mu.Unlock()
 	if reason != nil {
 		return ready, reason
 	}
-	return ready, fromStatus(w.c.ctx, recvErr)
+	if err = fromStatus(w.c.ctx, recvErr); !served { // later, NOT_FOUND means that the group was deleted
+		err = w.createMissingGroup(err)
+	}
+	return ready, err
 }
 
 // onStreamOpened resets the per-stream state. It returns how many packets to ask for, and how long the circuit breaker
@@ -87,7 +90,7 @@ func (w *worker) onStreamOpened() (credit uint32, drain bool, breakerOpenMs uint
 	defer w.mu.Unlock()
 	w.ledger.onReconnect(w.now())
 	w.unsentSettlements = w.ledger.unanswered
-	w.ready, w.acceptsRanges, w.unansweredFrames, w.nextScan = false, false, 0, 0
+	w.ready, w.served, w.acceptsRanges, w.unansweredFrames, w.nextScan = false, false, false, 0, 0
 	w.readAhead.canReturn, w.readAhead.unconfirmedReturns = false, 0 // the node redelivers returns that it did not receive
 	w.unblockHandlers()
 	return w.credit(), w.draining || w.pausedFor() > 0, w.breakerOpenMs()

@@ -34,6 +34,8 @@ type cluster struct {
 	replaced  bool     // whether another cluster answers after the next read
 	workers   []string // the workers' ids in order of appearance
 	streams   []*workStream
+	group     *filter // nil while the group is missing
+	rival     *filter // the group that another worker creates just before the client does
 }
 
 // rule replaces the usual answer to the events that match its pattern.
@@ -53,9 +55,12 @@ const (
 // errBroken makes a transport drop the connection.
 var errBroken = errors.New("the script broke the connection")
 
+// errDeleted ends a stream whose group was deleted.
+var errDeleted = errors.New("the group was deleted")
+
 func startCluster(t *testing.T, events *eventLog) *cluster {
 	c := &cluster{
-		events: events, leader: 1, term: 1, notBefore: map[string]time.Time{},
+		events: events, leader: 1, term: 1, group: &filter{}, notBefore: map[string]time.Time{},
 		sequences: map[string][]string{}, producers: map[[2]string]*producerRecord{},
 	}
 	c.nodes = []*node{startNode(t, c, 1), startNode(t, c, 2)}
@@ -90,6 +95,12 @@ func (c *cluster) step(line string) error {
 	switch {
 	case rest == "leads" && number >= 1 && number <= len(c.nodes):
 		c.leader, c.term = number, c.term+1
+		return nil
+	case c.groupStep(line):
+		return nil
+	case line == "deletes group" && len(c.streams) > 0:
+		c.group = nil
+		c.streams[len(c.streams)-1].end(errDeleted)
 		return nil
 	case line == "reserves epochs":
 		c.reserves = true

@@ -67,6 +67,14 @@ func drive(addresses string, producer []string) error {
 			go work(ctx, func(ctx context.Context) error {
 				return c.Work(ctx, "workers", handle, client.WithConcurrency(concurrency), client.WithCredit(16), client.WithDrainTimeout(drain))
 			})
+		case "work-filtered":
+			go work(ctx, func(ctx context.Context) error {
+				err := c.Work(ctx, "workers", handle, client.WithRepos(patterns(words[1])...), client.WithKinds(patterns(words[2])...))
+				if err != nil {
+					fmt.Println("refused", client.ErrorCode(err), err)
+				}
+				return nil
+			})
 		case "work-across":
 			go work(ctx, func(ctx context.Context) error { return c.WorkAcross(ctx, "workers", 2, 0, handleEach) })
 		case "work-batch":
@@ -85,6 +93,13 @@ func drive(addresses string, producer []string) error {
 		}
 	}
 	return c.Flush(ctx)
+}
+
+func patterns(list string) []string {
+	if list == "-" {
+		return nil
+	}
+	return strings.Split(list, ",")
 }
 
 func publish(ctx context.Context, c *client.Client, repo, name string) {

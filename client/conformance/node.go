@@ -82,6 +82,9 @@ func (n *node) Work(stream pb.Waystation_WorkServer) error {
 	if err != nil {
 		return err
 	}
+	if !n.cluster.admits(first) {
+		return noGroup.status()
+	}
 	s := n.cluster.openStream(n, first, codec.CallerAcceptsPacked(stream.Context()))
 	go func() {
 		for {
@@ -98,6 +101,9 @@ func statusOf(err error) error {
 	if errors.Is(err, io.EOF) {
 		return nil
 	}
+	if errors.Is(err, errDeleted) {
+		return noGroup.status()
+	}
 	return status.Error(codes.Unavailable, err.Error())
 }
 
@@ -106,6 +112,8 @@ func (n *node) routes() http.Handler {
 	mux.HandleFunc("GET /readyz", n.serveReadiness)
 	mux.HandleFunc("POST /v1/producers", n.serveProducer)
 	mux.HandleFunc("POST /v1/packets", n.servePublish)
+	mux.HandleFunc("POST /v1/groups", n.serveCreateGroup)
+	mux.HandleFunc("GET /v1/groups/{group}/settings", n.serveGroup)
 	mux.HandleFunc("POST /v1/groups/{group}/work", n.serveWork)
 	mux.HandleFunc("POST /v1/repos/{repo}/call", n.serveResult)
 	mux.HandleFunc("GET /v1/repos/{repo}/results/{packet}", n.serveResult)
@@ -151,6 +159,10 @@ func (n *node) serveWork(w http.ResponseWriter, r *http.Request) {
 	if !readProtobuf(w, r, first) {
 		return
 	}
+	if !n.cluster.admits(first) {
+		noGroup.write(w)
+		return
+	}
 	s := n.cluster.openStream(n, first, r.Header.Get("Accept") == acceptGzipFrames)
 	w.Header().Set("Waystation-Stream", strconv.Itoa(s.number))
 	writeFrame := func(kind byte, payload []byte) error {
@@ -158,10 +170,13 @@ func (n *node) serveWork(w http.ResponseWriter, r *http.Request) {
 		return errors.Join(err, http.NewResponseController(w).Flush())
 	}
 	err := s.forward(r.Context(), func(m message) error { return writeFrame(m.frame()) })
-	if !errors.Is(err, io.EOF) {
+	var reason []byte
+	if errors.Is(err, errDeleted) {
+		reason, _ = proto.Marshal(&pb.Error{Code: "NOT_FOUND", Field: "group", Message: err.Error()})
+	} else if !errors.Is(err, io.EOF) {
 		panic(http.ErrAbortHandler)
 	}
-	_ = writeFrame(1, nil)
+	_ = writeFrame(1, reason)
 }
 
 func (n *node) serveStream(w http.ResponseWriter, r *http.Request) {

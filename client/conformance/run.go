@@ -117,6 +117,7 @@ func (p *player) step(ctx context.Context, line string) error {
 		time.Sleep(d)
 		return err
 	case verb == "expect":
+		p.working = p.working && rest != "stopped"
 		return p.events.await(ctx, parseWords(rest))
 	case verb == "allow":
 		p.events.allow(parseWords(rest))

@@ -21,7 +21,7 @@ type workStream struct {
 	at      *node
 	lease   time.Duration // the lease duration of the last delivery
 	out     chan message
-	ended   error // why the out channel was closed: io.EOF or errBroken
+	ended   error // why the out channel was closed: io.EOF, errBroken or errDeleted
 }
 
 // message is a response that waits for its transport.

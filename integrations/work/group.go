@@ -15,19 +15,19 @@ import (
 	"github.com/waystation/waystation/node/config"
 )
 
-// warnNewGroup warns that the worker will create its group. From then on every packet is retained
-// until that group settles it, even if the name is only a misspelling.
-func warnNewGroup(ctx context.Context, stderr io.Writer, c *client.Client, group string) {
+// warnNewGroup warns that the worker has created its group. From then on its packets are retained
+// until that group settles them, even if the name is only a misspelling.
+func (o *options) warnNewGroup(ctx context.Context, stderr io.Writer, c *client.Client) {
+	if len(o.repos)+len(o.kinds) == 0 {
+		fmt.Fprintf(stderr, "waystation: group %s is new, and gets every packet of every repository. To narrow that, use a new group with --repos or --kinds, and delete this one\n",
+			command.Printable(o.group))
+	}
 	ctx, cancel := context.WithTimeout(ctx, command.ProbeTimeout)
 	defer cancel()
-	names, err := c.Groups(ctx)
-	if err != nil || slices.Contains(names, group) || command.CredentialsOf(ctx).Key != nil { // a key creates no group
-		return // on error, the worker itself will report the problem
-	}
-	fmt.Fprintf(stderr, "waystation: group %s is new: packets are kept until it has settled them\n", command.Printable(group))
-	if near := config.Nearest(group, names); near != "" {
+	names, _ := c.Groups(ctx) // the suggestion is optional
+	if near := config.Nearest(o.group, slices.DeleteFunc(names, func(name string) bool { return name == o.group })); near != "" {
 		fmt.Fprintf(stderr, "waystation: did you mean %s? Then stop this worker and delete the new group: `%s`\n",
-			command.Printable(near), command.GroupCommandLine(ctx, "delete", group, " --yes"))
+			command.Printable(near), command.GroupCommandLine(ctx, "delete", o.group, " --yes"))
 	}
 }
 

@@ -19,6 +19,7 @@ import (
 	"github.com/waystation/waystation/integrations/work/forward"
 	"github.com/waystation/waystation/internal/command"
 	"github.com/waystation/waystation/internal/protocol/apijson"
+	"github.com/waystation/waystation/internal/protocol/setting"
 	"github.com/waystation/waystation/internal/protocol/wire"
 	"github.com/waystation/waystation/node/config"
 )
@@ -41,6 +42,7 @@ type options struct {
 	concurrency, max, maxBatch int
 	lease                      time.Duration
 	existingGroup              bool
+	repos, kinds               []string
 	exitWhenEmpty              bool
 	forward                    forwardOptions
 	checkout                   checkoutOptions
@@ -63,6 +65,8 @@ type options struct {
 func addFlags(fs *pflag.FlagSet) *options {
 	o := &options{}
 	fs.StringVar(&o.group, "group", "", "`GROUP` to work for; created if missing (required)")
+	fs.StringArrayVar(&o.repos, "repos", nil, "give a new group only the repositories that match a `LIST` of patterns, as in group create; exit with code 1 if the group has another filter")
+	fs.StringArrayVar(&o.kinds, "kinds", nil, "like --repos, for a `LIST` of the kinds of packets")
 	fs.BoolVar(&o.existingGroup, "existing-group", false, "exit with code 1 if the group does not exist, instead of creating it")
 	fs.IntVar(&o.concurrency, "concurrency", 1, "run up to `N` commands or requests at a time, each for a different repository")
 	fs.IntVar(&o.max, "max", 0, "exit after `N` packets; 0: never")
@@ -97,6 +101,7 @@ func (o *options) clientOptions() []client.WorkOption {
 	opts := []client.WorkOption{client.WithConcurrency(o.concurrency), client.WithMaxPackets(o.max), client.WithLease(o.lease), client.WithCredit(o.credit), client.WithDrainTimeout(o.drainTimeout)}
 	opts = append(opts, client.WithWorkerVersion(cmp.Or(o.version, config.Version())), client.WithWorkerWeight(o.weight), client.WithWorkerMetadata(o.meta), client.WithVariant(o.variant))
 	opts = append(opts, client.WithWorkerName(o.name), client.WithMaxBatch(o.maxBatch))
+	opts = append(opts, client.WithRepos(setting.SplitPatterns(o.repos)...), client.WithKinds(setting.SplitPatterns(o.kinds)...))
 	if o.existingGroup {
 		opts = append(opts, client.WithExistingGroup())
 	}
@@ -150,10 +155,8 @@ func (o *options) run(ctx context.Context, cmd *command.Invocation, newHandler f
 
 // work handles packets until ctx ends, or until --max or --exit-when-empty applies.
 func (o *options) work(ctx context.Context, stderr io.Writer, c *client.Client, h client.Handler, more ...client.WorkOption) error {
-	if !o.existingGroup {
-		warnNewGroup(ctx, stderr, c, o.group)
-	}
 	opts := append(o.clientOptions(), more...)
+	opts = append(opts, client.WithGroupCreated(func() { o.warnNewGroup(ctx, stderr, c) }))
 	r := &EmptyWatcher{Client: c, Group: o.group, NamespaceArg: command.NamespaceArg(ctx), Stderr: stderr}
 	if o.exitWhenEmpty {
 		defer command.InBackground(ctx, r.Watch)()

@@ -58,6 +58,19 @@ def reporting_end(name: str) -> Iterator[None]:
         report(f"answered {name}")
 
 
+@contextmanager
+def reporting_refusal() -> Iterator[None]:
+    try:
+        yield
+    except WaystationError as error:
+        report(f"refused {error.code} {error}")
+    report("stopped")
+
+
+def patterns(text: str) -> list[str]:
+    return [] if text == "-" else text.split(",")
+
+
 def conclude(packet, how):
     """Ends a handler as the command `finish` asks."""
     if how == "done":

@@ -10,11 +10,13 @@ from common import (
     PRODUCER,
     conclude,
     jump_clock,
+    patterns,
     report,
     report_batch,
     report_handling,
     report_receipt,
     reporting_end,
+    reporting_refusal,
     request,
 )
 
@@ -81,6 +83,9 @@ def main():
                 count = int(option.removeprefix("concurrency="))
                 relay.work("workers", handle, concurrency=count, credit=16, drain_timeout=0.1 if impatient else 30)
                 report("stopped")
+            case ["work-filtered", repos, kinds]:
+                with reporting_refusal():
+                    relay.work("workers", handle, repos=patterns(repos), kinds=patterns(kinds))
             case ["work-across"]:
                 relay.work_across("workers", lambda batch: [handle(packet) for packet in batch], size=2, wait=0)
                 report("stopped")

@@ -71,6 +71,9 @@ for await (const line of createInterface({ input: process.stdin })) {
   } else if (command === "work") {
     const concurrency = Number(first.replace("concurrency=", ""));
     relay.work("workers", handle, { concurrency, credit: 16, drainTimeoutMs: rest.length > 0 ? 100 : 30_000 }).then(() => report("stopped"));
+  } else if (command === "work-filtered") {
+    const [repos, kinds] = [first, rest[0]].map((text) => (text === "-" ? [] : text.split(",")));
+    relay.work("workers", handle, { repos, kinds }).catch((error) => report(`refused ${error.code} ${error.message}`)).then(() => report("stopped"));
   } else if (command === "work-across") {
     relay.workAcross("workers", handleEach, { size: 2, waitMs: 0 }).then(() => report("stopped"));
   } else if (command === "work-batch") {

@@ -9,11 +9,13 @@ from common import (
     PRODUCER,
     conclude,
     jump_clock,
+    patterns,
     report,
     report_batch,
     report_handling,
     report_receipt,
     reporting_end,
+    reporting_refusal,
     request,
 )
 
@@ -37,6 +39,11 @@ async def handle(packet):
 async def work(relay, concurrency, drain_timeout):
     await relay.work("workers", handle, concurrency=concurrency, credit=16, drain_timeout=drain_timeout)
     report("stopped")
+
+
+async def work_filtered(relay: AsyncClient, repos: str, kinds: str) -> None:
+    with reporting_refusal():
+        await relay.work("workers", handle, repos=patterns(repos), kinds=patterns(kinds))
 
 
 async def work_across(relay: AsyncClient) -> None:
@@ -80,6 +87,8 @@ async def main():
                     pending.add_done_callback(partial(report_receipt, name))
                 case ["work", option, *impatient]:
                     tasks.create_task(work(relay, int(option.removeprefix("concurrency=")), 0.1 if impatient else 30))
+                case ["work-filtered", repos, kinds]:
+                    tasks.create_task(work_filtered(relay, repos, kinds))
                 case ["work-across"]:
                     tasks.create_task(work_across(relay))
                 case ["work-batch", *whole]:

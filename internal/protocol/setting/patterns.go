@@ -29,5 +29,16 @@ func CheckNewPatterns(list []string) error {
 	return nil
 }
 
+// SplitPatterns splits the values of a flag at commas. It keeps empty patterns, which the node
+// refuses: an unset variable in a script must not create a group that takes everything.
+func SplitPatterns(values []string) (list []string) {
+	for _, value := range values {
+		for pattern := range strings.SplitSeq(value, ",") {
+			list = append(list, strings.TrimSpace(pattern))
+		}
+	}
+	return list
+}
+
 // PatternsText formats one list of a filter for people.
 func PatternsText(list []string) string { return cmp.Or(strings.Join(list, ", "), "all") }

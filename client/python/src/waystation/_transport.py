@@ -218,13 +218,17 @@ class Transport:
     async def call_once(self, method: str, path: str, body: object, timeout: float | None) -> Any:
         """Make a JSON request on a near, healthy node."""
         address = await self.pick()
-        data = b"" if body is None else json.dumps(body).encode()
-        headers = {} if body is None else {"Content-Type": "application/json"}
         try:
-            return _parse_json(address, await self.request(address, method, path, data, headers, timeout=timeout))
+            return await self.call_at(address, method, path, body, timeout)
         except (UnavailableError, OutcomeUnknownError):
             self.failed(address)
             raise
+
+    async def call_at(self, address: str, method: str, path: str, body: object, timeout: float | None) -> Any:
+        """Make a JSON request on one node."""
+        data = b"" if body is None else json.dumps(body).encode()
+        headers = {} if body is None else {"Content-Type": "application/json"}
+        return _parse_json(address, await self.request(address, method, path, data, headers, timeout=timeout))
 
     def close(self) -> None:
         self.closed = True

@@ -74,7 +74,7 @@ export class WorkRequestWriter {
     const start = w.begin(1);
     w.string(1, config.group).string(2, config.worker).uint(3, config.leaseMs ?? 0).uint(4, config.maxBatch).uint(5, credit);
     w.string(6, config.version ?? "").uint(7, config.weight ?? 0).map(8, config.metadata ?? {});
-    w.uint(30, heartbeatMs).string(31, config.variant ?? "").string(32, config.name ?? "").bool(33, true).bool(34, config.existingGroup);
+    w.uint(30, heartbeatMs).string(31, config.variant ?? "").string(32, config.name ?? "").bool(33, true).bool(34, true);
     w.bool(35, config.largeLeases).bool(36, config.extraPackets).uint(37, Math.min(config.concurrency * config.callSize, 0xffffffff));
     w.uint(38, config.timeLimitMs).bool(45, config.largeLeases).bool(46, true).bool(47, true).end(start);
   }

@@ -8,6 +8,13 @@ import { describe, isDead } from "./outcomes.js";
 
 /** The options of `work`, `workBatch` and `workAcross`. Durations are in milliseconds. */
 export interface WorkOptions {
+  /**
+   * The repositories that a new group takes, such as `["emails", "acme/*"]`. By default it gets every packet.
+   * If the group exists with other `repos` or `kinds`, the worker fails with INVALID_ARGUMENT.
+   */
+  repos?: readonly string[];
+  /** Like `repos`, for the kinds of packets. */
+  kinds?: readonly string[];
   /** How many handler calls run at once. Concurrent calls always handle different repositories. The default is 1. */
   concurrency?: number;
   /** When this signal aborts, the worker drains and stops. */
@@ -112,8 +119,13 @@ const text = (maxBytes: number): Check => (field, value) => checkText(field, val
 const typed = (...types: string[]): Check => (field, value) => {
   if (!types.includes(typeName(value))) throw invalid(field, `must be of the type ${types.join(" or ")}, not ${typeName(value)}`);
 };
+const patterns: Check = (field, value) => {
+  if (!Array.isArray(value) || value.some((item) => typeof item !== "string")) throw invalid(field, 'must be an array of patterns, as in ["emails"]');
+};
 
 const CHECKS: Record<keyof WorkOptions, Check> = {
+  repos: patterns,
+  kinds: patterns,
   concurrency: whole(1, MAX_PACKETS),
   signal(field, value) {
     if (typeof (value as Partial<AbortSignal> | null)?.aborted !== "boolean") throw invalid(field, "must be an AbortSignal, such as controller.signal");

@@ -3,6 +3,7 @@ import { backoffMs } from "../timing.js";
 import type { DeliveryContext } from "./delivery.js";
 import { Dispatcher, type DispatcherHost, type Runner } from "./dispatcher.js";
 import { queueExtension } from "./extension.js";
+import { checkFilter, createMissingGroup, hasFilter } from "./group.js";
 import { Ledger } from "./ledger.js";
 import { Outcome, readWorkResponse, type RenewResult, type SettlementResult, WorkRequestWriter } from "./messages.js";
 import type { WorkConfig, WorkContext } from "./options.js";
@@ -63,7 +64,7 @@ export class Worker implements DispatcherHost {
   private drainSent = false;
   private lastSentAt = 0;
 
-  everServed = false;
+  private responses = 0;
   /** For how long the worker has had no packets. */
   private emptyMs = 0;
   private drainDeadline = Infinity;
@@ -84,6 +85,10 @@ export class Worker implements DispatcherHost {
   /** A signal that aborts when the drain begins. */
   get draining(): AbortSignal {
     return this.drainStart.signal;
+  }
+
+  get everServed(): boolean {
+    return this.responses > 0;
   }
 
   /** Works until the drain is complete, or the node refuses the worker permanently. */
@@ -128,7 +133,7 @@ export class Worker implements DispatcherHost {
       if (this.finished) break;
       const address = connection.address;
       try {
-        await this.serve(address);
+        await this.join(address);
       } catch (error) {
         if (!(error instanceof WaystationError)) throw error;
         failures = this.ready ? 1 : failures + 1;
@@ -146,6 +151,19 @@ export class Worker implements DispatcherHost {
       throw errorOf("UNKNOWN", message, { cause: lastError });
     }
     if (!this.everServed && lastError !== undefined) throw lastError;
+  }
+
+  /** Serves one stream, or creates the group if it is missing. */
+  private async join(address: string): Promise<void> {
+    const { responses } = this;
+    this.ready = false;
+    try {
+      if (hasFilter(this.config)) await checkFilter(this.context, address);
+      await this.serve(address);
+    } catch (error) {
+      if (this.responses > responses) throw error; // NOT_FOUND now means that the group was deleted
+      await createMissingGroup(this.context, address, error);
+    }
   }
 
   /** Serves one stream. It returns if the worker has closed the stream, and throws if the stream broke. */
@@ -171,7 +189,7 @@ export class Worker implements DispatcherHost {
 
   private openStream(address: string): WorkStream {
     this.ledger.onReconnect();
-    this.dispatcher.canReturn = this.ready = this.acceptsRanges = false;
+    this.dispatcher.canReturn = this.acceptsRanges = false;
     this.dispatcher.unconfirmedReturns = 0;
     this.credit = this.dispatcher.readAhead.credit(this.dispatcher.isolated);
     this.drainSent = false;
@@ -220,7 +238,7 @@ export class Worker implements DispatcherHost {
     const now = performance.now();
     const wallClock = Date.now();
     this.ledger.compareClocks(wallClock - now);
-    this.everServed = true;
+    this.responses++;
     this.ready ||= response.ready;
     this.acceptsRanges ||= response.ranges;
     this.context.connection.discover(); // find the other nodes, so that a worker with one address can fail over

@@ -268,6 +268,10 @@ describe("work", () => {
     await assert.rejects(work({}, "x".repeat(1000)), { code: "INVALID_ARGUMENT" });
     await assert.rejects(g.client.work(g.name, "./handler.js" as never), { field: "handler", message: /waystation\/pool/ });
     await assert.rejects(work({ existingGroup: true }, "typo"), { code: "NOT_FOUND" });
+    await assert.rejects(work({ repos: "emails" }), { field: "repos" });
+    await assert.rejects(work({ repos: ["emails"] }), { code: "INVALID_ARGUMENT", message: /asks for \(repos: emails; kinds: all\)/ });
+    await assert.rejects(work({ kinds: ["a"] }, "typo"), { code: "NOT_FOUND", message: /access key creates no group/ });
+    await work({ repos: [g.repo("*")], exitWhenEmptyMs: 0 });
     await g.publish("a", "");
     await assert.rejects(g.client.work(g.name, () => g.api("DELETE", `/v1/groups/${g.name}`)), { code: "NOT_FOUND" });
   });

@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 import socket
 import threading
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any, Protocol, TypedDict
 
@@ -48,6 +48,13 @@ class CircuitBreaker:
 class WorkOptions(TypedDict, total=False):
     """The options of `work`, `work_batch` and `work_across`. None selects the default, except for `time_limit`."""
 
+    repos: list[str] | tuple[str, ...] | None
+    """The repositories that a new group takes, such as ["emails", "acme/*"]. By default it gets every packet.
+
+    If the group exists with other `repos` or `kinds`, the worker raises InvalidArgumentError.
+    """
+    kinds: list[str] | tuple[str, ...] | None
+    """Like `repos`, for the kinds of packets."""
     concurrency: int | None
     """How many handler calls run at once, each for other repositories. The default is 1."""
     processes: bool | str | None
@@ -98,6 +105,8 @@ class StreamOptions:
     concurrency: int = 0  # the number of packets that run at once, or 0 if unknown
     stall: float = 3600.0  # how long the node renews the leases of a busy worker
     existing_group: bool = False
+    repos: Sequence[str] = ()
+    kinds: Sequence[str] = ()
     variant: str = ""
     name: str = ""
     version: str = ""
@@ -121,7 +130,8 @@ class StreamOptions:
             "heartbeat_ms": round(HEARTBEAT * 1000),
         }
         values["lease_ms"] = round((values.pop("lease") or 0) * 1000)
-        values["reports_started"] = values["ranges"] = True
+        values["reports_started"] = values["ranges"] = values["existing_group"] = True
+        del values["repos"], values["kinds"]  # the worker creates the group with a separate request
         values["stall_ms"] = round(min(values.pop("stall"), _MAX_STALL) * 1000)
         request = _proto.WorkRequest()
         for name, value in values.items():
@@ -150,8 +160,14 @@ def check_work_options(options: Mapping[str, Any]) -> None:
             raise InvalidArgumentError(f"is {value!r}: pass True, and their number as `concurrency`", field=name)
         elif name in _FLAGS and not isinstance(value, bool):
             raise InvalidArgumentError(f"{value!r} is not True or False", field=name)
+        elif name in ("repos", "kinds") and not _is_texts(value):
+            raise InvalidArgumentError(f'is {value!r}: pass a list of patterns, as in ["emails"]', field=name)
         elif name == "stop" and not hasattr(value, "is_set"):
             raise InvalidArgumentError(f"{value!r} is not an Event", field=name)
+
+
+def _is_texts(value: object) -> bool:
+    return isinstance(value, list | tuple) and all(isinstance(item, str) for item in value)
 
 
 def check_count(name: str, value: object, least: int, most: int) -> None:

@@ -46,6 +46,7 @@ class Session:
     after_expiry = "it may run again"
 
     def __init__(self, options: StreamOptions) -> None:
+        self.declared = options
         self.group = options.group
         self.lock = threading.Lock()
         self.ledger = Ledger(self._on_expired)

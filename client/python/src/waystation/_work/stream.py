@@ -16,6 +16,7 @@ from .._errors import NotFoundError, OutcomeUnknownError, UnavailableError, Ways
 from .._transport import Stream, Transport, path_of
 from .._wire_compression import ACCEPT_GZIP_FRAMES, expand_frame
 from .extension import Extensions
+from .group import check_filter, create_missing
 from .outcomes import Settled
 from .output import NodeOutput
 from .packet import Output, Packet
@@ -79,6 +80,7 @@ class WorkStream:
         self._on_settled = on_settled
         self._wakeup = asyncio.Event()
         self._last_error: WaystationError | None = None
+        self._served = False  # a node has answered on the current stream
         loop = _runtime.current().loop
 
         def wake() -> None:
@@ -129,7 +131,7 @@ class WorkStream:
                 continue
             address = await transport.pick()
             try:
-                await self._serve(transport, address)
+                await self._join(transport, address)
             except WaystationError as error:
                 if not (error.retriable or error.code == "INTERNAL"):
                     raise
@@ -144,6 +146,17 @@ class WorkStream:
             with session.lock:
                 session.on_close()
             await asyncio.sleep(delay)
+
+    async def _join(self, transport: Transport, address: str) -> None:
+        """Serve one stream, or create the group if it is missing."""
+        self._served = False
+        try:
+            await check_filter(transport, address, self._session.declared)
+            await self._serve(transport, address)
+        except NotFoundError as error:
+            if self._served:  # the group was deleted
+                raise
+            await create_missing(transport, address, self._session.declared, error)
 
     async def _serve(self, transport: Transport, address: str) -> None:
         """Serve one stream. Return normally if the worker ends the stream, and raise an error if the stream fails."""
@@ -232,6 +245,7 @@ class WorkStream:
         return OutcomeUnknownError(f"the connection to {stream.address} broke")
 
     def _on_response(self, response: Response) -> None:
+        self._served = True
         with self._session.lock:
             reports = self._session.on_response(response, monotonic())
         self._wakeup.set()

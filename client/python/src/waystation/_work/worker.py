@@ -30,7 +30,7 @@ _POLL_INTERVAL = 0.05
 _REPEATED_SIGNAL = 0.5  # a second signal within this time counts as a duplicate, such as from a wrapper script
 _DEFAULT_BATCH = 32
 _MAX_ACROSS = 4096
-_DECLARED = ("lease", "existing_group", "variant", "name", "version", "weight", "metadata")
+_DECLARED = ("lease", "existing_group", "repos", "kinds", "variant", "name", "version", "weight", "metadata")
 
 
 def batch_form(handler: Callable[[Any], object], options: WorkOptions) -> Batch:

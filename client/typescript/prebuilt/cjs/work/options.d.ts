@@ -4,6 +4,13 @@ import type { Connection } from "../net/connection.js";
 import type { BreakerOptions } from "./breaker.js";
 /** The options of `work`, `workBatch` and `workAcross`. Durations are in milliseconds. */
 export interface WorkOptions {
+    /**
+     * The repositories that a new group takes, such as `["emails", "acme/*"]`. By default it gets every packet.
+     * If the group exists with other `repos` or `kinds`, the worker fails with INVALID_ARGUMENT.
+     */
+    repos?: readonly string[];
+    /** Like `repos`, for the kinds of packets. */
+    kinds?: readonly string[];
     /** How many handler calls run at once. Concurrent calls always handle different repositories. The default is 1. */
     concurrency?: number;
     /** When this signal aborts, the worker drains and stops. */

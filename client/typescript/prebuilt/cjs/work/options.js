@@ -16,7 +16,13 @@ const typed = (...types) => (field, value) => {
     if (!types.includes((0, check_js_1.typeName)(value)))
         throw (0, errors_js_1.invalid)(field, `must be of the type ${types.join(" or ")}, not ${(0, check_js_1.typeName)(value)}`);
 };
+const patterns = (field, value) => {
+    if (!Array.isArray(value) || value.some((item) => typeof item !== "string"))
+        throw (0, errors_js_1.invalid)(field, 'must be an array of patterns, as in ["emails"]');
+};
 const CHECKS = {
+    repos: patterns,
+    kinds: patterns,
     concurrency: whole(1, MAX_PACKETS),
     signal(field, value) {
         if (typeof value?.aborted !== "boolean")

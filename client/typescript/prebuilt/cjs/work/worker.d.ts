@@ -23,7 +23,7 @@ export declare class Worker implements DispatcherHost {
     private credit;
     private drainSent;
     private lastSentAt;
-    everServed: boolean;
+    private responses;
     /** For how long the worker has had no packets. */
     private emptyMs;
     private drainDeadline;
@@ -37,6 +37,7 @@ export declare class Worker implements DispatcherHost {
     constructor(context: WorkContext, runner: Runner);
     /** A signal that aborts when the drain begins. */
     get draining(): AbortSignal;
+    get everServed(): boolean;
     /** Works until the drain is complete, or the node refuses the worker permanently. */
     run(): Promise<void>;
     /** Stops starting handlers, and lets the running handlers continue for up to `timeoutMs`. */
@@ -44,6 +45,8 @@ export declare class Worker implements DispatcherHost {
     /** Drains the worker because the process has received a stop signal. */
     onSignal(): void;
     private serveStreams;
+    /** Serves one stream, or creates the group if it is missing. */
+    private join;
     /** Serves one stream. It returns if the worker has closed the stream, and throws if the stream broke. */
     private serve;
     private openStream;

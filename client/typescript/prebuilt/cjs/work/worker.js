@@ -5,6 +5,7 @@ const errors_js_1 = require("../errors.js");
 const timing_js_1 = require("../timing.js");
 const dispatcher_js_1 = require("./dispatcher.js");
 const extension_js_1 = require("./extension.js");
+const group_js_1 = require("./group.js");
 const ledger_js_1 = require("./ledger.js");
 const messages_js_1 = require("./messages.js");
 const outcomes_js_1 = require("./outcomes.js");
@@ -58,7 +59,7 @@ class Worker {
     credit = 0;
     drainSent = false;
     lastSentAt = 0;
-    everServed = false;
+    responses = 0;
     /** For how long the worker has had no packets. */
     emptyMs = 0;
     drainDeadline = Infinity;
@@ -77,6 +78,9 @@ class Worker {
     /** A signal that aborts when the drain begins. */
     get draining() {
         return this.drainStart.signal;
+    }
+    get everServed() {
+        return this.responses > 0;
     }
     /** Works until the drain is complete, or the node refuses the worker permanently. */
     async run() {
@@ -121,7 +125,7 @@ class Worker {
                 break;
             const address = connection.address;
             try {
-                await this.serve(address);
+                await this.join(address);
             }
             catch (error) {
                 if (!(error instanceof errors_js_1.WaystationError))
@@ -144,6 +148,21 @@ class Worker {
         }
         if (!this.everServed && lastError !== undefined)
             throw lastError;
+    }
+    /** Serves one stream, or creates the group if it is missing. */
+    async join(address) {
+        const { responses } = this;
+        this.ready = false;
+        try {
+            if ((0, group_js_1.hasFilter)(this.config))
+                await (0, group_js_1.checkFilter)(this.context, address);
+            await this.serve(address);
+        }
+        catch (error) {
+            if (this.responses > responses)
+                throw error; // NOT_FOUND now means that the group was deleted
+            await (0, group_js_1.createMissingGroup)(this.context, address, error);
+        }
     }
     /** Serves one stream. It returns if the worker has closed the stream, and throws if the stream broke. */
     async serve(address) {
@@ -171,7 +190,7 @@ class Worker {
     }
     openStream(address) {
         this.ledger.onReconnect();
-        this.dispatcher.canReturn = this.ready = this.acceptsRanges = false;
+        this.dispatcher.canReturn = this.acceptsRanges = false;
         this.dispatcher.unconfirmedReturns = 0;
         this.credit = this.dispatcher.readAhead.credit(this.dispatcher.isolated);
         this.drainSent = false;
@@ -213,7 +232,7 @@ class Worker {
         const now = performance.now();
         const wallClock = Date.now();
         this.ledger.compareClocks(wallClock - now);
-        this.everServed = true;
+        this.responses++;
         this.ready ||= response.ready;
         this.acceptsRanges ||= response.ranges;
         this.context.connection.discover(); // find the other nodes, so that a worker with one address can fail over

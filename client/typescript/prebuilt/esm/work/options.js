@@ -12,7 +12,13 @@ const typed = (...types) => (field, value) => {
     if (!types.includes(typeName(value)))
         throw invalid(field, `must be of the type ${types.join(" or ")}, not ${typeName(value)}`);
 };
+const patterns = (field, value) => {
+    if (!Array.isArray(value) || value.some((item) => typeof item !== "string"))
+        throw invalid(field, 'must be an array of patterns, as in ["emails"]');
+};
 const CHECKS = {
+    repos: patterns,
+    kinds: patterns,
     concurrency: whole(1, MAX_PACKETS),
     signal(field, value) {
         if (typeof value?.aborted !== "boolean")

@@ -2,6 +2,7 @@ import { errorOf, messageOf, WaystationError } from "../errors.js";
 import { backoffMs } from "../timing.js";
 import { Dispatcher } from "./dispatcher.js";
 import { queueExtension } from "./extension.js";
+import { checkFilter, createMissingGroup, hasFilter } from "./group.js";
 import { Ledger } from "./ledger.js";
 import { Outcome, readWorkResponse, WorkRequestWriter } from "./messages.js";
 import { DrainTimedOut, LeaseLost } from "./outcomes.js";
@@ -55,7 +56,7 @@ export class Worker {
     credit = 0;
     drainSent = false;
     lastSentAt = 0;
-    everServed = false;
+    responses = 0;
     /** For how long the worker has had no packets. */
     emptyMs = 0;
     drainDeadline = Infinity;
@@ -74,6 +75,9 @@ export class Worker {
     /** A signal that aborts when the drain begins. */
     get draining() {
         return this.drainStart.signal;
+    }
+    get everServed() {
+        return this.responses > 0;
     }
     /** Works until the drain is complete, or the node refuses the worker permanently. */
     async run() {
@@ -118,7 +122,7 @@ export class Worker {
                 break;
             const address = connection.address;
             try {
-                await this.serve(address);
+                await this.join(address);
             }
             catch (error) {
                 if (!(error instanceof WaystationError))
@@ -141,6 +145,21 @@ export class Worker {
         }
         if (!this.everServed && lastError !== undefined)
             throw lastError;
+    }
+    /** Serves one stream, or creates the group if it is missing. */
+    async join(address) {
+        const { responses } = this;
+        this.ready = false;
+        try {
+            if (hasFilter(this.config))
+                await checkFilter(this.context, address);
+            await this.serve(address);
+        }
+        catch (error) {
+            if (this.responses > responses)
+                throw error; // NOT_FOUND now means that the group was deleted
+            await createMissingGroup(this.context, address, error);
+        }
     }
     /** Serves one stream. It returns if the worker has closed the stream, and throws if the stream broke. */
     async serve(address) {
@@ -168,7 +187,7 @@ export class Worker {
     }
     openStream(address) {
         this.ledger.onReconnect();
-        this.dispatcher.canReturn = this.ready = this.acceptsRanges = false;
+        this.dispatcher.canReturn = this.acceptsRanges = false;
         this.dispatcher.unconfirmedReturns = 0;
         this.credit = this.dispatcher.readAhead.credit(this.dispatcher.isolated);
         this.drainSent = false;
@@ -210,7 +229,7 @@ export class Worker {
         const now = performance.now();
         const wallClock = Date.now();
         this.ledger.compareClocks(wallClock - now);
-        this.everServed = true;
+        this.responses++;
         this.ready ||= response.ready;
         this.acceptsRanges ||= response.ranges;
         this.context.connection.discover(); // find the other nodes, so that a worker with one address can fail over

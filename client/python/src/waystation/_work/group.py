@@ -1,0 +1,65 @@
+"""How a worker creates its group, and checks the group's filter. Everything here runs on the IO thread."""
+
+from __future__ import annotations
+
+import logging
+import unicodedata
+from collections.abc import Sequence
+
+from .._errors import InvalidArgumentError, NotFoundError
+from .._transport import Transport, path_of
+from .options import StreamOptions
+
+log = logging.getLogger("waystation")
+
+_TIMEOUT = 12.0
+
+
+async def check_filter(transport: Transport, address: str, options: StreamOptions) -> None:
+    """Compare the group's filter with the worker's. Call it before each stream, because a group can be replaced."""
+    if not (options.repos or options.kinds):
+        return
+    group = await transport.call_at(address, "GET", path_of("/v1/groups/{}/settings", options.group), None, _TIMEOUT)
+    repos, kinds = group.get("repos", []), group.get("kinds", [])
+    composed = [unicodedata.normalize("NFC", pattern) for pattern in options.repos]
+    if _as_stored(composed) != set(repos) or _as_stored(options.kinds) != set(kinds):
+        raise InvalidArgumentError(
+            f'"{options.group}" exists with the filter {_text(repos, kinds)}, '
+            f"but this worker asks for {_text(options.repos, options.kinds)}. "
+            "A filter cannot be changed: use a new group, or start the worker without repos and kinds",
+            field="group",
+        )
+
+
+async def create_missing(transport: Transport, address: str, options: StreamOptions, cause: NotFoundError) -> None:
+    """Create the group if `cause` says that it is missing, and otherwise raise `cause`.
+
+    A stream never creates its group: that group would have no filter, and the worker would not learn that it is new.
+    """
+    if cause.field != "group" or options.existing_group:
+        raise cause
+    if "Authorization" in transport.settings.headers():
+        remedy = "A worker with an access key creates no group: use `group create`"
+        raise NotFoundError(f"{cause.message}. {remedy}", field="group") from None
+    given = {name: list(value) for name, value in (("repos", options.repos), ("kinds", options.kinds)) if value}
+    try:
+        await transport.call_at(address, "POST", "/v1/groups", {"name": options.group, **given}, _TIMEOUT)
+    except InvalidArgumentError as error:
+        if "there is one of this name" not in error.message:  # nodes have no error code for a taken name
+            raise
+    else:
+        if not given:
+            log.warning(
+                "group %s is new, and gets every packet of every repository. "
+                "To narrow that, use a new group with repos=[...] or kinds=[...], and delete this one",
+                options.group,
+            )
+
+
+def _as_stored(patterns: Sequence[str]) -> set[str]:
+    """Return the patterns that a node keeps: * makes all others needless, except for the exclusions."""
+    return {pattern for pattern in patterns if "*" not in patterns or pattern.startswith("!")}
+
+
+def _text(repos: Sequence[str], kinds: Sequence[str]) -> str:
+    return f"(repos: {', '.join(repos) or 'all'}; kinds: {', '.join(kinds) or 'all'})"

@@ -1,0 +1,50 @@
+"use strict";
+Object.defineProperty(exports, "__esModule", { value: true });
+exports.hasFilter = hasFilter;
+exports.checkFilter = checkFilter;
+exports.createMissingGroup = createMissingGroup;
+// How a worker creates its group, and checks the group's filter.
+const errors_js_1 = require("../errors.js");
+const connection_js_1 = require("../net/connection.js");
+function hasFilter({ repos = [], kinds = [] }) {
+    return repos.length + kinds.length > 0;
+}
+/** Compares the group's filter with the worker's. Call it before each stream, because the group may have been replaced. */
+async function checkFilter({ connection, config }, address) {
+    const has = await connection.jsonAt(address, { method: "GET", path: (0, connection_js_1.route) `/v1/groups/${config.group}/settings` });
+    if (samePatterns(config.repos?.map((pattern) => pattern.normalize("NFC")), has.repos) && samePatterns(config.kinds, has.kinds))
+        return;
+    const remedy = "A filter cannot be changed: use a new group, or start the worker without repos and kinds";
+    throw (0, errors_js_1.invalid)("group", `"${config.group}" exists with the filter ${filterText(has)}, but this worker asks for ${filterText(config)}. ${remedy}`);
+}
+/**
+ * Creates the group if `cause` says that it is missing, and otherwise throws `cause`. A stream never creates its group,
+ * because that group would have no filter, and the worker would not learn that it is new.
+ */
+async function createMissingGroup({ connection, config }, address, cause) {
+    if (!(cause instanceof errors_js_1.WaystationError) || cause.code !== "NOT_FOUND" || cause.field !== "group" || config.existingGroup)
+        throw cause;
+    if ("authorization" in connection.settings.headers()) {
+        throw (0, errors_js_1.errorOf)("NOT_FOUND", `${cause.detail}. A worker with an access key creates no group: use \`group create\``, { field: "group" });
+    }
+    const { group: name, repos, kinds } = config;
+    try {
+        await connection.send(address, { method: "POST", path: "/v1/groups", body: { name, ...(repos?.length && { repos }), ...(kinds?.length && { kinds }) } });
+    }
+    catch (error) {
+        if (error instanceof errors_js_1.WaystationError && error.message.includes("there is one of this name"))
+            return; // nodes have no error code for a taken name
+        throw error;
+    }
+    if (hasFilter(config))
+        return;
+    config.onWarning("the group is new, and gets every packet of every repository. To narrow that, use a new group with the option repos or kinds, and delete this one", undefined);
+}
+/** Reports whether a node would store the given patterns as it has stored the others. */
+function samePatterns(given = [], stored = []) {
+    const kept = new Set(given.filter((pattern) => !given.includes("*") || pattern.startsWith("!")));
+    return kept.size === stored.length && stored.every((pattern) => kept.has(pattern));
+}
+function filterText({ repos = [], kinds = [] }) {
+    return `(repos: ${repos.join(", ") || "all"}; kinds: ${kinds.join(", ") || "all"})`;
+}

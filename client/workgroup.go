@@ -1,0 +1,130 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"strings"
+	"time"
+
+	"golang.org/x/text/unicode/norm"
+
+	"github.com/waystation/waystation/internal/protocol/setting"
+	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
+)
+
+// WithExistingGroup makes [Client.Work] fail with [CodeNotFound] if its group does not exist.
+// Without it, a mistyped name creates a new group, for which the cluster then keeps every packet.
+func WithExistingGroup() WorkOption { return func(c *workConfig) { c.existingGroup = true } }
+
+// WithRepos names the repositories whose packets the group takes, with the patterns of [GroupSettings].Repos.
+// Together with [WithKinds] it gives a new group its filter. If the group exists with another filter, [Client.Work]
+// fails with [CodeInvalidArgument]. Without both options, a worker joins a group whatever its filter is.
+func WithRepos(patterns ...string) WorkOption {
+	return func(c *workConfig) { c.repos = append(c.repos, patterns...) }
+}
+
+// WithKinds is [WithRepos] for the kinds of packets.
+func WithKinds(patterns ...string) WorkOption {
+	return func(c *workConfig) { c.kinds = append(c.kinds, patterns...) }
+}
+
+// WithGroupCreated makes [Client.Work] call f when it has created its group, before it asks for packets. The call
+// replaces the warning that a new group without a filter gets every packet.
+func WithGroupCreated(f func()) WorkOption { return func(c *workConfig) { c.groupCreated = f } }
+
+func (c *workConfig) hasFilter() bool { return len(c.repos)+len(c.kinds) > 0 }
+
+const (
+	// groupPropagationDelay is how long a node may take to learn of a group that another node just
+	// created.
+	groupPropagationDelay = 250 * time.Millisecond
+	groupCheckTimeout     = 5 * time.Second
+)
+
+// errGroupCreated makes the worker open another stream, because its group exists now.
+var errGroupCreated = errors.New("the group was created")
+
+// createMissingGroup creates the group if cause says that it is missing, and otherwise returns cause. A stream never
+// creates its group, because that group would have no filter, and the worker would not learn that it is new.
+func (w *worker) createMissingGroup(cause error) error {
+	if e, ok := errors.AsType[*Error](cause); !ok || e.Code != CodeNotFound || e.Field != "group" || w.cfg.existingGroup {
+		return cause
+	}
+	if w.c.cfg.access.Key != nil {
+		return fmt.Errorf("%w. A worker with an access key creates no group: use `group create`", cause)
+	}
+	ctx, cancel := context.WithTimeout(w.c.ctx, groupCheckTimeout)
+	defer cancel()
+	switch _, err := w.c.CreateGroup(ctx, w.cfg.group, GroupSettings{Repos: w.cfg.repos, Kinds: w.cfg.kinds}); {
+	case errors.Is(err, ErrGroupExists): // another worker was faster
+	case err != nil:
+		return err
+	case w.cfg.groupCreated != nil:
+		w.cfg.groupCreated()
+	case !w.cfg.hasFilter():
+		w.c.cfg.visibleLogger().Warn("waystation: the group is new, and gets every packet of every repository. "+
+			"To narrow that, use a new group with client.WithRepos or client.WithKinds, and delete this one", slog.String("group", w.cfg.group))
+	}
+	return errGroupCreated
+}
+
+// checkFilter compares the group's filter with the worker's. It runs before each stream, because the group may have been replaced.
+func (w *worker) checkFilter(ctx context.Context, s waystationv1.WaystationClient) error {
+	resp, err := s.ResolveGroup(ctx, &waystationv1.ResolveGroupRequest{Name: w.cfg.group})
+	if err != nil {
+		return fromStatus(ctx, err)
+	}
+	var repos []string
+	for _, pattern := range w.cfg.repos {
+		repos = append(repos, norm.NFC.String(pattern))
+	}
+	has := resp.GetGroup().GetSettings()
+	if samePatterns(repos, has.GetRepos()) && samePatterns(w.cfg.kinds, has.GetKinds()) {
+		return nil
+	}
+	return &Error{Code: CodeInvalidArgument, Field: "group", Message: fmt.Sprintf("%q exists with the filter %s, but this worker asks for %s. "+
+		"A filter cannot be changed: use a new group, or start the worker without repos and kinds",
+		w.cfg.group, filterText(has.GetRepos(), has.GetKinds()), filterText(w.cfg.repos, w.cfg.kinds))}
+}
+
+// samePatterns reports whether a node would store the given patterns as it has stored the others.
+func samePatterns(given, stored []string) bool {
+	list := slices.Compact(slices.Sorted(slices.Values(given)))
+	if slices.Contains(list, "*") {
+		list = slices.DeleteFunc(list, func(pattern string) bool { return !strings.HasPrefix(pattern, "!") })
+	}
+	return slices.Equal(list, slices.Sorted(slices.Values(stored)))
+}
+
+func filterText(repos, kinds []string) string {
+	return fmt.Sprintf("(repos: %s; kinds: %s)", setting.PatternsText(repos), setting.PatternsText(kinds))
+}
+
+// checkGroup verifies the group before a stream is opened: its filter, or else that it exists, because older nodes ignore
+// WorkOpen.existing_group.
+func (w *worker) checkGroup(ctx context.Context, s waystationv1.WaystationClient) error {
+	if !w.cfg.existingGroup && !w.cfg.hasFilter() {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, groupCheckTimeout)
+	defer cancel()
+	if w.cfg.hasFilter() {
+		return w.checkFilter(ctx, s)
+	}
+	for _, wait := range []time.Duration{0, groupPropagationDelay} {
+		if err := sleep(ctx, wait); err != nil {
+			return err
+		}
+		resp, err := s.ListGroups(ctx, &waystationv1.ListGroupsRequest{Name: w.cfg.group})
+		if err != nil {
+			return fromStatus(ctx, err)
+		}
+		if slices.ContainsFunc(resp.GetGroups(), func(g *waystationv1.Group) bool { return g.GetName() == w.cfg.group }) {
+			return nil
+		}
+	}
+	return groupNotFoundError(w.cfg.group)
+}
