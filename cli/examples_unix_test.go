@@ -48,7 +48,6 @@ func TestExamplesRun(t *testing.T) {
 	}
 	node := s.startNode(first[0], "waystation-data", "WAYSTATION_NAME=node-1", "WAYSTATION_ZONE=zone-a", "WAYSTATION_ADMIN_KEY_FILE=admin.key")
 	s.env = append(s.env, "WAYSTATION_ADDR="+node.GRPC)
-	s.run("waystation group create mailer --repos emails")
 	s.runExample(first[1])
 	s.start("exec " + first[2]).stopAfter("hello")
 
@@ -62,7 +61,6 @@ func TestExamplesRun(t *testing.T) {
 
 	asAdmin := func() { s.key = []string{"WAYSTATION_KEY_FILE=admin.key"} }
 	before := map[string]func(){ // what the reader would already have
-		"waystation work --group shouter": func() { s.run("waystation group create shouter --repos words") },
 		"waystation dead list": func() {
 			s.run("waystation send --repo emails --text bad && waystation work --group mailer --max 1 -- sh -c 'exit 65'")
 		},

@@ -49,7 +49,7 @@ const firstExamples = `  # Run a node, and leave it running. Its data is in ./wa
   # In another terminal, send a packet.
   waystation send --repo emails --text hello
   # Run a command for each packet of that repository.
-  waystation work --group mailer -- cat
+  waystation work --group mailer --repos emails -- cat
 `
 
 const nodeIntro = `Run a node, until it receives SIGINT or SIGTERM.
