@@ -48,14 +48,14 @@ func printEvents(w io.Writer, events []*waystationv1.Event) {
 }
 
 // operationKinds sets how many operations of each kind are shown; the first match counts. A kind is
-// recognized by its text, which is replicated state and therefore the same in all versions.
+// recognized by its text, which is replicated state. The patterns cover the texts of all feature levels.
 var operationKinds = []struct {
 	text  func() *regexp.Regexp
 	shown int
 }{
-	{lazy.Regexp(`^map \d+, groups changed: \d+: leaders to be changed: \d+$`), 1},
-	{lazy.Regexp(`^group \d+ is as the map `), 1},
-	{lazy.Regexp(`^map \d+, `), 3},
+	{lazy.Regexp(`^(new placement|map \d+, groups changed: \d+): leaders to be changed: \d+$`), 1},
+	{lazy.Regexp(`^((partition \d+|meta) is now on|group \d+ is as the map) `), 1},
+	{lazy.Regexp(`^(new placement:|map \d+,) `), 3},
 	{lazy.Regexp(`^consumer group `), 5},
 	{lazy.Regexp(``), 10},
 }

@@ -28,7 +28,7 @@ func (c *SetMap) apply(v *View, at ApplyContext) ApplyEffects {
 		return unchanged(v, Result{})
 	}
 	ch.putCluster()
-	ch.logOperation("map %d, groups changed: %d: %s", ch.next.Cluster.Generation, changed, c.Why)
+	ch.logMap(v, changed, c.Why)
 	return ch.finish(Result{})
 }
 
@@ -112,7 +112,7 @@ func (c *ReportRaftGroup) apply(v *View, at ApplyContext) ApplyEffects {
 	ch.putPlacement(next)
 	ch.retireParent(v)
 	if next.MatchesMap && p.Moving() {
-		ch.logOperation("group %d is as the map of generation %d wants it: voters %v, learners %v", c.Group, c.Version, c.Voters, c.Learners)
+		ch.logPlaced(v, c)
 	}
 	return ch.finish(Result{})
 }
@@ -191,8 +191,7 @@ func (c *ReplaceReplica) apply(v *View, at ApplyContext) ApplyEffects {
 	}
 	ch.bumpPlacementVersion(r.Group)
 	ch.putCluster()
-	n, _ := v.Node(r.Node)
-	ch.logOperation("replica %d of group %d on node %s is replaced by %d: %s", r.ID, r.Group, n.Name, successor, c.Why)
+	ch.logReplaced(v, r, successor, c.Why)
 	return ch.finish(Result{Replica: successor})
 }
 

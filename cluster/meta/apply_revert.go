@@ -37,6 +37,6 @@ func revertPromotion(v *View, r Replica, at ApplyContext) (ApplyEffects, bool) {
 	ch.next.Cluster.Generation++
 	ch.bumpPlacementVersion(r.Group)
 	ch.putCluster()
-	ch.logOperation("replica %d of group %d is damaged before it votes: voters %v are wanted again", r.ID, r.Group, voters)
+	ch.logReverted(v, r, voters)
 	return ch.finish(Result{}), true
 }

@@ -64,3 +64,25 @@ func TestLongTextsAreCut(t *testing.T) {
 	next, _ := refounded(t, grown(t), RebootstrapOptions{Cluster: ClusterID{2}, Node: node(1, 1, 1), Why: long})
 	testkit.Prints(t, "operation, refusal, reason of a recovery", "500 4096 <nil> 500", len(ch.next.Operations[0].Text), len(back.Err.Error()), err, len(next.view.Operations[0].Text))
 }
+
+func TestOperationsNamePartitionsAndNodes(t *testing.T) {
+	r, first, b := newRunner(t), initCommand(), node(2, 1, 2)
+	first.Node.Features.Max, b.Features.Max = FeatureWithdrawn, FeatureWithdrawn
+	for _, c := range []Command{first, &JoinNode{b}, &RaiseFeature{FeatureWithdrawn}} {
+		r.must(c)
+	}
+	logs := func(c Command, want string) {
+		t.Helper()
+		r.must(c)
+		testkit.Equal(t, fmt.Sprintf("%T", c), r.view.Operations[len(r.view.Operations)-1].Text, want)
+	}
+	wish := func(role Role, first Role) *SetMap {
+		id, _ := r.view.ReplicaOn(1, b.ID)
+		return &SetMap{r.view.Cluster.Generation, []DesiredRaftGroup{{1, []DesiredReplica{{2, identity.NodeID{1}, first, false}, {id, b.ID, role, false}}}}, "partition 0 +b"}
+	}
+	logs(wish(Learner, Voter), "new placement: partition 0 +b")
+	logs(&ReportRaftGroup{Group: 1, Version: r.view.Cluster.Generation, Term: 1, Voters: ids(2), Learners: ids(7)}, "partition 0 is now on a, and without a vote on b")
+	logs(&ReplaceReplica{1, 7, "flipped bit"}, "the copy of partition 0 on node b is replaced: flipped bit")
+	r.must(wish(Voter, Learner))
+	logs(&ReplaceReplica{1, 8, "again"}, "the new copy of partition 0 on node b is damaged, so the votes stay on a")
+}
