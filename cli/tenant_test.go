@@ -66,5 +66,5 @@ func TestRepoAndResultSayWhenATenantsBudgetHasRoom(t *testing.T) {
 
 	awaitOut(t, func(out string) bool { return strings.Contains(out, "its budget of 1500/d") }, "repo", "acme/b")
 	wantOutput(t, "repo acme/b", exitOK, `g: budget since .* until \d{4}-`)
-	wantOutput(t, "result acme/b job --group g", exitFailure, `has no room for the next packet's cost \(for another 2[34]h`)
+	wantOutput(t, "result acme/b job --group g", exitFailure, `has no room for the next packet's cost of 1000; that packet can start in (1d|23h)`)
 }

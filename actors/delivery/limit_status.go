@@ -43,7 +43,7 @@ func (b *borrower) status(a *repository.Allowance) (x diagnosis.Limit) {
 		x.Unanswered = b.pl.service.mono()-b.waitSince >= verdictWait
 	}
 	if x.Waits && x.Resource.HasPeriod() {
-		x.UntilMs = a.FreesAtMs
+		x.UntilMs, x.Cost = a.FreesAtMs, uint64(waiting.Cost)
 	}
 	return x
 }

@@ -414,7 +414,7 @@ func (t *tenantGate) status(tenant string, pl *partitionLeader) (x diagnosis.Lim
 	if c == nil || c.unparked {
 		return x
 	}
-	x = diagnosis.Limit{Waits: true, OfTenant: true, Resource: c.verdict.Lacks, Unanswered: c.unknown}
+	x = diagnosis.Limit{Waits: true, OfTenant: true, Resource: c.verdict.Lacks, Cost: c.cost, Unanswered: c.unknown}
 	if c.verdict.FitsIn > 0 {
 		x.UntilMs = t.g.service.cfg.NowMs() + (c.judgedAt + c.verdict.FitsIn - t.g.service.mono()).Milliseconds()
 	}

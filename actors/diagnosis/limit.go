@@ -17,6 +17,8 @@ type Limit struct {
 	OfTenant bool
 	// UntilMs is the time at which the hold ends, or at which the limit has room again. It is 0 if unknown.
 	UntilMs int64
+	// Cost is that of the first packet that waits for the limit. It is 0 if unknown.
+	Cost uint64
 	// Unanswered is true if the partition that manages the group's limits does not answer.
 	Unanswered bool
 	// Paused is true if an operator has paused the tenant. As in a hold, Resource is ResourceTrials.
@@ -122,13 +124,28 @@ func (f *Facts) exhaustedStatus(x *Limit) Status {
 		s.Reason, s.Text = MaxInFlight, fmt.Sprintf("%s limit of %s in flight is reached", o.possessive, Plural(limit.Most, "packet", "packets"))
 		s.Remedy = o.command("max-in-flight", fmt.Sprint(o.limits[at].Most))
 	case repository.ResourceCost:
-		s.Reason, s.Text = OverBudget, fmt.Sprintf("%s budget of %s has no room for the next packet's cost", o.possessive, present)
+		s.Reason, s.Text = OverBudget, fmt.Sprintf("%s budget of %s has no room for the next packet's cost", o.possessive, present)+x.costText(f.NowMs)
 		s.Remedy = o.command("budget", doubled)
 	default:
 		s.Reason, s.Text = RateLimited, fmt.Sprintf("%s rate limit of %s is used up", o.possessive, present)
 		s.Remedy = o.command("rate-limit", strings.TrimSuffix(doubled, "/s"))
 	}
 	return s
+}
+
+// costText returns the waiting packet's cost and the time until it fits, as far as they are known.
+func (x *Limit) costText(nowMs int64) (text string) {
+	if x.Cost > 0 {
+		text = fmt.Sprint(" of ", x.Cost)
+	}
+	if x.UntilMs <= nowMs {
+		return text
+	}
+	text += "; that packet can start in " + formatDuration(max(x.UntilMs-nowMs, 1000))
+	if !x.OfTenant { // a partition knows only when its next charge ends
+		text += " at the earliest"
+	}
+	return text
 }
 
 // isHeld reports whether the group or the tenant is on hold: a worker has stopped its deliveries until a time that is still in the future.

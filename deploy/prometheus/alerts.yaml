@@ -117,10 +117,10 @@ groups:
   - name: waystation-groups
     rules:
       # A group that is paused, or has only delayed packets, has no demand. Neither has one whose repositories
-      # are all in back-off, but its workers still make attempts.
+      # are all in back-off, but its workers still make attempts. If a tenant waits for its own limit, only the others count.
       - alert: WaystationGroupBehind
         expr: |
-          max by (job, namespace, group) (waystation_oldest_packet_age_seconds) > 300
+          max by (job, namespace, group) (waystation_other_tenants_packet_age_seconds or waystation_oldest_packet_age_seconds) > 300
           and (
             sum by (job, namespace, group) (waystation_actors_demand_repositories) > 0
             or sum by (job, namespace, group) (rate(waystation_process_duration_seconds_count[10m])) > 0

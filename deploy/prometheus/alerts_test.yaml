@@ -321,6 +321,21 @@ tests:
               summary: A packet has waited 22m 0s for group shop/ci in a.
               runbook_url: https://github.com/waystation/waystation/blob/main/docs/alerts.md#waystationgroupbehind
 
+  - name: a tenant waits for its own limit in two groups, and in one the other tenants are behind
+    interval: 1m
+    input_series:
+      - {series: 'waystation_oldest_packet_age_seconds{job="a", instance="n1", namespace="shop", group="spent"}', values: 0+60x30}
+      - {series: 'waystation_other_tenants_packet_age_seconds{job="a", instance="n1", namespace="shop", group="spent"}', values: 2x30}
+      - {series: 'waystation_actors_demand_repositories{job="a", instance="n1", namespace="shop", group="spent"}', values: 3x30}
+      - {series: 'waystation_oldest_packet_age_seconds{job="a", instance="n1", namespace="shop", group="slow"}', values: 900+60x30}
+      - {series: 'waystation_other_tenants_packet_age_seconds{job="a", instance="n1", namespace="shop", group="slow"}', values: 0+60x30}
+      - {series: 'waystation_actors_demand_repositories{job="a", instance="n1", namespace="shop", group="slow"}', values: 3x30}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 22m
+        exp_samples:
+          - {labels: '{alertname="WaystationGroupBehind", job="a", namespace="shop", group="slow"}', value: 1}
+
   - name: all repositories of one group are in back-off, and another group has only delayed packets
     interval: 1m
     input_series:

@@ -242,7 +242,7 @@ func (x CallSpec_Permission) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use CallSpec_Permission.Descriptor instead.
 func (CallSpec_Permission) EnumDescriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{272, 0}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{273, 0}
 }
 
 // Trait is a property of a call.
@@ -330,7 +330,7 @@ func (x CallSpec_Trait) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use CallSpec_Trait.Descriptor instead.
 func (CallSpec_Trait) EnumDescriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{272, 1}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{273, 1}
 }
 
 // Body is the form of a request's body.
@@ -395,7 +395,7 @@ func (x HttpRoute_Body) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use HttpRoute_Body.Descriptor instead.
 func (HttpRoute_Body) EnumDescriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{273, 0}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{274, 0}
 }
 
 // Answer is the form of a successful response.
@@ -448,7 +448,7 @@ func (x HttpRoute_Answer) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use HttpRoute_Answer.Descriptor instead.
 func (HttpRoute_Answer) EnumDescriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{273, 1}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{274, 1}
 }
 
 // Shown is the condition under which a JSON key appears in a response.
@@ -511,7 +511,7 @@ func (x JsonField_Shown) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use JsonField_Shown.Descriptor instead.
 func (JsonField_Shown) EnumDescriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{274, 0}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{275, 0}
 }
 
 // Format selects a JSON notation for a value, instead of the default notation.
@@ -575,7 +575,7 @@ func (x JsonField_Format) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use JsonField_Format.Descriptor instead.
 func (JsonField_Format) EnumDescriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{274, 1}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{275, 1}
 }
 
 // Position numbers the packets that one producer sends to one repository. The cluster uses it to keep
@@ -5343,7 +5343,9 @@ type GetRepositoryRequest struct {
 	// Group, if set, limits the response to this group.
 	Group string `protobuf:"bytes,2,opt,name=group,proto3" json:"group,omitempty"`
 	// Unordered adds the unordered packets that were sent under this name to the counts. They are always added if the name has no ordered packets.
-	Unordered     bool `protobuf:"varint,3,opt,name=unordered,proto3" json:"unordered,omitempty"`
+	Unordered bool `protobuf:"varint,3,opt,name=unordered,proto3" json:"unordered,omitempty"`
+	// IdOnly asks for packet_id instead of the other fields.
+	IdOnly        bool `protobuf:"varint,4,opt,name=id_only,json=idOnly,proto3" json:"id_only,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5399,6 +5401,13 @@ func (x *GetRepositoryRequest) GetUnordered() bool {
 	return false
 }
 
+func (x *GetRepositoryRequest) GetIdOnly() bool {
+	if x != nil {
+		return x.IdOnly
+	}
+	return false
+}
+
 type GetRepositoryResponse struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	RepoId string                 `protobuf:"bytes,1,opt,name=repo_id,json=repoId,proto3" json:"repo_id,omitempty"`
@@ -5413,7 +5422,9 @@ type GetRepositoryResponse struct {
 	// Full is true if new packets are refused until workers have caught up.
 	Full bool `protobuf:"varint,8,opt,name=full,proto3" json:"full,omitempty"`
 	// Incomplete is true if not all unordered packets were counted, because they are too many or a partition did not answer.
-	Incomplete    bool `protobuf:"varint,9,opt,name=incomplete,proto3" json:"incomplete,omitempty"`
+	Incomplete bool `protobuf:"varint,9,opt,name=incomplete,proto3" json:"incomplete,omitempty"`
+	// PacketId is the id from which an unordered packet's long name was made. It needs id_only and the permission to read. It is empty if the id is forgotten.
+	PacketId      string `protobuf:"bytes,10,opt,name=packet_id,json=packetId,proto3" json:"packet_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5509,6 +5520,13 @@ func (x *GetRepositoryResponse) GetIncomplete() bool {
 		return x.Incomplete
 	}
 	return false
+}
+
+func (x *GetRepositoryResponse) GetPacketId() string {
+	if x != nil {
+		return x.PacketId
+	}
+	return ""
 }
 
 type ResolveRepositoryRequest struct {
@@ -9467,7 +9485,9 @@ type Tenant struct {
 	// LastFailure is the latest failure among the packets that still wait, and each repository's first dead letter.
 	LastFailure *TenantFailure `protobuf:"bytes,11,opt,name=last_failure,json=lastFailure,proto3" json:"last_failure,omitempty"`
 	// DeadRepos has up to 20 of the repositories that have dead letters.
-	DeadRepos     []string `protobuf:"bytes,12,rep,name=dead_repos,json=deadRepos,proto3" json:"dead_repos,omitempty"`
+	DeadRepos []string `protobuf:"bytes,12,rep,name=dead_repos,json=deadRepos,proto3" json:"dead_repos,omitempty"`
+	// WaitingRepos has the 50 repositories whose packets have waited longest. Only GetTenant sets it.
+	WaitingRepos  []*WaitingRepository `protobuf:"bytes,13,rep,name=waiting_repos,json=waitingRepos,proto3" json:"waiting_repos,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -9586,6 +9606,92 @@ func (x *Tenant) GetDeadRepos() []string {
 	return nil
 }
 
+func (x *Tenant) GetWaitingRepos() []*WaitingRepository {
+	if x != nil {
+		return x.WaitingRepos
+	}
+	return nil
+}
+
+// WaitingRepository is a repository in which packets wait for a group.
+type WaitingRepository struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	RepoId string                 `protobuf:"bytes,1,opt,name=repo_id,json=repoId,proto3" json:"repo_id,omitempty"`
+	// Sequence and accepted_at describe its next packet, which a worker holds if running is true.
+	Sequence   uint64                 `protobuf:"varint,2,opt,name=sequence,proto3" json:"sequence,omitempty"`
+	AcceptedAt *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=accepted_at,json=acceptedAt,proto3" json:"accepted_at,omitempty"`
+	Running    bool                   `protobuf:"varint,4,opt,name=running,proto3" json:"running,omitempty"`
+	// Waiting is counted as in Tenant.
+	Waiting       uint64 `protobuf:"varint,5,opt,name=waiting,proto3" json:"waiting,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *WaitingRepository) Reset() {
+	*x = WaitingRepository{}
+	mi := &file_waystation_v1_waystation_proto_msgTypes[106]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *WaitingRepository) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*WaitingRepository) ProtoMessage() {}
+
+func (x *WaitingRepository) ProtoReflect() protoreflect.Message {
+	mi := &file_waystation_v1_waystation_proto_msgTypes[106]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use WaitingRepository.ProtoReflect.Descriptor instead.
+func (*WaitingRepository) Descriptor() ([]byte, []int) {
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{106}
+}
+
+func (x *WaitingRepository) GetRepoId() string {
+	if x != nil {
+		return x.RepoId
+	}
+	return ""
+}
+
+func (x *WaitingRepository) GetSequence() uint64 {
+	if x != nil {
+		return x.Sequence
+	}
+	return 0
+}
+
+func (x *WaitingRepository) GetAcceptedAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.AcceptedAt
+	}
+	return nil
+}
+
+func (x *WaitingRepository) GetRunning() bool {
+	if x != nil {
+		return x.Running
+	}
+	return false
+}
+
+func (x *WaitingRepository) GetWaiting() uint64 {
+	if x != nil {
+		return x.Waiting
+	}
+	return 0
+}
+
 type TenantFailure struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	RepoId   string                 `protobuf:"bytes,1,opt,name=repo_id,json=repoId,proto3" json:"repo_id,omitempty"`
@@ -9599,7 +9705,7 @@ type TenantFailure struct {
 
 func (x *TenantFailure) Reset() {
 	*x = TenantFailure{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[106]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9611,7 +9717,7 @@ func (x *TenantFailure) String() string {
 func (*TenantFailure) ProtoMessage() {}
 
 func (x *TenantFailure) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[106]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9624,7 +9730,7 @@ func (x *TenantFailure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TenantFailure.ProtoReflect.Descriptor instead.
 func (*TenantFailure) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{106}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *TenantFailure) GetRepoId() string {
@@ -9672,7 +9778,7 @@ type LimitUse struct {
 
 func (x *LimitUse) Reset() {
 	*x = LimitUse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[107]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9684,7 +9790,7 @@ func (x *LimitUse) String() string {
 func (*LimitUse) ProtoMessage() {}
 
 func (x *LimitUse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[107]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9697,7 +9803,7 @@ func (x *LimitUse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitUse.ProtoReflect.Descriptor instead.
 func (*LimitUse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{107}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *LimitUse) GetKind() string {
@@ -9746,7 +9852,7 @@ type ListTenantsRequest struct {
 
 func (x *ListTenantsRequest) Reset() {
 	*x = ListTenantsRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[108]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9758,7 +9864,7 @@ func (x *ListTenantsRequest) String() string {
 func (*ListTenantsRequest) ProtoMessage() {}
 
 func (x *ListTenantsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[108]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9771,7 +9877,7 @@ func (x *ListTenantsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTenantsRequest.ProtoReflect.Descriptor instead.
 func (*ListTenantsRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{108}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *ListTenantsRequest) GetGroup() string {
@@ -9801,7 +9907,7 @@ type ListTenantsResponse struct {
 
 func (x *ListTenantsResponse) Reset() {
 	*x = ListTenantsResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[109]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9813,7 +9919,7 @@ func (x *ListTenantsResponse) String() string {
 func (*ListTenantsResponse) ProtoMessage() {}
 
 func (x *ListTenantsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[109]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9826,7 +9932,7 @@ func (x *ListTenantsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTenantsResponse.ProtoReflect.Descriptor instead.
 func (*ListTenantsResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{109}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *ListTenantsResponse) GetTenants() []*Tenant {
@@ -9860,7 +9966,7 @@ type GetTenantRequest struct {
 
 func (x *GetTenantRequest) Reset() {
 	*x = GetTenantRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[110]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9872,7 +9978,7 @@ func (x *GetTenantRequest) String() string {
 func (*GetTenantRequest) ProtoMessage() {}
 
 func (x *GetTenantRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[110]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9885,7 +9991,7 @@ func (x *GetTenantRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetTenantRequest.ProtoReflect.Descriptor instead.
 func (*GetTenantRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{110}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *GetTenantRequest) GetGroup() string {
@@ -9913,7 +10019,7 @@ type GetTenantResponse struct {
 
 func (x *GetTenantResponse) Reset() {
 	*x = GetTenantResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[111]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9925,7 +10031,7 @@ func (x *GetTenantResponse) String() string {
 func (*GetTenantResponse) ProtoMessage() {}
 
 func (x *GetTenantResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[111]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9938,7 +10044,7 @@ func (x *GetTenantResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetTenantResponse.ProtoReflect.Descriptor instead.
 func (*GetTenantResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{111}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *GetTenantResponse) GetTenant() *Tenant {
@@ -9965,7 +10071,7 @@ type PauseTenantRequest struct {
 
 func (x *PauseTenantRequest) Reset() {
 	*x = PauseTenantRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[112]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9977,7 +10083,7 @@ func (x *PauseTenantRequest) String() string {
 func (*PauseTenantRequest) ProtoMessage() {}
 
 func (x *PauseTenantRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[112]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9990,7 +10096,7 @@ func (x *PauseTenantRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseTenantRequest.ProtoReflect.Descriptor instead.
 func (*PauseTenantRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{112}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *PauseTenantRequest) GetGroup() string {
@@ -10015,7 +10121,7 @@ type PauseTenantResponse struct {
 
 func (x *PauseTenantResponse) Reset() {
 	*x = PauseTenantResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[113]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10027,7 +10133,7 @@ func (x *PauseTenantResponse) String() string {
 func (*PauseTenantResponse) ProtoMessage() {}
 
 func (x *PauseTenantResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[113]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10040,7 +10146,7 @@ func (x *PauseTenantResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseTenantResponse.ProtoReflect.Descriptor instead.
 func (*PauseTenantResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{113}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{114}
 }
 
 type ResumeTenantRequest struct {
@@ -10053,7 +10159,7 @@ type ResumeTenantRequest struct {
 
 func (x *ResumeTenantRequest) Reset() {
 	*x = ResumeTenantRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[114]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10065,7 +10171,7 @@ func (x *ResumeTenantRequest) String() string {
 func (*ResumeTenantRequest) ProtoMessage() {}
 
 func (x *ResumeTenantRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[114]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10078,7 +10184,7 @@ func (x *ResumeTenantRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeTenantRequest.ProtoReflect.Descriptor instead.
 func (*ResumeTenantRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{114}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *ResumeTenantRequest) GetGroup() string {
@@ -10103,7 +10209,7 @@ type ResumeTenantResponse struct {
 
 func (x *ResumeTenantResponse) Reset() {
 	*x = ResumeTenantResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[115]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10115,7 +10221,7 @@ func (x *ResumeTenantResponse) String() string {
 func (*ResumeTenantResponse) ProtoMessage() {}
 
 func (x *ResumeTenantResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[115]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10128,7 +10234,7 @@ func (x *ResumeTenantResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeTenantResponse.ProtoReflect.Descriptor instead.
 func (*ResumeTenantResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{115}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{116}
 }
 
 type ResetTenantRequest struct {
@@ -10141,7 +10247,7 @@ type ResetTenantRequest struct {
 
 func (x *ResetTenantRequest) Reset() {
 	*x = ResetTenantRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[116]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10153,7 +10259,7 @@ func (x *ResetTenantRequest) String() string {
 func (*ResetTenantRequest) ProtoMessage() {}
 
 func (x *ResetTenantRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[116]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10166,7 +10272,7 @@ func (x *ResetTenantRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResetTenantRequest.ProtoReflect.Descriptor instead.
 func (*ResetTenantRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{116}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *ResetTenantRequest) GetGroup() string {
@@ -10191,7 +10297,7 @@ type ResetTenantResponse struct {
 
 func (x *ResetTenantResponse) Reset() {
 	*x = ResetTenantResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[117]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10203,7 +10309,7 @@ func (x *ResetTenantResponse) String() string {
 func (*ResetTenantResponse) ProtoMessage() {}
 
 func (x *ResetTenantResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[117]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10216,7 +10322,7 @@ func (x *ResetTenantResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResetTenantResponse.ProtoReflect.Descriptor instead.
 func (*ResetTenantResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{117}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{118}
 }
 
 type PurgeTenantRequest struct {
@@ -10231,7 +10337,7 @@ type PurgeTenantRequest struct {
 
 func (x *PurgeTenantRequest) Reset() {
 	*x = PurgeTenantRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[118]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10243,7 +10349,7 @@ func (x *PurgeTenantRequest) String() string {
 func (*PurgeTenantRequest) ProtoMessage() {}
 
 func (x *PurgeTenantRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[118]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10256,7 +10362,7 @@ func (x *PurgeTenantRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeTenantRequest.ProtoReflect.Descriptor instead.
 func (*PurgeTenantRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{118}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *PurgeTenantRequest) GetGroup() string {
@@ -10295,7 +10401,7 @@ type PurgeTenantResponse struct {
 
 func (x *PurgeTenantResponse) Reset() {
 	*x = PurgeTenantResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[119]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10307,7 +10413,7 @@ func (x *PurgeTenantResponse) String() string {
 func (*PurgeTenantResponse) ProtoMessage() {}
 
 func (x *PurgeTenantResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[119]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10320,7 +10426,7 @@ func (x *PurgeTenantResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeTenantResponse.ProtoReflect.Descriptor instead.
 func (*PurgeTenantResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{119}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *PurgeTenantResponse) GetPackets() uint64 {
@@ -10363,7 +10469,7 @@ type GetPositionRequest struct {
 
 func (x *GetPositionRequest) Reset() {
 	*x = GetPositionRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[120]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10375,7 +10481,7 @@ func (x *GetPositionRequest) String() string {
 func (*GetPositionRequest) ProtoMessage() {}
 
 func (x *GetPositionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[120]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10388,7 +10494,7 @@ func (x *GetPositionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetPositionRequest.ProtoReflect.Descriptor instead.
 func (*GetPositionRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{120}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *GetPositionRequest) GetGroup() string {
@@ -10431,7 +10537,7 @@ type GetPositionResponse struct {
 
 func (x *GetPositionResponse) Reset() {
 	*x = GetPositionResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[121]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10443,7 +10549,7 @@ func (x *GetPositionResponse) String() string {
 func (*GetPositionResponse) ProtoMessage() {}
 
 func (x *GetPositionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[121]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10456,7 +10562,7 @@ func (x *GetPositionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetPositionResponse.ProtoReflect.Descriptor instead.
 func (*GetPositionResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{121}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *GetPositionResponse) GetQueued() bool {
@@ -10510,7 +10616,7 @@ type RetryNowRequest struct {
 
 func (x *RetryNowRequest) Reset() {
 	*x = RetryNowRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[122]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10522,7 +10628,7 @@ func (x *RetryNowRequest) String() string {
 func (*RetryNowRequest) ProtoMessage() {}
 
 func (x *RetryNowRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[122]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10535,7 +10641,7 @@ func (x *RetryNowRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryNowRequest.ProtoReflect.Descriptor instead.
 func (*RetryNowRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{122}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *RetryNowRequest) GetGroup() string {
@@ -10585,7 +10691,7 @@ type RetryNowResponse struct {
 
 func (x *RetryNowResponse) Reset() {
 	*x = RetryNowResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[123]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10597,7 +10703,7 @@ func (x *RetryNowResponse) String() string {
 func (*RetryNowResponse) ProtoMessage() {}
 
 func (x *RetryNowResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[123]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10610,7 +10716,7 @@ func (x *RetryNowResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryNowResponse.ProtoReflect.Descriptor instead.
 func (*RetryNowResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{123}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *RetryNowResponse) GetBackoffs() uint64 {
@@ -10644,7 +10750,7 @@ type PromoteRepositoryRequest struct {
 
 func (x *PromoteRepositoryRequest) Reset() {
 	*x = PromoteRepositoryRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[124]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10656,7 +10762,7 @@ func (x *PromoteRepositoryRequest) String() string {
 func (*PromoteRepositoryRequest) ProtoMessage() {}
 
 func (x *PromoteRepositoryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[124]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10669,7 +10775,7 @@ func (x *PromoteRepositoryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PromoteRepositoryRequest.ProtoReflect.Descriptor instead.
 func (*PromoteRepositoryRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{124}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *PromoteRepositoryRequest) GetGroup() string {
@@ -10698,7 +10804,7 @@ type PromoteRepositoryResponse struct {
 
 func (x *PromoteRepositoryResponse) Reset() {
 	*x = PromoteRepositoryResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[125]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10710,7 +10816,7 @@ func (x *PromoteRepositoryResponse) String() string {
 func (*PromoteRepositoryResponse) ProtoMessage() {}
 
 func (x *PromoteRepositoryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[125]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10723,7 +10829,7 @@ func (x *PromoteRepositoryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PromoteRepositoryResponse.ProtoReflect.Descriptor instead.
 func (*PromoteRepositoryResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{125}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *PromoteRepositoryResponse) GetPromoted() bool {
@@ -10753,7 +10859,7 @@ type SeekGroupRequest struct {
 
 func (x *SeekGroupRequest) Reset() {
 	*x = SeekGroupRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[126]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10765,7 +10871,7 @@ func (x *SeekGroupRequest) String() string {
 func (*SeekGroupRequest) ProtoMessage() {}
 
 func (x *SeekGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[126]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10778,7 +10884,7 @@ func (x *SeekGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SeekGroupRequest.ProtoReflect.Descriptor instead.
 func (*SeekGroupRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{126}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{127}
 }
 
 func (x *SeekGroupRequest) GetGroup() string {
@@ -10816,7 +10922,7 @@ type SeekGroupResponse struct {
 
 func (x *SeekGroupResponse) Reset() {
 	*x = SeekGroupResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[127]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10828,7 +10934,7 @@ func (x *SeekGroupResponse) String() string {
 func (*SeekGroupResponse) ProtoMessage() {}
 
 func (x *SeekGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[127]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10841,7 +10947,7 @@ func (x *SeekGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SeekGroupResponse.ProtoReflect.Descriptor instead.
 func (*SeekGroupResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{127}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *SeekGroupResponse) GetTo() *timestamppb.Timestamp {
@@ -10883,7 +10989,7 @@ type ListRepositoriesRequest struct {
 
 func (x *ListRepositoriesRequest) Reset() {
 	*x = ListRepositoriesRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[128]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10895,7 +11001,7 @@ func (x *ListRepositoriesRequest) String() string {
 func (*ListRepositoriesRequest) ProtoMessage() {}
 
 func (x *ListRepositoriesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[128]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10908,7 +11014,7 @@ func (x *ListRepositoriesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRepositoriesRequest.ProtoReflect.Descriptor instead.
 func (*ListRepositoriesRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{128}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *ListRepositoriesRequest) GetBy() string {
@@ -10959,7 +11065,7 @@ type ListRepositoriesResponse struct {
 
 func (x *ListRepositoriesResponse) Reset() {
 	*x = ListRepositoriesResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[129]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10971,7 +11077,7 @@ func (x *ListRepositoriesResponse) String() string {
 func (*ListRepositoriesResponse) ProtoMessage() {}
 
 func (x *ListRepositoriesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[129]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10984,7 +11090,7 @@ func (x *ListRepositoriesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRepositoriesResponse.ProtoReflect.Descriptor instead.
 func (*ListRepositoriesResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{129}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{130}
 }
 
 func (x *ListRepositoriesResponse) GetRepos() []*RepositorySummary {
@@ -11026,7 +11132,7 @@ type RepositorySummary struct {
 
 func (x *RepositorySummary) Reset() {
 	*x = RepositorySummary{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[130]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11038,7 +11144,7 @@ func (x *RepositorySummary) String() string {
 func (*RepositorySummary) ProtoMessage() {}
 
 func (x *RepositorySummary) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[130]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11051,7 +11157,7 @@ func (x *RepositorySummary) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RepositorySummary.ProtoReflect.Descriptor instead.
 func (*RepositorySummary) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{130}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{131}
 }
 
 func (x *RepositorySummary) GetRepoId() string {
@@ -11101,7 +11207,7 @@ type ListStuckRepositoriesRequest struct {
 
 func (x *ListStuckRepositoriesRequest) Reset() {
 	*x = ListStuckRepositoriesRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[131]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11113,7 +11219,7 @@ func (x *ListStuckRepositoriesRequest) String() string {
 func (*ListStuckRepositoriesRequest) ProtoMessage() {}
 
 func (x *ListStuckRepositoriesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[131]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11126,7 +11232,7 @@ func (x *ListStuckRepositoriesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListStuckRepositoriesRequest.ProtoReflect.Descriptor instead.
 func (*ListStuckRepositoriesRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{131}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{132}
 }
 
 func (x *ListStuckRepositoriesRequest) GetGroup() string {
@@ -11157,7 +11263,7 @@ type ListStuckRepositoriesResponse struct {
 
 func (x *ListStuckRepositoriesResponse) Reset() {
 	*x = ListStuckRepositoriesResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[132]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11169,7 +11275,7 @@ func (x *ListStuckRepositoriesResponse) String() string {
 func (*ListStuckRepositoriesResponse) ProtoMessage() {}
 
 func (x *ListStuckRepositoriesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[132]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11182,7 +11288,7 @@ func (x *ListStuckRepositoriesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListStuckRepositoriesResponse.ProtoReflect.Descriptor instead.
 func (*ListStuckRepositoriesResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{132}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{133}
 }
 
 func (x *ListStuckRepositoriesResponse) GetRepos() []*StuckRepository {
@@ -11229,7 +11335,7 @@ type StuckRepository struct {
 
 func (x *StuckRepository) Reset() {
 	*x = StuckRepository{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[133]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11241,7 +11347,7 @@ func (x *StuckRepository) String() string {
 func (*StuckRepository) ProtoMessage() {}
 
 func (x *StuckRepository) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[133]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11254,7 +11360,7 @@ func (x *StuckRepository) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StuckRepository.ProtoReflect.Descriptor instead.
 func (*StuckRepository) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{133}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{134}
 }
 
 func (x *StuckRepository) GetRepoId() string {
@@ -11329,7 +11435,7 @@ type CancelPacketRequest struct {
 
 func (x *CancelPacketRequest) Reset() {
 	*x = CancelPacketRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[134]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11341,7 +11447,7 @@ func (x *CancelPacketRequest) String() string {
 func (*CancelPacketRequest) ProtoMessage() {}
 
 func (x *CancelPacketRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[134]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11354,7 +11460,7 @@ func (x *CancelPacketRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelPacketRequest.ProtoReflect.Descriptor instead.
 func (*CancelPacketRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{134}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{135}
 }
 
 func (x *CancelPacketRequest) GetRepoId() string {
@@ -11417,7 +11523,7 @@ type CancelPacketResponse struct {
 
 func (x *CancelPacketResponse) Reset() {
 	*x = CancelPacketResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[135]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11429,7 +11535,7 @@ func (x *CancelPacketResponse) String() string {
 func (*CancelPacketResponse) ProtoMessage() {}
 
 func (x *CancelPacketResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[135]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11442,7 +11548,7 @@ func (x *CancelPacketResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelPacketResponse.ProtoReflect.Descriptor instead.
 func (*CancelPacketResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{135}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{136}
 }
 
 func (x *CancelPacketResponse) GetSequence() uint64 {
@@ -11505,7 +11611,7 @@ type ErasePacketRequest struct {
 
 func (x *ErasePacketRequest) Reset() {
 	*x = ErasePacketRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[136]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11517,7 +11623,7 @@ func (x *ErasePacketRequest) String() string {
 func (*ErasePacketRequest) ProtoMessage() {}
 
 func (x *ErasePacketRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[136]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11530,7 +11636,7 @@ func (x *ErasePacketRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ErasePacketRequest.ProtoReflect.Descriptor instead.
 func (*ErasePacketRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{136}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{137}
 }
 
 func (x *ErasePacketRequest) GetRepoId() string {
@@ -11602,7 +11708,7 @@ type ErasePacketResponse struct {
 
 func (x *ErasePacketResponse) Reset() {
 	*x = ErasePacketResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[137]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11614,7 +11720,7 @@ func (x *ErasePacketResponse) String() string {
 func (*ErasePacketResponse) ProtoMessage() {}
 
 func (x *ErasePacketResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[137]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11627,7 +11733,7 @@ func (x *ErasePacketResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ErasePacketResponse.ProtoReflect.Descriptor instead.
 func (*ErasePacketResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{137}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *ErasePacketResponse) GetSequence() uint64 {
@@ -11718,7 +11824,7 @@ type NamespaceSettings struct {
 
 func (x *NamespaceSettings) Reset() {
 	*x = NamespaceSettings{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[138]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11730,7 +11836,7 @@ func (x *NamespaceSettings) String() string {
 func (*NamespaceSettings) ProtoMessage() {}
 
 func (x *NamespaceSettings) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[138]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11743,7 +11849,7 @@ func (x *NamespaceSettings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NamespaceSettings.ProtoReflect.Descriptor instead.
 func (*NamespaceSettings) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{138}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{139}
 }
 
 func (x *NamespaceSettings) GetRetention() *durationpb.Duration {
@@ -11815,7 +11921,7 @@ type Namespace struct {
 
 func (x *Namespace) Reset() {
 	*x = Namespace{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[139]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11827,7 +11933,7 @@ func (x *Namespace) String() string {
 func (*Namespace) ProtoMessage() {}
 
 func (x *Namespace) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[139]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11840,7 +11946,7 @@ func (x *Namespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Namespace.ProtoReflect.Descriptor instead.
 func (*Namespace) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{139}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{140}
 }
 
 func (x *Namespace) GetName() string {
@@ -11874,7 +11980,7 @@ type CreateNamespaceRequest struct {
 
 func (x *CreateNamespaceRequest) Reset() {
 	*x = CreateNamespaceRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[140]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11886,7 +11992,7 @@ func (x *CreateNamespaceRequest) String() string {
 func (*CreateNamespaceRequest) ProtoMessage() {}
 
 func (x *CreateNamespaceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[140]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11899,7 +12005,7 @@ func (x *CreateNamespaceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateNamespaceRequest.ProtoReflect.Descriptor instead.
 func (*CreateNamespaceRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{140}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{141}
 }
 
 func (x *CreateNamespaceRequest) GetName() string {
@@ -11925,7 +12031,7 @@ type CreateNamespaceResponse struct {
 
 func (x *CreateNamespaceResponse) Reset() {
 	*x = CreateNamespaceResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[141]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11937,7 +12043,7 @@ func (x *CreateNamespaceResponse) String() string {
 func (*CreateNamespaceResponse) ProtoMessage() {}
 
 func (x *CreateNamespaceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[141]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11950,7 +12056,7 @@ func (x *CreateNamespaceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateNamespaceResponse.ProtoReflect.Descriptor instead.
 func (*CreateNamespaceResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{141}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{142}
 }
 
 func (x *CreateNamespaceResponse) GetNamespace() *Namespace {
@@ -11970,7 +12076,7 @@ type UpdateNamespaceRequest struct {
 
 func (x *UpdateNamespaceRequest) Reset() {
 	*x = UpdateNamespaceRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[142]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11982,7 +12088,7 @@ func (x *UpdateNamespaceRequest) String() string {
 func (*UpdateNamespaceRequest) ProtoMessage() {}
 
 func (x *UpdateNamespaceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[142]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11995,7 +12101,7 @@ func (x *UpdateNamespaceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateNamespaceRequest.ProtoReflect.Descriptor instead.
 func (*UpdateNamespaceRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{142}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{143}
 }
 
 func (x *UpdateNamespaceRequest) GetName() string {
@@ -12021,7 +12127,7 @@ type UpdateNamespaceResponse struct {
 
 func (x *UpdateNamespaceResponse) Reset() {
 	*x = UpdateNamespaceResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[143]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12033,7 +12139,7 @@ func (x *UpdateNamespaceResponse) String() string {
 func (*UpdateNamespaceResponse) ProtoMessage() {}
 
 func (x *UpdateNamespaceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[143]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12046,7 +12152,7 @@ func (x *UpdateNamespaceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateNamespaceResponse.ProtoReflect.Descriptor instead.
 func (*UpdateNamespaceResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{143}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{144}
 }
 
 func (x *UpdateNamespaceResponse) GetNamespace() *Namespace {
@@ -12065,7 +12171,7 @@ type DeleteNamespaceRequest struct {
 
 func (x *DeleteNamespaceRequest) Reset() {
 	*x = DeleteNamespaceRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[144]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12077,7 +12183,7 @@ func (x *DeleteNamespaceRequest) String() string {
 func (*DeleteNamespaceRequest) ProtoMessage() {}
 
 func (x *DeleteNamespaceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[144]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12090,7 +12196,7 @@ func (x *DeleteNamespaceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteNamespaceRequest.ProtoReflect.Descriptor instead.
 func (*DeleteNamespaceRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{144}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{145}
 }
 
 func (x *DeleteNamespaceRequest) GetName() string {
@@ -12108,7 +12214,7 @@ type DeleteNamespaceResponse struct {
 
 func (x *DeleteNamespaceResponse) Reset() {
 	*x = DeleteNamespaceResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[145]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12120,7 +12226,7 @@ func (x *DeleteNamespaceResponse) String() string {
 func (*DeleteNamespaceResponse) ProtoMessage() {}
 
 func (x *DeleteNamespaceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[145]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12133,7 +12239,7 @@ func (x *DeleteNamespaceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteNamespaceResponse.ProtoReflect.Descriptor instead.
 func (*DeleteNamespaceResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{145}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{146}
 }
 
 type GetNamespaceRequest struct {
@@ -12145,7 +12251,7 @@ type GetNamespaceRequest struct {
 
 func (x *GetNamespaceRequest) Reset() {
 	*x = GetNamespaceRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[146]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12157,7 +12263,7 @@ func (x *GetNamespaceRequest) String() string {
 func (*GetNamespaceRequest) ProtoMessage() {}
 
 func (x *GetNamespaceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[146]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12170,7 +12276,7 @@ func (x *GetNamespaceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetNamespaceRequest.ProtoReflect.Descriptor instead.
 func (*GetNamespaceRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{146}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{147}
 }
 
 func (x *GetNamespaceRequest) GetName() string {
@@ -12199,7 +12305,7 @@ type GetNamespaceResponse struct {
 
 func (x *GetNamespaceResponse) Reset() {
 	*x = GetNamespaceResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[147]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12211,7 +12317,7 @@ func (x *GetNamespaceResponse) String() string {
 func (*GetNamespaceResponse) ProtoMessage() {}
 
 func (x *GetNamespaceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[147]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12224,7 +12330,7 @@ func (x *GetNamespaceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetNamespaceResponse.ProtoReflect.Descriptor instead.
 func (*GetNamespaceResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{147}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{148}
 }
 
 func (x *GetNamespaceResponse) GetNamespace() *Namespace {
@@ -12290,7 +12396,7 @@ type ListNamespacesRequest struct {
 
 func (x *ListNamespacesRequest) Reset() {
 	*x = ListNamespacesRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[148]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[149]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12302,7 +12408,7 @@ func (x *ListNamespacesRequest) String() string {
 func (*ListNamespacesRequest) ProtoMessage() {}
 
 func (x *ListNamespacesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[148]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[149]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12315,7 +12421,7 @@ func (x *ListNamespacesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNamespacesRequest.ProtoReflect.Descriptor instead.
 func (*ListNamespacesRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{148}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{149}
 }
 
 func (x *ListNamespacesRequest) GetLimit() uint32 {
@@ -12350,7 +12456,7 @@ type ListNamespacesResponse struct {
 
 func (x *ListNamespacesResponse) Reset() {
 	*x = ListNamespacesResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[149]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12362,7 +12468,7 @@ func (x *ListNamespacesResponse) String() string {
 func (*ListNamespacesResponse) ProtoMessage() {}
 
 func (x *ListNamespacesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[149]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12375,7 +12481,7 @@ func (x *ListNamespacesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNamespacesResponse.ProtoReflect.Descriptor instead.
 func (*ListNamespacesResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{149}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{150}
 }
 
 func (x *ListNamespacesResponse) GetNamespaces() []*Namespace {
@@ -12408,7 +12514,7 @@ type ScheduleDefinition struct {
 
 func (x *ScheduleDefinition) Reset() {
 	*x = ScheduleDefinition{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[150]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12420,7 +12526,7 @@ func (x *ScheduleDefinition) String() string {
 func (*ScheduleDefinition) ProtoMessage() {}
 
 func (x *ScheduleDefinition) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[150]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12433,7 +12539,7 @@ func (x *ScheduleDefinition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleDefinition.ProtoReflect.Descriptor instead.
 func (*ScheduleDefinition) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{150}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{151}
 }
 
 func (x *ScheduleDefinition) GetCron() string {
@@ -12472,7 +12578,7 @@ type Schedule struct {
 
 func (x *Schedule) Reset() {
 	*x = Schedule{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[151]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[152]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12484,7 +12590,7 @@ func (x *Schedule) String() string {
 func (*Schedule) ProtoMessage() {}
 
 func (x *Schedule) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[151]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[152]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12497,7 +12603,7 @@ func (x *Schedule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Schedule.ProtoReflect.Descriptor instead.
 func (*Schedule) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{151}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{152}
 }
 
 func (x *Schedule) GetName() string {
@@ -12545,7 +12651,7 @@ type CreateScheduleRequest struct {
 
 func (x *CreateScheduleRequest) Reset() {
 	*x = CreateScheduleRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[152]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[153]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12557,7 +12663,7 @@ func (x *CreateScheduleRequest) String() string {
 func (*CreateScheduleRequest) ProtoMessage() {}
 
 func (x *CreateScheduleRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[152]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[153]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12570,7 +12676,7 @@ func (x *CreateScheduleRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateScheduleRequest.ProtoReflect.Descriptor instead.
 func (*CreateScheduleRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{152}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{153}
 }
 
 func (x *CreateScheduleRequest) GetName() string {
@@ -12596,7 +12702,7 @@ type CreateScheduleResponse struct {
 
 func (x *CreateScheduleResponse) Reset() {
 	*x = CreateScheduleResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[153]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[154]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12608,7 +12714,7 @@ func (x *CreateScheduleResponse) String() string {
 func (*CreateScheduleResponse) ProtoMessage() {}
 
 func (x *CreateScheduleResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[153]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[154]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12621,7 +12727,7 @@ func (x *CreateScheduleResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateScheduleResponse.ProtoReflect.Descriptor instead.
 func (*CreateScheduleResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{153}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{154}
 }
 
 func (x *CreateScheduleResponse) GetSchedule() *Schedule {
@@ -12641,7 +12747,7 @@ type UpdateScheduleRequest struct {
 
 func (x *UpdateScheduleRequest) Reset() {
 	*x = UpdateScheduleRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[154]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[155]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12653,7 +12759,7 @@ func (x *UpdateScheduleRequest) String() string {
 func (*UpdateScheduleRequest) ProtoMessage() {}
 
 func (x *UpdateScheduleRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[154]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[155]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12666,7 +12772,7 @@ func (x *UpdateScheduleRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateScheduleRequest.ProtoReflect.Descriptor instead.
 func (*UpdateScheduleRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{154}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{155}
 }
 
 func (x *UpdateScheduleRequest) GetName() string {
@@ -12692,7 +12798,7 @@ type UpdateScheduleResponse struct {
 
 func (x *UpdateScheduleResponse) Reset() {
 	*x = UpdateScheduleResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[155]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[156]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12704,7 +12810,7 @@ func (x *UpdateScheduleResponse) String() string {
 func (*UpdateScheduleResponse) ProtoMessage() {}
 
 func (x *UpdateScheduleResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[155]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[156]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12717,7 +12823,7 @@ func (x *UpdateScheduleResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateScheduleResponse.ProtoReflect.Descriptor instead.
 func (*UpdateScheduleResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{155}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{156}
 }
 
 func (x *UpdateScheduleResponse) GetSchedule() *Schedule {
@@ -12736,7 +12842,7 @@ type DeleteScheduleRequest struct {
 
 func (x *DeleteScheduleRequest) Reset() {
 	*x = DeleteScheduleRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[156]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[157]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12748,7 +12854,7 @@ func (x *DeleteScheduleRequest) String() string {
 func (*DeleteScheduleRequest) ProtoMessage() {}
 
 func (x *DeleteScheduleRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[156]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[157]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12761,7 +12867,7 @@ func (x *DeleteScheduleRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteScheduleRequest.ProtoReflect.Descriptor instead.
 func (*DeleteScheduleRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{156}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{157}
 }
 
 func (x *DeleteScheduleRequest) GetName() string {
@@ -12779,7 +12885,7 @@ type DeleteScheduleResponse struct {
 
 func (x *DeleteScheduleResponse) Reset() {
 	*x = DeleteScheduleResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[157]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[158]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12791,7 +12897,7 @@ func (x *DeleteScheduleResponse) String() string {
 func (*DeleteScheduleResponse) ProtoMessage() {}
 
 func (x *DeleteScheduleResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[157]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[158]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12804,7 +12910,7 @@ func (x *DeleteScheduleResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteScheduleResponse.ProtoReflect.Descriptor instead.
 func (*DeleteScheduleResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{157}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{158}
 }
 
 type ListSchedulesRequest struct {
@@ -12821,7 +12927,7 @@ type ListSchedulesRequest struct {
 
 func (x *ListSchedulesRequest) Reset() {
 	*x = ListSchedulesRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[158]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[159]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12833,7 +12939,7 @@ func (x *ListSchedulesRequest) String() string {
 func (*ListSchedulesRequest) ProtoMessage() {}
 
 func (x *ListSchedulesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[158]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[159]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12846,7 +12952,7 @@ func (x *ListSchedulesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSchedulesRequest.ProtoReflect.Descriptor instead.
 func (*ListSchedulesRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{158}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{159}
 }
 
 func (x *ListSchedulesRequest) GetCursor() string {
@@ -12881,7 +12987,7 @@ type ListSchedulesResponse struct {
 
 func (x *ListSchedulesResponse) Reset() {
 	*x = ListSchedulesResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[159]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[160]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12893,7 +12999,7 @@ func (x *ListSchedulesResponse) String() string {
 func (*ListSchedulesResponse) ProtoMessage() {}
 
 func (x *ListSchedulesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[159]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[160]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12906,7 +13012,7 @@ func (x *ListSchedulesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSchedulesResponse.ProtoReflect.Descriptor instead.
 func (*ListSchedulesResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{159}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{160}
 }
 
 func (x *ListSchedulesResponse) GetSchedules() []*Schedule {
@@ -12939,7 +13045,7 @@ type SharedLimitSettings struct {
 
 func (x *SharedLimitSettings) Reset() {
 	*x = SharedLimitSettings{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[160]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[161]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12951,7 +13057,7 @@ func (x *SharedLimitSettings) String() string {
 func (*SharedLimitSettings) ProtoMessage() {}
 
 func (x *SharedLimitSettings) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[160]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[161]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12964,7 +13070,7 @@ func (x *SharedLimitSettings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SharedLimitSettings.ProtoReflect.Descriptor instead.
 func (*SharedLimitSettings) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{160}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{161}
 }
 
 func (x *SharedLimitSettings) GetRateLimit() string {
@@ -13004,7 +13110,7 @@ type SharedLimit struct {
 
 func (x *SharedLimit) Reset() {
 	*x = SharedLimit{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[161]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[162]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13016,7 +13122,7 @@ func (x *SharedLimit) String() string {
 func (*SharedLimit) ProtoMessage() {}
 
 func (x *SharedLimit) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[161]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[162]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13029,7 +13135,7 @@ func (x *SharedLimit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SharedLimit.ProtoReflect.Descriptor instead.
 func (*SharedLimit) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{161}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{162}
 }
 
 func (x *SharedLimit) GetName() string {
@@ -13077,7 +13183,7 @@ type SharedLimitUse struct {
 
 func (x *SharedLimitUse) Reset() {
 	*x = SharedLimitUse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[162]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[163]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13089,7 +13195,7 @@ func (x *SharedLimitUse) String() string {
 func (*SharedLimitUse) ProtoMessage() {}
 
 func (x *SharedLimitUse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[162]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[163]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13102,7 +13208,7 @@ func (x *SharedLimitUse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SharedLimitUse.ProtoReflect.Descriptor instead.
 func (*SharedLimitUse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{162}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{163}
 }
 
 func (x *SharedLimitUse) GetGroup() string {
@@ -13129,7 +13235,7 @@ type CreateSharedLimitRequest struct {
 
 func (x *CreateSharedLimitRequest) Reset() {
 	*x = CreateSharedLimitRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[163]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[164]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13141,7 +13247,7 @@ func (x *CreateSharedLimitRequest) String() string {
 func (*CreateSharedLimitRequest) ProtoMessage() {}
 
 func (x *CreateSharedLimitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[163]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[164]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13154,7 +13260,7 @@ func (x *CreateSharedLimitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateSharedLimitRequest.ProtoReflect.Descriptor instead.
 func (*CreateSharedLimitRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{163}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{164}
 }
 
 func (x *CreateSharedLimitRequest) GetName() string {
@@ -13180,7 +13286,7 @@ type CreateSharedLimitResponse struct {
 
 func (x *CreateSharedLimitResponse) Reset() {
 	*x = CreateSharedLimitResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[164]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[165]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13192,7 +13298,7 @@ func (x *CreateSharedLimitResponse) String() string {
 func (*CreateSharedLimitResponse) ProtoMessage() {}
 
 func (x *CreateSharedLimitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[164]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[165]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13205,7 +13311,7 @@ func (x *CreateSharedLimitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateSharedLimitResponse.ProtoReflect.Descriptor instead.
 func (*CreateSharedLimitResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{164}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{165}
 }
 
 func (x *CreateSharedLimitResponse) GetLimit() *SharedLimit {
@@ -13225,7 +13331,7 @@ type UpdateSharedLimitRequest struct {
 
 func (x *UpdateSharedLimitRequest) Reset() {
 	*x = UpdateSharedLimitRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[165]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[166]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13237,7 +13343,7 @@ func (x *UpdateSharedLimitRequest) String() string {
 func (*UpdateSharedLimitRequest) ProtoMessage() {}
 
 func (x *UpdateSharedLimitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[165]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[166]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13250,7 +13356,7 @@ func (x *UpdateSharedLimitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateSharedLimitRequest.ProtoReflect.Descriptor instead.
 func (*UpdateSharedLimitRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{165}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{166}
 }
 
 func (x *UpdateSharedLimitRequest) GetName() string {
@@ -13276,7 +13382,7 @@ type UpdateSharedLimitResponse struct {
 
 func (x *UpdateSharedLimitResponse) Reset() {
 	*x = UpdateSharedLimitResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[166]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[167]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13288,7 +13394,7 @@ func (x *UpdateSharedLimitResponse) String() string {
 func (*UpdateSharedLimitResponse) ProtoMessage() {}
 
 func (x *UpdateSharedLimitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[166]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[167]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13301,7 +13407,7 @@ func (x *UpdateSharedLimitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateSharedLimitResponse.ProtoReflect.Descriptor instead.
 func (*UpdateSharedLimitResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{166}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{167}
 }
 
 func (x *UpdateSharedLimitResponse) GetLimit() *SharedLimit {
@@ -13320,7 +13426,7 @@ type DeleteSharedLimitRequest struct {
 
 func (x *DeleteSharedLimitRequest) Reset() {
 	*x = DeleteSharedLimitRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[167]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[168]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13332,7 +13438,7 @@ func (x *DeleteSharedLimitRequest) String() string {
 func (*DeleteSharedLimitRequest) ProtoMessage() {}
 
 func (x *DeleteSharedLimitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[167]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[168]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13345,7 +13451,7 @@ func (x *DeleteSharedLimitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSharedLimitRequest.ProtoReflect.Descriptor instead.
 func (*DeleteSharedLimitRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{167}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{168}
 }
 
 func (x *DeleteSharedLimitRequest) GetName() string {
@@ -13363,7 +13469,7 @@ type DeleteSharedLimitResponse struct {
 
 func (x *DeleteSharedLimitResponse) Reset() {
 	*x = DeleteSharedLimitResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[168]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[169]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13375,7 +13481,7 @@ func (x *DeleteSharedLimitResponse) String() string {
 func (*DeleteSharedLimitResponse) ProtoMessage() {}
 
 func (x *DeleteSharedLimitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[168]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[169]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13388,7 +13494,7 @@ func (x *DeleteSharedLimitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSharedLimitResponse.ProtoReflect.Descriptor instead.
 func (*DeleteSharedLimitResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{168}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{169}
 }
 
 type ListSharedLimitsRequest struct {
@@ -13401,7 +13507,7 @@ type ListSharedLimitsRequest struct {
 
 func (x *ListSharedLimitsRequest) Reset() {
 	*x = ListSharedLimitsRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[169]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[170]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13413,7 +13519,7 @@ func (x *ListSharedLimitsRequest) String() string {
 func (*ListSharedLimitsRequest) ProtoMessage() {}
 
 func (x *ListSharedLimitsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[169]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[170]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13426,7 +13532,7 @@ func (x *ListSharedLimitsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSharedLimitsRequest.ProtoReflect.Descriptor instead.
 func (*ListSharedLimitsRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{169}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{170}
 }
 
 func (x *ListSharedLimitsRequest) GetName() string {
@@ -13445,7 +13551,7 @@ type ListSharedLimitsResponse struct {
 
 func (x *ListSharedLimitsResponse) Reset() {
 	*x = ListSharedLimitsResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[170]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[171]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13457,7 +13563,7 @@ func (x *ListSharedLimitsResponse) String() string {
 func (*ListSharedLimitsResponse) ProtoMessage() {}
 
 func (x *ListSharedLimitsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[170]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[171]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13470,7 +13576,7 @@ func (x *ListSharedLimitsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSharedLimitsResponse.ProtoReflect.Descriptor instead.
 func (*ListSharedLimitsResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{170}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{171}
 }
 
 func (x *ListSharedLimitsResponse) GetLimits() []*SharedLimit {
@@ -13499,7 +13605,7 @@ type CheckSettingsRequest struct {
 
 func (x *CheckSettingsRequest) Reset() {
 	*x = CheckSettingsRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[171]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[172]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13511,7 +13617,7 @@ func (x *CheckSettingsRequest) String() string {
 func (*CheckSettingsRequest) ProtoMessage() {}
 
 func (x *CheckSettingsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[171]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[172]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13524,7 +13630,7 @@ func (x *CheckSettingsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckSettingsRequest.ProtoReflect.Descriptor instead.
 func (*CheckSettingsRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{171}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{172}
 }
 
 func (x *CheckSettingsRequest) GetName() string {
@@ -13625,7 +13731,7 @@ type CheckSettingsResponse struct {
 
 func (x *CheckSettingsResponse) Reset() {
 	*x = CheckSettingsResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[172]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[173]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13637,7 +13743,7 @@ func (x *CheckSettingsResponse) String() string {
 func (*CheckSettingsResponse) ProtoMessage() {}
 
 func (x *CheckSettingsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[172]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[173]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13650,7 +13756,7 @@ func (x *CheckSettingsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckSettingsResponse.ProtoReflect.Descriptor instead.
 func (*CheckSettingsResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{172}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{173}
 }
 
 func (x *CheckSettingsResponse) GetGroup() *GroupSettings {
@@ -13689,7 +13795,7 @@ type UpgradeClusterRequest struct {
 
 func (x *UpgradeClusterRequest) Reset() {
 	*x = UpgradeClusterRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[173]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[174]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13701,7 +13807,7 @@ func (x *UpgradeClusterRequest) String() string {
 func (*UpgradeClusterRequest) ProtoMessage() {}
 
 func (x *UpgradeClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[173]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[174]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13714,7 +13820,7 @@ func (x *UpgradeClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpgradeClusterRequest.ProtoReflect.Descriptor instead.
 func (*UpgradeClusterRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{173}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{174}
 }
 
 type UpgradeClusterResponse struct {
@@ -13726,7 +13832,7 @@ type UpgradeClusterResponse struct {
 
 func (x *UpgradeClusterResponse) Reset() {
 	*x = UpgradeClusterResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[174]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[175]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13738,7 +13844,7 @@ func (x *UpgradeClusterResponse) String() string {
 func (*UpgradeClusterResponse) ProtoMessage() {}
 
 func (x *UpgradeClusterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[174]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[175]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13751,7 +13857,7 @@ func (x *UpgradeClusterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpgradeClusterResponse.ProtoReflect.Descriptor instead.
 func (*UpgradeClusterResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{174}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{175}
 }
 
 func (x *UpgradeClusterResponse) GetFeatureLevel() uint32 {
@@ -13771,7 +13877,7 @@ type ListFindingsRequest struct {
 
 func (x *ListFindingsRequest) Reset() {
 	*x = ListFindingsRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[175]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[176]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13783,7 +13889,7 @@ func (x *ListFindingsRequest) String() string {
 func (*ListFindingsRequest) ProtoMessage() {}
 
 func (x *ListFindingsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[175]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[176]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13796,7 +13902,7 @@ func (x *ListFindingsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListFindingsRequest.ProtoReflect.Descriptor instead.
 func (*ListFindingsRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{175}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{176}
 }
 
 func (x *ListFindingsRequest) GetLimit() uint32 {
@@ -13821,7 +13927,7 @@ type ListFindingsResponse struct {
 
 func (x *ListFindingsResponse) Reset() {
 	*x = ListFindingsResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[176]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[177]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13833,7 +13939,7 @@ func (x *ListFindingsResponse) String() string {
 func (*ListFindingsResponse) ProtoMessage() {}
 
 func (x *ListFindingsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[176]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[177]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13846,7 +13952,7 @@ func (x *ListFindingsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListFindingsResponse.ProtoReflect.Descriptor instead.
 func (*ListFindingsResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{176}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{177}
 }
 
 func (x *ListFindingsResponse) GetFindings() []*Finding {
@@ -13908,7 +14014,7 @@ type Finding struct {
 
 func (x *Finding) Reset() {
 	*x = Finding{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[177]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[178]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13920,7 +14026,7 @@ func (x *Finding) String() string {
 func (*Finding) ProtoMessage() {}
 
 func (x *Finding) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[177]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[178]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13933,7 +14039,7 @@ func (x *Finding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Finding.ProtoReflect.Descriptor instead.
 func (*Finding) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{177}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{178}
 }
 
 func (x *Finding) GetKind() string {
@@ -14030,7 +14136,7 @@ type GetFiguresRequest struct {
 
 func (x *GetFiguresRequest) Reset() {
 	*x = GetFiguresRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[178]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[179]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14042,7 +14148,7 @@ func (x *GetFiguresRequest) String() string {
 func (*GetFiguresRequest) ProtoMessage() {}
 
 func (x *GetFiguresRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[178]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[179]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14055,7 +14161,7 @@ func (x *GetFiguresRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetFiguresRequest.ProtoReflect.Descriptor instead.
 func (*GetFiguresRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{178}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{179}
 }
 
 func (x *GetFiguresRequest) GetSince() *timestamppb.Timestamp {
@@ -14085,7 +14191,7 @@ type GetFiguresResponse struct {
 
 func (x *GetFiguresResponse) Reset() {
 	*x = GetFiguresResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[179]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[180]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14097,7 +14203,7 @@ func (x *GetFiguresResponse) String() string {
 func (*GetFiguresResponse) ProtoMessage() {}
 
 func (x *GetFiguresResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[179]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[180]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14110,7 +14216,7 @@ func (x *GetFiguresResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetFiguresResponse.ProtoReflect.Descriptor instead.
 func (*GetFiguresResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{179}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{180}
 }
 
 func (x *GetFiguresResponse) GetPoints() []*FigurePoint {
@@ -14188,7 +14294,7 @@ type FigurePoint struct {
 
 func (x *FigurePoint) Reset() {
 	*x = FigurePoint{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[180]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[181]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14200,7 +14306,7 @@ func (x *FigurePoint) String() string {
 func (*FigurePoint) ProtoMessage() {}
 
 func (x *FigurePoint) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[180]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[181]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14213,7 +14319,7 @@ func (x *FigurePoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FigurePoint.ProtoReflect.Descriptor instead.
 func (*FigurePoint) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{180}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{181}
 }
 
 func (x *FigurePoint) GetAt() *timestamppb.Timestamp {
@@ -14326,7 +14432,7 @@ type Percentiles struct {
 
 func (x *Percentiles) Reset() {
 	*x = Percentiles{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[181]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[182]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14338,7 +14444,7 @@ func (x *Percentiles) String() string {
 func (*Percentiles) ProtoMessage() {}
 
 func (x *Percentiles) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[181]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[182]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14351,7 +14457,7 @@ func (x *Percentiles) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Percentiles.ProtoReflect.Descriptor instead.
 func (*Percentiles) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{181}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{182}
 }
 
 func (x *Percentiles) GetP50() float64 {
@@ -14376,7 +14482,7 @@ type DescribeClusterRequest struct {
 
 func (x *DescribeClusterRequest) Reset() {
 	*x = DescribeClusterRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[182]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[183]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14388,7 +14494,7 @@ func (x *DescribeClusterRequest) String() string {
 func (*DescribeClusterRequest) ProtoMessage() {}
 
 func (x *DescribeClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[182]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[183]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14401,7 +14507,7 @@ func (x *DescribeClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeClusterRequest.ProtoReflect.Descriptor instead.
 func (*DescribeClusterRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{182}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{183}
 }
 
 type DescribeClusterResponse struct {
@@ -14443,7 +14549,7 @@ type DescribeClusterResponse struct {
 
 func (x *DescribeClusterResponse) Reset() {
 	*x = DescribeClusterResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[183]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[184]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14455,7 +14561,7 @@ func (x *DescribeClusterResponse) String() string {
 func (*DescribeClusterResponse) ProtoMessage() {}
 
 func (x *DescribeClusterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[183]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[184]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14468,7 +14574,7 @@ func (x *DescribeClusterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeClusterResponse.ProtoReflect.Descriptor instead.
 func (*DescribeClusterResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{183}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{184}
 }
 
 func (x *DescribeClusterResponse) GetClusterId() string {
@@ -14607,7 +14713,7 @@ type Zone struct {
 
 func (x *Zone) Reset() {
 	*x = Zone{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[184]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[185]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14619,7 +14725,7 @@ func (x *Zone) String() string {
 func (*Zone) ProtoMessage() {}
 
 func (x *Zone) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[184]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[185]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14632,7 +14738,7 @@ func (x *Zone) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Zone.ProtoReflect.Descriptor instead.
 func (*Zone) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{184}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{185}
 }
 
 func (x *Zone) GetName() string {
@@ -14702,7 +14808,7 @@ type RoundTrip struct {
 
 func (x *RoundTrip) Reset() {
 	*x = RoundTrip{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[185]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[186]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14714,7 +14820,7 @@ func (x *RoundTrip) String() string {
 func (*RoundTrip) ProtoMessage() {}
 
 func (x *RoundTrip) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[185]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[186]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14727,7 +14833,7 @@ func (x *RoundTrip) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RoundTrip.ProtoReflect.Descriptor instead.
 func (*RoundTrip) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{185}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{186}
 }
 
 func (x *RoundTrip) GetZone() string {
@@ -14756,7 +14862,7 @@ type ZoneSurvival struct {
 
 func (x *ZoneSurvival) Reset() {
 	*x = ZoneSurvival{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[186]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[187]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14768,7 +14874,7 @@ func (x *ZoneSurvival) String() string {
 func (*ZoneSurvival) ProtoMessage() {}
 
 func (x *ZoneSurvival) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[186]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[187]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14781,7 +14887,7 @@ func (x *ZoneSurvival) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ZoneSurvival.ProtoReflect.Descriptor instead.
 func (*ZoneSurvival) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{186}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{187}
 }
 
 func (x *ZoneSurvival) GetSurvives() bool {
@@ -14809,7 +14915,7 @@ type PreferZonesRequest struct {
 
 func (x *PreferZonesRequest) Reset() {
 	*x = PreferZonesRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[187]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[188]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14821,7 +14927,7 @@ func (x *PreferZonesRequest) String() string {
 func (*PreferZonesRequest) ProtoMessage() {}
 
 func (x *PreferZonesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[187]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[188]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14834,7 +14940,7 @@ func (x *PreferZonesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreferZonesRequest.ProtoReflect.Descriptor instead.
 func (*PreferZonesRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{187}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{188}
 }
 
 func (x *PreferZonesRequest) GetZones() []string {
@@ -14854,7 +14960,7 @@ type PreferZonesResponse struct {
 
 func (x *PreferZonesResponse) Reset() {
 	*x = PreferZonesResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[188]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[189]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14866,7 +14972,7 @@ func (x *PreferZonesResponse) String() string {
 func (*PreferZonesResponse) ProtoMessage() {}
 
 func (x *PreferZonesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[188]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[189]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14879,7 +14985,7 @@ func (x *PreferZonesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreferZonesResponse.ProtoReflect.Descriptor instead.
 func (*PreferZonesResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{188}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{189}
 }
 
 func (x *PreferZonesResponse) GetWarning() string {
@@ -14900,7 +15006,7 @@ type DrainZoneRequest struct {
 
 func (x *DrainZoneRequest) Reset() {
 	*x = DrainZoneRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[189]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[190]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14912,7 +15018,7 @@ func (x *DrainZoneRequest) String() string {
 func (*DrainZoneRequest) ProtoMessage() {}
 
 func (x *DrainZoneRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[189]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[190]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14925,7 +15031,7 @@ func (x *DrainZoneRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainZoneRequest.ProtoReflect.Descriptor instead.
 func (*DrainZoneRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{189}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{190}
 }
 
 func (x *DrainZoneRequest) GetZone() string {
@@ -14950,7 +15056,7 @@ type DrainZoneResponse struct {
 
 func (x *DrainZoneResponse) Reset() {
 	*x = DrainZoneResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[190]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[191]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14962,7 +15068,7 @@ func (x *DrainZoneResponse) String() string {
 func (*DrainZoneResponse) ProtoMessage() {}
 
 func (x *DrainZoneResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[190]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[191]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14975,7 +15081,7 @@ func (x *DrainZoneResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainZoneResponse.ProtoReflect.Descriptor instead.
 func (*DrainZoneResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{190}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{191}
 }
 
 // Doubling describes the growth of the number of partitions.
@@ -15001,7 +15107,7 @@ type Doubling struct {
 
 func (x *Doubling) Reset() {
 	*x = Doubling{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[191]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[192]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15013,7 +15119,7 @@ func (x *Doubling) String() string {
 func (*Doubling) ProtoMessage() {}
 
 func (x *Doubling) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[191]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[192]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15026,7 +15132,7 @@ func (x *Doubling) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Doubling.ProtoReflect.Descriptor instead.
 func (*Doubling) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{191}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{192}
 }
 
 func (x *Doubling) GetState() string {
@@ -15096,7 +15202,7 @@ type SplitProgress struct {
 
 func (x *SplitProgress) Reset() {
 	*x = SplitProgress{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[192]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[193]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15108,7 +15214,7 @@ func (x *SplitProgress) String() string {
 func (*SplitProgress) ProtoMessage() {}
 
 func (x *SplitProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[192]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[193]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15121,7 +15227,7 @@ func (x *SplitProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SplitProgress.ProtoReflect.Descriptor instead.
 func (*SplitProgress) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{192}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{193}
 }
 
 func (x *SplitProgress) GetNode() string {
@@ -15172,7 +15278,7 @@ type DoublePartitionsRequest struct {
 
 func (x *DoublePartitionsRequest) Reset() {
 	*x = DoublePartitionsRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[193]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[194]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15184,7 +15290,7 @@ func (x *DoublePartitionsRequest) String() string {
 func (*DoublePartitionsRequest) ProtoMessage() {}
 
 func (x *DoublePartitionsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[193]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[194]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15197,7 +15303,7 @@ func (x *DoublePartitionsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DoublePartitionsRequest.ProtoReflect.Descriptor instead.
 func (*DoublePartitionsRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{193}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{194}
 }
 
 func (x *DoublePartitionsRequest) GetDryRun() bool {
@@ -15232,7 +15338,7 @@ type DoublePartitionsResponse struct {
 
 func (x *DoublePartitionsResponse) Reset() {
 	*x = DoublePartitionsResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[194]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[195]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15244,7 +15350,7 @@ func (x *DoublePartitionsResponse) String() string {
 func (*DoublePartitionsResponse) ProtoMessage() {}
 
 func (x *DoublePartitionsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[194]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[195]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15257,7 +15363,7 @@ func (x *DoublePartitionsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DoublePartitionsResponse.ProtoReflect.Descriptor instead.
 func (*DoublePartitionsResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{194}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{195}
 }
 
 func (x *DoublePartitionsResponse) GetPartitions() uint32 {
@@ -15310,7 +15416,7 @@ type SplitSpace struct {
 
 func (x *SplitSpace) Reset() {
 	*x = SplitSpace{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[195]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[196]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15322,7 +15428,7 @@ func (x *SplitSpace) String() string {
 func (*SplitSpace) ProtoMessage() {}
 
 func (x *SplitSpace) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[195]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[196]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15335,7 +15441,7 @@ func (x *SplitSpace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SplitSpace.ProtoReflect.Descriptor instead.
 func (*SplitSpace) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{195}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{196}
 }
 
 func (x *SplitSpace) GetNode() string {
@@ -15367,7 +15473,7 @@ type StopDoublingRequest struct {
 
 func (x *StopDoublingRequest) Reset() {
 	*x = StopDoublingRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[196]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[197]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15379,7 +15485,7 @@ func (x *StopDoublingRequest) String() string {
 func (*StopDoublingRequest) ProtoMessage() {}
 
 func (x *StopDoublingRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[196]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[197]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15392,7 +15498,7 @@ func (x *StopDoublingRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopDoublingRequest.ProtoReflect.Descriptor instead.
 func (*StopDoublingRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{196}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{197}
 }
 
 type StopDoublingResponse struct {
@@ -15409,7 +15515,7 @@ type StopDoublingResponse struct {
 
 func (x *StopDoublingResponse) Reset() {
 	*x = StopDoublingResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[197]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[198]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15421,7 +15527,7 @@ func (x *StopDoublingResponse) String() string {
 func (*StopDoublingResponse) ProtoMessage() {}
 
 func (x *StopDoublingResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[197]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[198]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15434,7 +15540,7 @@ func (x *StopDoublingResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopDoublingResponse.ProtoReflect.Descriptor instead.
 func (*StopDoublingResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{197}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{198}
 }
 
 func (x *StopDoublingResponse) GetStopped() bool {
@@ -15469,7 +15575,7 @@ type SetAutoDoublingRequest struct {
 
 func (x *SetAutoDoublingRequest) Reset() {
 	*x = SetAutoDoublingRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[198]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[199]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15481,7 +15587,7 @@ func (x *SetAutoDoublingRequest) String() string {
 func (*SetAutoDoublingRequest) ProtoMessage() {}
 
 func (x *SetAutoDoublingRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[198]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[199]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15494,7 +15600,7 @@ func (x *SetAutoDoublingRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetAutoDoublingRequest.ProtoReflect.Descriptor instead.
 func (*SetAutoDoublingRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{198}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{199}
 }
 
 func (x *SetAutoDoublingRequest) GetMax() uint32 {
@@ -15514,7 +15620,7 @@ type SetAutoDoublingResponse struct {
 
 func (x *SetAutoDoublingResponse) Reset() {
 	*x = SetAutoDoublingResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[199]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[200]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15526,7 +15632,7 @@ func (x *SetAutoDoublingResponse) String() string {
 func (*SetAutoDoublingResponse) ProtoMessage() {}
 
 func (x *SetAutoDoublingResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[199]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[200]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15539,7 +15645,7 @@ func (x *SetAutoDoublingResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetAutoDoublingResponse.ProtoReflect.Descriptor instead.
 func (*SetAutoDoublingResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{199}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{200}
 }
 
 func (x *SetAutoDoublingResponse) GetWarning() string {
@@ -15562,7 +15668,7 @@ type UpdateSafety struct {
 
 func (x *UpdateSafety) Reset() {
 	*x = UpdateSafety{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[200]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[201]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15574,7 +15680,7 @@ func (x *UpdateSafety) String() string {
 func (*UpdateSafety) ProtoMessage() {}
 
 func (x *UpdateSafety) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[200]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[201]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15587,7 +15693,7 @@ func (x *UpdateSafety) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateSafety.ProtoReflect.Descriptor instead.
 func (*UpdateSafety) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{200}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{201}
 }
 
 func (x *UpdateSafety) GetSafe() bool {
@@ -15622,7 +15728,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[201]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[202]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15634,7 +15740,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[201]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[202]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15647,7 +15753,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{201}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{202}
 }
 
 func (x *Event) GetAt() *timestamppb.Timestamp {
@@ -15696,7 +15802,7 @@ type Operation struct {
 
 func (x *Operation) Reset() {
 	*x = Operation{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[202]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[203]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15708,7 +15814,7 @@ func (x *Operation) String() string {
 func (*Operation) ProtoMessage() {}
 
 func (x *Operation) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[202]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[203]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15721,7 +15827,7 @@ func (x *Operation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Operation.ProtoReflect.Descriptor instead.
 func (*Operation) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{202}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{203}
 }
 
 func (x *Operation) GetAt() *timestamppb.Timestamp {
@@ -15750,7 +15856,7 @@ type DrainNodeRequest struct {
 
 func (x *DrainNodeRequest) Reset() {
 	*x = DrainNodeRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[203]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[204]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15762,7 +15868,7 @@ func (x *DrainNodeRequest) String() string {
 func (*DrainNodeRequest) ProtoMessage() {}
 
 func (x *DrainNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[203]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[204]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15775,7 +15881,7 @@ func (x *DrainNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainNodeRequest.ProtoReflect.Descriptor instead.
 func (*DrainNodeRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{203}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{204}
 }
 
 func (x *DrainNodeRequest) GetNode() string {
@@ -15802,7 +15908,7 @@ type DrainNodeResponse struct {
 
 func (x *DrainNodeResponse) Reset() {
 	*x = DrainNodeResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[204]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[205]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15814,7 +15920,7 @@ func (x *DrainNodeResponse) String() string {
 func (*DrainNodeResponse) ProtoMessage() {}
 
 func (x *DrainNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[204]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[205]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15827,7 +15933,7 @@ func (x *DrainNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainNodeResponse.ProtoReflect.Descriptor instead.
 func (*DrainNodeResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{204}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{205}
 }
 
 func (x *DrainNodeResponse) GetWarning() string {
@@ -15847,7 +15953,7 @@ type RemoveNodeRequest struct {
 
 func (x *RemoveNodeRequest) Reset() {
 	*x = RemoveNodeRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[205]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[206]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15859,7 +15965,7 @@ func (x *RemoveNodeRequest) String() string {
 func (*RemoveNodeRequest) ProtoMessage() {}
 
 func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[205]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[206]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15872,7 +15978,7 @@ func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeRequest.ProtoReflect.Descriptor instead.
 func (*RemoveNodeRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{205}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{206}
 }
 
 func (x *RemoveNodeRequest) GetNode() string {
@@ -15892,7 +15998,7 @@ type RemoveNodeResponse struct {
 
 func (x *RemoveNodeResponse) Reset() {
 	*x = RemoveNodeResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[206]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[207]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15904,7 +16010,7 @@ func (x *RemoveNodeResponse) String() string {
 func (*RemoveNodeResponse) ProtoMessage() {}
 
 func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[206]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[207]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15917,7 +16023,7 @@ func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeResponse.ProtoReflect.Descriptor instead.
 func (*RemoveNodeResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{206}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{207}
 }
 
 func (x *RemoveNodeResponse) GetWarning() string {
@@ -15957,7 +16063,7 @@ type Node struct {
 
 func (x *Node) Reset() {
 	*x = Node{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[207]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[208]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15969,7 +16075,7 @@ func (x *Node) String() string {
 func (*Node) ProtoMessage() {}
 
 func (x *Node) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[207]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[208]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15982,7 +16088,7 @@ func (x *Node) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Node.ProtoReflect.Descriptor instead.
 func (*Node) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{207}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{208}
 }
 
 func (x *Node) GetId() string {
@@ -16090,7 +16196,7 @@ type NodeDisk struct {
 
 func (x *NodeDisk) Reset() {
 	*x = NodeDisk{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[208]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[209]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16102,7 +16208,7 @@ func (x *NodeDisk) String() string {
 func (*NodeDisk) ProtoMessage() {}
 
 func (x *NodeDisk) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[208]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[209]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16115,7 +16221,7 @@ func (x *NodeDisk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeDisk.ProtoReflect.Descriptor instead.
 func (*NodeDisk) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{208}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{209}
 }
 
 func (x *NodeDisk) GetFreeBytes() uint64 {
@@ -16151,7 +16257,7 @@ type Addresses struct {
 
 func (x *Addresses) Reset() {
 	*x = Addresses{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[209]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[210]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16163,7 +16269,7 @@ func (x *Addresses) String() string {
 func (*Addresses) ProtoMessage() {}
 
 func (x *Addresses) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[209]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[210]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16176,7 +16282,7 @@ func (x *Addresses) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Addresses.ProtoReflect.Descriptor instead.
 func (*Addresses) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{209}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{210}
 }
 
 func (x *Addresses) GetGrpc() string {
@@ -16228,7 +16334,7 @@ type Partition struct {
 
 func (x *Partition) Reset() {
 	*x = Partition{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[210]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[211]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16240,7 +16346,7 @@ func (x *Partition) String() string {
 func (*Partition) ProtoMessage() {}
 
 func (x *Partition) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[210]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[211]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16253,7 +16359,7 @@ func (x *Partition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Partition.ProtoReflect.Descriptor instead.
 func (*Partition) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{210}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{211}
 }
 
 func (x *Partition) GetId() uint32 {
@@ -16322,7 +16428,7 @@ type VerifyClusterRequest struct {
 
 func (x *VerifyClusterRequest) Reset() {
 	*x = VerifyClusterRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[211]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[212]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16334,7 +16440,7 @@ func (x *VerifyClusterRequest) String() string {
 func (*VerifyClusterRequest) ProtoMessage() {}
 
 func (x *VerifyClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[211]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[212]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16347,7 +16453,7 @@ func (x *VerifyClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifyClusterRequest.ProtoReflect.Descriptor instead.
 func (*VerifyClusterRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{211}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{212}
 }
 
 func (x *VerifyClusterRequest) GetLimitMs() uint32 {
@@ -16367,7 +16473,7 @@ type VerifyClusterResponse struct {
 
 func (x *VerifyClusterResponse) Reset() {
 	*x = VerifyClusterResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[212]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[213]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16379,7 +16485,7 @@ func (x *VerifyClusterResponse) String() string {
 func (*VerifyClusterResponse) ProtoMessage() {}
 
 func (x *VerifyClusterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[212]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[213]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16392,7 +16498,7 @@ func (x *VerifyClusterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifyClusterResponse.ProtoReflect.Descriptor instead.
 func (*VerifyClusterResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{212}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{213}
 }
 
 func (x *VerifyClusterResponse) GetGroups() []*VerifiedGroup {
@@ -16419,7 +16525,7 @@ type VerifiedGroup struct {
 
 func (x *VerifiedGroup) Reset() {
 	*x = VerifiedGroup{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[213]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[214]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16431,7 +16537,7 @@ func (x *VerifiedGroup) String() string {
 func (*VerifiedGroup) ProtoMessage() {}
 
 func (x *VerifiedGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[213]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[214]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16444,7 +16550,7 @@ func (x *VerifiedGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifiedGroup.ProtoReflect.Descriptor instead.
 func (*VerifiedGroup) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{213}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{214}
 }
 
 func (x *VerifiedGroup) GetMeta() bool {
@@ -16504,7 +16610,7 @@ type VerifiedReplica struct {
 
 func (x *VerifiedReplica) Reset() {
 	*x = VerifiedReplica{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[214]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[215]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16516,7 +16622,7 @@ func (x *VerifiedReplica) String() string {
 func (*VerifiedReplica) ProtoMessage() {}
 
 func (x *VerifiedReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[214]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[215]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16529,7 +16635,7 @@ func (x *VerifiedReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifiedReplica.ProtoReflect.Descriptor instead.
 func (*VerifiedReplica) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{214}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{215}
 }
 
 func (x *VerifiedReplica) GetNode() string {
@@ -16612,7 +16718,7 @@ type ExportGroupRequest struct {
 
 func (x *ExportGroupRequest) Reset() {
 	*x = ExportGroupRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[215]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[216]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16624,7 +16730,7 @@ func (x *ExportGroupRequest) String() string {
 func (*ExportGroupRequest) ProtoMessage() {}
 
 func (x *ExportGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[215]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[216]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16637,7 +16743,7 @@ func (x *ExportGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportGroupRequest.ProtoReflect.Descriptor instead.
 func (*ExportGroupRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{215}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{216}
 }
 
 func (x *ExportGroupRequest) GetGroup() uint32 {
@@ -16658,7 +16764,7 @@ type ExportGroupResponse struct {
 
 func (x *ExportGroupResponse) Reset() {
 	*x = ExportGroupResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[216]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[217]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16670,7 +16776,7 @@ func (x *ExportGroupResponse) String() string {
 func (*ExportGroupResponse) ProtoMessage() {}
 
 func (x *ExportGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[216]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[217]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16683,7 +16789,7 @@ func (x *ExportGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportGroupResponse.ProtoReflect.Descriptor instead.
 func (*ExportGroupResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{216}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{217}
 }
 
 func (x *ExportGroupResponse) GetHead() *GroupHead {
@@ -16710,7 +16816,7 @@ type RecordBackupRequest struct {
 
 func (x *RecordBackupRequest) Reset() {
 	*x = RecordBackupRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[217]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[218]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16722,7 +16828,7 @@ func (x *RecordBackupRequest) String() string {
 func (*RecordBackupRequest) ProtoMessage() {}
 
 func (x *RecordBackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[217]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[218]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16735,7 +16841,7 @@ func (x *RecordBackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordBackupRequest.ProtoReflect.Descriptor instead.
 func (*RecordBackupRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{217}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{218}
 }
 
 func (x *RecordBackupRequest) GetStartedAt() *timestamppb.Timestamp {
@@ -16753,7 +16859,7 @@ type RecordBackupResponse struct {
 
 func (x *RecordBackupResponse) Reset() {
 	*x = RecordBackupResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[218]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[219]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16765,7 +16871,7 @@ func (x *RecordBackupResponse) String() string {
 func (*RecordBackupResponse) ProtoMessage() {}
 
 func (x *RecordBackupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[218]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[219]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16778,7 +16884,7 @@ func (x *RecordBackupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordBackupResponse.ProtoReflect.Descriptor instead.
 func (*RecordBackupResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{218}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{219}
 }
 
 // GroupHead describes an exported raft group.
@@ -16804,7 +16910,7 @@ type GroupHead struct {
 
 func (x *GroupHead) Reset() {
 	*x = GroupHead{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[219]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[220]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16816,7 +16922,7 @@ func (x *GroupHead) String() string {
 func (*GroupHead) ProtoMessage() {}
 
 func (x *GroupHead) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[219]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[220]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16829,7 +16935,7 @@ func (x *GroupHead) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupHead.ProtoReflect.Descriptor instead.
 func (*GroupHead) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{219}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{220}
 }
 
 func (x *GroupHead) GetClusterId() []byte {
@@ -16916,7 +17022,7 @@ type ListWorkersRequest struct {
 
 func (x *ListWorkersRequest) Reset() {
 	*x = ListWorkersRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[220]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[221]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16928,7 +17034,7 @@ func (x *ListWorkersRequest) String() string {
 func (*ListWorkersRequest) ProtoMessage() {}
 
 func (x *ListWorkersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[220]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[221]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16941,7 +17047,7 @@ func (x *ListWorkersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListWorkersRequest.ProtoReflect.Descriptor instead.
 func (*ListWorkersRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{220}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{221}
 }
 
 func (x *ListWorkersRequest) GetGroup() string {
@@ -16980,7 +17086,7 @@ type ListWorkersResponse struct {
 
 func (x *ListWorkersResponse) Reset() {
 	*x = ListWorkersResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[221]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[222]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16992,7 +17098,7 @@ func (x *ListWorkersResponse) String() string {
 func (*ListWorkersResponse) ProtoMessage() {}
 
 func (x *ListWorkersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[221]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[222]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17005,7 +17111,7 @@ func (x *ListWorkersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListWorkersResponse.ProtoReflect.Descriptor instead.
 func (*ListWorkersResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{221}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{222}
 }
 
 func (x *ListWorkersResponse) GetWorkers() []*Worker {
@@ -17066,7 +17172,7 @@ type Worker struct {
 
 func (x *Worker) Reset() {
 	*x = Worker{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[222]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[223]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17078,7 +17184,7 @@ func (x *Worker) String() string {
 func (*Worker) ProtoMessage() {}
 
 func (x *Worker) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[222]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[223]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17091,7 +17197,7 @@ func (x *Worker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Worker.ProtoReflect.Descriptor instead.
 func (*Worker) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{222}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{223}
 }
 
 func (x *Worker) GetGroup() string {
@@ -17220,7 +17326,7 @@ type ListSlowPacketsRequest struct {
 
 func (x *ListSlowPacketsRequest) Reset() {
 	*x = ListSlowPacketsRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[223]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[224]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17232,7 +17338,7 @@ func (x *ListSlowPacketsRequest) String() string {
 func (*ListSlowPacketsRequest) ProtoMessage() {}
 
 func (x *ListSlowPacketsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[223]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[224]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17245,7 +17351,7 @@ func (x *ListSlowPacketsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSlowPacketsRequest.ProtoReflect.Descriptor instead.
 func (*ListSlowPacketsRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{223}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{224}
 }
 
 func (x *ListSlowPacketsRequest) GetGroup() string {
@@ -17281,7 +17387,7 @@ type ListSlowPacketsResponse struct {
 
 func (x *ListSlowPacketsResponse) Reset() {
 	*x = ListSlowPacketsResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[224]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[225]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17293,7 +17399,7 @@ func (x *ListSlowPacketsResponse) String() string {
 func (*ListSlowPacketsResponse) ProtoMessage() {}
 
 func (x *ListSlowPacketsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[224]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[225]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17306,7 +17412,7 @@ func (x *ListSlowPacketsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSlowPacketsResponse.ProtoReflect.Descriptor instead.
 func (*ListSlowPacketsResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{224}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{225}
 }
 
 func (x *ListSlowPacketsResponse) GetPackets() []*SlowPacket {
@@ -17353,7 +17459,7 @@ type SlowPacket struct {
 
 func (x *SlowPacket) Reset() {
 	*x = SlowPacket{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[225]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[226]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17365,7 +17471,7 @@ func (x *SlowPacket) String() string {
 func (*SlowPacket) ProtoMessage() {}
 
 func (x *SlowPacket) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[225]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[226]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17378,7 +17484,7 @@ func (x *SlowPacket) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SlowPacket.ProtoReflect.Descriptor instead.
 func (*SlowPacket) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{225}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{226}
 }
 
 func (x *SlowPacket) GetNamespace() string {
@@ -17494,7 +17600,7 @@ type Limits struct {
 
 func (x *Limits) Reset() {
 	*x = Limits{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[226]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[227]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17506,7 +17612,7 @@ func (x *Limits) String() string {
 func (*Limits) ProtoMessage() {}
 
 func (x *Limits) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[226]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[227]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17519,7 +17625,7 @@ func (x *Limits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Limits.ProtoReflect.Descriptor instead.
 func (*Limits) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{226}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{227}
 }
 
 func (x *Limits) GetTier() string {
@@ -17588,7 +17694,7 @@ type RateLimit struct {
 
 func (x *RateLimit) Reset() {
 	*x = RateLimit{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[227]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[228]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17600,7 +17706,7 @@ func (x *RateLimit) String() string {
 func (*RateLimit) ProtoMessage() {}
 
 func (x *RateLimit) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[227]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[228]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17613,7 +17719,7 @@ func (x *RateLimit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RateLimit.ProtoReflect.Descriptor instead.
 func (*RateLimit) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{227}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{228}
 }
 
 func (x *RateLimit) GetResource() string {
@@ -17664,7 +17770,7 @@ type Grant struct {
 
 func (x *Grant) Reset() {
 	*x = Grant{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[228]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[229]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17676,7 +17782,7 @@ func (x *Grant) String() string {
 func (*Grant) ProtoMessage() {}
 
 func (x *Grant) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[228]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[229]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17689,7 +17795,7 @@ func (x *Grant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Grant.ProtoReflect.Descriptor instead.
 func (*Grant) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{228}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{229}
 }
 
 func (x *Grant) GetAllow() []string {
@@ -17751,7 +17857,7 @@ type Key struct {
 
 func (x *Key) Reset() {
 	*x = Key{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[229]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[230]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17763,7 +17869,7 @@ func (x *Key) String() string {
 func (*Key) ProtoMessage() {}
 
 func (x *Key) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[229]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[230]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17776,7 +17882,7 @@ func (x *Key) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Key.ProtoReflect.Descriptor instead.
 func (*Key) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{229}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{230}
 }
 
 func (x *Key) GetName() string {
@@ -17874,7 +17980,7 @@ type CreateKeyRequest struct {
 
 func (x *CreateKeyRequest) Reset() {
 	*x = CreateKeyRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[230]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[231]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17886,7 +17992,7 @@ func (x *CreateKeyRequest) String() string {
 func (*CreateKeyRequest) ProtoMessage() {}
 
 func (x *CreateKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[230]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[231]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17899,7 +18005,7 @@ func (x *CreateKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateKeyRequest.ProtoReflect.Descriptor instead.
 func (*CreateKeyRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{230}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{231}
 }
 
 func (x *CreateKeyRequest) GetName() string {
@@ -17959,7 +18065,7 @@ type CreateKeyResponse struct {
 
 func (x *CreateKeyResponse) Reset() {
 	*x = CreateKeyResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[231]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[232]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17971,7 +18077,7 @@ func (x *CreateKeyResponse) String() string {
 func (*CreateKeyResponse) ProtoMessage() {}
 
 func (x *CreateKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[231]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[232]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17984,7 +18090,7 @@ func (x *CreateKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateKeyResponse.ProtoReflect.Descriptor instead.
 func (*CreateKeyResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{231}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{232}
 }
 
 func (x *CreateKeyResponse) GetKey() *Key {
@@ -18028,7 +18134,7 @@ type UpdateKeyRequest struct {
 
 func (x *UpdateKeyRequest) Reset() {
 	*x = UpdateKeyRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[232]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[233]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18040,7 +18146,7 @@ func (x *UpdateKeyRequest) String() string {
 func (*UpdateKeyRequest) ProtoMessage() {}
 
 func (x *UpdateKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[232]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[233]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18053,7 +18159,7 @@ func (x *UpdateKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateKeyRequest.ProtoReflect.Descriptor instead.
 func (*UpdateKeyRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{232}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{233}
 }
 
 func (x *UpdateKeyRequest) GetName() string {
@@ -18094,7 +18200,7 @@ type UpdateKeyResponse struct {
 
 func (x *UpdateKeyResponse) Reset() {
 	*x = UpdateKeyResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[233]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[234]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18106,7 +18212,7 @@ func (x *UpdateKeyResponse) String() string {
 func (*UpdateKeyResponse) ProtoMessage() {}
 
 func (x *UpdateKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[233]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[234]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18119,7 +18225,7 @@ func (x *UpdateKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateKeyResponse.ProtoReflect.Descriptor instead.
 func (*UpdateKeyResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{233}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{234}
 }
 
 func (x *UpdateKeyResponse) GetKey() *Key {
@@ -18151,7 +18257,7 @@ type RotateKeyRequest struct {
 
 func (x *RotateKeyRequest) Reset() {
 	*x = RotateKeyRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[234]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[235]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18163,7 +18269,7 @@ func (x *RotateKeyRequest) String() string {
 func (*RotateKeyRequest) ProtoMessage() {}
 
 func (x *RotateKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[234]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[235]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18176,7 +18282,7 @@ func (x *RotateKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateKeyRequest.ProtoReflect.Descriptor instead.
 func (*RotateKeyRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{234}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{235}
 }
 
 func (x *RotateKeyRequest) GetName() string {
@@ -18227,7 +18333,7 @@ type RotateKeyResponse struct {
 
 func (x *RotateKeyResponse) Reset() {
 	*x = RotateKeyResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[235]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[236]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18239,7 +18345,7 @@ func (x *RotateKeyResponse) String() string {
 func (*RotateKeyResponse) ProtoMessage() {}
 
 func (x *RotateKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[235]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[236]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18252,7 +18358,7 @@ func (x *RotateKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateKeyResponse.ProtoReflect.Descriptor instead.
 func (*RotateKeyResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{235}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{236}
 }
 
 func (x *RotateKeyResponse) GetKey() *Key {
@@ -18293,7 +18399,7 @@ type RevokeKeyRequest struct {
 
 func (x *RevokeKeyRequest) Reset() {
 	*x = RevokeKeyRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[236]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[237]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18305,7 +18411,7 @@ func (x *RevokeKeyRequest) String() string {
 func (*RevokeKeyRequest) ProtoMessage() {}
 
 func (x *RevokeKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[236]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[237]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18318,7 +18424,7 @@ func (x *RevokeKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeKeyRequest.ProtoReflect.Descriptor instead.
 func (*RevokeKeyRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{236}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{237}
 }
 
 func (x *RevokeKeyRequest) GetName() string {
@@ -18346,7 +18452,7 @@ type RevokeKeyResponse struct {
 
 func (x *RevokeKeyResponse) Reset() {
 	*x = RevokeKeyResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[237]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[238]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18358,7 +18464,7 @@ func (x *RevokeKeyResponse) String() string {
 func (*RevokeKeyResponse) ProtoMessage() {}
 
 func (x *RevokeKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[237]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[238]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18371,7 +18477,7 @@ func (x *RevokeKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeKeyResponse.ProtoReflect.Descriptor instead.
 func (*RevokeKeyResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{237}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{238}
 }
 
 func (x *RevokeKeyResponse) GetKey() *Key {
@@ -18410,7 +18516,7 @@ type PutKeyRequest struct {
 
 func (x *PutKeyRequest) Reset() {
 	*x = PutKeyRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[238]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[239]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18422,7 +18528,7 @@ func (x *PutKeyRequest) String() string {
 func (*PutKeyRequest) ProtoMessage() {}
 
 func (x *PutKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[238]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[239]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18435,7 +18541,7 @@ func (x *PutKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutKeyRequest.ProtoReflect.Descriptor instead.
 func (*PutKeyRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{238}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{239}
 }
 
 func (x *PutKeyRequest) GetName() string {
@@ -18514,7 +18620,7 @@ type PutKeyResponse struct {
 
 func (x *PutKeyResponse) Reset() {
 	*x = PutKeyResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[239]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[240]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18526,7 +18632,7 @@ func (x *PutKeyResponse) String() string {
 func (*PutKeyResponse) ProtoMessage() {}
 
 func (x *PutKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[239]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[240]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18539,7 +18645,7 @@ func (x *PutKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutKeyResponse.ProtoReflect.Descriptor instead.
 func (*PutKeyResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{239}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{240}
 }
 
 func (x *PutKeyResponse) GetKey() *Key {
@@ -18593,7 +18699,7 @@ type IssuerSettings struct {
 
 func (x *IssuerSettings) Reset() {
 	*x = IssuerSettings{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[240]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[241]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18605,7 +18711,7 @@ func (x *IssuerSettings) String() string {
 func (*IssuerSettings) ProtoMessage() {}
 
 func (x *IssuerSettings) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[240]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[241]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18618,7 +18724,7 @@ func (x *IssuerSettings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IssuerSettings.ProtoReflect.Descriptor instead.
 func (*IssuerSettings) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{240}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{241}
 }
 
 func (x *IssuerSettings) GetUrl() string {
@@ -18684,7 +18790,7 @@ type Issuer struct {
 
 func (x *Issuer) Reset() {
 	*x = Issuer{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[241]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[242]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18696,7 +18802,7 @@ func (x *Issuer) String() string {
 func (*Issuer) ProtoMessage() {}
 
 func (x *Issuer) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[241]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[242]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18709,7 +18815,7 @@ func (x *Issuer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Issuer.ProtoReflect.Descriptor instead.
 func (*Issuer) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{241}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{242}
 }
 
 func (x *Issuer) GetName() string {
@@ -18752,7 +18858,7 @@ type PutIssuerRequest struct {
 
 func (x *PutIssuerRequest) Reset() {
 	*x = PutIssuerRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[242]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[243]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18764,7 +18870,7 @@ func (x *PutIssuerRequest) String() string {
 func (*PutIssuerRequest) ProtoMessage() {}
 
 func (x *PutIssuerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[242]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[243]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18777,7 +18883,7 @@ func (x *PutIssuerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutIssuerRequest.ProtoReflect.Descriptor instead.
 func (*PutIssuerRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{242}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{243}
 }
 
 func (x *PutIssuerRequest) GetName() string {
@@ -18814,7 +18920,7 @@ type PutIssuerResponse struct {
 
 func (x *PutIssuerResponse) Reset() {
 	*x = PutIssuerResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[243]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[244]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18826,7 +18932,7 @@ func (x *PutIssuerResponse) String() string {
 func (*PutIssuerResponse) ProtoMessage() {}
 
 func (x *PutIssuerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[243]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[244]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18839,7 +18945,7 @@ func (x *PutIssuerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutIssuerResponse.ProtoReflect.Descriptor instead.
 func (*PutIssuerResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{243}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{244}
 }
 
 func (x *PutIssuerResponse) GetIssuer() *Issuer {
@@ -18879,7 +18985,7 @@ type DeleteIssuerRequest struct {
 
 func (x *DeleteIssuerRequest) Reset() {
 	*x = DeleteIssuerRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[244]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[245]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18891,7 +18997,7 @@ func (x *DeleteIssuerRequest) String() string {
 func (*DeleteIssuerRequest) ProtoMessage() {}
 
 func (x *DeleteIssuerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[244]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[245]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18904,7 +19010,7 @@ func (x *DeleteIssuerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteIssuerRequest.ProtoReflect.Descriptor instead.
 func (*DeleteIssuerRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{244}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{245}
 }
 
 func (x *DeleteIssuerRequest) GetName() string {
@@ -18922,7 +19028,7 @@ type DeleteIssuerResponse struct {
 
 func (x *DeleteIssuerResponse) Reset() {
 	*x = DeleteIssuerResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[245]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[246]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18934,7 +19040,7 @@ func (x *DeleteIssuerResponse) String() string {
 func (*DeleteIssuerResponse) ProtoMessage() {}
 
 func (x *DeleteIssuerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[245]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[246]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18947,7 +19053,7 @@ func (x *DeleteIssuerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteIssuerResponse.ProtoReflect.Descriptor instead.
 func (*DeleteIssuerResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{245}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{246}
 }
 
 type ListIssuersRequest struct {
@@ -18958,7 +19064,7 @@ type ListIssuersRequest struct {
 
 func (x *ListIssuersRequest) Reset() {
 	*x = ListIssuersRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[246]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[247]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18970,7 +19076,7 @@ func (x *ListIssuersRequest) String() string {
 func (*ListIssuersRequest) ProtoMessage() {}
 
 func (x *ListIssuersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[246]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[247]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18983,7 +19089,7 @@ func (x *ListIssuersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListIssuersRequest.ProtoReflect.Descriptor instead.
 func (*ListIssuersRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{246}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{247}
 }
 
 type ListIssuersResponse struct {
@@ -18995,7 +19101,7 @@ type ListIssuersResponse struct {
 
 func (x *ListIssuersResponse) Reset() {
 	*x = ListIssuersResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[247]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[248]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19007,7 +19113,7 @@ func (x *ListIssuersResponse) String() string {
 func (*ListIssuersResponse) ProtoMessage() {}
 
 func (x *ListIssuersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[247]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[248]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19020,7 +19126,7 @@ func (x *ListIssuersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListIssuersResponse.ProtoReflect.Descriptor instead.
 func (*ListIssuersResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{247}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{248}
 }
 
 func (x *ListIssuersResponse) GetIssuers() []*Issuer {
@@ -19047,7 +19153,7 @@ type SignInOption struct {
 
 func (x *SignInOption) Reset() {
 	*x = SignInOption{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[248]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[249]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19059,7 +19165,7 @@ func (x *SignInOption) String() string {
 func (*SignInOption) ProtoMessage() {}
 
 func (x *SignInOption) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[248]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[249]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19072,7 +19178,7 @@ func (x *SignInOption) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SignInOption.ProtoReflect.Descriptor instead.
 func (*SignInOption) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{248}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{249}
 }
 
 func (x *SignInOption) GetIssuer() string {
@@ -19123,7 +19229,7 @@ type IssuerEndpoints struct {
 
 func (x *IssuerEndpoints) Reset() {
 	*x = IssuerEndpoints{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[249]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[250]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19135,7 +19241,7 @@ func (x *IssuerEndpoints) String() string {
 func (*IssuerEndpoints) ProtoMessage() {}
 
 func (x *IssuerEndpoints) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[249]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[250]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19148,7 +19254,7 @@ func (x *IssuerEndpoints) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IssuerEndpoints.ProtoReflect.Descriptor instead.
 func (*IssuerEndpoints) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{249}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{250}
 }
 
 func (x *IssuerEndpoints) GetAuthorization() string {
@@ -19187,7 +19293,7 @@ type ListSignInsRequest struct {
 
 func (x *ListSignInsRequest) Reset() {
 	*x = ListSignInsRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[250]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[251]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19199,7 +19305,7 @@ func (x *ListSignInsRequest) String() string {
 func (*ListSignInsRequest) ProtoMessage() {}
 
 func (x *ListSignInsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[250]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[251]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19212,7 +19318,7 @@ func (x *ListSignInsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSignInsRequest.ProtoReflect.Descriptor instead.
 func (*ListSignInsRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{250}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{251}
 }
 
 type ListSignInsResponse struct {
@@ -19224,7 +19330,7 @@ type ListSignInsResponse struct {
 
 func (x *ListSignInsResponse) Reset() {
 	*x = ListSignInsResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[251]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[252]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19236,7 +19342,7 @@ func (x *ListSignInsResponse) String() string {
 func (*ListSignInsResponse) ProtoMessage() {}
 
 func (x *ListSignInsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[251]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[252]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19249,7 +19355,7 @@ func (x *ListSignInsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSignInsResponse.ProtoReflect.Descriptor instead.
 func (*ListSignInsResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{251}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{252}
 }
 
 func (x *ListSignInsResponse) GetOptions() []*SignInOption {
@@ -19271,7 +19377,7 @@ type BeginSignInRequest struct {
 
 func (x *BeginSignInRequest) Reset() {
 	*x = BeginSignInRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[252]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[253]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19283,7 +19389,7 @@ func (x *BeginSignInRequest) String() string {
 func (*BeginSignInRequest) ProtoMessage() {}
 
 func (x *BeginSignInRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[252]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[253]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19296,7 +19402,7 @@ func (x *BeginSignInRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BeginSignInRequest.ProtoReflect.Descriptor instead.
 func (*BeginSignInRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{252}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{253}
 }
 
 func (x *BeginSignInRequest) GetIssuer() string {
@@ -19322,7 +19428,7 @@ type BeginSignInResponse struct {
 
 func (x *BeginSignInResponse) Reset() {
 	*x = BeginSignInResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[253]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[254]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19334,7 +19440,7 @@ func (x *BeginSignInResponse) String() string {
 func (*BeginSignInResponse) ProtoMessage() {}
 
 func (x *BeginSignInResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[253]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[254]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19347,7 +19453,7 @@ func (x *BeginSignInResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BeginSignInResponse.ProtoReflect.Descriptor instead.
 func (*BeginSignInResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{253}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{254}
 }
 
 func (x *BeginSignInResponse) GetUrl() string {
@@ -19369,7 +19475,7 @@ type FinishSignInRequest struct {
 
 func (x *FinishSignInRequest) Reset() {
 	*x = FinishSignInRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[254]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[255]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19381,7 +19487,7 @@ func (x *FinishSignInRequest) String() string {
 func (*FinishSignInRequest) ProtoMessage() {}
 
 func (x *FinishSignInRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[254]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[255]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19394,7 +19500,7 @@ func (x *FinishSignInRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishSignInRequest.ProtoReflect.Descriptor instead.
 func (*FinishSignInRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{254}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{255}
 }
 
 func (x *FinishSignInRequest) GetCode() string {
@@ -19433,7 +19539,7 @@ type Trust struct {
 
 func (x *Trust) Reset() {
 	*x = Trust{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[255]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[256]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19445,7 +19551,7 @@ func (x *Trust) String() string {
 func (*Trust) ProtoMessage() {}
 
 func (x *Trust) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[255]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[256]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19458,7 +19564,7 @@ func (x *Trust) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Trust.ProtoReflect.Descriptor instead.
 func (*Trust) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{255}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{256}
 }
 
 func (x *Trust) GetIssuer() string {
@@ -19495,7 +19601,7 @@ type ClaimMatch struct {
 
 func (x *ClaimMatch) Reset() {
 	*x = ClaimMatch{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[256]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[257]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19507,7 +19613,7 @@ func (x *ClaimMatch) String() string {
 func (*ClaimMatch) ProtoMessage() {}
 
 func (x *ClaimMatch) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[256]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[257]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19520,7 +19626,7 @@ func (x *ClaimMatch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClaimMatch.ProtoReflect.Descriptor instead.
 func (*ClaimMatch) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{256}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{257}
 }
 
 func (x *ClaimMatch) GetName() string {
@@ -19554,7 +19660,7 @@ type Rule struct {
 
 func (x *Rule) Reset() {
 	*x = Rule{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[257]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[258]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19566,7 +19672,7 @@ func (x *Rule) String() string {
 func (*Rule) ProtoMessage() {}
 
 func (x *Rule) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[257]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[258]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19579,7 +19685,7 @@ func (x *Rule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rule.ProtoReflect.Descriptor instead.
 func (*Rule) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{257}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{258}
 }
 
 func (x *Rule) GetName() string {
@@ -19639,7 +19745,7 @@ type PutRuleRequest struct {
 
 func (x *PutRuleRequest) Reset() {
 	*x = PutRuleRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[258]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[259]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19651,7 +19757,7 @@ func (x *PutRuleRequest) String() string {
 func (*PutRuleRequest) ProtoMessage() {}
 
 func (x *PutRuleRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[258]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[259]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19664,7 +19770,7 @@ func (x *PutRuleRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutRuleRequest.ProtoReflect.Descriptor instead.
 func (*PutRuleRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{258}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{259}
 }
 
 func (x *PutRuleRequest) GetName() string {
@@ -19714,7 +19820,7 @@ type PutRuleResponse struct {
 
 func (x *PutRuleResponse) Reset() {
 	*x = PutRuleResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[259]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[260]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19726,7 +19832,7 @@ func (x *PutRuleResponse) String() string {
 func (*PutRuleResponse) ProtoMessage() {}
 
 func (x *PutRuleResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[259]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[260]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19739,7 +19845,7 @@ func (x *PutRuleResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutRuleResponse.ProtoReflect.Descriptor instead.
 func (*PutRuleResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{259}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{260}
 }
 
 func (x *PutRuleResponse) GetRule() *Rule {
@@ -19773,7 +19879,7 @@ type DeleteRuleRequest struct {
 
 func (x *DeleteRuleRequest) Reset() {
 	*x = DeleteRuleRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[260]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[261]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19785,7 +19891,7 @@ func (x *DeleteRuleRequest) String() string {
 func (*DeleteRuleRequest) ProtoMessage() {}
 
 func (x *DeleteRuleRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[260]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[261]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19798,7 +19904,7 @@ func (x *DeleteRuleRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteRuleRequest.ProtoReflect.Descriptor instead.
 func (*DeleteRuleRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{260}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{261}
 }
 
 func (x *DeleteRuleRequest) GetName() string {
@@ -19827,7 +19933,7 @@ type DeleteRuleResponse struct {
 
 func (x *DeleteRuleResponse) Reset() {
 	*x = DeleteRuleResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[261]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[262]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19839,7 +19945,7 @@ func (x *DeleteRuleResponse) String() string {
 func (*DeleteRuleResponse) ProtoMessage() {}
 
 func (x *DeleteRuleResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[261]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[262]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19852,7 +19958,7 @@ func (x *DeleteRuleResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteRuleResponse.ProtoReflect.Descriptor instead.
 func (*DeleteRuleResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{261}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{262}
 }
 
 func (x *DeleteRuleResponse) GetDeleted() bool {
@@ -19878,7 +19984,7 @@ type ListRulesRequest struct {
 
 func (x *ListRulesRequest) Reset() {
 	*x = ListRulesRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[262]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[263]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19890,7 +19996,7 @@ func (x *ListRulesRequest) String() string {
 func (*ListRulesRequest) ProtoMessage() {}
 
 func (x *ListRulesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[262]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[263]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19903,7 +20009,7 @@ func (x *ListRulesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRulesRequest.ProtoReflect.Descriptor instead.
 func (*ListRulesRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{262}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{263}
 }
 
 func (x *ListRulesRequest) GetCluster() bool {
@@ -19922,7 +20028,7 @@ type ListRulesResponse struct {
 
 func (x *ListRulesResponse) Reset() {
 	*x = ListRulesResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[263]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[264]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19934,7 +20040,7 @@ func (x *ListRulesResponse) String() string {
 func (*ListRulesResponse) ProtoMessage() {}
 
 func (x *ListRulesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[263]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[264]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19947,7 +20053,7 @@ func (x *ListRulesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRulesResponse.ProtoReflect.Descriptor instead.
 func (*ListRulesResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{263}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{264}
 }
 
 func (x *ListRulesResponse) GetRules() []*Rule {
@@ -19972,7 +20078,7 @@ type ListKeysRequest struct {
 
 func (x *ListKeysRequest) Reset() {
 	*x = ListKeysRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[264]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[265]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19984,7 +20090,7 @@ func (x *ListKeysRequest) String() string {
 func (*ListKeysRequest) ProtoMessage() {}
 
 func (x *ListKeysRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[264]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[265]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19997,7 +20103,7 @@ func (x *ListKeysRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListKeysRequest.ProtoReflect.Descriptor instead.
 func (*ListKeysRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{264}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{265}
 }
 
 func (x *ListKeysRequest) GetCluster() bool {
@@ -20039,7 +20145,7 @@ type ListKeysResponse struct {
 
 func (x *ListKeysResponse) Reset() {
 	*x = ListKeysResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[265]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[266]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20051,7 +20157,7 @@ func (x *ListKeysResponse) String() string {
 func (*ListKeysResponse) ProtoMessage() {}
 
 func (x *ListKeysResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[265]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[266]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20064,7 +20170,7 @@ func (x *ListKeysResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListKeysResponse.ProtoReflect.Descriptor instead.
 func (*ListKeysResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{265}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{266}
 }
 
 func (x *ListKeysResponse) GetKeys() []*Key {
@@ -20121,7 +20227,7 @@ type ConsoleSession struct {
 
 func (x *ConsoleSession) Reset() {
 	*x = ConsoleSession{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[266]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[267]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20133,7 +20239,7 @@ func (x *ConsoleSession) String() string {
 func (*ConsoleSession) ProtoMessage() {}
 
 func (x *ConsoleSession) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[266]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[267]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20146,7 +20252,7 @@ func (x *ConsoleSession) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConsoleSession.ProtoReflect.Descriptor instead.
 func (*ConsoleSession) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{266}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{267}
 }
 
 func (x *ConsoleSession) GetKey() string {
@@ -20264,7 +20370,7 @@ type RequireKeysRequest struct {
 
 func (x *RequireKeysRequest) Reset() {
 	*x = RequireKeysRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[267]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[268]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20276,7 +20382,7 @@ func (x *RequireKeysRequest) String() string {
 func (*RequireKeysRequest) ProtoMessage() {}
 
 func (x *RequireKeysRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[267]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[268]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20289,7 +20395,7 @@ func (x *RequireKeysRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequireKeysRequest.ProtoReflect.Descriptor instead.
 func (*RequireKeysRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{267}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{268}
 }
 
 func (x *RequireKeysRequest) GetOff() bool {
@@ -20309,7 +20415,7 @@ type RequireKeysResponse struct {
 
 func (x *RequireKeysResponse) Reset() {
 	*x = RequireKeysResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[268]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[269]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20321,7 +20427,7 @@ func (x *RequireKeysResponse) String() string {
 func (*RequireKeysResponse) ProtoMessage() {}
 
 func (x *RequireKeysResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[268]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[269]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20334,7 +20440,7 @@ func (x *RequireKeysResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequireKeysResponse.ProtoReflect.Descriptor instead.
 func (*RequireKeysResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{268}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{269}
 }
 
 func (x *RequireKeysResponse) GetRequired() bool {
@@ -20371,7 +20477,7 @@ type ListAuditRequest struct {
 
 func (x *ListAuditRequest) Reset() {
 	*x = ListAuditRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[269]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[270]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20383,7 +20489,7 @@ func (x *ListAuditRequest) String() string {
 func (*ListAuditRequest) ProtoMessage() {}
 
 func (x *ListAuditRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[269]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[270]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20396,7 +20502,7 @@ func (x *ListAuditRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAuditRequest.ProtoReflect.Descriptor instead.
 func (*ListAuditRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{269}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{270}
 }
 
 func (x *ListAuditRequest) GetSince() *timestamppb.Timestamp {
@@ -20459,7 +20565,7 @@ type ListAuditResponse struct {
 
 func (x *ListAuditResponse) Reset() {
 	*x = ListAuditResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[270]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[271]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20471,7 +20577,7 @@ func (x *ListAuditResponse) String() string {
 func (*ListAuditResponse) ProtoMessage() {}
 
 func (x *ListAuditResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[270]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[271]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20484,7 +20590,7 @@ func (x *ListAuditResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAuditResponse.ProtoReflect.Descriptor instead.
 func (*ListAuditResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{270}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{271}
 }
 
 func (x *ListAuditResponse) GetRecords() []*AuditRecord {
@@ -20530,7 +20636,7 @@ type AuditRecord struct {
 
 func (x *AuditRecord) Reset() {
 	*x = AuditRecord{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[271]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[272]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20542,7 +20648,7 @@ func (x *AuditRecord) String() string {
 func (*AuditRecord) ProtoMessage() {}
 
 func (x *AuditRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[271]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[272]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20555,7 +20661,7 @@ func (x *AuditRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditRecord.ProtoReflect.Descriptor instead.
 func (*AuditRecord) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{271}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{272}
 }
 
 func (x *AuditRecord) GetAt() *timestamppb.Timestamp {
@@ -20654,7 +20760,7 @@ type CallSpec struct {
 
 func (x *CallSpec) Reset() {
 	*x = CallSpec{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[272]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[273]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20666,7 +20772,7 @@ func (x *CallSpec) String() string {
 func (*CallSpec) ProtoMessage() {}
 
 func (x *CallSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[272]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[273]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20679,7 +20785,7 @@ func (x *CallSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CallSpec.ProtoReflect.Descriptor instead.
 func (*CallSpec) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{272}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{273}
 }
 
 func (x *CallSpec) GetName() string {
@@ -20757,7 +20863,7 @@ type HttpRoute struct {
 
 func (x *HttpRoute) Reset() {
 	*x = HttpRoute{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[273]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[274]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20769,7 +20875,7 @@ func (x *HttpRoute) String() string {
 func (*HttpRoute) ProtoMessage() {}
 
 func (x *HttpRoute) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[273]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[274]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20782,7 +20888,7 @@ func (x *HttpRoute) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HttpRoute.ProtoReflect.Descriptor instead.
 func (*HttpRoute) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{273}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{274}
 }
 
 func (x *HttpRoute) GetHttp() string {
@@ -20914,7 +21020,7 @@ type JsonField struct {
 
 func (x *JsonField) Reset() {
 	*x = JsonField{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[274]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[275]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20926,7 +21032,7 @@ func (x *JsonField) String() string {
 func (*JsonField) ProtoMessage() {}
 
 func (x *JsonField) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[274]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[275]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20939,7 +21045,7 @@ func (x *JsonField) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JsonField.ProtoReflect.Descriptor instead.
 func (*JsonField) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{274}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{275}
 }
 
 func (x *JsonField) GetShown() JsonField_Shown {
@@ -21061,7 +21167,7 @@ type JsonKey struct {
 
 func (x *JsonKey) Reset() {
 	*x = JsonKey{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[275]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[276]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21073,7 +21179,7 @@ func (x *JsonKey) String() string {
 func (*JsonKey) ProtoMessage() {}
 
 func (x *JsonKey) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[275]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[276]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21086,7 +21192,7 @@ func (x *JsonKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JsonKey.ProtoReflect.Descriptor instead.
 func (*JsonKey) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{275}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{276}
 }
 
 func (x *JsonKey) GetName() string {
@@ -21174,7 +21280,7 @@ type Setting struct {
 
 func (x *Setting) Reset() {
 	*x = Setting{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[276]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[277]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21186,7 +21292,7 @@ func (x *Setting) String() string {
 func (*Setting) ProtoMessage() {}
 
 func (x *Setting) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[276]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[277]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21199,7 +21305,7 @@ func (x *Setting) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Setting.ProtoReflect.Descriptor instead.
 func (*Setting) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{276}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{277}
 }
 
 func (x *Setting) GetHelp() string {
@@ -21304,7 +21410,7 @@ type HttpRoute_Header struct {
 
 func (x *HttpRoute_Header) Reset() {
 	*x = HttpRoute_Header{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[287]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[288]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21316,7 +21422,7 @@ func (x *HttpRoute_Header) String() string {
 func (*HttpRoute_Header) ProtoMessage() {}
 
 func (x *HttpRoute_Header) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[287]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[288]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21329,7 +21435,7 @@ func (x *HttpRoute_Header) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HttpRoute_Header.ProtoReflect.Descriptor instead.
 func (*HttpRoute_Header) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{273, 0}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{274, 0}
 }
 
 func (x *HttpRoute_Header) GetName() string {
@@ -21359,7 +21465,7 @@ type HttpRoute_Event struct {
 
 func (x *HttpRoute_Event) Reset() {
 	*x = HttpRoute_Event{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[288]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[289]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21371,7 +21477,7 @@ func (x *HttpRoute_Event) String() string {
 func (*HttpRoute_Event) ProtoMessage() {}
 
 func (x *HttpRoute_Event) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[288]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[289]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21384,7 +21490,7 @@ func (x *HttpRoute_Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HttpRoute_Event.ProtoReflect.Descriptor instead.
 func (*HttpRoute_Event) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{273, 1}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{274, 1}
 }
 
 func (x *HttpRoute_Event) GetName() string {
@@ -21934,11 +22040,12 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\bproducer\x18\x01 \x01(\tR\bproducer\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x1d\n" +
 	"\n" +
-	"last_epoch\x18\x03 \x01(\x04R\tlastEpoch\"c\n" +
+	"last_epoch\x18\x03 \x01(\x04R\tlastEpoch\"|\n" +
 	"\x14GetRepositoryRequest\x12\x17\n" +
 	"\arepo_id\x18\x01 \x01(\tR\x06repoId\x12\x14\n" +
 	"\x05group\x18\x02 \x01(\tR\x05group\x12\x1c\n" +
-	"\tunordered\x18\x03 \x01(\bR\tunordered\"\xb5\x02\n" +
+	"\tunordered\x18\x03 \x01(\bR\tunordered\x12\x17\n" +
+	"\aid_only\x18\x04 \x01(\bR\x06idOnly\"\xda\x02\n" +
 	"\x15GetRepositoryResponse\x12\x17\n" +
 	"\arepo_id\x18\x01 \x01(\tR\x06repoId\x12\x12\n" +
 	"\x04head\x18\x02 \x01(\x04R\x04head\x12\x18\n" +
@@ -21951,7 +22058,9 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\x04full\x18\b \x01(\bR\x04full\x12&\n" +
 	"\n" +
 	"incomplete\x18\t \x01(\bB\x06\xe2\xf3\x18\x02\b\x03R\n" +
-	"incomplete\"3\n" +
+	"incomplete\x12#\n" +
+	"\tpacket_id\x18\n" +
+	" \x01(\tB\x06\xe2\xf3\x18\x02\b\x03R\bpacketId\"3\n" +
 	"\x18ResolveRepositoryRequest\x12\x17\n" +
 	"\arepo_id\x18\x01 \x01(\tR\x06repoId\"4\n" +
 	"\x19ResolveRepositoryResponse\x12\x17\n" +
@@ -22402,7 +22511,7 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06weight\x18\x02 \x01(\rR\x06weight\x12\x18\n" +
 	"\arunning\x18\x03 \x01(\x04R\arunning\x12\x18\n" +
-	"\awaiting\x18\x04 \x01(\x04R\awaiting\"\xbe\x03\n" +
+	"\awaiting\x18\x04 \x01(\x04R\awaiting\"\x8d\x04\n" +
 	"\x06Tenant\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06weight\x18\x02 \x01(\rR\x06weight\x12\x18\n" +
@@ -22417,7 +22526,15 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	" \x01(\v2\x19.waystation.v1.LaneStatusR\x06status\x12?\n" +
 	"\flast_failure\x18\v \x01(\v2\x1c.waystation.v1.TenantFailureR\vlastFailure\x12%\n" +
 	"\n" +
-	"dead_repos\x18\f \x03(\tB\x06\xe2\xf3\x18\x02\b\x03R\tdeadRepos\"\x86\x01\n" +
+	"dead_repos\x18\f \x03(\tB\x06\xe2\xf3\x18\x02\b\x03R\tdeadRepos\x12M\n" +
+	"\rwaiting_repos\x18\r \x03(\v2 .waystation.v1.WaitingRepositoryB\x06\xe2\xf3\x18\x02\b\x03R\fwaitingRepos\"\xb9\x01\n" +
+	"\x11WaitingRepository\x12\x17\n" +
+	"\arepo_id\x18\x01 \x01(\tR\x06repoId\x12\x1a\n" +
+	"\bsequence\x18\x02 \x01(\x04R\bsequence\x12;\n" +
+	"\vaccepted_at\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
+	"acceptedAt\x12\x18\n" +
+	"\arunning\x18\x04 \x01(\bR\arunning\x12\x18\n" +
+	"\awaiting\x18\x05 \x01(\x04R\awaiting\"\x86\x01\n" +
 	"\rTenantFailure\x12\x17\n" +
 	"\arepo_id\x18\x01 \x01(\tR\x06repoId\x12\x1a\n" +
 	"\bsequence\x18\x02 \x01(\x04R\bsequence\x12*\n" +
@@ -23445,7 +23562,7 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\x04DONE\x10\x01\x12\t\n" +
 	"\x05RETRY\x10\x02\x12\b\n" +
 	"\x04DEAD\x10\x03\x12\v\n" +
-	"\aRELEASE\x10\x042\xbf\x8f\x01\n" +
+	"\aRELEASE\x10\x042Ǐ\x01\n" +
 	"\n" +
 	"Waystation\x12\x8f\x04\n" +
 	"\aPublish\x12\x1d.waystation.v1.PublishRequest\x1a\x1e.waystation.v1.PublishResponse\"\xc4\x03\xca\xf3\x18\xbf\x03\x12\x04send\x1a\x01\x012!\n" +
@@ -23487,9 +23604,9 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\rSearchPackets\x12#.waystation.v1.SearchPacketsRequest\x1a$.waystation.v1.SearchPacketsResponse\"K\xca\xf3\x18G\x12\x0esearch packets\x1a\x01\x03\"\x01\x042/\n" +
 	"-GET /v1/search/packets?repo&text&limit&cursor\x12\x8a\x01\n" +
 	"\fOpenProducer\x12\".waystation.v1.OpenProducerRequest\x1a#.waystation.v1.OpenProducerResponse\"1\xca\xf3\x18-\x12\x0fopen a producer\x1a\x01\x01\"\x01\x052\x14\n" +
-	"\x12POST /v1/producers\x12\x92\x01\n" +
-	"\rGetRepository\x12#.waystation.v1.GetRepositoryRequest\x1a$.waystation.v1.GetRepositoryResponse\"6\xca\xf3\x182\x12\x04repo\x1a\x02\x03\x042&\n" +
-	"$GET /v1/repos/{repo}?group&unordered\x12\x97\x01\n" +
+	"\x12POST /v1/producers\x12\x9a\x01\n" +
+	"\rGetRepository\x12#.waystation.v1.GetRepositoryRequest\x1a$.waystation.v1.GetRepositoryResponse\">\xca\xf3\x18:\x12\x04repo\x1a\x02\x03\x042.\n" +
+	",GET /v1/repos/{repo}?group&unordered&id_only\x12\x97\x01\n" +
 	"\x11ResolveRepository\x12'.waystation.v1.ResolveRepositoryRequest\x1a(.waystation.v1.ResolveRepositoryResponse\"/\xca\xf3\x18+\x12\x0eresolve a name2\x19\n" +
 	"\x17GET /v1/resolve?repo_id\x12\x97\x01\n" +
 	"\x10UnparkRepository\x12&.waystation.v1.UnparkRepositoryRequest\x1a'.waystation.v1.UnparkRepositoryResponse\"2\xca\xf3\x18.\x12\x06unpark\x1a\x01\x05\"\x01\x032\x1e\n" +
@@ -23742,7 +23859,7 @@ func file_waystation_v1_waystation_proto_rawDescGZIP() []byte {
 }
 
 var file_waystation_v1_waystation_proto_enumTypes = make([]protoimpl.EnumInfo, 9)
-var file_waystation_v1_waystation_proto_msgTypes = make([]protoimpl.MessageInfo, 289)
+var file_waystation_v1_waystation_proto_msgTypes = make([]protoimpl.MessageInfo, 290)
 var file_waystation_v1_waystation_proto_goTypes = []any{
 	(Priority)(0),                         // 0: waystation.v1.Priority
 	(ContentEncoding)(0),                  // 1: waystation.v1.ContentEncoding
@@ -23859,211 +23976,212 @@ var file_waystation_v1_waystation_proto_goTypes = []any{
 	(*RunningPacket)(nil),                 // 112: waystation.v1.RunningPacket
 	(*TenantActivity)(nil),                // 113: waystation.v1.TenantActivity
 	(*Tenant)(nil),                        // 114: waystation.v1.Tenant
-	(*TenantFailure)(nil),                 // 115: waystation.v1.TenantFailure
-	(*LimitUse)(nil),                      // 116: waystation.v1.LimitUse
-	(*ListTenantsRequest)(nil),            // 117: waystation.v1.ListTenantsRequest
-	(*ListTenantsResponse)(nil),           // 118: waystation.v1.ListTenantsResponse
-	(*GetTenantRequest)(nil),              // 119: waystation.v1.GetTenantRequest
-	(*GetTenantResponse)(nil),             // 120: waystation.v1.GetTenantResponse
-	(*PauseTenantRequest)(nil),            // 121: waystation.v1.PauseTenantRequest
-	(*PauseTenantResponse)(nil),           // 122: waystation.v1.PauseTenantResponse
-	(*ResumeTenantRequest)(nil),           // 123: waystation.v1.ResumeTenantRequest
-	(*ResumeTenantResponse)(nil),          // 124: waystation.v1.ResumeTenantResponse
-	(*ResetTenantRequest)(nil),            // 125: waystation.v1.ResetTenantRequest
-	(*ResetTenantResponse)(nil),           // 126: waystation.v1.ResetTenantResponse
-	(*PurgeTenantRequest)(nil),            // 127: waystation.v1.PurgeTenantRequest
-	(*PurgeTenantResponse)(nil),           // 128: waystation.v1.PurgeTenantResponse
-	(*GetPositionRequest)(nil),            // 129: waystation.v1.GetPositionRequest
-	(*GetPositionResponse)(nil),           // 130: waystation.v1.GetPositionResponse
-	(*RetryNowRequest)(nil),               // 131: waystation.v1.RetryNowRequest
-	(*RetryNowResponse)(nil),              // 132: waystation.v1.RetryNowResponse
-	(*PromoteRepositoryRequest)(nil),      // 133: waystation.v1.PromoteRepositoryRequest
-	(*PromoteRepositoryResponse)(nil),     // 134: waystation.v1.PromoteRepositoryResponse
-	(*SeekGroupRequest)(nil),              // 135: waystation.v1.SeekGroupRequest
-	(*SeekGroupResponse)(nil),             // 136: waystation.v1.SeekGroupResponse
-	(*ListRepositoriesRequest)(nil),       // 137: waystation.v1.ListRepositoriesRequest
-	(*ListRepositoriesResponse)(nil),      // 138: waystation.v1.ListRepositoriesResponse
-	(*RepositorySummary)(nil),             // 139: waystation.v1.RepositorySummary
-	(*ListStuckRepositoriesRequest)(nil),  // 140: waystation.v1.ListStuckRepositoriesRequest
-	(*ListStuckRepositoriesResponse)(nil), // 141: waystation.v1.ListStuckRepositoriesResponse
-	(*StuckRepository)(nil),               // 142: waystation.v1.StuckRepository
-	(*CancelPacketRequest)(nil),           // 143: waystation.v1.CancelPacketRequest
-	(*CancelPacketResponse)(nil),          // 144: waystation.v1.CancelPacketResponse
-	(*ErasePacketRequest)(nil),            // 145: waystation.v1.ErasePacketRequest
-	(*ErasePacketResponse)(nil),           // 146: waystation.v1.ErasePacketResponse
-	(*NamespaceSettings)(nil),             // 147: waystation.v1.NamespaceSettings
-	(*Namespace)(nil),                     // 148: waystation.v1.Namespace
-	(*CreateNamespaceRequest)(nil),        // 149: waystation.v1.CreateNamespaceRequest
-	(*CreateNamespaceResponse)(nil),       // 150: waystation.v1.CreateNamespaceResponse
-	(*UpdateNamespaceRequest)(nil),        // 151: waystation.v1.UpdateNamespaceRequest
-	(*UpdateNamespaceResponse)(nil),       // 152: waystation.v1.UpdateNamespaceResponse
-	(*DeleteNamespaceRequest)(nil),        // 153: waystation.v1.DeleteNamespaceRequest
-	(*DeleteNamespaceResponse)(nil),       // 154: waystation.v1.DeleteNamespaceResponse
-	(*GetNamespaceRequest)(nil),           // 155: waystation.v1.GetNamespaceRequest
-	(*GetNamespaceResponse)(nil),          // 156: waystation.v1.GetNamespaceResponse
-	(*ListNamespacesRequest)(nil),         // 157: waystation.v1.ListNamespacesRequest
-	(*ListNamespacesResponse)(nil),        // 158: waystation.v1.ListNamespacesResponse
-	(*ScheduleDefinition)(nil),            // 159: waystation.v1.ScheduleDefinition
-	(*Schedule)(nil),                      // 160: waystation.v1.Schedule
-	(*CreateScheduleRequest)(nil),         // 161: waystation.v1.CreateScheduleRequest
-	(*CreateScheduleResponse)(nil),        // 162: waystation.v1.CreateScheduleResponse
-	(*UpdateScheduleRequest)(nil),         // 163: waystation.v1.UpdateScheduleRequest
-	(*UpdateScheduleResponse)(nil),        // 164: waystation.v1.UpdateScheduleResponse
-	(*DeleteScheduleRequest)(nil),         // 165: waystation.v1.DeleteScheduleRequest
-	(*DeleteScheduleResponse)(nil),        // 166: waystation.v1.DeleteScheduleResponse
-	(*ListSchedulesRequest)(nil),          // 167: waystation.v1.ListSchedulesRequest
-	(*ListSchedulesResponse)(nil),         // 168: waystation.v1.ListSchedulesResponse
-	(*SharedLimitSettings)(nil),           // 169: waystation.v1.SharedLimitSettings
-	(*SharedLimit)(nil),                   // 170: waystation.v1.SharedLimit
-	(*SharedLimitUse)(nil),                // 171: waystation.v1.SharedLimitUse
-	(*CreateSharedLimitRequest)(nil),      // 172: waystation.v1.CreateSharedLimitRequest
-	(*CreateSharedLimitResponse)(nil),     // 173: waystation.v1.CreateSharedLimitResponse
-	(*UpdateSharedLimitRequest)(nil),      // 174: waystation.v1.UpdateSharedLimitRequest
-	(*UpdateSharedLimitResponse)(nil),     // 175: waystation.v1.UpdateSharedLimitResponse
-	(*DeleteSharedLimitRequest)(nil),      // 176: waystation.v1.DeleteSharedLimitRequest
-	(*DeleteSharedLimitResponse)(nil),     // 177: waystation.v1.DeleteSharedLimitResponse
-	(*ListSharedLimitsRequest)(nil),       // 178: waystation.v1.ListSharedLimitsRequest
-	(*ListSharedLimitsResponse)(nil),      // 179: waystation.v1.ListSharedLimitsResponse
-	(*CheckSettingsRequest)(nil),          // 180: waystation.v1.CheckSettingsRequest
-	(*CheckSettingsResponse)(nil),         // 181: waystation.v1.CheckSettingsResponse
-	(*UpgradeClusterRequest)(nil),         // 182: waystation.v1.UpgradeClusterRequest
-	(*UpgradeClusterResponse)(nil),        // 183: waystation.v1.UpgradeClusterResponse
-	(*ListFindingsRequest)(nil),           // 184: waystation.v1.ListFindingsRequest
-	(*ListFindingsResponse)(nil),          // 185: waystation.v1.ListFindingsResponse
-	(*Finding)(nil),                       // 186: waystation.v1.Finding
-	(*GetFiguresRequest)(nil),             // 187: waystation.v1.GetFiguresRequest
-	(*GetFiguresResponse)(nil),            // 188: waystation.v1.GetFiguresResponse
-	(*FigurePoint)(nil),                   // 189: waystation.v1.FigurePoint
-	(*Percentiles)(nil),                   // 190: waystation.v1.Percentiles
-	(*DescribeClusterRequest)(nil),        // 191: waystation.v1.DescribeClusterRequest
-	(*DescribeClusterResponse)(nil),       // 192: waystation.v1.DescribeClusterResponse
-	(*Zone)(nil),                          // 193: waystation.v1.Zone
-	(*RoundTrip)(nil),                     // 194: waystation.v1.RoundTrip
-	(*ZoneSurvival)(nil),                  // 195: waystation.v1.ZoneSurvival
-	(*PreferZonesRequest)(nil),            // 196: waystation.v1.PreferZonesRequest
-	(*PreferZonesResponse)(nil),           // 197: waystation.v1.PreferZonesResponse
-	(*DrainZoneRequest)(nil),              // 198: waystation.v1.DrainZoneRequest
-	(*DrainZoneResponse)(nil),             // 199: waystation.v1.DrainZoneResponse
-	(*Doubling)(nil),                      // 200: waystation.v1.Doubling
-	(*SplitProgress)(nil),                 // 201: waystation.v1.SplitProgress
-	(*DoublePartitionsRequest)(nil),       // 202: waystation.v1.DoublePartitionsRequest
-	(*DoublePartitionsResponse)(nil),      // 203: waystation.v1.DoublePartitionsResponse
-	(*SplitSpace)(nil),                    // 204: waystation.v1.SplitSpace
-	(*StopDoublingRequest)(nil),           // 205: waystation.v1.StopDoublingRequest
-	(*StopDoublingResponse)(nil),          // 206: waystation.v1.StopDoublingResponse
-	(*SetAutoDoublingRequest)(nil),        // 207: waystation.v1.SetAutoDoublingRequest
-	(*SetAutoDoublingResponse)(nil),       // 208: waystation.v1.SetAutoDoublingResponse
-	(*UpdateSafety)(nil),                  // 209: waystation.v1.UpdateSafety
-	(*Event)(nil),                         // 210: waystation.v1.Event
-	(*Operation)(nil),                     // 211: waystation.v1.Operation
-	(*DrainNodeRequest)(nil),              // 212: waystation.v1.DrainNodeRequest
-	(*DrainNodeResponse)(nil),             // 213: waystation.v1.DrainNodeResponse
-	(*RemoveNodeRequest)(nil),             // 214: waystation.v1.RemoveNodeRequest
-	(*RemoveNodeResponse)(nil),            // 215: waystation.v1.RemoveNodeResponse
-	(*Node)(nil),                          // 216: waystation.v1.Node
-	(*NodeDisk)(nil),                      // 217: waystation.v1.NodeDisk
-	(*Addresses)(nil),                     // 218: waystation.v1.Addresses
-	(*Partition)(nil),                     // 219: waystation.v1.Partition
-	(*VerifyClusterRequest)(nil),          // 220: waystation.v1.VerifyClusterRequest
-	(*VerifyClusterResponse)(nil),         // 221: waystation.v1.VerifyClusterResponse
-	(*VerifiedGroup)(nil),                 // 222: waystation.v1.VerifiedGroup
-	(*VerifiedReplica)(nil),               // 223: waystation.v1.VerifiedReplica
-	(*ExportGroupRequest)(nil),            // 224: waystation.v1.ExportGroupRequest
-	(*ExportGroupResponse)(nil),           // 225: waystation.v1.ExportGroupResponse
-	(*RecordBackupRequest)(nil),           // 226: waystation.v1.RecordBackupRequest
-	(*RecordBackupResponse)(nil),          // 227: waystation.v1.RecordBackupResponse
-	(*GroupHead)(nil),                     // 228: waystation.v1.GroupHead
-	(*ListWorkersRequest)(nil),            // 229: waystation.v1.ListWorkersRequest
-	(*ListWorkersResponse)(nil),           // 230: waystation.v1.ListWorkersResponse
-	(*Worker)(nil),                        // 231: waystation.v1.Worker
-	(*ListSlowPacketsRequest)(nil),        // 232: waystation.v1.ListSlowPacketsRequest
-	(*ListSlowPacketsResponse)(nil),       // 233: waystation.v1.ListSlowPacketsResponse
-	(*SlowPacket)(nil),                    // 234: waystation.v1.SlowPacket
-	(*Limits)(nil),                        // 235: waystation.v1.Limits
-	(*RateLimit)(nil),                     // 236: waystation.v1.RateLimit
-	(*Grant)(nil),                         // 237: waystation.v1.Grant
-	(*Key)(nil),                           // 238: waystation.v1.Key
-	(*CreateKeyRequest)(nil),              // 239: waystation.v1.CreateKeyRequest
-	(*CreateKeyResponse)(nil),             // 240: waystation.v1.CreateKeyResponse
-	(*UpdateKeyRequest)(nil),              // 241: waystation.v1.UpdateKeyRequest
-	(*UpdateKeyResponse)(nil),             // 242: waystation.v1.UpdateKeyResponse
-	(*RotateKeyRequest)(nil),              // 243: waystation.v1.RotateKeyRequest
-	(*RotateKeyResponse)(nil),             // 244: waystation.v1.RotateKeyResponse
-	(*RevokeKeyRequest)(nil),              // 245: waystation.v1.RevokeKeyRequest
-	(*RevokeKeyResponse)(nil),             // 246: waystation.v1.RevokeKeyResponse
-	(*PutKeyRequest)(nil),                 // 247: waystation.v1.PutKeyRequest
-	(*PutKeyResponse)(nil),                // 248: waystation.v1.PutKeyResponse
-	(*IssuerSettings)(nil),                // 249: waystation.v1.IssuerSettings
-	(*Issuer)(nil),                        // 250: waystation.v1.Issuer
-	(*PutIssuerRequest)(nil),              // 251: waystation.v1.PutIssuerRequest
-	(*PutIssuerResponse)(nil),             // 252: waystation.v1.PutIssuerResponse
-	(*DeleteIssuerRequest)(nil),           // 253: waystation.v1.DeleteIssuerRequest
-	(*DeleteIssuerResponse)(nil),          // 254: waystation.v1.DeleteIssuerResponse
-	(*ListIssuersRequest)(nil),            // 255: waystation.v1.ListIssuersRequest
-	(*ListIssuersResponse)(nil),           // 256: waystation.v1.ListIssuersResponse
-	(*SignInOption)(nil),                  // 257: waystation.v1.SignInOption
-	(*IssuerEndpoints)(nil),               // 258: waystation.v1.IssuerEndpoints
-	(*ListSignInsRequest)(nil),            // 259: waystation.v1.ListSignInsRequest
-	(*ListSignInsResponse)(nil),           // 260: waystation.v1.ListSignInsResponse
-	(*BeginSignInRequest)(nil),            // 261: waystation.v1.BeginSignInRequest
-	(*BeginSignInResponse)(nil),           // 262: waystation.v1.BeginSignInResponse
-	(*FinishSignInRequest)(nil),           // 263: waystation.v1.FinishSignInRequest
-	(*Trust)(nil),                         // 264: waystation.v1.Trust
-	(*ClaimMatch)(nil),                    // 265: waystation.v1.ClaimMatch
-	(*Rule)(nil),                          // 266: waystation.v1.Rule
-	(*PutRuleRequest)(nil),                // 267: waystation.v1.PutRuleRequest
-	(*PutRuleResponse)(nil),               // 268: waystation.v1.PutRuleResponse
-	(*DeleteRuleRequest)(nil),             // 269: waystation.v1.DeleteRuleRequest
-	(*DeleteRuleResponse)(nil),            // 270: waystation.v1.DeleteRuleResponse
-	(*ListRulesRequest)(nil),              // 271: waystation.v1.ListRulesRequest
-	(*ListRulesResponse)(nil),             // 272: waystation.v1.ListRulesResponse
-	(*ListKeysRequest)(nil),               // 273: waystation.v1.ListKeysRequest
-	(*ListKeysResponse)(nil),              // 274: waystation.v1.ListKeysResponse
-	(*ConsoleSession)(nil),                // 275: waystation.v1.ConsoleSession
-	(*RequireKeysRequest)(nil),            // 276: waystation.v1.RequireKeysRequest
-	(*RequireKeysResponse)(nil),           // 277: waystation.v1.RequireKeysResponse
-	(*ListAuditRequest)(nil),              // 278: waystation.v1.ListAuditRequest
-	(*ListAuditResponse)(nil),             // 279: waystation.v1.ListAuditResponse
-	(*AuditRecord)(nil),                   // 280: waystation.v1.AuditRecord
-	(*CallSpec)(nil),                      // 281: waystation.v1.CallSpec
-	(*HttpRoute)(nil),                     // 282: waystation.v1.HttpRoute
-	(*JsonField)(nil),                     // 283: waystation.v1.JsonField
-	(*JsonKey)(nil),                       // 284: waystation.v1.JsonKey
-	(*Setting)(nil),                       // 285: waystation.v1.Setting
-	nil,                                   // 286: waystation.v1.CodePacket.MetadataEntry
-	nil,                                   // 287: waystation.v1.WorkOpen.MetadataEntry
-	nil,                                   // 288: waystation.v1.Delivery.SupersededMetadataEntry
-	nil,                                   // 289: waystation.v1.GroupSettings.KindResultTtlEntry
-	nil,                                   // 290: waystation.v1.GroupSettings.TenantWeightEntry
-	nil,                                   // 291: waystation.v1.GroupSettings.TenantMaxInFlightEntry
-	nil,                                   // 292: waystation.v1.GroupSettings.TenantRateLimitEntry
-	nil,                                   // 293: waystation.v1.GroupSettings.TenantBudgetEntry
-	nil,                                   // 294: waystation.v1.GroupSettings.LabelsEntry
-	nil,                                   // 295: waystation.v1.Worker.MetadataEntry
-	(*HttpRoute_Header)(nil),              // 296: waystation.v1.HttpRoute.Header
-	(*HttpRoute_Event)(nil),               // 297: waystation.v1.HttpRoute.Event
-	(*durationpb.Duration)(nil),           // 298: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil),         // 299: google.protobuf.Timestamp
-	(*descriptorpb.ServiceOptions)(nil),   // 300: google.protobuf.ServiceOptions
-	(*descriptorpb.MethodOptions)(nil),    // 301: google.protobuf.MethodOptions
-	(*descriptorpb.MessageOptions)(nil),   // 302: google.protobuf.MessageOptions
-	(*descriptorpb.FieldOptions)(nil),     // 303: google.protobuf.FieldOptions
+	(*WaitingRepository)(nil),             // 115: waystation.v1.WaitingRepository
+	(*TenantFailure)(nil),                 // 116: waystation.v1.TenantFailure
+	(*LimitUse)(nil),                      // 117: waystation.v1.LimitUse
+	(*ListTenantsRequest)(nil),            // 118: waystation.v1.ListTenantsRequest
+	(*ListTenantsResponse)(nil),           // 119: waystation.v1.ListTenantsResponse
+	(*GetTenantRequest)(nil),              // 120: waystation.v1.GetTenantRequest
+	(*GetTenantResponse)(nil),             // 121: waystation.v1.GetTenantResponse
+	(*PauseTenantRequest)(nil),            // 122: waystation.v1.PauseTenantRequest
+	(*PauseTenantResponse)(nil),           // 123: waystation.v1.PauseTenantResponse
+	(*ResumeTenantRequest)(nil),           // 124: waystation.v1.ResumeTenantRequest
+	(*ResumeTenantResponse)(nil),          // 125: waystation.v1.ResumeTenantResponse
+	(*ResetTenantRequest)(nil),            // 126: waystation.v1.ResetTenantRequest
+	(*ResetTenantResponse)(nil),           // 127: waystation.v1.ResetTenantResponse
+	(*PurgeTenantRequest)(nil),            // 128: waystation.v1.PurgeTenantRequest
+	(*PurgeTenantResponse)(nil),           // 129: waystation.v1.PurgeTenantResponse
+	(*GetPositionRequest)(nil),            // 130: waystation.v1.GetPositionRequest
+	(*GetPositionResponse)(nil),           // 131: waystation.v1.GetPositionResponse
+	(*RetryNowRequest)(nil),               // 132: waystation.v1.RetryNowRequest
+	(*RetryNowResponse)(nil),              // 133: waystation.v1.RetryNowResponse
+	(*PromoteRepositoryRequest)(nil),      // 134: waystation.v1.PromoteRepositoryRequest
+	(*PromoteRepositoryResponse)(nil),     // 135: waystation.v1.PromoteRepositoryResponse
+	(*SeekGroupRequest)(nil),              // 136: waystation.v1.SeekGroupRequest
+	(*SeekGroupResponse)(nil),             // 137: waystation.v1.SeekGroupResponse
+	(*ListRepositoriesRequest)(nil),       // 138: waystation.v1.ListRepositoriesRequest
+	(*ListRepositoriesResponse)(nil),      // 139: waystation.v1.ListRepositoriesResponse
+	(*RepositorySummary)(nil),             // 140: waystation.v1.RepositorySummary
+	(*ListStuckRepositoriesRequest)(nil),  // 141: waystation.v1.ListStuckRepositoriesRequest
+	(*ListStuckRepositoriesResponse)(nil), // 142: waystation.v1.ListStuckRepositoriesResponse
+	(*StuckRepository)(nil),               // 143: waystation.v1.StuckRepository
+	(*CancelPacketRequest)(nil),           // 144: waystation.v1.CancelPacketRequest
+	(*CancelPacketResponse)(nil),          // 145: waystation.v1.CancelPacketResponse
+	(*ErasePacketRequest)(nil),            // 146: waystation.v1.ErasePacketRequest
+	(*ErasePacketResponse)(nil),           // 147: waystation.v1.ErasePacketResponse
+	(*NamespaceSettings)(nil),             // 148: waystation.v1.NamespaceSettings
+	(*Namespace)(nil),                     // 149: waystation.v1.Namespace
+	(*CreateNamespaceRequest)(nil),        // 150: waystation.v1.CreateNamespaceRequest
+	(*CreateNamespaceResponse)(nil),       // 151: waystation.v1.CreateNamespaceResponse
+	(*UpdateNamespaceRequest)(nil),        // 152: waystation.v1.UpdateNamespaceRequest
+	(*UpdateNamespaceResponse)(nil),       // 153: waystation.v1.UpdateNamespaceResponse
+	(*DeleteNamespaceRequest)(nil),        // 154: waystation.v1.DeleteNamespaceRequest
+	(*DeleteNamespaceResponse)(nil),       // 155: waystation.v1.DeleteNamespaceResponse
+	(*GetNamespaceRequest)(nil),           // 156: waystation.v1.GetNamespaceRequest
+	(*GetNamespaceResponse)(nil),          // 157: waystation.v1.GetNamespaceResponse
+	(*ListNamespacesRequest)(nil),         // 158: waystation.v1.ListNamespacesRequest
+	(*ListNamespacesResponse)(nil),        // 159: waystation.v1.ListNamespacesResponse
+	(*ScheduleDefinition)(nil),            // 160: waystation.v1.ScheduleDefinition
+	(*Schedule)(nil),                      // 161: waystation.v1.Schedule
+	(*CreateScheduleRequest)(nil),         // 162: waystation.v1.CreateScheduleRequest
+	(*CreateScheduleResponse)(nil),        // 163: waystation.v1.CreateScheduleResponse
+	(*UpdateScheduleRequest)(nil),         // 164: waystation.v1.UpdateScheduleRequest
+	(*UpdateScheduleResponse)(nil),        // 165: waystation.v1.UpdateScheduleResponse
+	(*DeleteScheduleRequest)(nil),         // 166: waystation.v1.DeleteScheduleRequest
+	(*DeleteScheduleResponse)(nil),        // 167: waystation.v1.DeleteScheduleResponse
+	(*ListSchedulesRequest)(nil),          // 168: waystation.v1.ListSchedulesRequest
+	(*ListSchedulesResponse)(nil),         // 169: waystation.v1.ListSchedulesResponse
+	(*SharedLimitSettings)(nil),           // 170: waystation.v1.SharedLimitSettings
+	(*SharedLimit)(nil),                   // 171: waystation.v1.SharedLimit
+	(*SharedLimitUse)(nil),                // 172: waystation.v1.SharedLimitUse
+	(*CreateSharedLimitRequest)(nil),      // 173: waystation.v1.CreateSharedLimitRequest
+	(*CreateSharedLimitResponse)(nil),     // 174: waystation.v1.CreateSharedLimitResponse
+	(*UpdateSharedLimitRequest)(nil),      // 175: waystation.v1.UpdateSharedLimitRequest
+	(*UpdateSharedLimitResponse)(nil),     // 176: waystation.v1.UpdateSharedLimitResponse
+	(*DeleteSharedLimitRequest)(nil),      // 177: waystation.v1.DeleteSharedLimitRequest
+	(*DeleteSharedLimitResponse)(nil),     // 178: waystation.v1.DeleteSharedLimitResponse
+	(*ListSharedLimitsRequest)(nil),       // 179: waystation.v1.ListSharedLimitsRequest
+	(*ListSharedLimitsResponse)(nil),      // 180: waystation.v1.ListSharedLimitsResponse
+	(*CheckSettingsRequest)(nil),          // 181: waystation.v1.CheckSettingsRequest
+	(*CheckSettingsResponse)(nil),         // 182: waystation.v1.CheckSettingsResponse
+	(*UpgradeClusterRequest)(nil),         // 183: waystation.v1.UpgradeClusterRequest
+	(*UpgradeClusterResponse)(nil),        // 184: waystation.v1.UpgradeClusterResponse
+	(*ListFindingsRequest)(nil),           // 185: waystation.v1.ListFindingsRequest
+	(*ListFindingsResponse)(nil),          // 186: waystation.v1.ListFindingsResponse
+	(*Finding)(nil),                       // 187: waystation.v1.Finding
+	(*GetFiguresRequest)(nil),             // 188: waystation.v1.GetFiguresRequest
+	(*GetFiguresResponse)(nil),            // 189: waystation.v1.GetFiguresResponse
+	(*FigurePoint)(nil),                   // 190: waystation.v1.FigurePoint
+	(*Percentiles)(nil),                   // 191: waystation.v1.Percentiles
+	(*DescribeClusterRequest)(nil),        // 192: waystation.v1.DescribeClusterRequest
+	(*DescribeClusterResponse)(nil),       // 193: waystation.v1.DescribeClusterResponse
+	(*Zone)(nil),                          // 194: waystation.v1.Zone
+	(*RoundTrip)(nil),                     // 195: waystation.v1.RoundTrip
+	(*ZoneSurvival)(nil),                  // 196: waystation.v1.ZoneSurvival
+	(*PreferZonesRequest)(nil),            // 197: waystation.v1.PreferZonesRequest
+	(*PreferZonesResponse)(nil),           // 198: waystation.v1.PreferZonesResponse
+	(*DrainZoneRequest)(nil),              // 199: waystation.v1.DrainZoneRequest
+	(*DrainZoneResponse)(nil),             // 200: waystation.v1.DrainZoneResponse
+	(*Doubling)(nil),                      // 201: waystation.v1.Doubling
+	(*SplitProgress)(nil),                 // 202: waystation.v1.SplitProgress
+	(*DoublePartitionsRequest)(nil),       // 203: waystation.v1.DoublePartitionsRequest
+	(*DoublePartitionsResponse)(nil),      // 204: waystation.v1.DoublePartitionsResponse
+	(*SplitSpace)(nil),                    // 205: waystation.v1.SplitSpace
+	(*StopDoublingRequest)(nil),           // 206: waystation.v1.StopDoublingRequest
+	(*StopDoublingResponse)(nil),          // 207: waystation.v1.StopDoublingResponse
+	(*SetAutoDoublingRequest)(nil),        // 208: waystation.v1.SetAutoDoublingRequest
+	(*SetAutoDoublingResponse)(nil),       // 209: waystation.v1.SetAutoDoublingResponse
+	(*UpdateSafety)(nil),                  // 210: waystation.v1.UpdateSafety
+	(*Event)(nil),                         // 211: waystation.v1.Event
+	(*Operation)(nil),                     // 212: waystation.v1.Operation
+	(*DrainNodeRequest)(nil),              // 213: waystation.v1.DrainNodeRequest
+	(*DrainNodeResponse)(nil),             // 214: waystation.v1.DrainNodeResponse
+	(*RemoveNodeRequest)(nil),             // 215: waystation.v1.RemoveNodeRequest
+	(*RemoveNodeResponse)(nil),            // 216: waystation.v1.RemoveNodeResponse
+	(*Node)(nil),                          // 217: waystation.v1.Node
+	(*NodeDisk)(nil),                      // 218: waystation.v1.NodeDisk
+	(*Addresses)(nil),                     // 219: waystation.v1.Addresses
+	(*Partition)(nil),                     // 220: waystation.v1.Partition
+	(*VerifyClusterRequest)(nil),          // 221: waystation.v1.VerifyClusterRequest
+	(*VerifyClusterResponse)(nil),         // 222: waystation.v1.VerifyClusterResponse
+	(*VerifiedGroup)(nil),                 // 223: waystation.v1.VerifiedGroup
+	(*VerifiedReplica)(nil),               // 224: waystation.v1.VerifiedReplica
+	(*ExportGroupRequest)(nil),            // 225: waystation.v1.ExportGroupRequest
+	(*ExportGroupResponse)(nil),           // 226: waystation.v1.ExportGroupResponse
+	(*RecordBackupRequest)(nil),           // 227: waystation.v1.RecordBackupRequest
+	(*RecordBackupResponse)(nil),          // 228: waystation.v1.RecordBackupResponse
+	(*GroupHead)(nil),                     // 229: waystation.v1.GroupHead
+	(*ListWorkersRequest)(nil),            // 230: waystation.v1.ListWorkersRequest
+	(*ListWorkersResponse)(nil),           // 231: waystation.v1.ListWorkersResponse
+	(*Worker)(nil),                        // 232: waystation.v1.Worker
+	(*ListSlowPacketsRequest)(nil),        // 233: waystation.v1.ListSlowPacketsRequest
+	(*ListSlowPacketsResponse)(nil),       // 234: waystation.v1.ListSlowPacketsResponse
+	(*SlowPacket)(nil),                    // 235: waystation.v1.SlowPacket
+	(*Limits)(nil),                        // 236: waystation.v1.Limits
+	(*RateLimit)(nil),                     // 237: waystation.v1.RateLimit
+	(*Grant)(nil),                         // 238: waystation.v1.Grant
+	(*Key)(nil),                           // 239: waystation.v1.Key
+	(*CreateKeyRequest)(nil),              // 240: waystation.v1.CreateKeyRequest
+	(*CreateKeyResponse)(nil),             // 241: waystation.v1.CreateKeyResponse
+	(*UpdateKeyRequest)(nil),              // 242: waystation.v1.UpdateKeyRequest
+	(*UpdateKeyResponse)(nil),             // 243: waystation.v1.UpdateKeyResponse
+	(*RotateKeyRequest)(nil),              // 244: waystation.v1.RotateKeyRequest
+	(*RotateKeyResponse)(nil),             // 245: waystation.v1.RotateKeyResponse
+	(*RevokeKeyRequest)(nil),              // 246: waystation.v1.RevokeKeyRequest
+	(*RevokeKeyResponse)(nil),             // 247: waystation.v1.RevokeKeyResponse
+	(*PutKeyRequest)(nil),                 // 248: waystation.v1.PutKeyRequest
+	(*PutKeyResponse)(nil),                // 249: waystation.v1.PutKeyResponse
+	(*IssuerSettings)(nil),                // 250: waystation.v1.IssuerSettings
+	(*Issuer)(nil),                        // 251: waystation.v1.Issuer
+	(*PutIssuerRequest)(nil),              // 252: waystation.v1.PutIssuerRequest
+	(*PutIssuerResponse)(nil),             // 253: waystation.v1.PutIssuerResponse
+	(*DeleteIssuerRequest)(nil),           // 254: waystation.v1.DeleteIssuerRequest
+	(*DeleteIssuerResponse)(nil),          // 255: waystation.v1.DeleteIssuerResponse
+	(*ListIssuersRequest)(nil),            // 256: waystation.v1.ListIssuersRequest
+	(*ListIssuersResponse)(nil),           // 257: waystation.v1.ListIssuersResponse
+	(*SignInOption)(nil),                  // 258: waystation.v1.SignInOption
+	(*IssuerEndpoints)(nil),               // 259: waystation.v1.IssuerEndpoints
+	(*ListSignInsRequest)(nil),            // 260: waystation.v1.ListSignInsRequest
+	(*ListSignInsResponse)(nil),           // 261: waystation.v1.ListSignInsResponse
+	(*BeginSignInRequest)(nil),            // 262: waystation.v1.BeginSignInRequest
+	(*BeginSignInResponse)(nil),           // 263: waystation.v1.BeginSignInResponse
+	(*FinishSignInRequest)(nil),           // 264: waystation.v1.FinishSignInRequest
+	(*Trust)(nil),                         // 265: waystation.v1.Trust
+	(*ClaimMatch)(nil),                    // 266: waystation.v1.ClaimMatch
+	(*Rule)(nil),                          // 267: waystation.v1.Rule
+	(*PutRuleRequest)(nil),                // 268: waystation.v1.PutRuleRequest
+	(*PutRuleResponse)(nil),               // 269: waystation.v1.PutRuleResponse
+	(*DeleteRuleRequest)(nil),             // 270: waystation.v1.DeleteRuleRequest
+	(*DeleteRuleResponse)(nil),            // 271: waystation.v1.DeleteRuleResponse
+	(*ListRulesRequest)(nil),              // 272: waystation.v1.ListRulesRequest
+	(*ListRulesResponse)(nil),             // 273: waystation.v1.ListRulesResponse
+	(*ListKeysRequest)(nil),               // 274: waystation.v1.ListKeysRequest
+	(*ListKeysResponse)(nil),              // 275: waystation.v1.ListKeysResponse
+	(*ConsoleSession)(nil),                // 276: waystation.v1.ConsoleSession
+	(*RequireKeysRequest)(nil),            // 277: waystation.v1.RequireKeysRequest
+	(*RequireKeysResponse)(nil),           // 278: waystation.v1.RequireKeysResponse
+	(*ListAuditRequest)(nil),              // 279: waystation.v1.ListAuditRequest
+	(*ListAuditResponse)(nil),             // 280: waystation.v1.ListAuditResponse
+	(*AuditRecord)(nil),                   // 281: waystation.v1.AuditRecord
+	(*CallSpec)(nil),                      // 282: waystation.v1.CallSpec
+	(*HttpRoute)(nil),                     // 283: waystation.v1.HttpRoute
+	(*JsonField)(nil),                     // 284: waystation.v1.JsonField
+	(*JsonKey)(nil),                       // 285: waystation.v1.JsonKey
+	(*Setting)(nil),                       // 286: waystation.v1.Setting
+	nil,                                   // 287: waystation.v1.CodePacket.MetadataEntry
+	nil,                                   // 288: waystation.v1.WorkOpen.MetadataEntry
+	nil,                                   // 289: waystation.v1.Delivery.SupersededMetadataEntry
+	nil,                                   // 290: waystation.v1.GroupSettings.KindResultTtlEntry
+	nil,                                   // 291: waystation.v1.GroupSettings.TenantWeightEntry
+	nil,                                   // 292: waystation.v1.GroupSettings.TenantMaxInFlightEntry
+	nil,                                   // 293: waystation.v1.GroupSettings.TenantRateLimitEntry
+	nil,                                   // 294: waystation.v1.GroupSettings.TenantBudgetEntry
+	nil,                                   // 295: waystation.v1.GroupSettings.LabelsEntry
+	nil,                                   // 296: waystation.v1.Worker.MetadataEntry
+	(*HttpRoute_Header)(nil),              // 297: waystation.v1.HttpRoute.Header
+	(*HttpRoute_Event)(nil),               // 298: waystation.v1.HttpRoute.Event
+	(*durationpb.Duration)(nil),           // 299: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil),         // 300: google.protobuf.Timestamp
+	(*descriptorpb.ServiceOptions)(nil),   // 301: google.protobuf.ServiceOptions
+	(*descriptorpb.MethodOptions)(nil),    // 302: google.protobuf.MethodOptions
+	(*descriptorpb.MessageOptions)(nil),   // 303: google.protobuf.MessageOptions
+	(*descriptorpb.FieldOptions)(nil),     // 304: google.protobuf.FieldOptions
 }
 var file_waystation_v1_waystation_proto_depIdxs = []int32{
-	286, // 0: waystation.v1.CodePacket.metadata:type_name -> waystation.v1.CodePacket.MetadataEntry
+	287, // 0: waystation.v1.CodePacket.metadata:type_name -> waystation.v1.CodePacket.MetadataEntry
 	9,   // 1: waystation.v1.CodePacket.position:type_name -> waystation.v1.Position
 	0,   // 2: waystation.v1.CodePacket.priority:type_name -> waystation.v1.Priority
 	1,   // 3: waystation.v1.CodePacket.content_encoding:type_name -> waystation.v1.ContentEncoding
-	298, // 4: waystation.v1.CodePacket.time_to_live:type_name -> google.protobuf.Duration
-	298, // 5: waystation.v1.CodePacket.deliver_after:type_name -> google.protobuf.Duration
-	299, // 6: waystation.v1.CodePacket.created_at:type_name -> google.protobuf.Timestamp
-	298, // 7: waystation.v1.CodePacket.id_window:type_name -> google.protobuf.Duration
+	299, // 4: waystation.v1.CodePacket.time_to_live:type_name -> google.protobuf.Duration
+	299, // 5: waystation.v1.CodePacket.deliver_after:type_name -> google.protobuf.Duration
+	300, // 6: waystation.v1.CodePacket.created_at:type_name -> google.protobuf.Timestamp
+	299, // 7: waystation.v1.CodePacket.id_window:type_name -> google.protobuf.Duration
 	10,  // 8: waystation.v1.PublishRequest.packet:type_name -> waystation.v1.CodePacket
 	11,  // 9: waystation.v1.PublishResponse.receipt:type_name -> waystation.v1.Receipt
 	10,  // 10: waystation.v1.PublishStreamRequest.packets:type_name -> waystation.v1.CodePacket
 	20,  // 11: waystation.v1.PublishStreamResponse.results:type_name -> waystation.v1.PublishResult
 	17,  // 12: waystation.v1.PublishStreamResponse.routes:type_name -> waystation.v1.Routes
-	236, // 13: waystation.v1.PublishStreamResponse.rate_limit:type_name -> waystation.v1.RateLimit
+	237, // 13: waystation.v1.PublishStreamResponse.rate_limit:type_name -> waystation.v1.RateLimit
 	18,  // 14: waystation.v1.Routes.nodes:type_name -> waystation.v1.RouteNode
 	19,  // 15: waystation.v1.Routes.partitions:type_name -> waystation.v1.RoutePartition
 	11,  // 16: waystation.v1.PublishResult.receipt:type_name -> waystation.v1.Receipt
@@ -24072,18 +24190,18 @@ var file_waystation_v1_waystation_proto_depIdxs = []int32{
 	25,  // 19: waystation.v1.WorkRequest.settlements:type_name -> waystation.v1.Settlement
 	27,  // 20: waystation.v1.WorkRequest.renewals:type_name -> waystation.v1.LeaseRef
 	27,  // 21: waystation.v1.WorkRequest.returns:type_name -> waystation.v1.LeaseRef
-	287, // 22: waystation.v1.WorkOpen.metadata:type_name -> waystation.v1.WorkOpen.MetadataEntry
+	288, // 22: waystation.v1.WorkOpen.metadata:type_name -> waystation.v1.WorkOpen.MetadataEntry
 	24,  // 23: waystation.v1.WorkResponse.deliveries:type_name -> waystation.v1.Delivery
 	26,  // 24: waystation.v1.WorkResponse.settlements:type_name -> waystation.v1.SettlementResult
 	28,  // 25: waystation.v1.WorkResponse.renewals:type_name -> waystation.v1.RenewResult
 	10,  // 26: waystation.v1.Delivery.packet:type_name -> waystation.v1.CodePacket
-	299, // 27: waystation.v1.Delivery.lease_expires_at:type_name -> google.protobuf.Timestamp
-	299, // 28: waystation.v1.Delivery.accepted_at:type_name -> google.protobuf.Timestamp
-	288, // 29: waystation.v1.Delivery.superseded_metadata:type_name -> waystation.v1.Delivery.SupersededMetadataEntry
+	300, // 27: waystation.v1.Delivery.lease_expires_at:type_name -> google.protobuf.Timestamp
+	300, // 28: waystation.v1.Delivery.accepted_at:type_name -> google.protobuf.Timestamp
+	289, // 29: waystation.v1.Delivery.superseded_metadata:type_name -> waystation.v1.Delivery.SupersededMetadataEntry
 	2,   // 30: waystation.v1.Settlement.outcome:type_name -> waystation.v1.Outcome
 	10,  // 31: waystation.v1.Settlement.next:type_name -> waystation.v1.CodePacket
 	12,  // 32: waystation.v1.SettlementResult.error:type_name -> waystation.v1.Error
-	299, // 33: waystation.v1.RenewResult.lease_expires_at:type_name -> google.protobuf.Timestamp
+	300, // 33: waystation.v1.RenewResult.lease_expires_at:type_name -> google.protobuf.Timestamp
 	12,  // 34: waystation.v1.RenewResult.error:type_name -> waystation.v1.Error
 	24,  // 35: waystation.v1.PullResponse.deliveries:type_name -> waystation.v1.Delivery
 	25,  // 36: waystation.v1.SettleRequest.settlements:type_name -> waystation.v1.Settlement
@@ -24094,438 +24212,440 @@ var file_waystation_v1_waystation_proto_depIdxs = []int32{
 	11,  // 41: waystation.v1.CallResponse.receipt:type_name -> waystation.v1.Receipt
 	39,  // 42: waystation.v1.CallResponse.result:type_name -> waystation.v1.PacketResult
 	39,  // 43: waystation.v1.GetResultResponse.result:type_name -> waystation.v1.PacketResult
-	299, // 44: waystation.v1.PacketResult.expires_at:type_name -> google.protobuf.Timestamp
+	300, // 44: waystation.v1.PacketResult.expires_at:type_name -> google.protobuf.Timestamp
 	39,  // 45: waystation.v1.ReadOutputResponse.outcome:type_name -> waystation.v1.PacketResult
 	50,  // 46: waystation.v1.LookupPacketResponse.packet:type_name -> waystation.v1.StoredPacket
 	51,  // 47: waystation.v1.LookupPacketResponse.groups:type_name -> waystation.v1.PacketState
 	49,  // 48: waystation.v1.LookupPacketResponse.preview:type_name -> waystation.v1.ContentPreview
 	10,  // 49: waystation.v1.StoredPacket.packet:type_name -> waystation.v1.CodePacket
-	299, // 50: waystation.v1.StoredPacket.accepted_at:type_name -> google.protobuf.Timestamp
+	300, // 50: waystation.v1.StoredPacket.accepted_at:type_name -> google.protobuf.Timestamp
 	82,  // 51: waystation.v1.PacketState.failures:type_name -> waystation.v1.Failure
 	54,  // 52: waystation.v1.ReadLaneResponse.packets:type_name -> waystation.v1.LanePacket
-	299, // 53: waystation.v1.ReadLaneResponse.now:type_name -> google.protobuf.Timestamp
+	300, // 53: waystation.v1.ReadLaneResponse.now:type_name -> google.protobuf.Timestamp
 	0,   // 54: waystation.v1.LanePacket.priority:type_name -> waystation.v1.Priority
-	299, // 55: waystation.v1.LanePacket.accepted_at:type_name -> google.protobuf.Timestamp
-	299, // 56: waystation.v1.LanePacket.until:type_name -> google.protobuf.Timestamp
+	300, // 55: waystation.v1.LanePacket.accepted_at:type_name -> google.protobuf.Timestamp
+	300, // 56: waystation.v1.LanePacket.until:type_name -> google.protobuf.Timestamp
 	57,  // 57: waystation.v1.SearchRepositoriesResponse.repos:type_name -> waystation.v1.RepositoryMatch
 	60,  // 58: waystation.v1.SearchPacketsResponse.packets:type_name -> waystation.v1.PacketMatch
-	299, // 59: waystation.v1.PacketMatch.accepted_at:type_name -> google.protobuf.Timestamp
+	300, // 59: waystation.v1.PacketMatch.accepted_at:type_name -> google.protobuf.Timestamp
 	50,  // 60: waystation.v1.ReadPacketsResponse.packets:type_name -> waystation.v1.StoredPacket
 	71,  // 61: waystation.v1.GetRepositoryResponse.groups:type_name -> waystation.v1.GroupCursor
 	74,  // 62: waystation.v1.GroupCursor.cursors:type_name -> waystation.v1.Cursors
-	299, // 63: waystation.v1.GroupCursor.leased_until:type_name -> google.protobuf.Timestamp
-	299, // 64: waystation.v1.GroupCursor.ready_at:type_name -> google.protobuf.Timestamp
+	300, // 63: waystation.v1.GroupCursor.leased_until:type_name -> google.protobuf.Timestamp
+	300, // 64: waystation.v1.GroupCursor.ready_at:type_name -> google.protobuf.Timestamp
 	73,  // 65: waystation.v1.GroupCursor.status:type_name -> waystation.v1.LaneStatus
 	72,  // 66: waystation.v1.GroupCursor.unordered:type_name -> waystation.v1.UnorderedPackets
 	73,  // 67: waystation.v1.UnorderedPackets.status:type_name -> waystation.v1.LaneStatus
-	299, // 68: waystation.v1.LaneStatus.since:type_name -> google.protobuf.Timestamp
-	299, // 69: waystation.v1.LaneStatus.until:type_name -> google.protobuf.Timestamp
-	299, // 70: waystation.v1.ListDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
-	299, // 71: waystation.v1.ListDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
+	300, // 68: waystation.v1.LaneStatus.since:type_name -> google.protobuf.Timestamp
+	300, // 69: waystation.v1.LaneStatus.until:type_name -> google.protobuf.Timestamp
+	300, // 70: waystation.v1.ListDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
+	300, // 71: waystation.v1.ListDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
 	81,  // 72: waystation.v1.ListDeadLettersResponse.dead:type_name -> waystation.v1.DeadLetter
-	299, // 73: waystation.v1.CountDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
-	299, // 74: waystation.v1.CountDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
+	300, // 73: waystation.v1.CountDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
+	300, // 74: waystation.v1.CountDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
 	79,  // 75: waystation.v1.CountDeadLettersResponse.error_groups:type_name -> waystation.v1.ErrorGroup
-	299, // 76: waystation.v1.CountDeadLettersResponse.until:type_name -> google.protobuf.Timestamp
-	299, // 77: waystation.v1.ErrorGroup.first_at:type_name -> google.protobuf.Timestamp
-	299, // 78: waystation.v1.ErrorGroup.last_at:type_name -> google.protobuf.Timestamp
-	299, // 79: waystation.v1.DeadLetter.at:type_name -> google.protobuf.Timestamp
+	300, // 76: waystation.v1.CountDeadLettersResponse.until:type_name -> google.protobuf.Timestamp
+	300, // 77: waystation.v1.ErrorGroup.first_at:type_name -> google.protobuf.Timestamp
+	300, // 78: waystation.v1.ErrorGroup.last_at:type_name -> google.protobuf.Timestamp
+	300, // 79: waystation.v1.DeadLetter.at:type_name -> google.protobuf.Timestamp
 	82,  // 80: waystation.v1.DeadLetter.failures:type_name -> waystation.v1.Failure
 	10,  // 81: waystation.v1.DeadLetter.packet:type_name -> waystation.v1.CodePacket
-	299, // 82: waystation.v1.Failure.at:type_name -> google.protobuf.Timestamp
-	299, // 83: waystation.v1.RedriveDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
-	299, // 84: waystation.v1.RedriveDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
+	300, // 82: waystation.v1.Failure.at:type_name -> google.protobuf.Timestamp
+	300, // 83: waystation.v1.RedriveDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
+	300, // 84: waystation.v1.RedriveDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
 	80,  // 85: waystation.v1.RedriveDeadLettersRequest.letters:type_name -> waystation.v1.DeadLetterRef
-	299, // 86: waystation.v1.DiscardDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
-	299, // 87: waystation.v1.DiscardDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
+	300, // 86: waystation.v1.DiscardDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
+	300, // 87: waystation.v1.DiscardDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
 	80,  // 88: waystation.v1.DiscardDeadLettersRequest.letters:type_name -> waystation.v1.DeadLetterRef
-	298, // 89: waystation.v1.GroupSettings.backoff_base:type_name -> google.protobuf.Duration
-	298, // 90: waystation.v1.GroupSettings.backoff_max:type_name -> google.protobuf.Duration
-	298, // 91: waystation.v1.GroupSettings.lease:type_name -> google.protobuf.Duration
-	298, // 92: waystation.v1.GroupSettings.time_to_live:type_name -> google.protobuf.Duration
-	298, // 93: waystation.v1.GroupSettings.result_ttl:type_name -> google.protobuf.Duration
-	289, // 94: waystation.v1.GroupSettings.kind_result_ttl:type_name -> waystation.v1.GroupSettings.KindResultTtlEntry
-	298, // 95: waystation.v1.GroupSettings.debounce:type_name -> google.protobuf.Duration
-	298, // 96: waystation.v1.GroupSettings.debounce_max:type_name -> google.protobuf.Duration
-	298, // 97: waystation.v1.GroupSettings.rate_period:type_name -> google.protobuf.Duration
-	298, // 98: waystation.v1.GroupSettings.budget_period:type_name -> google.protobuf.Duration
-	290, // 99: waystation.v1.GroupSettings.tenant_weight:type_name -> waystation.v1.GroupSettings.TenantWeightEntry
-	291, // 100: waystation.v1.GroupSettings.tenant_max_in_flight:type_name -> waystation.v1.GroupSettings.TenantMaxInFlightEntry
-	292, // 101: waystation.v1.GroupSettings.tenant_rate_limit:type_name -> waystation.v1.GroupSettings.TenantRateLimitEntry
-	293, // 102: waystation.v1.GroupSettings.tenant_budget:type_name -> waystation.v1.GroupSettings.TenantBudgetEntry
-	294, // 103: waystation.v1.GroupSettings.labels:type_name -> waystation.v1.GroupSettings.LabelsEntry
+	299, // 89: waystation.v1.GroupSettings.backoff_base:type_name -> google.protobuf.Duration
+	299, // 90: waystation.v1.GroupSettings.backoff_max:type_name -> google.protobuf.Duration
+	299, // 91: waystation.v1.GroupSettings.lease:type_name -> google.protobuf.Duration
+	299, // 92: waystation.v1.GroupSettings.time_to_live:type_name -> google.protobuf.Duration
+	299, // 93: waystation.v1.GroupSettings.result_ttl:type_name -> google.protobuf.Duration
+	290, // 94: waystation.v1.GroupSettings.kind_result_ttl:type_name -> waystation.v1.GroupSettings.KindResultTtlEntry
+	299, // 95: waystation.v1.GroupSettings.debounce:type_name -> google.protobuf.Duration
+	299, // 96: waystation.v1.GroupSettings.debounce_max:type_name -> google.protobuf.Duration
+	299, // 97: waystation.v1.GroupSettings.rate_period:type_name -> google.protobuf.Duration
+	299, // 98: waystation.v1.GroupSettings.budget_period:type_name -> google.protobuf.Duration
+	291, // 99: waystation.v1.GroupSettings.tenant_weight:type_name -> waystation.v1.GroupSettings.TenantWeightEntry
+	292, // 100: waystation.v1.GroupSettings.tenant_max_in_flight:type_name -> waystation.v1.GroupSettings.TenantMaxInFlightEntry
+	293, // 101: waystation.v1.GroupSettings.tenant_rate_limit:type_name -> waystation.v1.GroupSettings.TenantRateLimitEntry
+	294, // 102: waystation.v1.GroupSettings.tenant_budget:type_name -> waystation.v1.GroupSettings.TenantBudgetEntry
+	295, // 103: waystation.v1.GroupSettings.labels:type_name -> waystation.v1.GroupSettings.LabelsEntry
 	87,  // 104: waystation.v1.Group.settings:type_name -> waystation.v1.GroupSettings
 	89,  // 105: waystation.v1.Group.counts:type_name -> waystation.v1.GroupCounts
 	90,  // 106: waystation.v1.Group.flow:type_name -> waystation.v1.GroupFlow
-	299, // 107: waystation.v1.GroupCounts.oldest_accepted_at:type_name -> google.protobuf.Timestamp
-	299, // 108: waystation.v1.GroupCounts.held_until:type_name -> google.protobuf.Timestamp
-	298, // 109: waystation.v1.GroupCounts.limit_period:type_name -> google.protobuf.Duration
-	298, // 110: waystation.v1.GroupFlow.catch_up:type_name -> google.protobuf.Duration
+	300, // 107: waystation.v1.GroupCounts.oldest_accepted_at:type_name -> google.protobuf.Timestamp
+	300, // 108: waystation.v1.GroupCounts.held_until:type_name -> google.protobuf.Timestamp
+	299, // 109: waystation.v1.GroupCounts.limit_period:type_name -> google.protobuf.Duration
+	299, // 110: waystation.v1.GroupFlow.catch_up:type_name -> google.protobuf.Duration
 	91,  // 111: waystation.v1.GroupFlow.rates:type_name -> waystation.v1.GroupRates
 	92,  // 112: waystation.v1.GroupFlow.variants:type_name -> waystation.v1.VariantFlow
 	91,  // 113: waystation.v1.VariantFlow.rates:type_name -> waystation.v1.GroupRates
 	88,  // 114: waystation.v1.GetGroupHistoryResponse.group:type_name -> waystation.v1.Group
 	95,  // 115: waystation.v1.GetGroupHistoryResponse.minutes:type_name -> waystation.v1.GroupMinute
 	96,  // 116: waystation.v1.GetGroupHistoryResponse.forecast:type_name -> waystation.v1.ForecastMinute
-	299, // 117: waystation.v1.GroupMinute.at:type_name -> google.protobuf.Timestamp
-	299, // 118: waystation.v1.ForecastMinute.at:type_name -> google.protobuf.Timestamp
+	300, // 117: waystation.v1.GroupMinute.at:type_name -> google.protobuf.Timestamp
+	300, // 118: waystation.v1.ForecastMinute.at:type_name -> google.protobuf.Timestamp
 	87,  // 119: waystation.v1.CreateGroupRequest.settings:type_name -> waystation.v1.GroupSettings
 	88,  // 120: waystation.v1.CreateGroupResponse.group:type_name -> waystation.v1.Group
 	87,  // 121: waystation.v1.UpdateGroupRequest.settings:type_name -> waystation.v1.GroupSettings
 	88,  // 122: waystation.v1.UpdateGroupResponse.group:type_name -> waystation.v1.Group
 	101, // 123: waystation.v1.UpdateGroupResponse.resumed:type_name -> waystation.v1.Resumed
-	299, // 124: waystation.v1.Resumed.held_until:type_name -> google.protobuf.Timestamp
+	300, // 124: waystation.v1.Resumed.held_until:type_name -> google.protobuf.Timestamp
 	88,  // 125: waystation.v1.ListGroupsResponse.groups:type_name -> waystation.v1.Group
 	88,  // 126: waystation.v1.ResolveGroupResponse.group:type_name -> waystation.v1.Group
 	112, // 127: waystation.v1.GetGroupActivityResponse.running:type_name -> waystation.v1.RunningPacket
 	113, // 128: waystation.v1.GetGroupActivityResponse.tenants:type_name -> waystation.v1.TenantActivity
-	299, // 129: waystation.v1.RunningPacket.since:type_name -> google.protobuf.Timestamp
-	299, // 130: waystation.v1.Tenant.oldest_accepted_at:type_name -> google.protobuf.Timestamp
-	116, // 131: waystation.v1.Tenant.limits:type_name -> waystation.v1.LimitUse
+	300, // 129: waystation.v1.RunningPacket.since:type_name -> google.protobuf.Timestamp
+	300, // 130: waystation.v1.Tenant.oldest_accepted_at:type_name -> google.protobuf.Timestamp
+	117, // 131: waystation.v1.Tenant.limits:type_name -> waystation.v1.LimitUse
 	73,  // 132: waystation.v1.Tenant.status:type_name -> waystation.v1.LaneStatus
-	115, // 133: waystation.v1.Tenant.last_failure:type_name -> waystation.v1.TenantFailure
-	299, // 134: waystation.v1.TenantFailure.at:type_name -> google.protobuf.Timestamp
-	298, // 135: waystation.v1.LimitUse.period:type_name -> google.protobuf.Duration
-	299, // 136: waystation.v1.LimitUse.frees_at:type_name -> google.protobuf.Timestamp
-	114, // 137: waystation.v1.ListTenantsResponse.tenants:type_name -> waystation.v1.Tenant
-	114, // 138: waystation.v1.GetTenantResponse.tenant:type_name -> waystation.v1.Tenant
-	298, // 139: waystation.v1.GetPositionResponse.wait:type_name -> google.protobuf.Duration
-	73,  // 140: waystation.v1.GetPositionResponse.limit:type_name -> waystation.v1.LaneStatus
-	299, // 141: waystation.v1.SeekGroupRequest.to:type_name -> google.protobuf.Timestamp
-	298, // 142: waystation.v1.SeekGroupRequest.ago:type_name -> google.protobuf.Duration
-	299, // 143: waystation.v1.SeekGroupResponse.to:type_name -> google.protobuf.Timestamp
-	298, // 144: waystation.v1.SeekGroupResponse.keep:type_name -> google.protobuf.Duration
-	139, // 145: waystation.v1.ListRepositoriesResponse.repos:type_name -> waystation.v1.RepositorySummary
-	299, // 146: waystation.v1.RepositorySummary.oldest_accepted_at:type_name -> google.protobuf.Timestamp
-	142, // 147: waystation.v1.ListStuckRepositoriesResponse.repos:type_name -> waystation.v1.StuckRepository
-	299, // 148: waystation.v1.StuckRepository.since:type_name -> google.protobuf.Timestamp
-	73,  // 149: waystation.v1.StuckRepository.status:type_name -> waystation.v1.LaneStatus
-	298, // 150: waystation.v1.NamespaceSettings.retention:type_name -> google.protobuf.Duration
-	298, // 151: waystation.v1.NamespaceSettings.dedup_window:type_name -> google.protobuf.Duration
-	298, // 152: waystation.v1.NamespaceSettings.keep:type_name -> google.protobuf.Duration
-	235, // 153: waystation.v1.NamespaceSettings.limits:type_name -> waystation.v1.Limits
-	147, // 154: waystation.v1.Namespace.settings:type_name -> waystation.v1.NamespaceSettings
-	147, // 155: waystation.v1.CreateNamespaceRequest.settings:type_name -> waystation.v1.NamespaceSettings
-	148, // 156: waystation.v1.CreateNamespaceResponse.namespace:type_name -> waystation.v1.Namespace
-	147, // 157: waystation.v1.UpdateNamespaceRequest.settings:type_name -> waystation.v1.NamespaceSettings
-	148, // 158: waystation.v1.UpdateNamespaceResponse.namespace:type_name -> waystation.v1.Namespace
-	148, // 159: waystation.v1.GetNamespaceResponse.namespace:type_name -> waystation.v1.Namespace
-	147, // 160: waystation.v1.GetNamespaceResponse.effective:type_name -> waystation.v1.NamespaceSettings
-	148, // 161: waystation.v1.ListNamespacesResponse.namespaces:type_name -> waystation.v1.Namespace
-	10,  // 162: waystation.v1.ScheduleDefinition.packet:type_name -> waystation.v1.CodePacket
-	159, // 163: waystation.v1.Schedule.definition:type_name -> waystation.v1.ScheduleDefinition
-	299, // 164: waystation.v1.Schedule.last_at:type_name -> google.protobuf.Timestamp
-	299, // 165: waystation.v1.Schedule.next_at:type_name -> google.protobuf.Timestamp
-	159, // 166: waystation.v1.CreateScheduleRequest.definition:type_name -> waystation.v1.ScheduleDefinition
-	160, // 167: waystation.v1.CreateScheduleResponse.schedule:type_name -> waystation.v1.Schedule
-	159, // 168: waystation.v1.UpdateScheduleRequest.definition:type_name -> waystation.v1.ScheduleDefinition
-	160, // 169: waystation.v1.UpdateScheduleResponse.schedule:type_name -> waystation.v1.Schedule
-	160, // 170: waystation.v1.ListSchedulesResponse.schedules:type_name -> waystation.v1.Schedule
-	169, // 171: waystation.v1.SharedLimit.settings:type_name -> waystation.v1.SharedLimitSettings
-	171, // 172: waystation.v1.SharedLimit.use:type_name -> waystation.v1.SharedLimitUse
-	116, // 173: waystation.v1.SharedLimitUse.limits:type_name -> waystation.v1.LimitUse
-	169, // 174: waystation.v1.CreateSharedLimitRequest.settings:type_name -> waystation.v1.SharedLimitSettings
-	170, // 175: waystation.v1.CreateSharedLimitResponse.limit:type_name -> waystation.v1.SharedLimit
-	169, // 176: waystation.v1.UpdateSharedLimitRequest.settings:type_name -> waystation.v1.SharedLimitSettings
-	170, // 177: waystation.v1.UpdateSharedLimitResponse.limit:type_name -> waystation.v1.SharedLimit
-	170, // 178: waystation.v1.ListSharedLimitsResponse.limits:type_name -> waystation.v1.SharedLimit
-	87,  // 179: waystation.v1.CheckSettingsRequest.group:type_name -> waystation.v1.GroupSettings
-	147, // 180: waystation.v1.CheckSettingsRequest.namespace:type_name -> waystation.v1.NamespaceSettings
-	159, // 181: waystation.v1.CheckSettingsRequest.schedule:type_name -> waystation.v1.ScheduleDefinition
-	169, // 182: waystation.v1.CheckSettingsRequest.shared_limit:type_name -> waystation.v1.SharedLimitSettings
-	87,  // 183: waystation.v1.CheckSettingsResponse.group:type_name -> waystation.v1.GroupSettings
-	147, // 184: waystation.v1.CheckSettingsResponse.namespace:type_name -> waystation.v1.NamespaceSettings
-	159, // 185: waystation.v1.CheckSettingsResponse.schedule:type_name -> waystation.v1.ScheduleDefinition
-	169, // 186: waystation.v1.CheckSettingsResponse.shared_limit:type_name -> waystation.v1.SharedLimitSettings
-	186, // 187: waystation.v1.ListFindingsResponse.findings:type_name -> waystation.v1.Finding
-	299, // 188: waystation.v1.ListFindingsResponse.checked_at:type_name -> google.protobuf.Timestamp
-	299, // 189: waystation.v1.Finding.since:type_name -> google.protobuf.Timestamp
-	299, // 190: waystation.v1.GetFiguresRequest.since:type_name -> google.protobuf.Timestamp
-	189, // 191: waystation.v1.GetFiguresResponse.points:type_name -> waystation.v1.FigurePoint
-	299, // 192: waystation.v1.GetFiguresResponse.now:type_name -> google.protobuf.Timestamp
-	299, // 193: waystation.v1.GetFiguresResponse.next_since:type_name -> google.protobuf.Timestamp
-	299, // 194: waystation.v1.FigurePoint.at:type_name -> google.protobuf.Timestamp
-	190, // 195: waystation.v1.FigurePoint.receipt_ms:type_name -> waystation.v1.Percentiles
-	190, // 196: waystation.v1.FigurePoint.wait_ms:type_name -> waystation.v1.Percentiles
-	216, // 197: waystation.v1.DescribeClusterResponse.nodes:type_name -> waystation.v1.Node
-	219, // 198: waystation.v1.DescribeClusterResponse.partitions:type_name -> waystation.v1.Partition
-	211, // 199: waystation.v1.DescribeClusterResponse.operations:type_name -> waystation.v1.Operation
-	210, // 200: waystation.v1.DescribeClusterResponse.events:type_name -> waystation.v1.Event
-	193, // 201: waystation.v1.DescribeClusterResponse.zones:type_name -> waystation.v1.Zone
-	195, // 202: waystation.v1.DescribeClusterResponse.zone_survival:type_name -> waystation.v1.ZoneSurvival
-	200, // 203: waystation.v1.DescribeClusterResponse.doubling:type_name -> waystation.v1.Doubling
-	194, // 204: waystation.v1.Zone.round_trips:type_name -> waystation.v1.RoundTrip
-	201, // 205: waystation.v1.Doubling.nodes:type_name -> waystation.v1.SplitProgress
-	204, // 206: waystation.v1.DoublePartitionsResponse.disks:type_name -> waystation.v1.SplitSpace
-	299, // 207: waystation.v1.Event.at:type_name -> google.protobuf.Timestamp
-	299, // 208: waystation.v1.Operation.at:type_name -> google.protobuf.Timestamp
-	218, // 209: waystation.v1.Node.addresses:type_name -> waystation.v1.Addresses
-	217, // 210: waystation.v1.Node.disk:type_name -> waystation.v1.NodeDisk
-	222, // 211: waystation.v1.VerifyClusterResponse.groups:type_name -> waystation.v1.VerifiedGroup
-	223, // 212: waystation.v1.VerifiedGroup.replicas:type_name -> waystation.v1.VerifiedReplica
-	228, // 213: waystation.v1.ExportGroupResponse.head:type_name -> waystation.v1.GroupHead
-	299, // 214: waystation.v1.RecordBackupRequest.started_at:type_name -> google.protobuf.Timestamp
-	231, // 215: waystation.v1.ListWorkersResponse.workers:type_name -> waystation.v1.Worker
-	295, // 216: waystation.v1.Worker.metadata:type_name -> waystation.v1.Worker.MetadataEntry
-	299, // 217: waystation.v1.Worker.since:type_name -> google.protobuf.Timestamp
-	299, // 218: waystation.v1.Worker.last_heard:type_name -> google.protobuf.Timestamp
-	234, // 219: waystation.v1.ListSlowPacketsResponse.packets:type_name -> waystation.v1.SlowPacket
-	299, // 220: waystation.v1.SlowPacket.settled_at:type_name -> google.protobuf.Timestamp
-	298, // 221: waystation.v1.Limits.burst:type_name -> google.protobuf.Duration
-	237, // 222: waystation.v1.Key.grant:type_name -> waystation.v1.Grant
-	235, // 223: waystation.v1.Key.limits:type_name -> waystation.v1.Limits
-	299, // 224: waystation.v1.Key.created_at:type_name -> google.protobuf.Timestamp
-	299, // 225: waystation.v1.Key.expires_at:type_name -> google.protobuf.Timestamp
-	299, // 226: waystation.v1.Key.revoked_at:type_name -> google.protobuf.Timestamp
-	299, // 227: waystation.v1.Key.last_used_at:type_name -> google.protobuf.Timestamp
-	299, // 228: waystation.v1.Key.previous_until:type_name -> google.protobuf.Timestamp
-	237, // 229: waystation.v1.CreateKeyRequest.grant:type_name -> waystation.v1.Grant
-	235, // 230: waystation.v1.CreateKeyRequest.limits:type_name -> waystation.v1.Limits
-	298, // 231: waystation.v1.CreateKeyRequest.expires:type_name -> google.protobuf.Duration
-	238, // 232: waystation.v1.CreateKeyResponse.key:type_name -> waystation.v1.Key
-	235, // 233: waystation.v1.UpdateKeyRequest.limits:type_name -> waystation.v1.Limits
-	298, // 234: waystation.v1.UpdateKeyRequest.expires:type_name -> google.protobuf.Duration
-	238, // 235: waystation.v1.UpdateKeyResponse.key:type_name -> waystation.v1.Key
-	298, // 236: waystation.v1.RotateKeyRequest.overlap:type_name -> google.protobuf.Duration
-	298, // 237: waystation.v1.RotateKeyRequest.expires:type_name -> google.protobuf.Duration
-	238, // 238: waystation.v1.RotateKeyResponse.key:type_name -> waystation.v1.Key
-	238, // 239: waystation.v1.RevokeKeyResponse.key:type_name -> waystation.v1.Key
-	237, // 240: waystation.v1.PutKeyRequest.grant:type_name -> waystation.v1.Grant
-	235, // 241: waystation.v1.PutKeyRequest.limits:type_name -> waystation.v1.Limits
-	298, // 242: waystation.v1.PutKeyRequest.overlap:type_name -> google.protobuf.Duration
-	238, // 243: waystation.v1.PutKeyResponse.key:type_name -> waystation.v1.Key
-	238, // 244: waystation.v1.PutKeyResponse.previous:type_name -> waystation.v1.Key
-	249, // 245: waystation.v1.Issuer.settings:type_name -> waystation.v1.IssuerSettings
-	249, // 246: waystation.v1.PutIssuerRequest.settings:type_name -> waystation.v1.IssuerSettings
-	250, // 247: waystation.v1.PutIssuerResponse.issuer:type_name -> waystation.v1.Issuer
-	250, // 248: waystation.v1.PutIssuerResponse.previous:type_name -> waystation.v1.Issuer
-	250, // 249: waystation.v1.ListIssuersResponse.issuers:type_name -> waystation.v1.Issuer
-	258, // 250: waystation.v1.SignInOption.endpoints:type_name -> waystation.v1.IssuerEndpoints
-	257, // 251: waystation.v1.ListSignInsResponse.options:type_name -> waystation.v1.SignInOption
-	265, // 252: waystation.v1.Trust.claims:type_name -> waystation.v1.ClaimMatch
-	264, // 253: waystation.v1.Rule.trust:type_name -> waystation.v1.Trust
-	237, // 254: waystation.v1.Rule.grant:type_name -> waystation.v1.Grant
-	299, // 255: waystation.v1.Rule.created_at:type_name -> google.protobuf.Timestamp
-	264, // 256: waystation.v1.PutRuleRequest.trust:type_name -> waystation.v1.Trust
-	237, // 257: waystation.v1.PutRuleRequest.grant:type_name -> waystation.v1.Grant
-	266, // 258: waystation.v1.PutRuleResponse.rule:type_name -> waystation.v1.Rule
-	266, // 259: waystation.v1.PutRuleResponse.previous:type_name -> waystation.v1.Rule
-	266, // 260: waystation.v1.ListRulesResponse.rules:type_name -> waystation.v1.Rule
-	238, // 261: waystation.v1.ListKeysResponse.keys:type_name -> waystation.v1.Key
-	299, // 262: waystation.v1.ConsoleSession.expires_at:type_name -> google.protobuf.Timestamp
-	299, // 263: waystation.v1.ConsoleSession.now:type_name -> google.protobuf.Timestamp
-	299, // 264: waystation.v1.ListAuditRequest.since:type_name -> google.protobuf.Timestamp
-	299, // 265: waystation.v1.ListAuditRequest.until:type_name -> google.protobuf.Timestamp
-	280, // 266: waystation.v1.ListAuditResponse.records:type_name -> waystation.v1.AuditRecord
-	299, // 267: waystation.v1.AuditRecord.at:type_name -> google.protobuf.Timestamp
-	299, // 268: waystation.v1.AuditRecord.first_at:type_name -> google.protobuf.Timestamp
-	3,   // 269: waystation.v1.CallSpec.needs:type_name -> waystation.v1.CallSpec.Permission
-	4,   // 270: waystation.v1.CallSpec.traits:type_name -> waystation.v1.CallSpec.Trait
-	282, // 271: waystation.v1.CallSpec.route:type_name -> waystation.v1.HttpRoute
-	5,   // 272: waystation.v1.HttpRoute.body:type_name -> waystation.v1.HttpRoute.Body
-	297, // 273: waystation.v1.HttpRoute.events:type_name -> waystation.v1.HttpRoute.Event
-	6,   // 274: waystation.v1.HttpRoute.answer:type_name -> waystation.v1.HttpRoute.Answer
-	296, // 275: waystation.v1.HttpRoute.headers:type_name -> waystation.v1.HttpRoute.Header
-	7,   // 276: waystation.v1.JsonField.shown:type_name -> waystation.v1.JsonField.Shown
-	8,   // 277: waystation.v1.JsonField.format:type_name -> waystation.v1.JsonField.Format
-	7,   // 278: waystation.v1.JsonKey.shown:type_name -> waystation.v1.JsonField.Shown
-	298, // 279: waystation.v1.GroupSettings.KindResultTtlEntry.value:type_name -> google.protobuf.Duration
-	300, // 280: waystation.v1.other_call:extendee -> google.protobuf.ServiceOptions
-	301, // 281: waystation.v1.call:extendee -> google.protobuf.MethodOptions
-	302, // 282: waystation.v1.json_key:extendee -> google.protobuf.MessageOptions
-	302, // 283: waystation.v1.json_ignores_null:extendee -> google.protobuf.MessageOptions
-	303, // 284: waystation.v1.json:extendee -> google.protobuf.FieldOptions
-	303, // 285: waystation.v1.setting:extendee -> google.protobuf.FieldOptions
-	281, // 286: waystation.v1.other_call:type_name -> waystation.v1.CallSpec
-	281, // 287: waystation.v1.call:type_name -> waystation.v1.CallSpec
-	284, // 288: waystation.v1.json_key:type_name -> waystation.v1.JsonKey
-	283, // 289: waystation.v1.json:type_name -> waystation.v1.JsonField
-	285, // 290: waystation.v1.setting:type_name -> waystation.v1.Setting
-	13,  // 291: waystation.v1.Waystation.Publish:input_type -> waystation.v1.PublishRequest
-	15,  // 292: waystation.v1.Waystation.PublishStream:input_type -> waystation.v1.PublishStreamRequest
-	21,  // 293: waystation.v1.Waystation.Work:input_type -> waystation.v1.WorkRequest
-	29,  // 294: waystation.v1.Waystation.Pull:input_type -> waystation.v1.PullRequest
-	31,  // 295: waystation.v1.Waystation.Settle:input_type -> waystation.v1.SettleRequest
-	33,  // 296: waystation.v1.Waystation.Renew:input_type -> waystation.v1.RenewRequest
-	35,  // 297: waystation.v1.Waystation.Call:input_type -> waystation.v1.CallRequest
-	37,  // 298: waystation.v1.Waystation.GetResult:input_type -> waystation.v1.GetResultRequest
-	40,  // 299: waystation.v1.Waystation.WriteOutput:input_type -> waystation.v1.WriteOutputRequest
-	42,  // 300: waystation.v1.Waystation.ReadOutput:input_type -> waystation.v1.ReadOutputRequest
-	47,  // 301: waystation.v1.Waystation.LookupPacket:input_type -> waystation.v1.LookupPacketRequest
-	61,  // 302: waystation.v1.Waystation.ReadPackets:input_type -> waystation.v1.ReadPacketsRequest
-	52,  // 303: waystation.v1.Waystation.ReadLane:input_type -> waystation.v1.ReadLaneRequest
-	55,  // 304: waystation.v1.Waystation.SearchRepositories:input_type -> waystation.v1.SearchRepositoriesRequest
-	58,  // 305: waystation.v1.Waystation.SearchPackets:input_type -> waystation.v1.SearchPacketsRequest
-	63,  // 306: waystation.v1.Waystation.OpenProducer:input_type -> waystation.v1.OpenProducerRequest
-	65,  // 307: waystation.v1.Waystation.GetRepository:input_type -> waystation.v1.GetRepositoryRequest
-	67,  // 308: waystation.v1.Waystation.ResolveRepository:input_type -> waystation.v1.ResolveRepositoryRequest
-	69,  // 309: waystation.v1.Waystation.UnparkRepository:input_type -> waystation.v1.UnparkRepositoryRequest
-	75,  // 310: waystation.v1.Waystation.ListDeadLetters:input_type -> waystation.v1.ListDeadLettersRequest
-	77,  // 311: waystation.v1.Waystation.CountDeadLetters:input_type -> waystation.v1.CountDeadLettersRequest
-	83,  // 312: waystation.v1.Waystation.RedriveDeadLetters:input_type -> waystation.v1.RedriveDeadLettersRequest
-	85,  // 313: waystation.v1.Waystation.DiscardDeadLetters:input_type -> waystation.v1.DiscardDeadLettersRequest
-	97,  // 314: waystation.v1.Waystation.CreateGroup:input_type -> waystation.v1.CreateGroupRequest
-	99,  // 315: waystation.v1.Waystation.UpdateGroup:input_type -> waystation.v1.UpdateGroupRequest
-	102, // 316: waystation.v1.Waystation.DeleteGroup:input_type -> waystation.v1.DeleteGroupRequest
-	104, // 317: waystation.v1.Waystation.ListGroups:input_type -> waystation.v1.ListGroupsRequest
-	106, // 318: waystation.v1.Waystation.ResolveGroup:input_type -> waystation.v1.ResolveGroupRequest
-	93,  // 319: waystation.v1.Waystation.GetGroupHistory:input_type -> waystation.v1.GetGroupHistoryRequest
-	110, // 320: waystation.v1.Waystation.GetGroupActivity:input_type -> waystation.v1.GetGroupActivityRequest
-	129, // 321: waystation.v1.Waystation.GetPosition:input_type -> waystation.v1.GetPositionRequest
-	108, // 322: waystation.v1.Waystation.PurgeGroup:input_type -> waystation.v1.PurgeGroupRequest
-	117, // 323: waystation.v1.Waystation.ListTenants:input_type -> waystation.v1.ListTenantsRequest
-	119, // 324: waystation.v1.Waystation.GetTenant:input_type -> waystation.v1.GetTenantRequest
-	121, // 325: waystation.v1.Waystation.PauseTenant:input_type -> waystation.v1.PauseTenantRequest
-	123, // 326: waystation.v1.Waystation.ResumeTenant:input_type -> waystation.v1.ResumeTenantRequest
-	125, // 327: waystation.v1.Waystation.ResetTenant:input_type -> waystation.v1.ResetTenantRequest
-	127, // 328: waystation.v1.Waystation.PurgeTenant:input_type -> waystation.v1.PurgeTenantRequest
-	131, // 329: waystation.v1.Waystation.RetryNow:input_type -> waystation.v1.RetryNowRequest
-	133, // 330: waystation.v1.Waystation.PromoteRepository:input_type -> waystation.v1.PromoteRepositoryRequest
-	135, // 331: waystation.v1.Waystation.SeekGroup:input_type -> waystation.v1.SeekGroupRequest
-	137, // 332: waystation.v1.Waystation.ListRepositories:input_type -> waystation.v1.ListRepositoriesRequest
-	140, // 333: waystation.v1.Waystation.ListStuckRepositories:input_type -> waystation.v1.ListStuckRepositoriesRequest
-	143, // 334: waystation.v1.Waystation.CancelPacket:input_type -> waystation.v1.CancelPacketRequest
-	145, // 335: waystation.v1.Waystation.ErasePacket:input_type -> waystation.v1.ErasePacketRequest
-	149, // 336: waystation.v1.Waystation.CreateNamespace:input_type -> waystation.v1.CreateNamespaceRequest
-	151, // 337: waystation.v1.Waystation.UpdateNamespace:input_type -> waystation.v1.UpdateNamespaceRequest
-	153, // 338: waystation.v1.Waystation.DeleteNamespace:input_type -> waystation.v1.DeleteNamespaceRequest
-	155, // 339: waystation.v1.Waystation.GetNamespace:input_type -> waystation.v1.GetNamespaceRequest
-	157, // 340: waystation.v1.Waystation.ListNamespaces:input_type -> waystation.v1.ListNamespacesRequest
-	161, // 341: waystation.v1.Waystation.CreateSchedule:input_type -> waystation.v1.CreateScheduleRequest
-	163, // 342: waystation.v1.Waystation.UpdateSchedule:input_type -> waystation.v1.UpdateScheduleRequest
-	165, // 343: waystation.v1.Waystation.DeleteSchedule:input_type -> waystation.v1.DeleteScheduleRequest
-	167, // 344: waystation.v1.Waystation.ListSchedules:input_type -> waystation.v1.ListSchedulesRequest
-	172, // 345: waystation.v1.Waystation.CreateSharedLimit:input_type -> waystation.v1.CreateSharedLimitRequest
-	174, // 346: waystation.v1.Waystation.UpdateSharedLimit:input_type -> waystation.v1.UpdateSharedLimitRequest
-	176, // 347: waystation.v1.Waystation.DeleteSharedLimit:input_type -> waystation.v1.DeleteSharedLimitRequest
-	178, // 348: waystation.v1.Waystation.ListSharedLimits:input_type -> waystation.v1.ListSharedLimitsRequest
-	180, // 349: waystation.v1.Waystation.CheckSettings:input_type -> waystation.v1.CheckSettingsRequest
-	182, // 350: waystation.v1.Waystation.UpgradeCluster:input_type -> waystation.v1.UpgradeClusterRequest
-	229, // 351: waystation.v1.Waystation.ListWorkers:input_type -> waystation.v1.ListWorkersRequest
-	232, // 352: waystation.v1.Waystation.ListSlowPackets:input_type -> waystation.v1.ListSlowPacketsRequest
-	184, // 353: waystation.v1.Waystation.ListFindings:input_type -> waystation.v1.ListFindingsRequest
-	187, // 354: waystation.v1.Waystation.GetFigures:input_type -> waystation.v1.GetFiguresRequest
-	191, // 355: waystation.v1.Waystation.DescribeCluster:input_type -> waystation.v1.DescribeClusterRequest
-	212, // 356: waystation.v1.Waystation.DrainNode:input_type -> waystation.v1.DrainNodeRequest
-	214, // 357: waystation.v1.Waystation.RemoveNode:input_type -> waystation.v1.RemoveNodeRequest
-	196, // 358: waystation.v1.Waystation.PreferZones:input_type -> waystation.v1.PreferZonesRequest
-	198, // 359: waystation.v1.Waystation.DrainZone:input_type -> waystation.v1.DrainZoneRequest
-	202, // 360: waystation.v1.Waystation.DoublePartitions:input_type -> waystation.v1.DoublePartitionsRequest
-	205, // 361: waystation.v1.Waystation.StopDoubling:input_type -> waystation.v1.StopDoublingRequest
-	207, // 362: waystation.v1.Waystation.SetAutoDoubling:input_type -> waystation.v1.SetAutoDoublingRequest
-	220, // 363: waystation.v1.Waystation.VerifyCluster:input_type -> waystation.v1.VerifyClusterRequest
-	224, // 364: waystation.v1.Waystation.ExportGroup:input_type -> waystation.v1.ExportGroupRequest
-	226, // 365: waystation.v1.Waystation.RecordBackup:input_type -> waystation.v1.RecordBackupRequest
-	239, // 366: waystation.v1.Waystation.CreateKey:input_type -> waystation.v1.CreateKeyRequest
-	241, // 367: waystation.v1.Waystation.UpdateKey:input_type -> waystation.v1.UpdateKeyRequest
-	243, // 368: waystation.v1.Waystation.RotateKey:input_type -> waystation.v1.RotateKeyRequest
-	245, // 369: waystation.v1.Waystation.RevokeKey:input_type -> waystation.v1.RevokeKeyRequest
-	273, // 370: waystation.v1.Waystation.ListKeys:input_type -> waystation.v1.ListKeysRequest
-	247, // 371: waystation.v1.Waystation.PutKey:input_type -> waystation.v1.PutKeyRequest
-	251, // 372: waystation.v1.Waystation.PutIssuer:input_type -> waystation.v1.PutIssuerRequest
-	253, // 373: waystation.v1.Waystation.DeleteIssuer:input_type -> waystation.v1.DeleteIssuerRequest
-	255, // 374: waystation.v1.Waystation.ListIssuers:input_type -> waystation.v1.ListIssuersRequest
-	259, // 375: waystation.v1.Waystation.ListSignIns:input_type -> waystation.v1.ListSignInsRequest
-	267, // 376: waystation.v1.Waystation.PutRule:input_type -> waystation.v1.PutRuleRequest
-	269, // 377: waystation.v1.Waystation.DeleteRule:input_type -> waystation.v1.DeleteRuleRequest
-	271, // 378: waystation.v1.Waystation.ListRules:input_type -> waystation.v1.ListRulesRequest
-	276, // 379: waystation.v1.Waystation.RequireKeys:input_type -> waystation.v1.RequireKeysRequest
-	278, // 380: waystation.v1.Waystation.ListAudit:input_type -> waystation.v1.ListAuditRequest
-	14,  // 381: waystation.v1.Waystation.Publish:output_type -> waystation.v1.PublishResponse
-	16,  // 382: waystation.v1.Waystation.PublishStream:output_type -> waystation.v1.PublishStreamResponse
-	23,  // 383: waystation.v1.Waystation.Work:output_type -> waystation.v1.WorkResponse
-	30,  // 384: waystation.v1.Waystation.Pull:output_type -> waystation.v1.PullResponse
-	32,  // 385: waystation.v1.Waystation.Settle:output_type -> waystation.v1.SettleResponse
-	34,  // 386: waystation.v1.Waystation.Renew:output_type -> waystation.v1.RenewResponse
-	36,  // 387: waystation.v1.Waystation.Call:output_type -> waystation.v1.CallResponse
-	38,  // 388: waystation.v1.Waystation.GetResult:output_type -> waystation.v1.GetResultResponse
-	41,  // 389: waystation.v1.Waystation.WriteOutput:output_type -> waystation.v1.WriteOutputResponse
-	43,  // 390: waystation.v1.Waystation.ReadOutput:output_type -> waystation.v1.ReadOutputResponse
-	48,  // 391: waystation.v1.Waystation.LookupPacket:output_type -> waystation.v1.LookupPacketResponse
-	62,  // 392: waystation.v1.Waystation.ReadPackets:output_type -> waystation.v1.ReadPacketsResponse
-	53,  // 393: waystation.v1.Waystation.ReadLane:output_type -> waystation.v1.ReadLaneResponse
-	56,  // 394: waystation.v1.Waystation.SearchRepositories:output_type -> waystation.v1.SearchRepositoriesResponse
-	59,  // 395: waystation.v1.Waystation.SearchPackets:output_type -> waystation.v1.SearchPacketsResponse
-	64,  // 396: waystation.v1.Waystation.OpenProducer:output_type -> waystation.v1.OpenProducerResponse
-	66,  // 397: waystation.v1.Waystation.GetRepository:output_type -> waystation.v1.GetRepositoryResponse
-	68,  // 398: waystation.v1.Waystation.ResolveRepository:output_type -> waystation.v1.ResolveRepositoryResponse
-	70,  // 399: waystation.v1.Waystation.UnparkRepository:output_type -> waystation.v1.UnparkRepositoryResponse
-	76,  // 400: waystation.v1.Waystation.ListDeadLetters:output_type -> waystation.v1.ListDeadLettersResponse
-	78,  // 401: waystation.v1.Waystation.CountDeadLetters:output_type -> waystation.v1.CountDeadLettersResponse
-	84,  // 402: waystation.v1.Waystation.RedriveDeadLetters:output_type -> waystation.v1.RedriveDeadLettersResponse
-	86,  // 403: waystation.v1.Waystation.DiscardDeadLetters:output_type -> waystation.v1.DiscardDeadLettersResponse
-	98,  // 404: waystation.v1.Waystation.CreateGroup:output_type -> waystation.v1.CreateGroupResponse
-	100, // 405: waystation.v1.Waystation.UpdateGroup:output_type -> waystation.v1.UpdateGroupResponse
-	103, // 406: waystation.v1.Waystation.DeleteGroup:output_type -> waystation.v1.DeleteGroupResponse
-	105, // 407: waystation.v1.Waystation.ListGroups:output_type -> waystation.v1.ListGroupsResponse
-	107, // 408: waystation.v1.Waystation.ResolveGroup:output_type -> waystation.v1.ResolveGroupResponse
-	94,  // 409: waystation.v1.Waystation.GetGroupHistory:output_type -> waystation.v1.GetGroupHistoryResponse
-	111, // 410: waystation.v1.Waystation.GetGroupActivity:output_type -> waystation.v1.GetGroupActivityResponse
-	130, // 411: waystation.v1.Waystation.GetPosition:output_type -> waystation.v1.GetPositionResponse
-	109, // 412: waystation.v1.Waystation.PurgeGroup:output_type -> waystation.v1.PurgeGroupResponse
-	118, // 413: waystation.v1.Waystation.ListTenants:output_type -> waystation.v1.ListTenantsResponse
-	120, // 414: waystation.v1.Waystation.GetTenant:output_type -> waystation.v1.GetTenantResponse
-	122, // 415: waystation.v1.Waystation.PauseTenant:output_type -> waystation.v1.PauseTenantResponse
-	124, // 416: waystation.v1.Waystation.ResumeTenant:output_type -> waystation.v1.ResumeTenantResponse
-	126, // 417: waystation.v1.Waystation.ResetTenant:output_type -> waystation.v1.ResetTenantResponse
-	128, // 418: waystation.v1.Waystation.PurgeTenant:output_type -> waystation.v1.PurgeTenantResponse
-	132, // 419: waystation.v1.Waystation.RetryNow:output_type -> waystation.v1.RetryNowResponse
-	134, // 420: waystation.v1.Waystation.PromoteRepository:output_type -> waystation.v1.PromoteRepositoryResponse
-	136, // 421: waystation.v1.Waystation.SeekGroup:output_type -> waystation.v1.SeekGroupResponse
-	138, // 422: waystation.v1.Waystation.ListRepositories:output_type -> waystation.v1.ListRepositoriesResponse
-	141, // 423: waystation.v1.Waystation.ListStuckRepositories:output_type -> waystation.v1.ListStuckRepositoriesResponse
-	144, // 424: waystation.v1.Waystation.CancelPacket:output_type -> waystation.v1.CancelPacketResponse
-	146, // 425: waystation.v1.Waystation.ErasePacket:output_type -> waystation.v1.ErasePacketResponse
-	150, // 426: waystation.v1.Waystation.CreateNamespace:output_type -> waystation.v1.CreateNamespaceResponse
-	152, // 427: waystation.v1.Waystation.UpdateNamespace:output_type -> waystation.v1.UpdateNamespaceResponse
-	154, // 428: waystation.v1.Waystation.DeleteNamespace:output_type -> waystation.v1.DeleteNamespaceResponse
-	156, // 429: waystation.v1.Waystation.GetNamespace:output_type -> waystation.v1.GetNamespaceResponse
-	158, // 430: waystation.v1.Waystation.ListNamespaces:output_type -> waystation.v1.ListNamespacesResponse
-	162, // 431: waystation.v1.Waystation.CreateSchedule:output_type -> waystation.v1.CreateScheduleResponse
-	164, // 432: waystation.v1.Waystation.UpdateSchedule:output_type -> waystation.v1.UpdateScheduleResponse
-	166, // 433: waystation.v1.Waystation.DeleteSchedule:output_type -> waystation.v1.DeleteScheduleResponse
-	168, // 434: waystation.v1.Waystation.ListSchedules:output_type -> waystation.v1.ListSchedulesResponse
-	173, // 435: waystation.v1.Waystation.CreateSharedLimit:output_type -> waystation.v1.CreateSharedLimitResponse
-	175, // 436: waystation.v1.Waystation.UpdateSharedLimit:output_type -> waystation.v1.UpdateSharedLimitResponse
-	177, // 437: waystation.v1.Waystation.DeleteSharedLimit:output_type -> waystation.v1.DeleteSharedLimitResponse
-	179, // 438: waystation.v1.Waystation.ListSharedLimits:output_type -> waystation.v1.ListSharedLimitsResponse
-	181, // 439: waystation.v1.Waystation.CheckSettings:output_type -> waystation.v1.CheckSettingsResponse
-	183, // 440: waystation.v1.Waystation.UpgradeCluster:output_type -> waystation.v1.UpgradeClusterResponse
-	230, // 441: waystation.v1.Waystation.ListWorkers:output_type -> waystation.v1.ListWorkersResponse
-	233, // 442: waystation.v1.Waystation.ListSlowPackets:output_type -> waystation.v1.ListSlowPacketsResponse
-	185, // 443: waystation.v1.Waystation.ListFindings:output_type -> waystation.v1.ListFindingsResponse
-	188, // 444: waystation.v1.Waystation.GetFigures:output_type -> waystation.v1.GetFiguresResponse
-	192, // 445: waystation.v1.Waystation.DescribeCluster:output_type -> waystation.v1.DescribeClusterResponse
-	213, // 446: waystation.v1.Waystation.DrainNode:output_type -> waystation.v1.DrainNodeResponse
-	215, // 447: waystation.v1.Waystation.RemoveNode:output_type -> waystation.v1.RemoveNodeResponse
-	197, // 448: waystation.v1.Waystation.PreferZones:output_type -> waystation.v1.PreferZonesResponse
-	199, // 449: waystation.v1.Waystation.DrainZone:output_type -> waystation.v1.DrainZoneResponse
-	203, // 450: waystation.v1.Waystation.DoublePartitions:output_type -> waystation.v1.DoublePartitionsResponse
-	206, // 451: waystation.v1.Waystation.StopDoubling:output_type -> waystation.v1.StopDoublingResponse
-	208, // 452: waystation.v1.Waystation.SetAutoDoubling:output_type -> waystation.v1.SetAutoDoublingResponse
-	221, // 453: waystation.v1.Waystation.VerifyCluster:output_type -> waystation.v1.VerifyClusterResponse
-	225, // 454: waystation.v1.Waystation.ExportGroup:output_type -> waystation.v1.ExportGroupResponse
-	227, // 455: waystation.v1.Waystation.RecordBackup:output_type -> waystation.v1.RecordBackupResponse
-	240, // 456: waystation.v1.Waystation.CreateKey:output_type -> waystation.v1.CreateKeyResponse
-	242, // 457: waystation.v1.Waystation.UpdateKey:output_type -> waystation.v1.UpdateKeyResponse
-	244, // 458: waystation.v1.Waystation.RotateKey:output_type -> waystation.v1.RotateKeyResponse
-	246, // 459: waystation.v1.Waystation.RevokeKey:output_type -> waystation.v1.RevokeKeyResponse
-	274, // 460: waystation.v1.Waystation.ListKeys:output_type -> waystation.v1.ListKeysResponse
-	248, // 461: waystation.v1.Waystation.PutKey:output_type -> waystation.v1.PutKeyResponse
-	252, // 462: waystation.v1.Waystation.PutIssuer:output_type -> waystation.v1.PutIssuerResponse
-	254, // 463: waystation.v1.Waystation.DeleteIssuer:output_type -> waystation.v1.DeleteIssuerResponse
-	256, // 464: waystation.v1.Waystation.ListIssuers:output_type -> waystation.v1.ListIssuersResponse
-	260, // 465: waystation.v1.Waystation.ListSignIns:output_type -> waystation.v1.ListSignInsResponse
-	268, // 466: waystation.v1.Waystation.PutRule:output_type -> waystation.v1.PutRuleResponse
-	270, // 467: waystation.v1.Waystation.DeleteRule:output_type -> waystation.v1.DeleteRuleResponse
-	272, // 468: waystation.v1.Waystation.ListRules:output_type -> waystation.v1.ListRulesResponse
-	277, // 469: waystation.v1.Waystation.RequireKeys:output_type -> waystation.v1.RequireKeysResponse
-	279, // 470: waystation.v1.Waystation.ListAudit:output_type -> waystation.v1.ListAuditResponse
-	381, // [381:471] is the sub-list for method output_type
-	291, // [291:381] is the sub-list for method input_type
-	286, // [286:291] is the sub-list for extension type_name
-	280, // [280:286] is the sub-list for extension extendee
-	0,   // [0:280] is the sub-list for field type_name
+	116, // 133: waystation.v1.Tenant.last_failure:type_name -> waystation.v1.TenantFailure
+	115, // 134: waystation.v1.Tenant.waiting_repos:type_name -> waystation.v1.WaitingRepository
+	300, // 135: waystation.v1.WaitingRepository.accepted_at:type_name -> google.protobuf.Timestamp
+	300, // 136: waystation.v1.TenantFailure.at:type_name -> google.protobuf.Timestamp
+	299, // 137: waystation.v1.LimitUse.period:type_name -> google.protobuf.Duration
+	300, // 138: waystation.v1.LimitUse.frees_at:type_name -> google.protobuf.Timestamp
+	114, // 139: waystation.v1.ListTenantsResponse.tenants:type_name -> waystation.v1.Tenant
+	114, // 140: waystation.v1.GetTenantResponse.tenant:type_name -> waystation.v1.Tenant
+	299, // 141: waystation.v1.GetPositionResponse.wait:type_name -> google.protobuf.Duration
+	73,  // 142: waystation.v1.GetPositionResponse.limit:type_name -> waystation.v1.LaneStatus
+	300, // 143: waystation.v1.SeekGroupRequest.to:type_name -> google.protobuf.Timestamp
+	299, // 144: waystation.v1.SeekGroupRequest.ago:type_name -> google.protobuf.Duration
+	300, // 145: waystation.v1.SeekGroupResponse.to:type_name -> google.protobuf.Timestamp
+	299, // 146: waystation.v1.SeekGroupResponse.keep:type_name -> google.protobuf.Duration
+	140, // 147: waystation.v1.ListRepositoriesResponse.repos:type_name -> waystation.v1.RepositorySummary
+	300, // 148: waystation.v1.RepositorySummary.oldest_accepted_at:type_name -> google.protobuf.Timestamp
+	143, // 149: waystation.v1.ListStuckRepositoriesResponse.repos:type_name -> waystation.v1.StuckRepository
+	300, // 150: waystation.v1.StuckRepository.since:type_name -> google.protobuf.Timestamp
+	73,  // 151: waystation.v1.StuckRepository.status:type_name -> waystation.v1.LaneStatus
+	299, // 152: waystation.v1.NamespaceSettings.retention:type_name -> google.protobuf.Duration
+	299, // 153: waystation.v1.NamespaceSettings.dedup_window:type_name -> google.protobuf.Duration
+	299, // 154: waystation.v1.NamespaceSettings.keep:type_name -> google.protobuf.Duration
+	236, // 155: waystation.v1.NamespaceSettings.limits:type_name -> waystation.v1.Limits
+	148, // 156: waystation.v1.Namespace.settings:type_name -> waystation.v1.NamespaceSettings
+	148, // 157: waystation.v1.CreateNamespaceRequest.settings:type_name -> waystation.v1.NamespaceSettings
+	149, // 158: waystation.v1.CreateNamespaceResponse.namespace:type_name -> waystation.v1.Namespace
+	148, // 159: waystation.v1.UpdateNamespaceRequest.settings:type_name -> waystation.v1.NamespaceSettings
+	149, // 160: waystation.v1.UpdateNamespaceResponse.namespace:type_name -> waystation.v1.Namespace
+	149, // 161: waystation.v1.GetNamespaceResponse.namespace:type_name -> waystation.v1.Namespace
+	148, // 162: waystation.v1.GetNamespaceResponse.effective:type_name -> waystation.v1.NamespaceSettings
+	149, // 163: waystation.v1.ListNamespacesResponse.namespaces:type_name -> waystation.v1.Namespace
+	10,  // 164: waystation.v1.ScheduleDefinition.packet:type_name -> waystation.v1.CodePacket
+	160, // 165: waystation.v1.Schedule.definition:type_name -> waystation.v1.ScheduleDefinition
+	300, // 166: waystation.v1.Schedule.last_at:type_name -> google.protobuf.Timestamp
+	300, // 167: waystation.v1.Schedule.next_at:type_name -> google.protobuf.Timestamp
+	160, // 168: waystation.v1.CreateScheduleRequest.definition:type_name -> waystation.v1.ScheduleDefinition
+	161, // 169: waystation.v1.CreateScheduleResponse.schedule:type_name -> waystation.v1.Schedule
+	160, // 170: waystation.v1.UpdateScheduleRequest.definition:type_name -> waystation.v1.ScheduleDefinition
+	161, // 171: waystation.v1.UpdateScheduleResponse.schedule:type_name -> waystation.v1.Schedule
+	161, // 172: waystation.v1.ListSchedulesResponse.schedules:type_name -> waystation.v1.Schedule
+	170, // 173: waystation.v1.SharedLimit.settings:type_name -> waystation.v1.SharedLimitSettings
+	172, // 174: waystation.v1.SharedLimit.use:type_name -> waystation.v1.SharedLimitUse
+	117, // 175: waystation.v1.SharedLimitUse.limits:type_name -> waystation.v1.LimitUse
+	170, // 176: waystation.v1.CreateSharedLimitRequest.settings:type_name -> waystation.v1.SharedLimitSettings
+	171, // 177: waystation.v1.CreateSharedLimitResponse.limit:type_name -> waystation.v1.SharedLimit
+	170, // 178: waystation.v1.UpdateSharedLimitRequest.settings:type_name -> waystation.v1.SharedLimitSettings
+	171, // 179: waystation.v1.UpdateSharedLimitResponse.limit:type_name -> waystation.v1.SharedLimit
+	171, // 180: waystation.v1.ListSharedLimitsResponse.limits:type_name -> waystation.v1.SharedLimit
+	87,  // 181: waystation.v1.CheckSettingsRequest.group:type_name -> waystation.v1.GroupSettings
+	148, // 182: waystation.v1.CheckSettingsRequest.namespace:type_name -> waystation.v1.NamespaceSettings
+	160, // 183: waystation.v1.CheckSettingsRequest.schedule:type_name -> waystation.v1.ScheduleDefinition
+	170, // 184: waystation.v1.CheckSettingsRequest.shared_limit:type_name -> waystation.v1.SharedLimitSettings
+	87,  // 185: waystation.v1.CheckSettingsResponse.group:type_name -> waystation.v1.GroupSettings
+	148, // 186: waystation.v1.CheckSettingsResponse.namespace:type_name -> waystation.v1.NamespaceSettings
+	160, // 187: waystation.v1.CheckSettingsResponse.schedule:type_name -> waystation.v1.ScheduleDefinition
+	170, // 188: waystation.v1.CheckSettingsResponse.shared_limit:type_name -> waystation.v1.SharedLimitSettings
+	187, // 189: waystation.v1.ListFindingsResponse.findings:type_name -> waystation.v1.Finding
+	300, // 190: waystation.v1.ListFindingsResponse.checked_at:type_name -> google.protobuf.Timestamp
+	300, // 191: waystation.v1.Finding.since:type_name -> google.protobuf.Timestamp
+	300, // 192: waystation.v1.GetFiguresRequest.since:type_name -> google.protobuf.Timestamp
+	190, // 193: waystation.v1.GetFiguresResponse.points:type_name -> waystation.v1.FigurePoint
+	300, // 194: waystation.v1.GetFiguresResponse.now:type_name -> google.protobuf.Timestamp
+	300, // 195: waystation.v1.GetFiguresResponse.next_since:type_name -> google.protobuf.Timestamp
+	300, // 196: waystation.v1.FigurePoint.at:type_name -> google.protobuf.Timestamp
+	191, // 197: waystation.v1.FigurePoint.receipt_ms:type_name -> waystation.v1.Percentiles
+	191, // 198: waystation.v1.FigurePoint.wait_ms:type_name -> waystation.v1.Percentiles
+	217, // 199: waystation.v1.DescribeClusterResponse.nodes:type_name -> waystation.v1.Node
+	220, // 200: waystation.v1.DescribeClusterResponse.partitions:type_name -> waystation.v1.Partition
+	212, // 201: waystation.v1.DescribeClusterResponse.operations:type_name -> waystation.v1.Operation
+	211, // 202: waystation.v1.DescribeClusterResponse.events:type_name -> waystation.v1.Event
+	194, // 203: waystation.v1.DescribeClusterResponse.zones:type_name -> waystation.v1.Zone
+	196, // 204: waystation.v1.DescribeClusterResponse.zone_survival:type_name -> waystation.v1.ZoneSurvival
+	201, // 205: waystation.v1.DescribeClusterResponse.doubling:type_name -> waystation.v1.Doubling
+	195, // 206: waystation.v1.Zone.round_trips:type_name -> waystation.v1.RoundTrip
+	202, // 207: waystation.v1.Doubling.nodes:type_name -> waystation.v1.SplitProgress
+	205, // 208: waystation.v1.DoublePartitionsResponse.disks:type_name -> waystation.v1.SplitSpace
+	300, // 209: waystation.v1.Event.at:type_name -> google.protobuf.Timestamp
+	300, // 210: waystation.v1.Operation.at:type_name -> google.protobuf.Timestamp
+	219, // 211: waystation.v1.Node.addresses:type_name -> waystation.v1.Addresses
+	218, // 212: waystation.v1.Node.disk:type_name -> waystation.v1.NodeDisk
+	223, // 213: waystation.v1.VerifyClusterResponse.groups:type_name -> waystation.v1.VerifiedGroup
+	224, // 214: waystation.v1.VerifiedGroup.replicas:type_name -> waystation.v1.VerifiedReplica
+	229, // 215: waystation.v1.ExportGroupResponse.head:type_name -> waystation.v1.GroupHead
+	300, // 216: waystation.v1.RecordBackupRequest.started_at:type_name -> google.protobuf.Timestamp
+	232, // 217: waystation.v1.ListWorkersResponse.workers:type_name -> waystation.v1.Worker
+	296, // 218: waystation.v1.Worker.metadata:type_name -> waystation.v1.Worker.MetadataEntry
+	300, // 219: waystation.v1.Worker.since:type_name -> google.protobuf.Timestamp
+	300, // 220: waystation.v1.Worker.last_heard:type_name -> google.protobuf.Timestamp
+	235, // 221: waystation.v1.ListSlowPacketsResponse.packets:type_name -> waystation.v1.SlowPacket
+	300, // 222: waystation.v1.SlowPacket.settled_at:type_name -> google.protobuf.Timestamp
+	299, // 223: waystation.v1.Limits.burst:type_name -> google.protobuf.Duration
+	238, // 224: waystation.v1.Key.grant:type_name -> waystation.v1.Grant
+	236, // 225: waystation.v1.Key.limits:type_name -> waystation.v1.Limits
+	300, // 226: waystation.v1.Key.created_at:type_name -> google.protobuf.Timestamp
+	300, // 227: waystation.v1.Key.expires_at:type_name -> google.protobuf.Timestamp
+	300, // 228: waystation.v1.Key.revoked_at:type_name -> google.protobuf.Timestamp
+	300, // 229: waystation.v1.Key.last_used_at:type_name -> google.protobuf.Timestamp
+	300, // 230: waystation.v1.Key.previous_until:type_name -> google.protobuf.Timestamp
+	238, // 231: waystation.v1.CreateKeyRequest.grant:type_name -> waystation.v1.Grant
+	236, // 232: waystation.v1.CreateKeyRequest.limits:type_name -> waystation.v1.Limits
+	299, // 233: waystation.v1.CreateKeyRequest.expires:type_name -> google.protobuf.Duration
+	239, // 234: waystation.v1.CreateKeyResponse.key:type_name -> waystation.v1.Key
+	236, // 235: waystation.v1.UpdateKeyRequest.limits:type_name -> waystation.v1.Limits
+	299, // 236: waystation.v1.UpdateKeyRequest.expires:type_name -> google.protobuf.Duration
+	239, // 237: waystation.v1.UpdateKeyResponse.key:type_name -> waystation.v1.Key
+	299, // 238: waystation.v1.RotateKeyRequest.overlap:type_name -> google.protobuf.Duration
+	299, // 239: waystation.v1.RotateKeyRequest.expires:type_name -> google.protobuf.Duration
+	239, // 240: waystation.v1.RotateKeyResponse.key:type_name -> waystation.v1.Key
+	239, // 241: waystation.v1.RevokeKeyResponse.key:type_name -> waystation.v1.Key
+	238, // 242: waystation.v1.PutKeyRequest.grant:type_name -> waystation.v1.Grant
+	236, // 243: waystation.v1.PutKeyRequest.limits:type_name -> waystation.v1.Limits
+	299, // 244: waystation.v1.PutKeyRequest.overlap:type_name -> google.protobuf.Duration
+	239, // 245: waystation.v1.PutKeyResponse.key:type_name -> waystation.v1.Key
+	239, // 246: waystation.v1.PutKeyResponse.previous:type_name -> waystation.v1.Key
+	250, // 247: waystation.v1.Issuer.settings:type_name -> waystation.v1.IssuerSettings
+	250, // 248: waystation.v1.PutIssuerRequest.settings:type_name -> waystation.v1.IssuerSettings
+	251, // 249: waystation.v1.PutIssuerResponse.issuer:type_name -> waystation.v1.Issuer
+	251, // 250: waystation.v1.PutIssuerResponse.previous:type_name -> waystation.v1.Issuer
+	251, // 251: waystation.v1.ListIssuersResponse.issuers:type_name -> waystation.v1.Issuer
+	259, // 252: waystation.v1.SignInOption.endpoints:type_name -> waystation.v1.IssuerEndpoints
+	258, // 253: waystation.v1.ListSignInsResponse.options:type_name -> waystation.v1.SignInOption
+	266, // 254: waystation.v1.Trust.claims:type_name -> waystation.v1.ClaimMatch
+	265, // 255: waystation.v1.Rule.trust:type_name -> waystation.v1.Trust
+	238, // 256: waystation.v1.Rule.grant:type_name -> waystation.v1.Grant
+	300, // 257: waystation.v1.Rule.created_at:type_name -> google.protobuf.Timestamp
+	265, // 258: waystation.v1.PutRuleRequest.trust:type_name -> waystation.v1.Trust
+	238, // 259: waystation.v1.PutRuleRequest.grant:type_name -> waystation.v1.Grant
+	267, // 260: waystation.v1.PutRuleResponse.rule:type_name -> waystation.v1.Rule
+	267, // 261: waystation.v1.PutRuleResponse.previous:type_name -> waystation.v1.Rule
+	267, // 262: waystation.v1.ListRulesResponse.rules:type_name -> waystation.v1.Rule
+	239, // 263: waystation.v1.ListKeysResponse.keys:type_name -> waystation.v1.Key
+	300, // 264: waystation.v1.ConsoleSession.expires_at:type_name -> google.protobuf.Timestamp
+	300, // 265: waystation.v1.ConsoleSession.now:type_name -> google.protobuf.Timestamp
+	300, // 266: waystation.v1.ListAuditRequest.since:type_name -> google.protobuf.Timestamp
+	300, // 267: waystation.v1.ListAuditRequest.until:type_name -> google.protobuf.Timestamp
+	281, // 268: waystation.v1.ListAuditResponse.records:type_name -> waystation.v1.AuditRecord
+	300, // 269: waystation.v1.AuditRecord.at:type_name -> google.protobuf.Timestamp
+	300, // 270: waystation.v1.AuditRecord.first_at:type_name -> google.protobuf.Timestamp
+	3,   // 271: waystation.v1.CallSpec.needs:type_name -> waystation.v1.CallSpec.Permission
+	4,   // 272: waystation.v1.CallSpec.traits:type_name -> waystation.v1.CallSpec.Trait
+	283, // 273: waystation.v1.CallSpec.route:type_name -> waystation.v1.HttpRoute
+	5,   // 274: waystation.v1.HttpRoute.body:type_name -> waystation.v1.HttpRoute.Body
+	298, // 275: waystation.v1.HttpRoute.events:type_name -> waystation.v1.HttpRoute.Event
+	6,   // 276: waystation.v1.HttpRoute.answer:type_name -> waystation.v1.HttpRoute.Answer
+	297, // 277: waystation.v1.HttpRoute.headers:type_name -> waystation.v1.HttpRoute.Header
+	7,   // 278: waystation.v1.JsonField.shown:type_name -> waystation.v1.JsonField.Shown
+	8,   // 279: waystation.v1.JsonField.format:type_name -> waystation.v1.JsonField.Format
+	7,   // 280: waystation.v1.JsonKey.shown:type_name -> waystation.v1.JsonField.Shown
+	299, // 281: waystation.v1.GroupSettings.KindResultTtlEntry.value:type_name -> google.protobuf.Duration
+	301, // 282: waystation.v1.other_call:extendee -> google.protobuf.ServiceOptions
+	302, // 283: waystation.v1.call:extendee -> google.protobuf.MethodOptions
+	303, // 284: waystation.v1.json_key:extendee -> google.protobuf.MessageOptions
+	303, // 285: waystation.v1.json_ignores_null:extendee -> google.protobuf.MessageOptions
+	304, // 286: waystation.v1.json:extendee -> google.protobuf.FieldOptions
+	304, // 287: waystation.v1.setting:extendee -> google.protobuf.FieldOptions
+	282, // 288: waystation.v1.other_call:type_name -> waystation.v1.CallSpec
+	282, // 289: waystation.v1.call:type_name -> waystation.v1.CallSpec
+	285, // 290: waystation.v1.json_key:type_name -> waystation.v1.JsonKey
+	284, // 291: waystation.v1.json:type_name -> waystation.v1.JsonField
+	286, // 292: waystation.v1.setting:type_name -> waystation.v1.Setting
+	13,  // 293: waystation.v1.Waystation.Publish:input_type -> waystation.v1.PublishRequest
+	15,  // 294: waystation.v1.Waystation.PublishStream:input_type -> waystation.v1.PublishStreamRequest
+	21,  // 295: waystation.v1.Waystation.Work:input_type -> waystation.v1.WorkRequest
+	29,  // 296: waystation.v1.Waystation.Pull:input_type -> waystation.v1.PullRequest
+	31,  // 297: waystation.v1.Waystation.Settle:input_type -> waystation.v1.SettleRequest
+	33,  // 298: waystation.v1.Waystation.Renew:input_type -> waystation.v1.RenewRequest
+	35,  // 299: waystation.v1.Waystation.Call:input_type -> waystation.v1.CallRequest
+	37,  // 300: waystation.v1.Waystation.GetResult:input_type -> waystation.v1.GetResultRequest
+	40,  // 301: waystation.v1.Waystation.WriteOutput:input_type -> waystation.v1.WriteOutputRequest
+	42,  // 302: waystation.v1.Waystation.ReadOutput:input_type -> waystation.v1.ReadOutputRequest
+	47,  // 303: waystation.v1.Waystation.LookupPacket:input_type -> waystation.v1.LookupPacketRequest
+	61,  // 304: waystation.v1.Waystation.ReadPackets:input_type -> waystation.v1.ReadPacketsRequest
+	52,  // 305: waystation.v1.Waystation.ReadLane:input_type -> waystation.v1.ReadLaneRequest
+	55,  // 306: waystation.v1.Waystation.SearchRepositories:input_type -> waystation.v1.SearchRepositoriesRequest
+	58,  // 307: waystation.v1.Waystation.SearchPackets:input_type -> waystation.v1.SearchPacketsRequest
+	63,  // 308: waystation.v1.Waystation.OpenProducer:input_type -> waystation.v1.OpenProducerRequest
+	65,  // 309: waystation.v1.Waystation.GetRepository:input_type -> waystation.v1.GetRepositoryRequest
+	67,  // 310: waystation.v1.Waystation.ResolveRepository:input_type -> waystation.v1.ResolveRepositoryRequest
+	69,  // 311: waystation.v1.Waystation.UnparkRepository:input_type -> waystation.v1.UnparkRepositoryRequest
+	75,  // 312: waystation.v1.Waystation.ListDeadLetters:input_type -> waystation.v1.ListDeadLettersRequest
+	77,  // 313: waystation.v1.Waystation.CountDeadLetters:input_type -> waystation.v1.CountDeadLettersRequest
+	83,  // 314: waystation.v1.Waystation.RedriveDeadLetters:input_type -> waystation.v1.RedriveDeadLettersRequest
+	85,  // 315: waystation.v1.Waystation.DiscardDeadLetters:input_type -> waystation.v1.DiscardDeadLettersRequest
+	97,  // 316: waystation.v1.Waystation.CreateGroup:input_type -> waystation.v1.CreateGroupRequest
+	99,  // 317: waystation.v1.Waystation.UpdateGroup:input_type -> waystation.v1.UpdateGroupRequest
+	102, // 318: waystation.v1.Waystation.DeleteGroup:input_type -> waystation.v1.DeleteGroupRequest
+	104, // 319: waystation.v1.Waystation.ListGroups:input_type -> waystation.v1.ListGroupsRequest
+	106, // 320: waystation.v1.Waystation.ResolveGroup:input_type -> waystation.v1.ResolveGroupRequest
+	93,  // 321: waystation.v1.Waystation.GetGroupHistory:input_type -> waystation.v1.GetGroupHistoryRequest
+	110, // 322: waystation.v1.Waystation.GetGroupActivity:input_type -> waystation.v1.GetGroupActivityRequest
+	130, // 323: waystation.v1.Waystation.GetPosition:input_type -> waystation.v1.GetPositionRequest
+	108, // 324: waystation.v1.Waystation.PurgeGroup:input_type -> waystation.v1.PurgeGroupRequest
+	118, // 325: waystation.v1.Waystation.ListTenants:input_type -> waystation.v1.ListTenantsRequest
+	120, // 326: waystation.v1.Waystation.GetTenant:input_type -> waystation.v1.GetTenantRequest
+	122, // 327: waystation.v1.Waystation.PauseTenant:input_type -> waystation.v1.PauseTenantRequest
+	124, // 328: waystation.v1.Waystation.ResumeTenant:input_type -> waystation.v1.ResumeTenantRequest
+	126, // 329: waystation.v1.Waystation.ResetTenant:input_type -> waystation.v1.ResetTenantRequest
+	128, // 330: waystation.v1.Waystation.PurgeTenant:input_type -> waystation.v1.PurgeTenantRequest
+	132, // 331: waystation.v1.Waystation.RetryNow:input_type -> waystation.v1.RetryNowRequest
+	134, // 332: waystation.v1.Waystation.PromoteRepository:input_type -> waystation.v1.PromoteRepositoryRequest
+	136, // 333: waystation.v1.Waystation.SeekGroup:input_type -> waystation.v1.SeekGroupRequest
+	138, // 334: waystation.v1.Waystation.ListRepositories:input_type -> waystation.v1.ListRepositoriesRequest
+	141, // 335: waystation.v1.Waystation.ListStuckRepositories:input_type -> waystation.v1.ListStuckRepositoriesRequest
+	144, // 336: waystation.v1.Waystation.CancelPacket:input_type -> waystation.v1.CancelPacketRequest
+	146, // 337: waystation.v1.Waystation.ErasePacket:input_type -> waystation.v1.ErasePacketRequest
+	150, // 338: waystation.v1.Waystation.CreateNamespace:input_type -> waystation.v1.CreateNamespaceRequest
+	152, // 339: waystation.v1.Waystation.UpdateNamespace:input_type -> waystation.v1.UpdateNamespaceRequest
+	154, // 340: waystation.v1.Waystation.DeleteNamespace:input_type -> waystation.v1.DeleteNamespaceRequest
+	156, // 341: waystation.v1.Waystation.GetNamespace:input_type -> waystation.v1.GetNamespaceRequest
+	158, // 342: waystation.v1.Waystation.ListNamespaces:input_type -> waystation.v1.ListNamespacesRequest
+	162, // 343: waystation.v1.Waystation.CreateSchedule:input_type -> waystation.v1.CreateScheduleRequest
+	164, // 344: waystation.v1.Waystation.UpdateSchedule:input_type -> waystation.v1.UpdateScheduleRequest
+	166, // 345: waystation.v1.Waystation.DeleteSchedule:input_type -> waystation.v1.DeleteScheduleRequest
+	168, // 346: waystation.v1.Waystation.ListSchedules:input_type -> waystation.v1.ListSchedulesRequest
+	173, // 347: waystation.v1.Waystation.CreateSharedLimit:input_type -> waystation.v1.CreateSharedLimitRequest
+	175, // 348: waystation.v1.Waystation.UpdateSharedLimit:input_type -> waystation.v1.UpdateSharedLimitRequest
+	177, // 349: waystation.v1.Waystation.DeleteSharedLimit:input_type -> waystation.v1.DeleteSharedLimitRequest
+	179, // 350: waystation.v1.Waystation.ListSharedLimits:input_type -> waystation.v1.ListSharedLimitsRequest
+	181, // 351: waystation.v1.Waystation.CheckSettings:input_type -> waystation.v1.CheckSettingsRequest
+	183, // 352: waystation.v1.Waystation.UpgradeCluster:input_type -> waystation.v1.UpgradeClusterRequest
+	230, // 353: waystation.v1.Waystation.ListWorkers:input_type -> waystation.v1.ListWorkersRequest
+	233, // 354: waystation.v1.Waystation.ListSlowPackets:input_type -> waystation.v1.ListSlowPacketsRequest
+	185, // 355: waystation.v1.Waystation.ListFindings:input_type -> waystation.v1.ListFindingsRequest
+	188, // 356: waystation.v1.Waystation.GetFigures:input_type -> waystation.v1.GetFiguresRequest
+	192, // 357: waystation.v1.Waystation.DescribeCluster:input_type -> waystation.v1.DescribeClusterRequest
+	213, // 358: waystation.v1.Waystation.DrainNode:input_type -> waystation.v1.DrainNodeRequest
+	215, // 359: waystation.v1.Waystation.RemoveNode:input_type -> waystation.v1.RemoveNodeRequest
+	197, // 360: waystation.v1.Waystation.PreferZones:input_type -> waystation.v1.PreferZonesRequest
+	199, // 361: waystation.v1.Waystation.DrainZone:input_type -> waystation.v1.DrainZoneRequest
+	203, // 362: waystation.v1.Waystation.DoublePartitions:input_type -> waystation.v1.DoublePartitionsRequest
+	206, // 363: waystation.v1.Waystation.StopDoubling:input_type -> waystation.v1.StopDoublingRequest
+	208, // 364: waystation.v1.Waystation.SetAutoDoubling:input_type -> waystation.v1.SetAutoDoublingRequest
+	221, // 365: waystation.v1.Waystation.VerifyCluster:input_type -> waystation.v1.VerifyClusterRequest
+	225, // 366: waystation.v1.Waystation.ExportGroup:input_type -> waystation.v1.ExportGroupRequest
+	227, // 367: waystation.v1.Waystation.RecordBackup:input_type -> waystation.v1.RecordBackupRequest
+	240, // 368: waystation.v1.Waystation.CreateKey:input_type -> waystation.v1.CreateKeyRequest
+	242, // 369: waystation.v1.Waystation.UpdateKey:input_type -> waystation.v1.UpdateKeyRequest
+	244, // 370: waystation.v1.Waystation.RotateKey:input_type -> waystation.v1.RotateKeyRequest
+	246, // 371: waystation.v1.Waystation.RevokeKey:input_type -> waystation.v1.RevokeKeyRequest
+	274, // 372: waystation.v1.Waystation.ListKeys:input_type -> waystation.v1.ListKeysRequest
+	248, // 373: waystation.v1.Waystation.PutKey:input_type -> waystation.v1.PutKeyRequest
+	252, // 374: waystation.v1.Waystation.PutIssuer:input_type -> waystation.v1.PutIssuerRequest
+	254, // 375: waystation.v1.Waystation.DeleteIssuer:input_type -> waystation.v1.DeleteIssuerRequest
+	256, // 376: waystation.v1.Waystation.ListIssuers:input_type -> waystation.v1.ListIssuersRequest
+	260, // 377: waystation.v1.Waystation.ListSignIns:input_type -> waystation.v1.ListSignInsRequest
+	268, // 378: waystation.v1.Waystation.PutRule:input_type -> waystation.v1.PutRuleRequest
+	270, // 379: waystation.v1.Waystation.DeleteRule:input_type -> waystation.v1.DeleteRuleRequest
+	272, // 380: waystation.v1.Waystation.ListRules:input_type -> waystation.v1.ListRulesRequest
+	277, // 381: waystation.v1.Waystation.RequireKeys:input_type -> waystation.v1.RequireKeysRequest
+	279, // 382: waystation.v1.Waystation.ListAudit:input_type -> waystation.v1.ListAuditRequest
+	14,  // 383: waystation.v1.Waystation.Publish:output_type -> waystation.v1.PublishResponse
+	16,  // 384: waystation.v1.Waystation.PublishStream:output_type -> waystation.v1.PublishStreamResponse
+	23,  // 385: waystation.v1.Waystation.Work:output_type -> waystation.v1.WorkResponse
+	30,  // 386: waystation.v1.Waystation.Pull:output_type -> waystation.v1.PullResponse
+	32,  // 387: waystation.v1.Waystation.Settle:output_type -> waystation.v1.SettleResponse
+	34,  // 388: waystation.v1.Waystation.Renew:output_type -> waystation.v1.RenewResponse
+	36,  // 389: waystation.v1.Waystation.Call:output_type -> waystation.v1.CallResponse
+	38,  // 390: waystation.v1.Waystation.GetResult:output_type -> waystation.v1.GetResultResponse
+	41,  // 391: waystation.v1.Waystation.WriteOutput:output_type -> waystation.v1.WriteOutputResponse
+	43,  // 392: waystation.v1.Waystation.ReadOutput:output_type -> waystation.v1.ReadOutputResponse
+	48,  // 393: waystation.v1.Waystation.LookupPacket:output_type -> waystation.v1.LookupPacketResponse
+	62,  // 394: waystation.v1.Waystation.ReadPackets:output_type -> waystation.v1.ReadPacketsResponse
+	53,  // 395: waystation.v1.Waystation.ReadLane:output_type -> waystation.v1.ReadLaneResponse
+	56,  // 396: waystation.v1.Waystation.SearchRepositories:output_type -> waystation.v1.SearchRepositoriesResponse
+	59,  // 397: waystation.v1.Waystation.SearchPackets:output_type -> waystation.v1.SearchPacketsResponse
+	64,  // 398: waystation.v1.Waystation.OpenProducer:output_type -> waystation.v1.OpenProducerResponse
+	66,  // 399: waystation.v1.Waystation.GetRepository:output_type -> waystation.v1.GetRepositoryResponse
+	68,  // 400: waystation.v1.Waystation.ResolveRepository:output_type -> waystation.v1.ResolveRepositoryResponse
+	70,  // 401: waystation.v1.Waystation.UnparkRepository:output_type -> waystation.v1.UnparkRepositoryResponse
+	76,  // 402: waystation.v1.Waystation.ListDeadLetters:output_type -> waystation.v1.ListDeadLettersResponse
+	78,  // 403: waystation.v1.Waystation.CountDeadLetters:output_type -> waystation.v1.CountDeadLettersResponse
+	84,  // 404: waystation.v1.Waystation.RedriveDeadLetters:output_type -> waystation.v1.RedriveDeadLettersResponse
+	86,  // 405: waystation.v1.Waystation.DiscardDeadLetters:output_type -> waystation.v1.DiscardDeadLettersResponse
+	98,  // 406: waystation.v1.Waystation.CreateGroup:output_type -> waystation.v1.CreateGroupResponse
+	100, // 407: waystation.v1.Waystation.UpdateGroup:output_type -> waystation.v1.UpdateGroupResponse
+	103, // 408: waystation.v1.Waystation.DeleteGroup:output_type -> waystation.v1.DeleteGroupResponse
+	105, // 409: waystation.v1.Waystation.ListGroups:output_type -> waystation.v1.ListGroupsResponse
+	107, // 410: waystation.v1.Waystation.ResolveGroup:output_type -> waystation.v1.ResolveGroupResponse
+	94,  // 411: waystation.v1.Waystation.GetGroupHistory:output_type -> waystation.v1.GetGroupHistoryResponse
+	111, // 412: waystation.v1.Waystation.GetGroupActivity:output_type -> waystation.v1.GetGroupActivityResponse
+	131, // 413: waystation.v1.Waystation.GetPosition:output_type -> waystation.v1.GetPositionResponse
+	109, // 414: waystation.v1.Waystation.PurgeGroup:output_type -> waystation.v1.PurgeGroupResponse
+	119, // 415: waystation.v1.Waystation.ListTenants:output_type -> waystation.v1.ListTenantsResponse
+	121, // 416: waystation.v1.Waystation.GetTenant:output_type -> waystation.v1.GetTenantResponse
+	123, // 417: waystation.v1.Waystation.PauseTenant:output_type -> waystation.v1.PauseTenantResponse
+	125, // 418: waystation.v1.Waystation.ResumeTenant:output_type -> waystation.v1.ResumeTenantResponse
+	127, // 419: waystation.v1.Waystation.ResetTenant:output_type -> waystation.v1.ResetTenantResponse
+	129, // 420: waystation.v1.Waystation.PurgeTenant:output_type -> waystation.v1.PurgeTenantResponse
+	133, // 421: waystation.v1.Waystation.RetryNow:output_type -> waystation.v1.RetryNowResponse
+	135, // 422: waystation.v1.Waystation.PromoteRepository:output_type -> waystation.v1.PromoteRepositoryResponse
+	137, // 423: waystation.v1.Waystation.SeekGroup:output_type -> waystation.v1.SeekGroupResponse
+	139, // 424: waystation.v1.Waystation.ListRepositories:output_type -> waystation.v1.ListRepositoriesResponse
+	142, // 425: waystation.v1.Waystation.ListStuckRepositories:output_type -> waystation.v1.ListStuckRepositoriesResponse
+	145, // 426: waystation.v1.Waystation.CancelPacket:output_type -> waystation.v1.CancelPacketResponse
+	147, // 427: waystation.v1.Waystation.ErasePacket:output_type -> waystation.v1.ErasePacketResponse
+	151, // 428: waystation.v1.Waystation.CreateNamespace:output_type -> waystation.v1.CreateNamespaceResponse
+	153, // 429: waystation.v1.Waystation.UpdateNamespace:output_type -> waystation.v1.UpdateNamespaceResponse
+	155, // 430: waystation.v1.Waystation.DeleteNamespace:output_type -> waystation.v1.DeleteNamespaceResponse
+	157, // 431: waystation.v1.Waystation.GetNamespace:output_type -> waystation.v1.GetNamespaceResponse
+	159, // 432: waystation.v1.Waystation.ListNamespaces:output_type -> waystation.v1.ListNamespacesResponse
+	163, // 433: waystation.v1.Waystation.CreateSchedule:output_type -> waystation.v1.CreateScheduleResponse
+	165, // 434: waystation.v1.Waystation.UpdateSchedule:output_type -> waystation.v1.UpdateScheduleResponse
+	167, // 435: waystation.v1.Waystation.DeleteSchedule:output_type -> waystation.v1.DeleteScheduleResponse
+	169, // 436: waystation.v1.Waystation.ListSchedules:output_type -> waystation.v1.ListSchedulesResponse
+	174, // 437: waystation.v1.Waystation.CreateSharedLimit:output_type -> waystation.v1.CreateSharedLimitResponse
+	176, // 438: waystation.v1.Waystation.UpdateSharedLimit:output_type -> waystation.v1.UpdateSharedLimitResponse
+	178, // 439: waystation.v1.Waystation.DeleteSharedLimit:output_type -> waystation.v1.DeleteSharedLimitResponse
+	180, // 440: waystation.v1.Waystation.ListSharedLimits:output_type -> waystation.v1.ListSharedLimitsResponse
+	182, // 441: waystation.v1.Waystation.CheckSettings:output_type -> waystation.v1.CheckSettingsResponse
+	184, // 442: waystation.v1.Waystation.UpgradeCluster:output_type -> waystation.v1.UpgradeClusterResponse
+	231, // 443: waystation.v1.Waystation.ListWorkers:output_type -> waystation.v1.ListWorkersResponse
+	234, // 444: waystation.v1.Waystation.ListSlowPackets:output_type -> waystation.v1.ListSlowPacketsResponse
+	186, // 445: waystation.v1.Waystation.ListFindings:output_type -> waystation.v1.ListFindingsResponse
+	189, // 446: waystation.v1.Waystation.GetFigures:output_type -> waystation.v1.GetFiguresResponse
+	193, // 447: waystation.v1.Waystation.DescribeCluster:output_type -> waystation.v1.DescribeClusterResponse
+	214, // 448: waystation.v1.Waystation.DrainNode:output_type -> waystation.v1.DrainNodeResponse
+	216, // 449: waystation.v1.Waystation.RemoveNode:output_type -> waystation.v1.RemoveNodeResponse
+	198, // 450: waystation.v1.Waystation.PreferZones:output_type -> waystation.v1.PreferZonesResponse
+	200, // 451: waystation.v1.Waystation.DrainZone:output_type -> waystation.v1.DrainZoneResponse
+	204, // 452: waystation.v1.Waystation.DoublePartitions:output_type -> waystation.v1.DoublePartitionsResponse
+	207, // 453: waystation.v1.Waystation.StopDoubling:output_type -> waystation.v1.StopDoublingResponse
+	209, // 454: waystation.v1.Waystation.SetAutoDoubling:output_type -> waystation.v1.SetAutoDoublingResponse
+	222, // 455: waystation.v1.Waystation.VerifyCluster:output_type -> waystation.v1.VerifyClusterResponse
+	226, // 456: waystation.v1.Waystation.ExportGroup:output_type -> waystation.v1.ExportGroupResponse
+	228, // 457: waystation.v1.Waystation.RecordBackup:output_type -> waystation.v1.RecordBackupResponse
+	241, // 458: waystation.v1.Waystation.CreateKey:output_type -> waystation.v1.CreateKeyResponse
+	243, // 459: waystation.v1.Waystation.UpdateKey:output_type -> waystation.v1.UpdateKeyResponse
+	245, // 460: waystation.v1.Waystation.RotateKey:output_type -> waystation.v1.RotateKeyResponse
+	247, // 461: waystation.v1.Waystation.RevokeKey:output_type -> waystation.v1.RevokeKeyResponse
+	275, // 462: waystation.v1.Waystation.ListKeys:output_type -> waystation.v1.ListKeysResponse
+	249, // 463: waystation.v1.Waystation.PutKey:output_type -> waystation.v1.PutKeyResponse
+	253, // 464: waystation.v1.Waystation.PutIssuer:output_type -> waystation.v1.PutIssuerResponse
+	255, // 465: waystation.v1.Waystation.DeleteIssuer:output_type -> waystation.v1.DeleteIssuerResponse
+	257, // 466: waystation.v1.Waystation.ListIssuers:output_type -> waystation.v1.ListIssuersResponse
+	261, // 467: waystation.v1.Waystation.ListSignIns:output_type -> waystation.v1.ListSignInsResponse
+	269, // 468: waystation.v1.Waystation.PutRule:output_type -> waystation.v1.PutRuleResponse
+	271, // 469: waystation.v1.Waystation.DeleteRule:output_type -> waystation.v1.DeleteRuleResponse
+	273, // 470: waystation.v1.Waystation.ListRules:output_type -> waystation.v1.ListRulesResponse
+	278, // 471: waystation.v1.Waystation.RequireKeys:output_type -> waystation.v1.RequireKeysResponse
+	280, // 472: waystation.v1.Waystation.ListAudit:output_type -> waystation.v1.ListAuditResponse
+	383, // [383:473] is the sub-list for method output_type
+	293, // [293:383] is the sub-list for method input_type
+	288, // [288:293] is the sub-list for extension type_name
+	282, // [282:288] is the sub-list for extension extendee
+	0,   // [0:282] is the sub-list for field type_name
 }
 
 func init() { file_waystation_v1_waystation_proto_init() }
@@ -24541,28 +24661,28 @@ func file_waystation_v1_waystation_proto_init() {
 	file_waystation_v1_waystation_proto_msgTypes[81].OneofWrappers = []any{}
 	file_waystation_v1_waystation_proto_msgTypes[86].OneofWrappers = []any{}
 	file_waystation_v1_waystation_proto_msgTypes[96].OneofWrappers = []any{}
-	file_waystation_v1_waystation_proto_msgTypes[138].OneofWrappers = []any{}
-	file_waystation_v1_waystation_proto_msgTypes[160].OneofWrappers = []any{}
-	file_waystation_v1_waystation_proto_msgTypes[171].OneofWrappers = []any{
+	file_waystation_v1_waystation_proto_msgTypes[139].OneofWrappers = []any{}
+	file_waystation_v1_waystation_proto_msgTypes[161].OneofWrappers = []any{}
+	file_waystation_v1_waystation_proto_msgTypes[172].OneofWrappers = []any{
 		(*CheckSettingsRequest_Group)(nil),
 		(*CheckSettingsRequest_Namespace)(nil),
 		(*CheckSettingsRequest_Schedule)(nil),
 		(*CheckSettingsRequest_SharedLimit)(nil),
 	}
-	file_waystation_v1_waystation_proto_msgTypes[180].OneofWrappers = []any{}
-	file_waystation_v1_waystation_proto_msgTypes[191].OneofWrappers = []any{}
-	file_waystation_v1_waystation_proto_msgTypes[195].OneofWrappers = []any{}
-	file_waystation_v1_waystation_proto_msgTypes[207].OneofWrappers = []any{}
-	file_waystation_v1_waystation_proto_msgTypes[225].OneofWrappers = []any{}
+	file_waystation_v1_waystation_proto_msgTypes[181].OneofWrappers = []any{}
+	file_waystation_v1_waystation_proto_msgTypes[192].OneofWrappers = []any{}
+	file_waystation_v1_waystation_proto_msgTypes[196].OneofWrappers = []any{}
+	file_waystation_v1_waystation_proto_msgTypes[208].OneofWrappers = []any{}
 	file_waystation_v1_waystation_proto_msgTypes[226].OneofWrappers = []any{}
-	file_waystation_v1_waystation_proto_msgTypes[276].OneofWrappers = []any{}
+	file_waystation_v1_waystation_proto_msgTypes[227].OneofWrappers = []any{}
+	file_waystation_v1_waystation_proto_msgTypes[277].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_waystation_v1_waystation_proto_rawDesc), len(file_waystation_v1_waystation_proto_rawDesc)),
 			NumEnums:      9,
-			NumMessages:   289,
+			NumMessages:   290,
 			NumExtensions: 6,
 			NumServices:   1,
 		},

@@ -87,6 +87,7 @@ type LocalReads interface {
 	AwaitPacket(ctx context.Context, repo string, seq repository.Seq, wait time.Duration) error
 	// RepositoryIn describes a repository. If a group is given, the response may omit all other groups.
 	RepositoryIn(ctx context.Context, repo, group string) (*waystationv1.GetRepositoryResponse, error)
+	UnorderedID(ctx context.Context, repo string) (string, error)
 	Lane(ctx context.Context, q query.LaneQuery) (*waystationv1.ReadLaneResponse, error)
 	SearchText(ctx context.Context, q query.TextQuery) (*waystationv1.SearchPacketsResponse, error)
 }

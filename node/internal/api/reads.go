@@ -190,8 +190,8 @@ func (c *Calls) GetRepository(ctx context.Context, q *waystationv1.GetRepository
 	if err != nil {
 		return nil, err
 	}
-	out, err := c.describeRepository(ctx, repo, q.GetGroup())
-	unknown := isNotFound(err, "repo_id")
+	out, err := c.describeRepository(ctx, &waystationv1.GetRepositoryRequest{RepoId: repo, Group: q.GetGroup(), IdOnly: q.GetIdOnly()})
+	unknown := isNotFound(err, "repo_id") && !q.GetIdOnly()
 	if unknown {
 		out = &waystationv1.GetRepositoryResponse{}
 	} else if err != nil {
@@ -199,8 +199,9 @@ func (c *Calls) GetRepository(ctx context.Context, q *waystationv1.GetRepository
 	}
 	if out.RepoId = q.GetRepoId(); !reads {
 		withoutErrorTexts(out)
+		out.PacketId = ""
 	}
-	if unknown || q.GetUnordered() {
+	if unknown || q.GetUnordered() && !q.GetIdOnly() {
 		if found, failed := c.addUnordered(ctx, q, out); failed != nil || unknown && !found {
 			return nil, cmp.Or(failed, err)
 		}
@@ -209,10 +210,13 @@ func (c *Calls) GetRepository(ctx context.Context, q *waystationv1.GetRepository
 }
 
 // describeRepository asks a repository's leader about it. The name must be resolved.
-func (c *Calls) describeRepository(ctx context.Context, repo, group string) (*waystationv1.GetRepositoryResponse, error) {
-	out := &waystationv1.GetRepositoryResponse{}
-	local, err := c.callLeaderOf(ctx, repo, waystationv1.Waystation_GetRepository_FullMethodName, &waystationv1.GetRepositoryRequest{RepoId: repo, Group: group}, out)
-	if local {
+func (c *Calls) describeRepository(ctx context.Context, q *waystationv1.GetRepositoryRequest) (*waystationv1.GetRepositoryResponse, error) {
+	out, repo, group := &waystationv1.GetRepositoryResponse{}, q.GetRepoId(), q.GetGroup()
+	local, err := c.callLeaderOf(ctx, repo, waystationv1.Waystation_GetRepository_FullMethodName, q, out)
+	switch {
+	case local && q.GetIdOnly():
+		out.PacketId, err = c.delivery.UnorderedID(ctx, repo)
+	case local:
 		out, err = c.delivery.RepositoryIn(ctx, repo, group)
 	}
 	if err != nil {

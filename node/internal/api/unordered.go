@@ -54,7 +54,7 @@ func (c *Calls) hasUnordered(ctx context.Context, name string) bool {
 	if found := len(repos) > 0 || next != ""; found || complete {
 		return found
 	}
-	_, err := c.describeRepository(ctx, name, "")
+	_, err := c.describeRepository(ctx, &waystationv1.GetRepositoryRequest{RepoId: name})
 	return err != nil
 }
 

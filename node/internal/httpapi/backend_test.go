@@ -263,6 +263,10 @@ func (b *scriptBackend) RepositoryIn(ctx context.Context, repo, _ string) (*ways
 	return filled[*waystationv1.GetRepositoryResponse](ctx, b, "Repository", repo)
 }
 
+func (b *scriptBackend) UnorderedID(ctx context.Context, repo string) (string, error) {
+	return filled[string](ctx, b, "UnorderedID", repo)
+}
+
 func (b *scriptBackend) Result(ctx context.Context, q query.ResultQuery) (*waystationv1.PacketResult, error) {
 	x, err := filled[*waystationv1.PacketResult](ctx, b, "Result", q)
 	if b.flip && x != nil {

@@ -298,6 +298,9 @@ class GetRepositoryResponse(TypedDict):
     incomplete: NotRequired[bool]
     """Incomplete is true if not all unordered packets were counted, because they are too many or a partition
     did not answer."""
+    packet_id: NotRequired[str]
+    """PacketId is the id from which an unordered packet's long name was made. It needs id_only and the
+    permission to read. It is empty if the id is forgotten."""
 
 
 class GroupCursor(TypedDict):
@@ -1230,6 +1233,8 @@ class Tenant(TypedDict):
     letter."""
     dead_repos: NotRequired[list[str]]
     """DeadRepos has up to 20 of the repositories that have dead letters."""
+    waiting_repos: NotRequired[list[WaitingRepository]]
+    """WaitingRepos has the 50 repositories whose packets have waited longest. Only GetTenant sets it."""
 
 
 class LimitUse(TypedDict):
@@ -1251,6 +1256,18 @@ class TenantFailure(TypedDict):
     at: NotRequired[datetime]
     error: str
     """Error is empty unless the caller may read the repository."""
+
+
+class WaitingRepository(TypedDict):
+    """WaitingRepository is a repository in which packets wait for a group."""
+    repo_id: str
+    sequence: int
+    """Sequence and accepted_at describe its next packet, which a worker holds if running is true."""
+    accepted_at: NotRequired[datetime]
+    """Sequence and accepted_at describe its next packet, which a worker holds if running is true."""
+    running: bool
+    waiting: int
+    """Waiting is counted as in Tenant."""
 
 
 class GetTenantResponse(TypedDict):
@@ -2672,14 +2689,16 @@ class Admin:
         *,
         group: str | None = None,
         unordered: bool | None = None,
+        id_only: bool | None = None,
     ) -> GetRepositoryResponse:
         """GetRepository returns a repository's newest sequence, its backlog and each group's progress.
 
         group: Group, if set, limits the response to this group.
         unordered: Unordered adds the unordered packets that were sent under this name to the counts.
             They are always added if the name has no ordered packets.
+        id_only: IdOnly asks for packet_id instead of the other fields.
         """
-        request = Request("GET", "/v1/repos/{}", (repo,), {"group": group, "unordered": unordered}, None, "GetRepositoryRequest", "GetRepositoryResponse", True, False)
+        request = Request("GET", "/v1/repos/{}", (repo,), {"group": group, "unordered": unordered, "id_only": id_only}, None, "GetRepositoryRequest", "GetRepositoryResponse", True, False)
         return cast(GetRepositoryResponse, self._send(request))
 
     def resolve_repository(
@@ -4182,14 +4201,16 @@ class AsyncAdmin:
         *,
         group: str | None = None,
         unordered: bool | None = None,
+        id_only: bool | None = None,
     ) -> GetRepositoryResponse:
         """GetRepository returns a repository's newest sequence, its backlog and each group's progress.
 
         group: Group, if set, limits the response to this group.
         unordered: Unordered adds the unordered packets that were sent under this name to the counts.
             They are always added if the name has no ordered packets.
+        id_only: IdOnly asks for packet_id instead of the other fields.
         """
-        request = Request("GET", "/v1/repos/{}", (repo,), {"group": group, "unordered": unordered}, None, "GetRepositoryRequest", "GetRepositoryResponse", True, False)
+        request = Request("GET", "/v1/repos/{}", (repo,), {"group": group, "unordered": unordered, "id_only": id_only}, None, "GetRepositoryRequest", "GetRepositoryResponse", True, False)
         return cast(GetRepositoryResponse, await self._send(request))
 
     async def resolve_repository(
@@ -5630,9 +5651,10 @@ _SHAPES: Shapes = {
     "GetPositionResponse": {"ahead": "int64", "wait": "duration", "limit": "LaneStatus"},
     "PurgeGroupResponse": {"packets": "int64"},
     "ListTenantsResponse": {"tenants": "Tenant"},
-    "Tenant": {"waiting": "int64", "running": "int64", "dead": "int64", "oldest_accepted_at": "time", "limits": "LimitUse", "status": "LaneStatus", "last_failure": "TenantFailure"},
+    "Tenant": {"waiting": "int64", "running": "int64", "dead": "int64", "oldest_accepted_at": "time", "limits": "LimitUse", "status": "LaneStatus", "last_failure": "TenantFailure", "waiting_repos": "WaitingRepository"},
     "LimitUse": {"limit": "int64", "period": "duration", "used": "int64", "frees_at": "time"},
     "TenantFailure": {"sequence": "int64", "at": "time"},
+    "WaitingRepository": {"sequence": "int64", "accepted_at": "time", "waiting": "int64"},
     "GetTenantResponse": {"tenant": "Tenant"},
     "PurgeTenantResponse": {"packets": "int64"},
     "RetryNowResponse": {"backoffs": "int64", "delays": "int64", "debounces": "int64"},

@@ -375,6 +375,11 @@ export interface GetRepositoryResponse {
    * did not answer.
    */
   incomplete?: boolean;
+  /**
+   * PacketId is the id from which an unordered packet's long name was made. It needs id_only and the
+   * permission to read. It is empty if the id is forgotten.
+   */
+  packetId?: string;
 }
 
 /** GroupCursor is a group's progress in one repository. */
@@ -1591,6 +1596,8 @@ export interface Tenant {
   lastFailure?: TenantFailure;
   /** DeadRepos has up to 20 of the repositories that have dead letters. */
   deadRepos?: string[];
+  /** WaitingRepos has the 50 repositories whose packets have waited longest. Only GetTenant sets it. */
+  waitingRepos?: WaitingRepository[];
 }
 
 /** LimitUse says how much of one window of a limit is used. */
@@ -1611,6 +1618,18 @@ export interface TenantFailure {
   at?: Date;
   /** Error is empty unless the caller may read the repository. */
   error: string;
+}
+
+/** WaitingRepository is a repository in which packets wait for a group. */
+export interface WaitingRepository {
+  repoId: string;
+  /** Sequence and accepted_at describe its next packet, which a worker holds if running is true. */
+  sequence: number;
+  /** Sequence and accepted_at describe its next packet, which a worker holds if running is true. */
+  acceptedAt?: Date;
+  running: boolean;
+  /** Waiting is counted as in Tenant. */
+  waiting: number;
 }
 
 export interface GetTenantResponse {
@@ -3113,6 +3132,8 @@ export interface GetRepositoryRequest {
    * if the name has no ordered packets.
    */
   unordered?: boolean | undefined;
+  /** IdOnly asks for packet_id instead of the other fields. */
+  idOnly?: boolean | undefined;
 }
 
 export interface ResolveRepositoryRequest {
@@ -4017,7 +4038,7 @@ const shapes: Shapes = {
   RepositoryMatch: [["repoId", "repo_id", ""], ["head", "head", "int64"], ["backlog", "backlog", "int64"], ["sequence", "sequence", "int64"]],
   SearchPacketsResponse: [["packets", "packets", "PacketMatch"], ["cursor", "cursor", ""], ["through", "through", "int64"], ["head", "head", "int64"], ["searched", "searched", ""], ["incomplete", "incomplete", ""]],
   PacketMatch: [["sequence", "sequence", "int64"], ["packetId", "packet_id", ""], ["acceptedAt", "accepted_at", "time"], ["field", "field", ""], ["before", "before", ""], ["match", "match", ""], ["after", "after", ""], ["unorderedRepoId", "unordered_repo_id", ""]],
-  GetRepositoryResponse: [["repoId", "repo_id", ""], ["head", "head", "int64"], ["backlog", "backlog", "int64"], ["backlogBytes", "backlog_bytes", "int64"], ["partition", "partition", ""], ["parked", "parked", ""], ["full", "full", ""], ["groups", "groups", "GroupCursor"], ["incomplete", "incomplete", ""]],
+  GetRepositoryResponse: [["repoId", "repo_id", ""], ["head", "head", "int64"], ["backlog", "backlog", "int64"], ["backlogBytes", "backlog_bytes", "int64"], ["partition", "partition", ""], ["parked", "parked", ""], ["full", "full", ""], ["groups", "groups", "GroupCursor"], ["incomplete", "incomplete", ""], ["packetId", "packet_id", ""]],
   GroupCursor: [["group", "group", ""], ["cursors", "cursors", "Cursors"], ["leasedUntil", "leased_until", "time"], ["attempts", "attempts", ""], ["leaseToken", "lease_token", "int64"], ["readyAt", "ready_at", "time"], ["waiting", "waiting", "int64"], ["worker", "worker", ""], ["rate", "rate", ""], ["blockedBy", "blocked_by", "int64"], ["deadLetters", "dead_letters", "int64"], ["waitingCapped", "waiting_capped", ""], ["deadLettersCapped", "dead_letters_capped", ""], ["lastError", "last_error", ""], ["status", "status", "LaneStatus"], ["unordered", "unordered", "UnorderedPackets"]],
   Cursors: [["high", "high", "int64"], ["normal", "normal", "int64"], ["low", "low", "int64"]],
   LaneStatus: [["reason", "reason", ""], ["text", "text", ""], ["since", "since", "time"], ["until", "until", "time"], ["remedy", "remedy", ""]],
@@ -4052,9 +4073,10 @@ const shapes: Shapes = {
   GetPositionResponse: [["queued", "queued", ""], ["ahead", "ahead", "int64"], ["atLeast", "at_least", ""], ["waitMs", "wait", "duration"], ["limit", "limit", "LaneStatus"]],
   PurgeGroupResponse: [["group", "group", ""], ["packets", "packets", "int64"], ["counting", "counting", ""], ["mark", "mark", ""], ["purged", "purged", ""]],
   ListTenantsResponse: [["tenants", "tenants", "Tenant"], ["total", "total", ""], ["capped", "capped", ""]],
-  Tenant: [["name", "name", ""], ["weight", "weight", ""], ["waiting", "waiting", "int64"], ["running", "running", "int64"], ["dead", "dead", "int64"], ["oldestAcceptedAt", "oldest_accepted_at", "time"], ["paused", "paused", ""], ["held", "held", ""], ["limits", "limits", "LimitUse"], ["status", "status", "LaneStatus"], ["lastFailure", "last_failure", "TenantFailure"], ["deadRepos", "dead_repos", ""]],
+  Tenant: [["name", "name", ""], ["weight", "weight", ""], ["waiting", "waiting", "int64"], ["running", "running", "int64"], ["dead", "dead", "int64"], ["oldestAcceptedAt", "oldest_accepted_at", "time"], ["paused", "paused", ""], ["held", "held", ""], ["limits", "limits", "LimitUse"], ["status", "status", "LaneStatus"], ["lastFailure", "last_failure", "TenantFailure"], ["deadRepos", "dead_repos", ""], ["waitingRepos", "waiting_repos", "WaitingRepository"]],
   LimitUse: [["kind", "kind", ""], ["limit", "limit", "int64"], ["periodMs", "period", "duration"], ["used", "used", "int64"], ["freesAt", "frees_at", "time"]],
   TenantFailure: [["repoId", "repo_id", ""], ["sequence", "sequence", "int64"], ["at", "at", "time"], ["error", "error", ""]],
+  WaitingRepository: [["repoId", "repo_id", ""], ["sequence", "sequence", "int64"], ["acceptedAt", "accepted_at", "time"], ["running", "running", ""], ["waiting", "waiting", "int64"]],
   GetTenantResponse: [["tenant", "tenant", "Tenant"], ["capped", "capped", ""]],
   PauseTenantResponse: [],
   ResumeTenantResponse: [],
@@ -4149,7 +4171,7 @@ const shapes: Shapes = {
   ReadLaneRequest: [["repo", "repo", ""], ["group", "group", ""], ["from", "from", "int64"], ["limit", "limit", ""]],
   SearchRepositoriesRequest: [["prefix", "prefix", ""], ["contains", "contains", ""], ["packetId", "packet_id", ""], ["limit", "limit", ""], ["cursor", "cursor", ""]],
   SearchPacketsRequest: [["repo", "repo", ""], ["text", "text", ""], ["limit", "limit", ""], ["cursor", "cursor", ""]],
-  GetRepositoryRequest: [["group", "group", ""], ["unordered", "unordered", ""]],
+  GetRepositoryRequest: [["group", "group", ""], ["unordered", "unordered", ""], ["idOnly", "id_only", ""]],
   ResolveRepositoryRequest: [["repoId", "repo_id", ""]],
   ListDeadLettersRequest: [["repo", "repo", ""], ["reason", "reason", ""], ["limit", "limit", ""], ["cursor", "cursor", ""], ["since", "since", "time"], ["until", "until", "time"], ["errorGroup", "error_group", ""], ["errorText", "error_text", ""], ["export", "export", ""]],
   CountDeadLettersRequest: [["repo", "repo", ""], ["reason", "reason", ""], ["errorGroup", "error_group", ""], ["errorText", "error_text", ""], ["since", "since", "time"], ["until", "until", "time"], ["cursor", "cursor", ""]],
@@ -4255,7 +4277,7 @@ export class Admin {
 
   /** GetRepository returns a repository's newest sequence, its backlog and each group's progress. */
   getRepository(repo: string, request: GetRepositoryRequest = {}, options?: AdminOptions): Promise<GetRepositoryResponse> {
-    const route = { method: "GET", path: "/v1/repos/{repo}", fixed: "", query: ["group", "unordered"], request: "GetRepositoryRequest", answer: "GetRepositoryResponse", idempotent: true, lasts: false };
+    const route = { method: "GET", path: "/v1/repos/{repo}", fixed: "", query: ["group", "unordered", "id_only"], request: "GetRepositoryRequest", answer: "GetRepositoryResponse", idempotent: true, lasts: false };
     return invoke(this.#send, shapes, route, [repo], request, options) as Promise<GetRepositoryResponse>;
   }
 

@@ -28,6 +28,8 @@ type tenantCount struct {
 	nowMs   int64
 	tenants map[string]*waystationv1.Tenant // by the name in Fairness.TenantOf
 	capped  bool
+	// listsWaiting is true if the answer names the repositories in which packets wait.
+	listsWaiting bool
 }
 
 // CountTenants implements peerv1.PeerServer.
@@ -41,7 +43,7 @@ func (c *Control) countTenantsLocally(ctx context.Context, q *peerv1.CountTenant
 	if err != nil {
 		return nil, err
 	}
-	x := tenantCount{p: p, nowMs: c.cfg.NowMs(), tenants: map[string]*waystationv1.Tenant{}}
+	x := tenantCount{p: p, nowMs: c.cfg.NowMs(), tenants: map[string]*waystationv1.Tenant{}, listsWaiting: q.GetTenant() != ""}
 	if err := x.begin(repository.GroupID(q.GetGroup()), q.GetTenant()); err != nil {
 		return nil, err
 	}
@@ -118,6 +120,11 @@ func (x *tenantCount) addLane(repo string) error {
 	lane := &waystationv1.Tenant{Running: min(uint64(l.Token), 1), Dead: l.Count.Dead, OldestAcceptedAt: wire.TimestampOf(l.Next.AcceptedMs)}
 	if lane.Waiting = l.Count.Waiting - min(lane.GetRunning(), l.Count.Waiting); l.Count.Dead > 0 {
 		lane.DeadRepos = []string{namespace.Plain(repo)}
+	}
+	if x.listsWaiting && lane.GetWaiting() > 0 {
+		lane.WaitingRepos = []*waystationv1.WaitingRepository{{
+			RepoId: namespace.Plain(repo), Sequence: uint64(l.Next.Seq), AcceptedAt: lane.GetOldestAcceptedAt(), Running: lane.GetRunning() > 0, Waiting: lane.GetWaiting(),
+		}}
 	}
 	failure, seq := l.Next.Failure, l.Next.Seq
 	if n := len(l.DeadLetter.Failures); failure.AtMs == 0 && n > 0 {

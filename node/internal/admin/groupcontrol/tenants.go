@@ -19,7 +19,7 @@ import (
 	"github.com/waystation/waystation/node/internal/access"
 )
 
-const defaultListed, maxListed, maxDeadRepos = 100, 1000, 20
+const defaultListed, maxListed, maxDeadRepos, maxWaitingRepos = 100, 1000, 20, 50
 
 // ListTenants returns the tenants that are stopped or have the most waiting packets.
 func (c *Control) ListTenants(ctx context.Context, q *waystationv1.ListTenantsRequest) (*waystationv1.ListTenantsResponse, error) {
@@ -118,6 +118,15 @@ func addTenant(sum, x *waystationv1.Tenant) {
 		sum.LastFailure = x.GetLastFailure()
 	}
 	sum.DeadRepos = append(sum.DeadRepos, x.GetDeadRepos()[:min(len(x.GetDeadRepos()), maxDeadRepos-len(sum.GetDeadRepos()))]...)
+	for _, r := range x.GetWaitingRepos() {
+		at, _ := slices.BinarySearchFunc(sum.GetWaitingRepos(), r, compareWaiting)
+		list := slices.Insert(sum.GetWaitingRepos(), at, r)
+		sum.WaitingRepos = list[:min(len(list), maxWaitingRepos)]
+	}
+}
+
+func compareWaiting(a, b *waystationv1.WaitingRepository) int {
+	return cmp.Or(a.GetAcceptedAt().AsTime().Compare(b.GetAcceptedAt().AsTime()), cmp.Compare(a.GetRepoId(), b.GetRepoId()))
 }
 
 func timeOf(f *waystationv1.TenantFailure) time.Time { return f.GetAt().AsTime() }

@@ -26,6 +26,8 @@ var kindOfCause = map[diagnosis.Cause]Kind{
 
 var kindOfTenantWait = map[diagnosis.Reason]Kind{diagnosis.TenantHeld: tenantHeld, diagnosis.TenantPaused: tenantPaused}
 
+var limitReasons = []diagnosis.Reason{diagnosis.RateLimited, diagnosis.OverBudget, diagnosis.MaxInFlight}
+
 // groupCheck adds the findings of one group to a check.
 type groupCheck struct {
 	*check
@@ -46,7 +48,9 @@ func (c groupCheck) run() {
 	for cause, kind := range kindOfCause {
 		explained := outage && (cause == diagnosis.CauseFailing || cause == diagnosis.CauseNoWorker && c.seen.GetOpenBreakers() > 0)
 		if l := withCause(lanes, cause); l != nil && !explained {
-			c.reportLane(kind, l, c.extent(l, counts[cause]))
+			if f := c.reportLane(kind, l, c.extent(l, counts[cause])); kind == noWorker {
+				f.Tenant = "" // the finding counts the packets of all tenants
+			}
 		}
 	}
 	if c.config.Paused {
@@ -99,11 +103,14 @@ func (c groupCheck) reportOutage(lanes []*peerv1.InspectedLane) bool {
 	return true
 }
 
-// reportTenants adds a finding for each tenant that is held or paused.
+// reportTenants adds a finding for each tenant that is held or paused, or has waited long for its own limit.
 func (c groupCheck) reportTenants(lanes []*peerv1.InspectedLane) {
 	reported := map[string]bool{}
 	for _, l := range lanes { // the lanes that have failed come first, and have the error
 		kind, ok := kindOfTenantWait[diagnosis.Reason(l.GetLane().GetStatus().GetReason())]
+		if l.GetTenantWaits() && !causeOf(l).IsStuck() && slices.Contains(limitReasons, diagnosis.Reason(l.GetLane().GetStatus().GetReason())) {
+			kind, ok = tenantLimited, c.isBehind(l)
+		}
 		if tenant := l.GetLane().GetTenant(); ok && !reported[tenant] {
 			reported[tenant] = true
 			f := c.reportLane(kind, l, "")
@@ -114,23 +121,35 @@ func (c groupCheck) reportTenants(lanes []*peerv1.InspectedLane) {
 	}
 }
 
-func (c groupCheck) reportIfBehind(lanes []*peerv1.InspectedLane) {
-	oldest := slices.IndexFunc(lanes, func(l *peerv1.InspectedLane) bool {
-		_, ofTenant := kindOfTenantWait[diagnosis.Reason(l.GetLane().GetStatus().GetReason())]
-		return !causeOf(l).IsStuck() && !ofTenant
-	})
-	if oldest < 0 || withCause(lanes, diagnosis.CauseNoWorker) != nil || !c.isBehind(lanes[oldest]) {
+// withoutWaitingTenants omits the lanes of each tenant that any node has found to wait for its own limit, hold or pause.
+func withoutWaitingTenants(lanes []*peerv1.InspectedLane) []*peerv1.InspectedLane {
+	waits := map[string]bool{}
+	for _, l := range lanes {
+		if _, stopped := kindOfTenantWait[diagnosis.Reason(l.GetLane().GetStatus().GetReason())]; stopped || l.GetTenantWaits() {
+			waits[l.GetLane().GetTenant()] = true
+		}
+	}
+	return slices.DeleteFunc(slices.Clone(lanes), func(l *peerv1.InspectedLane) bool { return waits[l.GetLane().GetTenant()] })
+}
+
+// reportIfBehind adds a finding about the whole group. It names no tenant, because it counts the packets of all.
+func (c groupCheck) reportIfBehind(all []*peerv1.InspectedLane) {
+	lanes := withoutWaitingTenants(all)
+	oldest := slices.IndexFunc(lanes, func(l *peerv1.InspectedLane) bool { return !causeOf(l).IsStuck() })
+	if oldest < 0 || withCause(all, diagnosis.CauseNoWorker) != nil || !c.isBehind(lanes[oldest]) {
 		return
 	}
 	if l := waitingFor(lanes, diagnosis.NoRoom); l != nil {
-		c.reportLane(groupBehind, l, c.unsettled()+".").Remedy = "Free disk space. More workers would not help."
+		f := c.reportLane(groupBehind, l, c.unsettled()+".")
+		f.Tenant, f.Remedy = "", "Free disk space. More workers would not help."
 		return
 	}
-	more, limited := c.unsettled(), waitingFor(lanes, diagnosis.RateLimited, diagnosis.OverBudget, diagnosis.MaxInFlight)
+	more, limited := c.unsettled(), waitingFor(lanes, limitReasons...)
 	if c.falling {
 		more += ", and their number is growing"
 	}
-	if f := c.reportLane(groupBehind, cmp.Or(limited, lanes[oldest]), more+"."); limited != nil {
+	f := c.reportLane(groupBehind, cmp.Or(limited, lanes[oldest]), more+".")
+	if f.Tenant = ""; limited != nil {
 		f.Remedy = "Raise the limit if the service that the workers call allows it, or send less."
 	}
 }

@@ -25,6 +25,8 @@ type candidate struct {
 	cause   diagnosis.Cause
 	sinceMs int64
 	count   uint32 // how many lanes this candidate represents
+	// tenantWaits is as in InspectedLane.
+	tenantWaits bool
 }
 
 // Inspect implements peerv1.PeerServer.
@@ -33,7 +35,7 @@ func (o *Overview) Inspect(ctx context.Context, q *peerv1.InspectRequest) (*peer
 	defer cancel()
 	out, only := &peerv1.InspectResponse{}, repository.GroupID(q.GetGroup())
 	watched, configs, now := o.cfg.Census.Watch(watching), o.groupsByID(), o.cfg.NowMs()
-	groups, candidates := inspectedGroups{}, []candidate(nil)
+	groups, candidates, waits := inspectedGroups{}, []candidate(nil), o.waitingTenants(watched, configs)
 	for _, p := range watched {
 		out.Partitions = append(out.Partitions, uint32(p.ID))
 		for _, w := range p.Groups {
@@ -44,7 +46,7 @@ func (o *Overview) Inspect(ctx context.Context, q *peerv1.InspectRequest) (*peer
 			g.Unsettled, g.Dead, g.Capped = g.Unsettled+w.Unsettled, g.Dead+w.Dead, g.Capped || w.Capped
 			for i := range w.Lanes {
 				if cause, since := diagnosis.CauseOf(&w.Lanes[i], now); cause != "" {
-					candidates = append(candidates, candidate{&w.Lanes[i], configs[w.ID], cause, since, 1})
+					candidates = append(candidates, candidate{&w.Lanes[i], configs[w.ID], cause, since, 1, waits[tenantOf(configs[w.ID], &w.Lanes[i])]})
 				}
 			}
 		}
@@ -77,15 +79,15 @@ func (groups inspectedGroups) of(id repository.GroupID) *peerv1.InspectedGroup {
 func (o *Overview) stoppedIn(g *repository.GroupConfig) (list []candidate) {
 	for _, repo := range o.cfg.Relay.ParkedRepositories() {
 		if id, plain := namespace.Split(repo); id == namespace.Of(g.Name) && g.Filter.TakesRepo(plain) {
-			list = append(list, candidate{&repository.WatchedLane{Repo: repo}, g, diagnosis.CauseStopped, 0, 1})
+			list = append(list, candidate{&repository.WatchedLane{Repo: repo}, g, diagnosis.CauseStopped, 0, 1, false})
 		}
 	}
 	return list
 }
 
-// heldTenant separates the candidates of each held tenant, so that one tenant does not hide another.
+// heldTenant separates the candidates of each tenant that is held or waits for its own limit, so that one tenant does not hide another.
 func (c *candidate) heldTenant() string {
-	if c.cause != diagnosis.CauseTenant {
+	if c.cause != diagnosis.CauseTenant && (c.cause.IsStuck() || !c.tenantWaits) {
 		return ""
 	}
 	return c.group.TenantOf(c.Repo, c.Tenant)
@@ -145,6 +147,8 @@ func (o *Overview) explain(ctx context.Context, lanes []candidate, now int64, gr
 		if c.cause == diagnosis.CauseParked {
 			x.Sequence, x.Waiting, x.WaitingCapped = uint64(c.DeadLetter.Seq), c.Count.Parked, !c.Count.DeadDone() || c.Parking
 		}
-		g.Lanes = append(g.Lanes, &peerv1.InspectedLane{Lane: x, Count: c.count, Failed: c.Next.Failure.Error != "", FailedMs: c.Next.Failure.AtMs})
+		g.Lanes = append(g.Lanes, &peerv1.InspectedLane{
+			Lane: x, Count: c.count, Failed: c.Next.Failure.Error != "", FailedMs: c.Next.Failure.AtMs, TenantWaits: c.tenantWaits,
+		})
 	}
 }

@@ -60,6 +60,7 @@ const (
 	serviceFailing    Kind = "service_failing"
 	tenantHeld        Kind = "tenant_held"
 	tenantPaused      Kind = "tenant_paused"
+	tenantLimited     Kind = "tenant_limited"
 
 	issuerUnreachable Kind = "issuer_unreachable"
 
@@ -132,6 +133,7 @@ var kinds = []kindInfo{
 	{splitBlocked, warning, "A doubling of the partitions cannot go on", "Remove the cause, and the doubling continues by itself. Or stop it with `partitions stop`."},
 	{groupPaused, notice, "A group is paused", "Resume the group when its workers are ready."},
 	{tenantPaused, notice, "A tenant is paused", "Resume the tenant when its packets may run again, or purge them."},
+	{tenantLimited, notice, "A tenant waits for its own limit", "The other tenants continue, and more workers would not help. Wait, or raise the tenant's limit."},
 	{workerBusy, notice, "A handler blocks its worker's process", "The worker keeps its packets until its time limit, but takes no new ones. If the handler hangs, stop the process. If the handler is only slow, run it in a child process."},
 	{nodeChanging, notice, "A node is starting or leaving", "Wait until it has finished before you stop another node."},
 	{nodeInsecure, notice, "A node is not secured", "Set up TLS and keys, unless everybody who can reach the node is trusted."},

@@ -145,17 +145,20 @@ func withoutRepeats(list []finding) []finding {
 	})
 }
 
-// limitCollector exports the fullest use of each limit in each namespace.
+// limitCollector exports the fullest use of each limit in each namespace, and how old the packets are that no tenant's limit holds back.
 type limitCollector struct {
 	metric.Families
 	overview *Overview
 	used     metric.Family
+	age      metric.GroupDesc
 }
 
 // LimitCollector returns the collector for the use of limits.
 func (o *Overview) LimitCollector() prometheus.Collector {
 	c := &limitCollector{overview: o}
 	c.used = c.Gauge("waystation_capacity_used_ratio", "The part of a limit that is used, if that is at least half. Take the maximum over the nodes.", "limit", "namespace")
+	c.age = c.Group(o.cfg.NamespaceName, "waystation_other_tenants_packet_age_seconds",
+		"Age of the oldest running or next packet of the tenants that do not wait for their own limit, hold or pause; absent if no tenant waits.")
 	return c
 }
 
@@ -164,7 +167,11 @@ func (c *limitCollector) Collect(ch chan<- prometheus.Metric) {
 	ctx, cancel := context.WithTimeout(context.Background(), watchWait/2)
 	defer cancel()
 	o, sent := c.overview, map[[2]string]bool{}
-	for _, u := range o.usage(o.cfg.Census.Watch(ctx)) {
+	watched := o.cfg.Census.Watch(ctx)
+	for group, ms := range o.agesOfOtherTenants(watched) {
+		c.age.Send(ch, prometheus.GaugeValue, float64(ms)/1000, group)
+	}
+	for _, u := range o.usage(watched) {
 		if labels := [2]string{u.Limit, o.namespaceOf(u)}; !sent[labels] {
 			sent[labels] = true
 			c.used.Send(ch, share(u), labels[:]...)

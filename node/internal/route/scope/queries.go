@@ -72,6 +72,14 @@ func (d Delivery) RepositoryIn(ctx context.Context, repo, group string) (info *w
 	return info, nil
 }
 
+// UnorderedID implements api.LocalReads.
+func (d Delivery) UnorderedID(ctx context.Context, repo string) (_ string, err error) {
+	if repo, err = Repository(ctx, repo); err != nil {
+		return "", err
+	}
+	return d.queries.UnorderedID(ctx, repo)
+}
+
 // DeadLetters implements api.Queries. A cursor is a position within the query's group, so it cannot
 // reach another namespace.
 func (d Delivery) DeadLetters(ctx context.Context, q query.DeadLetterQuery) (dead []*waystationv1.DeadLetter, next string, err error) {

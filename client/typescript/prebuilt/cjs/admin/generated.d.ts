@@ -359,6 +359,11 @@ export interface GetRepositoryResponse {
      * did not answer.
      */
     incomplete?: boolean;
+    /**
+     * PacketId is the id from which an unordered packet's long name was made. It needs id_only and the
+     * permission to read. It is empty if the id is forgotten.
+     */
+    packetId?: string;
 }
 /** GroupCursor is a group's progress in one repository. */
 export interface GroupCursor {
@@ -1540,6 +1545,8 @@ export interface Tenant {
     lastFailure?: TenantFailure;
     /** DeadRepos has up to 20 of the repositories that have dead letters. */
     deadRepos?: string[];
+    /** WaitingRepos has the 50 repositories whose packets have waited longest. Only GetTenant sets it. */
+    waitingRepos?: WaitingRepository[];
 }
 /** LimitUse says how much of one window of a limit is used. */
 export interface LimitUse {
@@ -1558,6 +1565,17 @@ export interface TenantFailure {
     at?: Date;
     /** Error is empty unless the caller may read the repository. */
     error: string;
+}
+/** WaitingRepository is a repository in which packets wait for a group. */
+export interface WaitingRepository {
+    repoId: string;
+    /** Sequence and accepted_at describe its next packet, which a worker holds if running is true. */
+    sequence: number;
+    /** Sequence and accepted_at describe its next packet, which a worker holds if running is true. */
+    acceptedAt?: Date;
+    running: boolean;
+    /** Waiting is counted as in Tenant. */
+    waiting: number;
 }
 export interface GetTenantResponse {
     tenant?: Tenant;
@@ -2965,6 +2983,8 @@ export interface GetRepositoryRequest {
      * if the name has no ordered packets.
      */
     unordered?: boolean | undefined;
+    /** IdOnly asks for packet_id instead of the other fields. */
+    idOnly?: boolean | undefined;
 }
 export interface ResolveRepositoryRequest {
     repoId?: string | undefined;

@@ -14,7 +14,7 @@ const shapes = {
     RepositoryMatch: [["repoId", "repo_id", ""], ["head", "head", "int64"], ["backlog", "backlog", "int64"], ["sequence", "sequence", "int64"]],
     SearchPacketsResponse: [["packets", "packets", "PacketMatch"], ["cursor", "cursor", ""], ["through", "through", "int64"], ["head", "head", "int64"], ["searched", "searched", ""], ["incomplete", "incomplete", ""]],
     PacketMatch: [["sequence", "sequence", "int64"], ["packetId", "packet_id", ""], ["acceptedAt", "accepted_at", "time"], ["field", "field", ""], ["before", "before", ""], ["match", "match", ""], ["after", "after", ""], ["unorderedRepoId", "unordered_repo_id", ""]],
-    GetRepositoryResponse: [["repoId", "repo_id", ""], ["head", "head", "int64"], ["backlog", "backlog", "int64"], ["backlogBytes", "backlog_bytes", "int64"], ["partition", "partition", ""], ["parked", "parked", ""], ["full", "full", ""], ["groups", "groups", "GroupCursor"], ["incomplete", "incomplete", ""]],
+    GetRepositoryResponse: [["repoId", "repo_id", ""], ["head", "head", "int64"], ["backlog", "backlog", "int64"], ["backlogBytes", "backlog_bytes", "int64"], ["partition", "partition", ""], ["parked", "parked", ""], ["full", "full", ""], ["groups", "groups", "GroupCursor"], ["incomplete", "incomplete", ""], ["packetId", "packet_id", ""]],
     GroupCursor: [["group", "group", ""], ["cursors", "cursors", "Cursors"], ["leasedUntil", "leased_until", "time"], ["attempts", "attempts", ""], ["leaseToken", "lease_token", "int64"], ["readyAt", "ready_at", "time"], ["waiting", "waiting", "int64"], ["worker", "worker", ""], ["rate", "rate", ""], ["blockedBy", "blocked_by", "int64"], ["deadLetters", "dead_letters", "int64"], ["waitingCapped", "waiting_capped", ""], ["deadLettersCapped", "dead_letters_capped", ""], ["lastError", "last_error", ""], ["status", "status", "LaneStatus"], ["unordered", "unordered", "UnorderedPackets"]],
     Cursors: [["high", "high", "int64"], ["normal", "normal", "int64"], ["low", "low", "int64"]],
     LaneStatus: [["reason", "reason", ""], ["text", "text", ""], ["since", "since", "time"], ["until", "until", "time"], ["remedy", "remedy", ""]],
@@ -49,9 +49,10 @@ const shapes = {
     GetPositionResponse: [["queued", "queued", ""], ["ahead", "ahead", "int64"], ["atLeast", "at_least", ""], ["waitMs", "wait", "duration"], ["limit", "limit", "LaneStatus"]],
     PurgeGroupResponse: [["group", "group", ""], ["packets", "packets", "int64"], ["counting", "counting", ""], ["mark", "mark", ""], ["purged", "purged", ""]],
     ListTenantsResponse: [["tenants", "tenants", "Tenant"], ["total", "total", ""], ["capped", "capped", ""]],
-    Tenant: [["name", "name", ""], ["weight", "weight", ""], ["waiting", "waiting", "int64"], ["running", "running", "int64"], ["dead", "dead", "int64"], ["oldestAcceptedAt", "oldest_accepted_at", "time"], ["paused", "paused", ""], ["held", "held", ""], ["limits", "limits", "LimitUse"], ["status", "status", "LaneStatus"], ["lastFailure", "last_failure", "TenantFailure"], ["deadRepos", "dead_repos", ""]],
+    Tenant: [["name", "name", ""], ["weight", "weight", ""], ["waiting", "waiting", "int64"], ["running", "running", "int64"], ["dead", "dead", "int64"], ["oldestAcceptedAt", "oldest_accepted_at", "time"], ["paused", "paused", ""], ["held", "held", ""], ["limits", "limits", "LimitUse"], ["status", "status", "LaneStatus"], ["lastFailure", "last_failure", "TenantFailure"], ["deadRepos", "dead_repos", ""], ["waitingRepos", "waiting_repos", "WaitingRepository"]],
     LimitUse: [["kind", "kind", ""], ["limit", "limit", "int64"], ["periodMs", "period", "duration"], ["used", "used", "int64"], ["freesAt", "frees_at", "time"]],
     TenantFailure: [["repoId", "repo_id", ""], ["sequence", "sequence", "int64"], ["at", "at", "time"], ["error", "error", ""]],
+    WaitingRepository: [["repoId", "repo_id", ""], ["sequence", "sequence", "int64"], ["acceptedAt", "accepted_at", "time"], ["running", "running", ""], ["waiting", "waiting", "int64"]],
     GetTenantResponse: [["tenant", "tenant", "Tenant"], ["capped", "capped", ""]],
     PauseTenantResponse: [],
     ResumeTenantResponse: [],
@@ -146,7 +147,7 @@ const shapes = {
     ReadLaneRequest: [["repo", "repo", ""], ["group", "group", ""], ["from", "from", "int64"], ["limit", "limit", ""]],
     SearchRepositoriesRequest: [["prefix", "prefix", ""], ["contains", "contains", ""], ["packetId", "packet_id", ""], ["limit", "limit", ""], ["cursor", "cursor", ""]],
     SearchPacketsRequest: [["repo", "repo", ""], ["text", "text", ""], ["limit", "limit", ""], ["cursor", "cursor", ""]],
-    GetRepositoryRequest: [["group", "group", ""], ["unordered", "unordered", ""]],
+    GetRepositoryRequest: [["group", "group", ""], ["unordered", "unordered", ""], ["idOnly", "id_only", ""]],
     ResolveRepositoryRequest: [["repoId", "repo_id", ""]],
     ListDeadLettersRequest: [["repo", "repo", ""], ["reason", "reason", ""], ["limit", "limit", ""], ["cursor", "cursor", ""], ["since", "since", "time"], ["until", "until", "time"], ["errorGroup", "error_group", ""], ["errorText", "error_text", ""], ["export", "export", ""]],
     CountDeadLettersRequest: [["repo", "repo", ""], ["reason", "reason", ""], ["errorGroup", "error_group", ""], ["errorText", "error_text", ""], ["since", "since", "time"], ["until", "until", "time"], ["cursor", "cursor", ""]],
@@ -244,7 +245,7 @@ export class Admin {
     }
     /** GetRepository returns a repository's newest sequence, its backlog and each group's progress. */
     getRepository(repo, request = {}, options) {
-        const route = { method: "GET", path: "/v1/repos/{repo}", fixed: "", query: ["group", "unordered"], request: "GetRepositoryRequest", answer: "GetRepositoryResponse", idempotent: true, lasts: false };
+        const route = { method: "GET", path: "/v1/repos/{repo}", fixed: "", query: ["group", "unordered", "id_only"], request: "GetRepositoryRequest", answer: "GetRepositoryResponse", idempotent: true, lasts: false };
         return invoke(this.#send, shapes, route, [repo], request, options);
     }
     /**

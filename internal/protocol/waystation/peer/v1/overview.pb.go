@@ -261,7 +261,9 @@ type InspectedLane struct {
 	// Failed is true if the status may quote the error of the next packet.
 	Failed bool `protobuf:"varint,3,opt,name=failed,proto3" json:"failed,omitempty"`
 	// FailedMs is the log time of that error.
-	FailedMs      int64 `protobuf:"varint,4,opt,name=failed_ms,json=failedMs,proto3" json:"failed_ms,omitempty"`
+	FailedMs int64 `protobuf:"varint,4,opt,name=failed_ms,json=failedMs,proto3" json:"failed_ms,omitempty"`
+	// TenantWaits is true if a limit, hold or pause of the lane's own tenant delays that tenant's packets.
+	TenantWaits   bool `protobuf:"varint,5,opt,name=tenant_waits,json=tenantWaits,proto3" json:"tenant_waits,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -322,6 +324,13 @@ func (x *InspectedLane) GetFailedMs() int64 {
 		return x.FailedMs
 	}
 	return 0
+}
+
+func (x *InspectedLane) GetTenantWaits() bool {
+	if x != nil {
+		return x.TenantWaits
+	}
+	return false
 }
 
 type ReadSamplesRequest struct {
@@ -662,12 +671,13 @@ const file_waystation_peer_v1_overview_proto_rawDesc = "" +
 	"\x05lanes\x18\x05 \x03(\v2!.waystation.peer.v1.InspectedLaneR\x05lanes\x12\x16\n" +
 	"\x06capped\x18\x06 \x01(\bR\x06capped\x12%\n" +
 	"\x0esilent_workers\x18\a \x01(\bR\rsilentWorkers\x12!\n" +
-	"\fsucceeded_ms\x18\b \x01(\x03R\vsucceededMs\"\x8e\x01\n" +
+	"\fsucceeded_ms\x18\b \x01(\x03R\vsucceededMs\"\xb1\x01\n" +
 	"\rInspectedLane\x122\n" +
 	"\x04lane\x18\x01 \x01(\v2\x1e.waystation.v1.StuckRepositoryR\x04lane\x12\x14\n" +
 	"\x05count\x18\x02 \x01(\rR\x05count\x12\x16\n" +
 	"\x06failed\x18\x03 \x01(\bR\x06failed\x12\x1b\n" +
-	"\tfailed_ms\x18\x04 \x01(\x03R\bfailedMs\"x\n" +
+	"\tfailed_ms\x18\x04 \x01(\x03R\bfailedMs\x12!\n" +
+	"\ftenant_waits\x18\x05 \x01(\bR\vtenantWaits\"x\n" +
 	"\x12ReadSamplesRequest\x12!\n" +
 	"\tnamespace\x18\x01 \x01(\rH\x00R\tnamespace\x88\x01\x01\x12\x19\n" +
 	"\bafter_ms\x18\x02 \x01(\x03R\aafterMs\x12\x16\n" +
