@@ -138,11 +138,11 @@ func classifyClientError(err error) error {
 func runResult(ctx context.Context, cmd *command.Invocation) error {
 	group := cmd.String("group", "", "`GROUP` whose worker returned the result (required)")
 	follow := followFlag(cmd.FlagSet)
-	name := packetFlags(cmd, "")
+	name := packetFlags(ctx, cmd, "")
 	if err := cmd.ParseFlags("REPO PACKET --group GROUP [flags]"); err != nil {
 		return err
 	}
-	if *group == "" || cmd.NArg() != 2 {
+	if *group == "" || cmd.NArg() == 0 {
 		return command.Usagef("result: want a repository, a packet's id or sequence, and --group")
 	}
 	p, err := name()
@@ -156,7 +156,7 @@ func runResult(ctx context.Context, cmd *command.Invocation) error {
 	defer c.Close()
 	limited, cancel := context.WithTimeout(ctx, command.CallTimeout)
 	defer cancel()
-	f := &follower{cmd: cmd}
+	f := &follower{cmd: cmd, id: p.id}
 	var x *client.PacketResult
 	switch {
 	case *follow && p.sequence != 0:

@@ -32,7 +32,7 @@ func deadCommands() []command.Command {
 func runDeadList(ctx context.Context, cmd *command.Invocation) error {
 	req := &waystationv1.ListDeadLettersRequest{}
 	cmd.StringVar(&req.Group, "group", "", "`GROUP` whose dead letters to list (required)")
-	conditions := deadConditionFlags(cmd.FlagSet)
+	conditions := deadConditionFlags(ctx, cmd)
 	cmd.Uint32Var(&req.Limit, "limit", 100, "list at most `N` dead letters, up to 1000")
 	cmd.StringVar(&req.Cursor, "cursor", "", "continue at the `CURSOR` that the previous page printed")
 	if err := cmd.ParseFlags("--group GROUP [flags]"); err != nil {
@@ -55,7 +55,7 @@ func runDeadList(ctx context.Context, cmd *command.Invocation) error {
 	if resp.GetCursor() == "" {
 		cmd.NoteIfEmpty(ctx, len(resp.GetDead()), "dead letters")
 	}
-	return cmd.PrintTable(resp, func(w io.Writer) {
+	return cmd.PrintNamed(ctx, resp, func(w io.Writer) {
 		fmt.Fprintf(w, "REPOSITORY\tSEQUENCE\tREASON\tATTEMPTS\tAT\tWORKER\tVERSION\tLAST ERROR\n")
 		for _, d := range resp.GetDead() {
 			fmt.Fprintf(w, "%s\t%d\t%s\t%d\t%s\t%s\t%s\t%s\n", command.Printable(d.GetRepoId()), d.GetSequence(), d.GetReason(), d.GetAttempts(),
@@ -66,12 +66,12 @@ func runDeadList(ctx context.Context, cmd *command.Invocation) error {
 }
 
 // parseDeadSelection parses the flags that select dead letters to redrive or discard.
-func parseDeadSelection(cmd *command.Invocation, withRate bool) (req *waystationv1.RedriveDeadLettersRequest, err error) {
+func parseDeadSelection(ctx context.Context, cmd *command.Invocation, withRate bool) (req *waystationv1.RedriveDeadLettersRequest, err error) {
 	req, fs := &waystationv1.RedriveDeadLettersRequest{}, cmd.FlagSet
 	fs.StringVar(&req.Group, "group", "", "`GROUP` that the dead letters belong to (required)")
-	conditions := deadConditionFlags(fs)
+	conditions := deadConditionFlags(ctx, cmd)
 	fs.Uint64Var(&req.Sequence, "sequence", 0, "only the dead letter with sequence number `N` in --repo")
-	letters := lettersFlag(fs)
+	letters := lettersFlag(ctx, cmd)
 	fs.Uint32Var(&req.Limit, "limit", 0, "examine at most `N` dead letters; 0: no limit")
 	fs.StringVar(&req.Cursor, "cursor", "", "continue at the `CURSOR` that the previous call printed")
 	all := fs.Bool("all", false, "select all of the group's dead letters; required without another flag that selects")
@@ -109,7 +109,7 @@ func checkDeadSelection(fs *pflag.FlagSet, req *waystationv1.RedriveDeadLettersR
 }
 
 func runDeadRedrive(ctx context.Context, cmd *command.Invocation) error {
-	req, err := parseDeadSelection(cmd, true)
+	req, err := parseDeadSelection(ctx, cmd, true)
 	if err != nil {
 		return err
 	}
@@ -123,7 +123,7 @@ func runDeadRedrive(ctx context.Context, cmd *command.Invocation) error {
 }
 
 func runDeadDiscard(ctx context.Context, cmd *command.Invocation) error {
-	req, err := parseDeadSelection(cmd, false)
+	req, err := parseDeadSelection(ctx, cmd, false)
 	if err != nil {
 		return err
 	}

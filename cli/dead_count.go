@@ -14,7 +14,7 @@ import (
 func runDeadCount(ctx context.Context, cmd *command.Invocation) error {
 	req := &waystationv1.CountDeadLettersRequest{}
 	cmd.StringVar(&req.Group, "group", "", "`GROUP` whose dead letters to count (required)")
-	conditions := deadConditionFlags(cmd.FlagSet)
+	conditions := deadConditionFlags(ctx, cmd)
 	if err := cmd.ParseFlags("--group GROUP [flags]"); err != nil {
 		return err
 	}

@@ -22,7 +22,7 @@ import (
 func runDeadExport(ctx context.Context, cmd *command.Invocation) error {
 	req := &waystationv1.ListDeadLettersRequest{Limit: 1000, Packets: true}
 	cmd.StringVar(&req.Group, "group", "", "`GROUP` whose dead letters to export (required)")
-	conditions, letters := deadConditionFlags(cmd.FlagSet), lettersFlag(cmd.FlagSet)
+	conditions, letters := deadConditionFlags(ctx, cmd), lettersFlag(ctx, cmd)
 	if err := cmd.ParseFlags("--group GROUP [flags] [FILE|-]"); err != nil {
 		return err
 	}

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"context"
 	"errors"
 	"slices"
 	"strconv"
@@ -26,8 +27,8 @@ type deadRequest interface {
 
 // deadConditionFlags defines the flags that select dead letters. The returned function copies their values into a
 // request. The request's Letters field must be set before that call.
-func deadConditionFlags(fs *pflag.FlagSet) (apply func(deadRequest) error) {
-	q := &waystationv1.CountDeadLettersRequest{}
+func deadConditionFlags(ctx context.Context, cmd *command.Invocation) (apply func(deadRequest) error) {
+	q, fs := &waystationv1.CountDeadLettersRequest{}, cmd.FlagSet
 	fs.StringVar(&q.RepoId, "repo", "", "only dead letters of the repository `REPO`, and of the unordered packets that were sent under that name")
 	fs.StringVar(&q.Reason, "reason", "", "only dead letters with the reason `NAME`: "+deadReasons)
 	fs.StringVar(&q.ErrorGroup, "error-group", "", "only dead letters of the error group `ID`, as dead count shows it")
@@ -50,6 +51,7 @@ func deadConditionFlags(fs *pflag.FlagSet) (apply func(deadRequest) error) {
 		if apijson.HasNewConditions(q) || apijson.HasNewConditions(req) {
 			q.Reason = wire.NewFilterMark + q.GetReason()
 		}
+		q.RepoId = cmd.LongName(ctx, q.GetRepoId())
 		into := req.ProtoReflect()
 		q.ProtoReflect().Range(func(f protoreflect.FieldDescriptor, v protoreflect.Value) bool {
 			into.Set(into.Descriptor().Fields().ByName(f.Name()), v)
@@ -100,16 +102,16 @@ func timeFlag(fs *pflag.FlagSet, name, ageFlag string, at **timestamppb.Timestam
 }
 
 // lettersFlag defines --letter. The returned function parses its values.
-func lettersFlag(fs *pflag.FlagSet) (parse func() ([]*waystationv1.DeadLetterRef, error)) {
-	values := fs.StringArray("letter", nil, "only the dead letter `REPO:SEQUENCE`; may be repeated")
+func lettersFlag(ctx context.Context, cmd *command.Invocation) (parse func() ([]*waystationv1.DeadLetterRef, error)) {
+	values := cmd.StringArray("letter", nil, "only the dead letter `REPO:SEQUENCE`; may be repeated")
 	return func() (letters []*waystationv1.DeadLetterRef, err error) {
 		for _, text := range *values {
 			at := strings.LastIndexByte(text, ':')
 			sequence, err := strconv.ParseUint(text[at+1:], 10, 64)
 			if at < 1 || err != nil || sequence == 0 {
-				return nil, command.Usagef("%s: --letter %q: want a repository and a sequence, as in acme/api:17", fs.Name(), text)
+				return nil, command.Usagef("%s: --letter %q: want a repository and a sequence, as in acme/api:17", cmd.Name(), text)
 			}
-			letters = append(letters, &waystationv1.DeadLetterRef{RepoId: text[:at], Sequence: sequence})
+			letters = append(letters, &waystationv1.DeadLetterRef{RepoId: cmd.LongName(ctx, text[:at]), Sequence: sequence})
 		}
 		return letters, nil
 	}

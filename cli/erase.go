@@ -22,7 +22,7 @@ const (
 func runErase(ctx context.Context, cmd *command.Invocation) error {
 	wait := cmd.Duration("wait", defaultEraseWait, "wait up to `DURATION` for all nodes to confirm; the removal continues afterwards")
 	forgotten := cmd.Bool("forgotten", false, "PACKET is an id, which the cluster may have forgotten; a mistyped one is then not noticed")
-	p, err := parsePacketOperands(cmd, ", which also works after its id is forgotten")
+	p, err := parsePacketOperands(ctx, cmd, ", which also works after its id is forgotten")
 	if err != nil {
 		return err
 	}
@@ -93,10 +93,10 @@ func showErasure(ctx context.Context, cmd *command.Invocation, p packetName, x *
 			return err
 		}
 	case x.GetErased():
-		fmt.Fprintf(cmd.Out, "erased packet %s of %s from the disks of all nodes: %s\n", packet, command.Printable(repo), confirmed)
+		fmt.Fprintf(cmd.Out, "erased packet %s of %s from the disks of all nodes: %s\n", packet, command.Printable(p.shown), confirmed)
 		fmt.Fprintln(cmd.Out, "backups, exports, mirrors and workers keep their copies: if the packet contained a password, change that password")
 	default:
-		fmt.Fprintf(cmd.Out, "packet %s of %s can no longer be read, but is not gone from all disks yet\nconfirmed: %s\n", packet, command.Printable(repo), confirmed)
+		fmt.Fprintf(cmd.Out, "packet %s of %s can no longer be read, but is not gone from all disks yet\nconfirmed: %s\n", packet, command.Printable(p.shown), confirmed)
 		for i, node := range x.GetPending() {
 			reason := ""
 			if i < len(x.GetReasons()) {
@@ -110,7 +110,7 @@ func showErasure(ctx context.Context, cmd *command.Invocation, p packetName, x *
 		fmt.Fprintf(cmd.Out, "the same holds for the other packets with this id: %s\n", command.NumberList(others))
 	}
 	if x.GetMoreMayExist() {
-		fmt.Fprintf(cmd.Err, "waystation: erase: not all stored packets of %s could be searched: if the id was used before, erase those packets by their sequence\n", command.Printable(repo))
+		fmt.Fprintf(cmd.Err, "waystation: erase: not all stored packets of %s could be searched: if the id was used before, erase those packets by their sequence\n", command.Printable(p.shown))
 	}
 	for _, folder := range x.GetUnsearched() {
 		fmt.Fprintf(cmd.Err, "waystation: erase: not searched, and may hold the packet: %s: remove the folder when you no longer need it\n", command.Printable(folder))

@@ -23,6 +23,7 @@ func runRetry(ctx context.Context, cmd *command.Invocation) error {
 	if q.RepoId = cmd.Arg(0); q.GetGroup() == "" || cmd.NArg() > 1 || q.GetAll() == (cmd.NArg() == 1) {
 		return command.Usagef("retry: want --group, and either one repository or --all, as in: retry acme/api --group reviewers")
 	}
+	q.RepoId = cmd.LongName(ctx, q.GetRepoId())
 	x, err := cmd.Node.RetryNow(ctx, q)
 	if err != nil {
 		return err
@@ -53,12 +54,13 @@ func runPromote(ctx context.Context, cmd *command.Invocation) error {
 	if q.RepoId = cmd.Arg(0); q.GetGroup() == "" {
 		return command.Usagef("promote: %s", complaint)
 	}
+	q.RepoId = cmd.LongName(ctx, q.GetRepoId())
 	x, err := cmd.Node.PromoteRepository(ctx, q)
 	if err != nil {
 		return err
 	}
 	name := cmp.Or(x.GetUnorderedRepoId(), q.GetRepoId())
-	answer, repo, status := apijson.MarshalResponse(q, x), command.Printable(name), statusLine(ctx, cmd, name, q.GetGroup(), x.GetPromoted())
+	answer, repo, status := apijson.MarshalResponse(q, x), shownName(ctx, cmd, name), statusLine(ctx, cmd, name, q.GetGroup(), x.GetPromoted())
 	if !x.GetPromoted() {
 		return reportUnchanged(cmd, answer, fmt.Sprintf("no packet of %s waits for group %s%s", repo, command.Printable(q.GetGroup()), status))
 	}

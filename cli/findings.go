@@ -40,7 +40,7 @@ func runFindings(ctx context.Context, cmd *command.Invocation) error {
 	if len(blocks) == 0 {
 		blocks = append(blocks, "nothing needs attention\n")
 	}
-	return cmd.Printf(resp, "%s", strings.Join(blocks, "\n"))
+	return cmd.PrintNamed(ctx, resp, func(w io.Writer) { fmt.Fprint(w, strings.Join(blocks, "\n")) })
 }
 
 // statusFindings is the maximum number of findings that `status` prints.
@@ -59,8 +59,9 @@ func noteWorstFindings(ctx context.Context, cmd *command.Invocation, r *waystati
 	if len(urgent) > 0 {
 		fmt.Fprintf(cmd.Err, "\nwaystation: this needs attention (run `findings` for the full list, with remedies):\n")
 	}
+	names := cmd.ShownNames(ctx, &waystationv1.ListFindingsResponse{Findings: urgent})
 	for _, f := range urgent {
-		fmt.Fprintf(cmd.Err, "  %s\n", command.Headline(f))
+		fmt.Fprintf(cmd.Err, "  %s\n", names.Replace(command.Headline(f)))
 	}
 }
 
@@ -78,7 +79,7 @@ func listStuck(ctx context.Context, cmd *command.Invocation, group string, limit
 	if err != nil {
 		return err
 	}
-	err = cmd.PrintTable(resp, func(w io.Writer) {
+	err = cmd.PrintNamed(ctx, resp, func(w io.Writer) {
 		fmt.Fprintf(w, "REPOSITORY\tCAUSE\tFOR\tPACKETS\tSTATUS\n")
 		for _, r := range resp.GetRepos() {
 			fmt.Fprintf(w, "%s\t%s\t%s\t%d\t%s\n", command.Printable(r.GetRepoId()), command.Printable(r.GetCause()), ageText(r.GetSince(), time.Now()), r.GetWaiting(), command.Printable(r.GetStatus().GetText()))

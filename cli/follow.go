@@ -2,6 +2,7 @@ package cli
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -21,6 +22,7 @@ func followFlag(fs *pflag.FlagSet) *bool {
 // follower prints a packet's live output.
 type follower struct {
 	cmd     *command.Invocation
+	id      string // the packet's id, if the user has given it
 	started bool
 	shown   []byte // the output printed for the latest attempt; the node limits its size
 }
@@ -96,6 +98,9 @@ func (f *follower) showResult(x *client.PacketResult) error {
 		PrimaryError string `json:"primary_error"`
 	}
 	rest := *x
+	if !f.cmd.JSON() {
+		rest.RepoID = command.ShownName(x.RepoID, cmp.Or(x.PacketID, f.id))
+	}
 	switch {
 	case len(f.shown) == 0:
 	case x.State != client.ResultDone:

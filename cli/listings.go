@@ -104,7 +104,7 @@ func runRepos(ctx context.Context, cmd *command.Invocation) error {
 	if err != nil {
 		return err
 	}
-	err = cmd.PrintTable(resp, func(w io.Writer) { printRepos(w, resp.GetRepos(), time.Now()) })
+	err = cmd.PrintNamed(ctx, resp, func(w io.Writer) { printRepos(w, resp.GetRepos(), time.Now()) })
 	warnUnanswered(cmd, resp.GetUnanswered())
 	cmd.NoteIfEmpty(ctx, len(resp.GetRepos())+len(resp.GetUnanswered()), "repositories")
 	if !cmd.JSON() {

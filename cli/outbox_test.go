@@ -62,7 +62,7 @@ func TestOutboxThatWasCopiedSendsOldPacketsOnceAndLosesNoNewOne(t *testing.T) {
 		mustRun(t, "", "outbox", "flush", d)
 	}
 	testkit.Equal(t, "contents", outboxContents(t, c, "r"), []string{"same", "same", dir, copied})
-	awaitOut(t, func(out string) bool { return strings.Count(out, "q~unordered-") == 1 }, "repos")
+	awaitOut(t, func(out string) bool { return strings.Count(out, "q#") == 1 }, "repos")
 }
 
 func TestOutboxKeepsEveryFieldOfAPacket(t *testing.T) {

@@ -1,14 +1,18 @@
 package cli
 
 import (
+	"context"
 	"strconv"
 
 	"github.com/waystation/waystation/internal/command"
+	"github.com/waystation/waystation/internal/protocol/wire"
+	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// packetName identifies a packet. It is parsed from a command's operands REPO and PACKET.
+// packetName identifies a packet. It is parsed from a command's operands REPO and PACKET, or from an unordered packet's NAME#ID.
 type packetName struct {
 	repo     string
+	shown    string // the repository as the user has named it
 	id       string // the packet id, or "" if the packet is selected by sequence only
 	sequence uint64
 	byID     bool // --by-id was given, so a numeric id is never treated as a sequence
@@ -21,32 +25,42 @@ func (p packetName) orSequence() bool {
 }
 
 // packetFlags defines --by-id and --sequence, and adds the given text to the help of --sequence. The returned function reads the operands.
-func packetFlags(cmd *command.Invocation, more string) (read func() (packetName, error)) {
+func packetFlags(ctx context.Context, cmd *command.Invocation, more string) (read func() (packetName, error)) {
 	byID := cmd.Bool("by-id", false, "treat PACKET as a packet id, even if it is a number")
 	bySequence := cmd.Bool("sequence", false, "treat PACKET as a sequence number"+more+" (default: as a packet id, and as a sequence number if no such id is known)")
 	return func() (packetName, error) {
 		repo, packet := cmd.Arg(0), cmd.Arg(1)
+		name, id, unordered := cmd.FindUnordered(ctx, repo)
+		if unordered {
+			repo = wire.UnorderedRepo(name, id)
+		}
 		sequence, err := strconv.ParseUint(packet, 10, 64)
 		switch {
+		case unordered && cmd.NArg() == 1:
+			return packetName{repo: repo, shown: cmd.Arg(0), id: id, byID: true}, nil
+		case cmd.NArg() != 2 || packet == "":
+			return packetName{}, command.Usagef("%s: want a repository, and a packet's id or sequence", cmd.Name())
 		case *byID && *bySequence:
 			return packetName{}, command.Usagef("%s: want --by-id or --sequence, not both", cmd.Name())
 		case *bySequence && (err != nil || sequence == 0):
 			return packetName{}, command.Usagef("%s: --sequence with %q: want a whole number from 1", cmd.Name(), packet)
 		case *bySequence:
-			return packetName{repo: repo, sequence: sequence}, nil
+			return packetName{repo: repo, shown: cmd.Arg(0), sequence: sequence}, nil
 		}
-		return packetName{repo: repo, id: packet, byID: *byID}, nil
+		return packetName{repo: repo, shown: cmd.Arg(0), id: packet, byID: *byID}, nil
 	}
 }
 
 // parsePacketOperands parses the arguments of a command that acts on one packet.
-func parsePacketOperands(cmd *command.Invocation, more string) (packetName, error) {
-	read := packetFlags(cmd, more)
+func parsePacketOperands(ctx context.Context, cmd *command.Invocation, more string) (packetName, error) {
+	read := packetFlags(ctx, cmd, more)
 	if err := cmd.ParseFlags("REPO PACKET [flags]"); err != nil {
 		return packetName{}, err
 	}
-	if cmd.NArg() != 2 || cmd.Arg(1) == "" {
-		return packetName{}, command.Usagef("%s: want a repository, and a packet's id or sequence", cmd.Name())
-	}
 	return read()
+}
+
+// shownName returns a repository's printable name, which is NAME#ID for an unordered packet.
+func shownName(ctx context.Context, cmd *command.Invocation, repo string) string {
+	return cmd.ShownNames(ctx, &waystationv1.GetRepositoryResponse{RepoId: repo}).Replace(command.Printable(repo))
 }

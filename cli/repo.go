@@ -19,7 +19,7 @@ func runRepo(ctx context.Context, cmd *command.Invocation) error {
 	if err := cmd.ParseOperands("REPO [flags]", 1, "want one repository, as in: repo acme/api"); err != nil {
 		return err
 	}
-	repo := cmd.Arg(0)
+	repo := cmd.LongName(ctx, cmd.Arg(0))
 	if *again {
 		return unpark(ctx, cmd, repo)
 	}
@@ -27,7 +27,7 @@ func runRepo(ctx context.Context, cmd *command.Invocation) error {
 	if err != nil {
 		return err
 	}
-	return cmd.PrintTable(resp, func(w io.Writer) {
+	return cmd.PrintNamed(ctx, resp, func(w io.Writer) {
 		printRepo(ctx, w, resp)
 		for _, line := range positionsOf(ctx, cmd, resp) {
 			fmt.Fprintln(w, line)

@@ -29,7 +29,7 @@ func runSearch(ctx context.Context, cmd *command.Invocation) error {
 	case cmd.Changed("repo") && (req.GetContains() == "" || req.GetPrefix() != "" || req.GetPacketId() != ""):
 		return command.Usagef("search: --repo takes a text, and neither --prefix nor --id, as in: search --repo acme/api timeout")
 	case cmd.Changed("repo"):
-		return searchPackets(ctx, cmd, &waystationv1.SearchPacketsRequest{RepoId: *repo, Text: req.GetContains(), Limit: req.GetLimit(), Cursor: req.GetCursor()})
+		return searchPackets(ctx, cmd, &waystationv1.SearchPacketsRequest{RepoId: cmd.LongName(ctx, *repo), Text: req.GetContains(), Limit: req.GetLimit(), Cursor: req.GetCursor()})
 	case req.GetContains() == "" && req.GetPrefix() == "" && req.GetPacketId() == "":
 		return command.Usagef("search: want a part of a repository's name, --prefix, --id, or --repo with a text")
 	}
@@ -48,7 +48,7 @@ func searchRepositories(ctx context.Context, cmd *command.Invocation, req *wayst
 		req.Cursor, req.Limit = step.GetCursor(), req.Limit-uint32(len(step.GetRepos()))
 	}
 	cmd.NoteIfEmpty(ctx, len(all.GetRepos())+len(all.GetUnanswered()), "match")
-	err := cmd.PrintTable(all, func(w io.Writer) {
+	err := cmd.PrintNamed(ctx, all, func(w io.Writer) {
 		fmt.Fprintf(w, "REPOSITORY\tLAST SEQUENCE\tBACKLOG\tSEQUENCE\n")
 		for _, r := range all.GetRepos() {
 			sequence := "-"

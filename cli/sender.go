@@ -14,6 +14,7 @@ import (
 
 	"github.com/waystation/waystation/client"
 	"github.com/waystation/waystation/internal/command"
+	"github.com/waystation/waystation/internal/host"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
@@ -133,12 +134,13 @@ func (s *sender) print(a sendResult) error {
 		return s.failure(a)
 	}
 	r := a.receipt
+	shown, label := command.ShownName(r.RepoID, r.PacketID), command.PacketLabel(r.RepoID, r.PacketID, r.Sequence)
 	if r.DeadGroup != "" {
-		fmt.Fprintf(s.stderr, "waystation: %s #%d is a dead letter of group %s and was not sent again: `dead redrive --group %s --repo %s --sequence %d%s` delivers it again\n",
-			command.Printable(r.RepoID), r.Sequence, command.Printable(r.DeadGroup), command.ShellWord(r.DeadGroup), command.ShellWord(r.RepoID), r.DeadSequence, a.flag)
+		fmt.Fprintf(s.stderr, "waystation: %s is a dead letter of group %s and was not sent again: `dead redrive --group %s --repo %s --sequence %d%s` delivers it again\n",
+			label, command.Printable(r.DeadGroup), command.ShellWord(r.DeadGroup), command.ShellWord(shown), r.DeadSequence, a.flag)
 	}
 	if r.Withdrawn != "" {
-		fmt.Fprintf(s.stderr, "waystation: %s #%d was %s (--id)\n", command.Printable(r.RepoID), r.Sequence, command.Printable(r.Withdrawn))
+		fmt.Fprintf(s.stderr, "waystation: %s was %s (--id)\n", label, command.Printable(r.Withdrawn))
 	}
 	if s.output == "json" {
 		return command.PrintJSON(s.out, &waystationv1.Receipt{
@@ -146,7 +148,10 @@ func (s *sender) print(a sendResult) error {
 			DeadGroup: r.DeadGroup, DeadSequence: r.DeadSequence, Withdrawn: r.Withdrawn,
 		})
 	}
-	line := fmt.Sprintf("%s %d", command.Printable(r.RepoID), r.Sequence)
+	if !host.IsTerminal(s.out) { // a script may pass the receipt's name to the API
+		shown = r.RepoID
+	}
+	line := fmt.Sprintf("%s %d", command.Printable(shown), r.Sequence)
 	if r.PacketID != "" {
 		line += " " + command.Printable(r.PacketID)
 	}

@@ -24,7 +24,7 @@ func runSlow(ctx context.Context, cmd *command.Invocation) error {
 		return err
 	}
 	cmd.NoteIfEmpty(ctx, len(resp.GetPackets())+len(resp.GetUnanswered()), "packets of the last 15 minutes that took 100 ms or longer")
-	return cmd.PrintTable(resp, func(w io.Writer) { printSlowPackets(w, resp, time.Now()) })
+	return cmd.PrintNamed(ctx, resp, func(w io.Writer) { printSlowPackets(w, resp, time.Now()) })
 }
 
 func printSlowPackets(w io.Writer, r *waystationv1.ListSlowPacketsResponse, now time.Time) {

@@ -51,7 +51,7 @@ func runTail(ctx context.Context, cmd *command.Invocation) error {
 	if t.follow {
 		t.pages = cmd.WithFailover(ctx, 0)
 	}
-	t.repo, t.output = cmd.Arg(0), cmd.Format
+	t.repo, t.output = cmd.LongName(ctx, cmd.Arg(0)), cmd.Format
 	err := t.run(ctx, cmd.Out)
 	if t.follow && ctx.Err() != nil {
 		return nil //nolint:nilerr // interrupted, possibly during a call
@@ -114,7 +114,7 @@ func (t *tailer) checkOrdered(ctx context.Context) error {
 	if found, _ := t.node.SearchRepositories(ctx, &waystationv1.SearchRepositoriesRequest{Prefix: prefix, Limit: 1}); len(found.GetRepos()) == 0 {
 		return nil
 	}
-	return fmt.Errorf("tail: %q has only unordered packets, which have no common order: `repo %s%s` counts them, and `search --prefix %s%[3]s` lists their long names, which tail accepts",
+	return fmt.Errorf("tail: %q has only unordered packets, which have no common order: `repo %s%s` counts them, and `search --prefix %s%[3]s` lists them by names that tail accepts",
 		t.repo, command.ShellWord(t.repo), command.NamespaceArg(ctx), command.ShellWord(prefix))
 }
 

@@ -82,7 +82,7 @@ func runTenantShow(ctx context.Context, cmd *command.Invocation) error {
 		return err
 	}
 	t := resp.GetTenant()
-	return cmd.PrintTable(resp, func(w io.Writer) {
+	return cmd.PrintNamed(ctx, resp, func(w io.Writer) {
 		fmt.Fprintf(w, "tenant\t%s\nweight\t%d\nwaiting\t%d\nrunning\t%d\ndead letters\t%d", command.Printable(name), t.GetWeight(), t.GetWaiting(), t.GetRunning(), t.GetDead())
 		if t.GetDead() > 0 {
 			fmt.Fprintf(w, ", in %s", command.Printable(strings.Join(t.GetDeadRepos(), ", ")))
@@ -120,7 +120,7 @@ func printUse(w io.Writer, prefix string, list []*waystationv1.LimitUse) {
 
 // statusWithEnd returns the text of a status, and when it ends if that is known.
 func statusWithEnd(s *waystationv1.LaneStatus) string {
-	if s.GetUntil() == nil {
+	if s.GetUntil() == nil || s.GetReason() == "budget" { // the text about a budget has the time
 		return s.GetText()
 	}
 	return fmt.Sprintf("%s (for another %v)", s.GetText(), timeUntil(s.GetUntil().AsTime()))

@@ -6,7 +6,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/waystation/waystation/internal/protocol/wire"
 	"github.com/waystation/waystation/internal/testkit"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
@@ -28,7 +27,7 @@ func TestCommandsAcceptTheSendersNameOfUnorderedPackets(t *testing.T) {
 	send("running", "x")
 	pull()
 	send("waiting", "a needle")
-	waiting := wire.UnorderedRepo("q", "waiting")
+	waiting := "q#waiting"
 
 	reason := wantOutput(t, "repo "+waiting, exitOK, `\nci: (\w+) `)[1]
 	wantOutput(t, "repo q", exitOK, `(?s)^repository +q\nbacklog +2 packets.*DEAD +OLDEST\nci +1 +1 +3 +`+waiting+`\n\nci, oldest unordered packet: `+reason)
@@ -52,7 +51,7 @@ func TestCommandsAcceptTheSendersNameOfUnorderedPackets(t *testing.T) {
 	wantOutput(t, "cancel q "+importedID("twin"), exitUsage, `several imported packets`)
 	single := importedID("single")
 	wantOutput(t, "result q "+single+" --group ci", 1, `pending|not settled|waits`)
-	wantOutput(t, "cancel q "+single, exitOK, `cancelled packet 2 of `+wire.UnorderedRepo("q", "d2"))
+	wantOutput(t, "cancel q "+single, exitOK, `cancelled packet 2 of q#d2 `)
 	mustRun(t, strings.Replace(exported, `"c2luZ2xl"`, `"c2VjcmV0"`, 1), "dead", "import", "-")
 	wantOutput(t, "erase q "+importedID("secret"), exitOK, `erased packet dead/\S+ of q from the disks of all nodes`)
 	wantOutput(t, "search --repo q secret", exitOK, `found no match`)

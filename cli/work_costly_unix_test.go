@@ -126,7 +126,7 @@ func TestSameQuestionIsAnsweredOnce(t *testing.T) {
 		t.Errorf("another question: %+v", other)
 	}
 	line(t, "x", "send --repo other --unordered --id secret").says(t, exitOK, "other~unordered-")
-	line(t, "", "cancel other secret").says(t, exitOK, "packet 1 of other~unordered-")
+	line(t, "", "cancel other secret").says(t, exitOK, "packet 1 of other#secret;")
 	line(t, "", "erase other secret").says(t, exitOK, "erased packet secret of other ")
 	line(t, "", "send --repo ask --id a --id-by-content").says(t, exitUsage, "not both")
 	line(t, "", "send --repo ask --cost 0").says(t, exitUsage, "at least 1")

@@ -104,7 +104,7 @@ func TestFailedPacketsKeepNoOthersOut(t *testing.T) {
 	until(t, "enough failures for the breaker", func() bool { return failures.Load() >= 10 })
 	awaitOut(t, func(out string) bool {
 		mustRun(t, "x", "call", "--repo", "good", "--group", "g")
-		return strings.Count(out, "bad~") == 6
+		return strings.Count(out, "bad#") == 6
 	}, "dead", "list", "--group", "g")
 }
 

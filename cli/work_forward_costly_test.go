@@ -65,7 +65,7 @@ func TestCopiesKeepCostAndUnordered(t *testing.T) {
 	}
 	mirrorStats(t, "--to", target.Addresses.GRPC)
 	w := startCommand(t, "work", "--group", "g", "--forward", "http://"+unusedAddr(t))
-	awaitOut(t, func(out string) bool { return strings.Count(out, "r~unordered-") == 2 }, "dead", "list", "--group", "g")
+	awaitOut(t, func(out string) bool { return strings.Count(out, "r#") == 2 }, "dead", "list", "--group", "g")
 	w.stop()
 	there := " --addr " + target.Addresses.GRPC
 	line(t, line(t, "", "dead export --group g").out, "dead import -"+there).says(t, exitOK)

@@ -115,7 +115,7 @@ func (r *commandRunner) handleInWorktree(cache *checkout.Cache) client.Handler {
 		}
 		switch {
 		case errors.Is(err, checkout.ErrNoCommit):
-			fmt.Fprintf(r.streams.Err, "waystation: %s #%d is done without the command: %v\n", command.Printable(d.RepoID), d.Sequence, err)
+			fmt.Fprintf(r.streams.Err, "waystation: %s is done without the command: %v\n", command.PacketLabel(d.RepoID, d.PacketID, d.Sequence), err)
 			return nil
 		case errors.Is(err, client.ErrLeaseRevoked):
 			return err
@@ -125,11 +125,11 @@ func (r *commandRunner) handleInWorktree(cache *checkout.Cache) client.Handler {
 			return r.failure(lease, d, fmt.Errorf("check out: %v", err), 0) //nolint:errorlint // see above
 		}
 		if w.FetchErr != nil {
-			fmt.Fprintf(r.streams.Err, "waystation: %s #%d may have outdated tags: %s\n", command.Printable(d.RepoID), d.Sequence, command.ErrorLine(w.FetchErr.Error(), 400))
+			fmt.Fprintf(r.streams.Err, "waystation: %s may have outdated tags: %s\n", command.PacketLabel(d.RepoID, d.PacketID, d.Sequence), command.ErrorLine(w.FetchErr.Error(), 400))
 		}
 		defer func() {
 			if err := w.Remove(); err != nil {
-				fmt.Fprintf(r.streams.Err, "waystation: %s #%d: remove the worktree: %s\n", command.Printable(d.RepoID), d.Sequence, command.ErrorLine(err.Error(), 400))
+				fmt.Fprintf(r.streams.Err, "waystation: %s: remove the worktree: %s\n", command.PacketLabel(d.RepoID, d.PacketID, d.Sequence), command.ErrorLine(err.Error(), 400))
 			}
 		}()
 		inWorktree := *r

@@ -32,7 +32,7 @@ func (f *failureReporter) onWorked(e client.WorkEvent) {
 	}
 	d := e.Delivery
 	if line := f.line(&e, command.ErrorLine(e.Err.Error(), 400)); line != "" {
-		fmt.Fprintf(f.stderr, "waystation: %s #%d %s\n", command.Printable(d.RepoID), d.Sequence, line)
+		fmt.Fprintf(f.stderr, "waystation: %s %s\n", command.PacketLabel(d.RepoID, d.PacketID, d.Sequence), line)
 	}
 }
 
@@ -40,7 +40,7 @@ func (f *failureReporter) line(e *client.WorkEvent, why string) string {
 	d := e.Delivery
 	if e.Outcome == client.WorkDead {
 		return fmt.Sprintf("is a dead letter now: %s; that was attempt %d. To try again: `dead redrive --group %s --repo %s --sequence %d%s`",
-			why, d.Attempt, command.ShellWord(e.Group), command.ShellWord(d.RepoID), d.Sequence, f.flag)
+			why, d.Attempt, command.ShellWord(e.Group), command.ShellWord(command.ShownName(d.RepoID, d.PacketID)), d.Sequence, f.flag)
 	}
 	if errors.Is(e.Err, client.ErrLeaseRevoked) {
 		return "was stopped: " + why

@@ -69,7 +69,7 @@ func (o *forwardOptions) run(ctx context.Context, cmd *command.Invocation, work 
 	o.config.Group, o.config.Timeout, o.config.HoldGroup, o.config.StreamOutput = work.group, work.timeout, work.holdGroup, work.streamOutput
 	o.config.WholeAnswers = !cmd.Changed("max-result")
 	o.config.Warn = func(d *client.Delivery, text string) {
-		fmt.Fprintf(cmd.Err, "waystation: %s #%d: %s\n", command.Printable(d.RepoID), d.Sequence, text)
+		fmt.Fprintf(cmd.Err, "waystation: %s: %s\n", command.PacketLabel(d.RepoID, d.PacketID, d.Sequence), text)
 	}
 	if work.thenKind != "" {
 		o.config.Next = func(d *client.Delivery, body []byte, truncated bool) error {

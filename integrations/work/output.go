@@ -66,7 +66,7 @@ func (o *commandOutput) attachTo(d *client.Delivery, stderr io.Writer) error {
 		return publishNext(d, o.thenKind, o.kept.data, o.kept.truncated)
 	}
 	if o.kept.truncated {
-		fmt.Fprintf(stderr, "waystation: %s #%d: the result is truncated: only the first %d bytes of the command's output are kept\n", command.Printable(d.RepoID), d.Sequence, MaxResultBytes)
+		fmt.Fprintf(stderr, "waystation: %s: the result is truncated: only the first %d bytes of the command's output are kept\n", command.PacketLabel(d.RepoID, d.PacketID, d.Sequence), MaxResultBytes)
 	}
 	return nil
 }

@@ -47,7 +47,7 @@ func (r *commandRunner) handle(lease context.Context, d *client.Delivery) error 
 	cmd, err := r.run(lease, d, append(env, "WAYSTATION_REPORT="+reportPath), stdout.writer, stderr)
 	report, reportErr := takeReport(reportPath)
 	if reportErr != nil {
-		fmt.Fprintf(r.streams.Err, "waystation: %s #%d: WAYSTATION_REPORT: %v\n", command.Printable(d.RepoID), d.Sequence, reportErr)
+		fmt.Fprintf(r.streams.Err, "waystation: %s: WAYSTATION_REPORT: %v\n", command.PacketLabel(d.RepoID, d.PacketID, d.Sequence), reportErr)
 	}
 	if report.cost != nil {
 		d.SetCost(*report.cost)
@@ -121,7 +121,7 @@ func (r *commandRunner) failure(lease context.Context, d *client.Delivery, err e
 	case errors.Is(context.Cause(lease), client.ErrLeaseLost):
 		return fmt.Errorf("the command was stopped, because its lease ran out; a group's --lease must be longer than the outages that its work should survive: %w", err)
 	case r.interrupted(exit):
-		fmt.Fprintf(r.streams.Err, "waystation: %s #%d was interrupted by the worker's shutdown and will be delivered again; the attempt does not count\n", command.Printable(d.RepoID), d.Sequence)
+		fmt.Fprintf(r.streams.Err, "waystation: %s was interrupted by the worker's shutdown and will be delivered again; the attempt does not count\n", command.PacketLabel(d.RepoID, d.PacketID, d.Sequence))
 		return &interruptedError{err}
 	case retryAfter > 0:
 		return client.RetryAfter(err, retryAfter)

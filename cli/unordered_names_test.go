@@ -1,0 +1,46 @@
+package cli
+
+import (
+	"strings"
+	"testing"
+)
+
+func TestUnorderedPacketsAreShownAndFoundByNameAndID(t *testing.T) {
+	startNode(t)
+	line(t, "", "namespace create shop").says(t, exitOK)
+	run := func(words string) commandResult { return line(t, "x", words+" --namespace shop") }
+	shows := func(words string, want ...string) {
+		t.Helper()
+		r := run(words)
+		if r.says(t, exitOK, want...); strings.Contains(r.out, "~unordered-") {
+			t.Errorf("%s shows a long name:\n%s", words, r.out)
+		}
+	}
+	run("group create g --fair-by owner").says(t, exitOK)
+	run("send --repo hooli/chat --unordered --id job#1").says(t, exitOK, "hooli/chat~unordered-") // scripts keep the API's name
+	awaitOut(t, func(out string) bool { return strings.Contains(out, "repository hooli/chat#job#1)") }, "findings")
+	for _, words := range []string{
+		"repos", "repos --stuck --group g", "repo hooli/chat", "repo hooli/chat#job#1", "search chat", "search --id job#1", "promote hooli/chat --group g", "promote hooli/chat#job#1 --group g",
+	} {
+		shows(words, "hooli/chat#job#1")
+	}
+	run("repos --output json").says(t, exitOK, "hooli/chat~unordered-")
+	shows("tail hooli/chat#job#1", "job#1")
+	shows("search --repo hooli/chat#job#1 x", "job#1")
+	run("result hooli/chat#job#1 --group g").says(t, exitFailure, "of hooli/chat#job#1 is not settled")
+
+	run("send --repo hooli/chat --unordered --id late --ttl 1ms").says(t, exitOK)
+	run("send --repo hooli/chat --id late").says(t, exitOK) // an ordered packet with the same id
+	awaitOut(t, func(out string) bool { return strings.Contains(out, "hooli/chat#late ") }, "dead", "list", "--group", "g", "--namespace", "shop")
+	shows("tenant show hooli --group g", "in hooli/chat#late")
+	shows("dead list --group g --repo hooli/chat#late", "expired")
+	shows("dead discard --group g --letter hooli/chat#late:1", "1")
+	shows("cancel hooli/chat late", "packet 1 of hooli/chat for g")
+
+	run("send --repo hooli/chat --unordered --id twin").says(t, exitOK)
+	run("send --repo hooli/chat#twin --id ordinary").says(t, exitOK)
+	shows("tail hooli/chat#twin", "ordinary") // a repository keeps its name
+	run("cancel hooli/chat#twin").says(t, exitUsage)
+	shows("cancel hooli/chat#job#1", "of hooli/chat#job#1 for g")
+	shows("erase hooli/chat#job#1", "erased packet 1 of hooli/chat#job#1 ")
+}
