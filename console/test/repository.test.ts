@@ -268,11 +268,13 @@ test("a packet is sent again once: edited, whole, or unordered", async (t) => {
   const content = base64(gzipSync("longer than any preview ".repeat(50_000)));
   const sent = await node.api<Schemas["Receipt"]>("POST", "/v1/repos/free/packets", { content, content_encoding: "gzip", unordered: true });
   await go(page, link("repos", sent.repo_id, { group: "ci" }));
-  await see(page.getByRole("heading", { level: 1 }), sent.repo_id);
+  await see(page.getByRole("heading", { level: 1 }), `free#${sent.packet_id}`);
   await button(page, "Send again").click();
   await see(dialogOf(page), "is sent unchanged");
   await button(dialogOf(page), "Send").click();
-  const [, sequence, repo] = /^packet (\d+) of (free~unordered-\w{32})$/.exec(await dialogOf(page).getByRole("link").innerText())!;
+  await see(dialogOf(page), /^free#./);
+  const href = await dialogOf(page).getByRole("link").getAttribute("href");
+  const [, repo, sequence] = /(free~unordered-\w{32}).*packet=(\d+)/.exec(href!)!;
   assert.notEqual(repo, sent.repo_id);
   const copy = await stored(node, repo!, Number(sequence));
   assert.deepEqual([copy.content, copy.content_encoding], [content, "GZIP"]);

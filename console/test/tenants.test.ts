@@ -25,7 +25,10 @@ test("a held tenant is found from the overview, and is resumed, paused, reset an
   await linkTo(page, `${shown}/dead`).waitFor();
   await assertAccessible(page);
 
-  await linkTo(page, `${shown}/api #1`).click();
+  await page
+    .getByRole("region", { name: "Why packets wait" })
+    .getByRole("link", { name: `${shown}/api #1`, exact: true })
+    .click();
   await see(page, "The tenant is held");
   assert.equal(await button(page, "Cancel packet 1").count(), 0);
   await linkTo(page, shown).click();
@@ -88,21 +91,50 @@ test("the sender's name shows, promotes and finds its unordered packets", async 
   const node = await production();
   await createGroup(node, "ci");
   await node.api("POST", `${groupPath("ci")}/pause`);
-  await fill(node, 2, (i) => ({ repo_id: "jobs", text: `needle ${i}`, unordered: true }));
+  await fill(node, 2, (i) => ({ repo_id: "jobs", packet_id: `job-${i}`, text: `needle ${i}`, unordered: true }));
   const page = await open(t, node, "#/repos/jobs");
   const card = page.getByRole("region", { name: "Unordered packets" });
   await see(card, /^2$/);
   await see(card, "The group is paused");
+  await see(card, /^jobs#job-[01]$/);
 
   await go(page, link("search", "", { repo: "jobs", q: "needle" }));
   await see(page, "2 matches");
-  await linkTo(page, "Unordered packet").first().click();
-  await see(page.getByRole("heading", { level: 1 }), /^jobs~unordered-/);
+  await linkTo(page, "jobs#job-1").click();
+  await see(page.getByRole("heading", { level: 1 }), /^jobs#job-1$/);
 
   await node.send("jobs", { text: "ordered" });
   await node.cli("cancel", "jobs", "1", "--sequence");
   await go(page, "#/repos/jobs?group=ci");
   await button(page, "Promote").click();
   await button(dialogOf(page), "Promote").click();
-  await see(dialogOf(page), /^jobs~unordered-/);
+  await see(dialogOf(page), /^jobs#job-[01]$/);
+});
+
+test("a search finds a tenant, whose page has its waiting packets in all groups, and their cost", async (t) => {
+  const node = await production();
+  await createGroup(node, "chat", { fair_by: "owner", tenant_budget: { "*": "6000/d" } });
+  await createGroup(node, "mail", { fair_by: "owner", repos: ["hooli/mail"] });
+  await fill(node, 1, () => ({ repo_id: "hooli/first", text: "x", cost: 4200 }));
+  await pull(node, "chat");
+  await fill(node, 1, () => ({ repo_id: "hooli/chat", packet_id: "job-17", text: "x", cost: 2500, unordered: true }));
+  await fill(node, 3, () => ({ repo_id: "hooli/mail", text: "x", cost: 2500 }));
+  await pull(node, "chat", 1, { wait_ms: 1000 });
+
+  const page = await open(t, node, link("search", "", { q: "Hoo" }));
+  await linkTo(page, "hooli").click();
+  await see(page, /no room for the next packet's cost of 2500; that packet can start in/);
+  const waiting = page.getByRole("table", { name: "Waiting packets" });
+  await eventually(async () => assert.equal(await waiting.getByRole("link", { name: "hooli/mail #1" }).count(), 2));
+  await see(waiting, /^hooli\/chat#job-17$/);
+  await assertAccessible(page);
+  await page.getByRole("table", { name: "Groups" }).getByRole("link", { name: "mail" }).click();
+  await see(figure(page, "Waiting"), /^3$/);
+
+  await go(page, link("search", "", { q: "hooli/chat#job-17" }));
+  await see(page.getByRole("heading", { level: 1 }), /^hooli\/chat#job-17$/);
+
+  const key = await node.createKey("watcher", "--allow", "monitor");
+  const watcher = await open(t, node, link("groups/chat/tenants", "hooli"), { key });
+  await see(watcher, /^hooli\/chat \(unordered\)$/);
 });

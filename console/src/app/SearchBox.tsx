@@ -33,7 +33,7 @@ export function SearchBox() {
         type="search"
         aria-label="Quick search"
         aria-keyshortcuts="/ Control+K"
-        placeholder="Repository or packet id"
+        placeholder="Tenant, repository or packet id"
         spellcheck={false}
         autocapitalize="off"
       />

@@ -4,13 +4,16 @@ import { useSteps } from "../../api/useSteps";
 import { Badge } from "../../components/Figures";
 import { Card } from "../../components/Page";
 import { Progress } from "../../components/Progress";
+import { RepoName } from "../../components/RepoName";
 import { Pager, Table } from "../../components/Table";
-import { Name, Text } from "../../components/Text";
+import { Text } from "../../components/Text";
 import { Time } from "../../components/Time";
 import { visible } from "../../lib/visible";
 import { deadRoute } from "../../routes/dead";
 import { repositoryRoute } from "../../routes/repository";
 import type { DeadLetter, Filter } from "../../services/dead";
+import { unorderedSuffix } from "../../services/session";
+import { shownName } from "../../services/unordered";
 import { DeadButton } from "./DeadActions";
 
 const lettersOnPage = 50;
@@ -55,7 +58,7 @@ export function Letters({ group, filter, cursor }: { group: string; filter: Filt
             cell: (row) => (
               <input
                 type="checkbox"
-                aria-label={`Select packet ${row.sequence} of ${visible(row.repo_id)}`}
+                aria-label={`Select packet ${row.sequence} of ${visible(shownName(row.repo_id, row.packet_id))}`}
                 checked={letters.includes(row)}
                 onChange={() => toggle(row)}
               />
@@ -67,11 +70,13 @@ export function Letters({ group, filter, cursor }: { group: string; filter: Filt
             cell: ({ repo_id, sequence, packet_id }) => (
               <>
                 <a href={repositoryRoute.link({ repo: repo_id, group, packet: sequence })}>
-                  <Name>{repo_id}</Name> #{sequence}
+                  <RepoName repo={repo_id} id={packet_id} sequence={sequence} />
                 </a>
-                <p class="hint">
-                  <Text>{packet_id}</Text>
-                </p>
+                {!unorderedSuffix.test(repo_id) && (
+                  <p class="hint">
+                    <Text>{packet_id}</Text>
+                  </p>
+                )}
               </>
             ),
           },

@@ -3,6 +3,7 @@ import { call, type Schemas } from "../../api/call";
 import { usePoll } from "../../api/usePoll";
 import { Card } from "../../components/Page";
 import { Unanswered } from "../../components/Progress";
+import { RepoName } from "../../components/RepoName";
 import { Loaded, Notice } from "../../components/States";
 import { Table } from "../../components/Table";
 import { Name } from "../../components/Text";
@@ -11,6 +12,7 @@ import { visible } from "../../lib/visible";
 import { repositoryRoute } from "../../routes/repository";
 import type { Group } from "../../services/groups";
 import { can } from "../../services/session";
+import { shownName } from "../../services/unordered";
 import { TenantLink } from "../tenants/TenantLink";
 import { inSteadyOrder } from "../tenants/tenants";
 import { Age, atLeast } from "./Counts";
@@ -58,7 +60,7 @@ function Running({ group: { name: group, fair_by }, activity: { running, running
             kind: "name",
             cell: ({ repo_id: repo, sequence }) => (
               <a href={repositoryRoute.link({ repo, group, packet: sequence })}>
-                <Name>{repo}</Name>
+                <RepoName repo={repo} />
               </a>
             ),
           },
@@ -74,7 +76,7 @@ function Running({ group: { name: group, fair_by }, activity: { running, running
                 <a
                   class="button quiet"
                   href={repositoryRoute.link({ repo, group, packet: sequence, tab: "output" })}
-                  aria-label={`Live output of ${visible(repo)}`}
+                  aria-label={`Live output of ${visible(shownName(repo))}`}
                 >
                   Live output
                 </a>

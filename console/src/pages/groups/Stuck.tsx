@@ -3,9 +3,10 @@ import { usePoll } from "../../api/usePoll";
 import { Badge } from "../../components/Figures";
 import { Card } from "../../components/Page";
 import { Unanswered } from "../../components/Progress";
+import { RepoName } from "../../components/RepoName";
 import { Loaded } from "../../components/States";
 import { Table } from "../../components/Table";
-import { Name, Text } from "../../components/Text";
+import { Text } from "../../components/Text";
 import { count, sentence } from "../../lib/format";
 import { repositoryRoute } from "../../routes/repository";
 import { causeOf } from "../repository/causes";
@@ -31,7 +32,7 @@ export function Stuck({ group }: { group: string }) {
                   kind: "name",
                   cell: (row) => (
                     <a href={repositoryRoute.link({ repo: row.repo_id, group })}>
-                      <Name>{row.repo_id}</Name>
+                      <RepoName repo={row.repo_id} />
                     </a>
                   ),
                 },

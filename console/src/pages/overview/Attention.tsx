@@ -3,6 +3,7 @@ import { Copyable } from "../../components/Copy";
 import { Badge, type Tone } from "../../components/Figures";
 import { Icon, type IconName } from "../../components/Icon";
 import { Card } from "../../components/Page";
+import { RepoName } from "../../components/RepoName";
 import { Loaded, Notice } from "../../components/States";
 import { Text } from "../../components/Text";
 import { Time } from "../../components/Time";
@@ -11,6 +12,7 @@ import { visible } from "../../lib/visible";
 import { overviewRoute } from "../../routes/overview";
 import { listFindings, type Finding, type Findings } from "../../services/findings";
 import { can } from "../../services/session";
+import { shownName } from "../../services/unordered";
 import { TenantLink } from "../tenants/TenantLink";
 import { isProblem, splitReason, subjectOf, whereToMend } from "./findings";
 
@@ -91,6 +93,8 @@ function Item({ finding }: { finding: Finding }) {
               <span class="muted">{kind}</span>{" "}
               {kind === "tenant" ? (
                 <TenantLink group={finding.group ?? ""} name={name} namespace={finding.namespace} />
+              ) : kind === "repository" ? (
+                <RepoName cut repo={name} namespace={finding.namespace} />
               ) : (
                 <Text cut>{name}</Text>
               )}
@@ -123,7 +127,7 @@ function Item({ finding }: { finding: Finding }) {
           </details>
         )}
       </div>
-      <a class="button" href={href} aria-label={subject[0] && `${label}: ${visible(subject[0][1])}`}>
+      <a class="button" href={href} aria-label={subject[0] && `${label}: ${visible(shownName(subject[0][1]))}`}>
         {label}
       </a>
     </li>

@@ -2,6 +2,7 @@ import { usePoll } from "../../api/usePoll";
 import { Badge } from "../../components/Figures";
 import { Card } from "../../components/Page";
 import { Unanswered } from "../../components/Progress";
+import { RepoName } from "../../components/RepoName";
 import { Empty, Loaded } from "../../components/States";
 import { Table, type Column } from "../../components/Table";
 import { Text } from "../../components/Text";
@@ -65,7 +66,7 @@ function Subject({ packet: { namespace, group, repo_id, sequence, attempt } }: {
   return (
     <>
       <a href={repositoryRoute.link({ repo: repo_id, group, packet: sequence }, namespace)}>
-        <Text cut>{repo_id}</Text>
+        <RepoName cut repo={repo_id} namespace={namespace} />
       </a>
       <div class="hint">
         <Text cut>{details.filter(Boolean).join(" · ")}</Text>

@@ -1,5 +1,6 @@
 import { call } from "../../api/call";
 import { ActionDialog } from "../../components/Action";
+import { RepoName } from "../../components/RepoName";
 import { Notice } from "../../components/States";
 import { Text } from "../../components/Text";
 import { repositoryRoute } from "../../routes/repository";
@@ -40,7 +41,7 @@ export function PromoteDialog({ repo, group }: { repo: string; group: string }) 
           <Notice>
             No ordered packet waits, so the oldest unordered packet goes first:{" "}
             <a href={repositoryRoute.link({ repo: long, group })}>
-              <Text>{long}</Text>
+              <RepoName repo={long} />
             </a>
           </Notice>
         ) : promoted ? (

@@ -5,6 +5,7 @@ import { useOnce, usePoll } from "../../api/usePoll";
 import { ActionButton } from "../../components/Action";
 import { CommandLine } from "../../components/Copy";
 import { Card, Page, Tabs } from "../../components/Page";
+import { useShownName } from "../../components/RepoName";
 import { Empty, Loaded, Notice } from "../../components/States";
 import { Text } from "../../components/Text";
 import { bytes, count, plural } from "../../lib/format";
@@ -28,6 +29,7 @@ export function RepositoryPage(params: Params<typeof repositoryRoute>) {
   const { repo, group } = params;
   const poll = usePoll((signal) => call("GetRepository", { path: { repo }, query: { group, unordered: true }, signal }), [repo, group]);
   const about = poll.data;
+  const title = useShownName(repo);
   const settings = useOnce(
     async (signal) => (group && can("GetGroup", { group }) ? call("GetGroup", { path: { group }, signal }) : undefined),
     [group],
@@ -56,7 +58,7 @@ export function RepositoryPage(params: Params<typeof repositoryRoute>) {
   );
   return (
     <Page
-      title={repo}
+      title={title}
       parent={group ? { label: `Group ${group}`, href: groupRoute.link({ group }) } : { label: "Search", href: searchRoute.link() }}
       badges={
         tenant && (

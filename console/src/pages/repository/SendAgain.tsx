@@ -4,8 +4,8 @@ import { useOnce } from "../../api/usePoll";
 import { ActionDialog } from "../../components/Action";
 import { closeDialog } from "../../components/Dialog";
 import { TextField } from "../../components/Fields";
+import { RepoName } from "../../components/RepoName";
 import { Loaded, Notice } from "../../components/States";
-import { Text } from "../../components/Text";
 import { fromBase64 } from "../../lib/bytes";
 import { bytes } from "../../lib/format";
 import { repositoryRoute } from "../../routes/repository";
@@ -62,7 +62,7 @@ function Sent({ receipt, group }: { receipt: Answer<"Publish">; group: string })
       {duplicate ? "An earlier request has already sent it" : "Sent it"}
       {content_differs && ", with another content,"} as{" "}
       <a href={repositoryRoute.link({ repo, group, packet: sequence })} onClick={closeDialog}>
-        packet {sequence} of <Text>{repo}</Text>
+        packet {sequence} of <RepoName repo={repo} />
       </a>
       .
     </Notice>

@@ -1,7 +1,7 @@
 import { Fact, Facts } from "../../components/Figures";
 import { Card } from "../../components/Page";
+import { RepoName } from "../../components/RepoName";
 import { Notice } from "../../components/States";
-import { Name } from "../../components/Text";
 import { count } from "../../lib/format";
 import { deadRoute } from "../../routes/dead";
 import { repositoryRoute } from "../../routes/repository";
@@ -20,7 +20,7 @@ export function Unordered({ repo, about: { groups, incomplete } }: { repo: strin
   const { waiting, running, dead_letters, oldest_repo_id: oldest, status } = groups[0].unordered;
   const dead = atLeast(dead_letters, count, incomplete);
   return (
-    <Card steady title="Unordered packets" hint="Each one has a repository of its own, with a long name.">
+    <Card steady title="Unordered packets" hint="None of them waits for another.">
       {warning}
       <Facts>
         <Fact label="Waiting">{atLeast(waiting, count, incomplete)}</Fact>
@@ -31,7 +31,7 @@ export function Unordered({ repo, about: { groups, incomplete } }: { repo: strin
         {oldest && (
           <Fact label="Oldest">
             <a href={repositoryRoute.link({ repo: oldest, group })}>
-              <Name>{oldest}</Name>
+              <RepoName repo={oldest} />
             </a>
             {status && <StatusText status={status} />}
           </Fact>

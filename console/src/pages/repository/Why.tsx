@@ -32,6 +32,7 @@ const timeWords: Record<string, [string, string]> = {
   leased: ["leased", "lease ends"],
   backoff: ["last failure", "next attempt"],
   delayed: ["sent", "due"],
+  budget: ["began", "may start"],
   held: ["began", "next trial"],
   tenant_held: ["began", "next trial"],
 };

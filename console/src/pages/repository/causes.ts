@@ -99,7 +99,7 @@ const causes = new Map<string, Cause>(
       remedies: ["tenant", "workers"],
     },
     rate_limited: limit("At the rate limit", "rate_limit", "worker_rate"),
-    budget: limit("The budget is used up", "budget"),
+    budget: limit("Waiting for the budget", "budget"),
     max_in_flight: limit("At the limit of packets in flight", "max_in_flight"),
     no_room: { tone: "warning", label: "Waiting for disk space" },
     backlog_full: { tone: "warning", label: "The backlog is full" },

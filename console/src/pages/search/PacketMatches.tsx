@@ -2,6 +2,7 @@ import { useOnce } from "../../api/usePoll";
 import { useSteps } from "../../api/useSteps";
 import { Card } from "../../components/Page";
 import { Progress } from "../../components/Progress";
+import { RepoName } from "../../components/RepoName";
 import { Empty, Notice } from "../../components/States";
 import { Table } from "../../components/Table";
 import { Text } from "../../components/Text";
@@ -68,11 +69,13 @@ function Matches({ repo, text }: { repo: string; text: string }) {
                         tab: field === "content" ? "content" : "metadata",
                       })}
                     >
-                      {long ? "Unordered packet" : `Packet ${sequence}`}
+                      {long ? <RepoName repo={long} id={packet_id} /> : `Packet ${sequence}`}
                     </a>
-                    <p class="hint">
-                      <Text>{packet_id}</Text>
-                    </p>
+                    {!long && (
+                      <p class="hint">
+                        <Text>{packet_id}</Text>
+                      </p>
+                    )}
                   </>
                 ),
               },

@@ -1,18 +1,21 @@
 import { useLayoutEffect } from "preact/hooks";
 import type { Query } from "../../api/call";
+import { useOnce } from "../../api/usePoll";
 import { useSteps, type Steps } from "../../api/useSteps";
 import { CommandLine } from "../../components/Copy";
 import { Card } from "../../components/Page";
 import { Progress, Unanswered } from "../../components/Progress";
-import { Empty } from "../../components/States";
+import { RepoName } from "../../components/RepoName";
+import { Empty, Loaded } from "../../components/States";
 import { Table } from "../../components/Table";
-import { Name } from "../../components/Text";
 import { count, plural } from "../../lib/format";
 import { currentNamespace, navigate } from "../../routes/location";
 import { repositoryRoute } from "../../routes/repository";
 import { matchesAtOnce, repositoriesStep, type FoundRepositories } from "../../services/search";
 import { can } from "../../services/session";
+import { searchTenants } from "../../services/tenants";
 import { known } from "../groups/Counts";
+import { TenantMatches } from "./TenantMatches";
 
 const nothing: FoundRepositories = { repos: [], unanswered: [], steps: 0 };
 
@@ -23,12 +26,13 @@ function useRepositories(query: Query<"SearchRepositories"> | false) {
 
 const maxIdBytes = 256;
 
-/** Searches repository names and packet ids in parallel. If the query is empty, it lists the repositories. */
+/** Searches tenants, repository names and packet ids in parallel. If the query is empty, it lists the repositories. */
 export function RepositoryMatches({ q }: { q: string }) {
   const names = useRepositories({ contains: q });
   const ids = useRepositories(q !== "" && can("LookupPacket") && new Blob([q]).size <= maxIdBytes && { packet_id: q });
-  const complete = [names, ids].every(({ state, value }) => state === "finished" && value.unanswered.length === 0);
-  const found = names.value.repos.length + ids.value.repos.length;
+  const tenants = useOnce(async (signal) => (q && can("ListTenants") ? searchTenants(q, signal) : []), []);
+  const complete = tenants.data && [names, ids].every(({ state, value }) => state === "finished" && value.unanswered.length === 0);
+  const found = names.value.repos.length + ids.value.repos.length + (tenants.data?.length ?? 0);
   const only = complete && found === 1 ? ids.value.repos[0] : undefined;
   useLayoutEffect(() => {
     if (only) navigate(repositoryRoute.link({ repo: only.repo_id, packet: only.sequence }), { replace: true });
@@ -37,6 +41,7 @@ export function RepositoryMatches({ q }: { q: string }) {
   if (complete && found === 0) return <Card>{q ? <NoMatch q={q} /> : <NoRepositories />}</Card>;
   return (
     <>
+      <Loaded poll={tenants}>{(list) => <TenantMatches found={list} />}</Loaded>
       <Matches title={q ? "Repositories with this in their name" : "Repositories"} steps={names} />
       <Matches title="Packets with this id" steps={ids} />
     </>
@@ -60,7 +65,7 @@ function Matches({ title, steps }: { title: string; steps: Steps<FoundRepositori
               kind: "name",
               cell: ({ repo_id, sequence }) => (
                 <a href={repositoryRoute.link({ repo: repo_id, packet: sequence })}>
-                  <Name>{repo_id}</Name> {sequence && `#${sequence}`}
+                  <RepoName repo={repo_id} sequence={sequence} />
                 </a>
               ),
             },

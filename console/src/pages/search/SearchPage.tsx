@@ -9,6 +9,7 @@ import type { Params } from "../../routes/route";
 import { searchRoute } from "../../routes/search";
 import { findExactly } from "../../services/search";
 import { can } from "../../services/session";
+import { shownName } from "../../services/unordered";
 import { PacketMatches } from "./PacketMatches";
 import { RepositoryMatches } from "./RepositoryMatches";
 import "./search.css";
@@ -18,7 +19,7 @@ export function SearchPage({ q, repo }: Params<typeof searchRoute>) {
   const [submits, setSubmits] = useState(0);
   const key = JSON.stringify([q, repo, submits]);
   return (
-    <Page title="Search" parent={repo ? { label: repo, href: repositoryRoute.link({ repo }) } : undefined}>
+    <Page title="Search" parent={repo ? { label: shownName(repo), href: repositoryRoute.link({ repo }) } : undefined}>
       <Form q={q} repo={repo} onSubmit={() => setSubmits(submits + 1)} />
       {repo ? <PacketMatches key={key} repo={repo} text={q} /> : <Anywhere key={key} q={q.trim()} />}
     </Page>
@@ -40,7 +41,7 @@ function Form({ q, repo, onSubmit }: Params<typeof searchRoute> & { onSubmit: ()
         hint={
           typed.repo
             ? "Any text in a packet's content, metadata, id or kind."
-            : "A repository or part of its name, a packet id, or a sequence as in acme/api#17."
+            : "A tenant, a repository or part of its name, a packet id, or a sequence as in acme/api#17."
         }
         value={typed.q}
         onChange={(text) => setTyped({ ...typed, q: text })}

@@ -2,9 +2,10 @@ import { call } from "../../api/call";
 import { usePoll } from "../../api/usePoll";
 import { Badge, Figure, Figures } from "../../components/Figures";
 import { Card, Page } from "../../components/Page";
+import { RepoName } from "../../components/RepoName";
 import { Loaded } from "../../components/States";
 import { Table } from "../../components/Table";
-import { Name, Text } from "../../components/Text";
+import { Text } from "../../components/Text";
 import { Time } from "../../components/Time";
 import { count } from "../../lib/format";
 import { deadRoute } from "../../routes/dead";
@@ -12,12 +13,13 @@ import { groupRoute, type tenantRoute } from "../../routes/groups";
 import { repositoryRoute } from "../../routes/repository";
 import type { Params } from "../../routes/route";
 import { can } from "../../services/session";
-import { getTenant, type LimitUse, type Tenant } from "../../services/tenants";
+import { getTenant, otherGroupsOf, type LimitUse, type Tenant } from "../../services/tenants";
 import { Age, atLeast } from "../groups/Counts";
 import { causeOf } from "../repository/causes";
 import { StatusText } from "../repository/StatusText";
 import { columnsOfUse } from "./LimitUse";
 import { TenantActions } from "./TenantActions";
+import { TenantGroups, WaitingPackets } from "./TenantGroups";
 import { Capped } from "./TenantList";
 import { stateOf } from "./tenants";
 import { ZeroInFlight } from "./TenantSetting";
@@ -45,6 +47,8 @@ export function TenantPage({ group, tenant: name }: Params<typeof tenantRoute>) 
 }
 
 function Details({ group, tenant, capped }: Props & { capped: boolean }) {
+  const others = usePoll((signal) => otherGroupsOf(tenant.name, group, signal), [group, tenant.name], 10_000);
+  const all = [{ group, tenant, capped }, ...(others.data ?? [])];
   return (
     <>
       {capped && <Capped />}
@@ -60,6 +64,14 @@ function Details({ group, tenant, capped }: Props & { capped: boolean }) {
       <Why group={group} tenant={tenant} />
       <Limits group={group} tenant={tenant} />
       {Number(tenant.dead) > 0 && <DeadRepositories group={group} tenant={tenant} />}
+      <Loaded poll={others}>
+        {() => (
+          <>
+            {all.length > 1 && <TenantGroups all={all} current={group} />}
+            <WaitingPackets all={all} />
+          </>
+        )}
+      </Loaded>
     </>
   );
 }
@@ -79,7 +91,7 @@ function Why({ group, tenant: { status, held, paused, last_failure: failure } }:
           <p class="muted">
             Last failure <Time at={failure.at} />, in{" "}
             <a href={repositoryRoute.link({ repo: failure.repo_id, group, packet: failure.sequence, tab: "attempts" })}>
-              <Name>{failure.repo_id}</Name> #{failure.sequence}
+              <RepoName repo={failure.repo_id} sequence={failure.sequence} />
             </a>
           </p>
           <Text mono multiline>
@@ -115,7 +127,7 @@ function DeadRepositories({ group, tenant: { dead_repos = [] } }: Props) {
         {dead_repos.toSorted().map((repo) => (
           <li key={repo}>
             <a href={link(repo)}>
-              <Name>{repo}</Name>
+              <RepoName repo={repo} />
             </a>
           </li>
         ))}
