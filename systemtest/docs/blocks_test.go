@@ -13,7 +13,7 @@ import (
 func blocksRun(t *testing.T) (names []string) {
 	t.Helper()
 	for _, script := range glob(t, "systemtest/docs/*.sh", "systemtest/docs/guides/*.sh") {
-		names = append(names, matches(`(?m)(?:^\t?(?:\w+=\S+ )?(?:expect|settles|start)(?: \d+)?|\$\(block) ([a-z-]+)`, read(t, script))...)
+		names = append(names, matches(`(?m)(?:^\t?(?:\w+=\S+ )?(?:expect|shows|settles|start)(?: \d+)?|\$\(block) ([a-z-]+)`, read(t, script))...)
 	}
 	return names
 }

@@ -95,12 +95,13 @@ run_guide() { # NAME FIRST_PORT
 	local host=127.0.0.1 sources=("docs/integrations/$1.md")
 	[ -f "${sources[0]}" ] || sources=("docs/guides/$1.md")
 	[ "$1" != one-node ] || sources=(docs/{guides,integrations,operate,reference}/*.md)
+	[ "$1" != start ] || sources=(README.md docs/start/*.md)
 	pages=$tree/$1
 	mkdir -p "$pages"/{docs,home,tmp,work}
 	export GUIDES_TREE=$tree HOME=$pages/home TMPDIR=$pages/tmp PATH=$tree/bin:$PATH GIT_CONFIG_NOSYSTEM=1
 	export WAYSTATION_LISTEN=$host:$2 WAYSTATION_HTTP=$host:$(($2 + 1)) WAYSTATION_GOSSIP=$host:$(($2 + 2)) WAYSTATION_PEER=$host:$(($2 + 3))
 	export WAYSTATION_ADDR=$WAYSTATION_LISTEN WAYSTATION_DATA_DIR=$pages/data WAYSTATION_JOIN=none WAYSTATION_DISK_RESERVE=1MiB
-	sed -E "s/(127\.0\.0\.1|localhost):7400/$WAYSTATION_LISTEN/g; s/(127\.0\.0\.1|localhost):7401/$WAYSTATION_HTTP/g" \
+	sed -E "s/(127\.0\.0\.1|localhost):7400/$WAYSTATION_LISTEN/g; s/(127\.0\.0\.1|localhost):7401/$WAYSTATION_HTTP/g; s|go run \./node |waystation |" \
 		"${sources[@]}" > "$pages/docs/$1.md"
 	git config --global user.name 'Ada Lovelace'
 	git config --global user.email ada@example.com

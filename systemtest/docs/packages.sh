@@ -70,7 +70,7 @@ run_example() { # FOLDER PAGE FILE
 
 run_examples() { # FOLDER
 	local page file
-	for page in README.md docs/start/first-program.md docs/guides/{python,typescript}.md docs/integrations/celery.md; do
+	for page in docs/start/{first-program,how-do-i}.md docs/guides/{python,typescript}.md docs/integrations/celery.md; do
 		grep -q '^<!-- example: ' "$page" || fail "$page has no example"
 		for file in $(sed -n 's/^<!-- example: \(.*\) -->$/\1/p' "$page"); do
 			run_example "$1" "$page" "$file"

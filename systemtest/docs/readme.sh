@@ -65,19 +65,24 @@ for _ in $(seq 300); do
 done
 curl -sf http://127.0.0.1:7401/readyz > /dev/null || fail "the node is not ready"
 
-expect first-packet '"repo_id":"acme/api"' '^fix the parser'
-expect cli 'indexing acme/web #1' 'indexing acme/web #2'
-expect fail 'ci: dead_letters' 'acme/db .*rejected.*unknown schema'
-expect redrive 'indexing acme/db #'
+shows first-send
+shows first-work
+shows steps-send
+shows steps-work
+shows steps-fail
+shows steps-dead
+shows steps-redrive
 
-# The node also has packets of other repositories. This example probably pulls one, and must settle it.
-curl -sf http://127.0.0.1:7401/v1/packets -d "{\"packets\":[$(printf '{"repo_id":"other/%d","text":"x"},' {1..5} | sed 's/,$//')]}" > /dev/null
+shows go
+
+# The group also has packets of other repositories. This example probably pulls one, and must settle it.
+curl -sf http://127.0.0.1:7401/v1/packets -d "{\"packets\":[$(printf '{"repo_id":"other/%d","kind":"email","text":"x"},' {1..5} | sed 's/,$//')]}" > /dev/null
 if command -v jq > /dev/null; then
-	expect curl '"repo_id":"acme/curl"' '"lease_token"' '^\{"results":\[\{"repo_id":"[^"]*","sequence":"1"\}\]\}'
+	expect curl '"repo_id":"acme"' '"lease_token"' '^\{"results":\[\{"repo_id":"[^"]*","sequence":"[0-9]+"\}\]\}'
 else
 	echo "-- NOT RUN: the block curl: there is no jq here"
 fi
-expect go 'durable as number 1' 'acme/go #1, attempt 1: hello'
+go run ./node work --group emails --exit-when-empty -- true
 
 go build -o bin/waystation ./node # the guides use the installed program
 PATH=$tree/bin:$PATH
@@ -91,7 +96,7 @@ expect github '"packet_id": *"72d3162e' 'a genuine ping of octocat/hello'
 
 start another node2.log
 start another node3.log
-expect three 'durable copies *3'
-expect kill '^acme/after 1( duplicate)?$' 'up +127'
+shows steps-three
+shows steps-kill
 [ -d waystation-data-2 ] && [ -d waystation-data-3 ] || fail "the second and third node have no folders of their own"
 echo "-- every block works as it stands"
