@@ -118,14 +118,15 @@ func TestMapReachesEveryPage(t *testing.T) {
 	}
 }
 
+var generatedReference = regexp.MustCompile(`/reference/(commands|settings|http|grpc)\.md$`)
+
 func TestHandwrittenPagesAreShort(t *testing.T) {
-	generated := regexp.MustCompile(`/reference/(commands|settings|http|grpc)\.md$`)
 	for _, name := range glob(t, "README.md", "docs/*.md", "docs/*/*.md") {
 		limit := 250
 		if name == "README.md" {
 			limit = 130
 		}
-		if n := strings.Count(read(t, name), "\n"); n > limit && !generated.MatchString(name) {
+		if n := strings.Count(read(t, name), "\n"); n > limit && !generatedReference.MatchString(name) {
 			t.Errorf("%s has %d lines, more than %d: give one of its subjects a page of its own", name, n, limit)
 		}
 	}
