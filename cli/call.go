@@ -220,7 +220,9 @@ func showResult(cmd *command.Invocation, x *client.PacketResult) error {
 	case cmd.JSON():
 		return nil
 	}
-	if !x.Kept {
+	if x.Reason == "passed" {
+		fmt.Fprintf(cmd.Err, "waystation: packet %d of %s has no result: the group returned none, or did not take the packet's kind\n", x.Sequence, command.Printable(x.RepoID))
+	} else if !x.Kept {
 		fmt.Fprintf(cmd.Err, "waystation: packet %d of %s is done, and there is no result: the worker returned none, or it has expired. To store a command's output, use `work --keep-output`\n",
 			x.Sequence, command.Printable(x.RepoID))
 	}

@@ -103,6 +103,7 @@ func TestPacketOfAnotherKindIsNotShownAsDone(t *testing.T) {
 	}
 	cli(t, "", "result", "r", "1", "--group", "b").says(t, exitFailure, "no worker of the group has had this packet")
 	cli(t, "", "result", "r", "2", "--group", "a").says(t, exitFailure, "either the group did not take the packet's kind")
+	cli(t, "", "result", "r", "2", "--group", "a", "--follow").says(t, exitOK, "did not take the packet's kind")
 	var result struct{ Reason string }
 	get(t, addr, "/v1/repos/r/results/2?group=a&empty=true", &result)
 	testkit.Equal(t, "reason", result.Reason, "passed")

@@ -49,7 +49,7 @@ type PacketResult struct {
 	// ExpiresAt is when the result expires, by the cluster's clock.
 	ExpiresAt time.Time
 	// Reason, Attempts and LastError say why the group gave up on a dead letter. If State is [ResultCancelled]
-	// and the packet was removed from this group only, then Reason is "purged", "skipped", "discarded" or "expired".
+	// and the packet was removed from this group only, then Reason is "purged", "skipped", "discarded" or "expired". With [ResultDone], "passed" means that the group may not have taken the packet's kind.
 	Reason    string
 	Attempts  uint32
 	LastError string

@@ -3228,7 +3228,7 @@ type PacketResult struct {
 	// ExpiresAt is when the result expires, by the cluster's clock.
 	ExpiresAt *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=expires_at,json=expiresAt,proto3" json:"expires_at,omitempty"`
 	// Reason, attempts and last_error are as in DeadLetter, if state is dead. If the packet was withdrawn from this group
-	// only, state is cancelled, and reason is cancelled, purged, skipped (by a seek), discarded or expired.
+	// only, state is cancelled, and reason is cancelled, purged, skipped (by a seek), discarded or expired. If state is done, the reason passed means that the group may not have taken the packet's kind.
 	Reason    string `protobuf:"bytes,7,opt,name=reason,proto3" json:"reason,omitempty"`
 	Attempts  uint32 `protobuf:"varint,8,opt,name=attempts,proto3" json:"attempts,omitempty"`
 	LastError string `protobuf:"bytes,9,opt,name=last_error,json=lastError,proto3" json:"last_error,omitempty"`
@@ -6044,7 +6044,7 @@ func (x *LaneStatus) GetRemedy() string {
 	return ""
 }
 
-// Cursors are the last settled sequence of each priority.
+// Cursors are the sequence of each priority up to which nothing waits. The group has settled, skipped or never got those packets.
 type Cursors struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	High          uint64                 `protobuf:"varint,1,opt,name=high,proto3" json:"high,omitempty"`

@@ -338,7 +338,8 @@ class GroupCursor(TypedDict):
 
 
 class Cursors(TypedDict):
-    """Cursors are the last settled sequence of each priority."""
+    """Cursors are the sequence of each priority up to which nothing waits. The group has settled, skipped or
+    never got those packets."""
     high: int
     normal: int
     low: int

@@ -130,7 +130,7 @@ function PacketTabs({ packet, state, stored, more, tab, form }: TabsProps) {
 function IfStored({ poll, children }: { poll: Poll<Stored | undefined>; children: (found: Stored) => ComponentChildren }) {
   const gone = (
     <Empty title="The packet is no longer stored">
-      A packet is deleted once all groups have settled it, unless its namespace keeps settled packets.
+      A packet is deleted once no group needs it any more, unless its namespace keeps settled packets.
     </Empty>
   );
   return (
@@ -185,7 +185,7 @@ function PacketContent({ packet, found, form, more }: { packet: PacketRef; found
 
 const withoutResult: Record<string, string> = {
   pending: "The packet is not finished yet.",
-  done: "The worker returned none, or it has expired.",
+  done: "The worker returned none, it has expired, or the group never got the packet.",
   dead: "The packet is a dead letter. Its errors are under Attempts.",
 };
 

@@ -406,7 +406,10 @@ export interface GroupCursor {
      */
     unordered?: UnorderedPackets;
 }
-/** Cursors are the last settled sequence of each priority. */
+/**
+ * Cursors are the sequence of each priority up to which nothing waits. The group has settled, skipped or
+ * never got those packets.
+ */
 export interface Cursors {
     high: number;
     normal: number;
