@@ -49,8 +49,12 @@ test("an id deduplicates, whichever client sends it", LIMIT, async () => {
 test("a packet carries its id window and forgetIdle", LIMIT, async () => {
   const relay = team().client();
   await relay.publish("order-1", "x", { id: "paid", idWindowMs: 300_000, forgetIdle: true });
-  const packet = await relay.admin.lookupPacket("order-1", "paid");
-  assert.deepEqual([packet.idWindowMs, packet.forgetIdle], [300_000, true]);
+  await relay.admin.createGroup({ name: "absent" });
+  await assert.rejects(relay.call("order-2", "x", { group: "absent", timeoutMs: 1500, id: "paid", idWindowMs: 300_000, forgetIdle: true }), { name: "NoResultError" });
+  for (const repo of ["order-1", "order-2"]) {
+    const packet = await relay.admin.lookupPacket(repo, "paid");
+    assert.deepEqual([packet.idWindowMs, packet.forgetIdle], [300_000, true]);
+  }
 });
 
 test("each unordered packet is a repository of its own", LIMIT, async () => {

@@ -78,6 +78,7 @@ function packetJson(encoded, options) {
         deliver_after: p.deliverAfterMs ? `${p.deliverAfterMs}ms` : undefined,
         created_at: p.createdAtMs ? new Date(p.createdAtMs) : undefined,
         unordered: p.unordered, id_by_content: Boolean(options.idByContent),
+        id_window: options.idWindowMs ? `${Math.ceil(options.idWindowMs)}ms` : undefined, forget_idle: options.forgetIdle || undefined,
     };
     return { repo: p.repo, body };
 }
