@@ -86,7 +86,11 @@ func Preview(content []byte, most int) string {
 }
 
 // ErrorLine shortens a worker's error to one printable line of about the given length in bytes, keeping the beginning and the end.
+// It omits the traceback that the Python client appends to a one-line summary.
 func ErrorLine(text string, most int) string {
+	if summary, _, _ := strings.Cut(text, "\n\nTraceback ("); !strings.Contains(summary, "\n") {
+		text = summary
+	}
 	return Printable(excerpt.Of(strings.Join(strings.Fields(text), " "), most))
 }
 
