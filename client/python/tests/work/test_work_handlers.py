@@ -283,6 +283,13 @@ def test_refusals_end_the_worker(queue):
         client.work("g", print)
 
 
+def test_a_failure_is_logged_with_the_id_that_commands_show(queue, caplog):
+    queue.send("a", "not JSON", packet_id="job-7")
+    queue.start(lambda packet: packet.json())
+    queue.until(lambda: "the handler failed on" in caplog.text)
+    assert "id 'job-7'" in caplog.text
+
+
 def test_a_worker_that_never_reached_a_node_says_so(queue, nodes, caplog):
     nodes.kill()
     worker = queue.start(print)

@@ -107,7 +107,8 @@ class Packet:
             self.content = content
 
     def __repr__(self) -> str:
-        return f"<Packet {self.sequence} of {self.repo!r}, attempt {self.attempt}>"
+        with_id = f", id {self.id!r}" if self.id else ""
+        return f"<Packet {self.sequence} of {self.repo!r}{with_id}, attempt {self.attempt}>"
 
     @property
     def text(self) -> str:
