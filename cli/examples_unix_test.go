@@ -167,7 +167,9 @@ func (s *shell) runExample(line string) {
 		p.await("/authorize")
 		req := testkit.Must(http.NewRequestWithContext(s.t.Context(), http.MethodGet, link.FindStringSubmatch(p.out.String())[1], nil))
 		req.Close = true
-		testkit.NoError(s.t, testkit.Must(http.DefaultClient.Do(req)).Body.Close())
+		resp, err := http.DefaultClient.Do(req)
+		testkit.NoError(s.t, err)
+		testkit.NoError(s.t, resp.Body.Close())
 		p.wait(0)
 	case line == "waystation recover --data-dir survivor":
 		s.start(line).wait(1)

@@ -74,7 +74,8 @@ func TestADelayBeyondTheRetentionNamesTheRemedy(t *testing.T) {
 	body := `{"packets": [{"repo_id": "r", "deliver_after": "336h"}]}`
 	req := testkit.Must(http.NewRequestWithContext(t.Context(), http.MethodPost, "http://"+node.Addresses.HTTP+"/v1/packets", strings.NewReader(body)))
 	req.Close, req.Header = true, http.Header{"Content-Type": {"application/json"}}
-	resp := testkit.Must(http.DefaultClient.Do(req))
+	resp, err := http.DefaultClient.Do(req)
+	testkit.NoError(t, err)
 	defer resp.Body.Close()
 	if answer := string(testkit.Must(io.ReadAll(resp.Body))); !strings.Contains(answer, remedy) {
 		t.Errorf("HTTP: %s", answer)

@@ -41,7 +41,8 @@ func TestNodeRefusesARequestForAnotherCluster(t *testing.T) {
 		if q.Close = true; x.expected != "" {
 			q.Header.Set("X-Waystation-Cluster", x.expected)
 		}
-		resp := testkit.Must(http.DefaultClient.Do(q))
+		resp, err := http.DefaultClient.Do(q)
+		testkit.NoError(t, err)
 		body := testkit.Must(io.ReadAll(resp.Body))
 		testkit.NoError(t, resp.Body.Close())
 		testkit.Equal(t, string(body), testkit.Values(resp.StatusCode, resp.Header.Get("X-Waystation-Cluster")), testkit.Values(x.status, own))

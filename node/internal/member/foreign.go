@@ -68,9 +68,9 @@ func (m *Member) watchForeignNodes() {
 	for cadence.Next(m.ctx, foreignCheckInterval, nil) {
 		m.meetForeignPeers()
 		problem := m.ForeignProblem()
-		switch {
-		case problem == logged:
-		case problem == "":
+		switch problem {
+		case logged:
+		case "":
 			m.log.Info("no node of another cluster is left")
 		default:
 			m.log.Error("another cluster runs beside this one: `waystation findings` has the remedy", "problem", problem)
