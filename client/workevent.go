@@ -70,7 +70,11 @@ func (w *worker) attachEvents(c *handlerCall, list []settlement, err error) {
 			s.event.Outcome, s.event.Err = WorkRetry, err
 		}
 		if e := s.event; e.Err != nil && !errors.Is(e.Err, errPanic) { // a panic is already logged
-			w.c.cfg.logger.Warn("handler failed", append(e.logAttrs(), "fallback_used", e.Outcome == WorkDone)...)
+			attrs := e.logAttrs()
+			if e.Outcome == WorkDone {
+				attrs = append(attrs, "fallback_used", true)
+			}
+			w.c.cfg.logger.Warn("handler failed", attrs...)
 		}
 	}
 }
@@ -81,10 +85,11 @@ func (w *worker) newWorkEvent(c *handlerCall, d *Delivery, took time.Duration) *
 
 func (e *WorkEvent) logAttrs() []any {
 	d := e.Delivery
-	return []any{
-		"group", e.Group, "worker", e.Worker, "repo", d.RepoID, "sequence", d.Sequence, "packet_id", d.PacketID,
-		"attempt", d.Attempt, "traceparent", d.Traceparent, "duration", e.Duration, "error", e.Err,
+	attrs := []any{"group", e.Group, "worker", e.Worker, "repo", d.RepoID, "sequence", d.Sequence, "packet_id", d.PacketID, "attempt", d.Attempt}
+	if d.Traceparent != "" {
+		attrs = append(attrs, "traceparent", d.Traceparent)
 	}
+	return append(attrs, "duration", e.Duration, "error", e.Err)
 }
 
 // withAnswer completes e with the cluster's answer to its settlement, and returns e.
