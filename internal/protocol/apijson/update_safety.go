@@ -92,7 +92,7 @@ func partitionRisk(r *waystationv1.DescribeClusterResponse, minCopies int) strin
 	case moving:
 		return "replicas or leaders are moving"
 	case tooFewCopies > 0:
-		return fmt.Sprintf("%d of %d partitions have fewer than 3 copies: they pause while their node restarts, and keep their packets", tooFewCopies, all)
+		return fmt.Sprintf("%d of %d partitions have fewer than 3 copies, as is normal without three nodes: they pause while their node restarts, and keep their packets", tooFewCopies, all)
 	}
 	return ""
 }
