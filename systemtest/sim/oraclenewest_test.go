@@ -219,7 +219,13 @@ func (e *entryCheck) endDelays(eff *repository.Effects) {
 
 func (e *entryCheck) endDelay(k laneKey, seq repository.Seq) {
 	r := e.repos[k.repo]
-	if e.managed.groups[k.group] == nil || r == nil || r.bySeq[seq] == nil || e.lane(k.group, k.repo).ended[seq] {
+	if e.managed.groups[k.group] == nil || r == nil || r.bySeq[seq] == nil {
+		return
+	}
+	if l := e.lane(k.group, k.repo); l.ended[seq] {
+		if l.walking && e.level >= repository.LevelWithdrawn { // the model applies a seek only once its comparison has finished the lane
+			e.supersede(k, seq)
+		}
 		return
 	}
 	if v := e.lane(k.group, k.repo).valued[seq]; v != nil {
