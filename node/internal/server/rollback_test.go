@@ -227,7 +227,7 @@ func TestOriginalWhoseMetaReplicaWasReplaced(t *testing.T) {
 	nodes[1].stop()
 	copied := start(t, photo, joining(nodes[0], "second"))
 	await(t, "a new replica of the cluster's own state", func() bool {
-		return strings.Contains(fmt.Sprint(nodes[0].describe().GetOperations()), "of group 0")
+		return strings.Contains(fmt.Sprint(nodes[0].describe().GetOperations()), "the copy of meta on node second is replaced")
 	})
 	nodes[0].awaitWhole()
 	copied.stop()
