@@ -119,7 +119,7 @@ func (e *entryCheck) balance(c *repository.GroupConfig, whose string, r reposito
 		may, must := counts(x)
 		n, ageMs := oneIf(x.isOpen()), e.timeMs-x.atMs
 		if r.HasPeriod() {
-			n, may, must = []uint64{x.packets * oneIf(x.countsPackets), x.cost}[r.Kind()], may && ageMs < keptMs+keptMs/64, must && ageMs < keptMs
+			n, may, must = []uint64{x.packets * oneIf(x.countsPackets), x.cost}[r.Kind()], may && min(ageMs, e.timeMs-x.mayAtMs) < keptMs+keptMs/64, must && ageMs < keptMs
 		}
 		if x.keeper(r) == e.partition {
 			least, most = least+n*oneIf(must), most+n*oneIf(may)

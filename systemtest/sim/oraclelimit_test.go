@@ -21,6 +21,7 @@ type chargeModel struct {
 	atMs          int64
 	packets, cost uint64
 	countsPackets bool   // the group had a rate limit at the grant
+	mayAtMs       int64  // a later time at which the charge may have started again, or 0
 	meteredJoins  uint32 // identifies the shared limit that has the packets and the cost
 	// In a window of up to lapsedMs, the charge was added after the lease was granted. Only the checks of the lease's own partition include
 	// such a charge, because the other partitions may have used up their shares of the limit before they learned of the charge.
@@ -203,6 +204,8 @@ func (e *entryCheck) recharge(k laneKey, token repository.Token) {
 			x.windowsOf, x.lapsedMs = e.partition, math.MaxUint64
 		}
 		e.w.count(leaseRecharged, c.RateLimit|c.Budget != 0)
+	} else if x != nil && slices.ContainsFunc(e.res.Revoked, func(y repository.Revocation) bool { return laneKey{y.Group, y.Repo} == k && y.Token == token }) {
+		x.mayAtMs = e.timeMs // the results do not say whether the entry has revoked the lease before or after this command
 	}
 }
 

@@ -78,6 +78,12 @@ func (e *entryCheck) expiresNow(k laneKey, seq repository.Seq) bool {
 func (e *entryCheck) supersede(k laneKey, from repository.Seq) {
 	for i := range e.supersessions {
 		x := &e.supersessions[i]
+		// Packets become due in any order, so a packet that has superseded another in this entry waits until that is recorded.
+		if slices.ContainsFunc(e.supersessions, func(y supersession) bool {
+			return !y.checked && y.laneKey == k && y.successor == x.seq && y.seq < x.seq
+		}) {
+			continue
+		}
 		if x.checked || x.laneKey != k || x.successor < from || x.successor > e.repos[k.repo].head || e.isInFlight(k, x.seq) && !e.stopSuperseded(x) {
 			continue
 		}
