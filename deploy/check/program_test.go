@@ -52,7 +52,7 @@ func TestProgramAcceptsTheArguments(t *testing.T) {
 func TestChartRefusesTheSettingsThatTheNodeCannotParse(t *testing.T) {
 	t.Parallel()
 	program := compileWaystation(t)
-	help, _ := runProgram(t, program, Process{}, "help", "node")
+	help, _ := runProgram(t, program, Process{Args: []string{"help"}}, "node")
 	flags := regexp.MustCompile(`(?m)^      --([a-z-]+)`).FindAllStringSubmatch(help, -1)
 	equal(t, "the help lists flags", len(flags) > 50, true)
 	for _, value := range []string{"0", "14", "1.5d12h", "2w", "1Gi", "64 KiB", "WARN", "json", "accept", "true"} {
