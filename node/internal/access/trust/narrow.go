@@ -35,19 +35,26 @@ func isBadValue(v string) bool { return v == "" || strings.Contains(v[:len(v)-1]
 
 // publicIssuer gives tokens to anybody, with any audience.
 type publicIssuer struct {
-	// owners maps the claims that name an account to the text that begins each of their values.
-	owners  map[string]string
+	// owners are the claims that name an account or its project. A stranger can choose the other claims, such as a branch,
+	// and a claim that is new may be one of those. So only these count.
+	owners  []string
 	example string
 }
 
 // publicIssuers is keyed as by hostOf. GitHub's job_workflow_ref names no owner, because anybody can call a public workflow.
+// Neither does its actor, because a comment starts a workflow of a stranger. Its repo occurs only in sub.
 func publicIssuers() map[string]publicIssuer {
 	return map[string]publicIssuer{
-		"token.actions.githubusercontent.com": {map[string]string{
-			"repository_owner_id": "", "repository_owner": "", "repository_id": "", "repository": "", "workflow_ref": "", "enterprise_id": "", "enterprise": "", "sub": "repo:",
+		"token.actions.githubusercontent.com": {[]string{
+			"repository_owner_id", "repository_owner", "repository_id", "repository", "repo", "workflow_ref", "enterprise_id", "enterprise",
 		}, "repository_owner_id=123456"},
-		"gitlab.com":          {map[string]string{"namespace_id": "", "namespace_path": "", "project_id": "", "project_path": "", "sub": "project_path:"}, "namespace_id=123456"},
-		"accounts.google.com": {map[string]string{"hd": "", "email": "", "sub": ""}, "hd=example.com"},
+		"gitlab.com": {[]string{
+			"namespace_id", "namespace_path", "project_id", "project_path",
+			"job_namespace_id", "job_namespace_path", "job_project_id", "job_project_path",
+			"source_namespace_id", "source_namespace_path", "source_project_id", "source_project_path",
+			"groups_direct", "user_id", "user_login", "user_email", "email", "preferred_username", "sub",
+		}, "namespace_id=123456"},
+		"accounts.google.com": {[]string{"hd", "email", "sub"}, "hd=example.com"},
 	}
 }
 
@@ -56,8 +63,8 @@ func checkNarrow(t *waystationv1.Trust) error {
 	public, isPublic := publicIssuers()[hostOf(t.GetIssuer())]
 	switch {
 	case isPublic && !slices.ContainsFunc(t.GetClaims(), public.namesOwners):
-		return refuse.Invalid("claims", "anybody can get a token of this issuer: name your own account, as in "+public.example+
-			". These claims count, with exact values or with a prefix that includes the slash after the owner: "+strings.Join(slices.Sorted(maps.Keys(public.owners)), ", "))
+		return refuse.Invalid("claims", "anybody can get a token of this issuer: add a claim that names your own account, as in "+public.example+
+			". These count, also at the start of sub, with exact values or with a prefix that includes the slash or colon after the owner: "+strings.Join(public.owners, ", "))
 	case len(t.GetClaims()) == 0:
 		return refuse.Invalid("claims", "is missing: name a claim such as groups=ops, or sub=* if everybody whom this issuer knows may use the rule")
 	}
@@ -65,9 +72,13 @@ func checkNarrow(t *waystationv1.Trust) error {
 }
 
 // namesOwners reports whether every value of a condition has the whole name of an account. acme* does not, because it also matches acme-evil.
+// A sub of the form CLAIM:VALUE:… counts as its first claim.
 func (p publicIssuer) namesOwners(c *waystationv1.ClaimMatch) bool {
-	start, ok := p.owners[c.GetName()]
-	return ok && !slices.ContainsFunc(c.GetValues(), func(v string) bool {
-		return !strings.HasPrefix(v, start) || strings.HasSuffix(v, "*") && !strings.Contains(v, "/")
+	return !slices.ContainsFunc(c.GetValues(), func(value string) bool {
+		name := c.GetName()
+		if first, rest, ok := strings.Cut(value, ":"); ok && name == "sub" {
+			name, value = first, rest
+		}
+		return !slices.Contains(p.owners, name) || strings.HasSuffix(value, "*") && !strings.ContainsAny(value, "/:")
 	})
 }
