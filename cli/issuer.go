@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"strings"
 
 	"github.com/waystation/waystation/internal/command"
@@ -44,6 +45,11 @@ func runIssuerPut(ctx context.Context, cmd *command.Invocation) error {
 		return err
 	}
 	warnUnconfirmed(cmd.Err, resp.GetUnconfirmed())
+	isKept := func(id string) bool { return slices.Contains(resp.GetIssuer().GetKeyIds(), id) }
+	if was := resp.GetPrevious(); s.GetKeys() != "" && was.GetSettings().GetUrl() == s.GetUrl() && !slices.ContainsFunc(was.GetKeyIds(), isKept) {
+		fmt.Fprintln(cmd.Err, "waystation: warning: all earlier keys are gone, so their tokens are refused. "+
+			"If the new keys belong to another Kubernetes cluster, restore the earlier ones, and give that cluster its own URL")
+	}
 	return printIssuers(cmd, resp, resp.GetIssuer())
 }
 

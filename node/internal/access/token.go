@@ -176,6 +176,9 @@ func (c *Caller) verify(ctx context.Context, x *issuer, text string, u *openid.U
 		keys = x.Keys()
 		token, err = keys.Verify(ctx, x.Settings.GetUrl(), text, u)
 	}
+	if errors.Is(err, trust.ErrUnknownKey) && x.Settings.GetKeys() != "" {
+		err = fmt.Errorf("%w, or give the issuer %s its new keys; a second Kubernetes cluster needs its own URL instead", err, x.name)
+	}
 	if err != nil {
 		return nil, nil, c.denyToken(reasonToken, "%v", err)
 	}

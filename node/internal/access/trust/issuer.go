@@ -10,6 +10,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
 	"net/url"
 	"slices"
@@ -165,7 +166,7 @@ func signingKeys(published []byte) ([]byte, error) {
 	}
 	for _, text := range all.Keys {
 		var k jose.JSONWebKey
-		if k.UnmarshalJSON(text) != nil || k.Use == "enc" { // RFC 7517 says to ignore a key of an unknown type
+		if k.UnmarshalJSON(withoutCertificate(text)) != nil || k.Use == "enc" { // RFC 7517 says to ignore a key of an unknown type
 			continue
 		}
 		if !k.IsPublic() {
@@ -184,6 +185,15 @@ func signingKeys(published []byte) ([]byte, error) {
 		return nil, fmt.Errorf("its %d signing keys have more than %d KiB: remove those that are no longer used", len(kept.Keys), maxKeySetBytes>>10)
 	}
 	return set, err
+}
+
+// withoutCertificate removes x5c, x5t and the like from a key. No check uses them, but go-jose refuses a key whose certificate it cannot parse.
+func withoutCertificate(key []byte) []byte {
+	var fields map[string]json.RawMessage
+	_ = json.Unmarshal(key, &fields) // without fields, the result is no key either
+	maps.DeleteFunc(fields, func(name string, _ json.RawMessage) bool { return strings.HasPrefix(name, "x5") })
+	key, _ = json.Marshal(fields) // the values were just parsed
+	return key
 }
 
 // CheckURL returns an error unless a URL uses TLS or leads to this machine.

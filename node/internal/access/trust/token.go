@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -91,6 +92,11 @@ func (t *Token) values(name string) (list []string) {
 		}
 	}
 	return list
+}
+
+// leavesOut reports whether the token only says that a claim exists, as with the distributed claims of OpenID Connect Core 5.6.2.
+func (t *Token) leavesOut(name string) bool {
+	return find(t.claims, "_claim_names."+name) != nil || name == "groups" && slices.Contains(t.values("hasgroups"), "true")
 }
 
 // find follows the dots in a name into objects. A key may have dots of its own, as kubernetes.io does.

@@ -92,7 +92,8 @@ func (s *Service) checkIssuerURL(name, was, url string) error {
 	case err != nil || was == url:
 		return err
 	case at >= 0:
-		return refuse.Invalid("url", "belongs to the issuer "+others[at].GetName()+": use that one")
+		return refuse.Invalid("url", "belongs to the issuer "+others[at].GetName()+". For the same provider, name that issuer in your rules. "+
+			"Another provider needs its own URL, which a Kubernetes cluster gets from --service-account-issuer: rules could not tell the two apart, so do not replace or merge the keys")
 	case was == "" && len(others) >= maxIssuers:
 		return refuse.Invalid("name", fmt.Sprintf("a cluster may have %d issuers: delete one first", maxIssuers))
 	}
