@@ -114,6 +114,15 @@ groups:
           summary: "The {{ if eq $labels.secret \"previous\" }}old secret of the {{ end }}key {{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.key }} in {{ $labels.job }} has expired, and its callers are refused."
           runbook_url: https://github.com/waystation/waystation/blob/main/docs/alerts.md#waystationkeyexpired
 
+      - alert: WaystationIssuerUnreachable
+        expr: count by (job) (waystation_access_unreachable_issuers > 0)
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $value }} nodes of {{ $labels.job }} cannot reach an issuer of tokens."
+          runbook_url: https://github.com/waystation/waystation/blob/main/docs/alerts.md#waystationissuerunreachable
+
   - name: waystation-groups
     rules:
       # A group that is paused, or has only delayed packets, has no demand. Neither has one whose repositories

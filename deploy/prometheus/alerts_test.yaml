@@ -499,6 +499,19 @@ tests:
         exp_samples:
           - {labels: '{alertname="WaystationKeyExpired", job="a", namespace="shop", key="ci", secret="current"}', value: 1}
 
+  - name: one node cannot reach an issuer; in b the issuer was down for three minutes
+    interval: 1m
+    input_series:
+      - {series: 'waystation_access_unreachable_issuers{job="a", instance="n1"}', values: 1x20}
+      - {series: 'waystation_access_unreachable_issuers{job="a", instance="n2"}', values: 0x20}
+      - {series: 'waystation_access_unreachable_issuers{job="b", instance="n1"}', values: 1x3 0x16}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 4m, exp_samples: []}
+      - expr: *firing
+        eval_time: 6m
+        exp_samples:
+          - {labels: '{alertname="WaystationIssuerUnreachable", job="a"}', value: 1}
+
   - name: a namespace and a port are at four fifths of a limit; b is just below
     interval: 1m
     input_series:

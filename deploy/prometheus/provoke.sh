@@ -8,10 +8,10 @@
 set -Eeuo pipefail
 cd "$(dirname "$0")/../.."
 
-all_faults=(leak backup certificate keys limit unscraped stuck_log dead_letters refusals group mirror overload slow_disk full_disk clock network damage restarts outage rollback another_cluster split)
+all_faults=(leak backup certificate keys issuer limit unscraped stuck_log dead_letters refusals group mirror overload slow_disk full_disk clock network damage restarts outage rollback another_cluster split)
 
 if [ -z "${PROVOKE_INSIDE:-}" ]; then
-	for command in go prometheus ip tc unshare nsenter curl jq; do
+	for command in go prometheus ip tc unshare nsenter curl jq python3; do
 		command -v "$command" > /dev/null || { echo "provoke.sh needs $command: install it" >&2; exit 2; }
 	done
 	[ "$(id -u)" = 0 ] || { echo "provoke.sh creates network namespaces and mounts: run it as root" >&2; exit 2; }
@@ -192,6 +192,21 @@ fault_keys() {
 	ws send --key-file ci.key --tls-ca certs/node-ca.pem --repo acme/late <<< packet > /dev/null 2>&1 || true
 	fires KeyExpired shop/ci
 	ws key set ci --key-file admin.key --tls-ca certs/node-ca.pem --namespace shop --expires 90d > /dev/null
+}
+
+# The issuer listens on n1's loopback address, so the other nodes cannot reach it.
+fault_issuer() {
+	local url=http://127.0.0.1:8080 admin=(--addr "${host[n1]}:7400" --key-file admin.key --tls-ca certs/node-ca.pem)
+	silent IssuerUnreachable
+	mkdir -p issuer/.well-known
+	jq -n --arg url "$url" '{issuer: $url, jwks_uri: "\($url)/keys"}' > issuer/.well-known/openid-configuration
+	jq -n '{keys: [{kty: "OKP", crv: "Ed25519", x: "11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo"}]}' > issuer/keys # from RFC 8037
+	nsenter --net=/run/netns/n1 python3 -m http.server --bind 127.0.0.1 --directory issuer 8080 > issuer.log 2>&1 &
+	pid[issuer]=$!
+	await 30 "$tree/waystation" issuer put company --url "$url" "${admin[@]}"
+	fires IssuerUnreachable
+	"$tree/waystation" issuer delete company "${admin[@]}" > /dev/null
+	stop TERM issuer
 }
 
 fault_limit() { # shop has one group
