@@ -99,10 +99,21 @@ func printIssuers(cmd *command.Invocation, answer any, list ...*waystationv1.Iss
 			s, keys := x.GetSettings(), "fetched"
 			if s.GetKeys() != "" {
 				keys = "given"
+			} else if len(x.GetOutages()) > 0 {
+				keys = "stored; " + outageText(x.GetOutages())
 			}
 			fmt.Fprintf(w, "%s\t%s\t%s\t%d, %s\n", command.Printable(x.GetName()), command.Printable(s.GetUrl()), command.OrDash(s.GetClientId()), len(x.GetKeyIds()), keys)
 		}
 	})
+}
+
+// outageText names all nodes, with the time and the error of the first.
+func outageText(list []*waystationv1.IssuerOutage) string {
+	var nodes []string
+	for _, o := range list {
+		nodes = append(nodes, o.GetNode())
+	}
+	return command.Printable(fmt.Sprintf("unreachable from %s since %s: %s", strings.Join(nodes, ", "), command.LocalTime(list[0].GetSince()), list[0].GetError()))
 }
 
 func runIssuerDelete(ctx context.Context, cmd *command.Invocation) error {

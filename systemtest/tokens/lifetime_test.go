@@ -189,6 +189,11 @@ func TestSigningKeysRotateAndOutlastTheIssuerAndARestart(t *testing.T) {
 		out, _ := x.try("findings")
 		return strings.Contains(out, "issuer "+x.name+" cannot be fetched")
 	})
+	listed := func() string { return regexp.MustCompile(`(?m)^` + x.name + ` .*`).FindString(x.root("issuer list")) }
+	testkit.Until(t, 2*time.Minute, 100*time.Millisecond, "all nodes in the list", func() bool {
+		return regexp.MustCompile(`2, stored; unreachable from \S+, \S+, \S+ since .*502`).MatchString(listed())
+	})
+	has(t, x.root("issuer put %s --url %s --client-id waystation", x.name, x.issuer.URL), "unreachable from")
 	x.issuer.Rotate(1)
 	has(t, x.publish(x.token(nil), "r"), "503", "cannot be reached")
 	x.issuer.SetDown(false)
@@ -197,6 +202,7 @@ func TestSigningKeysRotateAndOutlastTheIssuerAndARestart(t *testing.T) {
 		out, _ := x.try("findings")
 		return !strings.Contains(out, "issuer "+x.name+" ")
 	})
+	has(t, listed(), "2, fetched")
 }
 
 func TestCommandTakesItsTokensFromAnotherCommand(t *testing.T) {

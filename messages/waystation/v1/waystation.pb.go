@@ -242,7 +242,7 @@ func (x CallSpec_Permission) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use CallSpec_Permission.Descriptor instead.
 func (CallSpec_Permission) EnumDescriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{273, 0}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{274, 0}
 }
 
 // Trait is a property of a call.
@@ -330,7 +330,7 @@ func (x CallSpec_Trait) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use CallSpec_Trait.Descriptor instead.
 func (CallSpec_Trait) EnumDescriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{273, 1}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{274, 1}
 }
 
 // Body is the form of a request's body.
@@ -395,7 +395,7 @@ func (x HttpRoute_Body) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use HttpRoute_Body.Descriptor instead.
 func (HttpRoute_Body) EnumDescriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{274, 0}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{275, 0}
 }
 
 // Answer is the form of a successful response.
@@ -448,7 +448,7 @@ func (x HttpRoute_Answer) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use HttpRoute_Answer.Descriptor instead.
 func (HttpRoute_Answer) EnumDescriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{274, 1}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{275, 1}
 }
 
 // Shown is the condition under which a JSON key appears in a response.
@@ -511,7 +511,7 @@ func (x JsonField_Shown) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use JsonField_Shown.Descriptor instead.
 func (JsonField_Shown) EnumDescriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{275, 0}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{276, 0}
 }
 
 // Format selects a JSON notation for a value, instead of the default notation.
@@ -575,7 +575,7 @@ func (x JsonField_Format) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use JsonField_Format.Descriptor instead.
 func (JsonField_Format) EnumDescriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{275, 1}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{276, 1}
 }
 
 // Position numbers the packets that one producer sends to one repository. The cluster uses it to keep
@@ -18783,7 +18783,9 @@ type Issuer struct {
 	Settings        *IssuerSettings        `protobuf:"bytes,2,opt,name=settings,proto3" json:"settings,omitempty"`
 	HasClientSecret bool                   `protobuf:"varint,3,opt,name=has_client_secret,json=hasClientSecret,proto3" json:"has_client_secret,omitempty"`
 	// KeyIDs are the ids of the signing keys that the cluster has stored.
-	KeyIds        []string `protobuf:"bytes,4,rep,name=key_ids,json=keyIds,proto3" json:"key_ids,omitempty"`
+	KeyIds []string `protobuf:"bytes,4,rep,name=key_ids,json=keyIds,proto3" json:"key_ids,omitempty"`
+	// Outages lists the nodes whose last fetch of the signing keys has failed, by name. They keep using the stored keys.
+	Outages       []*IssuerOutage `protobuf:"bytes,5,rep,name=outages,proto3" json:"outages,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -18846,6 +18848,74 @@ func (x *Issuer) GetKeyIds() []string {
 	return nil
 }
 
+func (x *Issuer) GetOutages() []*IssuerOutage {
+	if x != nil {
+		return x.Outages
+	}
+	return nil
+}
+
+// IssuerOutage says since when and why a node cannot fetch an issuer's signing keys.
+type IssuerOutage struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Node          string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
+	Since         *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=since,proto3" json:"since,omitempty"`
+	Error         string                 `protobuf:"bytes,3,opt,name=error,proto3" json:"error,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *IssuerOutage) Reset() {
+	*x = IssuerOutage{}
+	mi := &file_waystation_v1_waystation_proto_msgTypes[243]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *IssuerOutage) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*IssuerOutage) ProtoMessage() {}
+
+func (x *IssuerOutage) ProtoReflect() protoreflect.Message {
+	mi := &file_waystation_v1_waystation_proto_msgTypes[243]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use IssuerOutage.ProtoReflect.Descriptor instead.
+func (*IssuerOutage) Descriptor() ([]byte, []int) {
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{243}
+}
+
+func (x *IssuerOutage) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+func (x *IssuerOutage) GetSince() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Since
+	}
+	return nil
+}
+
+func (x *IssuerOutage) GetError() string {
+	if x != nil {
+		return x.Error
+	}
+	return ""
+}
+
 type PutIssuerRequest struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Name     string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
@@ -18858,7 +18928,7 @@ type PutIssuerRequest struct {
 
 func (x *PutIssuerRequest) Reset() {
 	*x = PutIssuerRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[243]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[244]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18870,7 +18940,7 @@ func (x *PutIssuerRequest) String() string {
 func (*PutIssuerRequest) ProtoMessage() {}
 
 func (x *PutIssuerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[243]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[244]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18883,7 +18953,7 @@ func (x *PutIssuerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutIssuerRequest.ProtoReflect.Descriptor instead.
 func (*PutIssuerRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{243}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{244}
 }
 
 func (x *PutIssuerRequest) GetName() string {
@@ -18920,7 +18990,7 @@ type PutIssuerResponse struct {
 
 func (x *PutIssuerResponse) Reset() {
 	*x = PutIssuerResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[244]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[245]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18932,7 +19002,7 @@ func (x *PutIssuerResponse) String() string {
 func (*PutIssuerResponse) ProtoMessage() {}
 
 func (x *PutIssuerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[244]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[245]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18945,7 +19015,7 @@ func (x *PutIssuerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutIssuerResponse.ProtoReflect.Descriptor instead.
 func (*PutIssuerResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{244}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{245}
 }
 
 func (x *PutIssuerResponse) GetIssuer() *Issuer {
@@ -18985,7 +19055,7 @@ type DeleteIssuerRequest struct {
 
 func (x *DeleteIssuerRequest) Reset() {
 	*x = DeleteIssuerRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[245]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[246]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18997,7 +19067,7 @@ func (x *DeleteIssuerRequest) String() string {
 func (*DeleteIssuerRequest) ProtoMessage() {}
 
 func (x *DeleteIssuerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[245]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[246]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19010,7 +19080,7 @@ func (x *DeleteIssuerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteIssuerRequest.ProtoReflect.Descriptor instead.
 func (*DeleteIssuerRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{245}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{246}
 }
 
 func (x *DeleteIssuerRequest) GetName() string {
@@ -19028,7 +19098,7 @@ type DeleteIssuerResponse struct {
 
 func (x *DeleteIssuerResponse) Reset() {
 	*x = DeleteIssuerResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[246]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[247]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19040,7 +19110,7 @@ func (x *DeleteIssuerResponse) String() string {
 func (*DeleteIssuerResponse) ProtoMessage() {}
 
 func (x *DeleteIssuerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[246]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[247]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19053,7 +19123,7 @@ func (x *DeleteIssuerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteIssuerResponse.ProtoReflect.Descriptor instead.
 func (*DeleteIssuerResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{246}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{247}
 }
 
 type ListIssuersRequest struct {
@@ -19064,7 +19134,7 @@ type ListIssuersRequest struct {
 
 func (x *ListIssuersRequest) Reset() {
 	*x = ListIssuersRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[247]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[248]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19076,7 +19146,7 @@ func (x *ListIssuersRequest) String() string {
 func (*ListIssuersRequest) ProtoMessage() {}
 
 func (x *ListIssuersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[247]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[248]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19089,7 +19159,7 @@ func (x *ListIssuersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListIssuersRequest.ProtoReflect.Descriptor instead.
 func (*ListIssuersRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{247}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{248}
 }
 
 type ListIssuersResponse struct {
@@ -19101,7 +19171,7 @@ type ListIssuersResponse struct {
 
 func (x *ListIssuersResponse) Reset() {
 	*x = ListIssuersResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[248]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[249]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19113,7 +19183,7 @@ func (x *ListIssuersResponse) String() string {
 func (*ListIssuersResponse) ProtoMessage() {}
 
 func (x *ListIssuersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[248]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[249]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19126,7 +19196,7 @@ func (x *ListIssuersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListIssuersResponse.ProtoReflect.Descriptor instead.
 func (*ListIssuersResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{248}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{249}
 }
 
 func (x *ListIssuersResponse) GetIssuers() []*Issuer {
@@ -19153,7 +19223,7 @@ type SignInOption struct {
 
 func (x *SignInOption) Reset() {
 	*x = SignInOption{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[249]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[250]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19165,7 +19235,7 @@ func (x *SignInOption) String() string {
 func (*SignInOption) ProtoMessage() {}
 
 func (x *SignInOption) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[249]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[250]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19178,7 +19248,7 @@ func (x *SignInOption) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SignInOption.ProtoReflect.Descriptor instead.
 func (*SignInOption) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{249}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{250}
 }
 
 func (x *SignInOption) GetIssuer() string {
@@ -19229,7 +19299,7 @@ type IssuerEndpoints struct {
 
 func (x *IssuerEndpoints) Reset() {
 	*x = IssuerEndpoints{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[250]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[251]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19241,7 +19311,7 @@ func (x *IssuerEndpoints) String() string {
 func (*IssuerEndpoints) ProtoMessage() {}
 
 func (x *IssuerEndpoints) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[250]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[251]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19254,7 +19324,7 @@ func (x *IssuerEndpoints) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IssuerEndpoints.ProtoReflect.Descriptor instead.
 func (*IssuerEndpoints) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{250}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{251}
 }
 
 func (x *IssuerEndpoints) GetAuthorization() string {
@@ -19293,7 +19363,7 @@ type ListSignInsRequest struct {
 
 func (x *ListSignInsRequest) Reset() {
 	*x = ListSignInsRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[251]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[252]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19305,7 +19375,7 @@ func (x *ListSignInsRequest) String() string {
 func (*ListSignInsRequest) ProtoMessage() {}
 
 func (x *ListSignInsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[251]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[252]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19318,7 +19388,7 @@ func (x *ListSignInsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSignInsRequest.ProtoReflect.Descriptor instead.
 func (*ListSignInsRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{251}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{252}
 }
 
 type ListSignInsResponse struct {
@@ -19330,7 +19400,7 @@ type ListSignInsResponse struct {
 
 func (x *ListSignInsResponse) Reset() {
 	*x = ListSignInsResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[252]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[253]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19342,7 +19412,7 @@ func (x *ListSignInsResponse) String() string {
 func (*ListSignInsResponse) ProtoMessage() {}
 
 func (x *ListSignInsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[252]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[253]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19355,7 +19425,7 @@ func (x *ListSignInsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSignInsResponse.ProtoReflect.Descriptor instead.
 func (*ListSignInsResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{252}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{253}
 }
 
 func (x *ListSignInsResponse) GetOptions() []*SignInOption {
@@ -19377,7 +19447,7 @@ type BeginSignInRequest struct {
 
 func (x *BeginSignInRequest) Reset() {
 	*x = BeginSignInRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[253]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[254]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19389,7 +19459,7 @@ func (x *BeginSignInRequest) String() string {
 func (*BeginSignInRequest) ProtoMessage() {}
 
 func (x *BeginSignInRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[253]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[254]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19402,7 +19472,7 @@ func (x *BeginSignInRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BeginSignInRequest.ProtoReflect.Descriptor instead.
 func (*BeginSignInRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{253}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{254}
 }
 
 func (x *BeginSignInRequest) GetIssuer() string {
@@ -19428,7 +19498,7 @@ type BeginSignInResponse struct {
 
 func (x *BeginSignInResponse) Reset() {
 	*x = BeginSignInResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[254]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[255]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19440,7 +19510,7 @@ func (x *BeginSignInResponse) String() string {
 func (*BeginSignInResponse) ProtoMessage() {}
 
 func (x *BeginSignInResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[254]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[255]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19453,7 +19523,7 @@ func (x *BeginSignInResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BeginSignInResponse.ProtoReflect.Descriptor instead.
 func (*BeginSignInResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{254}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{255}
 }
 
 func (x *BeginSignInResponse) GetUrl() string {
@@ -19475,7 +19545,7 @@ type FinishSignInRequest struct {
 
 func (x *FinishSignInRequest) Reset() {
 	*x = FinishSignInRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[255]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[256]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19487,7 +19557,7 @@ func (x *FinishSignInRequest) String() string {
 func (*FinishSignInRequest) ProtoMessage() {}
 
 func (x *FinishSignInRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[255]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[256]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19500,7 +19570,7 @@ func (x *FinishSignInRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishSignInRequest.ProtoReflect.Descriptor instead.
 func (*FinishSignInRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{255}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{256}
 }
 
 func (x *FinishSignInRequest) GetCode() string {
@@ -19539,7 +19609,7 @@ type Trust struct {
 
 func (x *Trust) Reset() {
 	*x = Trust{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[256]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[257]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19551,7 +19621,7 @@ func (x *Trust) String() string {
 func (*Trust) ProtoMessage() {}
 
 func (x *Trust) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[256]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[257]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19564,7 +19634,7 @@ func (x *Trust) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Trust.ProtoReflect.Descriptor instead.
 func (*Trust) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{256}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{257}
 }
 
 func (x *Trust) GetIssuer() string {
@@ -19601,7 +19671,7 @@ type ClaimMatch struct {
 
 func (x *ClaimMatch) Reset() {
 	*x = ClaimMatch{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[257]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[258]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19613,7 +19683,7 @@ func (x *ClaimMatch) String() string {
 func (*ClaimMatch) ProtoMessage() {}
 
 func (x *ClaimMatch) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[257]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[258]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19626,7 +19696,7 @@ func (x *ClaimMatch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClaimMatch.ProtoReflect.Descriptor instead.
 func (*ClaimMatch) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{257}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{258}
 }
 
 func (x *ClaimMatch) GetName() string {
@@ -19660,7 +19730,7 @@ type Rule struct {
 
 func (x *Rule) Reset() {
 	*x = Rule{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[258]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[259]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19672,7 +19742,7 @@ func (x *Rule) String() string {
 func (*Rule) ProtoMessage() {}
 
 func (x *Rule) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[258]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[259]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19685,7 +19755,7 @@ func (x *Rule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rule.ProtoReflect.Descriptor instead.
 func (*Rule) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{258}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{259}
 }
 
 func (x *Rule) GetName() string {
@@ -19745,7 +19815,7 @@ type PutRuleRequest struct {
 
 func (x *PutRuleRequest) Reset() {
 	*x = PutRuleRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[259]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[260]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19757,7 +19827,7 @@ func (x *PutRuleRequest) String() string {
 func (*PutRuleRequest) ProtoMessage() {}
 
 func (x *PutRuleRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[259]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[260]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19770,7 +19840,7 @@ func (x *PutRuleRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutRuleRequest.ProtoReflect.Descriptor instead.
 func (*PutRuleRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{259}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{260}
 }
 
 func (x *PutRuleRequest) GetName() string {
@@ -19820,7 +19890,7 @@ type PutRuleResponse struct {
 
 func (x *PutRuleResponse) Reset() {
 	*x = PutRuleResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[260]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[261]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19832,7 +19902,7 @@ func (x *PutRuleResponse) String() string {
 func (*PutRuleResponse) ProtoMessage() {}
 
 func (x *PutRuleResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[260]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[261]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19845,7 +19915,7 @@ func (x *PutRuleResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutRuleResponse.ProtoReflect.Descriptor instead.
 func (*PutRuleResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{260}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{261}
 }
 
 func (x *PutRuleResponse) GetRule() *Rule {
@@ -19879,7 +19949,7 @@ type DeleteRuleRequest struct {
 
 func (x *DeleteRuleRequest) Reset() {
 	*x = DeleteRuleRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[261]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[262]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19891,7 +19961,7 @@ func (x *DeleteRuleRequest) String() string {
 func (*DeleteRuleRequest) ProtoMessage() {}
 
 func (x *DeleteRuleRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[261]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[262]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19904,7 +19974,7 @@ func (x *DeleteRuleRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteRuleRequest.ProtoReflect.Descriptor instead.
 func (*DeleteRuleRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{261}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{262}
 }
 
 func (x *DeleteRuleRequest) GetName() string {
@@ -19933,7 +20003,7 @@ type DeleteRuleResponse struct {
 
 func (x *DeleteRuleResponse) Reset() {
 	*x = DeleteRuleResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[262]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[263]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19945,7 +20015,7 @@ func (x *DeleteRuleResponse) String() string {
 func (*DeleteRuleResponse) ProtoMessage() {}
 
 func (x *DeleteRuleResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[262]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[263]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19958,7 +20028,7 @@ func (x *DeleteRuleResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteRuleResponse.ProtoReflect.Descriptor instead.
 func (*DeleteRuleResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{262}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{263}
 }
 
 func (x *DeleteRuleResponse) GetDeleted() bool {
@@ -19984,7 +20054,7 @@ type ListRulesRequest struct {
 
 func (x *ListRulesRequest) Reset() {
 	*x = ListRulesRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[263]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[264]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19996,7 +20066,7 @@ func (x *ListRulesRequest) String() string {
 func (*ListRulesRequest) ProtoMessage() {}
 
 func (x *ListRulesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[263]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[264]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20009,7 +20079,7 @@ func (x *ListRulesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRulesRequest.ProtoReflect.Descriptor instead.
 func (*ListRulesRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{263}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{264}
 }
 
 func (x *ListRulesRequest) GetCluster() bool {
@@ -20028,7 +20098,7 @@ type ListRulesResponse struct {
 
 func (x *ListRulesResponse) Reset() {
 	*x = ListRulesResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[264]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[265]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20040,7 +20110,7 @@ func (x *ListRulesResponse) String() string {
 func (*ListRulesResponse) ProtoMessage() {}
 
 func (x *ListRulesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[264]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[265]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20053,7 +20123,7 @@ func (x *ListRulesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRulesResponse.ProtoReflect.Descriptor instead.
 func (*ListRulesResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{264}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{265}
 }
 
 func (x *ListRulesResponse) GetRules() []*Rule {
@@ -20078,7 +20148,7 @@ type ListKeysRequest struct {
 
 func (x *ListKeysRequest) Reset() {
 	*x = ListKeysRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[265]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[266]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20090,7 +20160,7 @@ func (x *ListKeysRequest) String() string {
 func (*ListKeysRequest) ProtoMessage() {}
 
 func (x *ListKeysRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[265]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[266]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20103,7 +20173,7 @@ func (x *ListKeysRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListKeysRequest.ProtoReflect.Descriptor instead.
 func (*ListKeysRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{265}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{266}
 }
 
 func (x *ListKeysRequest) GetCluster() bool {
@@ -20145,7 +20215,7 @@ type ListKeysResponse struct {
 
 func (x *ListKeysResponse) Reset() {
 	*x = ListKeysResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[266]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[267]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20157,7 +20227,7 @@ func (x *ListKeysResponse) String() string {
 func (*ListKeysResponse) ProtoMessage() {}
 
 func (x *ListKeysResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[266]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[267]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20170,7 +20240,7 @@ func (x *ListKeysResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListKeysResponse.ProtoReflect.Descriptor instead.
 func (*ListKeysResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{266}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{267}
 }
 
 func (x *ListKeysResponse) GetKeys() []*Key {
@@ -20227,7 +20297,7 @@ type ConsoleSession struct {
 
 func (x *ConsoleSession) Reset() {
 	*x = ConsoleSession{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[267]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[268]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20239,7 +20309,7 @@ func (x *ConsoleSession) String() string {
 func (*ConsoleSession) ProtoMessage() {}
 
 func (x *ConsoleSession) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[267]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[268]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20252,7 +20322,7 @@ func (x *ConsoleSession) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConsoleSession.ProtoReflect.Descriptor instead.
 func (*ConsoleSession) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{267}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{268}
 }
 
 func (x *ConsoleSession) GetKey() string {
@@ -20370,7 +20440,7 @@ type RequireKeysRequest struct {
 
 func (x *RequireKeysRequest) Reset() {
 	*x = RequireKeysRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[268]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[269]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20382,7 +20452,7 @@ func (x *RequireKeysRequest) String() string {
 func (*RequireKeysRequest) ProtoMessage() {}
 
 func (x *RequireKeysRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[268]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[269]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20395,7 +20465,7 @@ func (x *RequireKeysRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequireKeysRequest.ProtoReflect.Descriptor instead.
 func (*RequireKeysRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{268}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{269}
 }
 
 func (x *RequireKeysRequest) GetOff() bool {
@@ -20415,7 +20485,7 @@ type RequireKeysResponse struct {
 
 func (x *RequireKeysResponse) Reset() {
 	*x = RequireKeysResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[269]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[270]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20427,7 +20497,7 @@ func (x *RequireKeysResponse) String() string {
 func (*RequireKeysResponse) ProtoMessage() {}
 
 func (x *RequireKeysResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[269]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[270]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20440,7 +20510,7 @@ func (x *RequireKeysResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequireKeysResponse.ProtoReflect.Descriptor instead.
 func (*RequireKeysResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{269}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{270}
 }
 
 func (x *RequireKeysResponse) GetRequired() bool {
@@ -20477,7 +20547,7 @@ type ListAuditRequest struct {
 
 func (x *ListAuditRequest) Reset() {
 	*x = ListAuditRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[270]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[271]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20489,7 +20559,7 @@ func (x *ListAuditRequest) String() string {
 func (*ListAuditRequest) ProtoMessage() {}
 
 func (x *ListAuditRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[270]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[271]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20502,7 +20572,7 @@ func (x *ListAuditRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAuditRequest.ProtoReflect.Descriptor instead.
 func (*ListAuditRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{270}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{271}
 }
 
 func (x *ListAuditRequest) GetSince() *timestamppb.Timestamp {
@@ -20565,7 +20635,7 @@ type ListAuditResponse struct {
 
 func (x *ListAuditResponse) Reset() {
 	*x = ListAuditResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[271]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[272]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20577,7 +20647,7 @@ func (x *ListAuditResponse) String() string {
 func (*ListAuditResponse) ProtoMessage() {}
 
 func (x *ListAuditResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[271]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[272]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20590,7 +20660,7 @@ func (x *ListAuditResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAuditResponse.ProtoReflect.Descriptor instead.
 func (*ListAuditResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{271}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{272}
 }
 
 func (x *ListAuditResponse) GetRecords() []*AuditRecord {
@@ -20636,7 +20706,7 @@ type AuditRecord struct {
 
 func (x *AuditRecord) Reset() {
 	*x = AuditRecord{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[272]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[273]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20648,7 +20718,7 @@ func (x *AuditRecord) String() string {
 func (*AuditRecord) ProtoMessage() {}
 
 func (x *AuditRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[272]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[273]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20661,7 +20731,7 @@ func (x *AuditRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditRecord.ProtoReflect.Descriptor instead.
 func (*AuditRecord) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{272}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{273}
 }
 
 func (x *AuditRecord) GetAt() *timestamppb.Timestamp {
@@ -20760,7 +20830,7 @@ type CallSpec struct {
 
 func (x *CallSpec) Reset() {
 	*x = CallSpec{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[273]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[274]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20772,7 +20842,7 @@ func (x *CallSpec) String() string {
 func (*CallSpec) ProtoMessage() {}
 
 func (x *CallSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[273]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[274]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20785,7 +20855,7 @@ func (x *CallSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CallSpec.ProtoReflect.Descriptor instead.
 func (*CallSpec) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{273}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{274}
 }
 
 func (x *CallSpec) GetName() string {
@@ -20863,7 +20933,7 @@ type HttpRoute struct {
 
 func (x *HttpRoute) Reset() {
 	*x = HttpRoute{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[274]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[275]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20875,7 +20945,7 @@ func (x *HttpRoute) String() string {
 func (*HttpRoute) ProtoMessage() {}
 
 func (x *HttpRoute) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[274]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[275]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20888,7 +20958,7 @@ func (x *HttpRoute) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HttpRoute.ProtoReflect.Descriptor instead.
 func (*HttpRoute) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{274}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{275}
 }
 
 func (x *HttpRoute) GetHttp() string {
@@ -21020,7 +21090,7 @@ type JsonField struct {
 
 func (x *JsonField) Reset() {
 	*x = JsonField{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[275]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[276]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21032,7 +21102,7 @@ func (x *JsonField) String() string {
 func (*JsonField) ProtoMessage() {}
 
 func (x *JsonField) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[275]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[276]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21045,7 +21115,7 @@ func (x *JsonField) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JsonField.ProtoReflect.Descriptor instead.
 func (*JsonField) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{275}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{276}
 }
 
 func (x *JsonField) GetShown() JsonField_Shown {
@@ -21167,7 +21237,7 @@ type JsonKey struct {
 
 func (x *JsonKey) Reset() {
 	*x = JsonKey{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[276]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[277]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21179,7 +21249,7 @@ func (x *JsonKey) String() string {
 func (*JsonKey) ProtoMessage() {}
 
 func (x *JsonKey) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[276]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[277]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21192,7 +21262,7 @@ func (x *JsonKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JsonKey.ProtoReflect.Descriptor instead.
 func (*JsonKey) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{276}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{277}
 }
 
 func (x *JsonKey) GetName() string {
@@ -21280,7 +21350,7 @@ type Setting struct {
 
 func (x *Setting) Reset() {
 	*x = Setting{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[277]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[278]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21292,7 +21362,7 @@ func (x *Setting) String() string {
 func (*Setting) ProtoMessage() {}
 
 func (x *Setting) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[277]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[278]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21305,7 +21375,7 @@ func (x *Setting) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Setting.ProtoReflect.Descriptor instead.
 func (*Setting) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{277}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{278}
 }
 
 func (x *Setting) GetHelp() string {
@@ -21410,7 +21480,7 @@ type HttpRoute_Header struct {
 
 func (x *HttpRoute_Header) Reset() {
 	*x = HttpRoute_Header{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[288]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[289]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21422,7 +21492,7 @@ func (x *HttpRoute_Header) String() string {
 func (*HttpRoute_Header) ProtoMessage() {}
 
 func (x *HttpRoute_Header) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[288]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[289]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21435,7 +21505,7 @@ func (x *HttpRoute_Header) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HttpRoute_Header.ProtoReflect.Descriptor instead.
 func (*HttpRoute_Header) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{274, 0}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{275, 0}
 }
 
 func (x *HttpRoute_Header) GetName() string {
@@ -21465,7 +21535,7 @@ type HttpRoute_Event struct {
 
 func (x *HttpRoute_Event) Reset() {
 	*x = HttpRoute_Event{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[289]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[290]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21477,7 +21547,7 @@ func (x *HttpRoute_Event) String() string {
 func (*HttpRoute_Event) ProtoMessage() {}
 
 func (x *HttpRoute_Event) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[289]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[290]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21490,7 +21560,7 @@ func (x *HttpRoute_Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HttpRoute_Event.ProtoReflect.Descriptor instead.
 func (*HttpRoute_Event) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{274, 1}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{275, 1}
 }
 
 func (x *HttpRoute_Event) GetName() string {
@@ -23279,12 +23349,17 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\x12terminal_client_id\x18\x04 \x01(\tB\x06\xe2\xf3\x18\x02\b\x03R\x10terminalClientId\x12\x1e\n" +
 	"\x06scopes\x18\x05 \x03(\tB\x06\xe2\xf3\x18\x02\b\x03R\x06scopes\x12\x16\n" +
 	"\x02ca\x18\x06 \x01(\tB\x06\xe2\xf3\x18\x02\b\x03R\x02ca\x12\x1a\n" +
-	"\x04keys\x18\a \x01(\tB\x06\xe2\xf3\x18\x02\b\x03R\x04keys\"\xa4\x01\n" +
+	"\x04keys\x18\a \x01(\tB\x06\xe2\xf3\x18\x02\b\x03R\x04keys\"\xdb\x01\n" +
 	"\x06Issuer\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12A\n" +
 	"\bsettings\x18\x02 \x01(\v2\x1d.waystation.v1.IssuerSettingsB\x06\xe2\xf3\x18\x02 \x01R\bsettings\x12*\n" +
 	"\x11has_client_secret\x18\x03 \x01(\bR\x0fhasClientSecret\x12\x17\n" +
-	"\akey_ids\x18\x04 \x03(\tR\x06keyIds\"\x82\x01\n" +
+	"\akey_ids\x18\x04 \x03(\tR\x06keyIds\x125\n" +
+	"\aoutages\x18\x05 \x03(\v2\x1b.waystation.v1.IssuerOutageR\aoutages\"j\n" +
+	"\fIssuerOutage\x12\x12\n" +
+	"\x04node\x18\x01 \x01(\tR\x04node\x120\n" +
+	"\x05since\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x12\x14\n" +
+	"\x05error\x18\x03 \x01(\tR\x05error\"\x82\x01\n" +
 	"\x10PutIssuerRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12A\n" +
 	"\bsettings\x18\x02 \x01(\v2\x1d.waystation.v1.IssuerSettingsB\x06\xe2\xf3\x18\x02 \x01R\bsettings\x12\x17\n" +
@@ -23859,7 +23934,7 @@ func file_waystation_v1_waystation_proto_rawDescGZIP() []byte {
 }
 
 var file_waystation_v1_waystation_proto_enumTypes = make([]protoimpl.EnumInfo, 9)
-var file_waystation_v1_waystation_proto_msgTypes = make([]protoimpl.MessageInfo, 290)
+var file_waystation_v1_waystation_proto_msgTypes = make([]protoimpl.MessageInfo, 291)
 var file_waystation_v1_waystation_proto_goTypes = []any{
 	(Priority)(0),                         // 0: waystation.v1.Priority
 	(ContentEncoding)(0),                  // 1: waystation.v1.ContentEncoding
@@ -24113,69 +24188,70 @@ var file_waystation_v1_waystation_proto_goTypes = []any{
 	(*PutKeyResponse)(nil),                // 249: waystation.v1.PutKeyResponse
 	(*IssuerSettings)(nil),                // 250: waystation.v1.IssuerSettings
 	(*Issuer)(nil),                        // 251: waystation.v1.Issuer
-	(*PutIssuerRequest)(nil),              // 252: waystation.v1.PutIssuerRequest
-	(*PutIssuerResponse)(nil),             // 253: waystation.v1.PutIssuerResponse
-	(*DeleteIssuerRequest)(nil),           // 254: waystation.v1.DeleteIssuerRequest
-	(*DeleteIssuerResponse)(nil),          // 255: waystation.v1.DeleteIssuerResponse
-	(*ListIssuersRequest)(nil),            // 256: waystation.v1.ListIssuersRequest
-	(*ListIssuersResponse)(nil),           // 257: waystation.v1.ListIssuersResponse
-	(*SignInOption)(nil),                  // 258: waystation.v1.SignInOption
-	(*IssuerEndpoints)(nil),               // 259: waystation.v1.IssuerEndpoints
-	(*ListSignInsRequest)(nil),            // 260: waystation.v1.ListSignInsRequest
-	(*ListSignInsResponse)(nil),           // 261: waystation.v1.ListSignInsResponse
-	(*BeginSignInRequest)(nil),            // 262: waystation.v1.BeginSignInRequest
-	(*BeginSignInResponse)(nil),           // 263: waystation.v1.BeginSignInResponse
-	(*FinishSignInRequest)(nil),           // 264: waystation.v1.FinishSignInRequest
-	(*Trust)(nil),                         // 265: waystation.v1.Trust
-	(*ClaimMatch)(nil),                    // 266: waystation.v1.ClaimMatch
-	(*Rule)(nil),                          // 267: waystation.v1.Rule
-	(*PutRuleRequest)(nil),                // 268: waystation.v1.PutRuleRequest
-	(*PutRuleResponse)(nil),               // 269: waystation.v1.PutRuleResponse
-	(*DeleteRuleRequest)(nil),             // 270: waystation.v1.DeleteRuleRequest
-	(*DeleteRuleResponse)(nil),            // 271: waystation.v1.DeleteRuleResponse
-	(*ListRulesRequest)(nil),              // 272: waystation.v1.ListRulesRequest
-	(*ListRulesResponse)(nil),             // 273: waystation.v1.ListRulesResponse
-	(*ListKeysRequest)(nil),               // 274: waystation.v1.ListKeysRequest
-	(*ListKeysResponse)(nil),              // 275: waystation.v1.ListKeysResponse
-	(*ConsoleSession)(nil),                // 276: waystation.v1.ConsoleSession
-	(*RequireKeysRequest)(nil),            // 277: waystation.v1.RequireKeysRequest
-	(*RequireKeysResponse)(nil),           // 278: waystation.v1.RequireKeysResponse
-	(*ListAuditRequest)(nil),              // 279: waystation.v1.ListAuditRequest
-	(*ListAuditResponse)(nil),             // 280: waystation.v1.ListAuditResponse
-	(*AuditRecord)(nil),                   // 281: waystation.v1.AuditRecord
-	(*CallSpec)(nil),                      // 282: waystation.v1.CallSpec
-	(*HttpRoute)(nil),                     // 283: waystation.v1.HttpRoute
-	(*JsonField)(nil),                     // 284: waystation.v1.JsonField
-	(*JsonKey)(nil),                       // 285: waystation.v1.JsonKey
-	(*Setting)(nil),                       // 286: waystation.v1.Setting
-	nil,                                   // 287: waystation.v1.CodePacket.MetadataEntry
-	nil,                                   // 288: waystation.v1.WorkOpen.MetadataEntry
-	nil,                                   // 289: waystation.v1.Delivery.SupersededMetadataEntry
-	nil,                                   // 290: waystation.v1.GroupSettings.KindResultTtlEntry
-	nil,                                   // 291: waystation.v1.GroupSettings.TenantWeightEntry
-	nil,                                   // 292: waystation.v1.GroupSettings.TenantMaxInFlightEntry
-	nil,                                   // 293: waystation.v1.GroupSettings.TenantRateLimitEntry
-	nil,                                   // 294: waystation.v1.GroupSettings.TenantBudgetEntry
-	nil,                                   // 295: waystation.v1.GroupSettings.LabelsEntry
-	nil,                                   // 296: waystation.v1.Worker.MetadataEntry
-	(*HttpRoute_Header)(nil),              // 297: waystation.v1.HttpRoute.Header
-	(*HttpRoute_Event)(nil),               // 298: waystation.v1.HttpRoute.Event
-	(*durationpb.Duration)(nil),           // 299: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil),         // 300: google.protobuf.Timestamp
-	(*descriptorpb.ServiceOptions)(nil),   // 301: google.protobuf.ServiceOptions
-	(*descriptorpb.MethodOptions)(nil),    // 302: google.protobuf.MethodOptions
-	(*descriptorpb.MessageOptions)(nil),   // 303: google.protobuf.MessageOptions
-	(*descriptorpb.FieldOptions)(nil),     // 304: google.protobuf.FieldOptions
+	(*IssuerOutage)(nil),                  // 252: waystation.v1.IssuerOutage
+	(*PutIssuerRequest)(nil),              // 253: waystation.v1.PutIssuerRequest
+	(*PutIssuerResponse)(nil),             // 254: waystation.v1.PutIssuerResponse
+	(*DeleteIssuerRequest)(nil),           // 255: waystation.v1.DeleteIssuerRequest
+	(*DeleteIssuerResponse)(nil),          // 256: waystation.v1.DeleteIssuerResponse
+	(*ListIssuersRequest)(nil),            // 257: waystation.v1.ListIssuersRequest
+	(*ListIssuersResponse)(nil),           // 258: waystation.v1.ListIssuersResponse
+	(*SignInOption)(nil),                  // 259: waystation.v1.SignInOption
+	(*IssuerEndpoints)(nil),               // 260: waystation.v1.IssuerEndpoints
+	(*ListSignInsRequest)(nil),            // 261: waystation.v1.ListSignInsRequest
+	(*ListSignInsResponse)(nil),           // 262: waystation.v1.ListSignInsResponse
+	(*BeginSignInRequest)(nil),            // 263: waystation.v1.BeginSignInRequest
+	(*BeginSignInResponse)(nil),           // 264: waystation.v1.BeginSignInResponse
+	(*FinishSignInRequest)(nil),           // 265: waystation.v1.FinishSignInRequest
+	(*Trust)(nil),                         // 266: waystation.v1.Trust
+	(*ClaimMatch)(nil),                    // 267: waystation.v1.ClaimMatch
+	(*Rule)(nil),                          // 268: waystation.v1.Rule
+	(*PutRuleRequest)(nil),                // 269: waystation.v1.PutRuleRequest
+	(*PutRuleResponse)(nil),               // 270: waystation.v1.PutRuleResponse
+	(*DeleteRuleRequest)(nil),             // 271: waystation.v1.DeleteRuleRequest
+	(*DeleteRuleResponse)(nil),            // 272: waystation.v1.DeleteRuleResponse
+	(*ListRulesRequest)(nil),              // 273: waystation.v1.ListRulesRequest
+	(*ListRulesResponse)(nil),             // 274: waystation.v1.ListRulesResponse
+	(*ListKeysRequest)(nil),               // 275: waystation.v1.ListKeysRequest
+	(*ListKeysResponse)(nil),              // 276: waystation.v1.ListKeysResponse
+	(*ConsoleSession)(nil),                // 277: waystation.v1.ConsoleSession
+	(*RequireKeysRequest)(nil),            // 278: waystation.v1.RequireKeysRequest
+	(*RequireKeysResponse)(nil),           // 279: waystation.v1.RequireKeysResponse
+	(*ListAuditRequest)(nil),              // 280: waystation.v1.ListAuditRequest
+	(*ListAuditResponse)(nil),             // 281: waystation.v1.ListAuditResponse
+	(*AuditRecord)(nil),                   // 282: waystation.v1.AuditRecord
+	(*CallSpec)(nil),                      // 283: waystation.v1.CallSpec
+	(*HttpRoute)(nil),                     // 284: waystation.v1.HttpRoute
+	(*JsonField)(nil),                     // 285: waystation.v1.JsonField
+	(*JsonKey)(nil),                       // 286: waystation.v1.JsonKey
+	(*Setting)(nil),                       // 287: waystation.v1.Setting
+	nil,                                   // 288: waystation.v1.CodePacket.MetadataEntry
+	nil,                                   // 289: waystation.v1.WorkOpen.MetadataEntry
+	nil,                                   // 290: waystation.v1.Delivery.SupersededMetadataEntry
+	nil,                                   // 291: waystation.v1.GroupSettings.KindResultTtlEntry
+	nil,                                   // 292: waystation.v1.GroupSettings.TenantWeightEntry
+	nil,                                   // 293: waystation.v1.GroupSettings.TenantMaxInFlightEntry
+	nil,                                   // 294: waystation.v1.GroupSettings.TenantRateLimitEntry
+	nil,                                   // 295: waystation.v1.GroupSettings.TenantBudgetEntry
+	nil,                                   // 296: waystation.v1.GroupSettings.LabelsEntry
+	nil,                                   // 297: waystation.v1.Worker.MetadataEntry
+	(*HttpRoute_Header)(nil),              // 298: waystation.v1.HttpRoute.Header
+	(*HttpRoute_Event)(nil),               // 299: waystation.v1.HttpRoute.Event
+	(*durationpb.Duration)(nil),           // 300: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil),         // 301: google.protobuf.Timestamp
+	(*descriptorpb.ServiceOptions)(nil),   // 302: google.protobuf.ServiceOptions
+	(*descriptorpb.MethodOptions)(nil),    // 303: google.protobuf.MethodOptions
+	(*descriptorpb.MessageOptions)(nil),   // 304: google.protobuf.MessageOptions
+	(*descriptorpb.FieldOptions)(nil),     // 305: google.protobuf.FieldOptions
 }
 var file_waystation_v1_waystation_proto_depIdxs = []int32{
-	287, // 0: waystation.v1.CodePacket.metadata:type_name -> waystation.v1.CodePacket.MetadataEntry
+	288, // 0: waystation.v1.CodePacket.metadata:type_name -> waystation.v1.CodePacket.MetadataEntry
 	9,   // 1: waystation.v1.CodePacket.position:type_name -> waystation.v1.Position
 	0,   // 2: waystation.v1.CodePacket.priority:type_name -> waystation.v1.Priority
 	1,   // 3: waystation.v1.CodePacket.content_encoding:type_name -> waystation.v1.ContentEncoding
-	299, // 4: waystation.v1.CodePacket.time_to_live:type_name -> google.protobuf.Duration
-	299, // 5: waystation.v1.CodePacket.deliver_after:type_name -> google.protobuf.Duration
-	300, // 6: waystation.v1.CodePacket.created_at:type_name -> google.protobuf.Timestamp
-	299, // 7: waystation.v1.CodePacket.id_window:type_name -> google.protobuf.Duration
+	300, // 4: waystation.v1.CodePacket.time_to_live:type_name -> google.protobuf.Duration
+	300, // 5: waystation.v1.CodePacket.deliver_after:type_name -> google.protobuf.Duration
+	301, // 6: waystation.v1.CodePacket.created_at:type_name -> google.protobuf.Timestamp
+	300, // 7: waystation.v1.CodePacket.id_window:type_name -> google.protobuf.Duration
 	10,  // 8: waystation.v1.PublishRequest.packet:type_name -> waystation.v1.CodePacket
 	11,  // 9: waystation.v1.PublishResponse.receipt:type_name -> waystation.v1.Receipt
 	10,  // 10: waystation.v1.PublishStreamRequest.packets:type_name -> waystation.v1.CodePacket
@@ -24190,18 +24266,18 @@ var file_waystation_v1_waystation_proto_depIdxs = []int32{
 	25,  // 19: waystation.v1.WorkRequest.settlements:type_name -> waystation.v1.Settlement
 	27,  // 20: waystation.v1.WorkRequest.renewals:type_name -> waystation.v1.LeaseRef
 	27,  // 21: waystation.v1.WorkRequest.returns:type_name -> waystation.v1.LeaseRef
-	288, // 22: waystation.v1.WorkOpen.metadata:type_name -> waystation.v1.WorkOpen.MetadataEntry
+	289, // 22: waystation.v1.WorkOpen.metadata:type_name -> waystation.v1.WorkOpen.MetadataEntry
 	24,  // 23: waystation.v1.WorkResponse.deliveries:type_name -> waystation.v1.Delivery
 	26,  // 24: waystation.v1.WorkResponse.settlements:type_name -> waystation.v1.SettlementResult
 	28,  // 25: waystation.v1.WorkResponse.renewals:type_name -> waystation.v1.RenewResult
 	10,  // 26: waystation.v1.Delivery.packet:type_name -> waystation.v1.CodePacket
-	300, // 27: waystation.v1.Delivery.lease_expires_at:type_name -> google.protobuf.Timestamp
-	300, // 28: waystation.v1.Delivery.accepted_at:type_name -> google.protobuf.Timestamp
-	289, // 29: waystation.v1.Delivery.superseded_metadata:type_name -> waystation.v1.Delivery.SupersededMetadataEntry
+	301, // 27: waystation.v1.Delivery.lease_expires_at:type_name -> google.protobuf.Timestamp
+	301, // 28: waystation.v1.Delivery.accepted_at:type_name -> google.protobuf.Timestamp
+	290, // 29: waystation.v1.Delivery.superseded_metadata:type_name -> waystation.v1.Delivery.SupersededMetadataEntry
 	2,   // 30: waystation.v1.Settlement.outcome:type_name -> waystation.v1.Outcome
 	10,  // 31: waystation.v1.Settlement.next:type_name -> waystation.v1.CodePacket
 	12,  // 32: waystation.v1.SettlementResult.error:type_name -> waystation.v1.Error
-	300, // 33: waystation.v1.RenewResult.lease_expires_at:type_name -> google.protobuf.Timestamp
+	301, // 33: waystation.v1.RenewResult.lease_expires_at:type_name -> google.protobuf.Timestamp
 	12,  // 34: waystation.v1.RenewResult.error:type_name -> waystation.v1.Error
 	24,  // 35: waystation.v1.PullResponse.deliveries:type_name -> waystation.v1.Delivery
 	25,  // 36: waystation.v1.SettleRequest.settlements:type_name -> waystation.v1.Settlement
@@ -24212,117 +24288,117 @@ var file_waystation_v1_waystation_proto_depIdxs = []int32{
 	11,  // 41: waystation.v1.CallResponse.receipt:type_name -> waystation.v1.Receipt
 	39,  // 42: waystation.v1.CallResponse.result:type_name -> waystation.v1.PacketResult
 	39,  // 43: waystation.v1.GetResultResponse.result:type_name -> waystation.v1.PacketResult
-	300, // 44: waystation.v1.PacketResult.expires_at:type_name -> google.protobuf.Timestamp
+	301, // 44: waystation.v1.PacketResult.expires_at:type_name -> google.protobuf.Timestamp
 	39,  // 45: waystation.v1.ReadOutputResponse.outcome:type_name -> waystation.v1.PacketResult
 	50,  // 46: waystation.v1.LookupPacketResponse.packet:type_name -> waystation.v1.StoredPacket
 	51,  // 47: waystation.v1.LookupPacketResponse.groups:type_name -> waystation.v1.PacketState
 	49,  // 48: waystation.v1.LookupPacketResponse.preview:type_name -> waystation.v1.ContentPreview
 	10,  // 49: waystation.v1.StoredPacket.packet:type_name -> waystation.v1.CodePacket
-	300, // 50: waystation.v1.StoredPacket.accepted_at:type_name -> google.protobuf.Timestamp
+	301, // 50: waystation.v1.StoredPacket.accepted_at:type_name -> google.protobuf.Timestamp
 	82,  // 51: waystation.v1.PacketState.failures:type_name -> waystation.v1.Failure
 	54,  // 52: waystation.v1.ReadLaneResponse.packets:type_name -> waystation.v1.LanePacket
-	300, // 53: waystation.v1.ReadLaneResponse.now:type_name -> google.protobuf.Timestamp
+	301, // 53: waystation.v1.ReadLaneResponse.now:type_name -> google.protobuf.Timestamp
 	0,   // 54: waystation.v1.LanePacket.priority:type_name -> waystation.v1.Priority
-	300, // 55: waystation.v1.LanePacket.accepted_at:type_name -> google.protobuf.Timestamp
-	300, // 56: waystation.v1.LanePacket.until:type_name -> google.protobuf.Timestamp
+	301, // 55: waystation.v1.LanePacket.accepted_at:type_name -> google.protobuf.Timestamp
+	301, // 56: waystation.v1.LanePacket.until:type_name -> google.protobuf.Timestamp
 	57,  // 57: waystation.v1.SearchRepositoriesResponse.repos:type_name -> waystation.v1.RepositoryMatch
 	60,  // 58: waystation.v1.SearchPacketsResponse.packets:type_name -> waystation.v1.PacketMatch
-	300, // 59: waystation.v1.PacketMatch.accepted_at:type_name -> google.protobuf.Timestamp
+	301, // 59: waystation.v1.PacketMatch.accepted_at:type_name -> google.protobuf.Timestamp
 	50,  // 60: waystation.v1.ReadPacketsResponse.packets:type_name -> waystation.v1.StoredPacket
 	71,  // 61: waystation.v1.GetRepositoryResponse.groups:type_name -> waystation.v1.GroupCursor
 	74,  // 62: waystation.v1.GroupCursor.cursors:type_name -> waystation.v1.Cursors
-	300, // 63: waystation.v1.GroupCursor.leased_until:type_name -> google.protobuf.Timestamp
-	300, // 64: waystation.v1.GroupCursor.ready_at:type_name -> google.protobuf.Timestamp
+	301, // 63: waystation.v1.GroupCursor.leased_until:type_name -> google.protobuf.Timestamp
+	301, // 64: waystation.v1.GroupCursor.ready_at:type_name -> google.protobuf.Timestamp
 	73,  // 65: waystation.v1.GroupCursor.status:type_name -> waystation.v1.LaneStatus
 	72,  // 66: waystation.v1.GroupCursor.unordered:type_name -> waystation.v1.UnorderedPackets
 	73,  // 67: waystation.v1.UnorderedPackets.status:type_name -> waystation.v1.LaneStatus
-	300, // 68: waystation.v1.LaneStatus.since:type_name -> google.protobuf.Timestamp
-	300, // 69: waystation.v1.LaneStatus.until:type_name -> google.protobuf.Timestamp
-	300, // 70: waystation.v1.ListDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
-	300, // 71: waystation.v1.ListDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
+	301, // 68: waystation.v1.LaneStatus.since:type_name -> google.protobuf.Timestamp
+	301, // 69: waystation.v1.LaneStatus.until:type_name -> google.protobuf.Timestamp
+	301, // 70: waystation.v1.ListDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
+	301, // 71: waystation.v1.ListDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
 	81,  // 72: waystation.v1.ListDeadLettersResponse.dead:type_name -> waystation.v1.DeadLetter
-	300, // 73: waystation.v1.CountDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
-	300, // 74: waystation.v1.CountDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
+	301, // 73: waystation.v1.CountDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
+	301, // 74: waystation.v1.CountDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
 	79,  // 75: waystation.v1.CountDeadLettersResponse.error_groups:type_name -> waystation.v1.ErrorGroup
-	300, // 76: waystation.v1.CountDeadLettersResponse.until:type_name -> google.protobuf.Timestamp
-	300, // 77: waystation.v1.ErrorGroup.first_at:type_name -> google.protobuf.Timestamp
-	300, // 78: waystation.v1.ErrorGroup.last_at:type_name -> google.protobuf.Timestamp
-	300, // 79: waystation.v1.DeadLetter.at:type_name -> google.protobuf.Timestamp
+	301, // 76: waystation.v1.CountDeadLettersResponse.until:type_name -> google.protobuf.Timestamp
+	301, // 77: waystation.v1.ErrorGroup.first_at:type_name -> google.protobuf.Timestamp
+	301, // 78: waystation.v1.ErrorGroup.last_at:type_name -> google.protobuf.Timestamp
+	301, // 79: waystation.v1.DeadLetter.at:type_name -> google.protobuf.Timestamp
 	82,  // 80: waystation.v1.DeadLetter.failures:type_name -> waystation.v1.Failure
 	10,  // 81: waystation.v1.DeadLetter.packet:type_name -> waystation.v1.CodePacket
-	300, // 82: waystation.v1.Failure.at:type_name -> google.protobuf.Timestamp
-	300, // 83: waystation.v1.RedriveDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
-	300, // 84: waystation.v1.RedriveDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
+	301, // 82: waystation.v1.Failure.at:type_name -> google.protobuf.Timestamp
+	301, // 83: waystation.v1.RedriveDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
+	301, // 84: waystation.v1.RedriveDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
 	80,  // 85: waystation.v1.RedriveDeadLettersRequest.letters:type_name -> waystation.v1.DeadLetterRef
-	300, // 86: waystation.v1.DiscardDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
-	300, // 87: waystation.v1.DiscardDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
+	301, // 86: waystation.v1.DiscardDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
+	301, // 87: waystation.v1.DiscardDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
 	80,  // 88: waystation.v1.DiscardDeadLettersRequest.letters:type_name -> waystation.v1.DeadLetterRef
-	299, // 89: waystation.v1.GroupSettings.backoff_base:type_name -> google.protobuf.Duration
-	299, // 90: waystation.v1.GroupSettings.backoff_max:type_name -> google.protobuf.Duration
-	299, // 91: waystation.v1.GroupSettings.lease:type_name -> google.protobuf.Duration
-	299, // 92: waystation.v1.GroupSettings.time_to_live:type_name -> google.protobuf.Duration
-	299, // 93: waystation.v1.GroupSettings.result_ttl:type_name -> google.protobuf.Duration
-	290, // 94: waystation.v1.GroupSettings.kind_result_ttl:type_name -> waystation.v1.GroupSettings.KindResultTtlEntry
-	299, // 95: waystation.v1.GroupSettings.debounce:type_name -> google.protobuf.Duration
-	299, // 96: waystation.v1.GroupSettings.debounce_max:type_name -> google.protobuf.Duration
-	299, // 97: waystation.v1.GroupSettings.rate_period:type_name -> google.protobuf.Duration
-	299, // 98: waystation.v1.GroupSettings.budget_period:type_name -> google.protobuf.Duration
-	291, // 99: waystation.v1.GroupSettings.tenant_weight:type_name -> waystation.v1.GroupSettings.TenantWeightEntry
-	292, // 100: waystation.v1.GroupSettings.tenant_max_in_flight:type_name -> waystation.v1.GroupSettings.TenantMaxInFlightEntry
-	293, // 101: waystation.v1.GroupSettings.tenant_rate_limit:type_name -> waystation.v1.GroupSettings.TenantRateLimitEntry
-	294, // 102: waystation.v1.GroupSettings.tenant_budget:type_name -> waystation.v1.GroupSettings.TenantBudgetEntry
-	295, // 103: waystation.v1.GroupSettings.labels:type_name -> waystation.v1.GroupSettings.LabelsEntry
+	300, // 89: waystation.v1.GroupSettings.backoff_base:type_name -> google.protobuf.Duration
+	300, // 90: waystation.v1.GroupSettings.backoff_max:type_name -> google.protobuf.Duration
+	300, // 91: waystation.v1.GroupSettings.lease:type_name -> google.protobuf.Duration
+	300, // 92: waystation.v1.GroupSettings.time_to_live:type_name -> google.protobuf.Duration
+	300, // 93: waystation.v1.GroupSettings.result_ttl:type_name -> google.protobuf.Duration
+	291, // 94: waystation.v1.GroupSettings.kind_result_ttl:type_name -> waystation.v1.GroupSettings.KindResultTtlEntry
+	300, // 95: waystation.v1.GroupSettings.debounce:type_name -> google.protobuf.Duration
+	300, // 96: waystation.v1.GroupSettings.debounce_max:type_name -> google.protobuf.Duration
+	300, // 97: waystation.v1.GroupSettings.rate_period:type_name -> google.protobuf.Duration
+	300, // 98: waystation.v1.GroupSettings.budget_period:type_name -> google.protobuf.Duration
+	292, // 99: waystation.v1.GroupSettings.tenant_weight:type_name -> waystation.v1.GroupSettings.TenantWeightEntry
+	293, // 100: waystation.v1.GroupSettings.tenant_max_in_flight:type_name -> waystation.v1.GroupSettings.TenantMaxInFlightEntry
+	294, // 101: waystation.v1.GroupSettings.tenant_rate_limit:type_name -> waystation.v1.GroupSettings.TenantRateLimitEntry
+	295, // 102: waystation.v1.GroupSettings.tenant_budget:type_name -> waystation.v1.GroupSettings.TenantBudgetEntry
+	296, // 103: waystation.v1.GroupSettings.labels:type_name -> waystation.v1.GroupSettings.LabelsEntry
 	87,  // 104: waystation.v1.Group.settings:type_name -> waystation.v1.GroupSettings
 	89,  // 105: waystation.v1.Group.counts:type_name -> waystation.v1.GroupCounts
 	90,  // 106: waystation.v1.Group.flow:type_name -> waystation.v1.GroupFlow
-	300, // 107: waystation.v1.GroupCounts.oldest_accepted_at:type_name -> google.protobuf.Timestamp
-	300, // 108: waystation.v1.GroupCounts.held_until:type_name -> google.protobuf.Timestamp
-	299, // 109: waystation.v1.GroupCounts.limit_period:type_name -> google.protobuf.Duration
-	299, // 110: waystation.v1.GroupFlow.catch_up:type_name -> google.protobuf.Duration
+	301, // 107: waystation.v1.GroupCounts.oldest_accepted_at:type_name -> google.protobuf.Timestamp
+	301, // 108: waystation.v1.GroupCounts.held_until:type_name -> google.protobuf.Timestamp
+	300, // 109: waystation.v1.GroupCounts.limit_period:type_name -> google.protobuf.Duration
+	300, // 110: waystation.v1.GroupFlow.catch_up:type_name -> google.protobuf.Duration
 	91,  // 111: waystation.v1.GroupFlow.rates:type_name -> waystation.v1.GroupRates
 	92,  // 112: waystation.v1.GroupFlow.variants:type_name -> waystation.v1.VariantFlow
 	91,  // 113: waystation.v1.VariantFlow.rates:type_name -> waystation.v1.GroupRates
 	88,  // 114: waystation.v1.GetGroupHistoryResponse.group:type_name -> waystation.v1.Group
 	95,  // 115: waystation.v1.GetGroupHistoryResponse.minutes:type_name -> waystation.v1.GroupMinute
 	96,  // 116: waystation.v1.GetGroupHistoryResponse.forecast:type_name -> waystation.v1.ForecastMinute
-	300, // 117: waystation.v1.GroupMinute.at:type_name -> google.protobuf.Timestamp
-	300, // 118: waystation.v1.ForecastMinute.at:type_name -> google.protobuf.Timestamp
+	301, // 117: waystation.v1.GroupMinute.at:type_name -> google.protobuf.Timestamp
+	301, // 118: waystation.v1.ForecastMinute.at:type_name -> google.protobuf.Timestamp
 	87,  // 119: waystation.v1.CreateGroupRequest.settings:type_name -> waystation.v1.GroupSettings
 	88,  // 120: waystation.v1.CreateGroupResponse.group:type_name -> waystation.v1.Group
 	87,  // 121: waystation.v1.UpdateGroupRequest.settings:type_name -> waystation.v1.GroupSettings
 	88,  // 122: waystation.v1.UpdateGroupResponse.group:type_name -> waystation.v1.Group
 	101, // 123: waystation.v1.UpdateGroupResponse.resumed:type_name -> waystation.v1.Resumed
-	300, // 124: waystation.v1.Resumed.held_until:type_name -> google.protobuf.Timestamp
+	301, // 124: waystation.v1.Resumed.held_until:type_name -> google.protobuf.Timestamp
 	88,  // 125: waystation.v1.ListGroupsResponse.groups:type_name -> waystation.v1.Group
 	88,  // 126: waystation.v1.ResolveGroupResponse.group:type_name -> waystation.v1.Group
 	112, // 127: waystation.v1.GetGroupActivityResponse.running:type_name -> waystation.v1.RunningPacket
 	113, // 128: waystation.v1.GetGroupActivityResponse.tenants:type_name -> waystation.v1.TenantActivity
-	300, // 129: waystation.v1.RunningPacket.since:type_name -> google.protobuf.Timestamp
-	300, // 130: waystation.v1.Tenant.oldest_accepted_at:type_name -> google.protobuf.Timestamp
+	301, // 129: waystation.v1.RunningPacket.since:type_name -> google.protobuf.Timestamp
+	301, // 130: waystation.v1.Tenant.oldest_accepted_at:type_name -> google.protobuf.Timestamp
 	117, // 131: waystation.v1.Tenant.limits:type_name -> waystation.v1.LimitUse
 	73,  // 132: waystation.v1.Tenant.status:type_name -> waystation.v1.LaneStatus
 	116, // 133: waystation.v1.Tenant.last_failure:type_name -> waystation.v1.TenantFailure
 	115, // 134: waystation.v1.Tenant.waiting_repos:type_name -> waystation.v1.WaitingRepository
-	300, // 135: waystation.v1.WaitingRepository.accepted_at:type_name -> google.protobuf.Timestamp
-	300, // 136: waystation.v1.TenantFailure.at:type_name -> google.protobuf.Timestamp
-	299, // 137: waystation.v1.LimitUse.period:type_name -> google.protobuf.Duration
-	300, // 138: waystation.v1.LimitUse.frees_at:type_name -> google.protobuf.Timestamp
+	301, // 135: waystation.v1.WaitingRepository.accepted_at:type_name -> google.protobuf.Timestamp
+	301, // 136: waystation.v1.TenantFailure.at:type_name -> google.protobuf.Timestamp
+	300, // 137: waystation.v1.LimitUse.period:type_name -> google.protobuf.Duration
+	301, // 138: waystation.v1.LimitUse.frees_at:type_name -> google.protobuf.Timestamp
 	114, // 139: waystation.v1.ListTenantsResponse.tenants:type_name -> waystation.v1.Tenant
 	114, // 140: waystation.v1.GetTenantResponse.tenant:type_name -> waystation.v1.Tenant
-	299, // 141: waystation.v1.GetPositionResponse.wait:type_name -> google.protobuf.Duration
+	300, // 141: waystation.v1.GetPositionResponse.wait:type_name -> google.protobuf.Duration
 	73,  // 142: waystation.v1.GetPositionResponse.limit:type_name -> waystation.v1.LaneStatus
-	300, // 143: waystation.v1.SeekGroupRequest.to:type_name -> google.protobuf.Timestamp
-	299, // 144: waystation.v1.SeekGroupRequest.ago:type_name -> google.protobuf.Duration
-	300, // 145: waystation.v1.SeekGroupResponse.to:type_name -> google.protobuf.Timestamp
-	299, // 146: waystation.v1.SeekGroupResponse.keep:type_name -> google.protobuf.Duration
+	301, // 143: waystation.v1.SeekGroupRequest.to:type_name -> google.protobuf.Timestamp
+	300, // 144: waystation.v1.SeekGroupRequest.ago:type_name -> google.protobuf.Duration
+	301, // 145: waystation.v1.SeekGroupResponse.to:type_name -> google.protobuf.Timestamp
+	300, // 146: waystation.v1.SeekGroupResponse.keep:type_name -> google.protobuf.Duration
 	140, // 147: waystation.v1.ListRepositoriesResponse.repos:type_name -> waystation.v1.RepositorySummary
-	300, // 148: waystation.v1.RepositorySummary.oldest_accepted_at:type_name -> google.protobuf.Timestamp
+	301, // 148: waystation.v1.RepositorySummary.oldest_accepted_at:type_name -> google.protobuf.Timestamp
 	143, // 149: waystation.v1.ListStuckRepositoriesResponse.repos:type_name -> waystation.v1.StuckRepository
-	300, // 150: waystation.v1.StuckRepository.since:type_name -> google.protobuf.Timestamp
+	301, // 150: waystation.v1.StuckRepository.since:type_name -> google.protobuf.Timestamp
 	73,  // 151: waystation.v1.StuckRepository.status:type_name -> waystation.v1.LaneStatus
-	299, // 152: waystation.v1.NamespaceSettings.retention:type_name -> google.protobuf.Duration
-	299, // 153: waystation.v1.NamespaceSettings.dedup_window:type_name -> google.protobuf.Duration
-	299, // 154: waystation.v1.NamespaceSettings.keep:type_name -> google.protobuf.Duration
+	300, // 152: waystation.v1.NamespaceSettings.retention:type_name -> google.protobuf.Duration
+	300, // 153: waystation.v1.NamespaceSettings.dedup_window:type_name -> google.protobuf.Duration
+	300, // 154: waystation.v1.NamespaceSettings.keep:type_name -> google.protobuf.Duration
 	236, // 155: waystation.v1.NamespaceSettings.limits:type_name -> waystation.v1.Limits
 	148, // 156: waystation.v1.Namespace.settings:type_name -> waystation.v1.NamespaceSettings
 	148, // 157: waystation.v1.CreateNamespaceRequest.settings:type_name -> waystation.v1.NamespaceSettings
@@ -24334,8 +24410,8 @@ var file_waystation_v1_waystation_proto_depIdxs = []int32{
 	149, // 163: waystation.v1.ListNamespacesResponse.namespaces:type_name -> waystation.v1.Namespace
 	10,  // 164: waystation.v1.ScheduleDefinition.packet:type_name -> waystation.v1.CodePacket
 	160, // 165: waystation.v1.Schedule.definition:type_name -> waystation.v1.ScheduleDefinition
-	300, // 166: waystation.v1.Schedule.last_at:type_name -> google.protobuf.Timestamp
-	300, // 167: waystation.v1.Schedule.next_at:type_name -> google.protobuf.Timestamp
+	301, // 166: waystation.v1.Schedule.last_at:type_name -> google.protobuf.Timestamp
+	301, // 167: waystation.v1.Schedule.next_at:type_name -> google.protobuf.Timestamp
 	160, // 168: waystation.v1.CreateScheduleRequest.definition:type_name -> waystation.v1.ScheduleDefinition
 	161, // 169: waystation.v1.CreateScheduleResponse.schedule:type_name -> waystation.v1.Schedule
 	160, // 170: waystation.v1.UpdateScheduleRequest.definition:type_name -> waystation.v1.ScheduleDefinition
@@ -24358,13 +24434,13 @@ var file_waystation_v1_waystation_proto_depIdxs = []int32{
 	160, // 187: waystation.v1.CheckSettingsResponse.schedule:type_name -> waystation.v1.ScheduleDefinition
 	170, // 188: waystation.v1.CheckSettingsResponse.shared_limit:type_name -> waystation.v1.SharedLimitSettings
 	187, // 189: waystation.v1.ListFindingsResponse.findings:type_name -> waystation.v1.Finding
-	300, // 190: waystation.v1.ListFindingsResponse.checked_at:type_name -> google.protobuf.Timestamp
-	300, // 191: waystation.v1.Finding.since:type_name -> google.protobuf.Timestamp
-	300, // 192: waystation.v1.GetFiguresRequest.since:type_name -> google.protobuf.Timestamp
+	301, // 190: waystation.v1.ListFindingsResponse.checked_at:type_name -> google.protobuf.Timestamp
+	301, // 191: waystation.v1.Finding.since:type_name -> google.protobuf.Timestamp
+	301, // 192: waystation.v1.GetFiguresRequest.since:type_name -> google.protobuf.Timestamp
 	190, // 193: waystation.v1.GetFiguresResponse.points:type_name -> waystation.v1.FigurePoint
-	300, // 194: waystation.v1.GetFiguresResponse.now:type_name -> google.protobuf.Timestamp
-	300, // 195: waystation.v1.GetFiguresResponse.next_since:type_name -> google.protobuf.Timestamp
-	300, // 196: waystation.v1.FigurePoint.at:type_name -> google.protobuf.Timestamp
+	301, // 194: waystation.v1.GetFiguresResponse.now:type_name -> google.protobuf.Timestamp
+	301, // 195: waystation.v1.GetFiguresResponse.next_since:type_name -> google.protobuf.Timestamp
+	301, // 196: waystation.v1.FigurePoint.at:type_name -> google.protobuf.Timestamp
 	191, // 197: waystation.v1.FigurePoint.receipt_ms:type_name -> waystation.v1.Percentiles
 	191, // 198: waystation.v1.FigurePoint.wait_ms:type_name -> waystation.v1.Percentiles
 	217, // 199: waystation.v1.DescribeClusterResponse.nodes:type_name -> waystation.v1.Node
@@ -24377,275 +24453,277 @@ var file_waystation_v1_waystation_proto_depIdxs = []int32{
 	195, // 206: waystation.v1.Zone.round_trips:type_name -> waystation.v1.RoundTrip
 	202, // 207: waystation.v1.Doubling.nodes:type_name -> waystation.v1.SplitProgress
 	205, // 208: waystation.v1.DoublePartitionsResponse.disks:type_name -> waystation.v1.SplitSpace
-	300, // 209: waystation.v1.Event.at:type_name -> google.protobuf.Timestamp
-	300, // 210: waystation.v1.Operation.at:type_name -> google.protobuf.Timestamp
+	301, // 209: waystation.v1.Event.at:type_name -> google.protobuf.Timestamp
+	301, // 210: waystation.v1.Operation.at:type_name -> google.protobuf.Timestamp
 	219, // 211: waystation.v1.Node.addresses:type_name -> waystation.v1.Addresses
 	218, // 212: waystation.v1.Node.disk:type_name -> waystation.v1.NodeDisk
 	223, // 213: waystation.v1.VerifyClusterResponse.groups:type_name -> waystation.v1.VerifiedGroup
 	224, // 214: waystation.v1.VerifiedGroup.replicas:type_name -> waystation.v1.VerifiedReplica
 	229, // 215: waystation.v1.ExportGroupResponse.head:type_name -> waystation.v1.GroupHead
-	300, // 216: waystation.v1.RecordBackupRequest.started_at:type_name -> google.protobuf.Timestamp
+	301, // 216: waystation.v1.RecordBackupRequest.started_at:type_name -> google.protobuf.Timestamp
 	232, // 217: waystation.v1.ListWorkersResponse.workers:type_name -> waystation.v1.Worker
-	296, // 218: waystation.v1.Worker.metadata:type_name -> waystation.v1.Worker.MetadataEntry
-	300, // 219: waystation.v1.Worker.since:type_name -> google.protobuf.Timestamp
-	300, // 220: waystation.v1.Worker.last_heard:type_name -> google.protobuf.Timestamp
+	297, // 218: waystation.v1.Worker.metadata:type_name -> waystation.v1.Worker.MetadataEntry
+	301, // 219: waystation.v1.Worker.since:type_name -> google.protobuf.Timestamp
+	301, // 220: waystation.v1.Worker.last_heard:type_name -> google.protobuf.Timestamp
 	235, // 221: waystation.v1.ListSlowPacketsResponse.packets:type_name -> waystation.v1.SlowPacket
-	300, // 222: waystation.v1.SlowPacket.settled_at:type_name -> google.protobuf.Timestamp
-	299, // 223: waystation.v1.Limits.burst:type_name -> google.protobuf.Duration
+	301, // 222: waystation.v1.SlowPacket.settled_at:type_name -> google.protobuf.Timestamp
+	300, // 223: waystation.v1.Limits.burst:type_name -> google.protobuf.Duration
 	238, // 224: waystation.v1.Key.grant:type_name -> waystation.v1.Grant
 	236, // 225: waystation.v1.Key.limits:type_name -> waystation.v1.Limits
-	300, // 226: waystation.v1.Key.created_at:type_name -> google.protobuf.Timestamp
-	300, // 227: waystation.v1.Key.expires_at:type_name -> google.protobuf.Timestamp
-	300, // 228: waystation.v1.Key.revoked_at:type_name -> google.protobuf.Timestamp
-	300, // 229: waystation.v1.Key.last_used_at:type_name -> google.protobuf.Timestamp
-	300, // 230: waystation.v1.Key.previous_until:type_name -> google.protobuf.Timestamp
+	301, // 226: waystation.v1.Key.created_at:type_name -> google.protobuf.Timestamp
+	301, // 227: waystation.v1.Key.expires_at:type_name -> google.protobuf.Timestamp
+	301, // 228: waystation.v1.Key.revoked_at:type_name -> google.protobuf.Timestamp
+	301, // 229: waystation.v1.Key.last_used_at:type_name -> google.protobuf.Timestamp
+	301, // 230: waystation.v1.Key.previous_until:type_name -> google.protobuf.Timestamp
 	238, // 231: waystation.v1.CreateKeyRequest.grant:type_name -> waystation.v1.Grant
 	236, // 232: waystation.v1.CreateKeyRequest.limits:type_name -> waystation.v1.Limits
-	299, // 233: waystation.v1.CreateKeyRequest.expires:type_name -> google.protobuf.Duration
+	300, // 233: waystation.v1.CreateKeyRequest.expires:type_name -> google.protobuf.Duration
 	239, // 234: waystation.v1.CreateKeyResponse.key:type_name -> waystation.v1.Key
 	236, // 235: waystation.v1.UpdateKeyRequest.limits:type_name -> waystation.v1.Limits
-	299, // 236: waystation.v1.UpdateKeyRequest.expires:type_name -> google.protobuf.Duration
+	300, // 236: waystation.v1.UpdateKeyRequest.expires:type_name -> google.protobuf.Duration
 	239, // 237: waystation.v1.UpdateKeyResponse.key:type_name -> waystation.v1.Key
-	299, // 238: waystation.v1.RotateKeyRequest.overlap:type_name -> google.protobuf.Duration
-	299, // 239: waystation.v1.RotateKeyRequest.expires:type_name -> google.protobuf.Duration
+	300, // 238: waystation.v1.RotateKeyRequest.overlap:type_name -> google.protobuf.Duration
+	300, // 239: waystation.v1.RotateKeyRequest.expires:type_name -> google.protobuf.Duration
 	239, // 240: waystation.v1.RotateKeyResponse.key:type_name -> waystation.v1.Key
 	239, // 241: waystation.v1.RevokeKeyResponse.key:type_name -> waystation.v1.Key
 	238, // 242: waystation.v1.PutKeyRequest.grant:type_name -> waystation.v1.Grant
 	236, // 243: waystation.v1.PutKeyRequest.limits:type_name -> waystation.v1.Limits
-	299, // 244: waystation.v1.PutKeyRequest.overlap:type_name -> google.protobuf.Duration
+	300, // 244: waystation.v1.PutKeyRequest.overlap:type_name -> google.protobuf.Duration
 	239, // 245: waystation.v1.PutKeyResponse.key:type_name -> waystation.v1.Key
 	239, // 246: waystation.v1.PutKeyResponse.previous:type_name -> waystation.v1.Key
 	250, // 247: waystation.v1.Issuer.settings:type_name -> waystation.v1.IssuerSettings
-	250, // 248: waystation.v1.PutIssuerRequest.settings:type_name -> waystation.v1.IssuerSettings
-	251, // 249: waystation.v1.PutIssuerResponse.issuer:type_name -> waystation.v1.Issuer
-	251, // 250: waystation.v1.PutIssuerResponse.previous:type_name -> waystation.v1.Issuer
-	251, // 251: waystation.v1.ListIssuersResponse.issuers:type_name -> waystation.v1.Issuer
-	259, // 252: waystation.v1.SignInOption.endpoints:type_name -> waystation.v1.IssuerEndpoints
-	258, // 253: waystation.v1.ListSignInsResponse.options:type_name -> waystation.v1.SignInOption
-	266, // 254: waystation.v1.Trust.claims:type_name -> waystation.v1.ClaimMatch
-	265, // 255: waystation.v1.Rule.trust:type_name -> waystation.v1.Trust
-	238, // 256: waystation.v1.Rule.grant:type_name -> waystation.v1.Grant
-	300, // 257: waystation.v1.Rule.created_at:type_name -> google.protobuf.Timestamp
-	265, // 258: waystation.v1.PutRuleRequest.trust:type_name -> waystation.v1.Trust
-	238, // 259: waystation.v1.PutRuleRequest.grant:type_name -> waystation.v1.Grant
-	267, // 260: waystation.v1.PutRuleResponse.rule:type_name -> waystation.v1.Rule
-	267, // 261: waystation.v1.PutRuleResponse.previous:type_name -> waystation.v1.Rule
-	267, // 262: waystation.v1.ListRulesResponse.rules:type_name -> waystation.v1.Rule
-	239, // 263: waystation.v1.ListKeysResponse.keys:type_name -> waystation.v1.Key
-	300, // 264: waystation.v1.ConsoleSession.expires_at:type_name -> google.protobuf.Timestamp
-	300, // 265: waystation.v1.ConsoleSession.now:type_name -> google.protobuf.Timestamp
-	300, // 266: waystation.v1.ListAuditRequest.since:type_name -> google.protobuf.Timestamp
-	300, // 267: waystation.v1.ListAuditRequest.until:type_name -> google.protobuf.Timestamp
-	281, // 268: waystation.v1.ListAuditResponse.records:type_name -> waystation.v1.AuditRecord
-	300, // 269: waystation.v1.AuditRecord.at:type_name -> google.protobuf.Timestamp
-	300, // 270: waystation.v1.AuditRecord.first_at:type_name -> google.protobuf.Timestamp
-	3,   // 271: waystation.v1.CallSpec.needs:type_name -> waystation.v1.CallSpec.Permission
-	4,   // 272: waystation.v1.CallSpec.traits:type_name -> waystation.v1.CallSpec.Trait
-	283, // 273: waystation.v1.CallSpec.route:type_name -> waystation.v1.HttpRoute
-	5,   // 274: waystation.v1.HttpRoute.body:type_name -> waystation.v1.HttpRoute.Body
-	298, // 275: waystation.v1.HttpRoute.events:type_name -> waystation.v1.HttpRoute.Event
-	6,   // 276: waystation.v1.HttpRoute.answer:type_name -> waystation.v1.HttpRoute.Answer
-	297, // 277: waystation.v1.HttpRoute.headers:type_name -> waystation.v1.HttpRoute.Header
-	7,   // 278: waystation.v1.JsonField.shown:type_name -> waystation.v1.JsonField.Shown
-	8,   // 279: waystation.v1.JsonField.format:type_name -> waystation.v1.JsonField.Format
-	7,   // 280: waystation.v1.JsonKey.shown:type_name -> waystation.v1.JsonField.Shown
-	299, // 281: waystation.v1.GroupSettings.KindResultTtlEntry.value:type_name -> google.protobuf.Duration
-	301, // 282: waystation.v1.other_call:extendee -> google.protobuf.ServiceOptions
-	302, // 283: waystation.v1.call:extendee -> google.protobuf.MethodOptions
-	303, // 284: waystation.v1.json_key:extendee -> google.protobuf.MessageOptions
-	303, // 285: waystation.v1.json_ignores_null:extendee -> google.protobuf.MessageOptions
-	304, // 286: waystation.v1.json:extendee -> google.protobuf.FieldOptions
-	304, // 287: waystation.v1.setting:extendee -> google.protobuf.FieldOptions
-	282, // 288: waystation.v1.other_call:type_name -> waystation.v1.CallSpec
-	282, // 289: waystation.v1.call:type_name -> waystation.v1.CallSpec
-	285, // 290: waystation.v1.json_key:type_name -> waystation.v1.JsonKey
-	284, // 291: waystation.v1.json:type_name -> waystation.v1.JsonField
-	286, // 292: waystation.v1.setting:type_name -> waystation.v1.Setting
-	13,  // 293: waystation.v1.Waystation.Publish:input_type -> waystation.v1.PublishRequest
-	15,  // 294: waystation.v1.Waystation.PublishStream:input_type -> waystation.v1.PublishStreamRequest
-	21,  // 295: waystation.v1.Waystation.Work:input_type -> waystation.v1.WorkRequest
-	29,  // 296: waystation.v1.Waystation.Pull:input_type -> waystation.v1.PullRequest
-	31,  // 297: waystation.v1.Waystation.Settle:input_type -> waystation.v1.SettleRequest
-	33,  // 298: waystation.v1.Waystation.Renew:input_type -> waystation.v1.RenewRequest
-	35,  // 299: waystation.v1.Waystation.Call:input_type -> waystation.v1.CallRequest
-	37,  // 300: waystation.v1.Waystation.GetResult:input_type -> waystation.v1.GetResultRequest
-	40,  // 301: waystation.v1.Waystation.WriteOutput:input_type -> waystation.v1.WriteOutputRequest
-	42,  // 302: waystation.v1.Waystation.ReadOutput:input_type -> waystation.v1.ReadOutputRequest
-	47,  // 303: waystation.v1.Waystation.LookupPacket:input_type -> waystation.v1.LookupPacketRequest
-	61,  // 304: waystation.v1.Waystation.ReadPackets:input_type -> waystation.v1.ReadPacketsRequest
-	52,  // 305: waystation.v1.Waystation.ReadLane:input_type -> waystation.v1.ReadLaneRequest
-	55,  // 306: waystation.v1.Waystation.SearchRepositories:input_type -> waystation.v1.SearchRepositoriesRequest
-	58,  // 307: waystation.v1.Waystation.SearchPackets:input_type -> waystation.v1.SearchPacketsRequest
-	63,  // 308: waystation.v1.Waystation.OpenProducer:input_type -> waystation.v1.OpenProducerRequest
-	65,  // 309: waystation.v1.Waystation.GetRepository:input_type -> waystation.v1.GetRepositoryRequest
-	67,  // 310: waystation.v1.Waystation.ResolveRepository:input_type -> waystation.v1.ResolveRepositoryRequest
-	69,  // 311: waystation.v1.Waystation.UnparkRepository:input_type -> waystation.v1.UnparkRepositoryRequest
-	75,  // 312: waystation.v1.Waystation.ListDeadLetters:input_type -> waystation.v1.ListDeadLettersRequest
-	77,  // 313: waystation.v1.Waystation.CountDeadLetters:input_type -> waystation.v1.CountDeadLettersRequest
-	83,  // 314: waystation.v1.Waystation.RedriveDeadLetters:input_type -> waystation.v1.RedriveDeadLettersRequest
-	85,  // 315: waystation.v1.Waystation.DiscardDeadLetters:input_type -> waystation.v1.DiscardDeadLettersRequest
-	97,  // 316: waystation.v1.Waystation.CreateGroup:input_type -> waystation.v1.CreateGroupRequest
-	99,  // 317: waystation.v1.Waystation.UpdateGroup:input_type -> waystation.v1.UpdateGroupRequest
-	102, // 318: waystation.v1.Waystation.DeleteGroup:input_type -> waystation.v1.DeleteGroupRequest
-	104, // 319: waystation.v1.Waystation.ListGroups:input_type -> waystation.v1.ListGroupsRequest
-	106, // 320: waystation.v1.Waystation.ResolveGroup:input_type -> waystation.v1.ResolveGroupRequest
-	93,  // 321: waystation.v1.Waystation.GetGroupHistory:input_type -> waystation.v1.GetGroupHistoryRequest
-	110, // 322: waystation.v1.Waystation.GetGroupActivity:input_type -> waystation.v1.GetGroupActivityRequest
-	130, // 323: waystation.v1.Waystation.GetPosition:input_type -> waystation.v1.GetPositionRequest
-	108, // 324: waystation.v1.Waystation.PurgeGroup:input_type -> waystation.v1.PurgeGroupRequest
-	118, // 325: waystation.v1.Waystation.ListTenants:input_type -> waystation.v1.ListTenantsRequest
-	120, // 326: waystation.v1.Waystation.GetTenant:input_type -> waystation.v1.GetTenantRequest
-	122, // 327: waystation.v1.Waystation.PauseTenant:input_type -> waystation.v1.PauseTenantRequest
-	124, // 328: waystation.v1.Waystation.ResumeTenant:input_type -> waystation.v1.ResumeTenantRequest
-	126, // 329: waystation.v1.Waystation.ResetTenant:input_type -> waystation.v1.ResetTenantRequest
-	128, // 330: waystation.v1.Waystation.PurgeTenant:input_type -> waystation.v1.PurgeTenantRequest
-	132, // 331: waystation.v1.Waystation.RetryNow:input_type -> waystation.v1.RetryNowRequest
-	134, // 332: waystation.v1.Waystation.PromoteRepository:input_type -> waystation.v1.PromoteRepositoryRequest
-	136, // 333: waystation.v1.Waystation.SeekGroup:input_type -> waystation.v1.SeekGroupRequest
-	138, // 334: waystation.v1.Waystation.ListRepositories:input_type -> waystation.v1.ListRepositoriesRequest
-	141, // 335: waystation.v1.Waystation.ListStuckRepositories:input_type -> waystation.v1.ListStuckRepositoriesRequest
-	144, // 336: waystation.v1.Waystation.CancelPacket:input_type -> waystation.v1.CancelPacketRequest
-	146, // 337: waystation.v1.Waystation.ErasePacket:input_type -> waystation.v1.ErasePacketRequest
-	150, // 338: waystation.v1.Waystation.CreateNamespace:input_type -> waystation.v1.CreateNamespaceRequest
-	152, // 339: waystation.v1.Waystation.UpdateNamespace:input_type -> waystation.v1.UpdateNamespaceRequest
-	154, // 340: waystation.v1.Waystation.DeleteNamespace:input_type -> waystation.v1.DeleteNamespaceRequest
-	156, // 341: waystation.v1.Waystation.GetNamespace:input_type -> waystation.v1.GetNamespaceRequest
-	158, // 342: waystation.v1.Waystation.ListNamespaces:input_type -> waystation.v1.ListNamespacesRequest
-	162, // 343: waystation.v1.Waystation.CreateSchedule:input_type -> waystation.v1.CreateScheduleRequest
-	164, // 344: waystation.v1.Waystation.UpdateSchedule:input_type -> waystation.v1.UpdateScheduleRequest
-	166, // 345: waystation.v1.Waystation.DeleteSchedule:input_type -> waystation.v1.DeleteScheduleRequest
-	168, // 346: waystation.v1.Waystation.ListSchedules:input_type -> waystation.v1.ListSchedulesRequest
-	173, // 347: waystation.v1.Waystation.CreateSharedLimit:input_type -> waystation.v1.CreateSharedLimitRequest
-	175, // 348: waystation.v1.Waystation.UpdateSharedLimit:input_type -> waystation.v1.UpdateSharedLimitRequest
-	177, // 349: waystation.v1.Waystation.DeleteSharedLimit:input_type -> waystation.v1.DeleteSharedLimitRequest
-	179, // 350: waystation.v1.Waystation.ListSharedLimits:input_type -> waystation.v1.ListSharedLimitsRequest
-	181, // 351: waystation.v1.Waystation.CheckSettings:input_type -> waystation.v1.CheckSettingsRequest
-	183, // 352: waystation.v1.Waystation.UpgradeCluster:input_type -> waystation.v1.UpgradeClusterRequest
-	230, // 353: waystation.v1.Waystation.ListWorkers:input_type -> waystation.v1.ListWorkersRequest
-	233, // 354: waystation.v1.Waystation.ListSlowPackets:input_type -> waystation.v1.ListSlowPacketsRequest
-	185, // 355: waystation.v1.Waystation.ListFindings:input_type -> waystation.v1.ListFindingsRequest
-	188, // 356: waystation.v1.Waystation.GetFigures:input_type -> waystation.v1.GetFiguresRequest
-	192, // 357: waystation.v1.Waystation.DescribeCluster:input_type -> waystation.v1.DescribeClusterRequest
-	213, // 358: waystation.v1.Waystation.DrainNode:input_type -> waystation.v1.DrainNodeRequest
-	215, // 359: waystation.v1.Waystation.RemoveNode:input_type -> waystation.v1.RemoveNodeRequest
-	197, // 360: waystation.v1.Waystation.PreferZones:input_type -> waystation.v1.PreferZonesRequest
-	199, // 361: waystation.v1.Waystation.DrainZone:input_type -> waystation.v1.DrainZoneRequest
-	203, // 362: waystation.v1.Waystation.DoublePartitions:input_type -> waystation.v1.DoublePartitionsRequest
-	206, // 363: waystation.v1.Waystation.StopDoubling:input_type -> waystation.v1.StopDoublingRequest
-	208, // 364: waystation.v1.Waystation.SetAutoDoubling:input_type -> waystation.v1.SetAutoDoublingRequest
-	221, // 365: waystation.v1.Waystation.VerifyCluster:input_type -> waystation.v1.VerifyClusterRequest
-	225, // 366: waystation.v1.Waystation.ExportGroup:input_type -> waystation.v1.ExportGroupRequest
-	227, // 367: waystation.v1.Waystation.RecordBackup:input_type -> waystation.v1.RecordBackupRequest
-	240, // 368: waystation.v1.Waystation.CreateKey:input_type -> waystation.v1.CreateKeyRequest
-	242, // 369: waystation.v1.Waystation.UpdateKey:input_type -> waystation.v1.UpdateKeyRequest
-	244, // 370: waystation.v1.Waystation.RotateKey:input_type -> waystation.v1.RotateKeyRequest
-	246, // 371: waystation.v1.Waystation.RevokeKey:input_type -> waystation.v1.RevokeKeyRequest
-	274, // 372: waystation.v1.Waystation.ListKeys:input_type -> waystation.v1.ListKeysRequest
-	248, // 373: waystation.v1.Waystation.PutKey:input_type -> waystation.v1.PutKeyRequest
-	252, // 374: waystation.v1.Waystation.PutIssuer:input_type -> waystation.v1.PutIssuerRequest
-	254, // 375: waystation.v1.Waystation.DeleteIssuer:input_type -> waystation.v1.DeleteIssuerRequest
-	256, // 376: waystation.v1.Waystation.ListIssuers:input_type -> waystation.v1.ListIssuersRequest
-	260, // 377: waystation.v1.Waystation.ListSignIns:input_type -> waystation.v1.ListSignInsRequest
-	268, // 378: waystation.v1.Waystation.PutRule:input_type -> waystation.v1.PutRuleRequest
-	270, // 379: waystation.v1.Waystation.DeleteRule:input_type -> waystation.v1.DeleteRuleRequest
-	272, // 380: waystation.v1.Waystation.ListRules:input_type -> waystation.v1.ListRulesRequest
-	277, // 381: waystation.v1.Waystation.RequireKeys:input_type -> waystation.v1.RequireKeysRequest
-	279, // 382: waystation.v1.Waystation.ListAudit:input_type -> waystation.v1.ListAuditRequest
-	14,  // 383: waystation.v1.Waystation.Publish:output_type -> waystation.v1.PublishResponse
-	16,  // 384: waystation.v1.Waystation.PublishStream:output_type -> waystation.v1.PublishStreamResponse
-	23,  // 385: waystation.v1.Waystation.Work:output_type -> waystation.v1.WorkResponse
-	30,  // 386: waystation.v1.Waystation.Pull:output_type -> waystation.v1.PullResponse
-	32,  // 387: waystation.v1.Waystation.Settle:output_type -> waystation.v1.SettleResponse
-	34,  // 388: waystation.v1.Waystation.Renew:output_type -> waystation.v1.RenewResponse
-	36,  // 389: waystation.v1.Waystation.Call:output_type -> waystation.v1.CallResponse
-	38,  // 390: waystation.v1.Waystation.GetResult:output_type -> waystation.v1.GetResultResponse
-	41,  // 391: waystation.v1.Waystation.WriteOutput:output_type -> waystation.v1.WriteOutputResponse
-	43,  // 392: waystation.v1.Waystation.ReadOutput:output_type -> waystation.v1.ReadOutputResponse
-	48,  // 393: waystation.v1.Waystation.LookupPacket:output_type -> waystation.v1.LookupPacketResponse
-	62,  // 394: waystation.v1.Waystation.ReadPackets:output_type -> waystation.v1.ReadPacketsResponse
-	53,  // 395: waystation.v1.Waystation.ReadLane:output_type -> waystation.v1.ReadLaneResponse
-	56,  // 396: waystation.v1.Waystation.SearchRepositories:output_type -> waystation.v1.SearchRepositoriesResponse
-	59,  // 397: waystation.v1.Waystation.SearchPackets:output_type -> waystation.v1.SearchPacketsResponse
-	64,  // 398: waystation.v1.Waystation.OpenProducer:output_type -> waystation.v1.OpenProducerResponse
-	66,  // 399: waystation.v1.Waystation.GetRepository:output_type -> waystation.v1.GetRepositoryResponse
-	68,  // 400: waystation.v1.Waystation.ResolveRepository:output_type -> waystation.v1.ResolveRepositoryResponse
-	70,  // 401: waystation.v1.Waystation.UnparkRepository:output_type -> waystation.v1.UnparkRepositoryResponse
-	76,  // 402: waystation.v1.Waystation.ListDeadLetters:output_type -> waystation.v1.ListDeadLettersResponse
-	78,  // 403: waystation.v1.Waystation.CountDeadLetters:output_type -> waystation.v1.CountDeadLettersResponse
-	84,  // 404: waystation.v1.Waystation.RedriveDeadLetters:output_type -> waystation.v1.RedriveDeadLettersResponse
-	86,  // 405: waystation.v1.Waystation.DiscardDeadLetters:output_type -> waystation.v1.DiscardDeadLettersResponse
-	98,  // 406: waystation.v1.Waystation.CreateGroup:output_type -> waystation.v1.CreateGroupResponse
-	100, // 407: waystation.v1.Waystation.UpdateGroup:output_type -> waystation.v1.UpdateGroupResponse
-	103, // 408: waystation.v1.Waystation.DeleteGroup:output_type -> waystation.v1.DeleteGroupResponse
-	105, // 409: waystation.v1.Waystation.ListGroups:output_type -> waystation.v1.ListGroupsResponse
-	107, // 410: waystation.v1.Waystation.ResolveGroup:output_type -> waystation.v1.ResolveGroupResponse
-	94,  // 411: waystation.v1.Waystation.GetGroupHistory:output_type -> waystation.v1.GetGroupHistoryResponse
-	111, // 412: waystation.v1.Waystation.GetGroupActivity:output_type -> waystation.v1.GetGroupActivityResponse
-	131, // 413: waystation.v1.Waystation.GetPosition:output_type -> waystation.v1.GetPositionResponse
-	109, // 414: waystation.v1.Waystation.PurgeGroup:output_type -> waystation.v1.PurgeGroupResponse
-	119, // 415: waystation.v1.Waystation.ListTenants:output_type -> waystation.v1.ListTenantsResponse
-	121, // 416: waystation.v1.Waystation.GetTenant:output_type -> waystation.v1.GetTenantResponse
-	123, // 417: waystation.v1.Waystation.PauseTenant:output_type -> waystation.v1.PauseTenantResponse
-	125, // 418: waystation.v1.Waystation.ResumeTenant:output_type -> waystation.v1.ResumeTenantResponse
-	127, // 419: waystation.v1.Waystation.ResetTenant:output_type -> waystation.v1.ResetTenantResponse
-	129, // 420: waystation.v1.Waystation.PurgeTenant:output_type -> waystation.v1.PurgeTenantResponse
-	133, // 421: waystation.v1.Waystation.RetryNow:output_type -> waystation.v1.RetryNowResponse
-	135, // 422: waystation.v1.Waystation.PromoteRepository:output_type -> waystation.v1.PromoteRepositoryResponse
-	137, // 423: waystation.v1.Waystation.SeekGroup:output_type -> waystation.v1.SeekGroupResponse
-	139, // 424: waystation.v1.Waystation.ListRepositories:output_type -> waystation.v1.ListRepositoriesResponse
-	142, // 425: waystation.v1.Waystation.ListStuckRepositories:output_type -> waystation.v1.ListStuckRepositoriesResponse
-	145, // 426: waystation.v1.Waystation.CancelPacket:output_type -> waystation.v1.CancelPacketResponse
-	147, // 427: waystation.v1.Waystation.ErasePacket:output_type -> waystation.v1.ErasePacketResponse
-	151, // 428: waystation.v1.Waystation.CreateNamespace:output_type -> waystation.v1.CreateNamespaceResponse
-	153, // 429: waystation.v1.Waystation.UpdateNamespace:output_type -> waystation.v1.UpdateNamespaceResponse
-	155, // 430: waystation.v1.Waystation.DeleteNamespace:output_type -> waystation.v1.DeleteNamespaceResponse
-	157, // 431: waystation.v1.Waystation.GetNamespace:output_type -> waystation.v1.GetNamespaceResponse
-	159, // 432: waystation.v1.Waystation.ListNamespaces:output_type -> waystation.v1.ListNamespacesResponse
-	163, // 433: waystation.v1.Waystation.CreateSchedule:output_type -> waystation.v1.CreateScheduleResponse
-	165, // 434: waystation.v1.Waystation.UpdateSchedule:output_type -> waystation.v1.UpdateScheduleResponse
-	167, // 435: waystation.v1.Waystation.DeleteSchedule:output_type -> waystation.v1.DeleteScheduleResponse
-	169, // 436: waystation.v1.Waystation.ListSchedules:output_type -> waystation.v1.ListSchedulesResponse
-	174, // 437: waystation.v1.Waystation.CreateSharedLimit:output_type -> waystation.v1.CreateSharedLimitResponse
-	176, // 438: waystation.v1.Waystation.UpdateSharedLimit:output_type -> waystation.v1.UpdateSharedLimitResponse
-	178, // 439: waystation.v1.Waystation.DeleteSharedLimit:output_type -> waystation.v1.DeleteSharedLimitResponse
-	180, // 440: waystation.v1.Waystation.ListSharedLimits:output_type -> waystation.v1.ListSharedLimitsResponse
-	182, // 441: waystation.v1.Waystation.CheckSettings:output_type -> waystation.v1.CheckSettingsResponse
-	184, // 442: waystation.v1.Waystation.UpgradeCluster:output_type -> waystation.v1.UpgradeClusterResponse
-	231, // 443: waystation.v1.Waystation.ListWorkers:output_type -> waystation.v1.ListWorkersResponse
-	234, // 444: waystation.v1.Waystation.ListSlowPackets:output_type -> waystation.v1.ListSlowPacketsResponse
-	186, // 445: waystation.v1.Waystation.ListFindings:output_type -> waystation.v1.ListFindingsResponse
-	189, // 446: waystation.v1.Waystation.GetFigures:output_type -> waystation.v1.GetFiguresResponse
-	193, // 447: waystation.v1.Waystation.DescribeCluster:output_type -> waystation.v1.DescribeClusterResponse
-	214, // 448: waystation.v1.Waystation.DrainNode:output_type -> waystation.v1.DrainNodeResponse
-	216, // 449: waystation.v1.Waystation.RemoveNode:output_type -> waystation.v1.RemoveNodeResponse
-	198, // 450: waystation.v1.Waystation.PreferZones:output_type -> waystation.v1.PreferZonesResponse
-	200, // 451: waystation.v1.Waystation.DrainZone:output_type -> waystation.v1.DrainZoneResponse
-	204, // 452: waystation.v1.Waystation.DoublePartitions:output_type -> waystation.v1.DoublePartitionsResponse
-	207, // 453: waystation.v1.Waystation.StopDoubling:output_type -> waystation.v1.StopDoublingResponse
-	209, // 454: waystation.v1.Waystation.SetAutoDoubling:output_type -> waystation.v1.SetAutoDoublingResponse
-	222, // 455: waystation.v1.Waystation.VerifyCluster:output_type -> waystation.v1.VerifyClusterResponse
-	226, // 456: waystation.v1.Waystation.ExportGroup:output_type -> waystation.v1.ExportGroupResponse
-	228, // 457: waystation.v1.Waystation.RecordBackup:output_type -> waystation.v1.RecordBackupResponse
-	241, // 458: waystation.v1.Waystation.CreateKey:output_type -> waystation.v1.CreateKeyResponse
-	243, // 459: waystation.v1.Waystation.UpdateKey:output_type -> waystation.v1.UpdateKeyResponse
-	245, // 460: waystation.v1.Waystation.RotateKey:output_type -> waystation.v1.RotateKeyResponse
-	247, // 461: waystation.v1.Waystation.RevokeKey:output_type -> waystation.v1.RevokeKeyResponse
-	275, // 462: waystation.v1.Waystation.ListKeys:output_type -> waystation.v1.ListKeysResponse
-	249, // 463: waystation.v1.Waystation.PutKey:output_type -> waystation.v1.PutKeyResponse
-	253, // 464: waystation.v1.Waystation.PutIssuer:output_type -> waystation.v1.PutIssuerResponse
-	255, // 465: waystation.v1.Waystation.DeleteIssuer:output_type -> waystation.v1.DeleteIssuerResponse
-	257, // 466: waystation.v1.Waystation.ListIssuers:output_type -> waystation.v1.ListIssuersResponse
-	261, // 467: waystation.v1.Waystation.ListSignIns:output_type -> waystation.v1.ListSignInsResponse
-	269, // 468: waystation.v1.Waystation.PutRule:output_type -> waystation.v1.PutRuleResponse
-	271, // 469: waystation.v1.Waystation.DeleteRule:output_type -> waystation.v1.DeleteRuleResponse
-	273, // 470: waystation.v1.Waystation.ListRules:output_type -> waystation.v1.ListRulesResponse
-	278, // 471: waystation.v1.Waystation.RequireKeys:output_type -> waystation.v1.RequireKeysResponse
-	280, // 472: waystation.v1.Waystation.ListAudit:output_type -> waystation.v1.ListAuditResponse
-	383, // [383:473] is the sub-list for method output_type
-	293, // [293:383] is the sub-list for method input_type
-	288, // [288:293] is the sub-list for extension type_name
-	282, // [282:288] is the sub-list for extension extendee
-	0,   // [0:282] is the sub-list for field type_name
+	252, // 248: waystation.v1.Issuer.outages:type_name -> waystation.v1.IssuerOutage
+	301, // 249: waystation.v1.IssuerOutage.since:type_name -> google.protobuf.Timestamp
+	250, // 250: waystation.v1.PutIssuerRequest.settings:type_name -> waystation.v1.IssuerSettings
+	251, // 251: waystation.v1.PutIssuerResponse.issuer:type_name -> waystation.v1.Issuer
+	251, // 252: waystation.v1.PutIssuerResponse.previous:type_name -> waystation.v1.Issuer
+	251, // 253: waystation.v1.ListIssuersResponse.issuers:type_name -> waystation.v1.Issuer
+	260, // 254: waystation.v1.SignInOption.endpoints:type_name -> waystation.v1.IssuerEndpoints
+	259, // 255: waystation.v1.ListSignInsResponse.options:type_name -> waystation.v1.SignInOption
+	267, // 256: waystation.v1.Trust.claims:type_name -> waystation.v1.ClaimMatch
+	266, // 257: waystation.v1.Rule.trust:type_name -> waystation.v1.Trust
+	238, // 258: waystation.v1.Rule.grant:type_name -> waystation.v1.Grant
+	301, // 259: waystation.v1.Rule.created_at:type_name -> google.protobuf.Timestamp
+	266, // 260: waystation.v1.PutRuleRequest.trust:type_name -> waystation.v1.Trust
+	238, // 261: waystation.v1.PutRuleRequest.grant:type_name -> waystation.v1.Grant
+	268, // 262: waystation.v1.PutRuleResponse.rule:type_name -> waystation.v1.Rule
+	268, // 263: waystation.v1.PutRuleResponse.previous:type_name -> waystation.v1.Rule
+	268, // 264: waystation.v1.ListRulesResponse.rules:type_name -> waystation.v1.Rule
+	239, // 265: waystation.v1.ListKeysResponse.keys:type_name -> waystation.v1.Key
+	301, // 266: waystation.v1.ConsoleSession.expires_at:type_name -> google.protobuf.Timestamp
+	301, // 267: waystation.v1.ConsoleSession.now:type_name -> google.protobuf.Timestamp
+	301, // 268: waystation.v1.ListAuditRequest.since:type_name -> google.protobuf.Timestamp
+	301, // 269: waystation.v1.ListAuditRequest.until:type_name -> google.protobuf.Timestamp
+	282, // 270: waystation.v1.ListAuditResponse.records:type_name -> waystation.v1.AuditRecord
+	301, // 271: waystation.v1.AuditRecord.at:type_name -> google.protobuf.Timestamp
+	301, // 272: waystation.v1.AuditRecord.first_at:type_name -> google.protobuf.Timestamp
+	3,   // 273: waystation.v1.CallSpec.needs:type_name -> waystation.v1.CallSpec.Permission
+	4,   // 274: waystation.v1.CallSpec.traits:type_name -> waystation.v1.CallSpec.Trait
+	284, // 275: waystation.v1.CallSpec.route:type_name -> waystation.v1.HttpRoute
+	5,   // 276: waystation.v1.HttpRoute.body:type_name -> waystation.v1.HttpRoute.Body
+	299, // 277: waystation.v1.HttpRoute.events:type_name -> waystation.v1.HttpRoute.Event
+	6,   // 278: waystation.v1.HttpRoute.answer:type_name -> waystation.v1.HttpRoute.Answer
+	298, // 279: waystation.v1.HttpRoute.headers:type_name -> waystation.v1.HttpRoute.Header
+	7,   // 280: waystation.v1.JsonField.shown:type_name -> waystation.v1.JsonField.Shown
+	8,   // 281: waystation.v1.JsonField.format:type_name -> waystation.v1.JsonField.Format
+	7,   // 282: waystation.v1.JsonKey.shown:type_name -> waystation.v1.JsonField.Shown
+	300, // 283: waystation.v1.GroupSettings.KindResultTtlEntry.value:type_name -> google.protobuf.Duration
+	302, // 284: waystation.v1.other_call:extendee -> google.protobuf.ServiceOptions
+	303, // 285: waystation.v1.call:extendee -> google.protobuf.MethodOptions
+	304, // 286: waystation.v1.json_key:extendee -> google.protobuf.MessageOptions
+	304, // 287: waystation.v1.json_ignores_null:extendee -> google.protobuf.MessageOptions
+	305, // 288: waystation.v1.json:extendee -> google.protobuf.FieldOptions
+	305, // 289: waystation.v1.setting:extendee -> google.protobuf.FieldOptions
+	283, // 290: waystation.v1.other_call:type_name -> waystation.v1.CallSpec
+	283, // 291: waystation.v1.call:type_name -> waystation.v1.CallSpec
+	286, // 292: waystation.v1.json_key:type_name -> waystation.v1.JsonKey
+	285, // 293: waystation.v1.json:type_name -> waystation.v1.JsonField
+	287, // 294: waystation.v1.setting:type_name -> waystation.v1.Setting
+	13,  // 295: waystation.v1.Waystation.Publish:input_type -> waystation.v1.PublishRequest
+	15,  // 296: waystation.v1.Waystation.PublishStream:input_type -> waystation.v1.PublishStreamRequest
+	21,  // 297: waystation.v1.Waystation.Work:input_type -> waystation.v1.WorkRequest
+	29,  // 298: waystation.v1.Waystation.Pull:input_type -> waystation.v1.PullRequest
+	31,  // 299: waystation.v1.Waystation.Settle:input_type -> waystation.v1.SettleRequest
+	33,  // 300: waystation.v1.Waystation.Renew:input_type -> waystation.v1.RenewRequest
+	35,  // 301: waystation.v1.Waystation.Call:input_type -> waystation.v1.CallRequest
+	37,  // 302: waystation.v1.Waystation.GetResult:input_type -> waystation.v1.GetResultRequest
+	40,  // 303: waystation.v1.Waystation.WriteOutput:input_type -> waystation.v1.WriteOutputRequest
+	42,  // 304: waystation.v1.Waystation.ReadOutput:input_type -> waystation.v1.ReadOutputRequest
+	47,  // 305: waystation.v1.Waystation.LookupPacket:input_type -> waystation.v1.LookupPacketRequest
+	61,  // 306: waystation.v1.Waystation.ReadPackets:input_type -> waystation.v1.ReadPacketsRequest
+	52,  // 307: waystation.v1.Waystation.ReadLane:input_type -> waystation.v1.ReadLaneRequest
+	55,  // 308: waystation.v1.Waystation.SearchRepositories:input_type -> waystation.v1.SearchRepositoriesRequest
+	58,  // 309: waystation.v1.Waystation.SearchPackets:input_type -> waystation.v1.SearchPacketsRequest
+	63,  // 310: waystation.v1.Waystation.OpenProducer:input_type -> waystation.v1.OpenProducerRequest
+	65,  // 311: waystation.v1.Waystation.GetRepository:input_type -> waystation.v1.GetRepositoryRequest
+	67,  // 312: waystation.v1.Waystation.ResolveRepository:input_type -> waystation.v1.ResolveRepositoryRequest
+	69,  // 313: waystation.v1.Waystation.UnparkRepository:input_type -> waystation.v1.UnparkRepositoryRequest
+	75,  // 314: waystation.v1.Waystation.ListDeadLetters:input_type -> waystation.v1.ListDeadLettersRequest
+	77,  // 315: waystation.v1.Waystation.CountDeadLetters:input_type -> waystation.v1.CountDeadLettersRequest
+	83,  // 316: waystation.v1.Waystation.RedriveDeadLetters:input_type -> waystation.v1.RedriveDeadLettersRequest
+	85,  // 317: waystation.v1.Waystation.DiscardDeadLetters:input_type -> waystation.v1.DiscardDeadLettersRequest
+	97,  // 318: waystation.v1.Waystation.CreateGroup:input_type -> waystation.v1.CreateGroupRequest
+	99,  // 319: waystation.v1.Waystation.UpdateGroup:input_type -> waystation.v1.UpdateGroupRequest
+	102, // 320: waystation.v1.Waystation.DeleteGroup:input_type -> waystation.v1.DeleteGroupRequest
+	104, // 321: waystation.v1.Waystation.ListGroups:input_type -> waystation.v1.ListGroupsRequest
+	106, // 322: waystation.v1.Waystation.ResolveGroup:input_type -> waystation.v1.ResolveGroupRequest
+	93,  // 323: waystation.v1.Waystation.GetGroupHistory:input_type -> waystation.v1.GetGroupHistoryRequest
+	110, // 324: waystation.v1.Waystation.GetGroupActivity:input_type -> waystation.v1.GetGroupActivityRequest
+	130, // 325: waystation.v1.Waystation.GetPosition:input_type -> waystation.v1.GetPositionRequest
+	108, // 326: waystation.v1.Waystation.PurgeGroup:input_type -> waystation.v1.PurgeGroupRequest
+	118, // 327: waystation.v1.Waystation.ListTenants:input_type -> waystation.v1.ListTenantsRequest
+	120, // 328: waystation.v1.Waystation.GetTenant:input_type -> waystation.v1.GetTenantRequest
+	122, // 329: waystation.v1.Waystation.PauseTenant:input_type -> waystation.v1.PauseTenantRequest
+	124, // 330: waystation.v1.Waystation.ResumeTenant:input_type -> waystation.v1.ResumeTenantRequest
+	126, // 331: waystation.v1.Waystation.ResetTenant:input_type -> waystation.v1.ResetTenantRequest
+	128, // 332: waystation.v1.Waystation.PurgeTenant:input_type -> waystation.v1.PurgeTenantRequest
+	132, // 333: waystation.v1.Waystation.RetryNow:input_type -> waystation.v1.RetryNowRequest
+	134, // 334: waystation.v1.Waystation.PromoteRepository:input_type -> waystation.v1.PromoteRepositoryRequest
+	136, // 335: waystation.v1.Waystation.SeekGroup:input_type -> waystation.v1.SeekGroupRequest
+	138, // 336: waystation.v1.Waystation.ListRepositories:input_type -> waystation.v1.ListRepositoriesRequest
+	141, // 337: waystation.v1.Waystation.ListStuckRepositories:input_type -> waystation.v1.ListStuckRepositoriesRequest
+	144, // 338: waystation.v1.Waystation.CancelPacket:input_type -> waystation.v1.CancelPacketRequest
+	146, // 339: waystation.v1.Waystation.ErasePacket:input_type -> waystation.v1.ErasePacketRequest
+	150, // 340: waystation.v1.Waystation.CreateNamespace:input_type -> waystation.v1.CreateNamespaceRequest
+	152, // 341: waystation.v1.Waystation.UpdateNamespace:input_type -> waystation.v1.UpdateNamespaceRequest
+	154, // 342: waystation.v1.Waystation.DeleteNamespace:input_type -> waystation.v1.DeleteNamespaceRequest
+	156, // 343: waystation.v1.Waystation.GetNamespace:input_type -> waystation.v1.GetNamespaceRequest
+	158, // 344: waystation.v1.Waystation.ListNamespaces:input_type -> waystation.v1.ListNamespacesRequest
+	162, // 345: waystation.v1.Waystation.CreateSchedule:input_type -> waystation.v1.CreateScheduleRequest
+	164, // 346: waystation.v1.Waystation.UpdateSchedule:input_type -> waystation.v1.UpdateScheduleRequest
+	166, // 347: waystation.v1.Waystation.DeleteSchedule:input_type -> waystation.v1.DeleteScheduleRequest
+	168, // 348: waystation.v1.Waystation.ListSchedules:input_type -> waystation.v1.ListSchedulesRequest
+	173, // 349: waystation.v1.Waystation.CreateSharedLimit:input_type -> waystation.v1.CreateSharedLimitRequest
+	175, // 350: waystation.v1.Waystation.UpdateSharedLimit:input_type -> waystation.v1.UpdateSharedLimitRequest
+	177, // 351: waystation.v1.Waystation.DeleteSharedLimit:input_type -> waystation.v1.DeleteSharedLimitRequest
+	179, // 352: waystation.v1.Waystation.ListSharedLimits:input_type -> waystation.v1.ListSharedLimitsRequest
+	181, // 353: waystation.v1.Waystation.CheckSettings:input_type -> waystation.v1.CheckSettingsRequest
+	183, // 354: waystation.v1.Waystation.UpgradeCluster:input_type -> waystation.v1.UpgradeClusterRequest
+	230, // 355: waystation.v1.Waystation.ListWorkers:input_type -> waystation.v1.ListWorkersRequest
+	233, // 356: waystation.v1.Waystation.ListSlowPackets:input_type -> waystation.v1.ListSlowPacketsRequest
+	185, // 357: waystation.v1.Waystation.ListFindings:input_type -> waystation.v1.ListFindingsRequest
+	188, // 358: waystation.v1.Waystation.GetFigures:input_type -> waystation.v1.GetFiguresRequest
+	192, // 359: waystation.v1.Waystation.DescribeCluster:input_type -> waystation.v1.DescribeClusterRequest
+	213, // 360: waystation.v1.Waystation.DrainNode:input_type -> waystation.v1.DrainNodeRequest
+	215, // 361: waystation.v1.Waystation.RemoveNode:input_type -> waystation.v1.RemoveNodeRequest
+	197, // 362: waystation.v1.Waystation.PreferZones:input_type -> waystation.v1.PreferZonesRequest
+	199, // 363: waystation.v1.Waystation.DrainZone:input_type -> waystation.v1.DrainZoneRequest
+	203, // 364: waystation.v1.Waystation.DoublePartitions:input_type -> waystation.v1.DoublePartitionsRequest
+	206, // 365: waystation.v1.Waystation.StopDoubling:input_type -> waystation.v1.StopDoublingRequest
+	208, // 366: waystation.v1.Waystation.SetAutoDoubling:input_type -> waystation.v1.SetAutoDoublingRequest
+	221, // 367: waystation.v1.Waystation.VerifyCluster:input_type -> waystation.v1.VerifyClusterRequest
+	225, // 368: waystation.v1.Waystation.ExportGroup:input_type -> waystation.v1.ExportGroupRequest
+	227, // 369: waystation.v1.Waystation.RecordBackup:input_type -> waystation.v1.RecordBackupRequest
+	240, // 370: waystation.v1.Waystation.CreateKey:input_type -> waystation.v1.CreateKeyRequest
+	242, // 371: waystation.v1.Waystation.UpdateKey:input_type -> waystation.v1.UpdateKeyRequest
+	244, // 372: waystation.v1.Waystation.RotateKey:input_type -> waystation.v1.RotateKeyRequest
+	246, // 373: waystation.v1.Waystation.RevokeKey:input_type -> waystation.v1.RevokeKeyRequest
+	275, // 374: waystation.v1.Waystation.ListKeys:input_type -> waystation.v1.ListKeysRequest
+	248, // 375: waystation.v1.Waystation.PutKey:input_type -> waystation.v1.PutKeyRequest
+	253, // 376: waystation.v1.Waystation.PutIssuer:input_type -> waystation.v1.PutIssuerRequest
+	255, // 377: waystation.v1.Waystation.DeleteIssuer:input_type -> waystation.v1.DeleteIssuerRequest
+	257, // 378: waystation.v1.Waystation.ListIssuers:input_type -> waystation.v1.ListIssuersRequest
+	261, // 379: waystation.v1.Waystation.ListSignIns:input_type -> waystation.v1.ListSignInsRequest
+	269, // 380: waystation.v1.Waystation.PutRule:input_type -> waystation.v1.PutRuleRequest
+	271, // 381: waystation.v1.Waystation.DeleteRule:input_type -> waystation.v1.DeleteRuleRequest
+	273, // 382: waystation.v1.Waystation.ListRules:input_type -> waystation.v1.ListRulesRequest
+	278, // 383: waystation.v1.Waystation.RequireKeys:input_type -> waystation.v1.RequireKeysRequest
+	280, // 384: waystation.v1.Waystation.ListAudit:input_type -> waystation.v1.ListAuditRequest
+	14,  // 385: waystation.v1.Waystation.Publish:output_type -> waystation.v1.PublishResponse
+	16,  // 386: waystation.v1.Waystation.PublishStream:output_type -> waystation.v1.PublishStreamResponse
+	23,  // 387: waystation.v1.Waystation.Work:output_type -> waystation.v1.WorkResponse
+	30,  // 388: waystation.v1.Waystation.Pull:output_type -> waystation.v1.PullResponse
+	32,  // 389: waystation.v1.Waystation.Settle:output_type -> waystation.v1.SettleResponse
+	34,  // 390: waystation.v1.Waystation.Renew:output_type -> waystation.v1.RenewResponse
+	36,  // 391: waystation.v1.Waystation.Call:output_type -> waystation.v1.CallResponse
+	38,  // 392: waystation.v1.Waystation.GetResult:output_type -> waystation.v1.GetResultResponse
+	41,  // 393: waystation.v1.Waystation.WriteOutput:output_type -> waystation.v1.WriteOutputResponse
+	43,  // 394: waystation.v1.Waystation.ReadOutput:output_type -> waystation.v1.ReadOutputResponse
+	48,  // 395: waystation.v1.Waystation.LookupPacket:output_type -> waystation.v1.LookupPacketResponse
+	62,  // 396: waystation.v1.Waystation.ReadPackets:output_type -> waystation.v1.ReadPacketsResponse
+	53,  // 397: waystation.v1.Waystation.ReadLane:output_type -> waystation.v1.ReadLaneResponse
+	56,  // 398: waystation.v1.Waystation.SearchRepositories:output_type -> waystation.v1.SearchRepositoriesResponse
+	59,  // 399: waystation.v1.Waystation.SearchPackets:output_type -> waystation.v1.SearchPacketsResponse
+	64,  // 400: waystation.v1.Waystation.OpenProducer:output_type -> waystation.v1.OpenProducerResponse
+	66,  // 401: waystation.v1.Waystation.GetRepository:output_type -> waystation.v1.GetRepositoryResponse
+	68,  // 402: waystation.v1.Waystation.ResolveRepository:output_type -> waystation.v1.ResolveRepositoryResponse
+	70,  // 403: waystation.v1.Waystation.UnparkRepository:output_type -> waystation.v1.UnparkRepositoryResponse
+	76,  // 404: waystation.v1.Waystation.ListDeadLetters:output_type -> waystation.v1.ListDeadLettersResponse
+	78,  // 405: waystation.v1.Waystation.CountDeadLetters:output_type -> waystation.v1.CountDeadLettersResponse
+	84,  // 406: waystation.v1.Waystation.RedriveDeadLetters:output_type -> waystation.v1.RedriveDeadLettersResponse
+	86,  // 407: waystation.v1.Waystation.DiscardDeadLetters:output_type -> waystation.v1.DiscardDeadLettersResponse
+	98,  // 408: waystation.v1.Waystation.CreateGroup:output_type -> waystation.v1.CreateGroupResponse
+	100, // 409: waystation.v1.Waystation.UpdateGroup:output_type -> waystation.v1.UpdateGroupResponse
+	103, // 410: waystation.v1.Waystation.DeleteGroup:output_type -> waystation.v1.DeleteGroupResponse
+	105, // 411: waystation.v1.Waystation.ListGroups:output_type -> waystation.v1.ListGroupsResponse
+	107, // 412: waystation.v1.Waystation.ResolveGroup:output_type -> waystation.v1.ResolveGroupResponse
+	94,  // 413: waystation.v1.Waystation.GetGroupHistory:output_type -> waystation.v1.GetGroupHistoryResponse
+	111, // 414: waystation.v1.Waystation.GetGroupActivity:output_type -> waystation.v1.GetGroupActivityResponse
+	131, // 415: waystation.v1.Waystation.GetPosition:output_type -> waystation.v1.GetPositionResponse
+	109, // 416: waystation.v1.Waystation.PurgeGroup:output_type -> waystation.v1.PurgeGroupResponse
+	119, // 417: waystation.v1.Waystation.ListTenants:output_type -> waystation.v1.ListTenantsResponse
+	121, // 418: waystation.v1.Waystation.GetTenant:output_type -> waystation.v1.GetTenantResponse
+	123, // 419: waystation.v1.Waystation.PauseTenant:output_type -> waystation.v1.PauseTenantResponse
+	125, // 420: waystation.v1.Waystation.ResumeTenant:output_type -> waystation.v1.ResumeTenantResponse
+	127, // 421: waystation.v1.Waystation.ResetTenant:output_type -> waystation.v1.ResetTenantResponse
+	129, // 422: waystation.v1.Waystation.PurgeTenant:output_type -> waystation.v1.PurgeTenantResponse
+	133, // 423: waystation.v1.Waystation.RetryNow:output_type -> waystation.v1.RetryNowResponse
+	135, // 424: waystation.v1.Waystation.PromoteRepository:output_type -> waystation.v1.PromoteRepositoryResponse
+	137, // 425: waystation.v1.Waystation.SeekGroup:output_type -> waystation.v1.SeekGroupResponse
+	139, // 426: waystation.v1.Waystation.ListRepositories:output_type -> waystation.v1.ListRepositoriesResponse
+	142, // 427: waystation.v1.Waystation.ListStuckRepositories:output_type -> waystation.v1.ListStuckRepositoriesResponse
+	145, // 428: waystation.v1.Waystation.CancelPacket:output_type -> waystation.v1.CancelPacketResponse
+	147, // 429: waystation.v1.Waystation.ErasePacket:output_type -> waystation.v1.ErasePacketResponse
+	151, // 430: waystation.v1.Waystation.CreateNamespace:output_type -> waystation.v1.CreateNamespaceResponse
+	153, // 431: waystation.v1.Waystation.UpdateNamespace:output_type -> waystation.v1.UpdateNamespaceResponse
+	155, // 432: waystation.v1.Waystation.DeleteNamespace:output_type -> waystation.v1.DeleteNamespaceResponse
+	157, // 433: waystation.v1.Waystation.GetNamespace:output_type -> waystation.v1.GetNamespaceResponse
+	159, // 434: waystation.v1.Waystation.ListNamespaces:output_type -> waystation.v1.ListNamespacesResponse
+	163, // 435: waystation.v1.Waystation.CreateSchedule:output_type -> waystation.v1.CreateScheduleResponse
+	165, // 436: waystation.v1.Waystation.UpdateSchedule:output_type -> waystation.v1.UpdateScheduleResponse
+	167, // 437: waystation.v1.Waystation.DeleteSchedule:output_type -> waystation.v1.DeleteScheduleResponse
+	169, // 438: waystation.v1.Waystation.ListSchedules:output_type -> waystation.v1.ListSchedulesResponse
+	174, // 439: waystation.v1.Waystation.CreateSharedLimit:output_type -> waystation.v1.CreateSharedLimitResponse
+	176, // 440: waystation.v1.Waystation.UpdateSharedLimit:output_type -> waystation.v1.UpdateSharedLimitResponse
+	178, // 441: waystation.v1.Waystation.DeleteSharedLimit:output_type -> waystation.v1.DeleteSharedLimitResponse
+	180, // 442: waystation.v1.Waystation.ListSharedLimits:output_type -> waystation.v1.ListSharedLimitsResponse
+	182, // 443: waystation.v1.Waystation.CheckSettings:output_type -> waystation.v1.CheckSettingsResponse
+	184, // 444: waystation.v1.Waystation.UpgradeCluster:output_type -> waystation.v1.UpgradeClusterResponse
+	231, // 445: waystation.v1.Waystation.ListWorkers:output_type -> waystation.v1.ListWorkersResponse
+	234, // 446: waystation.v1.Waystation.ListSlowPackets:output_type -> waystation.v1.ListSlowPacketsResponse
+	186, // 447: waystation.v1.Waystation.ListFindings:output_type -> waystation.v1.ListFindingsResponse
+	189, // 448: waystation.v1.Waystation.GetFigures:output_type -> waystation.v1.GetFiguresResponse
+	193, // 449: waystation.v1.Waystation.DescribeCluster:output_type -> waystation.v1.DescribeClusterResponse
+	214, // 450: waystation.v1.Waystation.DrainNode:output_type -> waystation.v1.DrainNodeResponse
+	216, // 451: waystation.v1.Waystation.RemoveNode:output_type -> waystation.v1.RemoveNodeResponse
+	198, // 452: waystation.v1.Waystation.PreferZones:output_type -> waystation.v1.PreferZonesResponse
+	200, // 453: waystation.v1.Waystation.DrainZone:output_type -> waystation.v1.DrainZoneResponse
+	204, // 454: waystation.v1.Waystation.DoublePartitions:output_type -> waystation.v1.DoublePartitionsResponse
+	207, // 455: waystation.v1.Waystation.StopDoubling:output_type -> waystation.v1.StopDoublingResponse
+	209, // 456: waystation.v1.Waystation.SetAutoDoubling:output_type -> waystation.v1.SetAutoDoublingResponse
+	222, // 457: waystation.v1.Waystation.VerifyCluster:output_type -> waystation.v1.VerifyClusterResponse
+	226, // 458: waystation.v1.Waystation.ExportGroup:output_type -> waystation.v1.ExportGroupResponse
+	228, // 459: waystation.v1.Waystation.RecordBackup:output_type -> waystation.v1.RecordBackupResponse
+	241, // 460: waystation.v1.Waystation.CreateKey:output_type -> waystation.v1.CreateKeyResponse
+	243, // 461: waystation.v1.Waystation.UpdateKey:output_type -> waystation.v1.UpdateKeyResponse
+	245, // 462: waystation.v1.Waystation.RotateKey:output_type -> waystation.v1.RotateKeyResponse
+	247, // 463: waystation.v1.Waystation.RevokeKey:output_type -> waystation.v1.RevokeKeyResponse
+	276, // 464: waystation.v1.Waystation.ListKeys:output_type -> waystation.v1.ListKeysResponse
+	249, // 465: waystation.v1.Waystation.PutKey:output_type -> waystation.v1.PutKeyResponse
+	254, // 466: waystation.v1.Waystation.PutIssuer:output_type -> waystation.v1.PutIssuerResponse
+	256, // 467: waystation.v1.Waystation.DeleteIssuer:output_type -> waystation.v1.DeleteIssuerResponse
+	258, // 468: waystation.v1.Waystation.ListIssuers:output_type -> waystation.v1.ListIssuersResponse
+	262, // 469: waystation.v1.Waystation.ListSignIns:output_type -> waystation.v1.ListSignInsResponse
+	270, // 470: waystation.v1.Waystation.PutRule:output_type -> waystation.v1.PutRuleResponse
+	272, // 471: waystation.v1.Waystation.DeleteRule:output_type -> waystation.v1.DeleteRuleResponse
+	274, // 472: waystation.v1.Waystation.ListRules:output_type -> waystation.v1.ListRulesResponse
+	279, // 473: waystation.v1.Waystation.RequireKeys:output_type -> waystation.v1.RequireKeysResponse
+	281, // 474: waystation.v1.Waystation.ListAudit:output_type -> waystation.v1.ListAuditResponse
+	385, // [385:475] is the sub-list for method output_type
+	295, // [295:385] is the sub-list for method input_type
+	290, // [290:295] is the sub-list for extension type_name
+	284, // [284:290] is the sub-list for extension extendee
+	0,   // [0:284] is the sub-list for field type_name
 }
 
 func init() { file_waystation_v1_waystation_proto_init() }
@@ -24675,14 +24753,14 @@ func file_waystation_v1_waystation_proto_init() {
 	file_waystation_v1_waystation_proto_msgTypes[208].OneofWrappers = []any{}
 	file_waystation_v1_waystation_proto_msgTypes[226].OneofWrappers = []any{}
 	file_waystation_v1_waystation_proto_msgTypes[227].OneofWrappers = []any{}
-	file_waystation_v1_waystation_proto_msgTypes[277].OneofWrappers = []any{}
+	file_waystation_v1_waystation_proto_msgTypes[278].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_waystation_v1_waystation_proto_rawDesc), len(file_waystation_v1_waystation_proto_rawDesc)),
 			NumEnums:      9,
-			NumMessages:   290,
+			NumMessages:   291,
 			NumExtensions: 6,
 			NumServices:   1,
 		},

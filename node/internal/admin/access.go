@@ -2,13 +2,16 @@ package admin
 
 import (
 	"context"
+	"strings"
 	"time"
 
 	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/waystation/waystation/cluster/meta"
 	"github.com/waystation/waystation/internal/protocol/apikey"
 	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
+	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 	"github.com/waystation/waystation/node/internal/access"
 	"github.com/waystation/waystation/node/internal/member/peers"
 )
@@ -87,7 +90,10 @@ func (s *PeerService) AwaitAccess(ctx context.Context, q *peerv1.AwaitAccessRequ
 	if a.Gate.Revision() < q.GetRevision() { // otherwise this call has ended the revoked keys' lifetimes
 		return nil, status.FromContextError(ctx.Err()).Err()
 	}
-	out := &peerv1.AwaitAccessResponse{RequiresKeys: a.Settings.Security.RequireKeys}
+	out := &peerv1.AwaitAccessResponse{RequiresKeys: a.Settings.Security.RequireKeys, IssuerOutages: map[string]*waystationv1.IssuerOutage{}}
+	for _, o := range a.Gate.IssuerOutages() {
+		out.IssuerOutages[o.Name] = &waystationv1.IssuerOutage{Since: timestamppb.New(o.Since), Error: strings.ToValidUTF8(o.Cause.Error(), "?")}
+	}
 	for _, id := range q.GetKeys() {
 		out.UsedMs = append(out.UsedMs, a.Gate.LastUseMs(id))
 	}

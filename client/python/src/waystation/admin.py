@@ -2451,6 +2451,16 @@ class Issuer(TypedDict):
     has_client_secret: bool
     key_ids: list[str]
     """KeyIDs are the ids of the signing keys that the cluster has stored."""
+    outages: list[IssuerOutage]
+    """Outages lists the nodes whose last fetch of the signing keys has failed, by name. They keep using the
+    stored keys."""
+
+
+class IssuerOutage(TypedDict):
+    """IssuerOutage says since when and why a node cannot fetch an issuer's signing keys."""
+    node: str
+    since: NotRequired[datetime]
+    error: str
 
 
 class DeleteIssuerResponse(TypedDict):
@@ -5713,6 +5723,8 @@ _SHAPES: Shapes = {
     "Key": {"limits": "Limits", "created_at": "time", "expires_at": "time", "revoked_at": "time", "last_used_at": "time", "previous_until": "time"},
     "PutKeyResponse": {"key": "Key", "previous": "Key"},
     "PutIssuerResponse": {"issuer": "Issuer", "previous": "Issuer"},
+    "Issuer": {"outages": "IssuerOutage"},
+    "IssuerOutage": {"since": "time"},
     "ListIssuersResponse": {"issuers": "Issuer"},
     "ListSignInsResponse": {"options": "SignInOption"},
     "SignInOption": {"endpoints": "IssuerEndpoints"},

@@ -2927,6 +2927,18 @@ export interface Issuer {
   hasClientSecret: boolean;
   /** KeyIDs are the ids of the signing keys that the cluster has stored. */
   keyIds: string[];
+  /**
+   * Outages lists the nodes whose last fetch of the signing keys has failed, by name. They keep using the
+   * stored keys.
+   */
+  outages: IssuerOutage[];
+}
+
+/** IssuerOutage says since when and why a node cannot fetch an issuer's signing keys. */
+export interface IssuerOutage {
+  node: string;
+  since?: Date;
+  error: string;
 }
 
 export type DeleteIssuerResponse = Record<string, never>;
@@ -4155,7 +4167,8 @@ const shapes: Shapes = {
   Key: [["name", "name", ""], ["namespace", "namespace", ""], ["state", "state", ""], ["allow", "allow", ""], ["repos", "repos", ""], ["groups", "groups", ""], ["webhook", "webhook", ""], ["sqs", "sqs", ""], ["limits", "limits", "Limits"], ["createdAt", "created_at", "time"], ["createdBy", "created_by", ""], ["expiresAt", "expires_at", "time"], ["revokedAt", "revoked_at", "time"], ["lastUsedAt", "last_used_at", "time"], ["previousUntil", "previous_until", "time"]],
   PutKeyResponse: [["key", "key", "Key"], ["previous", "previous", "Key"], ["secretChanged", "secret_changed", ""], ["unconfirmed", "unconfirmed", ""]],
   PutIssuerResponse: [["issuer", "issuer", "Issuer"], ["previous", "previous", "Issuer"], ["secretChanged", "secret_changed", ""], ["unconfirmed", "unconfirmed", ""]],
-  Issuer: [["name", "name", ""], ["url", "url", ""], ["clientId", "client_id", ""], ["clientSecret", "client_secret", ""], ["terminalClientId", "terminal_client_id", ""], ["scopes", "scopes", ""], ["ca", "ca", ""], ["keys", "keys", ""], ["hasClientSecret", "has_client_secret", ""], ["keyIds", "key_ids", ""]],
+  Issuer: [["name", "name", ""], ["url", "url", ""], ["clientId", "client_id", ""], ["clientSecret", "client_secret", ""], ["terminalClientId", "terminal_client_id", ""], ["scopes", "scopes", ""], ["ca", "ca", ""], ["keys", "keys", ""], ["hasClientSecret", "has_client_secret", ""], ["keyIds", "key_ids", ""], ["outages", "outages", "IssuerOutage"]],
+  IssuerOutage: [["node", "node", ""], ["since", "since", "time"], ["error", "error", ""]],
   DeleteIssuerResponse: [],
   ListIssuersResponse: [["issuers", "issuers", "Issuer"]],
   ListSignInsResponse: [["options", "options", "SignInOption"]],

@@ -3,6 +3,7 @@ package keys
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -48,6 +49,9 @@ func (s *Service) PutIssuer(ctx context.Context, q *waystationv1.PutIssuerReques
 		out.Issuer = describeIssuer(q.GetName(), next)
 		return next, false, nil
 	})
+	if err == nil && !q.GetDryRun() { // the same settings fetch nothing
+		s.addOutages(ctx, out.GetIssuer())
+	}
 	return out, err
 }
 
@@ -138,7 +142,23 @@ func (s *Service) ListIssuers(ctx context.Context, _ *waystationv1.ListIssuersRe
 		return nil, err
 	}
 	list, err := s.issuers()
+	s.addOutages(ctx, list...)
 	return &waystationv1.ListIssuersResponse{Issuers: list}, err
+}
+
+// addOutages asks all nodes, because each fetches the signing keys by itself.
+func (s *Service) addOutages(ctx context.Context, list ...*waystationv1.Issuer) {
+	if len(list) == 0 {
+		return
+	}
+	answers := s.cluster.AskNodes(ctx, &peerv1.AwaitAccessRequest{})
+	for _, node := range slices.Sorted(maps.Keys(answers)) {
+		for _, x := range list {
+			if o := answers[node].GetIssuerOutages()[x.GetName()]; o != nil {
+				o.Node, x.Outages = node, append(x.Outages, o)
+			}
+		}
+	}
 }
 
 func (s *Service) issuers() (list []*waystationv1.Issuer, _ error) {

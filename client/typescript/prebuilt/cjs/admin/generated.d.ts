@@ -2797,6 +2797,17 @@ export interface Issuer {
     hasClientSecret: boolean;
     /** KeyIDs are the ids of the signing keys that the cluster has stored. */
     keyIds: string[];
+    /**
+     * Outages lists the nodes whose last fetch of the signing keys has failed, by name. They keep using the
+     * stored keys.
+     */
+    outages: IssuerOutage[];
+}
+/** IssuerOutage says since when and why a node cannot fetch an issuer's signing keys. */
+export interface IssuerOutage {
+    node: string;
+    since?: Date;
+    error: string;
 }
 export type DeleteIssuerResponse = Record<string, never>;
 export interface ListIssuersResponse {

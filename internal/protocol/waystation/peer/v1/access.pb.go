@@ -80,7 +80,9 @@ type AwaitAccessResponse struct {
 	// UsedMs has a time for each of the request's keys: Unix milliseconds, or 0.
 	UsedMs []int64 `protobuf:"varint,1,rep,packed,name=used_ms,json=usedMs,proto3" json:"used_ms,omitempty"`
 	// RequiresKeys is true if the callee was started with --require-keys.
-	RequiresKeys  bool `protobuf:"varint,2,opt,name=requires_keys,json=requiresKeys,proto3" json:"requires_keys,omitempty"`
+	RequiresKeys bool `protobuf:"varint,2,opt,name=requires_keys,json=requiresKeys,proto3" json:"requires_keys,omitempty"`
+	// IssuerOutages has the issuers that the callee cannot reach, by name. The caller fills in the node.
+	IssuerOutages map[string]*v1.IssuerOutage `protobuf:"bytes,3,rep,name=issuer_outages,json=issuerOutages,proto3" json:"issuer_outages,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -127,6 +129,13 @@ func (x *AwaitAccessResponse) GetRequiresKeys() bool {
 		return x.RequiresKeys
 	}
 	return false
+}
+
+func (x *AwaitAccessResponse) GetIssuerOutages() map[string]*v1.IssuerOutage {
+	if x != nil {
+		return x.IssuerOutages
+	}
+	return nil
 }
 
 type ShareUsageRequest struct {
@@ -631,10 +640,14 @@ const file_waystation_peer_v1_access_proto_rawDesc = "" +
 	"\x1fwaystation/peer/v1/access.proto\x12\x12waystation.peer.v1\x1a\x1ewaystation/v1/waystation.proto\"D\n" +
 	"\x12AwaitAccessRequest\x12\x1a\n" +
 	"\brevision\x18\x01 \x01(\x04R\brevision\x12\x12\n" +
-	"\x04keys\x18\x02 \x03(\x04R\x04keys\"S\n" +
+	"\x04keys\x18\x02 \x03(\x04R\x04keys\"\x95\x02\n" +
 	"\x13AwaitAccessResponse\x12\x17\n" +
 	"\aused_ms\x18\x01 \x03(\x03R\x06usedMs\x12#\n" +
-	"\rrequires_keys\x18\x02 \x01(\bR\frequiresKeys\"e\n" +
+	"\rrequires_keys\x18\x02 \x01(\bR\frequiresKeys\x12a\n" +
+	"\x0eissuer_outages\x18\x03 \x03(\v2:.waystation.peer.v1.AwaitAccessResponse.IssuerOutagesEntryR\rissuerOutages\x1a]\n" +
+	"\x12IssuerOutagesEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x121\n" +
+	"\x05value\x18\x02 \x01(\v2\x1b.waystation.v1.IssuerOutageR\x05value:\x028\x01\"e\n" +
 	"\x11ShareUsageRequest\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12<\n" +
 	"\baccounts\x18\x02 \x03(\v2 .waystation.peer.v1.AccountUsageR\baccounts\"\x14\n" +
@@ -690,7 +703,7 @@ func file_waystation_peer_v1_access_proto_rawDescGZIP() []byte {
 	return file_waystation_peer_v1_access_proto_rawDescData
 }
 
-var file_waystation_peer_v1_access_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
+var file_waystation_peer_v1_access_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
 var file_waystation_peer_v1_access_proto_goTypes = []any{
 	(*AwaitAccessRequest)(nil),  // 0: waystation.peer.v1.AwaitAccessRequest
 	(*AwaitAccessResponse)(nil), // 1: waystation.peer.v1.AwaitAccessResponse
@@ -701,27 +714,31 @@ var file_waystation_peer_v1_access_proto_goTypes = []any{
 	(*StoredIssuer)(nil),        // 6: waystation.peer.v1.StoredIssuer
 	(*IssuerDocuments)(nil),     // 7: waystation.peer.v1.IssuerDocuments
 	(*StoredSigner)(nil),        // 8: waystation.peer.v1.StoredSigner
-	(*v1.Grant)(nil),            // 9: waystation.v1.Grant
-	(*v1.Limits)(nil),           // 10: waystation.v1.Limits
-	(*v1.Trust)(nil),            // 11: waystation.v1.Trust
-	(*v1.IssuerSettings)(nil),   // 12: waystation.v1.IssuerSettings
-	(*v1.IssuerEndpoints)(nil),  // 13: waystation.v1.IssuerEndpoints
+	nil,                         // 9: waystation.peer.v1.AwaitAccessResponse.IssuerOutagesEntry
+	(*v1.Grant)(nil),            // 10: waystation.v1.Grant
+	(*v1.Limits)(nil),           // 11: waystation.v1.Limits
+	(*v1.Trust)(nil),            // 12: waystation.v1.Trust
+	(*v1.IssuerSettings)(nil),   // 13: waystation.v1.IssuerSettings
+	(*v1.IssuerEndpoints)(nil),  // 14: waystation.v1.IssuerEndpoints
+	(*v1.IssuerOutage)(nil),     // 15: waystation.v1.IssuerOutage
 }
 var file_waystation_peer_v1_access_proto_depIdxs = []int32{
-	4,  // 0: waystation.peer.v1.ShareUsageRequest.accounts:type_name -> waystation.peer.v1.AccountUsage
-	9,  // 1: waystation.peer.v1.StoredKey.grant:type_name -> waystation.v1.Grant
-	10, // 2: waystation.peer.v1.StoredKey.limits:type_name -> waystation.v1.Limits
-	8,  // 3: waystation.peer.v1.StoredKey.signer:type_name -> waystation.peer.v1.StoredSigner
-	8,  // 4: waystation.peer.v1.StoredKey.previous_signer:type_name -> waystation.peer.v1.StoredSigner
-	11, // 5: waystation.peer.v1.StoredKey.trust:type_name -> waystation.v1.Trust
-	12, // 6: waystation.peer.v1.StoredIssuer.settings:type_name -> waystation.v1.IssuerSettings
-	7,  // 7: waystation.peer.v1.StoredIssuer.documents:type_name -> waystation.peer.v1.IssuerDocuments
-	13, // 8: waystation.peer.v1.IssuerDocuments.endpoints:type_name -> waystation.v1.IssuerEndpoints
-	9,  // [9:9] is the sub-list for method output_type
-	9,  // [9:9] is the sub-list for method input_type
-	9,  // [9:9] is the sub-list for extension type_name
-	9,  // [9:9] is the sub-list for extension extendee
-	0,  // [0:9] is the sub-list for field type_name
+	9,  // 0: waystation.peer.v1.AwaitAccessResponse.issuer_outages:type_name -> waystation.peer.v1.AwaitAccessResponse.IssuerOutagesEntry
+	4,  // 1: waystation.peer.v1.ShareUsageRequest.accounts:type_name -> waystation.peer.v1.AccountUsage
+	10, // 2: waystation.peer.v1.StoredKey.grant:type_name -> waystation.v1.Grant
+	11, // 3: waystation.peer.v1.StoredKey.limits:type_name -> waystation.v1.Limits
+	8,  // 4: waystation.peer.v1.StoredKey.signer:type_name -> waystation.peer.v1.StoredSigner
+	8,  // 5: waystation.peer.v1.StoredKey.previous_signer:type_name -> waystation.peer.v1.StoredSigner
+	12, // 6: waystation.peer.v1.StoredKey.trust:type_name -> waystation.v1.Trust
+	13, // 7: waystation.peer.v1.StoredIssuer.settings:type_name -> waystation.v1.IssuerSettings
+	7,  // 8: waystation.peer.v1.StoredIssuer.documents:type_name -> waystation.peer.v1.IssuerDocuments
+	14, // 9: waystation.peer.v1.IssuerDocuments.endpoints:type_name -> waystation.v1.IssuerEndpoints
+	15, // 10: waystation.peer.v1.AwaitAccessResponse.IssuerOutagesEntry.value:type_name -> waystation.v1.IssuerOutage
+	11, // [11:11] is the sub-list for method output_type
+	11, // [11:11] is the sub-list for method input_type
+	11, // [11:11] is the sub-list for extension type_name
+	11, // [11:11] is the sub-list for extension extendee
+	0,  // [0:11] is the sub-list for field type_name
 }
 
 func init() { file_waystation_peer_v1_access_proto_init() }
@@ -735,7 +752,7 @@ func file_waystation_peer_v1_access_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_waystation_peer_v1_access_proto_rawDesc), len(file_waystation_peer_v1_access_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   9,
+			NumMessages:   10,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
