@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -145,6 +146,10 @@ func TestEditedDeadLetters(t *testing.T) {
 		`{"repo_id":"r","text":"x","created_at":"1/2/2026"` + where:                "created_at: \"1/2/2026\": want a time",
 		`{"repo_id":"r","text":"x","at":"1/2/2026","failures":[{"at":""}]` + where: "",
 		`{"repo_id":"r","text":"x","cluster_id":"c","group":"g","sequence":1}`:     "",
+		`{"repo_id":"r","text":null` + where:                                       "neither content nor text",
+		`{"repo_id":"r","content":null,"text":null` + where:                        "neither content nor text",
+		`{"repo_id":"r","content":"eA==","text":null` + where:                      "",
+		`{"repo_id":"r","text":""` + where:                                         "",
 		`{"repo_id":"r"` + where:                                                   "neither content nor text",
 		`{"repo_id":"r","text":"x","content_encoding":"gzip"` + where:              "remove content_encoding",
 		`{"repo_id":"r","text":"x","repo_id":"s"` + where:                          "field repo_id twice",
@@ -160,6 +165,27 @@ func TestEditedDeadLetters(t *testing.T) {
 			t.Errorf("%s: %v, want %q", line, err, want)
 		}
 	}
+}
+
+// Scripts write null for a value that they lack, and databases for a column that only other lines have.
+func TestImportReadsNullAsAMissingField(t *testing.T) {
+	parse := func(line map[string]any, sameID bool) string {
+		p, err := parseDeadLetter(testkit.Must(json.Marshal(line)), sameID)
+		return fmt.Sprintf("%+v %v", p, err)
+	}
+	for field := range reflect.TypeFor[deadfile.Line]().Fields() {
+		name, _, _ := strings.Cut(field.Tag.Get("json"), ",")
+		for _, sameID := range []bool{false, true} {
+			line := map[string]any{"repo_id": "r", "text": "x", "cluster_id": "c", "group": "g", "sequence": "1"}
+			line[name] = nil
+			got := parse(line, sameID)
+			delete(line, name)
+			testkit.Equal(t, name, got, parse(line, sameID))
+		}
+	}
+	testkit.Equal(t, "in the metadata",
+		parse(map[string]any{"text": "x", "metadata": map[string]any{"a": nil, "b": ""}}, true),
+		parse(map[string]any{"text": "x", "metadata": map[string]any{"b": ""}}, true))
 }
 
 func TestImportReadsTimesAsPeopleWriteThem(t *testing.T) {

@@ -25,8 +25,9 @@ import (
 // several spellings, and those that an import does not use.
 type editedLine struct {
 	deadfile.Line
-	CreatedAt string          `json:"created_at"`
-	Sequence  json.RawMessage `json:"sequence"`
+	Metadata  map[string]*string `json:"metadata"`
+	CreatedAt string             `json:"created_at"`
+	Sequence  json.RawMessage    `json:"sequence"`
 
 	At            json.RawMessage `json:"at"`
 	Attempts      json.RawMessage `json:"attempts"`
@@ -91,6 +92,12 @@ func decodeLine(text []byte) (_ deadfile.Line, err error) {
 			return x.Line, fmt.Errorf("sequence: %.40s: want a whole number", x.Sequence)
 		}
 	}
+	x.Line.Metadata = map[string]string{}
+	for key, value := range x.Metadata {
+		if value != nil { // null means that the key is missing, as it does for a field
+			x.Line.Metadata[key] = *value
+		}
+	}
 	x.Line.CreatedAt, err = parseCreatedAt(x.CreatedAt)
 	return x.Line, cmp.Or(checkFields(text), err)
 }
@@ -138,7 +145,7 @@ func parseCreatedAt(text string) (time.Time, error) {
 // the decoder would keep only the last. Like the decoder, it ignores the case of names.
 func checkFields(line []byte) error {
 	in := json.NewDecoder(bytes.NewReader(line))
-	seen := make(map[string]bool)
+	values := make(map[string]string)
 	_, err := in.Token() // the opening brace
 	for err == nil && in.More() {
 		var name json.Token
@@ -146,15 +153,17 @@ func checkFields(line []byte) error {
 			break
 		}
 		field := strings.ToLower(fmt.Sprint(name))
-		if seen[field] {
+		if values[field] != "" {
 			return fmt.Errorf("has the field %s twice: leave one of them out", field)
 		}
-		seen[field] = true
 		var value json.RawMessage
 		err = in.Decode(&value)
+		values[field] = string(value)
 	}
-	if err == nil && !seen["content"] && !seen["text"] {
-		err = errors.New("has neither content nor text")
+	content, text := values["content"], values["text"]
+	// An export writes "content":null for an empty packet, but never writes text.
+	if err == nil && (content == "" && text == "" || text == "null" && cmp.Or(content, "null") == "null") {
+		err = errors.New(`has neither content nor text: for an empty packet, write "text":""`)
 	}
 	return err
 }
