@@ -47,6 +47,15 @@ func TestBucketReachesTheCommandsAndNotTheNodes(t *testing.T) {
 	equal(t, "the nodes have credentials", strings.Contains(fmt.Sprint(r.Node(0, "10.1.0.9").Env), "AWS_"), false)
 }
 
+func TestOnlyTheBackupAsksForEncryption(t *testing.T) {
+	values := `{backup: {enabled: true, sse: "aws:kms", sseKmsKeyId: k, ` + inBucket + `}, restore: {enabled: true, ` + inBucket + `}}`
+	pods := podTemplates(render(t, Options{Values: values}))
+	equal(t, "backup", strings.Contains(fmt.Sprint(pods["waystation-backup"].Spec.Containers[0].Args), " --s3-sse=aws:kms --s3-sse-kms-key-id=k "), true)
+	equal(t, "restore", strings.Contains(fmt.Sprint(pods["waystation"].Spec.InitContainers[0].Args), "sse"), false)
+	wantRefusal(t, Options{Values: "backup: {enabled: true, claimName: c, sse: AES256}"}, "needs backup.s3.url")
+	wantRefusal(t, Options{Values: "backup: {enabled: true, sseKmsKeyId: k, " + inBucket + "}"}, "needs backup.sse aws:kms")
+}
+
 // The pods must have no AWS_ variables, even empty ones, because a static key could override the service account's cloud role.
 func TestRolesReplaceStaticKeysAndOnlyBackupsGetTheirs(t *testing.T) {
 	r := render(t, Options{Upgrade: true, Values: `

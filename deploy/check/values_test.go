@@ -1,6 +1,7 @@
 package check
 
 import (
+	"reflect"
 	"strings"
 	"testing"
 
@@ -22,6 +23,10 @@ func TestWrongValuesAreRefusedWithTheRemedy(t *testing.T) {
 		"settings: {partition: 12}":                                            "did you mean partitions?",
 		"settings: {colour: red}":                                              "docs/reference/commands.md lists them",
 		"settings: {memory-limit: 1.5GB}":                                      "such as 64KiB",
+		"settings: {tls-min-version: 1.1}":                                     "want 1.2 or 1.3",
+		"settings: {zone: 1.10}":                                               "/settings/zone", // YAML reads it as 1.1
+		"image: {tag: 1.10}":                                                   "/image/tag",
+		"extraEnv: [{name: A, value: 1.10}]":                                   "/extraEnv/0/value",
 		"backup: {resources: {limit: {memory: 1Gi}}}":                          "'limit' not allowed",
 		"service: {annotation: {a: b}}":                                        "'annotation' not allowed",
 		"extraVolumes: [{name: data, emptyDir: {}}]":                           "choose another name",
@@ -44,6 +49,36 @@ func TestWrongValuesAreRefusedWithTheRemedy(t *testing.T) {
 		"tls: {source: files, certManager: {issuerRef: {name: ca}}}":           "has no effect with tls.source files",
 	} {
 		wantRefusal(t, Options{Values: values}, want)
+	}
+}
+
+func TestUnquotedValuesMeanTheirText(t *testing.T) {
+	t.Parallel()
+	const (
+		texts = `{a: <true>, b: <false>, c: <0>, d: <7401>, e: <123456789012>}`
+		env   = `extraEnv: [{name: A, value: <20000000>}, {name: B, value: <false>}, {name: C}, {name: D, value: null}]`
+		pod   = `podLabels: ` + texts + `, podAnnotations: ` + texts + `, ` + env
+	)
+	for _, values := range []string{
+		`settings: {tls-min-version: <1.3>}`,
+		`settings: {tls-min-version: <1.2>, zone: <1>, backlog-packets: <20000000>, console: <false>}`,
+		`{settings: {cluster-name: <20270101>}, restore: {enabled: true, claimName: c}}`,
+		`image: {tag: <20270101>}`,
+		`{commonLabels: {b: <true>, c: <1>, f: <2>}, ` + pod + `, updateCheck: {` + pod + `}}`,
+		`backup: {enabled: true, claimName: c, serviceAccount: {annotations: ` + texts + `}, ` + pod + `}`,
+		`{service: {annotations: ` + texts + `}, nodesService: {annotations: ` + texts + `}, serviceAccount: {annotations: ` + texts + `}}`,
+		`external: {enabled: true, host: a, annotations: ` + texts + `}`,
+		`placement: {nodeSelector: ` + texts + `, tolerations: [{key: a, value: <true>, tolerationSeconds: 5}], preferredZones: [<0>, <1>]}`,
+		`{commonLabels: {b: <true>}, monitoring: {serviceMonitor: {enabled: true, labels: ` + texts + `}, rules: {enabled: true, labels: ` + texts + `}}}`,
+		`monitoring: {dashboards: {enabled: true, labels: {grafana_dashboard: <1>}, annotations: ` + texts + `}}`,
+	} {
+		with := func(quote string) (*Release, error) {
+			return Render(Options{Upgrade: true, Values: strings.NewReplacer("<", quote, ">", quote).Replace(values)})
+		}
+		want, quotedErr := with(`"`)
+		if got, err := with(""); err != nil || quotedErr != nil || !reflect.DeepEqual(got, want) {
+			t.Errorf("%s renders differently without quotes: %v, %v", values, err, quotedErr)
+		}
 	}
 }
 

@@ -173,6 +173,8 @@ backup:
     region: ""    # default: us-east-1
     secretName: ""    # a secret with the entries AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY; empty: the service account's role
     caSecretName: ""  # a secret with the entry ca.crt, if the endpoint has a private CA
+  sse: ""          # AES256, aws:kms or aws:kms:dsse, if the bucket's policy demands the encryption header
+  sseKmsKeyId: ""  # the KMS key's ARN
   resources:
     requests: {cpu: 100m, memory: 128Mi}
     limits: {memory: 1Gi}

@@ -73,7 +73,7 @@ other pods have answered that they have no cluster. They never create one, becau
     {{- include "waystation.store.args" .Values.restore | indent 4 }}
     - --data-dir={{ include "waystation.dataDir" . }}
     - --name=$(POD_NAME)
-    - {{ printf "--cluster-name=%v" (get .Values.settings "cluster-name" | default "waystation") | quote }}
+    - {{ get .Values.settings "cluster-name" | default "waystation" | include "waystation.text" | print "--cluster-name=" | quote }}
     - --if-empty
     - --only-on={{ $name }}-0
     {{- with $peers }}

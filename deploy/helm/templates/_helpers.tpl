@@ -9,6 +9,23 @@ be missing, and is read as (.Values.parent).child.
 {{- .Values.fullnameOverride | default $name -}}
 {{- end -}}
 
+{{/*
+The text of a value that may lack quotes. Helm reads numbers as floats, and would print 1000000 as 1e+06.
+The schema refuses most fractions, because YAML reads 1.10 as 1.1.
+*/}}
+{{- define "waystation.text" -}}
+{{ ternary . (toJson .) (kindIs "string" .) }}
+{{- end -}}
+
+{{/* A map whose values Kubernetes wants as text, such as labels. Takes a list of maps, of which earlier ones win. */}}
+{{- define "waystation.texts" -}}
+{{- $all := dict -}}
+{{- range $map := reverse . -}}
+{{- range $key, $value := $map }}{{ $_ := set $all $key (include "waystation.text" $value) }}{{ end -}}
+{{- end -}}
+{{- toYaml $all -}}
+{{- end -}}
+
 {{/* The labels that select one component's pods. Takes (list . COMPONENT). */}}
 {{- define "waystation.selector" -}}
 app.kubernetes.io/name: waystation
@@ -22,20 +39,20 @@ app.kubernetes.io/component: {{ last . }}
 {{- $chart := printf "%s-%s" $root.Chart.Name $root.Chart.Version | replace "+" "_" | trunc 63 -}}
 {{- $own := include "waystation.selector" (slice . 0 2) | fromYaml -}}
 {{- $release := dict "app.kubernetes.io/managed-by" $root.Release.Service "helm.sh/chart" $chart -}}
-{{- merge $own $release (slice . 2 | first | default dict) ($root.Values.commonLabels | default dict) | toYaml -}}
+{{- include "waystation.texts" (list $own $release (slice . 2 | first) $root.Values.commonLabels) -}}
 {{- end -}}
 
 {{/* The annotations of an object, if it has any. Takes them. */}}
 {{- define "waystation.annotations" -}}
 {{- with . }}
 annotations:
-  {{- toYaml . | nindent 2 }}
+  {{- include "waystation.texts" (list .) | nindent 2 }}
 {{- end }}
 {{- end -}}
 
 {{- define "waystation.image" -}}
 {{- with .Values.image -}}
-{{- if .digest }}{{ .repository }}@{{ .digest }}{{ else }}{{ .repository }}:{{ .tag | default $.Chart.AppVersion }}{{ end -}}
+{{- if .digest }}{{ .repository }}@{{ .digest }}{{ else }}{{ .repository }}:{{ .tag | default $.Chart.AppVersion | include "waystation.text" }}{{ end -}}
 {{- end -}}
 {{- end -}}
 

@@ -51,7 +51,7 @@ added at once could find only each other, and create a second cluster. After a r
 {{- end }}
 {{- range $flag, $value := .Values.settings }}
 {{- if not (kindIs "invalid" $value) }}
-- {{ printf "--%s=%s" $flag (include "waystation.settings.text" $value) | quote }}
+- {{ printf "--%s=%s" $flag (include "waystation.text" $value) | quote }}
 {{- end }}
 {{- end }}
 {{- end -}}

@@ -5,7 +5,7 @@ the chart's version, which would restart the nodes for no other change.
 {{- define "waystation.podMetadata" -}}
 {{- $own := include "waystation.selector" (slice . 0 2) | fromYaml -}}
 labels:
-  {{- merge $own ((last .).podLabels | default dict) ((first .).Values.commonLabels | default dict) | toYaml | nindent 2 }}
+  {{- include "waystation.texts" (list $own (last .).podLabels (first .).Values.commonLabels) | nindent 2 }}
 {{- include "waystation.annotations" (last .).podAnnotations }}
 {{- end -}}
 
@@ -23,11 +23,11 @@ imagePullSecrets:
 {{- end }}
 {{- with .Values.placement.nodeSelector }}
 nodeSelector:
-  {{- toYaml . | nindent 2 }}
+  {{- include "waystation.texts" (list .) | nindent 2 }}
 {{- end }}
 {{- with .Values.placement.tolerations }}
 tolerations:
-  {{- toYaml . | nindent 2 }}
+  {{- include "waystation.entries" . | trim | nindent 2 }}
 {{- end }}
 {{- end -}}
 
@@ -56,10 +56,11 @@ node still waits for --stop-wait. Takes (list . SIDECARS).
 {{- end }}
 {{- end -}}
 
-{{/* Further entries of a list, each on a new line. Takes them. */}}
+{{/* Further entries of a list, each on a new line. An entry's value becomes text. Takes them. */}}
 {{- define "waystation.entries" -}}
-{{- with . }}
-{{ toYaml . }}
+{{- range $entry := deepCopy (default list .) }}
+{{- if not (kindIs "invalid" .value) }}{{ $_ := set $entry "value" (include "waystation.text" .value) }}{{ end }}
+{{ toYaml (list $entry) }}
 {{- end }}
 {{- end -}}
 

@@ -24,15 +24,10 @@
 {{- if or (hasPrefix (trunc 5 $flag) .) (hasSuffix (trunc -6 $flag) .) }}{{ $similar = append $similar . }}{{ end -}}
 {{- end -}}
 {{- $fault = print "a node has no such flag: " (ternary "docs/reference/commands.md lists them" (printf "did you mean %s?" (join " or " $similar)) (empty $similar)) -}}
-{{- else if not (include "waystation.settings.text" $value | regexMatch $kind.pattern) -}}
-{{- $fault = printf "%q: want %s" (include "waystation.settings.text" $value) $kind.want -}}
+{{- else if not (include "waystation.text" $value | regexMatch $kind.pattern) -}}
+{{- $fault = printf "%q: want %s" (include "waystation.text" $value) $kind.want -}}
 {{- end -}}
 {{- with $fault }}{{ $faults = append $faults (printf "settings.%s: %s" $flag .) }}{{ end -}}
 {{- end -}}
 {{- toYaml $faults -}}
-{{- end -}}
-
-{{/* A setting's value. Helm reads numbers as floats, and would print 1000000 as 1e+06. */}}
-{{- define "waystation.settings.text" -}}
-{{ ternary (int64 .) . (kindIs "float64" .) }}
 {{- end -}}

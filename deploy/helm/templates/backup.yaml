@@ -1,6 +1,9 @@
 {{- if .Values.backup.enabled -}}
 {{- $backup := .Values.backup -}}
 {{- include "waystation.store.check" (list "backup" $backup) -}}
+{{- if or (and $backup.sse $backup.claimName) (and $backup.sseKmsKeyId (not (hasPrefix "aws:kms" (default "" $backup.sse)))) -}}
+{{- fail "backup.sse needs backup.s3.url, and backup.sseKmsKeyId needs backup.sse aws:kms or aws:kms:dsse" -}}
+{{- end -}}
 apiVersion: batch/v1
 kind: CronJob
 metadata:
@@ -39,6 +42,12 @@ spec:
                 - backup
                 - {{ printf "--to=%s" (include "waystation.store.path" $backup) | quote }}
                 {{- include "waystation.store.args" $backup | indent 16 }}
+                {{- with $backup.sse }}
+                - --s3-sse={{ . }}
+                {{- end }}
+                {{- with $backup.sseKmsKeyId }}
+                - {{ print "--s3-sse-kms-key-id=" . | quote }}
+                {{- end }}
                 {{- with $backup.keep }}
                 - --keep={{ int . }}
                 {{- end }}

@@ -3,6 +3,8 @@ The preference is a setting of the running cluster, so a Job sets it. It is no h
 the nodes may still wait for their secrets. A Job cannot be changed, so its name has a checksum of its pod.
 */ -}}
 {{- define "waystation.zones.pod" -}}
+{{- $args := list "zones" "prefer" -}}
+{{- range .Values.placement.preferredZones | default (list "--none") }}{{ $args = append $args (include "waystation.text" .) }}{{ end -}}
 metadata:
   {{- include "waystation.podMetadata" (list . "zones" .Values.updateCheck) | nindent 2 }}
 spec:
@@ -12,7 +14,7 @@ spec:
   containers:
     - name: prefer
       {{- include "waystation.containerDefaults" . | nindent 6 }}
-      args: {{ concat (list "zones" "prefer") (.Values.placement.preferredZones | default (list "--none")) | toJson }}
+      args: {{ toJson $args }}
       resources:
         requests: {cpu: 10m, memory: 64Mi}
         limits: {memory: 128Mi}
