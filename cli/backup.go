@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -61,6 +62,8 @@ func parseBackup(cmd *command.Invocation) (*backupCommand, error) {
 	fs.IntVar(&c.keep.Count, "keep", 0, "keep the cluster's newest `N` backups in the store (default: all, unless --keep-for is given)")
 	fs.DurationVar(&c.keep.Age, "keep-for", 0, "keep the cluster's backups that are younger than `DURATION`, beside those of --keep")
 	c.store = addStoreFlags(fs)
+	fs.StringVar(&c.store.encryption, "s3-sse", "", "have S3 encrypt with this `METHOD`: AES256, aws:kms or aws:kms:dsse (default: the bucket's)")
+	fs.StringVar(&c.store.kmsKey, "s3-sse-kms-key-id", "", "`ARN` of the KMS key for --s3-sse")
 	if err := cmd.ParseFlags("(DIR | --to STORE) [flags]"); err != nil {
 		return nil, err
 	}
@@ -74,8 +77,12 @@ func parseBackup(cmd *command.Invocation) (*backupCommand, error) {
 		return nil, command.Usagef("backup: --keep %d: want at least 1, or leave it out", c.keep.Count)
 	case fs.Changed("keep-for") && c.keep.Age <= 0:
 		return nil, command.Usagef("backup: --keep-for %v: want a duration such as 30d, or leave it out", c.keep.Age)
+	case !slices.Contains([]string{"", "AES256", "aws:kms", "aws:kms:dsse"}, c.store.encryption):
+		return nil, command.Usagef("backup: --s3-sse %q: want AES256, aws:kms or aws:kms:dsse", c.store.encryption)
+	case c.store.kmsKey != "" && !strings.HasPrefix(c.store.encryption, "aws:kms"):
+		return nil, command.Usagef("backup: --s3-sse-kms-key-id needs --s3-sse aws:kms or aws:kms:dsse")
 	}
-	return c, refuseFlagsWithout(fs, "to", "keep", "keep-for", "s3-endpoint", "s3-region", "s3-ca")
+	return c, refuseFlagsWithout(fs, "to", "keep", "keep-for", "s3-endpoint", "s3-region", "s3-ca", "s3-sse")
 }
 
 func (c *backupCommand) progress(partitions int) func(backup.File) {
@@ -97,6 +104,9 @@ func (c *backupCommand) save(ctx context.Context, p waystationv1.WaystationClien
 	record := &waystationv1.RecordBackupRequest{StartedAt: timestamppb.New(job.Start)}
 	if _, err := p.RecordBackup(limited, record); err != nil {
 		fmt.Fprintf(c.Err, "waystation: backup: WARNING: the backup is complete, but the cluster's metrics do not show it: %v\n", err)
+	}
+	job.OnUnreadable = func(e backup.Entry) {
+		fmt.Fprintf(c.Err, "waystation: backup: WARNING: %s stays until you delete it, because it is unreadable: %s\n", e.Name, command.Printable(e.Problem.Error()))
 	}
 	deleted, pruneErr := job.Prune(ctx, c.keep)
 	bucket, inBucket := job.Store.(backup.BucketStore)

@@ -23,6 +23,7 @@ import (
 type storeFlags struct {
 	command              string
 	endpoint, region, ca *string
+	encryption, kmsKey   string // only `backup` has these flags
 }
 
 func addStoreFlags(set *pflag.FlagSet) storeFlags {
@@ -42,7 +43,7 @@ func (f storeFlags) open(s command.Streams, place string) (store backup.Store, d
 	switch {
 	case place == "" || strings.Contains(place, "://") || strings.HasPrefix(strings.ToLower(place), "s3:"):
 		return nil, nil, command.Usagef("%s: want a folder or s3://BUCKET/PREFIX as the store; a service's URL belongs in --s3-endpoint", f.command)
-	case *f.endpoint+*f.region+*f.ca != "":
+	case *f.endpoint+*f.region+*f.ca+f.encryption != "":
 		return nil, nil, command.Usagef("%s: %s is a folder, so the --s3- flags do not apply: write s3://BUCKET/PREFIX", f.command, place)
 	}
 	err = command.ExpandPaths(f.command, &place)
@@ -56,6 +57,7 @@ func (f storeFlags) openBucket(s command.Streams, place string) (store backup.St
 	}
 	cfg := s3.DefaultConfig()
 	cfg.Bucket, cfg.Endpoint, cfg.Region = bucket, *f.endpoint, *f.region
+	cfg.Encryption, cfg.KMSKeyID = f.encryption, f.kmsKey
 	if err := cfg.ReadVariables(s.Variable); err != nil {
 		return nil, nil, command.Usagef("%s: %v", f.command, err)
 	}
@@ -95,6 +97,11 @@ func runBackups(ctx context.Context, cmd *command.Invocation) error {
 	}
 	defer done()
 	list, err := backup.List(ctx, store)
+	for _, e := range list {
+		if backupState(e) == "unreadable" {
+			fmt.Fprintf(cmd.Err, "waystation: backups: %s\n", command.Printable(e.Problem.Error()))
+		}
+	}
 	switch {
 	case err != nil:
 		return fmt.Errorf("backups: %w", err)

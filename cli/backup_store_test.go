@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/http"
 	"os"
+	"path"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -86,6 +87,41 @@ func TestOnlyAStoredBackupIsRecordedAndDisplacesOthers(t *testing.T) {
 	}
 }
 
+func TestUnreadableManifestStopsNoListingOrRetention(t *testing.T) {
+	startLocalNode(t)
+	for code, status := range map[string]int{"InvalidObjectState": http.StatusForbidden, "AccessDenied": http.StatusForbidden, "KMS.DisabledException": http.StatusBadRequest} {
+		service := s3test.Start(t)
+		run := func(line string) commandResult { return cliEnv(t, "", s3Variables(service), strings.Fields(line)...) }
+		run("backup --to s3://bucket").says(t, exitOK)
+		run("backup --to s3://bucket").says(t, exitOK)
+		keys := service.Keys()
+		older, unreadable := path.Dir(keys[0]), path.Dir(keys[len(keys)-1])
+		service.Intercept(func(w http.ResponseWriter, r *http.Request) bool {
+			refused := r.Method == http.MethodGet && strings.Contains(r.URL.Path, unreadable)
+			if refused {
+				s3test.Refuse(w, status, code)
+			}
+			return refused
+		})
+		run("restore --from s3://bucket --data-dir new").says(t, exitFailure, code) // and not the older backup
+		run("backup --to s3://bucket --keep 1").says(t, exitOK, "deleted: "+older+"\n", unreadable+" stays", code)
+		run("backups s3://bucket").says(t, exitOK, "unreadable", "complete", unreadable, code)
+	}
+}
+
+func TestBucketThatDemandsEncryption(t *testing.T) {
+	startLocalNode(t)
+	service := s3test.Start(t)
+	run := func(line string) commandResult { return cliEnv(t, "", s3Variables(service), strings.Fields(line)...) }
+	service.DemandEncryption("AES256", "")
+	run("backup --to s3://bucket").says(t, exitFailure, "AccessDenied", "set --s3-sse")
+	run("backup --to s3://bucket --s3-sse AES256").says(t, exitOK)
+	service.DemandEncryption("aws:kms", "key")
+	run("backup --to s3://bucket --s3-sse aws:kms").says(t, exitFailure, "--s3-sse-kms-key-id")
+	run("backup --to s3://bucket --s3-sse aws:kms --s3-sse-kms-key-id key --keep 1").says(t, exitOK, "deleted: ")
+	run("restore --from s3://bucket --data-dir new").says(t, exitOK, "the new cluster")
+}
+
 func TestRetentionSaysThatAVersionedBucketKeepsTheData(t *testing.T) {
 	startLocalNode(t)
 	service := s3test.Start(t)
@@ -149,6 +185,10 @@ func TestWrongUseOfAStore(t *testing.T) {
 		"backup --to gs://bucket":                        "want a folder or s3://",
 		"backup --to s3:/bucket":                         "want a folder or s3://",
 		"backup --to d --s3-region r":                    "is a folder",
+		"backup --to d --s3-sse AES256":                  "is a folder",
+		"backup d --s3-sse AES256":                       "--s3-sse needs --to",
+		"backup --to s3://bucket --s3-sse aes":           "want AES256",
+		"backup --to s3://bucket --s3-sse-kms-key-id k":  "needs --s3-sse aws:kms",
 		"backups s3://bucket/a/../b":                     "the prefix",
 		"backups s3://":                                  "bucket",
 		"backups s3://bucket --s3-endpoint localhost":    "want a URL",

@@ -4,10 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"regexp"
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/waystation/waystation/node/backup/s3"
 )
 
 // ErrNoBackup means that a store has no complete backup.
@@ -46,7 +49,8 @@ func isBackupFile(name string) bool {
 type Entry struct {
 	Name  string
 	Start time.Time
-	// Manifest is nil unless the backup is complete. Problem then matches ErrIncomplete, ErrDamaged or ErrFormat.
+	// Manifest is nil unless the backup is complete. Problem then matches ErrIncomplete, ErrDamaged or ErrFormat, or is
+	// the store's refusal to read the manifest.
 	Manifest *Manifest
 	Problem  error
 
@@ -88,13 +92,23 @@ func listNames(ctx context.Context, s Store) (list []Entry, err error) {
 	return list, err
 }
 
-// load sets Manifest or Problem. It fails if the store does not say which one applies.
+// load sets Manifest or Problem. It fails if the store does not answer.
 func (e *Entry) load(ctx context.Context, s Store) (err error) {
 	e.Manifest, err = location{s, e.Name}.readManifest(ctx)
-	if errors.Is(err, ErrIncomplete) || errors.Is(err, ErrDamaged) || errors.Is(err, ErrFormat) {
+	if errors.Is(err, ErrIncomplete) || errors.Is(err, ErrDamaged) || errors.Is(err, ErrFormat) || isRefusal(err) {
 		e.Problem, err = err, nil
 	}
 	return err
+}
+
+// isRefusal reports whether the store has refused one file or folder, for example an archived one, or that of another user.
+// Unlike an outage, that says nothing about the other backups.
+func isRefusal(err error) bool {
+	if e, ok := errors.AsType[*s3.Error](err); ok {
+		return !e.Temporary()
+	}
+	_, ok := errors.AsType[*fs.PathError](err)
+	return ok
 }
 
 // mayHaveFiles reports whether the backup's folder may still contain files. Some services keep listing the empty folder of a deleted backup.

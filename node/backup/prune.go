@@ -25,7 +25,7 @@ func (r Retention) keeps(newer int, age time.Duration) bool {
 // their names. It must be called only after Save has succeeded.
 //
 // It leaves alone the job's own backup and all later ones, the backups of other clusters, a backup
-// whose manifest it cannot understand, and every file that no backup writes. So a new, empty cluster
+// whose manifest it cannot read, and every file that no backup writes. So a new, empty cluster
 // never displaces the backups of a lost one.
 func (j *Job) Prune(ctx context.Context, r Retention) (deleted []string, err error) {
 	list, err := j.earlier(ctx, j.Start)
@@ -38,10 +38,14 @@ func (j *Job) Prune(ctx context.Context, r Retention) (deleted []string, err err
 		if err := e.load(ctx, j.Store); err != nil {
 			return deleted, err
 		}
+		expired := !r.keeps(newer, j.Start.Sub(e.Start))
+		if expired && e.Problem != nil && !errors.Is(e.Problem, ErrIncomplete) && j.OnUnreadable != nil {
+			j.OnUnreadable(e)
+		}
 		if e.Manifest == nil || e.Manifest.ClusterID != j.ClusterID {
 			continue
 		}
-		if !r.keeps(newer, j.Start.Sub(e.Start)) {
+		if expired {
 			if err := (location{j.Store, e.Name}).delete(ctx); err != nil {
 				errs = append(errs, err)
 			} else {
@@ -74,6 +78,9 @@ func (j *Job) removeIncomplete(ctx context.Context, t time.Time) (deleted []stri
 	}
 	for _, e := range list {
 		files, err := j.Store.files(ctx, e.Name)
+		if isRefusal(err) { // the backup may be complete
+			continue
+		}
 		if err == nil && !slices.Contains(files, manifestName) {
 			if err = (location{j.Store, e.Name}).delete(ctx); err == nil && slices.ContainsFunc(files, isBackupFile) {
 				deleted = append(deleted, e.Name)

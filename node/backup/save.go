@@ -21,6 +21,8 @@ type Job struct {
 	// ClusterID is the cluster's id in hexadecimal.
 	ClusterID string
 	Start     time.Time
+	// OnUnreadable, if set, is called for each backup that Prune keeps only because its manifest is unreadable.
+	OnUnreadable func(Entry)
 }
 
 // Name returns the name of the backup's folder in the store.

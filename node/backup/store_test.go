@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"maps"
 	"net/http"
 	"os"
@@ -263,26 +264,58 @@ func TestFailingBucketLosesNoBackup(t *testing.T) {
 		}
 		f.save(ours, 0)
 		last := f.save(ours, 1)
-		refuse := func(method, file string) {
+		refuse := func(method, file string, status int, code string) {
 			f.service.Intercept(func(w http.ResponseWriter, r *http.Request) bool {
 				refused := r.Method == method && strings.HasSuffix(r.URL.Path, file)
 				if refused {
-					s3test.Refuse(w, http.StatusForbidden, "AccessDenied")
+					s3test.Refuse(w, status, code)
 				}
 				return refused
 			})
-			if _, err := last.Prune(f.Context(), Retention{Count: 1}); !strings.Contains(fmt.Sprint(err), "AccessDenied") {
+			if _, err := last.Prune(f.Context(), Retention{Count: 1}); !strings.Contains(fmt.Sprint(err), code) {
 				f.Errorf("%s %s is refused: %v", method, file, err)
 			}
 			f.service.Intercept(nil)
 		}
-		refuse(http.MethodGet, manifestName)
-		refuse(http.MethodDelete, manifestName)
+		refuse(http.MethodGet, manifestName, http.StatusServiceUnavailable, "SlowDown")
+		refuse(http.MethodDelete, manifestName, http.StatusForbidden, "AccessDenied")
 		f.has("0 1")
-		refuse(http.MethodDelete, fileName(1))
+		refuse(http.MethodDelete, fileName(1), http.StatusForbidden, "AccessDenied")
 		f.has("0? 1")
 		f.prune(last, Retention{}, "1")
 	})
+}
+
+// foreignFolder is a store with one folder that belongs to another user.
+type foreignFolder struct {
+	Store
+	name string
+}
+
+func (s foreignFolder) files(ctx context.Context, folder string) ([]string, error) {
+	if folder == s.name {
+		return nil, &os.PathError{Op: "open", Path: folder, Err: os.ErrPermission}
+	}
+	return s.Store.files(ctx, folder)
+}
+
+func (s foreignFolder) open(ctx context.Context, folder, file string) (io.ReadCloser, error) {
+	if _, err := s.files(ctx, folder); err != nil {
+		return nil, err
+	}
+	return s.Store.open(ctx, folder, file)
+}
+
+func TestFolderOfAnotherUserStopsNoRetention(t *testing.T) {
+	f := storeFixture{T: t, Store: DirStore(t.TempDir())}
+	f.save(ours, 0)
+	f.save(ours, 1)
+	f.Store = foreignFolder{f.Store, f.save(ours, 2).Name()}
+	if _, _, err := Newest(f.Context(), f.Store, f.job(ours, 3).Start); !errors.Is(err, os.ErrPermission) {
+		t.Errorf("the newest backup is unreadable: %v", err)
+	}
+	f.kill(ours, 3)
+	f.prune(f.save(ours, 4), Retention{Count: 2}, "1 2! 4")
 }
 
 func TestDeletedBackupsOfAVersionedBucketStayDeleted(t *testing.T) {

@@ -4,6 +4,9 @@
 // Objects are written and read in pieces that fit in memory. Every request therefore has a bounded size and a timeout, and can be
 // repeated. Credentials come from the caller, or from the service that [Config.ReadVariables] finds in the environment. The package
 // never looks for a cloud's instance metadata service on its own.
+//
+// No library replaces it. minio-go refuses an endpoint with a path, and ignores Retry-After. With aws-sdk-go-v2, most of this
+// package would stay, and the program would grow by a tenth.
 package s3
 
 import (
@@ -30,6 +33,9 @@ type Config struct {
 	Region   string
 	// SessionToken is needed only with temporary credentials.
 	AccessKeyID, SecretAccessKey, SessionToken string
+	// Encryption asks the service to encrypt new objects: AES256, aws:kms or aws:kms:dsse. KMSKeyID names the key for the last two.
+	// If they are empty, the bucket's default applies.
+	Encryption, KMSKeyID string
 	// RootCAs verify the service's certificate; nil means the system's.
 	RootCAs *x509.CertPool
 	// PieceBytes is the size of the pieces in which objects are written and read.

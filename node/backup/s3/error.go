@@ -21,6 +21,7 @@ type Error struct {
 	Region string `xml:"Region"`
 
 	retryAfter time.Duration // the pause that the service asks for
+	ofWrite    bool          // the request was to write an object
 }
 
 func (e *Error) Error() string { return e.describe() + e.remedy() }
@@ -47,6 +48,8 @@ func (e *Error) remedy() string {
 		return fmt.Sprintf(": use the bucket's region, %q", e.Region)
 	case e.Status/100 == 3:
 		return ": check the endpoint and the region"
+	case e.Code == "AccessDenied" && e.ofWrite: // wrong credentials have other codes
+		return ": allow s3:PutObject, and if the bucket's policy demands encryption, set --s3-sse and --s3-sse-kms-key-id to match it"
 	case e.Status == http.StatusForbidden:
 		return ": check the credentials and their permissions"
 	}
@@ -55,6 +58,9 @@ func (e *Error) remedy() string {
 
 // Is implements errors.Is.
 func (e *Error) Is(target error) bool { return target == fs.ErrNotExist && e.Code == "NoSuchKey" }
+
+// Temporary reports whether the request may succeed when it is repeated.
+func (e *Error) Temporary() bool { return temporary(e) }
 
 func hasCode(err error, code string) bool {
 	e, ok := errors.AsType[*Error](err)
@@ -69,7 +75,7 @@ func refusal(q request, r response) error {
 		return nil
 	}
 	seconds, _ := strconv.ParseUint(r.header.Get("Retry-After"), 10, 31)
-	e := &Error{Status: r.status, Region: r.header.Get("X-Amz-Bucket-Region"), retryAfter: time.Duration(seconds) * time.Second}
+	e := &Error{Status: r.status, Region: r.header.Get("X-Amz-Bucket-Region"), retryAfter: time.Duration(seconds) * time.Second, ofWrite: q.writes()}
 	_ = xml.Unmarshal(r.body, e) // proxies answer in other formats: the status remains
 	if ok && e.Code == "" {
 		return nil

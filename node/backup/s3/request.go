@@ -40,6 +40,9 @@ type request struct {
 	byteRange   string // the Range header
 }
 
+// writes reports whether the request writes an object, or is a step of an upload.
+func (q request) writes() bool { return q.method == http.MethodPut || q.method == http.MethodPost }
+
 type response struct {
 	status int
 	header http.Header
@@ -129,6 +132,12 @@ func (b *Bucket) sign(ctx context.Context, q request) (*http.Request, error) {
 	}
 	if q.byteRange != "" {
 		r.Header.Set("Range", q.byteRange)
+	}
+	if q.writes() && !q.query.Has("uploadId") && b.cfg.Encryption != "" { // only the first request of an upload takes these headers
+		r.Header.Set("X-Amz-Server-Side-Encryption", b.cfg.Encryption)
+		if b.cfg.KMSKeyID != "" {
+			r.Header.Set("X-Amz-Server-Side-Encryption-Aws-Kms-Key-Id", b.cfg.KMSKeyID)
+		}
 	}
 	if q.method == http.MethodPut {
 		// If a bucket has Object Lock, Amazon requires a checksum in addition to the signature's hash. The newer

@@ -79,6 +79,20 @@ func TestObjectsTravelInPieces(t *testing.T) {
 	}
 }
 
+func TestOnlyNewObjectsAskForEncryption(t *testing.T) {
+	s := s3test.Start(t)
+	s.DemandEncryption("aws:kms", "key")
+	cfg := s.Config()
+	for _, size := range []int{1, 5000} {
+		cfg.Encryption, cfg.KMSKeyID = "", ""
+		if err := upload(t.Context(), open(t, cfg), "k", make([]byte, size)); !strings.Contains(fmt.Sprint(err), "demands encryption") {
+			t.Errorf("%d bytes without encryption: %v", size, err)
+		}
+		cfg.Encryption, cfg.KMSKeyID = "aws:kms", "key"
+		roundTrip(t, open(t, cfg), size)
+	}
+}
+
 // Every request fails once: with a status, a broken connection, or an error behind the status 200.
 func TestTemporaryFailuresAreRepeated(t *testing.T) {
 	s := s3test.Start(t)

@@ -34,13 +34,14 @@ const pageSize = 2
 type Server struct {
 	URL string
 
-	mu        sync.Mutex
-	objects   map[string][]byte
-	uploads   map[string]*upload // by id
-	started   int
-	markers   map[string]int // the number of delete markers for each key; nil if versioning is off
-	sessions  []time.Time    // when each of the issued credentials expires
-	intercept func(http.ResponseWriter, *http.Request) bool
+	mu         sync.Mutex
+	objects    map[string][]byte
+	uploads    map[string]*upload // by id
+	started    int
+	markers    map[string]int // the number of delete markers for each key; nil if versioning is off
+	sessions   []time.Time    // when each of the issued credentials expires
+	encryption [2]string      // the method and the KMS key that new objects must name
+	intercept  func(http.ResponseWriter, *http.Request) bool
 }
 
 type upload struct {
@@ -76,6 +77,13 @@ func (s *Server) EnableVersioning() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.markers = map[string]int{}
+}
+
+// DemandEncryption acts as a bucket policy that denies new objects unless they name this method and KMS key.
+func (s *Server) DemandEncryption(method, kmsKey string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.encryption = [2]string{method, kmsKey}
 }
 
 // DeleteMarkers returns, for each key, the number of delete markers.
@@ -141,7 +149,14 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request, key string, body 
 	defer s.mu.Unlock()
 	q := r.URL.Query()
 	data, exists := s.objects[key]
+	const header = "X-Amz-Server-Side-Encryption"
+	encryption := [2]string{r.Header.Get(header), r.Header.Get(header + "-Aws-Kms-Key-Id")}
+	isNew := r.Method == http.MethodPut && len(q) == 0 || r.Method == http.MethodPost && q.Has("uploads")
 	switch {
+	case isNew && encryption != s.encryption:
+		Refuse(w, http.StatusForbidden, "AccessDenied")
+	case !isNew && encryption[0] != "":
+		Refuse(w, http.StatusBadRequest, "InvalidArgument")
 	case key == "" && q.Has("uploads"):
 		s.listUploads(w, q.Get("prefix"), q.Get("upload-id-marker"))
 	case key == "":
