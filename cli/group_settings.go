@@ -187,7 +187,8 @@ func groupValue(s setting.Setting, x *waystationv1.GroupSettings) string {
 }
 
 // foreignSyntax matches characters that a user may mean as a glob, a regular expression or a list, but that our patterns take literally.
-var foreignSyntax = lazy.Regexp(`[?\[|^;\s]|\.\*$|[/$]$`)
+// A dot after a word, as in "celery.*", is the end of an ordinary prefix.
+var foreignSyntax = lazy.Regexp(`[?\[|^;\s]|\B\.\*$|[/$]$`)
 
 // noteLiteralPatterns warns about patterns with characters that look special but are matched literally.
 func noteLiteralPatterns(stderr io.Writer, lists ...[]string) {

@@ -23,6 +23,11 @@ func TestPatternsInAnotherSyntaxAreRefusedOrNoted(t *testing.T) {
 	if r := root.run("", "group", "create", "g", "--repos", "acme/{1f},{2e}/*,it's"); r.code != exitOK || r.err != "" {
 		t.Errorf("names with braces: %+v", r)
 	}
+	if r := root.run("", "key", "create", "celery", "--allow", "publish,read,work", "--repos", "celery/*", "--groups", "celery.*"); r.code != exitOK || strings.Contains(r.err, "pattern") {
+		t.Errorf("a prefix that ends with a dot: %+v", r)
+	}
+	root.run("", "group", "create", "all", "--repos", ".*").says(t, exitOK, `"." is part of the name`)
+	root.run("", "group", "create", "below", "--repos", "acme/.*").says(t, exitOK, `"." is part of the name`)
 	root.run("", "group", "create", "h", "--repos", "acme/[ab]").says(t, exitOK, `"[" is part of the name`)
 	root.run("", "key", "create", "k", "--allow", "work, read", "--groups", "g, h", "--repos", "a?, b/*").says(t, exitOK, "repos=a?,b/* groups=g,h", `"?" is part of the name`)
 }
