@@ -58,11 +58,12 @@ go test -c -vet=off -o "$dir/" ./systemtest/clients/{python,typescript}
 
 # The runs take turns, because each starts enough processes to fill two cores.
 # The oldest packages are the lower bounds of pyproject.toml, and the newest are the pins of requirements-dev.txt.
+# The long tests run each worker pool of Celery. waystation/celery/_tested.py must name exactly these versions.
 run oldest-python test_python 3.11 . celery==5.5.0 kombu==5.5.2 protobuf==4.25.0 zstandard==0.22.0 \
 	opentelemetry-{api,sdk}==1.27.0 opentelemetry-instrumentation-celery==0.48b0 setuptools==79.0.1 # this instrumentation imports pkg_resources
 run newest-python test_python 3.15 .
 run oldest-node test_node 20 .
 run newest-node test_node 26 .
 run node-22 test_node 22 NPMTest # it has zstd, unlike 20, and the earlier AsyncLocalStorage, unlike 24
-WAYSTATION_LONG_TESTS=0 PYTEST_ADDOPTS="tests/celery_tests" run celery-5.6 test_python 3.11 Pytest celery==5.6.0 kombu==5.6.0
+PYTEST_ADDOPTS="tests/celery_tests" run celery-5.6 test_python 3.11 Pytest celery==5.6.0 kombu==5.6.0
 [ ! -e "$dir/failed" ] || fail "$(cat "$dir/failed")"

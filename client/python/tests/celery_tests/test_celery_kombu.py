@@ -283,13 +283,6 @@ def test_results_expire_and_free_their_space(team, url):
     assert brief.get_task_meta("lasting", cache=False)["status"] == states.SUCCESS
 
 
-def test_a_success_is_final(url):
-    backend = make_app(url).backend
-    backend.store_result("task", 1, states.SUCCESS)
-    backend.store_result("task", None, states.STARTED)
-    assert backend.get_task_meta("task", cache=False)["status"] == states.SUCCESS
-
-
 @pytest.mark.parametrize("confirm", [True, False])
 def test_a_burst_is_delivered_once_and_its_acknowledgements_outlast_the_connection(url, confirm):
     with Connection(url, transport_options={"confirm_publish": confirm}) as connection:

@@ -79,6 +79,7 @@ def test_the_transport_option_ssl_is_obeyed(team):
 def test_failures_expire_after_their_own_time(team):
     backend = make_app(team.url, result_failure_expires=1).backend
     backend.mark_as_done("success", 1)
+    backend.mark_as_started("failure")
     backend.mark_as_failure("failure", KeyError())
     eventually(lambda: not backend.task_result_exists("failure"))
     assert backend.task_result_exists("success")

@@ -11,12 +11,14 @@ import pytest
 from celery import chord
 from celery_site import Site, eventually, long_test
 
+from waystation.celery import _tested
+
 WAIT = 60
 
 pytestmark = [long_test, pytest.mark.timeout(300)]
 
 
-@pytest.mark.parametrize("pool", ["prefork", "threads", "solo", "gevent", "eventlet"])
+@pytest.mark.parametrize("pool", _tested.POOLS)
 def test_a_django_application_on_every_pool(team, tmp_path, pool):
     with Site(team.url, tmp_path, module="django_shop") as site:
         worker = site.worker("w", "-P", pool, "-c", "4", "-E", mingle=True)
@@ -28,6 +30,7 @@ def test_a_django_application_on_every_pool(team, tmp_path, pool):
         worker.terminate()
         assert worker.wait(WAIT) == 0
         assert "Traceback" not in site.log()
+        assert "not tested" not in site.log()
 
 
 CALLBACK_THAT_WAITS = """

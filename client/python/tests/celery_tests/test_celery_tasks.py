@@ -3,6 +3,7 @@
 import threading
 import time
 import uuid
+from datetime import UTC, datetime, timedelta
 
 import pytest
 from celery import chain, chord, group, states
@@ -72,6 +73,23 @@ def test_a_delayed_task_waits_at_the_node_and_holds_up_no_other(site):
     assert site.task("note", "soon").apply_async(countdown=0.5).get(WAIT) >= sent + 0.5
     assert site.app.control.inspect(["w@test"], timeout=WAIT).scheduled() == {"w@test": []}
     assert not site.journal("in a")
+
+
+@pytest.mark.parametrize("settings", [{}, {"timezone": "Asia/Tokyo", "enable_utc": False}])
+def test_an_eta_without_a_time_zone_is_utc_and_waits_at_the_node(tmp_path, monkeypatch, settings):
+    monkeypatch.setenv("TZ", "JST-9")  # the worker's local time
+    team = Team()
+    with Site(team.url, tmp_path, **settings) as site:
+        site.worker("w", "-P", "solo")
+        now = datetime.now(UTC)
+        in_an_hour, soon = (now.replace(tzinfo=None) + timedelta(seconds=seconds) for seconds in (3600, 0.5))
+        for eta in (in_an_hour, in_an_hour.isoformat(), f"{now + timedelta(days=1):%Y-%m-%d}T24:00:00"):
+            site.task("note", "later").apply_async(eta=eta)
+        assert site.task("note", "soon").apply_async(eta=soon).get(WAIT) >= now.timestamp() + 0.5
+        assert site.app.control.inspect(["w@test"], timeout=WAIT).scheduled() == {"w@test": []}
+        assert not site.journal("later")
+        groups = team.request("GET", "/v1/groups?counts=true")["groups"]
+        assert sum(int(group["counts"].get("delayed", 0)) for group in groups) == 3
 
 
 def test_an_expired_task_is_revoked(site):

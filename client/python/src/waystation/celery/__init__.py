@@ -13,6 +13,7 @@ the namespace, _room decides which writes wait.
 """
 
 import kombu.transport
+from celery.app.backends import BACKEND_ALIASES
 
 from _waystation_kombu import register
 
@@ -22,4 +23,6 @@ from ._transport import Transport
 
 __all__ = ["Backend", "Transport", "UnsupportedError"]
 
-register(kombu.transport)  # needed if Python did not run the .pth file that normally registers the transport
+# A bundle has neither the .pth file that registers the transport, nor the entry point that registers the backend.
+register(kombu.transport)
+BACKEND_ALIASES.setdefault("waystation", "waystation.celery:Backend")

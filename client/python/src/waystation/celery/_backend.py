@@ -30,7 +30,7 @@ from .._errors import (
     WindowFullError,
 )
 from .._packet import random_name
-from . import _deadline, _options, _outage, _worker
+from . import _deadline, _options, _outage, _tested, _worker
 from ._chord import LOST, NO_ROOM, Chord
 from ._link import hide_key, open_link
 from ._log import Entry, Log
@@ -114,6 +114,7 @@ class Backend(BaseBackend):  # type: ignore[misc]
         super().__init__(app, url=url, **kwargs)
         options = app.conf.result_backend_transport_options or {}
         _options.check_backend(app)
+        _tested.check_versions()
         _deadline.install()
         failure_expires = app.conf.get("result_failure_expires")
         self._failure_expires = None if failure_expires is None else self.prepare_expires(failure_expires)
@@ -125,6 +126,7 @@ class Backend(BaseBackend):  # type: ignore[misc]
         )
         self._timeout = _outage.shortest(_outage.TIMEOUT, chosen)
         self._chosen_timeout = chosen if chosen == self._timeout else None  # Celery's default for Redis is longer
+        self._unsuccessful = ("", 0)  # a task's id, and the sequence up to which its log holds no valid success
 
     def __reduce__(self, args: tuple[Any, ...] = (), kwargs: dict[str, Any] | None = None) -> Any:
         return super().__reduce__(args, {**(kwargs or {}), "url": self.url, "expires": self.expires})
@@ -149,6 +151,8 @@ class Backend(BaseBackend):  # type: ignore[misc]
     def _store_result(
         self, task_id: str, result: Any, state: str, traceback: Any = None, request: Any = None, **_: Any
     ) -> Any:
+        if state != states.SUCCESS and self._has_succeeded(task_id):
+            return result
         meta = self._get_result_meta(result=result, state=state, traceback=traceback, request=request)
         meta["task_id"] = str(task_id)
         kind = "success" if state == states.SUCCESS else "state"
@@ -160,24 +164,35 @@ class Backend(BaseBackend):  # type: ignore[misc]
         return result
 
     @_limited
+    def _has_succeeded(self, task_id: str) -> bool:
+        """Report whether a success is stored. Later states would push it out of the last states that are read."""
+        log, (known, position) = self._log("result", task_id), self._unsuccessful
+        if known == task_id:  # a task that reports progress need not read its earlier states again
+            log.position = position
+        if (entry := _read_current(log)) and entry.kind == "success":
+            return True
+        self._unsuccessful = (task_id, log.position)
+        return False
+
+    @_limited
     def _get_task_meta_for(self, task_id: str) -> Meta:
-        entry = _current(self._read_states(task_id))
+        entry = self._read_state(task_id)
         return self.decode_result(entry.content) if entry else {"status": states.PENDING, "result": None}
 
-    def _read_states(self, task_id: str) -> list[Entry]:
-        """Read a task's last states. Inside `get`, an outage does not end the wait: only the caller's timeout does."""
+    def _read_state(self, task_id: str) -> Entry | None:
+        """Read a task's state. Inside `get`, an outage does not end the wait: only the caller's timeout does."""
         if (deadline := _deadline.current()) is None:
-            return _read_last(self._log("result", task_id))
+            return _read_current(self._log("result", task_id))
         while True:
             try:
                 with _outage.policy(_read_timeout(deadline), wait=False):
-                    return _read_last(self._log("result", task_id))
+                    return _read_current(self._log("result", task_id))
             except WaystationError as error:
                 _pause_after(error, deadline)
 
     @_limited
     def task_result_exists(self, task_id: str) -> bool:
-        return _current(_read_last(self._log("result", task_id))) is not None
+        return _read_current(self._log("result", task_id)) is not None
 
     def _forget(self, task_id: str) -> None:
         self._append("result", task_id, None, _FORGOTTEN)
@@ -188,7 +203,7 @@ class Backend(BaseBackend):  # type: ignore[misc]
 
     @_limited
     def _restore_group(self, group_id: str) -> Meta | None:
-        entry = _current(_read_last(self._log("group", group_id)))
+        entry = _read_current(self._log("group", group_id))
         return {"result": result_from_tuple(self.decode(entry.content)["result"], self.app)} if entry else None
 
     def _delete_group(self, group_id: str) -> None:
@@ -254,7 +269,7 @@ class Backend(BaseBackend):  # type: ignore[misc]
             for entry in entries if on_message else ():
                 if entry.kind != _FORGOTTEN:
                     on_message(self.decode_result(entry.content))
-            current = _current(entries)
+            current = _current(entries, log.head)
             meta = self.decode_result(current.content) if current else None
         return meta
 
@@ -380,12 +395,21 @@ def _read_last(log: Log, wait: float = 0, everything: bool = False) -> list[Entr
     return entries
 
 
-def _current(entries: list[Entry]) -> Entry | None:
-    """Return a task's latest state. As in Celery's other backends, later states do not overwrite a success."""
-    current = None
+def _read_current(log: Log) -> Entry | None:
+    entries = _read_last(log)
+    return _current(entries, log.head)
+
+
+def _current(entries: list[Entry], head: int) -> Entry | None:
+    """Return a task's latest state. As in Celery's other backends, later states do not overwrite a success.
+
+    An entry can expire before the earlier ones. It has replaced them, so they do not count again.
+    """
+    current, last = None, 0
     for entry in entries:
         if entry.kind == _FORGOTTEN:
             current = None
-        elif current is None or current.kind != "success":
+        elif current is None or current.kind != "success" or entry.sequence > last + 1:
             current = entry
-    return current
+        last = entry.sequence
+    return current if last == head else None

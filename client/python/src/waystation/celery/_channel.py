@@ -21,6 +21,7 @@ from . import _bindings, _listener, _message, _outage, _revoked, _worker
 from ._bindings import Binding
 from ._inbox import Delivery, Inbox
 from ._link import Link, UnsupportedError
+from ._message import is_command, is_control
 from ._queues import Declaration, Queues
 from ._room import NoRoomError, if_room
 from ._run import Run
@@ -74,7 +75,7 @@ class Channel(base.StdChannel):  # type: ignore[misc]
     def __init__(self, connection: Connection, channel_id: int) -> None:
         self.connection: Connection | None = connection
         self._transport, self.channel_id = connection, channel_id
-        self.closed = False
+        self.closed = self.takes_commands = False
         self._link, self._queues, self._bindings = connection.link, connection.queues, connection.bindings
         self._listeners = connection.listeners
         self._inbox = Inbox(self._link, self._queues, self._bindings, connection.wake)
@@ -198,9 +199,9 @@ class Channel(base.StdChannel):  # type: ignore[misc]
         route = {"exchange": exchange, "routing_key": routing_key}
         envelope = {**message, "properties": properties, "delivery_info": route, "sent_at": time.time()}
         try:
-            with if_room() if _is_control(exchange) or _is_result(envelope) else contextlib.nullcontext():
+            with if_room() if is_control(exchange) or _is_result(envelope) else contextlib.nullcontext():
                 self._route(envelope, exchange, routing_key, message_id, mandatory)
-                if _is_control(exchange) and not exchange.startswith("reply."):
+                if is_command(exchange):
                     _revoked.store(self._link, exchange, envelope)
         except NoRoomError as error:
             problem = f"a message to {exchange or routing_key!r} is dropped: {error.message}"
@@ -218,7 +219,7 @@ class Channel(base.StdChannel):  # type: ignore[misc]
         targets = (self._bindings.route_event if is_event else self._bindings.route)(exchange, routing_key)
         if not targets and not transient:
             targets = self._bindings.route(exchange, routing_key, max_age=0)
-        if not targets and _is_control(exchange):  # workers listen even if the disk limit has deleted their binding
+        if not targets and is_control(exchange):  # workers listen even if the disk limit has deleted their binding
             targets = [Binding(exchange, "fanout", "", "")]
         if not targets and (mandatory or "task" in envelope["headers"]):
             problem = f"no queue is bound to the exchange {exchange!r} with the routing key {routing_key!r}"
@@ -228,11 +229,13 @@ class Channel(base.StdChannel):  # type: ignore[misc]
         for binding in targets:
             if binding.queue:
                 self._queues.put(binding.queue, envelope, message_id)
-            elif transient and binding.type == "topic":  # send events in the background, to not block the worker
-                _listener.log_of(self._link, binding).append_nowait(_message.encode(envelope), _listener.LIFETIME)
+                continue
+            log, content = _listener.log_of(self._link, binding), _message.encode(envelope)
+            if transient and binding.type == "topic":  # send events in the background, to not block the worker
+                log.append_nowait(content, _listener.SHORT_LIFETIME)
             else:
-                log = _listener.log_of(self._link, binding)
-                log.append(_message.encode(envelope), _listener.LIFETIME, id=message_id)
+                is_reply = is_control(exchange) and not is_command(exchange)
+                log.append(content, _listener.SHORT_LIFETIME if is_reply else _listener.LIFETIME, id=message_id)
 
     def basic_qos(self, prefetch_size: int = 0, prefetch_count: int = 0, apply_global: bool = False) -> None:
         if prefetch_size:
@@ -246,7 +249,9 @@ class Channel(base.StdChannel):  # type: ignore[misc]
             raise UnsupportedError(f"Waystation does not support the consumer argument {name} of the queue {queue!r}")
         tag = consumer_tag or random_name()
         self._callbacks[tag] = callback
-        self._inbox.consume(queue, self._listeners.get(queue), no_ack, tag)
+        if (listener := self._listeners.get(queue)) and any(is_command(b.exchange) for b in listener.bindings):
+            self.takes_commands = True
+        self._inbox.consume(queue, listener, no_ack, tag)
         return tag
 
     def basic_cancel(self, consumer_tag: str) -> None:
@@ -302,11 +307,6 @@ class Channel(base.StdChannel):  # type: ignore[misc]
         message = self.Message(channel=self, delivery_tag=delivery.tag, **delivery.envelope)
         message.run, message.claim = delivery.run, functools.partial(self._inbox.claim, delivery)
         return message
-
-
-def _is_control(exchange: str) -> bool:
-    """Report whether an exchange carries remote control commands or their replies."""
-    return bool(exchange) and exchange.endswith(".pidbox")
 
 
 def _is_result(envelope: _message.Envelope) -> bool:

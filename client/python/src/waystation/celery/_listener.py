@@ -15,9 +15,14 @@ from ._bindings import Binding
 from ._link import Link
 from ._log import Log
 
-LIFETIME = 60.0
-"""A listener that is this many seconds behind misses messages."""
+LIFETIME = 600.0
+"""The seconds for which the node keeps a message. A listener that cannot read for longer misses the message."""
 
+SHORT_LIFETIME = 60.0
+"""The same for events and for replies to commands, which are many and soon out of date."""
+
+_MAX_BYTES = 64 << 20  # a listener reads no further page while its waiting messages need this much memory
+_OVERHEAD = 2048  # roughly the bytes that a decoded message needs besides its content
 _PAGE = 256
 _WAIT = 5.0
 
@@ -29,14 +34,18 @@ def log_of(link: Link, shared: Binding) -> Log:
 
 
 class Listener:
-    """Receives messages sent after the queue was bound. It reads a new page only when the previous one is consumed."""
+    """Receives messages sent after the queue was bound.
+
+    Threads read them into memory as they arrive, because a busy consumer may take them only after they have expired.
+    """
 
     def __init__(self, link: Link, wake: Callable[[], None]) -> None:
         self._link, self._wake = link, wake
         self.bindings: set[Binding] = set()
         self._logs: dict[Binding, Log] = {}
-        self._messages: deque[_message.Envelope] = deque()
-        self._taken = threading.Event()
+        self._messages: deque[tuple[_message.Envelope, int]] = deque()  # each with its size
+        self._bytes = 0
+        self._room = threading.Condition()  # guards the two fields above
         self._following = self._closed = False
         self._error: WaystationError | None = None
 
@@ -61,18 +70,23 @@ class Listener:
         if not self._following and not self._messages:
             for shared in self._logs:
                 self._read(shared, 0)
-        if self._messages:
-            return self._messages.popleft()
-        self._taken.set()
-        return None
+        with self._room:
+            if not self._messages:
+                return None
+            envelope, size = self._messages.popleft()
+            self._bytes -= size
+            self._room.notify_all()
+        return envelope
 
     def put_back(self, envelope: _message.Envelope) -> None:
-        self._messages.appendleft(envelope)
+        with self._room:
+            self._messages.appendleft((envelope, 0))
         self._wake()
 
     def close(self) -> None:
-        self._closed = True
-        self._taken.set()
+        with self._room:
+            self._closed = True
+            self._room.notify_all()
 
     def _start(self, shared: Binding) -> None:
         threading.Thread(target=self._follow, args=(shared,), name="waystation-listener", daemon=True).start()
@@ -87,13 +101,18 @@ class Listener:
                     return self._wake()
                 logger.warning("read the exchange %s: %s", shared.exchange, error)
                 time.sleep(1)
-            while self._messages and not self._closed:
-                self._taken.clear()
+            if self._messages:
                 self._wake()
-                self._taken.wait(_WAIT)
+            with self._room:
+                self._room.wait_for(lambda: self._bytes < _MAX_BYTES or self._closed)
 
     def _read(self, shared: Binding, wait: float) -> None:
-        for entry in self._logs[shared].read(wait=wait, limit=_PAGE):
+        log = self._logs[shared]
+        before, entries = log.position, log.read(wait=wait, limit=_PAGE)
+        if (missed := log.position - before - len(entries)) > 0:
+            cause = "the node had deleted them before this process could read them"
+            logger.warning("missed %d messages of the exchange %s: %s", missed, shared.exchange, cause)
+        for entry in entries:
             try:
                 envelope = _message.decode(entry.content)
             except ValueError as error:
@@ -102,4 +121,7 @@ class Listener:
             key = envelope["delivery_info"].get("routing_key", "")
             matching = [b.for_listeners() for b in self.bindings if b.exchange == shared.exchange and b.matches(key)]
             if matching and min(matching) == shared:  # deliver only once if the message matches several patterns
-                self._messages.append(envelope)
+                size = len(entry.content) + _OVERHEAD
+                with self._room:
+                    self._messages.append((envelope, size))
+                    self._bytes += size

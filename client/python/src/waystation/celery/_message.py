@@ -6,6 +6,7 @@ import time
 from datetime import UTC, datetime
 from typing import Any
 
+from celery.utils.time import maybe_iso8601
 from kombu.utils import json
 
 _MAX_TRACEPARENT = 128
@@ -39,7 +40,7 @@ def decode(content: bytes) -> Envelope:
 
 
 def seconds_until_due(envelope: Envelope) -> float:
-    """Return the seconds until a task's `eta`. Return 0 if it has no time zone, as only the worker knows the zone."""
+    """Return the seconds until a task's `eta`."""
     return max(_due_at(envelope) - time.time(), 0)
 
 
@@ -47,16 +48,30 @@ def _due_at(envelope: Envelope) -> float:
     if not (eta := envelope["headers"].get("eta")):
         return 0
     try:
-        return (datetime.fromisoformat(eta) - _EPOCH).total_seconds()
-    except (TypeError, ValueError):
+        due: datetime = maybe_iso8601(eta)
+        # Celery reads a time without a zone as UTC, whatever the settings `timezone` and `enable_utc` say.
+        return (due.replace(tzinfo=due.tzinfo or UTC) - _EPOCH).total_seconds()
+    except (AttributeError, OverflowError, TypeError, ValueError):  # the worker rejects such a task
         return 0
 
 
 def has_expired(envelope: Envelope, queue_ttl_ms: float | None) -> bool:
     """Report whether a message has expired. A task's own expiry is left to Celery, which marks the task as revoked."""
+    if is_command(envelope["delivery_info"].get("exchange")):  # control_queue_ttl is for absent workers, not busy ones
+        return False
     own = None if "task" in envelope["headers"] else envelope["properties"].get("expiration")
     since = max(float(envelope["sent_at"]), _due_at(envelope))  # no worker can take a delayed task before it is due
     return any(ms and time.time() > since + float(ms) / 1000 for ms in (own, queue_ttl_ms))
+
+
+def is_control(exchange: str | None) -> bool:
+    """Report whether an exchange carries remote control commands or their replies."""
+    return str(exchange).endswith(".pidbox")
+
+
+def is_command(exchange: str | None) -> bool:
+    """Report whether an exchange carries remote control commands."""
+    return is_control(exchange) and not str(exchange).startswith("reply.")
 
 
 def repo_of(envelope: Envelope) -> str | None:

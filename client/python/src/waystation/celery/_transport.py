@@ -8,14 +8,14 @@ import os
 import socket
 import sys
 import time
-from importlib.metadata import version
+from importlib.metadata import PackageNotFoundError, version
 from typing import Any
 from urllib.parse import quote
 
 from kombu.transport import base
 
 from .._errors import NotFoundError, OutcomeUnknownError, ResourceExhaustedError, UnavailableError
-from . import _flower, _guard, _options, _outage, _signals
+from . import _flower, _guard, _options, _outage, _signals, _tested
 from ._bindings import Bindings
 from ._channel import EXCHANGE_TYPES, Channel
 from ._link import Link, hide_key, in_doubt, open_link, split_key
@@ -54,7 +54,10 @@ class Transport(base.Transport):  # type: ignore[misc]
         _signals.install()
 
     def driver_version(self) -> str:
-        return version("waystation")
+        try:
+            return version("waystation")
+        except PackageNotFoundError:  # a bundle may have no metadata
+            return "N/A"
 
     def as_uri(self, uri: str, include_password: bool = False, mask: str = "**") -> str:
         if self.client.password and "@" not in uri:
@@ -68,6 +71,7 @@ class Transport(base.Transport):  # type: ignore[misc]
         client.password = key or client.password
         options = {**({"key": client.password} if client.password else {}), **client.transport_options}
         _options.check_broker(options)
+        _tested.check_versions()
         self.link: Link = open_link(client.alt or [client.hostname], options, options.get("ssl", client.ssl))
         chosen = None if client.connect_timeout in _DEFAULT_CONNECT_TIMEOUTS else client.connect_timeout
         self.timeout = _outage.shortest(chosen, *map(options.get, _outage.TIMEOUT_OPTIONS))
@@ -147,8 +151,8 @@ class Transport(base.Transport):  # type: ignore[misc]
             alarm[0].recv(4096)
 
     def _deliver(self) -> bool:
-        """Deliver one message. The channels take turns."""
-        for channel in list(self.channels):
+        """Deliver one message. The channels take turns, but remote control goes first, so that a revoke is in time."""
+        for channel in sorted(self.channels, key=lambda channel: not channel.takes_commands):
             try:
                 if channel.deliver():
                     self.channels.sort(key=lambda other: other is channel)
