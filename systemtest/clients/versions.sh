@@ -28,12 +28,12 @@ enter() { # PACKAGE-VERSION
 	cd "$dir/$name"
 }
 
-# test_python adds or replaces the pins of the named packages.
+# test_python adds or replaces the pins of the named packages. A replaced pin stays as a comment, which a test reads.
 test_python() { # VERSION TESTS [REQUIREMENT...]
 	enter "python-$1"
 	local pins=client/python/requirements-dev.txt requirement
 	[ "$WAYSTATION_LONG_TESTS" != 1 ] || cat client/python/requirements-long.txt >> $pins
-	for requirement in "${@:3}"; do sed -i "/^${requirement%%=*}==/d" $pins && echo "$requirement" >> $pins; done
+	for requirement in "${@:3}"; do sed -i "s/^${requirement%%=*}==/# &/" $pins && echo "$requirement" >> $pins; done
 	"$dir/python.test" -test.v -test.timeout 40m -test.run "$2"
 }
 

@@ -4,6 +4,7 @@ import os
 import re
 import subprocess
 import sys
+from dataclasses import replace
 from pathlib import Path
 
 import celery
@@ -47,7 +48,8 @@ def test_a_bundle_without_package_metadata_needs_only_the_import(team, tmp_path)
     others = [path for path in installed.iterdir() if "waystation" not in path.name]
     for path in [source / "waystation", source / "_waystation_kombu.py", *others]:
         (tmp_path / path.name).symlink_to(path)
-    command = [sys.executable, "-S", "-c", BUNDLED, team.url]
+    one_node = replace(team.root, http=team.http[:1], namespace=team.namespace)  # for `bugreport` before Celery 5.7
+    command = [sys.executable, "-S", "-c", BUNDLED, one_node.url]
     subprocess.run(command, cwd=HERE, env=os.environ | {"PYTHONPATH": str(tmp_path)}, check=True)
 
 
