@@ -28,14 +28,16 @@ func runIssuerPut(ctx context.Context, cmd *command.Invocation) error {
 	cmd.StringVar(&s.Url, "url", "", "the issuer's `URL`, exactly as in the claim iss of its tokens")
 	cmd.StringVar(&s.ClientId, "client-id", "", "let people sign in, with the client that has this `ID` at the issuer")
 	cmd.String("client-secret-file", "", "`FILE` with that client's secret, if it has one")
-	cmd.StringVar(&s.TerminalClientId, "terminal-client-id", "", "`ID` of a client without a secret, for login (default: --client-id, if that has no secret)")
+	cmd.StringVar(&s.TerminalClientId, "terminal-client-id", "", "`ID` of the client for login (default: --client-id, if that has no secret)")
+	cmd.String("terminal-client-secret-file", "", "`FILE` with that client's secret, which anybody may then read")
+	cmd.StringSliceVar(&s.AuthParams, "auth-params", nil, "comma-separated `LIST` of KEY=VALUE for the sign-in page")
 	cmd.StringSliceVar(&s.Scopes, "scopes", nil, "comma-separated `LIST` of scopes to ask for besides openid, profile and email")
 	cmd.String("ca-file", "", "trust the CA in this PEM `FILE` for the issuer (default: the roots of the nodes' systems)")
 	cmd.String("keys-file", "", "`FILE` with the issuer's JSON Web Key Set, if the nodes cannot reach the issuer")
 	if err := cmd.ParseOperands("NAME --url URL [flags]", 1, "want a name for the issuer"); err != nil {
 		return err
 	}
-	for flag, into := range map[string]*string{"client-secret-file": &s.ClientSecret, "ca-file": &s.Ca, "keys-file": &s.Keys} {
+	for flag, into := range map[string]*string{"client-secret-file": &s.ClientSecret, "terminal-client-secret-file": &s.TerminalClientSecret, "ca-file": &s.Ca, "keys-file": &s.Keys} {
 		if err := readFileFlag(cmd, flag, into); err != nil {
 			return err
 		}
@@ -68,7 +70,7 @@ func readFileFlag(cmd *command.Invocation, flag string, into *string) error {
 	}
 	text := string(plaintext.Joined(data))
 	switch flag {
-	case "client-secret-file":
+	case "client-secret-file", "terminal-client-secret-file":
 		text = plaintext.Secret(data)
 	case "ca-file":
 		if text, err = pemfile.Plain(data); err != nil {

@@ -83,7 +83,7 @@ func chooseIssuer(options []*waystationv1.SignInOption, name string) (*waystatio
 func signIn(ctx context.Context, s command.Streams, o *waystationv1.SignInOption, device bool, port uint16) (openid.Tokens, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, loginTimeout, errors.New("nobody has signed in for ten minutes: run the command again"))
 	defer cancel()
-	client, err := openid.NewClient(o, "")
+	client, err := openid.NewClient(o)
 	switch {
 	case err != nil:
 		return openid.Tokens{}, err
@@ -196,16 +196,20 @@ func runLogout(ctx context.Context, cmd *command.Invocation) error {
 	if err != nil {
 		return err
 	}
-	logins := store.Sharing(addrs)
+	logins, revoked := store.Sharing(addrs), true
 	for _, l := range logins {
 		if removed, err := l.Remove(ctx); !removed {
 			return fmt.Errorf("logout: %w", err)
 		} else if err != nil {
-			cmd.Warn(fmt.Sprintf("the token is deleted here, but the issuer has not revoked it: %v", err))
+			revoked = false
+			cmd.Warn(fmt.Sprintf("the login is deleted here, but not revoked (%v). A copy of it keeps working until you end its session at the issuer", err))
 		}
 	}
+	text := "signed out"
 	if len(logins) == 0 {
-		return cmd.Printf(map[string]bool{"signed_out": false}, "you were not signed in for these addresses\n")
+		text, revoked = "you were not signed in for these addresses", false
+	} else if !revoked {
+		text += " on this machine only"
 	}
-	return cmd.Printf(map[string]bool{"signed_out": true}, "signed out\n")
+	return cmd.Printf(map[string]bool{"signed_out": len(logins) > 0, "revoked": revoked}, "%s\n", text)
 }

@@ -45,8 +45,9 @@ func WithKeyFile(path string) Option {
 // WithTokenFunc is [WithKey] for the tokens of an OpenID Connect provider. The client calls the function when it needs a token, at most
 // once a second, and never concurrently. So the function should cache its token, and must return when its context ends.
 //
-// If the function fails, the client logs that and keeps the previous token. An expired token is a temporary failure:
-// publishers and workers retry until the function returns a new one. Workers keep their leases when a token is renewed.
+// If the function fails, the client logs that, keeps the previous token, and doubles the pause before each further call, up to 30 s.
+// An expired token is a temporary failure: publishers and workers retry until the function returns a new one.
+// Workers keep their leases when a token is renewed.
 func WithTokenFunc(token func(context.Context) (string, error)) Option {
 	return func(c *config) {
 		c.access.UseTokens(token, func(err error) {

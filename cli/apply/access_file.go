@@ -240,14 +240,21 @@ func (r *reader) issuer(at pair) *wantedIssuer {
 			s.Scopes = r.list(p)
 		case "client_secret_file", "client_secret_env":
 			r.supplied(p, &x.place, "client_secret", &s.ClientSecret)
+		case "terminal_client_secret_file", "terminal_client_secret_env":
+			r.supplied(p, &x.place, "terminal_client_secret", &s.TerminalClientSecret)
+		case "auth_params":
+			s.AuthParams = r.list(p)
 		case "ca_file":
 			r.supplied(p, &x.place, "ca", &s.Ca)
 		case "keys_file":
 			r.supplied(p, &x.place, "keys", &s.Keys)
-		case "client_secret":
+		case "client_secret", "terminal_client_secret":
 			r.failInline(p)
 		default:
-			r.failUnknownKey(p.key, "an issuer", []string{"url", "client_id", "client_secret_file", "client_secret_env", "terminal_client_id", "scopes", "ca_file", "keys_file"})
+			r.failUnknownKey(p.key, "an issuer", []string{
+				"url", "client_id", "client_secret_file", "client_secret_env", "terminal_client_id", "terminal_client_secret_file", "terminal_client_secret_env",
+				"scopes", "auth_params", "ca_file", "keys_file",
+			})
 		}
 	}
 	return x

@@ -201,7 +201,9 @@ func diffIssuers(resp *waystationv1.PutIssuerResponse) []FieldChange {
 		{"client_id", optionalText(have.GetClientId()), optionalText(want.GetClientId())},
 		secret,
 		{"terminal_client_id", optionalText(have.GetTerminalClientId()), optionalText(want.GetTerminalClientId())},
+		{"terminal_client_secret", digestText(have.GetTerminalClientSecret()), digestText(want.GetTerminalClientSecret())},
 		{"scopes", wordsText(have.GetScopes()), wordsText(want.GetScopes())},
+		{"auth_params", wordsText(have.GetAuthParams()), wordsText(want.GetAuthParams())},
 		{"ca", digestText(have.GetCa()), digestText(want.GetCa())},
 		{"keys", digestText(have.GetKeys()), digestText(want.GetKeys())},
 	}

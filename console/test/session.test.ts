@@ -189,3 +189,46 @@ test(
     await see(row(page, "Max attempts"), /^17$/);
   },
 );
+
+test("tabs take turns to check their session, because a check may use up its refresh token", async (t) => {
+  const page = await open(t, await withShop(production()), "#/groups", { locale: "en" });
+  let [running, most] = [0, 0];
+  const other = await page.context().newPage();
+  await other.goto(page.url());
+  await row(other, "ci").waitFor();
+  const waiting = () => page.evaluate(async () => (await navigator.locks.query()).pending?.length);
+  let held = true;
+  await page.context().route("**/v1/session", async (route) => {
+    most = Math.max(most, ++running);
+    await eventually(() => assert.ok(!held));
+    running--;
+    await route.continue();
+  });
+  await Promise.all([page.reload(), other.reload()]);
+  await eventually(async () => assert.ok(most > 1 || (running > 0 && (await waiting()))));
+  held = false;
+  for (const tab of [page, other]) await row(tab, "ci").waitFor();
+  assert.equal(most, 1);
+});
+
+test("a session returns once its issuer does, and signing out says if the issuer has not revoked it", async (t) => {
+  const page = await open(t, await withShop(production()), "#/groups", { locale: "en" });
+  const error = { code: "UNAUTHENTICATED", message: "the issuer company cannot be reached", retry_after_ms: "1000" };
+  await page.route("**/v1/session", (route) => route.fulfill({ status: 401, json: { error } }));
+  await page.reload();
+  await see(page, /interrupted.*cannot be reached/);
+  await page.getByLabel("Key", { exact: true }).waitFor();
+  await page.unrouteAll();
+  await row(page, "ci").waitFor();
+
+  const headers = { "Waystation-Not-Revoked": "the issuer cannot revoke tokens" };
+  await page.route("**/v1/session", (route) =>
+    route.fulfill(
+      route.request().method() === "DELETE"
+        ? { status: 204, headers }
+        : { status: 401, json: { error: { ...error, retry_after_ms: "0" } } },
+    ),
+  );
+  await button(page, "Sign out").click();
+  await see(page, /in this browser only.*cannot revoke.*keeps working/);
+});

@@ -51,7 +51,11 @@ func (c *Credentials) loadTokens(s Streams, addr string) {
 		if l := store.Find(addrs); l != nil {
 			c.LoginNamespace = l.Namespace
 			c.UseTokens(func(ctx context.Context) (string, error) {
-				return l.Token(ctx, credential.WithdrawnToken(ctx), s.OfProcess)
+				token, err := l.Token(ctx, credential.WithdrawnToken(ctx), s.OfProcess)
+				if err != nil { // so that a running command notices a new login at once
+					err = credential.PacedError{Err: err}
+				}
+				return token, err
 			}, warn)
 		}
 	}

@@ -1,7 +1,9 @@
 package credential
 
 import (
+	"context"
 	"crypto/tls"
+	"errors"
 	"os"
 	"path/filepath"
 	"testing"
@@ -67,5 +69,28 @@ func TestKeyFileIsReadAgain(t *testing.T) {
 				t.Errorf("step %d: %s", i, got)
 			}
 		}
+	})
+}
+
+func TestFailingTokenFuncIsCalledLessOften(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
+		var c Config
+		var failure error
+		calls := 0
+		c.UseTokens(func(context.Context) (string, error) { calls++; return apikey.New(), failure }, func(error) {})
+		callsIn := func(seconds int, err error) int {
+			calls, failure = 0, err
+			for range seconds {
+				_, _ = c.Current(t.Context())
+				<-time.After(time.Second)
+			}
+			return calls
+		}
+		down := errors.New("down")
+		testkit.Equal(t, "while it works", callsIn(10, nil), 10)
+		testkit.Equal(t, "while it fails", callsIn(60, down), 5)
+		testkit.Equal(t, "at the longest pause", callsIn(60, down), 2)
+		testkit.Equal(t, "once it works again", callsIn(10, nil), 10)
+		testkit.Equal(t, "if it backs off by itself", callsIn(10, PacedError{down}), 10)
 	})
 }

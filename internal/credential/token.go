@@ -2,21 +2,31 @@ package credential
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"sync"
 	"time"
 
+	"github.com/waystation/waystation/internal/cadence"
 	"github.com/waystation/waystation/internal/protocol/apikey"
 )
 
-// TokenFunc returns the current token. It is called at most every tokenInterval.
+// TokenFunc returns the current token. It is called at most every tokenInterval. While it fails, the interval doubles.
 type TokenFunc = func(context.Context) (string, error)
+
+// PacedError is the failure of a TokenFunc that backs off by itself. The interval then stays the same.
+type PacedError struct{ Err error }
+
+func (e PacedError) Error() string { return e.Err.Error() }
+
+func (e PacedError) Unwrap() error { return e.Err }
 
 const (
 	// tokenPatience is how long calls wait for a new token if there is an older one. That one may still be valid while its issuer is down.
 	tokenPatience = time.Second
 	tokenInterval = time.Second
+	maxTokenPause = 30 * time.Second
 	tokenTimeout  = 30 * time.Second
 )
 
@@ -32,11 +42,12 @@ type tokenSource struct {
 	running   chan struct{} // nil, or closed when the fetch has ended
 	began     time.Time     // of the last fetch
 	nextFrom  time.Time
+	pause     cadence.Backoff
 }
 
 // UseTokens makes the client send the tokens of a function. warn is called when the function begins to fail after it has returned a token.
 func (c *Config) UseTokens(fetch TokenFunc, warn func(error)) {
-	s := &tokenSource{fetch: fetch, warn: warn}
+	s := &tokenSource{fetch: fetch, warn: warn, pause: cadence.Backoff{Min: tokenInterval, Max: maxTokenPause}}
 	c.tokens, c.Key = s, func() string {
 		token, _ := s.get(context.Background()) // Current reports the error
 		return token
@@ -115,7 +126,10 @@ func (s *tokenSource) run(withdrawn string) {
 	} else {
 		s.err = fmt.Errorf("get a token: %w", err)
 	}
-	s.nextFrom = time.Now().Add(tokenInterval)
+	if err == nil || errors.As(err, new(PacedError)) {
+		s.pause.Reset()
+	}
+	s.nextFrom = time.Now().Add(s.pause.Next())
 	close(s.running)
 	s.running = nil
 	s.mu.Unlock()

@@ -32,6 +32,9 @@ type Login struct {
 	Namespace string `json:"namespace,omitempty"`
 	// Withdrawn is a token that must be renewed although it has not expired.
 	Withdrawn string `json:"withdrawn,omitempty"`
+	// Pause and Failed are the result of the last renewal. They are in the file, so that all of the user's commands back off together.
+	Pause  openid.Pause `json:"pause"`
+	Failed outcome      `json:"failed"`
 
 	path string
 }
@@ -132,7 +135,7 @@ func (l *Login) Remove(ctx context.Context) (removed bool, err error) {
 	if err := l.locked(ctx, func() error { return errors.Join(l.read(), os.Remove(l.path)) }); err != nil {
 		return false, err
 	}
-	client, err := openid.NewClient(l.Option, "")
+	client, err := openid.NewClient(l.Option)
 	if err != nil {
 		return true, err
 	}

@@ -1,7 +1,6 @@
 package login
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -51,12 +50,14 @@ func (l *Login) Token(ctx context.Context, withdrawn string, ofProcess bool) (st
 	case refused && refusal.Renewable:
 		return "", fmt.Errorf("your token has expired, and was not renewed (%w): try again later, or run `waystation login`", err)
 	case refused:
-		return "", fmt.Errorf("your sign-in has ended (%w): run `waystation login`", err)
+		return "", fmt.Errorf("your sign-in has ended (%w): run `waystation login`. If each sign-in to the console ends it, ask an administrator for `issuer put --terminal-client-id`", err)
 	}
 	return "", fmt.Errorf("your token has expired, and its renewal at the issuer %s has failed (%w): try again later, or use a key. If the issuer's CA or address has changed, run `waystation login`", l.Option.GetIssuer(), err)
 }
 
 func (l *Login) needsRenewal() bool { return l.Tokens.ExpiresSoon() || l.Withdrawn == l.Tokens.ID }
+
+func (l *Login) paused() bool { return l.Pause.Left() > l.Tokens.Patience() }
 
 func (l *Login) markWithdrawn(token string) error {
 	u, err := openid.Peek(token)
@@ -69,6 +70,9 @@ func (l *Login) markWithdrawn(token string) error {
 
 // awaitRenewal starts a renewal, which continues even if ctx ends.
 func (l *Login) awaitRenewal(ctx context.Context, ofProcess bool) error {
+	if l.paused() {
+		return l.Failed.err()
+	}
 	if openid.TimeLeft(l.Tokens.ID) > patience {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, patience)
@@ -94,6 +98,13 @@ func (l *Login) awaitRenewal(ctx context.Context, ofProcess bool) error {
 type outcome struct {
 	Refused *openid.RefusedError `json:"refused"`
 	Failure string               `json:"failure"`
+}
+
+func outcomeOf(err error) (o outcome) {
+	if err != nil && !errors.As(err, &o.Refused) {
+		o.Failure = err.Error()
+	}
+	return o
 }
 
 func (o *outcome) err() error {
@@ -124,30 +135,27 @@ func ServeRenewal(ctx context.Context, path string, out io.Writer) {
 	_ = json.NewEncoder(out).Encode(renew(ctx, path)) // the command may have ended
 }
 
-func renew(ctx context.Context, path string) (o outcome) {
+func renew(ctx context.Context, path string) outcome {
 	l := &Login{path: path}
-	if err := l.locked(ctx, func() error { return l.refresh(ctx) }); err != nil && !errors.As(err, &o.Refused) {
-		o.Failure = err.Error()
-	}
-	return o
+	return outcomeOf(l.locked(ctx, func() error { return l.refresh(ctx) }))
 }
 
 func (l *Login) refresh(ctx context.Context) error {
 	if err := l.read(); err != nil || !l.needsRenewal() { // another command may have renewed it meanwhile
 		return err
 	}
-	client, err := openid.NewClient(l.Option, "")
+	if l.paused() {
+		return l.Failed.err()
+	}
+	client, err := openid.NewClient(l.Option)
 	if err != nil {
 		return err
 	}
 	if err := l.write(); err != nil { // find out before the refresh token is used up
 		return fmt.Errorf("a new token could not be saved: %w", err)
 	}
-	tokens, err := client.Refresh(ctx, l.Tokens, answerTimeout)
-	if tokens.Refresh == "" {
-		return err
-	}
-	l.Tokens = openid.Tokens{ID: cmp.Or(tokens.ID, l.Tokens.ID), Refresh: tokens.Refresh}
+	l.Tokens, err = client.Refresh(ctx, l.Tokens, &l.Pause, answerTimeout)
+	l.Failed = outcomeOf(err)
 	return errors.Join(err, l.writeOnceItFits())
 }
 

@@ -21,7 +21,7 @@ const module = "github.com/waystation/waystation"
 var table = map[string][]string{
 	"main.go":                   {"node/program"},
 	"messages":                  {"messages"},
-	"internal/protocol":         {"messages", "internal/protocol", "internal/plaintext"},
+	"internal/protocol":         {"messages", "internal/protocol", "internal/cadence", "internal/plaintext"},
 	"internal/protocol/wire":    {"messages", "internal/protocol", "internal/check"},
 	"internal/protocol/setting": {"messages", "internal/protocol", "internal/days", "internal/size", "internal/plaintext"},
 	"internal/protocol/apijson": {"messages", "internal/protocol", "internal/days"},
@@ -48,7 +48,7 @@ var table = map[string][]string{
 	"internal/filelock":         {"internal/cadence"},
 	"internal/owner":            {},
 	"internal/login":            {"messages", "internal/protocol", "internal/atomicfile", "internal/filelock", "internal/host"},
-	"internal/credential":       {"internal/pemfile", "internal/protocol/apikey"},
+	"internal/credential":       {"internal/cadence", "internal/pemfile", "internal/protocol/apikey"},
 	"internal/errorgroup":       {"internal/excerpt", "messages"},
 	"internal/excerpt":          {},
 	"internal/nearby":           {"internal/protocol/clusterid"},

@@ -36,6 +36,8 @@ type Issuer struct {
 	life   time.Duration
 	grants map[string]url.Values // the request for each unused code and refresh token
 	mishap func() (lost bool)    // see BeforeNextRenewal
+	front  func(http.ResponseWriter, *http.Request) (answered bool)
+	dex    bool
 }
 
 // NewIssuer starts an issuer on loopback.
@@ -76,6 +78,20 @@ func (x *Issuer) BeforeNextRenewal(mishap func() (lost bool)) {
 	x.mishap = mishap
 }
 
+// Intercept sets a function that sees each request first, one at a time, with its form parsed. The function may be nil.
+func (x *Issuer) Intercept(front func(http.ResponseWriter, *http.Request) (answered bool)) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	x.front = front
+}
+
+// BehaveAsDex makes the issuer offer no revocation, and keep one refresh token for each client.
+func (x *Issuer) BehaveAsDex() {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	x.dex = true
+}
+
 // KeySet returns the public keys as JSON.
 func (x *Issuer) KeySet() []byte {
 	x.mu.Lock()
@@ -113,6 +129,8 @@ func (x *Issuer) serve(w http.ResponseWriter, r *http.Request) {
 	switch {
 	case x.down || r.ParseForm() != nil:
 		w.WriteHeader(http.StatusBadGateway)
+	case x.front != nil && x.front(w, r):
+		return
 	case r.URL.Path == "/keys":
 		answer = x.keySet()
 	case r.URL.Path == "/authorize":
@@ -130,8 +148,11 @@ func (x *Issuer) serve(w http.ResponseWriter, r *http.Request) {
 	case r.URL.Path == "/revoke":
 		delete(x.grants, r.Form.Get("token"))
 	default:
-		answer = map[string]string{
+		document := map[string]string{
 			"issuer": x.URL, "jwks_uri": x.URL + "/keys", "authorization_endpoint": x.URL + "/authorize", "token_endpoint": x.URL + "/token", "revocation_endpoint": x.URL + "/revoke",
+		}
+		if answer = document; x.dex {
+			delete(document, "revocation_endpoint")
 		}
 	}
 	_ = json.NewEncoder(w).Encode(answer) // fails only if the client has left
@@ -146,6 +167,9 @@ func (x *Issuer) exchange(w http.ResponseWriter, form url.Values) map[string]str
 		w.WriteHeader(http.StatusBadRequest)
 		return map[string]string{"error": "invalid_grant"}
 	}
+	maps.DeleteFunc(x.grants, func(_ string, other url.Values) bool {
+		return x.dex && other.Get("client_id") == begun.Get("client_id")
+	})
 	refresh := rand.Text() + `/+ ;"` // RFC 6749 allows characters that a cookie does not
 	x.grants[refresh] = begun
 	answer := map[string]string{"access_token": "unused", "token_type": "Bearer", "refresh_token": refresh}

@@ -136,18 +136,15 @@ func TestSignInRedirectsOnlyToTheConsole(t *testing.T) {
 func TestConsoleSessionIsRenewedUntilItEnds(t *testing.T) {
 	t.Parallel()
 	x := newCompany(t, 3*time.Second)
-	b, session := x.newBrowser(), "/v1/session"
-	awaitExpiry := func(b *browser) {
-		testkit.Until(t, time.Minute, 200*time.Millisecond, "the token's expiry", func() bool { return strings.Contains(b.do("GET", "/v1/groups"), "claim exp") })
-	}
+	b := x.newBrowser()
 	has(t, b.signIn(), "200")
-	awaitExpiry(b)
+	b.awaitExpiry()
 	has(t, b.do("GET", session)[:3]+b.do("GET", "/v1/groups")[:3], "200200")
 
 	stolen := b.copied()
 	has(t, b.do("DELETE", session), "204")
 	testkit.Equal(t, "cookies after signing out", len(b.jar), 0)
-	awaitExpiry(stolen)
+	stolen.awaitExpiry()
 	has(t, stolen.do("GET", session), "401", "invalid_grant")
 
 	x.issuer.SetPerson(claims{"iat": 1, "groups": "viewers"}, 40*time.Second)

@@ -30,10 +30,10 @@ function Screen() {
   const check = usePoll(
     checkSession,
     [useStore(rejection), current?.viewer?.per_namespace ? named : null],
-    current?.viewer ? everyMs : Infinity,
+    current?.viewer ? everyMs : current?.renewing ? 5000 : Infinity,
   );
   if (!current) return <Gate title="Connecting">{check.error ? <Failure error={check.error} retry={check.refresh} /> : <Loading />}</Gate>;
-  if (!current.viewer || (failed && !current.viewer.key)) return <SignIn ended={current.viewer ? undefined : current.ended} />;
+  if (!current.viewer || (failed && !current.viewer.key)) return <SignIn notice={current.viewer ? undefined : current.notice} />;
   const { key, namespace, operations, repos, groups } = current.viewer;
   // Changing `key` remounts the frame. So when the viewer's rights change, data that was loaded with the old rights disappears.
   return <Frame key={JSON.stringify([key, namespace, operations, repos, groups])} viewer={current.viewer} />;

@@ -7,7 +7,6 @@ import { closeDialog, Dialog } from "../components/Dialog";
 import { TextField } from "../components/Fields";
 import { Failure, Notice } from "../components/States";
 import { Text } from "../components/Text";
-import { sentence } from "../lib/format";
 import { useStore } from "../lib/store";
 import { beginLogin, listIssuers, loginFailure } from "../services/companyLogin";
 import { signIn } from "../services/session";
@@ -30,12 +29,12 @@ export function Gate({ title, children }: { title: string; children: ComponentCh
 }
 
 /** The sign-in page. It keeps the URL, so that the requested page appears after signing in. */
-export function SignIn({ ended }: { ended?: string }) {
+export function SignIn({ notice }: { notice?: string }) {
   return (
     <Gate title="Sign in">
-      {ended && (
+      {notice && (
         <Notice tone="warning">
-          Your console session has ended. <Text>{sentence(ended)}</Text>
+          <Text>{notice}</Text>
         </Notice>
       )}
       <CompanyLogin />

@@ -15,12 +15,10 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"net/http/httptrace"
 	"net/url"
 	"regexp"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"time"
 
 	"github.com/coreos/go-oidc/v3/oidc"
@@ -31,6 +29,9 @@ import (
 
 // Timeout limits one request to a provider.
 const Timeout = 5 * time.Second
+
+// A failed request is repeated for so long. A sign-in waits longer, because its failure makes a person start again.
+const briefPatience, signInPatience = 4 * time.Second, 10 * time.Second
 
 // HTTPClient returns a client for a provider. ca has the PEM certificates to trust, or is empty for the system's.
 func HTTPClient(ca string) (*http.Client, error) {
@@ -62,15 +63,32 @@ type Client struct {
 	http       *http.Client
 }
 
-// NewClient returns the client with the id in o. secret is empty for a public client.
-func NewClient(o *waystationv1.SignInOption, secret string) (*Client, error) {
-	at := o.GetEndpoints()
+// NewClient returns the client with the id and the secret in o.
+func NewClient(o *waystationv1.SignInOption) (*Client, error) {
+	at, secret := o.GetEndpoints(), o.GetClientSecret()
 	endpoint := oauth2.Endpoint{AuthURL: at.GetAuthorization(), TokenURL: at.GetToken(), DeviceAuthURL: at.GetDevice(), AuthStyle: oauth2.AuthStyleInParams}
 	if secret != "" { // without a fixed style, the library would send a refused code a second time
 		endpoint.AuthStyle = oauth2.AuthStyleInHeader
 	}
 	web, err := HTTPClient(o.GetCa())
 	return &Client{oauth2.Config{ClientID: o.GetClientId(), ClientSecret: secret, Endpoint: endpoint, Scopes: o.GetScopes()}, at.GetRevocation(), web}, err
+}
+
+// AuthParams parses parameters for a provider's sign-in page, each written as KEY=VALUE.
+func AuthParams(list []string) (url.Values, error) {
+	own := []string{"client_id", "redirect_uri", "response_type", "response_mode", "scope", "state", "nonce", "code_challenge", "code_challenge_method"}
+	params := url.Values{}
+	for _, text := range list {
+		key, value, ok := strings.Cut(text, "=")
+		switch {
+		case !ok || key == "":
+			return nil, fmt.Errorf("%.80q: want KEY=VALUE, as in access_type=offline", text)
+		case slices.Contains(own, key):
+			return nil, fmt.Errorf("the sign-in itself decides %s: leave it out", key)
+		}
+		params.Add(key, value)
+	}
+	return params, nil
 }
 
 // Attempt has the values of one sign-in, which only the browser or terminal that began it may know.
@@ -99,7 +117,17 @@ func (a Attempt) redirect() oauth2.AuthCodeOption {
 
 // Finish exchanges the code of an attempt. The caller must have compared the state.
 func (c *Client) Finish(ctx context.Context, a Attempt, code string) (Tokens, error) {
-	return tokensOf(c.config.Exchange(c.context(ctx), code, oauth2.VerifierOption(a.Verifier), a.redirect()))
+	return awaitTokens(ctx, signInPatience, func() (*oauth2.Token, error) {
+		return c.config.Exchange(c.context(ctx), code, oauth2.VerifierOption(a.Verifier), a.redirect())
+	})
+}
+
+func awaitTokens(ctx context.Context, patience time.Duration, request func() (*oauth2.Token, error)) (tokens Tokens, _ error) {
+	err := new(Pause).try(ctx, patience, func() (err error) {
+		tokens, err = tokensOf(request())
+		return err
+	})
+	return tokens, err
 }
 
 // OnAnotherDevice signs in with the device flow. It passes a page and a code to show, and blocks until the person has entered the code.
@@ -107,12 +135,18 @@ func (c *Client) OnAnotherDevice(ctx context.Context, show func(page, code strin
 	verifier := oauth2.GenerateVerifier() // Keycloak wants PKCE here too, if the client requires it
 	lenient := *c.http
 	lenient.Transport = numbersUnquoted{c.http.Transport}
-	begun, err := c.config.DeviceAuth(oidc.ClientContext(ctx, &lenient), oauth2.S256ChallengeOption(verifier))
+	var begun *oauth2.DeviceAuthResponse
+	err := new(Pause).try(ctx, signInPatience, func() (err error) {
+		begun, err = c.config.DeviceAuth(oidc.ClientContext(ctx, &lenient), oauth2.S256ChallengeOption(verifier))
+		return errorOf(err)
+	})
 	if err != nil {
-		return tokensOf(nil, err)
+		return Tokens{}, err
 	}
 	show(begun.VerificationURI, begun.UserCode)
-	return tokensOf(c.config.DeviceAccessToken(c.context(ctx), begun, oauth2.VerifierOption(verifier)))
+	return awaitTokens(ctx, max(time.Until(begun.Expiry), signInPatience), func() (*oauth2.Token, error) {
+		return c.config.DeviceAccessToken(c.context(ctx), begun, oauth2.VerifierOption(verifier))
+	})
 }
 
 // numbersUnquoted corrects the answer of a provider that sends the device flow's times as strings, against RFC 8628.
@@ -134,49 +168,6 @@ func (n numbersUnquoted) RoundTrip(req *http.Request) (*http.Response, error) {
 	return resp, nil
 }
 
-// Refresh returns new tokens. Some providers accept each refresh token only once, apart from a short grace period.
-// So if the answer is lost, or takes longer than timeout, Refresh asks a second time at once.
-// An answer without an ID token is an error, but Refresh still returns its refresh token.
-func (c *Client) Refresh(ctx context.Context, old Tokens, timeout time.Duration) (Tokens, error) {
-	if old.Refresh == "" {
-		return Tokens{}, &RefusedError{Reason: "it gave no refresh token, for which some issuers need the scope offline_access"}
-	}
-	var sent atomic.Bool
-	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{WroteHeaders: func() { sent.Store(true) }})
-	patient := *c.http
-	patient.Timeout = timeout
-	source := c.config.TokenSource(oidc.ClientContext(ctx, &patient), &oauth2.Token{RefreshToken: old.Refresh})
-	tokens, err := tokensOf(source.Token())
-	if err != nil && sent.Load() && !errors.As(err, new(*RefusedError)) {
-		return tokensOf(source.Token())
-	}
-	return tokens, err
-}
-
-// Revoke makes the refresh token invalid (RFC 7009). It does nothing if the provider does not offer that.
-func (c *Client) Revoke(ctx context.Context, t Tokens) error {
-	if c.revocation == "" || t.Refresh == "" {
-		return nil
-	}
-	form := url.Values{"token": {t.Refresh}, "token_type_hint": {"refresh_token"}, "client_id": {c.config.ClientID}}
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, c.revocation, strings.NewReader(form.Encode()))
-	if err != nil {
-		return err
-	}
-	if req.Header.Set("Content-Type", "application/x-www-form-urlencoded"); c.config.ClientSecret != "" {
-		req.SetBasicAuth(url.QueryEscape(c.config.ClientID), url.QueryEscape(c.config.ClientSecret))
-	}
-	resp, err := c.http.Do(req)
-	if err != nil {
-		return err
-	}
-	defer resp.Body.Close()
-	if resp.StatusCode != http.StatusOK {
-		return fmt.Errorf("the issuer answers %s", resp.Status)
-	}
-	return nil
-}
-
 func (c *Client) context(ctx context.Context) context.Context { return oidc.ClientContext(ctx, c.http) }
 
 // RefusedError means that the provider has answered, and that the same request would fail again.
@@ -188,14 +179,21 @@ type RefusedError struct {
 
 func (e *RefusedError) Error() string { return "the issuer refuses: " + e.Reason }
 
-func tokensOf(t *oauth2.Token, err error) (Tokens, error) {
+// errorOf translates an error of the package oauth2, whose text would have the whole answer.
+func errorOf(err error) error {
 	switch answer, answered := errors.AsType[*oauth2.RetrieveError](err); {
-	case answered && !slices.Contains([]string{"", "temporarily_unavailable", "server_error"}, answer.ErrorCode) && answer.Response.StatusCode < http.StatusTooManyRequests:
-		return Tokens{}, &RefusedError{Reason: fmt.Sprintf("%.200q", strings.TrimSuffix(answer.ErrorCode+": "+answer.ErrorDescription, ": "))}
-	case answered: // its text would have the whole body
-		return Tokens{}, fmt.Errorf("the issuer answers %s", answer.Response.Status)
-	case err != nil:
-		return Tokens{}, err
+	case !answered:
+		return err
+	case !slices.Contains([]string{"", "temporarily_unavailable", "server_error"}, answer.ErrorCode) && answer.Response.StatusCode < http.StatusTooManyRequests:
+		return &RefusedError{Reason: fmt.Sprintf("%.200q", strings.TrimSuffix(answer.ErrorCode+": "+answer.ErrorDescription, ": "))}
+	default:
+		return newStatusError(answer.Response)
+	}
+}
+
+func tokensOf(t *oauth2.Token, err error) (Tokens, error) {
+	if err != nil {
+		return Tokens{}, errorOf(err)
 	}
 	id, _ := t.Extra("id_token").(string)
 	if id == "" {

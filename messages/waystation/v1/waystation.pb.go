@@ -18685,14 +18685,18 @@ type IssuerSettings struct {
 	ClientId string `protobuf:"bytes,2,opt,name=client_id,json=clientId,proto3" json:"client_id,omitempty"`
 	// ClientSecret is for an issuer that requires one from the console. It is never returned.
 	ClientSecret string `protobuf:"bytes,3,opt,name=client_secret,json=clientSecret,proto3" json:"client_secret,omitempty"`
-	// TerminalClientID is a client without a secret, for `waystation login`. The default is client_id, if that has no secret.
+	// TerminalClientID is the client of `waystation login`. The default is client_id, if that has no secret.
 	TerminalClientId string `protobuf:"bytes,4,opt,name=terminal_client_id,json=terminalClientId,proto3" json:"terminal_client_id,omitempty"`
 	// Scopes are requested at a sign-in, in addition to openid, profile and email.
 	Scopes []string `protobuf:"bytes,5,rep,name=scopes,proto3" json:"scopes,omitempty"`
 	// CA has the PEM certificates to trust for the issuer, instead of the system's.
 	Ca string `protobuf:"bytes,6,opt,name=ca,proto3" json:"ca,omitempty"`
 	// Keys is the issuer's JSON Web Key Set. If it is set, the nodes never contact the issuer.
-	Keys          string `protobuf:"bytes,7,opt,name=keys,proto3" json:"keys,omitempty"`
+	Keys string `protobuf:"bytes,7,opt,name=keys,proto3" json:"keys,omitempty"`
+	// TerminalClientSecret is for an issuer that requires one from terminals. Anybody may read it.
+	TerminalClientSecret string `protobuf:"bytes,8,opt,name=terminal_client_secret,json=terminalClientSecret,proto3" json:"terminal_client_secret,omitempty"`
+	// AuthParams are added to the address of the issuer's sign-in page, each as KEY=VALUE.
+	AuthParams    []string `protobuf:"bytes,9,rep,name=auth_params,json=authParams,proto3" json:"auth_params,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -18774,6 +18778,20 @@ func (x *IssuerSettings) GetKeys() string {
 		return x.Keys
 	}
 	return ""
+}
+
+func (x *IssuerSettings) GetTerminalClientSecret() string {
+	if x != nil {
+		return x.TerminalClientSecret
+	}
+	return ""
+}
+
+func (x *IssuerSettings) GetAuthParams() []string {
+	if x != nil {
+		return x.AuthParams
+	}
+	return nil
 }
 
 // Issuer is a provider whose tokens the rules may accept.
@@ -19216,7 +19234,9 @@ type SignInOption struct {
 	Scopes    []string         `protobuf:"bytes,3,rep,name=scopes,proto3" json:"scopes,omitempty"`
 	Endpoints *IssuerEndpoints `protobuf:"bytes,4,opt,name=endpoints,proto3" json:"endpoints,omitempty"`
 	// CA is as in IssuerSettings.
-	Ca            string `protobuf:"bytes,5,opt,name=ca,proto3" json:"ca,omitempty"`
+	Ca string `protobuf:"bytes,5,opt,name=ca,proto3" json:"ca,omitempty"`
+	// ClientSecret is the issuer's terminal_client_secret.
+	ClientSecret  string `protobuf:"bytes,6,opt,name=client_secret,json=clientSecret,proto3" json:"client_secret,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -19282,6 +19302,13 @@ func (x *SignInOption) GetEndpoints() *IssuerEndpoints {
 func (x *SignInOption) GetCa() string {
 	if x != nil {
 		return x.Ca
+	}
+	return ""
+}
+
+func (x *SignInOption) GetClientSecret() string {
+	if x != nil {
+		return x.ClientSecret
 	}
 	return ""
 }
@@ -23341,7 +23368,7 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\x03key\x18\x01 \x01(\v2\x12.waystation.v1.KeyR\x03key\x12.\n" +
 	"\bprevious\x18\x02 \x01(\v2\x12.waystation.v1.KeyR\bprevious\x12%\n" +
 	"\x0esecret_changed\x18\x03 \x01(\bR\rsecretChanged\x12 \n" +
-	"\vunconfirmed\x18\x04 \x03(\tR\vunconfirmed\"\xfe\x01\n" +
+	"\vunconfirmed\x18\x04 \x03(\tR\vunconfirmed\"\xe5\x02\n" +
 	"\x0eIssuerSettings\x12\x10\n" +
 	"\x03url\x18\x01 \x01(\tR\x03url\x12#\n" +
 	"\tclient_id\x18\x02 \x01(\tB\x06\xe2\xf3\x18\x02\b\x03R\bclientId\x12+\n" +
@@ -23349,7 +23376,10 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\x12terminal_client_id\x18\x04 \x01(\tB\x06\xe2\xf3\x18\x02\b\x03R\x10terminalClientId\x12\x1e\n" +
 	"\x06scopes\x18\x05 \x03(\tB\x06\xe2\xf3\x18\x02\b\x03R\x06scopes\x12\x16\n" +
 	"\x02ca\x18\x06 \x01(\tB\x06\xe2\xf3\x18\x02\b\x03R\x02ca\x12\x1a\n" +
-	"\x04keys\x18\a \x01(\tB\x06\xe2\xf3\x18\x02\b\x03R\x04keys\"\xdb\x01\n" +
+	"\x04keys\x18\a \x01(\tB\x06\xe2\xf3\x18\x02\b\x03R\x04keys\x12<\n" +
+	"\x16terminal_client_secret\x18\b \x01(\tB\x06\xe2\xf3\x18\x02\b\x03R\x14terminalClientSecret\x12'\n" +
+	"\vauth_params\x18\t \x03(\tB\x06\xe2\xf3\x18\x02\b\x03R\n" +
+	"authParams\"\xdb\x01\n" +
 	"\x06Issuer\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12A\n" +
 	"\bsettings\x18\x02 \x01(\v2\x1d.waystation.v1.IssuerSettingsB\x06\xe2\xf3\x18\x02 \x01R\bsettings\x12*\n" +
@@ -23374,13 +23404,14 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\x14DeleteIssuerResponse\"\x14\n" +
 	"\x12ListIssuersRequest\"F\n" +
 	"\x13ListIssuersResponse\x12/\n" +
-	"\aissuers\x18\x01 \x03(\v2\x15.waystation.v1.IssuerR\aissuers\"\xb1\x01\n" +
+	"\aissuers\x18\x01 \x03(\v2\x15.waystation.v1.IssuerR\aissuers\"\xde\x01\n" +
 	"\fSignInOption\x12\x16\n" +
 	"\x06issuer\x18\x01 \x01(\tR\x06issuer\x12\x1b\n" +
 	"\tclient_id\x18\x02 \x01(\tR\bclientId\x12\x16\n" +
 	"\x06scopes\x18\x03 \x03(\tR\x06scopes\x12<\n" +
 	"\tendpoints\x18\x04 \x01(\v2\x1e.waystation.v1.IssuerEndpointsR\tendpoints\x12\x16\n" +
-	"\x02ca\x18\x05 \x01(\tB\x06\xe2\xf3\x18\x02\b\x03R\x02ca\"\x95\x01\n" +
+	"\x02ca\x18\x05 \x01(\tB\x06\xe2\xf3\x18\x02\b\x03R\x02ca\x12+\n" +
+	"\rclient_secret\x18\x06 \x01(\tB\x06\xe2\xf3\x18\x02\b\x03R\fclientSecret\"\x95\x01\n" +
 	"\x0fIssuerEndpoints\x12$\n" +
 	"\rauthorization\x18\x01 \x01(\tR\rauthorization\x12\x14\n" +
 	"\x05token\x18\x02 \x01(\tR\x05token\x12\x1e\n" +
@@ -23637,7 +23668,7 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\x04DONE\x10\x01\x12\t\n" +
 	"\x05RETRY\x10\x02\x12\b\n" +
 	"\x04DEAD\x10\x03\x12\v\n" +
-	"\aRELEASE\x10\x042Ǐ\x01\n" +
+	"\aRELEASE\x10\x042\x93\x90\x01\n" +
 	"\n" +
 	"Waystation\x12\x8f\x04\n" +
 	"\aPublish\x12\x1d.waystation.v1.PublishRequest\x1a\x1e.waystation.v1.PublishResponse\"\xc4\x03\xca\xf3\x18\xbf\x03\x12\x04send\x1a\x01\x012!\n" +
@@ -23864,7 +23895,7 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\x15GET /v1/rules?cluster\x12o\n" +
 	"\vRequireKeys\x12!.waystation.v1.RequireKeysRequest\x1a\".waystation.v1.RequireKeysResponse\"\x19\xca\xf3\x18\x15\x12\vkey require\x1a\x01\x05\"\x03\x01\x02\x03\x12\xa5\x01\n" +
 	"\tListAudit\x12\x1f.waystation.v1.ListAuditRequest\x1a .waystation.v1.ListAuditResponse\"U\xca\xf3\x18Q\x12\x05audit\x1a\x01\x05\"\x01\x052B\n" +
-	"@GET /v1/audit?since&until&key_name&all&limit&cursor&newest_first\x1a\x81\x17\xc2\xf3\x18\xd2\x01\n" +
+	"@GET /v1/audit?since&until&key_name&all&limit&cursor&newest_first\x1a\xcd\x17\xc2\xf3\x18\xd2\x01\n" +
 	"\x06health\x12\fhealth check\"\x01\b2W\n" +
 	"\fGET /healthz\x12\vCheckHealth\x1a8CheckHealth answers 503 if the node should be restarted.P\x012^\n" +
 	"\vGET /readyz\x12\x0eCheckReadiness\x1a=CheckReadiness answers 503 if the node should get no clients.P\x01\xc2\xf3\x18\x8f\x01\n" +
@@ -23890,10 +23921,10 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"*POST /v1/begin-sign-in?issuer&redirect_uri\x12\vBeginSignIn\x1afBeginSignIn returns the issuer's page at which a browser signs in, and sets a cookie for FinishSignIn.\"\x12BeginSignInRequest*\x13BeginSignInResponse\xc2\xf3\x18\xf0\x01\n" +
 	"\x0efinish sign in\x12\asign in\"\x01\n" +
 	"2\xd1\x01\n" +
-	"&POST /v1/finish-sign-in?code&state&iss\x12\fFinishSignIn\x1atFinishSignIn exchanges the code with which an issuer has sent the browser back for the cookies of a console session.\"\x13FinishSignInRequest*\x0eConsoleSession\xc2\xf3\x18\xb8\x01\n" +
+	"&POST /v1/finish-sign-in?code&state&iss\x12\fFinishSignIn\x1atFinishSignIn exchanges the code with which an issuer has sent the browser back for the cookies of a console session.\"\x13FinishSignInRequest*\x0eConsoleSession\xc2\xf3\x18\x84\x02\n" +
 	"\bsign out\x12\bsign out\"\x02\b\n" +
-	"2\x9d\x01\n" +
-	"\x12DELETE /v1/session\x12\aSignOut\x1a|SignOut makes the browser delete its cookie. A copy of the cookie stays valid until it expires, or until its key is revoked.`\x02\xc2\xf3\x18\xf5\x02\n" +
+	"2\xe9\x01\n" +
+	"\x12DELETE /v1/session\x12\aSignOut\x1a\xc7\x01SignOut makes the browser delete its cookie. A copy of the cookie stays valid until it expires, or until its key is revoked. The header Waystation-Not-Revoked says why an issuer would still renew it.`\x02\xc2\xf3\x18\xf5\x02\n" +
 	"\x0estream request\x12\x04work\x1a\x01\x02\"\x01\v2\xc8\x01\n" +
 	"\x19POST /v1/streams/{stream}\x12\fSendToStream\x1a\x8b\x01SendToStream passes a worker's next request to its stream, which has the results. Any node accepts it. 404 means that the stream has ended.\"\vWorkRequest0\x03`\x022\x8b\x01\n" +
 	"\x1bDELETE /v1/streams/{stream}\x12\vCloseStream\x1a]CloseStream says that a worker sends no more requests. Its stream ends after the last result.`\x02\xc2\xf3\x18\xaf\x02\n" +

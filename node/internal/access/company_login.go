@@ -1,11 +1,12 @@
 package access
 
 import (
-	"cmp"
 	"context"
 	"crypto/subtle"
 	"errors"
 	"fmt"
+	"sync"
+	"time"
 
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/internal/protocol/openid"
@@ -19,6 +20,20 @@ import (
 
 // maxIssuerCalls limits a node's concurrent requests to issuers for browsers, because strangers can cause them.
 const maxIssuerCalls = 32
+
+const (
+	// renewalMemory is how long a node repeats a renewal's result for requests that still have the old cookies.
+	renewalMemory = 10 * time.Second
+	// An expired session ends after so many failed renewals in a row, or after fewer if the issuer refuses the last one.
+	// One refusal is not enough, because another tab may just have used the refresh token at another node.
+	maxFailedRenewals, maxRefusedRenewals = 20, 2
+)
+
+// TokenSession is the content of a browser's cookies after a sign-in at an issuer.
+type TokenSession struct {
+	Tokens openid.Tokens
+	Pause  openid.Pause
+}
 
 // SignInAttempt is a sign-in that a browser has begun.
 type SignInAttempt struct {
@@ -60,7 +75,7 @@ func (c *Caller) FinishSignIn(ctx context.Context, a SignInAttempt, q *waystatio
 		return err
 	})
 	if err != nil {
-		return tokens, c.refuseForIssuer("", x, err)
+		return tokens, c.refuseForIssuer("", x, err, 0)
 	}
 	if err := c.IdentifyTokenSession(ctx, tokens); err != nil {
 		return tokens, err
@@ -84,25 +99,40 @@ func (c *Caller) IdentifyTokenSession(ctx context.Context, tokens openid.Tokens)
 	return nil
 }
 
-// RenewSession returns new tokens if those of a console session expire soon, and otherwise the same ones. While the issuer
-// is down, the session lasts as long as its token.
-func (c *Caller) RenewSession(ctx context.Context, old openid.Tokens) (openid.Tokens, error) {
-	x := c.gate.signerOf(ctx, old.ID)
-	if x == nil || !old.ExpiresSoon() || c.checkConn(true) != nil {
+// RenewSession renews the tokens of a console session if they expire soon. It returns the session's new state, also with an error.
+// It fails only if the token has expired. The refusal then has a RetryAfter, unless the session has ended.
+func (c *Caller) RenewSession(ctx context.Context, old TokenSession) (TokenSession, error) {
+	x := c.gate.signerOf(ctx, old.Tokens.ID)
+	if x == nil || !old.Tokens.ExpiresSoon() || c.checkConn(true) != nil {
 		return old, nil //nolint:nilerr // IdentifyTokenSession reports what is wrong
 	}
-	var tokens openid.Tokens
-	err := c.gate.callIssuer(x, func(client *openid.Client) (err error) {
-		tokens, err = client.Refresh(ctx, old, openid.Timeout)
-		return err
-	})
-	switch {
-	case err == nil:
-		return tokens, nil
-	case openid.TimeLeft(old.ID) > 0: // an answer without an ID token may still have used up the old refresh token
-		return openid.Tokens{ID: old.ID, Refresh: cmp.Or(tokens.Refresh, old.Refresh)}, nil
+	s, err := c.gate.renew(context.WithoutCancel(ctx), x, old)
+	if err == nil || openid.TimeLeft(s.Tokens.ID) > 0 {
+		return s, nil
 	}
-	return old, c.refuseForIssuer("the token has expired (claim exp), and ", x, err)
+	retryAfter, refused := max(s.Pause.Left(), time.Second), errors.As(err, new(*openid.RefusedError))
+	if s.Pause.Failures >= maxFailedRenewals || refused && s.Pause.Failures >= maxRefusedRenewals {
+		retryAfter = 0
+	}
+	return s, c.refuseForIssuer("the token has expired (claim exp), and ", x, err, retryAfter)
+}
+
+// renew lets all requests with the same tokens share one renewal, because an issuer may accept a refresh token only once.
+func (g *Gate) renew(ctx context.Context, x *issuer, old TokenSession) (TokenSession, error) {
+	shared, _ := g.renewals.LoadOrStore(old.Tokens, sync.OnceValues(func() (TokenSession, error) {
+		s := old
+		err := g.callIssuer(x, func(client *openid.Client) (err error) {
+			s.Tokens, err = client.Refresh(ctx, s.Tokens, &s.Pause, openid.Timeout)
+			return err
+		})
+		if forget := func() { g.renewals.Delete(old.Tokens) }; s.Tokens == old.Tokens {
+			forget()
+		} else {
+			time.AfterFunc(renewalMemory, forget)
+		}
+		return s, err
+	}))
+	return shared.(func() (TokenSession, error))()
 }
 
 // EndSession asks the issuer not to renew a console session any more, which also ends the copies of its cookies.
@@ -142,9 +172,11 @@ func (g *Gate) callIssuer(x *issuer, call func(*openid.Client) error) error {
 }
 
 // refuseForIssuer refuses a browser because a request to its issuer has failed. The message begins with before.
-func (c *Caller) refuseForIssuer(before string, x *issuer, err error) error {
+func (c *Caller) refuseForIssuer(before string, x *issuer, err error, retryAfter time.Duration) error {
+	d := unauthenticated(reasonSession, "%sthe issuer %s cannot be reached (%.300v): try again later, or use a key", before, x.name, err)
 	if refused, ok := errors.AsType[*openid.RefusedError](err); ok {
-		return c.deny(unauthenticated(reasonSession, "%sthe issuer %s refuses (%s): sign in again", before, x.name, refused.Reason))
+		d = unauthenticated(reasonSession, "%sthe issuer %s refuses (%s): sign in again", before, x.name, refused.Reason)
 	}
-	return c.deny(unauthenticated(reasonSession, "%sthe issuer %s cannot be reached (%.300v): sign in again later, or use a key", before, x.name, err))
+	d.RetryAfter = retryAfter
+	return c.deny(d)
 }

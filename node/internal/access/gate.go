@@ -67,6 +67,7 @@ type Gate struct {
 	limited   *prometheus.CounterVec
 
 	issuerCalls atomic.Int32 // see callIssuer
+	renewals    sync.Map     // see renew
 
 	running atomic.Bool
 	fileKey atomic.Pointer[apikey.Hash]

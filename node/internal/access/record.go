@@ -87,7 +87,7 @@ func withoutSecrets(request proto.Message) proto.Message {
 		q.Secret, q.SecretHash, q.AccessKeyId = "", "", ""
 	case *waystationv1.PutIssuerRequest:
 		if s := q.GetSettings(); s != nil {
-			s.ClientSecret, s.Ca, s.Keys = "", "", "" // the last two would fill the record
+			s.ClientSecret, s.TerminalClientSecret, s.Ca, s.Keys = "", "", "", "" // the last two would fill the record
 		}
 	case interface {
 		GetDefinition() *waystationv1.ScheduleDefinition

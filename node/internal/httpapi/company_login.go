@@ -26,9 +26,13 @@ const (
 	attemptLifetime = 15 * time.Minute
 	// A browser drops a cookie of more than 4,096 bytes, so the tokens are divided among several.
 	cookieBytes, maxTokenCookies = 3800, 6
+	// notRevokedHeader has the reason why a copy of the cookies keeps working after SignOut.
+	notRevokedHeader = "Waystation-Not-Revoked"
 )
 
 func (h *Handler) attemptCookie() string { return h.cfg.Gate.SessionCookie() + "_attempt" }
+
+func (h *Handler) pauseCookie() string { return h.cfg.Gate.SessionCookie() + "_pause" }
 
 func (h *Handler) tokenCookie(part int) string {
 	return h.cfg.Gate.SessionCookie() + "_" + strconv.Itoa(part)
@@ -46,10 +50,21 @@ func (h *Handler) beginSignIn(w http.ResponseWriter, r *http.Request, p requestP
 	if err != nil {
 		return err
 	}
-	text, _ := json.Marshal(attempt) // strings cannot fail
-	setCookie(w, r, h.attemptCookie(), base64.RawURLEncoding.EncodeToString(text), attemptLifetime)
+	setJSONCookie(w, r, h.attemptCookie(), attempt, attemptLifetime)
 	h.writeResponse(w, nil, &waystationv1.BeginSignInResponse{Url: page})
 	return nil
+}
+
+func setJSONCookie(w http.ResponseWriter, r *http.Request, name string, value any, lifetime time.Duration) {
+	text, _ := json.Marshal(value) // plain structs cannot fail
+	setCookie(w, r, name, base64.RawURLEncoding.EncodeToString(text), lifetime)
+}
+
+// jsonCookie returns the zero value for a cookie that is missing or damaged.
+func jsonCookie[T any](r *http.Request, name string) (value T) {
+	text, _ := base64.RawURLEncoding.DecodeString(cookieValue(r, name))
+	_ = json.Unmarshal(text, &value)
+	return value
 }
 
 func (h *Handler) checkFromConsole(r *http.Request) error {
@@ -64,9 +79,7 @@ func (h *Handler) identifyByCode(w http.ResponseWriter, r *http.Request, caller 
 	if err := h.checkFromConsole(r); err != nil {
 		return err
 	}
-	var attempt access.SignInAttempt
-	text, _ := base64.RawURLEncoding.DecodeString(cookieValue(r, h.attemptCookie()))
-	_ = json.Unmarshal(text, &attempt) // a damaged cookie has no state, and is refused for that
+	attempt := jsonCookie[access.SignInAttempt](r, h.attemptCookie())
 	setCookie(w, r, h.attemptCookie(), "", -1)
 	query := r.URL.Query()
 	tokens, err := caller.FinishSignIn(r.Context(), attempt, &waystationv1.FinishSignInRequest{Code: query.Get("code"), State: query.Get("state"), Iss: query.Get("iss")})
@@ -83,18 +96,22 @@ func (h *Handler) identifyTokenSession(w http.ResponseWriter, r *http.Request, c
 	if err := h.origins.checkSame(r); err != nil {
 		return err
 	}
-	tokens := old
+	pause := jsonCookie[openid.Pause](r, h.pauseCookie())
+	s := access.TokenSession{Tokens: old, Pause: pause}
 	if isRoute(route, "GetConsoleSession") {
-		tokens, err = caller.RenewSession(r.Context(), old)
+		s, err = caller.RenewSession(r.Context(), s)
 	}
 	if err == nil {
-		err = caller.IdentifyTokenSession(r.Context(), tokens)
+		err = caller.IdentifyTokenSession(r.Context(), s.Tokens)
 	}
 	if endsSession(route, err) {
-		tokens = openid.Tokens{}
+		s = access.TokenSession{}
 	}
-	if tokens != old {
-		h.setSessionTokens(w, r, tokens)
+	if s.Tokens != old {
+		h.setSessionTokens(w, r, s.Tokens)
+	}
+	if s.Pause.Failures > 0 && s.Pause != pause {
+		setJSONCookie(w, r, h.pauseCookie(), s.Pause, s.Pause.Left()+time.Minute)
 	}
 	return err
 }
@@ -103,6 +120,7 @@ func (h *Handler) endTokenSession(w http.ResponseWriter, r *http.Request) {
 	h.setSessionTokens(w, r, openid.Tokens{})
 	if tokens := h.sessionTokens(r); tokens.ID != "" && h.checkFromConsole(r) == nil {
 		if err := h.cfg.Gate.EndSession(r.Context(), tokens); err != nil {
+			w.Header().Set(notRevokedHeader, fmt.Sprintf("%.300v", err))
 			h.cfg.Logger.Warn("a person has signed out, but the issuer has not revoked the session's refresh token", slog.Any("error", err))
 		}
 	}
@@ -121,8 +139,11 @@ func (h *Handler) sessionTokens(r *http.Request) openid.Tokens {
 	return openid.Tokens{ID: id, Refresh: refresh}
 }
 
-// setSessionTokens replaces the request's tokens. The zero value deletes them.
+// setSessionTokens replaces the request's tokens, and ends the pause of their renewal. The zero value deletes them.
 func (h *Handler) setSessionTokens(w http.ResponseWriter, r *http.Request, tokens openid.Tokens) {
+	if cookieValue(r, h.pauseCookie()) != "" {
+		setCookie(w, r, h.pauseCookie(), "", -1)
+	}
 	text := tokens.ID
 	if both := text + "~" + url.QueryEscape(tokens.Refresh); text != "" && len(both) <= maxTokenCookies*cookieBytes {
 		text = both

@@ -81,7 +81,7 @@ func (h *Handler) identifySession(w http.ResponseWriter, r *http.Request, caller
 
 func endsSession(route *apispec.Route, err error) bool {
 	refusal, ok := errors.AsType[*refuse.Refusal](err)
-	return ok && refusal.Code == refuse.CodeUnauthenticated && isRoute(route, "GetConsoleSession")
+	return ok && refusal.Code == refuse.CodeUnauthenticated && refusal.RetryAfter == 0 && isRoute(route, "GetConsoleSession")
 }
 
 func isRoute(route *apispec.Route, name string) bool { return route != nil && route.Name == name }

@@ -57,7 +57,7 @@ class BaseClient:
         key, key_file: the default is WAYSTATION_KEY or WAYSTATION_KEY_FILE. The client rereads the file regularly.
             Both may have a token of an OpenID Connect provider instead of a key.
         token: a function that returns such a token. It is called now, and then on another thread at most once a
-            second, so it should cache its token.
+            second, so it should cache its token. While it fails, that pause doubles up to 30 s.
         namespace: the default is WAYSTATION_NAMESPACE, or else the key's namespace.
         tls: the default comes from WAYSTATION_TLS*. TLS is used for https://, and to send a key to another host.
         producer: a stable name. After this client's first publish, the cluster refuses packets from earlier processes

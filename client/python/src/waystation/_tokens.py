@@ -15,6 +15,7 @@ from ._errors import InvalidArgumentError
 log = logging.getLogger("waystation")
 
 _INTERVAL = 1.0  # for which a result is used
+_MAX_PAUSE = 30.0  # up to which the interval doubles while the function fails
 _PATIENCE = 1.0  # for which requests wait for a new token; the old one may still be valid while its issuer is down
 _TIMEOUT = 30.0  # after which a call that hangs is abandoned
 
@@ -37,6 +38,7 @@ class Tokens:
         self._next_at = time.monotonic() + _INTERVAL
         self._call: tuple[int, float] | None = None  # the process and the start of the running call
         self._failing = False
+        self._pause = _INTERVAL
 
     async def refresh(self) -> None:
         """Renew `current` if that is due. A failure is logged, and the old token stays in use."""
@@ -65,7 +67,8 @@ class Tokens:
         except Exception as error:
             self._fail(repr(error))
         if self._call is call:
-            self._next_at, self._call = time.monotonic() + _INTERVAL, None
+            self._pause = min(2 * self._pause, _MAX_PAUSE) if self._failing else _INTERVAL
+            self._next_at, self._call = time.monotonic() + self._pause, None
 
     def _fail(self, cause: str) -> None:
         if not self._failing:

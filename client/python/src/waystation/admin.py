@@ -2440,14 +2440,17 @@ class Issuer(TypedDict):
     client_secret: NotRequired[str]
     """ClientSecret is for an issuer that requires one from the console. It is never returned."""
     terminal_client_id: NotRequired[str]
-    """TerminalClientID is a client without a secret, for `waystation login`. The default is client_id, if that
-    has no secret."""
+    """TerminalClientID is the client of `waystation login`. The default is client_id, if that has no secret."""
     scopes: NotRequired[list[str]]
     """Scopes are requested at a sign-in, in addition to openid, profile and email."""
     ca: NotRequired[str]
     """CA has the PEM certificates to trust for the issuer, instead of the system's."""
     keys: NotRequired[str]
     """Keys is the issuer's JSON Web Key Set. If it is set, the nodes never contact the issuer."""
+    terminal_client_secret: NotRequired[str]
+    """TerminalClientSecret is for an issuer that requires one from terminals. Anybody may read it."""
+    auth_params: NotRequired[list[str]]
+    """AuthParams are added to the address of the issuer's sign-in page, each as KEY=VALUE."""
     has_client_secret: bool
     key_ids: list[str]
     """KeyIDs are the ids of the signing keys that the cluster has stored."""
@@ -2487,6 +2490,8 @@ class SignInOption(TypedDict):
     endpoints: NotRequired[IssuerEndpoints]
     ca: NotRequired[str]
     """CA is as in IssuerSettings."""
+    client_secret: NotRequired[str]
+    """ClientSecret is the issuer's terminal_client_secret."""
 
 
 class IssuerEndpoints(TypedDict):
@@ -3979,6 +3984,8 @@ class Admin:
         scopes: Sequence[str] | None = None,
         ca: str | None = None,
         keys: str | None = None,
+        terminal_client_secret: str | None = None,
+        auth_params: Sequence[str] | None = None,
         dry_run: bool | None = None,
     ) -> PutIssuerResponse:
         """PutIssuer adds or replaces an OpenID Connect provider whose tokens the rules may accept. It needs
@@ -3990,14 +3997,17 @@ class Admin:
             and the command line.
         client_secret: ClientSecret is for an issuer that requires one from the console. It is never
             returned.
-        terminal_client_id: TerminalClientID is a client without a secret, for `waystation login`. The
-            default is client_id, if that has no secret.
+        terminal_client_id: TerminalClientID is the client of `waystation login`. The default is
+            client_id, if that has no secret.
         scopes: Scopes are requested at a sign-in, in addition to openid, profile and email.
         ca: CA has the PEM certificates to trust for the issuer, instead of the system's.
         keys: Keys is the issuer's JSON Web Key Set. If it is set, the nodes never contact the issuer.
+        terminal_client_secret: TerminalClientSecret is for an issuer that requires one from terminals.
+            Anybody may read it.
+        auth_params: AuthParams are added to the address of the issuer's sign-in page, each as KEY=VALUE.
         dry_run: DryRun is as in PutKeyRequest.
         """
-        request = Request("POST", "/v1/issuers/{}", (name,), {}, {"url": url, "client_id": client_id, "client_secret": client_secret, "terminal_client_id": terminal_client_id, "scopes": scopes, "ca": ca, "keys": keys, "dry_run": dry_run}, "PutIssuerRequest", "PutIssuerResponse", False, False)
+        request = Request("POST", "/v1/issuers/{}", (name,), {}, {"url": url, "client_id": client_id, "client_secret": client_secret, "terminal_client_id": terminal_client_id, "scopes": scopes, "ca": ca, "keys": keys, "terminal_client_secret": terminal_client_secret, "auth_params": auth_params, "dry_run": dry_run}, "PutIssuerRequest", "PutIssuerResponse", False, False)
         return cast(PutIssuerResponse, self._send(request))
 
     def delete_issuer(
@@ -5491,6 +5501,8 @@ class AsyncAdmin:
         scopes: Sequence[str] | None = None,
         ca: str | None = None,
         keys: str | None = None,
+        terminal_client_secret: str | None = None,
+        auth_params: Sequence[str] | None = None,
         dry_run: bool | None = None,
     ) -> PutIssuerResponse:
         """PutIssuer adds or replaces an OpenID Connect provider whose tokens the rules may accept. It needs
@@ -5502,14 +5514,17 @@ class AsyncAdmin:
             and the command line.
         client_secret: ClientSecret is for an issuer that requires one from the console. It is never
             returned.
-        terminal_client_id: TerminalClientID is a client without a secret, for `waystation login`. The
-            default is client_id, if that has no secret.
+        terminal_client_id: TerminalClientID is the client of `waystation login`. The default is
+            client_id, if that has no secret.
         scopes: Scopes are requested at a sign-in, in addition to openid, profile and email.
         ca: CA has the PEM certificates to trust for the issuer, instead of the system's.
         keys: Keys is the issuer's JSON Web Key Set. If it is set, the nodes never contact the issuer.
+        terminal_client_secret: TerminalClientSecret is for an issuer that requires one from terminals.
+            Anybody may read it.
+        auth_params: AuthParams are added to the address of the issuer's sign-in page, each as KEY=VALUE.
         dry_run: DryRun is as in PutKeyRequest.
         """
-        request = Request("POST", "/v1/issuers/{}", (name,), {}, {"url": url, "client_id": client_id, "client_secret": client_secret, "terminal_client_id": terminal_client_id, "scopes": scopes, "ca": ca, "keys": keys, "dry_run": dry_run}, "PutIssuerRequest", "PutIssuerResponse", False, False)
+        request = Request("POST", "/v1/issuers/{}", (name,), {}, {"url": url, "client_id": client_id, "client_secret": client_secret, "terminal_client_id": terminal_client_id, "scopes": scopes, "ca": ca, "keys": keys, "terminal_client_secret": terminal_client_secret, "auth_params": auth_params, "dry_run": dry_run}, "PutIssuerRequest", "PutIssuerResponse", False, False)
         return cast(PutIssuerResponse, await self._send(request))
 
     async def delete_issuer(

@@ -1,5 +1,6 @@
 """Tests of a client whose token expires."""
 
+import itertools
 import threading
 import time
 
@@ -53,3 +54,20 @@ def test_a_function_that_hangs_is_called_again(team, monkeypatch, caplog):
         assert client.publish("r", "text").sequence == 1
     released.set()
     assert "has not returned" in caplog.text
+
+
+def test_a_function_that_fails_is_called_less_often(team):
+    good, calls = team.token(600), []
+
+    def token():
+        calls.append(time.monotonic())
+        if len(calls) > 1:
+            raise OSError("the issuer is down")
+        return good
+
+    with team.client(key=None, token=token) as client:
+        while len(calls) < 4:
+            client.admin.list_groups()
+    pauses = [later - earlier for earlier, later in itertools.pairwise(calls)]
+    assert pauses[1] >= 2
+    assert pauses[2] >= 4

@@ -2913,10 +2913,7 @@ export interface Issuer {
   clientId?: string;
   /** ClientSecret is for an issuer that requires one from the console. It is never returned. */
   clientSecret?: string;
-  /**
-   * TerminalClientID is a client without a secret, for `waystation login`. The default is client_id, if that
-   * has no secret.
-   */
+  /** TerminalClientID is the client of `waystation login`. The default is client_id, if that has no secret. */
   terminalClientId?: string;
   /** Scopes are requested at a sign-in, in addition to openid, profile and email. */
   scopes?: string[];
@@ -2924,6 +2921,10 @@ export interface Issuer {
   ca?: string;
   /** Keys is the issuer's JSON Web Key Set. If it is set, the nodes never contact the issuer. */
   keys?: string;
+  /** TerminalClientSecret is for an issuer that requires one from terminals. Anybody may read it. */
+  terminalClientSecret?: string;
+  /** AuthParams are added to the address of the issuer's sign-in page, each as KEY=VALUE. */
+  authParams?: string[];
   hasClientSecret: boolean;
   /** KeyIDs are the ids of the signing keys that the cluster has stored. */
   keyIds: string[];
@@ -2961,6 +2962,8 @@ export interface SignInOption {
   endpoints?: IssuerEndpoints;
   /** CA is as in IssuerSettings. */
   ca?: string;
+  /** ClientSecret is the issuer's terminal_client_secret. */
+  clientSecret?: string;
 }
 
 /** IssuerEndpoints are URLs from an issuer's discovery document. */
@@ -3973,10 +3976,7 @@ export interface PutIssuerRequest {
   clientId?: string | undefined;
   /** ClientSecret is for an issuer that requires one from the console. It is never returned. */
   clientSecret?: string | undefined;
-  /**
-   * TerminalClientID is a client without a secret, for `waystation login`. The default is client_id, if that
-   * has no secret.
-   */
+  /** TerminalClientID is the client of `waystation login`. The default is client_id, if that has no secret. */
   terminalClientId?: string | undefined;
   /** Scopes are requested at a sign-in, in addition to openid, profile and email. */
   scopes?: readonly string[] | undefined;
@@ -3984,6 +3984,10 @@ export interface PutIssuerRequest {
   ca?: string | undefined;
   /** Keys is the issuer's JSON Web Key Set. If it is set, the nodes never contact the issuer. */
   keys?: string | undefined;
+  /** TerminalClientSecret is for an issuer that requires one from terminals. Anybody may read it. */
+  terminalClientSecret?: string | undefined;
+  /** AuthParams are added to the address of the issuer's sign-in page, each as KEY=VALUE. */
+  authParams?: readonly string[] | undefined;
   /** DryRun is as in PutKeyRequest. */
   dryRun?: boolean | undefined;
 }
@@ -4167,12 +4171,12 @@ const shapes: Shapes = {
   Key: [["name", "name", ""], ["namespace", "namespace", ""], ["state", "state", ""], ["allow", "allow", ""], ["repos", "repos", ""], ["groups", "groups", ""], ["webhook", "webhook", ""], ["sqs", "sqs", ""], ["limits", "limits", "Limits"], ["createdAt", "created_at", "time"], ["createdBy", "created_by", ""], ["expiresAt", "expires_at", "time"], ["revokedAt", "revoked_at", "time"], ["lastUsedAt", "last_used_at", "time"], ["previousUntil", "previous_until", "time"]],
   PutKeyResponse: [["key", "key", "Key"], ["previous", "previous", "Key"], ["secretChanged", "secret_changed", ""], ["unconfirmed", "unconfirmed", ""]],
   PutIssuerResponse: [["issuer", "issuer", "Issuer"], ["previous", "previous", "Issuer"], ["secretChanged", "secret_changed", ""], ["unconfirmed", "unconfirmed", ""]],
-  Issuer: [["name", "name", ""], ["url", "url", ""], ["clientId", "client_id", ""], ["clientSecret", "client_secret", ""], ["terminalClientId", "terminal_client_id", ""], ["scopes", "scopes", ""], ["ca", "ca", ""], ["keys", "keys", ""], ["hasClientSecret", "has_client_secret", ""], ["keyIds", "key_ids", ""], ["outages", "outages", "IssuerOutage"]],
+  Issuer: [["name", "name", ""], ["url", "url", ""], ["clientId", "client_id", ""], ["clientSecret", "client_secret", ""], ["terminalClientId", "terminal_client_id", ""], ["scopes", "scopes", ""], ["ca", "ca", ""], ["keys", "keys", ""], ["terminalClientSecret", "terminal_client_secret", ""], ["authParams", "auth_params", ""], ["hasClientSecret", "has_client_secret", ""], ["keyIds", "key_ids", ""], ["outages", "outages", "IssuerOutage"]],
   IssuerOutage: [["node", "node", ""], ["since", "since", "time"], ["error", "error", ""]],
   DeleteIssuerResponse: [],
   ListIssuersResponse: [["issuers", "issuers", "Issuer"]],
   ListSignInsResponse: [["options", "options", "SignInOption"]],
-  SignInOption: [["issuer", "issuer", ""], ["clientId", "client_id", ""], ["scopes", "scopes", ""], ["endpoints", "endpoints", "IssuerEndpoints"], ["ca", "ca", ""]],
+  SignInOption: [["issuer", "issuer", ""], ["clientId", "client_id", ""], ["scopes", "scopes", ""], ["endpoints", "endpoints", "IssuerEndpoints"], ["ca", "ca", ""], ["clientSecret", "client_secret", ""]],
   IssuerEndpoints: [["authorization", "authorization", ""], ["token", "token", ""], ["device", "device", ""], ["revocation", "revocation", ""]],
   PutRuleResponse: [["rule", "rule", "Rule"], ["previous", "previous", "Rule"], ["unconfirmed", "unconfirmed", ""]],
   Rule: [["name", "name", ""], ["namespace", "namespace", ""], ["issuer", "issuer", ""], ["audiences", "audiences", ""], ["claims", "claims", "ClaimMatch"], ["allow", "allow", ""], ["repos", "repos", ""], ["groups", "groups", ""], ["webhook", "webhook", ""], ["sqs", "sqs", ""], ["createdAt", "created_at", "time"], ["createdBy", "created_by", ""]],
@@ -4235,7 +4239,7 @@ const shapes: Shapes = {
   RevokeKeyRequest: [["cluster", "cluster", ""]],
   ListKeysRequest: [["cluster", "cluster", ""], ["limit", "limit", ""], ["cursor", "cursor", ""], ["prefix", "prefix", ""]],
   PutKeyRequest: [["allow", "allow", ""], ["repos", "repos", ""], ["groups", "groups", ""], ["webhook", "webhook", ""], ["sqs", "sqs", ""], ["limits", "limits", "LimitsInput"], ["secret", "secret", ""], ["secretHash", "secret_hash", ""], ["accessKeyId", "access_key_id", ""], ["overlapMs", "overlap", "duration"], ["dryRun", "dry_run", ""], ["cluster", "cluster", ""]],
-  PutIssuerRequest: [["url", "url", ""], ["clientId", "client_id", ""], ["clientSecret", "client_secret", ""], ["terminalClientId", "terminal_client_id", ""], ["scopes", "scopes", ""], ["ca", "ca", ""], ["keys", "keys", ""], ["dryRun", "dry_run", ""]],
+  PutIssuerRequest: [["url", "url", ""], ["clientId", "client_id", ""], ["clientSecret", "client_secret", ""], ["terminalClientId", "terminal_client_id", ""], ["scopes", "scopes", ""], ["ca", "ca", ""], ["keys", "keys", ""], ["terminalClientSecret", "terminal_client_secret", ""], ["authParams", "auth_params", ""], ["dryRun", "dry_run", ""]],
   PutRuleRequest: [["issuer", "issuer", ""], ["audiences", "audiences", ""], ["claims", "claims", "ClaimMatchInput"], ["allow", "allow", ""], ["repos", "repos", ""], ["groups", "groups", ""], ["webhook", "webhook", ""], ["sqs", "sqs", ""], ["dryRun", "dry_run", ""], ["cluster", "cluster", ""]],
   DeleteRuleRequest: [["cluster", "cluster", ""]],
   ListRulesRequest: [["cluster", "cluster", ""]],

@@ -12,7 +12,7 @@ export interface AccessOptions {
   keyFile?: string | undefined;
   /**
    * Returns a token of an OpenID Connect provider, to send instead of a key. The client calls it at most once a second,
-   * so it should cache its token. If it fails, the previous token stays in use.
+   * so it should cache its token. If it fails, the previous token stays in use, and that pause doubles up to 30 s.
    */
   token?: TokenFunction | undefined;
   /** Default: `WAYSTATION_NAMESPACE`, or else the key's namespace, or else `default`. */

@@ -6,6 +6,8 @@ export type TokenFunction = () => string | Promise<string>;
 
 /** How long a result of the function is used. */
 const INTERVAL_MS = 1000;
+/** While the function fails, the interval doubles up to this limit. */
+const MAX_PAUSE_MS = 30_000;
 /** How long requests wait for a new token if there is an older one. That one may still be valid while its issuer is down. */
 const PATIENCE_MS = 1000;
 const TIMEOUT_MS = 30_000;
@@ -19,6 +21,7 @@ export function checkSuccessor(old: string, next: string): string {
 export class Tokens {
   current = "";
   private nextAt = -Infinity;
+  private pauseMs = INTERVAL_MS;
   private running = false;
   /** Resolves when requests should no longer wait for the last call of the function. */
   private waited = Promise.resolve();
@@ -46,7 +49,8 @@ export class Tokens {
       if (this.failure === undefined && this.current !== "") console.warn(`waystation: the token cannot be renewed, so the previous one stays in use: ${messageOf(error)}`);
       this.failure = messageOf(error);
     }
-    this.nextAt = performance.now() + INTERVAL_MS;
+    this.pauseMs = this.failure === undefined ? INTERVAL_MS : Math.min(2 * this.pauseMs, MAX_PAUSE_MS);
+    this.nextAt = performance.now() + this.pauseMs;
     this.running = false;
   }
 }

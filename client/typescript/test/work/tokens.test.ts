@@ -46,6 +46,15 @@ describe("a client whose token expires", { concurrency: true }, () => {
     });
   }
 
+  it("calls a function that fails less often", LIMIT, async () => {
+    const calls: number[] = [];
+    const good = await team().token(600);
+    const token = () => (calls.push(performance.now()) > 1 ? Promise.reject(new Error("the issuer is down")) : good);
+    const client = team().client({ key: undefined, token });
+    await eventually(async () => (await client.admin.listGroups()) && calls.length >= 4);
+    assert.ok(calls[2]! - calls[1]! >= 2000 && calls[3]! - calls[2]! >= 4000, String(calls));
+  });
+
   it("says why it has no token", LIMIT, async () => {
     const client = team().client({ key: undefined, timeoutMs: 500, token: () => Promise.reject(new Error("the vault is sealed")) });
     await assert.rejects(client.admin.listGroups(), /get a token: the vault is sealed/);

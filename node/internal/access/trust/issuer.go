@@ -216,7 +216,14 @@ func (x *Issuer) SignInOption(name string) *waystationv1.SignInOption {
 	}
 	scopes := slices.Concat([]string{oidc.ScopeOpenID, "profile", "email"}, s.GetScopes())
 	slices.Sort(scopes)
-	o := &waystationv1.SignInOption{Issuer: name, ClientId: s.GetTerminalClientId(), Scopes: slices.Compact(scopes), Endpoints: x.Keys().Documents.GetEndpoints(), Ca: s.GetCa()}
+	o := &waystationv1.SignInOption{
+		Issuer: name, ClientId: s.GetTerminalClientId(), ClientSecret: s.GetTerminalClientSecret(),
+		Scopes: slices.Compact(scopes), Endpoints: proto.CloneOf(x.Keys().Documents.GetEndpoints()), Ca: s.GetCa(),
+	}
+	if params, _ := openid.AuthParams(s.GetAuthParams()); len(params) > 0 && o.Endpoints != nil { // PutIssuer has checked them
+		page, query, _ := strings.Cut(o.Endpoints.Authorization, "?")
+		o.Endpoints.Authorization = page + "?" + strings.TrimPrefix(query+"&"+params.Encode(), "&")
+	}
 	if o.ClientId == "" && s.GetClientSecret() == "" {
 		o.ClientId = s.GetClientId()
 	}
@@ -229,8 +236,8 @@ func (x *Issuer) ConsoleClient() (*openid.Client, error) {
 	if o == nil {
 		return nil, errors.New("this issuer has no client id, so people cannot sign in there")
 	}
-	o.ClientId = x.Settings.GetClientId()
-	return openid.NewClient(o, x.Settings.GetClientSecret())
+	o.ClientId, o.ClientSecret = x.Settings.GetClientId(), x.Settings.GetClientSecret()
+	return openid.NewClient(o)
 }
 
 // hostOf returns the host of an issuer's URL in lower case, with its path.

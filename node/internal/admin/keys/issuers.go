@@ -12,6 +12,7 @@ import (
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/cluster/meta"
 	"github.com/waystation/waystation/internal/protocol/namespace"
+	"github.com/waystation/waystation/internal/protocol/openid"
 	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 	"github.com/waystation/waystation/node/internal/access"
@@ -63,14 +64,19 @@ func newIssuer(name string, s *waystationv1.IssuerSettings) (*trust.Issuer, erro
 		return nil, refuse.Invalid("url", err.Error())
 	}
 	switch {
-	case s.GetClientId() == "" && (s.GetClientSecret() != "" || s.GetTerminalClientId() != "" || len(s.GetScopes()) > 0):
-		return nil, refuse.Invalid("client_id", "is missing: a secret, scopes and a client for terminals are only for an issuer at which people sign in")
+	case s.GetClientId() == "" && (s.GetClientSecret() != "" || s.GetTerminalClientId() != "" || len(s.GetScopes())+len(s.GetAuthParams()) > 0):
+		return nil, refuse.Invalid("client_id", "is missing: a secret, scopes, parameters and a client for terminals are only for an issuer at which people sign in")
+	case s.GetTerminalClientSecret() != "" && (s.GetTerminalClientId() == "" || s.GetTerminalClientId() == s.GetClientId() || s.GetTerminalClientSecret() == s.GetClientSecret()):
+		return nil, refuse.Invalid("terminal_client_secret", "anybody may read it, so terminals need a client of their own: give its id and its secret")
 	case s.GetClientId() != "" && s.GetKeys() != "":
 		return nil, refuse.Invalid("keys", "the nodes must reach an issuer at which people sign in: leave out the keys or the client id")
 	case strings.Contains(s.GetCa(), "PRIVATE KEY"):
 		return nil, refuse.Invalid("ca", "has a private key, and anybody may read this setting: give only the certificate")
 	case proto.Size(s) > maxSettingsBytes:
 		return nil, refuse.Invalid("ca", fmt.Sprintf("with the keys and the other settings, it has more than %d KiB: give only this issuer's CA and keys", maxSettingsBytes>>10))
+	}
+	if _, err := openid.AuthParams(s.GetAuthParams()); err != nil {
+		return nil, refuse.Invalid("auth_params", err.Error())
 	}
 	x, err := trust.NewIssuer(s)
 	if err != nil {

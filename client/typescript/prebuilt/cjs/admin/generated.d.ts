@@ -2783,10 +2783,7 @@ export interface Issuer {
     clientId?: string;
     /** ClientSecret is for an issuer that requires one from the console. It is never returned. */
     clientSecret?: string;
-    /**
-     * TerminalClientID is a client without a secret, for `waystation login`. The default is client_id, if that
-     * has no secret.
-     */
+    /** TerminalClientID is the client of `waystation login`. The default is client_id, if that has no secret. */
     terminalClientId?: string;
     /** Scopes are requested at a sign-in, in addition to openid, profile and email. */
     scopes?: string[];
@@ -2794,6 +2791,10 @@ export interface Issuer {
     ca?: string;
     /** Keys is the issuer's JSON Web Key Set. If it is set, the nodes never contact the issuer. */
     keys?: string;
+    /** TerminalClientSecret is for an issuer that requires one from terminals. Anybody may read it. */
+    terminalClientSecret?: string;
+    /** AuthParams are added to the address of the issuer's sign-in page, each as KEY=VALUE. */
+    authParams?: string[];
     hasClientSecret: boolean;
     /** KeyIDs are the ids of the signing keys that the cluster has stored. */
     keyIds: string[];
@@ -2826,6 +2827,8 @@ export interface SignInOption {
     endpoints?: IssuerEndpoints;
     /** CA is as in IssuerSettings. */
     ca?: string;
+    /** ClientSecret is the issuer's terminal_client_secret. */
+    clientSecret?: string;
 }
 /** IssuerEndpoints are URLs from an issuer's discovery document. */
 export interface IssuerEndpoints {
@@ -3775,10 +3778,7 @@ export interface PutIssuerRequest {
     clientId?: string | undefined;
     /** ClientSecret is for an issuer that requires one from the console. It is never returned. */
     clientSecret?: string | undefined;
-    /**
-     * TerminalClientID is a client without a secret, for `waystation login`. The default is client_id, if that
-     * has no secret.
-     */
+    /** TerminalClientID is the client of `waystation login`. The default is client_id, if that has no secret. */
     terminalClientId?: string | undefined;
     /** Scopes are requested at a sign-in, in addition to openid, profile and email. */
     scopes?: readonly string[] | undefined;
@@ -3786,6 +3786,10 @@ export interface PutIssuerRequest {
     ca?: string | undefined;
     /** Keys is the issuer's JSON Web Key Set. If it is set, the nodes never contact the issuer. */
     keys?: string | undefined;
+    /** TerminalClientSecret is for an issuer that requires one from terminals. Anybody may read it. */
+    terminalClientSecret?: string | undefined;
+    /** AuthParams are added to the address of the issuer's sign-in page, each as KEY=VALUE. */
+    authParams?: readonly string[] | undefined;
     /** DryRun is as in PutKeyRequest. */
     dryRun?: boolean | undefined;
 }

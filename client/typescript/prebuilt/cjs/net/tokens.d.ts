@@ -6,6 +6,7 @@ export declare class Tokens {
     private readonly check;
     current: string;
     private nextAt;
+    private pauseMs;
     private running;
     /** Resolves when requests should no longer wait for the last call of the function. */
     private waited;

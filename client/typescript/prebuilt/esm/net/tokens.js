@@ -3,6 +3,8 @@ import { errorOf, messageOf } from "../errors.js";
 import { watchdog } from "../timing.js";
 /** How long a result of the function is used. */
 const INTERVAL_MS = 1000;
+/** While the function fails, the interval doubles up to this limit. */
+const MAX_PAUSE_MS = 30_000;
 /** How long requests wait for a new token if there is an older one. That one may still be valid while its issuer is down. */
 const PATIENCE_MS = 1000;
 const TIMEOUT_MS = 30_000;
@@ -17,6 +19,7 @@ export class Tokens {
     check;
     current = "";
     nextAt = -Infinity;
+    pauseMs = INTERVAL_MS;
     running = false;
     /** Resolves when requests should no longer wait for the last call of the function. */
     waited = Promise.resolve();
@@ -47,7 +50,8 @@ export class Tokens {
                 console.warn(`waystation: the token cannot be renewed, so the previous one stays in use: ${messageOf(error)}`);
             this.failure = messageOf(error);
         }
-        this.nextAt = performance.now() + INTERVAL_MS;
+        this.pauseMs = this.failure === undefined ? INTERVAL_MS : Math.min(2 * this.pauseMs, MAX_PAUSE_MS);
+        this.nextAt = performance.now() + this.pauseMs;
         this.running = false;
     }
 }
