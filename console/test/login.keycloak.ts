@@ -6,7 +6,7 @@ import { mkdtempSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, test, type TestContext } from "node:test";
 import type { Page } from "playwright-core";
-import { assertAccessible, button, eventually, go, open, row, secured, see, startCluster, type TestNode } from "./harness";
+import { assertAccessible, button, eventually, go, open, row, secured, see, setHidden, startCluster, type TestNode } from "./harness";
 import { consoleSecret, startKeycloak, tokenSeconds, type Keycloak } from "./harness/keycloak";
 import { binary } from "./harness/node";
 
@@ -15,10 +15,15 @@ let keycloak: Keycloak;
 
 before(async () => {
   [node] = await startCluster(3, secured);
-  keycloak = await startKeycloak([`${node.address}/`], { ada: ["viewers"], bob: ["viewers", "ops"], cy: ["viewers"], eve: ["guests"] });
+  keycloak = await startKeycloak([`${node.address}/`], {
+    ada: ["/viewers"],
+    bob: ["/viewers", "/ops"],
+    cy: ["/viewers"],
+    eve: ["/contractors/ops"],
+  });
   writeFileSync(join(node.folder, "client.secret"), consoleSecret);
   const rule = (group: string, allow: string) =>
-    `{${group}: {issuer: company, audience: [waystation, waystation-terminal], claims: {groups: ${group}}, allow: [${allow}]}}`;
+    `{${group}: {issuer: company, audience: [waystation, waystation-terminal], claims: {groups: /${group}}, allow: [${allow}]}}`;
   writeFileSync(
     join(node.folder, "access.yaml"),
     `cluster:
@@ -76,7 +81,7 @@ test("a person signs in, acts within the role, is refused outside it, and signs 
   await awaitExpiry(async () => assert.equal(await statusOf(page, "GET", "v1/session"), 401));
 });
 
-test("a person has other rights in each namespace, and one without a rule is told why", async (t) => {
+test("a person has other rights in each namespace, and one in a subgroup of the same name is refused", async (t) => {
   const page = await signIn(t, "bob", "#/groups");
   await row(page, "ci").waitFor();
   await button(page, /Namespace/).click();
@@ -87,7 +92,7 @@ test("a person has other rights in each namespace, and one without a rule is tol
   await row(page, "ci").waitFor();
   await eventually(async () => assert.equal(await button(page, "Create group").count(), 0));
 
-  await see((await signIn(t, "eve", "#/")).getByRole("alert"), /claim groups is "guests"/);
+  await see((await signIn(t, "eve", "#/")).getByRole("alert"), /claim groups is "\/contractors\/ops"/);
 });
 
 test("a link with another tab's answer, or with a used code, signs nobody in", async (t) => {
@@ -117,6 +122,21 @@ test("a session is renewed past its first token and a new signing key, and expir
   await keycloak.admin("POST", "/users/cy/logout");
   await awaitExpiry(() => see(page, /Your console session has ended.*expired/));
   assert.equal(await page.getByRole("row").count(), 0);
+});
+
+test("tabs that renew an expired token at once stay signed in", async (t) => {
+  const page = await signIn(t, "ada", "#/groups");
+  await row(page, "ci").waitFor();
+  const tabs = [page, await page.context().newPage(), await page.context().newPage()];
+  for (const tab of tabs) {
+    await tab.goto(page.url());
+    await row(tab, "ci").waitFor();
+    await setHidden(tab, true);
+  }
+  await awaitExpiry(async () => assert.equal(await statusOf(page, "GET", "v1/groups"), 401));
+  await Promise.all(tabs.map((tab) => tab.reload()));
+  for (const tab of tabs) await row(tab, "ci").waitFor();
+  assert.equal(await statusOf(page, "GET", "v1/session"), 200);
 });
 
 for (const flow of ["browser", "device"]) {

@@ -29,7 +29,7 @@ function realm(consoles: string[], users: Record<string, string[]>): object {
         name: "groups",
         protocol: "openid-connect",
         protocolMapper: "oidc-group-membership-mapper",
-        config: { "claim.name": "groups", "full.path": "false", "id.token.claim": "true" },
+        config: { "claim.name": "groups", "full.path": "true", "id.token.claim": "true" },
       },
     ],
   };
@@ -38,7 +38,7 @@ function realm(consoles: string[], users: Record<string, string[]>): object {
     enabled: true,
     accessTokenLifespan: tokenSeconds,
     revokeRefreshToken: true,
-    groups: [...new Set(Object.values(users).flat())].map((name) => ({ name })),
+    groups: [{ name: "viewers" }, { name: "ops" }, { name: "contractors", subGroups: [{ name: "ops" }] }],
     users: Object.entries(users).map(([username, groups]) => ({
       ...{ id: username, username, groups, firstName: username, lastName: "Test", enabled: true },
       ...{ email: `${username}@example.com`, emailVerified: true, credentials: [{ type: "password", value: username }] },
@@ -58,7 +58,7 @@ async function freePort(): Promise<number> {
   return port;
 }
 
-/** Starts Keycloak on loopback, with its data in memory. `users` has each user's groups. */
+/** Starts Keycloak on loopback, with its data in memory. `users` has the paths of each user's groups. */
 export async function startKeycloak(consoles: string[], users: Record<string, string[]>): Promise<Keycloak> {
   const home = process.env.KEYCLOAK_HOME;
   assert.ok(home, "no Keycloak: run make login-test");
