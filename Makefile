@@ -208,7 +208,7 @@ pushes: build ## Push COMMITS=5000 one by one through the Git hook while nodes a
 	go test ./systemtest/pushes -v -count=1 -timeout 0 -program "$(CURDIR)/bin/waystation" -commits $(or $(COMMITS),5000) -away $(or $(AWAY),1m) -seed $(or $(SEED),1)
 
 .PHONY: git-hook-time
-git-hook-time: ## Compare the CPU time of Git commands with our hooks, those of RELEASED=0.4.0, and empty ones; ROUNDS=5; WAYSTATION_BIN and RELEASED_BIN name programs to use instead of building them
+git-hook-time: ## Compare the CPU time of Git commands with our hooks, those of RELEASED=0.4.0, and empty ones; ROUNDS=5; ONLY=fetch; WAYSTATION_BIN and RELEASED_BIN name programs to use instead of building them
 	bash systemtest/pushes/hook-time.sh
 
 .PHONY: git-backfill

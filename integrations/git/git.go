@@ -229,6 +229,7 @@ func runGitUninstall(ctx context.Context, cmd *command.Invocation) error {
 
 // uninstallGit removes the hooks. It also removes the repository's default outbox if the outbox is empty.
 func uninstallGit(ctx context.Context, repo *gitsend.Repository, s *gitsend.Settings) (*gitsend.Report, error) {
+	gitsend.AwaitFetch(ctx, repo.GitDir)
 	report, err := repo.Uninstall(ctx, s)
 	if err != nil {
 		return nil, err

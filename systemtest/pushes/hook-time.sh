@@ -11,5 +11,5 @@ if [ -z "${RELEASED_BIN:-}" ]; then
 	go build -C "$tree/source" -o "$tree/released" .
 fi
 [ -n "${WAYSTATION_BIN:-}" ] || go build -o "$tree/waystation" .
-go test ./systemtest/pushes -v -count=1 -timeout 0 -run TestHookTime -rounds "${ROUNDS:-5}" \
+go test ./systemtest/pushes -v -count=1 -timeout 0 -run TestHookTime -rounds "${ROUNDS:-5}" -only "${ONLY:-}" \
 	-program "$(realpath "${WAYSTATION_BIN:-$tree/waystation}")" -released "$(realpath "${RELEASED_BIN:-$tree/released}")"

@@ -23,6 +23,7 @@ import (
 
 var (
 	released = flag.String("released", "", "the absolute path of the build with which TestHookTime compares -program")
+	only     = flag.String("only", "", "TestHookTime measures only the cases with this text in their names")
 	rounds   = flag.Int("rounds", 5, "how often TestHookTime measures each case")
 )
 
@@ -54,8 +55,11 @@ func TestHookTime(t *testing.T) {
 	const empty = `for h in post-commit reference-transaction; do echo '#!/bin/sh' > .git/hooks/$h; chmod +x .git/hooks/$h; done`
 	var report strings.Builder
 	table := tabwriter.NewWriter(&report, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(table, "CPU ms\tno hook\tempty\treleased\tthis\tthis/empty\tthis/released")
+	fmt.Fprintln(table, "CPU ms\tno hook\tempty\treleased\tthis\tthis/none\tthis/empty\tthis/released")
 	for _, c := range timedCommands {
+		if !strings.Contains(c.name, *only) {
+			continue
+		}
 		const install = `"$0" git install --repo timed --addr "$1" $2`
 		setups := [][2]string{{":", "none"}, {empty, "empty"}, {install, *released}, {install, *waystation}}
 		times := make([][]float64, len(setups))
@@ -71,7 +75,7 @@ func TestHookTime(t *testing.T) {
 			}
 		}
 		median := func(i int) float64 { return slices.Sorted(slices.Values(times[i]))[*rounds/2] }
-		fmt.Fprintf(table, "%s\t%.0f\t%.0f\t%.0f\t%.0f\t%.2f\t%.2f\n", c.name, median(0), median(1), median(2), median(3), median(3)/median(1), median(3)/median(2))
+		fmt.Fprintf(table, "%s\t%.0f\t%.0f\t%.0f\t%.0f\t%.2f\t%.2f\t%.2f\n", c.name, median(0), median(1), median(2), median(3), median(3)/median(0), median(3)/median(1), median(3)/median(2))
 	}
 	testkit.NoError(t, table.Flush())
 	t.Logf("%s, medians of %d rounds\n%s", box.must(t, "git", "version"), *rounds, &report)

@@ -1,5 +1,5 @@
 #!/bin/sh
-# >>> waystation hook 3: `waystation git uninstall` removes these lines, and restores the hook that was here.
+# >>> waystation hook 4: `waystation git uninstall` removes these lines, and restores the hook that was here.
 # That hook still runs. It is in the folder that has this folder's name followed by .waystation.
 waystation_hook=@NAME@
 
@@ -149,6 +149,38 @@ waystation_watch_push() {
 	) &
 }
 
+# Git passes its pipe to the remote on to hooks, and does not end while that pipe is open. A shell can close only the descriptors
+# up to 9. It keeps stderr, for warnings, so that must not be a pipe that the parent reads.
+# shellcheck disable=SC3013 # every sh has -ef
+waystation_can_outlast_parent() {
+	for ws_file in /proc/self/fd/??; do [ ! -p "$ws_file" ] || return 1; done
+	# Git takes the lowest free number, so a pipe above 99 is not Git's if 99 is free.
+	[ ! -e "/proc/$PPID/fd/99" ] && [ /proc/self/fd/2 -ef "/proc/$PPID/fd/2" ]
+}
+
+# Succeeds if ws_ref is left to a background shell, which starts the program once the fetch has ended. An older Git runs this hook
+# for each ref of a fetch. The first ref is sent at once, and the second starts that shell. The mark has the fetch, its first ref and the shell.
+waystation_watch_fetch() {
+	waystation_read_parent 2>/dev/null
+	ws_fetch=$ws_parent ws_mark=$ws_common/waystation/fetch
+	[ "${ws_fetch#*fetch}" != "$ws_fetch" ] || return 1
+	if ! read -r ws_pid ws_first ws_watcher 2>/dev/null <"$ws_mark" || [ "$ws_pid" != "$PPID" ]; then
+		echo "$PPID $ws_ref" 2>/dev/null >"$ws_mark"
+		return 1
+	fi
+	kill -0 "$ws_watcher" 2>/dev/null && return 0
+	[ "$ws_ref" != "$ws_first" ] || return 1 # each step of `git cherry-pick main..fetch` needs its own packet
+	waystation_can_outlast_parent || return 1
+	(
+		trap '' HUP TERM
+		exec 3>&- 4>&- 5>&- 6>&- 7>&- 8>&- 9>&-
+		while waystation_read_parent && [ "$ws_parent" = "$ws_fetch" ]; do command -p sleep 0.1 || command -p sleep 1; done 2>/dev/null
+		waystation_run reference-transaction
+		{ read -r ws_pid _ <"$ws_mark" && [ "$ws_pid" = "$PPID" ] && command -p rm -f "$ws_mark"; } 2>/dev/null
+	) </dev/null &
+	echo "$PPID $ws_first $!" 2>/dev/null >"$ws_mark" || :
+}
+
 waystation_send_push() {
 	# Keep the mark if a signal has killed the program, for example because it wrote to a client that has disconnected.
 	waystation_run post-receive || [ $? -le 128 ] || return 0
@@ -199,6 +231,7 @@ waystation_send() {
 	fi
 	# post-receive sends a push, once for all of its refs.
 	if waystation_is_push && waystation_is_live post-receive; then waystation_watch_push; return; fi
+	waystation_watch_fetch && return
 	waystation_run reference-transaction && printf '%s\n' "$ws_new $ws_ref" 2>/dev/null >"$ws_common/waystation/last"
 	[ -z "$ws_program" ] || waystation_warn_of_worktree
 }

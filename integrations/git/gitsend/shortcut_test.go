@@ -5,6 +5,7 @@ package gitsend_test
 import (
 	"os/exec"
 	"runtime"
+	"strconv"
 	"testing"
 
 	"github.com/waystation/waystation/integrations/git/gitsend"
@@ -64,6 +65,60 @@ func TestPackingRefsStartsNothingAndHidesNoDeletion(t *testing.T) {
 	testkit.Equal(t, "gc", s.starts("git tag v3; git gc"), "1")
 	s.sh("cd work; git update-ref -d refs/tags/pack-refs $(git rev-parse HEAD)")
 	testkit.Equal(t, "packets", story(s.packets("work")), "main:a pack-refs:a v1:a v2:a v3:a pack-refs:")
+}
+
+// Git 2.39 runs the hook for each ref of a fetch.
+func TestFetchOfManyRefsIsSentTogether(t *testing.T) {
+	if runtime.GOOS != "linux" {
+		t.Skip("without /proc, each ref starts the program")
+	}
+	for name, earlierHook := range map[string]string{"alone": ":", "beside a hook": "echo '#!/bin/sh' | script work/hooks/reference-transaction"} {
+		t.Run(name, func(t *testing.T) {
+			s := newSandbox(t)
+			s.sh("git init -q other; git init -q --bare work; git -C work remote add --mirror=fetch origin ../other; " + earlierHook)
+			s.install("work")
+			for _, step := range [][2]string{
+				{"for n in 1 2 3 4 5; do commit $n; git tag v$n; git branch b$n; done", "git fetch -q"},
+				{"for n in 6 7 8 9; do commit $n; git tag -m release v$n; done", "git -C . remote update"},
+				{"git tag -d v1 v2 v3; git branch -D b1 b2", "git fetch -q --prune"},
+			} {
+				s.sh("cd other; " + step[0])
+				// The pipe ends with the background shell. The first ref starts the program twice if Git reports its deletion twice.
+				if starts := testkit.Must(strconv.Atoi(s.starts(step[1] + " 2>&1 | cat"))); starts > 3 {
+					t.Errorf("%s starts the program %d times", step[1], starts)
+				}
+				s.replay("work")
+			}
+			s.sh("cd other; for n in 1 2 3; do git tag full$n; done; touch ../work/full")
+			s.contains(s.sh("git -C work fetch -q"), "is full")
+		})
+	}
+}
+
+// With this many open files, Git's pipe to the remote gets a number that a shell cannot close.
+func TestFetchWithManyOpenFilesEnds(t *testing.T) {
+	s := newSandbox(t)
+	s.sh("git init -q other; git init -q --bare work; git -C work remote add --mirror=fetch origin ../other; cd other; commit a; git tag v1; git tag v2")
+	s.install("work")
+	s.sh("exec 3<&0 4<&0 5<&0 6<&0 7<&0 8<&0 9<&0; git -C work fetch -q; cd other; git tag v3; git tag v4; git -C ../work fetch -q")
+	s.replay("work")
+}
+
+// A killed background shell leaves its mark, and in a container the next fetch may have the same process id.
+func TestMarkOfAnEarlierFetchHidesNoRef(t *testing.T) {
+	s := newSandbox(t)
+	s.sh("git init -q other; git init -q --bare work; cd other; commit a; git tag v1; git tag v2")
+	s.install("work")
+	s.sh(`cd work; true & wait $!; echo "$$ refs/tags/old $!" > waystation/fetch; exec git fetch -q ../other 'refs/*:refs/*'`)
+	s.replay("work")
+}
+
+func TestCommandThatOnlyMentionsFetchSendsEachCommit(t *testing.T) {
+	s := newSandbox(t)
+	s.sh("git init -q work; cd work; commit a; git checkout -qb fetch; commit b; commit c; commit d; git checkout -q main")
+	s.install("work")
+	s.sh("cd work; rm .git/hooks/post-commit; git cherry-pick main..fetch")
+	testkit.Equal(t, "packets", story(s.packets("work")), "main:b main:c main:d")
 }
 
 func TestDeletedBranchIsSentAtOnce(t *testing.T) {

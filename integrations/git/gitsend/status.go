@@ -49,8 +49,21 @@ func (r *Repository) Unsent(ctx context.Context, s *Settings) ([]UnsentRef, erro
 	return unsent, nil
 }
 
-// Missed returns the refs with updates that have not reached the outbox. It first waits about a second for running hooks.
+// AwaitFetch waits, for a minute at most, while a hook's background shell stores the updates of a fetch: see waystation_watch_fetch in hook.sh.
+func AwaitFetch(ctx context.Context, gitDir string) {
+	ctx, cancel := context.WithTimeout(ctx, lockWait)
+	defer cancel()
+	for {
+		mark := strings.Split(strings.TrimSpace(textOf(filepath.Join(stateDirOf(gitDir), "fetch"))), " ")
+		if len(mark) != 3 || textOf("/proc/"+mark[2]+"/cmdline") == "" || !cadence.Sleep(ctx, 25*time.Millisecond) {
+			return
+		}
+	}
+}
+
+// Missed returns the refs with updates that have not reached the outbox. It first calls [AwaitFetch], and waits about a second for running hooks.
 func (r *Repository) Missed(ctx context.Context, s *Settings) ([]UnsentRef, error) {
+	AwaitFetch(ctx, r.GitDir)
 	missed, err := r.Unsent(ctx, s)
 	for pause := 250 * time.Millisecond; err == nil && len(missed) > 0 && pause < time.Second; pause *= 3 {
 		old := map[string]string{}

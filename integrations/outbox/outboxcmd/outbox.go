@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/waystation/waystation/integrations/git/gitsend"
 	"github.com/waystation/waystation/integrations/outbox"
 	"github.com/waystation/waystation/internal/command"
 	"github.com/waystation/waystation/internal/parallel"
@@ -86,6 +87,9 @@ func runOutboxFlush(ctx context.Context, cmd *command.Invocation) error {
 			nodes := outboxDialer{streams: cmd.Streams, outbox: o}
 			defer nodes.close()
 			return o.Serve(ctx, nodes.dial)
+		}
+		for _, dir := range gitDirsOf(o) {
+			gitsend.AwaitFetch(ctx, dir)
 		}
 		if err := FlushOutbox(ctx, cmd, o, *timeout); err != nil {
 			return err
