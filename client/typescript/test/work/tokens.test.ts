@@ -51,7 +51,7 @@ describe("a client whose token expires", { concurrency: true }, () => {
     const good = await team().token(600);
     const token = () => (calls.push(performance.now()) > 1 ? Promise.reject(new Error("the issuer is down")) : good);
     const client = team().client({ key: undefined, token });
-    await eventually(async () => (await client.admin.listGroups()) && calls.length >= 4);
+    await eventually(() => client.admin.listGroups().then(() => calls.length >= 4));
     assert.ok(calls[2]! - calls[1]! >= 2000 && calls[3]! - calls[2]! >= 4000, String(calls));
   });
 
