@@ -76,6 +76,9 @@ func (w *worker) callWithFallback(ctx context.Context, c *handlerCall, batch []*
 	if errors.Is(second, ErrResultTooLarge) { // do not retry, because the result would be too large again
 		return done, second
 	}
+	if isUncharged(err) && errors.As(second, new(interface{ Costly() })) { // see package provider: free retries would pay the fallback without end
+		return done, fmt.Errorf("fallback: %s; the attempt counts, although it was free after: %s", excerpt.Of(second.Error(), maxError/2), errorText(err))
+	}
 	if second != nil {
 		return done, &fallbackError{primary: err, fallback: second}
 	}

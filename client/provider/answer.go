@@ -75,14 +75,17 @@ func (s *stream) readPlain(from io.Reader) *Failure {
 		if s.FromModel = s.FromModel || s.Tokens() > 0; failure != nil {
 			return failure
 		} else if isError && (s.format != nil || i == len(parts)-1 && (s.Asked || s.FromModel || isOnlyError(v))) {
+			s.unanswered = i == 0 && !s.FromModel
 			return reportedError("the response has an error instead of an answer", "", part)
 		}
 	}
+	s.ended = s.ended || s.format != nil && len(parts) == 1 && len(parts[0]) == len(body) && s.format.content.in(v)
 	switch choices, hasChoices := v["choices"]; {
 	case !whole:
 	case s.format != nil && !s.succeeded(), cut && (s.format != nil || s.Asked || s.FromModel && len(parts) == 0):
-		return &Failure{Err: quote("the response lacks the end of the model's answer", body), fromProvider: true}
+		return &Failure{Err: quote("the response lacks the end of the model's answer", body)}
 	case s.Asked && (len(body) == 0 || pageStart.Match(body) || hasChoices && !isSet(choices)):
+		s.unanswered = !s.FromModel
 		return &Failure{Err: quote("the response lacks the model's answer; check the URL and any proxy", body), fromProvider: true}
 	}
 	return nil

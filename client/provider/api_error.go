@@ -75,7 +75,7 @@ func (e apiError) statusCause(resp *http.Response, body []byte) (_ Cause, known 
 		path = resp.Request.URL.Path
 	}
 	for _, f := range formats {
-		if cause, ok := f.statuses[resp.StatusCode]; ok && (f.errorMarks.in(v) || e.Message != "" && (matchesURL(f.url, path) || matchesURL(f.sharedURL, path))) {
+		if cause, ok := f.statuses[resp.StatusCode]; ok && (f.errorMarks.in(v) || e.Message != "" && matchesURL(cmp.Or(f.errorURL, f.sharedURL, f.url), path)) {
 			return cause, true
 		}
 	}

@@ -25,9 +25,10 @@ func (s *stream) readAWS(from io.Reader) *Failure {
 		case err != nil && s.succeeded(), errors.Is(err, io.EOF) && s.format == nil && s.begun: // Bedrock's agents send no last event
 			return nil
 		case err != nil:
-			return &Failure{Err: fmt.Errorf("read answer: the stream ended before its last event: %w", err), fromProvider: true}
+			return &Failure{Err: fmt.Errorf("read answer: the stream ended before its last event: %w", err)}
 		}
 		if name := cmp.Or(awsHeader(headers, ":exception-type"), awsHeader(headers, ":error-code")); name != "" {
+			s.unanswered = !s.begun
 			return reportedError("the stream reported "+name, name, payload)
 		}
 		name := awsHeader(headers, ":event-type")

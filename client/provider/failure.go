@@ -35,14 +35,19 @@ type Failure struct {
 	Cause      Cause
 	Status     int           // the HTTP status; 0 if there was no response, or if a 2xx response failed
 	RetryAfter time.Duration // 0 if the service named no delay
+	Billed     bool          // a 2xx response has failed, and was more than an error, an empty body or a proxy's page
 
 	fromProvider bool // the error has the format that model providers use
-	withheld     bool // the provider's filter has blocked the prompt or the answer
 	reusedConn   bool // a reused idle connection was closed before a response arrived
 }
 
 // RefusesPacket reports whether the response says that another attempt is useless.
 func (f *Failure) RefusesPacket() bool { return f.Cause == Rejected || f.Cause == TooLarge }
+
+// isRefusal reports whether the service has not worked on the packet, so that the request has cost nothing.
+func (f *Failure) isRefusal() bool {
+	return f.Cause == Unreachable || f.Cause == Unavailable || f.Cause == Limited
+}
 
 // Send performs the request, and makes sure that a POST reaches the service at most once. It
 // modifies r. The returned Failure does not include the URL, because a URL may contain a password.
@@ -77,7 +82,7 @@ func Send(c *http.Client, r *http.Request) (*http.Response, *Failure) {
 // Size limits for reading a failed response, and for quoting its body and its Location header in an error.
 const maxErrorBytes, maxQuotedBytes, maxLocationBytes = 256 << 10, 512, 256
 
-// ReadError reads a response whose status is not 2xx. The statuses 402, 408, 425 and 429 are retried, and so are the errors that
+// ReadError reads a response whose status is not 2xx. The statuses 402, 408, 425, 429 and 498 are retried, and so are the errors that
 // a known provider's own SDK retries. The callback selects further statuses below 500 to retry.
 // If the callback is nil, the further statuses are those that indicate a wrong address or wrong credentials.
 func ReadError(resp *http.Response, retries func(status int) bool) *Failure {
@@ -98,10 +103,10 @@ func ReadError(resp *http.Response, retries func(status int) bool) *Failure {
 	e := parseError(body)
 	e.Exception = cmp.Or(resp.Header.Get(awsErrorHeader), e.Exception)
 	f := &Failure{Err: e.describe(text, body), Status: status, RetryAfter: retryDelay(resp, time.Now())}
-	switch limited := status == http.StatusTooManyRequests || status == StatusOverloaded; {
-	case limited && hint != "false":
+	switch {
+	case status == http.StatusTooManyRequests, status == StatusOverloaded:
 		f.Cause = Limited
-	case limited, status == http.StatusPaymentRequired, status == http.StatusServiceUnavailable, concernsService(status) && retries(status):
+	case status == http.StatusPaymentRequired, status == statusNoCapacity, status == http.StatusServiceUnavailable, concernsService(status) && retries(status):
 		f.Cause = Unavailable
 	case status < 500 && status != http.StatusRequestTimeout && status != http.StatusTooEarly && !retries(status) && hint != "true":
 		f.Cause = Rejected
@@ -124,6 +129,9 @@ func ReadError(resp *http.Response, retries func(status int) bool) *Failure {
 
 // StatusOverloaded is Anthropic's status for an overload.
 const StatusOverloaded = 529
+
+// statusNoCapacity is Groq's status for a lack of capacity, and Cohere's for an invalid token.
+const statusNoCapacity = 498
 
 func concernsService(status int) bool {
 	return status/100 == 3 || slices.Contains([]int{401, 403, 404, 405, 407, 410, 415, 421, 426}, status)

@@ -6,11 +6,15 @@ import "regexp"
 type format struct {
 	// url matches the paths that only this API has, and sharedURL the paths that a user's own service may have too.
 	url, sharedURL *regexp.Regexp
+	// errorURL matches the paths at which an error with a message is this API's, if url and sharedURL do not match them all.
+	errorURL *regexp.Regexp
 	// marks recognise an answer or any of its events. They must not match a user's own service.
 	marks signs
 
 	// ends are the signs of success. If choices is set, a reason for every choice is one too.
 	ends signs
+	// content is a sign of success in an answer that is one complete JSON object. Some servers give such an answer no reason.
+	content signs
 	// choices names the array of alternative answers. The paths in reasons then begin at its elements.
 	choices string
 	// reasons say why the model stopped. Every reason that good does not list is a failure.
@@ -59,6 +63,7 @@ var formats = []*format{
 		marks: newSigns("object=chat.completion|chat.completion.chunk|text_completion", "choices.*.finish_reason",
 			"choices.*.delta.role|content|reasoning_content|tool_calls"),
 		ends:    newSigns(dataField + "=" + StreamEnd),
+		content: newSigns("choices.*.message.content|tool_calls|function_call=*", "choices.*.text=*"),
 		choices: "choices", reasons: []path{newPath("finish_reason")},
 		good: "stop length tool_calls function_call " + // other servers use the remaining names
 			"eos eos_token stop_sequence end_turn complete max_tokens model_length tool_call tool_use",
@@ -91,6 +96,7 @@ var formats = []*format{
 		sharedURL: regexp.MustCompile(`/v1/messages$`),
 		marks:     newSigns("type|:event=message_start|content_block_delta", "type=message role=assistant stop_reason"),
 		ends:      newSigns("type|:event=message_stop", "type=message stop_reason=*"),
+		content:   newSigns("type=message content=*"),
 		reasons:   []path{newPath("stop_reason"), newPath("delta.stop_reason")},
 		good:      "end_turn max_tokens stop_sequence tool_use pause_turn compaction model_context_window_exceeded", filtered: "refusal",
 		errorMarks: newSigns("type=error error.type error.message"),
@@ -121,6 +127,7 @@ var formats = []*format{
 	},
 	{ // Cohere's chat, in versions 1 and 2
 		sharedURL: regexp.MustCompile(`/v2/chat$`),
+		errorURL:  regexp.MustCompile(`/v[12]/(chat|embed|rerank|classify|generate|summarize)$`),
 		marks: newSigns("type|:event=message-start|content-delta|message-end",
 			"event_type=stream-start|text-generation|stream-end generation_id|text|finish_reason",
 			"finish_reason=COMPLETE|STOP_SEQUENCE|MAX_TOKENS|TOOL_CALL|ERROR|ERROR_TOXIC|ERROR_LIMIT|USER_CANCEL|TIMEOUT message|text|usage",
@@ -128,7 +135,7 @@ var formats = []*format{
 		ends:    newSigns("type|:event=message-end", "finish_reason=*"),
 		reasons: []path{newPath("finish_reason"), newPath("delta.finish_reason")},
 		good:    "complete stop_sequence max_tokens tool_call", filtered: "error_toxic error_limit",
-		statuses:    map[int]Cause{409: Unclear, 498: Unavailable, 499: Unclear}, // 498 is an invalid token
+		statuses:    map[int]Cause{409: Unclear, 499: Unclear},
 		resetHeader: "X-Ratelimit-Reset",
 		counts:      counts{within: "delta response usage meta billed_units", input: "input_tokens", output: "output_tokens", cached: "cached_tokens"},
 	},

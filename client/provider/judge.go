@@ -4,8 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
-	"regexp"
+	"net/http"
 	"slices"
 	"sync"
 	"time"
@@ -17,18 +16,22 @@ import (
 const DefaultGrace = 10 * time.Minute
 
 const (
-	// streakLength is how many packets must fail in the same way before the Judge suspects the service instead of the packets.
-	streakLength = 3
-	// maxRemembered limits the number of failed packets that a Judge remembers.
-	maxRemembered = 10_000
+	// several is how many repositories or tenants must fail before the Judge is sure of an outage.
+	several = 3
+	// longestExcuse ends the free retries of a request that may cost money, even if the service is clearly down.
+	longestExcuse = 24 * time.Hour
+	// refusalsInARow is so high that a service which refuses half of all requests at random does that to one packet in a million.
+	refusalsInARow = 20
+	// maxSharedDelay limits the delay that one tenant's response imposes on all tenants. The failures may still be those of a few
+	// tenants, and only the trial packet of another tenant can show that.
+	maxSharedDelay = 10 * time.Second
 )
 
-// Judge decides whether the packet or the service caused a failure. It trusts the response, but compares it with other packets' outcomes.
-// If all packets fail in the same way, the service is at fault. If one packet fails while others succeed, that packet is at fault.
-// If only one tenant's packets fail, that tenant is held: see [client.HoldTenant].
+// Judge decides whether a failure costs its packet an attempt, by the ten rules under "Failures" in docs/reference/forwarder.md.
+// The more a request may have cost, the sooner its excuse ends: a billed answer has none, an unclear failure has one for a fixed
+// time, and a refusal has one until other packets prove it wrong.
 //
-// There may be no other packets to compare with, because a repository's later packets wait behind the failed packet. Judge.Grace limits the
-// wait for other packets. The Judge does not resend a successful packet as a test, because that would repeat its effect.
+// The Judge does not resend a successful packet as a test, because that would repeat its effect.
 //
 // A Judge is safe for concurrent use. Its fields must not change after its first use.
 type Judge struct {
@@ -44,44 +47,11 @@ type Judge struct {
 	// Judge calls it before blaming a packet on weak evidence. The result applies to all tenants, so the request must not be made in the name of one.
 	Probe func(context.Context, *Failure) bool
 
-	mu          sync.Mutex
-	failed      map[string]failedPacket // the packets that have failed, indexed by packetKey
-	streaks     map[string]*streak      // rejections are indexed by their error text; all other failures share the key ""
-	tenants     map[string]*tenantFailures
-	outcomes    outcomeCounts
-	succeededAt time.Time               // when the latest successful request started
-	recoveredAt [TooLarge + 1]time.Time // for each Cause, when a packet last succeeded after such a failure
-	lastHolder  string                  // the packet that caused the latest group hold
-	probeFailed bool
-}
-
-type failedPacket struct {
-	cause       Cause
-	first, last time.Time
-	failures    int
-	before      outcomeCounts // at the time `first`
-	ownBefore   outcomeCounts // the same for the packet's tenant
-	previous    time.Time     // the failure before `last`
-	singledOut  int           // how often another packet succeeded between two failures of this packet
-}
-
-// outcomeCounts counts the packets that have succeeded, and those among them that were limited before.
-type outcomeCounts struct{ succeeded, afterLimit int }
-
-// limitsMany reports whether more than a quarter of the successes since an earlier count were limited at first.
-func (c outcomeCounts) limitsMany(since outcomeCounts) bool {
-	return 4*(c.afterLimit-since.afterLimit) > c.succeeded-since.succeeded
-}
-
-// packetKey identifies a packet. Unlike Delivery.Key, this key changes when the packet is redriven, so that earlier failures no longer count.
-func packetKey(d *client.Delivery) string {
-	return fmt.Sprint(d.RepoID, "#", d.Sequence, "#", d.RedriveOf)
-}
-
-// streak records packets that have failed in the same way since the last success. It keeps only the first few packets, repositories and tenants.
-type streak struct {
-	since                   time.Time
-	packets, repos, tenants []string
+	mu         sync.Mutex
+	failed     map[string]failedPacket // indexed by packetKey
+	all        history
+	tenants    map[string]*history // of the tenants that have had a failure
+	lastHolder string              // the packet that caused the latest group hold
 }
 
 // Settle judges the outcome of a request, and returns the error that the handler should return. The caller
@@ -91,221 +61,168 @@ func (j *Judge) Settle(ctx context.Context, d *client.Delivery, began time.Time,
 	case f == nil:
 		j.recordSuccess(d, began)
 		return nil
-	case f.Cause == TooLarge, f.withheld: // these concern only the packet, and a withheld answer would be paid for again
+	case f.RefusesPacket() && f.Billed:
+		return client.Dead(&costlyError{f.Err})
+	case f.Cause == TooLarge:
 		return client.Dead(f.Err)
 	case ctx.Err() != nil && !errors.Is(context.Cause(ctx), client.ErrPacketTimeout): // the attempt was stopped
 		return f.Err
+	case f.Billed: // rule 1
+		return client.RetryAfter(&breakerExemptError{&costlyError{f.Err}}, f.RetryAfter)
 	}
-	return j.settleFailure(ctx, d, f)
-}
-
-// verdict is what the outcomes of other packets say about a failure.
-type verdict struct {
-	failedPacket
-	why        string // the reason why the packet is not at fault, or ""
-	alone      bool   // no other repository fails
-	tenantWide bool   // other repositories of the tenant fail too
-	ofGroup    bool   // more than the tenant is concerned, unless the packet is at fault
-}
-
-func (j *Judge) weigh(d *client.Delivery, f *Failure) verdict {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	p, s := j.recordFailure(d, f)
-	v := verdict{failedPacket: p, alone: len(s.repos) < 2, tenantWide: j.recordTenantFailure(d, f, p, s), ofGroup: concernsGroup(d, f, s)}
-	switch {
-	case v.tenantWide && !v.ofGroup:
-		v.why = "other repositories of the tenant fail too"
-	case f.Cause != Rejected || v.ofGroup || len(s.tenants) > 1: // one tenant's rejections are no outage
-		v.why = j.excuse(d, f, p, s)
-	}
-	return v
-}
-
-func (j *Judge) settleFailure(ctx context.Context, d *client.Delivery, f *Failure) error {
 	v := j.weigh(d, f)
-	if v.why == "" && v.singledOut < 2 { // do not probe if only this packet keeps failing, because the packet may be crashing the service
-		v.why = j.probe(ctx, f)
+	if v.excuse == "" && !f.isRefusal() && v.mayBeLongOutage() && j.probeFails(ctx, f, v.streak) {
+		v.excuse = "a request without the packet fails too"
 	}
 	err := f.Err
-	if f.Cause == Rejected || v.why != "" && j.HoldGroup {
+	if f.Cause == Rejected || v.excuse != "" && j.HoldGroup {
 		err = &breakerExemptError{err}
 	} else if v.failures > 1 {
 		err = &repeatedError{err}
 	}
 	switch {
-	case v.why != "" && f.Cause == Unreachable && j.RefundUnreachable:
+	case f.Cause == Unreachable && j.RefundUnreachable:
 		return client.Unstarted(j.retryFree(d, f, &v, err))
-	case v.why != "":
+	case v.excuse != "":
 		return j.retryFree(d, f, &v, err)
-	case f.Cause == Rejected && (!j.HoldGroup || v.failures > 1): // if HoldGroup is set, a first rejection is retried, because it may be an outage
+	case f.Cause == Rejected: // rule 7
+		j.forget(d)
 		return client.Dead(err)
+	case f.Cause == Unclear:
+		err = &costlyError{err}
 	}
 	return client.RetryAfter(err, f.RetryAfter)
 }
 
-// retryFree returns the error for a failure that is not the packet's fault. It holds the tenant or the group, if that is warranted.
-func (j *Judge) retryFree(d *client.Delivery, f *Failure, v *verdict, err error) error {
-	err, delay := fmt.Errorf("%w (no attempt is charged: %s)", err, v.why), f.RetryAfter
-	// Timeouts and broken responses cost time and money. A packet that repeats them must not keep others waiting.
-	wasteful := f.Cause == Unclear && f.Status == 0 && v.failures > 1
-	if wasteful && time.Since(v.first) > j.Grace {
-		delay = j.Grace / 2
-	}
-	confirmed := !v.alone && f.RetryAfter > 0 && time.Since(v.first) < j.Grace // other repositories fail too, and the service asks for a delay
-	switch {
-	case wasteful || v.why == closedWhileIdle:
-	case v.tenantWide && (!v.ofGroup || !j.HoldGroup): // the breaker counts each tenant once, so it misses an outage among a few
-		return client.HoldTenant(fmt.Errorf("%w; the tenant is held", err), f.RetryAfter)
-	case v.ofGroup && j.HoldGroup && (v.singledOut == 0 || !v.alone) && (j.takeHold(d) || confirmed):
-		j.doubtTenants(f)
-		return client.HoldGroup(fmt.Errorf("%w; the group is held", err), groupDelay(d, f))
-	}
-	return client.RetryAfter(client.Uncharged(err), delay)
+// verdict is what the outcomes of other packets say about a failure.
+type verdict struct {
+	failedPacket
+	streak   *streak // among all packets; guarded by Judge.mu
+	excuse   string  // the reason why the retry is free, or ""
+	ofTenant bool    // other repositories of the packet's tenant fail too
+	ofGroup  bool    // the failure is not that of one or two tenants
 }
 
-func (j *Judge) recordSuccess(d *client.Delivery, began time.Time) {
+func (v *verdict) mayBeLongOutage() bool {
+	return !v.all.suspect() && time.Since(v.doubted) < longestExcuse
+}
+
+func (j *Judge) weigh(d *client.Delivery, f *Failure) verdict {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	p, failed := j.failed[packetKey(d)]
-	if failed {
-		if j.recoveredAt[p.cause] = time.Now(); p.cause == Limited {
-			j.outcomes.afterLimit++
-		}
-		delete(j.failed, packetKey(d))
+	p, all, own := j.recordFailure(d, f)
+	v := verdict{
+		failedPacket: p, streak: all,
+		ofTenant: d.Tenant != "" && len(own.repos) > 1, ofGroup: d.Tenant == "" || f.Cause == Unreachable || len(all.tenants) == several,
 	}
-	if j.outcomes.succeeded++; began.After(j.succeededAt) {
-		j.succeededAt = began
+	switch {
+	case f.Cause == Rejected:
+		v.ofTenant = d.Tenant != "" && len(own.repos) == several && time.Since(own.since) < j.Grace
+		v.excuse = j.excuseRejection(d, &v)
+	case f.isRefusal():
+		v.excuse = j.excuseRefusal(&v)
+	default:
+		v.excuse = j.excuseUnclear(d, f, &v)
 	}
-	endStreaks(j.streaks, began)
-	j.recordTenantSuccess(d, began, failed && p.cause == Limited)
-	j.probeFailed = false
+	return v
 }
 
-// endStreaks forgets the series of failures that began before a successful request. A slow request may succeed after an outage has begun.
-func endStreaks(streaks map[string]*streak, began time.Time) {
-	maps.DeleteFunc(streaks, func(_ string, s *streak) bool { return !began.Before(s.since) })
-}
-
-// streakOf returns the series to which a failure belongs, and starts it if necessary.
-func streakOf(streaks map[string]*streak, f *Failure) *streak {
-	text := ""
-	if f.Cause == Rejected {
-		text = requestID.ReplaceAllString(f.Err.Error(), "")
+// excuseRefusal implements rules 2 and 3.
+func (j *Judge) excuseRefusal(v *verdict) string {
+	if v.singledOut >= refusalsInARow && time.Since(v.first) >= j.Grace && !v.ofTenant {
+		return ""
 	}
-	if streaks[text] == nil {
-		streaks[text] = &streak{since: time.Now()}
-	}
-	return streaks[text]
-}
-
-// requestID matches a request id, which differs between otherwise identical error responses.
-var requestID = regexp.MustCompile(`(?i)req(uest)?[-_ ]?id\W+[\w-]+|\breq_\w+`)
-
-func (j *Judge) recordFailure(d *client.Delivery, f *Failure) (failedPacket, *streak) {
-	if f.Cause == Unreachable { // a failed connection is no evidence against the packet
-		return failedPacket{}, &streak{}
-	}
-	if j.failed == nil || len(j.failed) >= maxRemembered { // forget all packets, because most are probably settled by now
-		j.failed = map[string]failedPacket{}
-	}
-	if j.streaks == nil || len(j.streaks) >= maxRemembered {
-		j.streaks = map[string]*streak{}
-	}
-	key, now := packetKey(d), time.Now()
-	p, again := j.failed[key]
-	own := j.tenantOutcomes(d)
-	// The service is unsteady if another packet has failed in the same way and then succeeded. The successes of other
-	// packets are then only weak evidence that this packet is bad. Such successes count at most once. They do not count
-	// at all if the failure was a rate limit or an overload. But a few limited packets are normal, and excuse no other.
-	unsteady := j.recoveredAt[f.Cause].After(p.first) && (f.Cause != Limited || j.outcomes.limitsMany(p.before) || own.limitsMany(p.ownBefore))
-	if !again || p.cause != f.Cause && (p.cause == Limited || f.Cause == Limited) || unsteady && f.Cause == Limited {
-		p = failedPacket{first: now, last: now, before: j.outcomes, ownBefore: own}
-	}
-	justSingledOut := j.succeededAt.After(p.last)
-	if justSingledOut {
-		p.singledOut++
-	} else if unsteady {
-		p.singledOut, p.first = 0, now
-	}
-	p.cause, p.previous, p.last, p.failures = f.Cause, p.last, now, p.failures+1
-	j.failed[key] = p
-	s := streakOf(j.streaks, f)
-	if p.singledOut == 0 || f.Cause == Limited && !justSingledOut { // leave known bad packets out of the streak, so that they do not look like an outage
-		s.packets, s.repos = addToStreak(s.packets, key), addToStreak(s.repos, d.RepoID)
-	}
-	return p, s
-}
-
-func addToStreak(list []string, name string) []string {
-	if len(list) == streakLength || slices.Contains(list, name) {
-		return list
-	}
-	return append(list, name)
+	return "the service has not taken the request"
 }
 
 const closedWhileIdle = "the service may have closed an idle connection"
 
-// excuse returns the reason why the packet is not at fault. It returns "" if there is no such reason.
-func (j *Judge) excuse(d *client.Delivery, f *Failure, p failedPacket, s *streak) string {
-	switch inGrace := time.Since(p.first) < j.Grace; {
-	case f.Cause == Unreachable:
-		return "the service cannot be reached"
-	case f.Cause == Rejected:
-		return j.excuseRejection(p, s)
-	case len(s.repos) > 1:
+// excuseUnclear implements rules 4 to 6, except for the probe.
+func (j *Judge) excuseUnclear(d *client.Delivery, f *Failure, v *verdict) string {
+	othersFail := v.ofTenant || slices.ContainsFunc(v.streak.packets, func(key string) bool { return key != packetKey(d) })
+	switch inGrace := time.Since(v.doubted) < j.Grace; {
+	case len(v.streak.repos) == several && v.mayBeLongOutage() && (f.Status == http.StatusInternalServerError || f.Status == http.StatusBadGateway):
 		return "the service fails for other repositories too"
-	case f.reusedConn && p.failures == 1:
+	case inGrace && othersFail:
+		return "other requests fail too"
+	case f.reusedConn && v.doubted.Equal(v.last):
 		return closedWhileIdle
-	case f.Cause == Limited && inGrace, f.Cause != Unclear && p.singledOut == 0:
-		return "this response is about the service"
-	case concernsTenantsKey(d, f) && inGrace:
-		return "this response may be about the tenant's key"
-	case p.singledOut == 0 && inGrace && (j.HoldGroup || f.fromProvider || len(s.packets) == streakLength):
-		return fmt.Sprintf("it counts as an outage for %v, or until another packet succeeds", j.Grace)
+	case inGrace && !v.all.suspect() && (j.HoldGroup || f.fromProvider || f.RetryAfter > 0):
+		return fmt.Sprintf("it counts as an outage for %v, or until other packets succeed", j.Grace)
 	}
 	return ""
 }
 
-// excuseRejection returns the reason why a rejected packet is not at fault, or "" if there is none. Unless HoldGroup is set, rejections
-// indicate an outage only if they occur in different repositories, because one sender often sends several bad packets in a row.
-func (j *Judge) excuseRejection(p failedPacket, s *streak) string {
-	switch alike := len(s.repos) == streakLength || j.HoldGroup && len(s.packets) == streakLength; {
-	case !alike || p.singledOut > 0:
+// excuseRejection implements rule 8. It counts repositories, because one sender often sends several bad packets in a row.
+func (j *Judge) excuseRejection(d *client.Delivery, v *verdict) string {
+	const alike = "the service rejects other repositories with the same words"
+	switch s := v.streak; {
+	case v.ofTenant && !v.tenant.suspect():
+		return alike
+	case len(s.repos) < several || v.all.suspect() || d.Tenant != "" && len(s.tenants) < 2:
 	case time.Since(s.since) < j.Grace:
-		return "the service rejects other packets with the same words"
-	case j.HoldGroup: // blame this packet, but restart the grace period for the repository's next packet
+		return alike
+	case j.HoldGroup:
 		s.since = time.Now()
 	}
 	return ""
 }
 
-func (j *Judge) probe(ctx context.Context, f *Failure) (excuse string) {
-	if j.Probe == nil || ctx.Err() != nil {
-		return ""
+// probeFails adds a failed probe to the streak, so that a packet is not blamed if the service returns between its request and its probe.
+func (j *Judge) probeFails(ctx context.Context, f *Failure, s *streak) bool {
+	if j.Probe == nil || ctx.Err() != nil || j.Probe(ctx, f) {
+		return false
 	}
-	up := j.Probe(ctx, f)
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	wasDown := j.probeFailed
-	switch j.probeFailed = !up; {
-	case !up:
-		return "a request without the packet fails too"
-	case wasDown && f.Cause != Rejected:
-		return "the service has only just returned"
-	}
-	return ""
+	s.packets = addToStreak(s.packets, "the probe")
+	return true
 }
 
-// takeHold reports whether d's failure may pause the group. The same packet may not do so twice in a row.
-// Otherwise a bad packet could be tried first after every pause, fail again, and block the group for ever.
-func (j *Judge) takeHold(d *client.Delivery) bool {
+// retryFree returns the error for a failure that has an excuse. It implements rules 9 and 10.
+func (j *Judge) retryFree(d *client.Delivery, f *Failure, v *verdict, err error) error {
+	err, delay := fmt.Errorf("%w (no attempt is charged: %s)", err, v.excuse), f.RetryAfter
+	switch holdsGroup := j.HoldGroup && v.ofGroup; {
+	case v.excuse == closedWhileIdle:
+	case holdsGroup && !v.all.suspect() && j.takeHold(d, f, v.streak):
+		if d.Tenant != "" {
+			delay = min(delay, maxSharedDelay)
+		}
+		return client.HoldGroup(fmt.Errorf("%w; the group is held", err), delay)
+	case v.ofTenant && !v.tenant.suspect():
+		return client.HoldTenant(fmt.Errorf("%w; the tenant is held", err), delay)
+	case !f.isRefusal() && time.Since(v.doubted) >= j.Grace: // the request may cost money, and its excuse may last for a day
+		delay = max(delay, j.Grace/2)
+	}
+	return client.RetryAfter(client.Uncharged(err), delay)
+}
+
+// takeHold reports whether d's failure may hold the group. The same packet may not do so twice in a row.
+// Otherwise a bad packet could be tried first after every hold, fail again, and block the group.
+func (j *Judge) takeHold(d *client.Delivery, f *Failure, s *streak) bool {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	last := j.lastHolder
-	j.lastHolder = packetKey(d)
-	return last != j.lastHolder
+	if j.lastHolder == packetKey(d) {
+		return false
+	}
+	// Each tenant's own key may explain such a status. So the next failures hold only their tenants, and a few exhausted
+	// tenants cannot use up all trial packets.
+	if j.lastHolder = packetKey(d); f.Cause != Rejected && f.Status/100 == 4 {
+		s.tenants = nil
+	}
+	return true
 }
+
+// costlyError marks a counted failure that may have been paid for.
+type costlyError struct{ error }
+
+func (e *costlyError) Unwrap() error { return e.error }
+
+// Costly makes the worker count the attempt even if the error is a fallback's, and the handler's own failure was free.
+func (*costlyError) Costly() {}
+
+// IsCostly reports whether a Judge's error is for a request that may have been paid for, and has no excuse.
+func IsCostly(err error) bool { return errors.As(err, new(*costlyError)) }
 
 type breakerExemptError struct{ error }
 

@@ -49,7 +49,7 @@ func (p *progress) add(name string, v document, data []byte) (_ *Failure, isErro
 	case f == nil:
 		return nil, false
 	case f.blocked.in(v):
-		return &Failure{Err: quote("the provider has blocked the prompt", data), Cause: Rejected, fromProvider: true, withheld: true}, false
+		return &Failure{Err: quote("the provider has blocked the prompt", data), Cause: Rejected}, false
 	}
 	p.ended = p.ended || p.format.ends.in(v)
 	return p.addChoices(v, data), false
@@ -105,7 +105,7 @@ func (f *format) judge(reason string, data []byte) *Failure {
 	}
 	failure := reportedError(fmt.Sprintf("the model stopped with the reason %.60q", reason), reason, data)
 	if listed(f.filtered, reason) {
-		failure.Cause, failure.withheld = Rejected, true
+		failure.Cause = Rejected
 	}
 	return failure
 }

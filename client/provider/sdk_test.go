@@ -141,7 +141,7 @@ func TestAUsersOwnServiceIsNoProvider(t *testing.T) {
 			}
 		}
 	}
-	for _, own.Status = range []int{409, 424, 498, 499} {
+	for _, own.Status = range []int{409, 424, 499} {
 		if _, f := own.read("diff", `{"error":{"type":"conflict","message":"exists"}}`); !f.RefusesPacket() {
 			t.Errorf("%+v", f)
 		}
@@ -181,4 +181,38 @@ func FuzzAnswer(f *testing.F) {
 			}
 		}
 	})
+}
+
+func TestAWholeAnswerWithContentNeedsNoReason(t *testing.T) {
+	r := sdkResponse{Path: "/gateway", Status: http.StatusOK}
+	for body, want := range map[string]string{
+		`{"choices":[{"message":{"content":"Yes"},"finish_reason":""}]}`:                  "done",
+		`{"object":"chat.completion","choices":[{"message":{"content":"Yes"}}]}`:          "done",
+		`{"choices":[{"message":{"tool_calls":[{"id":"a"}]},"finish_reason":null}]}`:      "done",
+		`{"choices":[{"text":"Yes","finish_reason":""}]}`:                                 "done",
+		`{"type":"message","role":"assistant","content":[{"text":"Y"}],"stop_reason":""}`: "done",
+
+		`{"choices":[{"message":{"content":""},"finish_reason":""}]}`:          "retry",
+		`{"choices":[{"message":{"content":"Yes"},"finish_reason":"error"}]}`:  "retry",
+		`data: {"choices":[{"message":{"content":"Yes"},"finish_reason":""}]}`: "retry",
+		`{"choices":[{"text":"Yes","finish_reason":""}]}` + "\n{":              "retry",
+	} {
+		if _, f := r.read(question, body); !hasVerdict(f, want) {
+			t.Errorf("%s: want %s, got %+v", body, want, f)
+		}
+	}
+}
+
+func TestAProvidersStatusesApplyToAllItsRoutes(t *testing.T) {
+	groq := sdkResponse{Path: "/openai/v1/chat/completions", Status: 498}
+	if _, f := groq.read(question, `{"error":{"message":"Flex tier capacity exceeded","type":"capacity_exceeded"}}`); !hasVerdict(f, "unavailable") {
+		t.Errorf("Groq: %+v", f)
+	}
+	for _, path := range []string{"/v1/chat", "/v2/chat", "/v1/embed", "/v2/embed", "/v2/rerank"} {
+		for status, want := range map[int]string{498: "unavailable", 499: "retry", 409: "retry", 422: "rejected"} {
+			if _, f := (sdkResponse{Path: path, Status: status}).read(question, `{"id":"e","message":"no"}`); !hasVerdict(f, want) {
+				t.Errorf("Cohere's %d at %s: %+v", status, path, f)
+			}
+		}
+	}
 }

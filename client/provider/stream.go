@@ -34,10 +34,18 @@ var (
 // that is a model's answer, and else 1 MiB. It returns a failure if the body reports an error, or if it has a known format
 // and lacks that format's sign of success. The optional callback receives the data of every event, and must not keep it.
 func (a *Answer) Read(h http.Header, body io.Reader, each func(data []byte)) *Failure {
+	s := stream{progress: progress{Answer: a, header: headerDocument(h)}, each: each}
+	f := s.read(h, body)
+	if f != nil {
+		f.Billed = !s.unanswered || a.Tokens() > 0
+	}
+	return f
+}
+
+func (s *stream) read(h http.Header, body io.Reader) *Failure {
 	plain := decompress(h, body)
 	defer plain.Close()
 	from, contentType := bufio.NewReader(plain), strings.ToLower(h.Get("Content-Type"))
-	s := stream{progress: progress{Answer: a, header: headerDocument(h)}, each: each}
 	if strings.HasPrefix(contentType, awsStreamType) {
 		return s.readAWS(from)
 	}
@@ -78,7 +86,7 @@ func (a *Answer) Read(h http.Header, body io.Reader, each func(data []byte)) *Fa
 		err = cmp.Or(err, errCut)
 	}
 	if s.failure == nil && err != nil {
-		return &Failure{Err: fmt.Errorf("read answer: %w", err), fromProvider: s.FromModel}
+		return &Failure{Err: fmt.Errorf("read answer: %w", err)}
 	}
 	return s.failure
 }
@@ -114,6 +122,8 @@ type stream struct {
 	cutLine bool // the latest JSON line is incomplete
 	sawEnd  bool // StreamEnd has arrived
 	failure *Failure
+	// unanswered is true if the body has only an error, or is empty or a page. Every other failed body counts as billed.
+	unanswered bool
 }
 
 func (s *stream) addLine(line []byte) {
@@ -138,6 +148,7 @@ func (s *stream) endEvent() {
 	name, data := s.name, bytes.TrimSpace(s.data)
 	s.name, s.data = "", s.data[:0]
 	s.sawEnd = s.sawEnd || string(data) == StreamEnd
+	first := !s.begun
 	s.begun = s.begun || !s.sawEnd && name != "ping" && len(name)+len(data) > 0
 	var v document
 	_ = json.Unmarshal(data, &v) // an event need not be JSON
@@ -147,7 +158,7 @@ func (s *stream) endEvent() {
 	failure, isError := s.add(name, v, data)
 	// If a JSON line is not from a model, ignore an error inside it, because the error may concern only one item of a list.
 	if isError && (s.events || s.FromModel || len(v) == 1) {
-		failure = reportedError("the stream reported an error", "", data)
+		failure, s.unanswered = reportedError("the stream reported an error", "", data), first
 	}
 	if s.failure = cmp.Or(s.failure, failure); s.failure == nil && s.each != nil && len(data) > 0 {
 		s.each(data)

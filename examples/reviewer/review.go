@@ -155,7 +155,7 @@ func readAnswer(resp *http.Response, w io.Writer) (tokens uint32, failure *provi
 		err = errors.New("it is not a streamed chat completion: check -url")
 	}
 	if failure == nil && err != nil {
-		failure = &provider.Failure{Err: fmt.Errorf("read answer: %w", err)}
+		failure = &provider.Failure{Err: fmt.Errorf("read answer: %w", err), Billed: answered}
 	}
 	return tokens, failure
 }

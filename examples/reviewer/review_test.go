@@ -10,6 +10,7 @@ import (
 
 	"github.com/waystation/waystation/client"
 	"github.com/waystation/waystation/client/clienttest"
+	"github.com/waystation/waystation/client/provider"
 	"github.com/waystation/waystation/internal/testkit"
 	"github.com/waystation/waystation/internal/testkit/fakemodel"
 )
@@ -26,9 +27,9 @@ func reviewTwoPushes(t *testing.T, model http.HandlerFunc) (*client.Client, stri
 	}
 	forge := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { paths <- r.URL.Path }))
 	defer forge.Close()
-	provider := httptest.NewServer(model)
-	defer provider.Close()
-	r := &reviewer{url: provider.URL, forge: forge.URL}
+	m := httptest.NewServer(model)
+	defer m.Close()
+	r := &reviewer{url: m.URL, forge: forge.URL}
 	testkit.NoError(t, c.Work(ctx, "reviewers", r.handler(), client.WithMaxPackets(1)))
 	return c, <-paths
 }
@@ -60,14 +61,14 @@ func reviewOnce(t *testing.T, forge, model http.Handler) error {
 	return r.handler()(t.Context(), &client.Delivery{RepoID: "acme/api", Cost: 1200, Metadata: map[string]string{"before": "a", "after": "b"}})
 }
 
-func TestOnlyBadPushesAreCharged(t *testing.T) {
+func TestOnlyBadPushesAndBilledFailuresAreCharged(t *testing.T) {
 	diff := fakemodel.Response{Status: 200}
 	held := func(name string, err error, reason string) {
 		if err == nil || !strings.Contains(err.Error(), "the group is held") || !strings.Contains(err.Error(), reason) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
-	for _, responses := range []map[string]fakemodel.Response{fakemodel.Outages, fakemodel.FailedStreams, {
+	for _, responses := range []map[string]fakemodel.Response{fakemodel.Outages, {
 		"unknown wording": {Status: 400, Body: "suspended", Reason: "suspended"},
 		"no stream":       {Status: 200, Body: "<html>", Reason: "check -url"},
 	}} {
@@ -76,6 +77,11 @@ func TestOnlyBadPushesAreCharged(t *testing.T) {
 		}
 	}
 	held("forge", reviewOnce(t, fakemodel.Response{Status: 502}, diff), "a...b.diff")
+	for name, r := range fakemodel.FailedStreams {
+		if err := reviewOnce(t, diff, r); !provider.IsCostly(err) || !strings.Contains(err.Error(), r.Reason) {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
 	for name, r := range fakemodel.TooLarge {
 		if err := reviewOnce(t, diff, r); !client.IsDead(err) || !strings.Contains(err.Error(), r.Reason) {
 			t.Errorf("%s: %v", name, err)

@@ -35,7 +35,7 @@ type Config struct {
 	FallbackStatus Statuses
 	// MaxHeaders limits a request's headers, in bytes. Metadata that does not fit is omitted.
 	MaxHeaders int
-	// Retry lists the statuses that cause a retry, in addition to 402, 408, 425, 429 and 5xx.
+	// Retry lists the statuses that cause a retry, in addition to 402, 408, 425, 429, 498 and 5xx.
 	Retry Statuses
 	// Timeout limits one request, including its response.
 	Timeout time.Duration

@@ -18,6 +18,8 @@ type Forwarder struct {
 	service  *connPool
 	fallback *connPool // unused without Config.Fallback
 
+	fallbackJudge *provider.Judge
+
 	warnOfUsage sync.Once
 }
 
@@ -26,7 +28,11 @@ func New(cfg Config) (*Forwarder, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, fmt.Errorf("forward: %w", err)
 	}
-	return &Forwarder{cfg: cfg, service: newConnPool(cfg.Pool), fallback: newConnPool(cfg.Pool)}, nil
+	f := &Forwarder{cfg: cfg, service: newConnPool(cfg.Pool), fallback: newConnPool(cfg.Pool)}
+	f.fallbackJudge = &provider.Judge{Grace: cfg.OutageGrace, Probe: func(ctx context.Context, x *provider.Failure) bool {
+		return probe(ctx, f.fallback, cfg.forFallback(), x)
+	}}
+	return f, nil
 }
 
 // Close closes the idle connections. Requests in progress continue. It may be called twice.
@@ -39,7 +45,9 @@ func (f *Forwarder) Close() {
 // settlement, and nil means done. Attempts are not counted while the service is down. After a failure, the handler may
 // send a HEAD request to Config.URL to check whether the service is down.
 func (f *Forwarder) Handler() client.Handler {
-	judge := &provider.Judge{HoldGroup: f.cfg.HoldGroup, RefundUnreachable: true, Grace: f.cfg.OutageGrace, Probe: f.probe}
+	judge := &provider.Judge{HoldGroup: f.cfg.HoldGroup, RefundUnreachable: true, Grace: f.cfg.OutageGrace, Probe: func(ctx context.Context, x *provider.Failure) bool {
+		return probe(ctx, f.service, &f.cfg, x)
+	}}
 	return func(ctx context.Context, d *client.Delivery) error {
 		began := time.Now()
 		body, failure := f.post(ctx, f.service, &f.cfg, d)
@@ -55,16 +63,17 @@ func (f *Forwarder) Handler() client.Handler {
 }
 
 // Fallback returns a handler that posts the packet to Config.Fallback, which must be set. Pass it to client.WithFallback, and pass
-// IsServiceDown to client.WithFallbackFor.
+// IsServiceDown to client.WithFallbackFor. The packet loses an attempt if provider.IsCostly is true for the error.
 func (f *Forwarder) Fallback(ctx context.Context, d *client.Delivery) error {
+	began := time.Now()
 	body, failure := f.post(ctx, f.fallback, f.cfg.forFallback(), d)
-	switch {
-	case failure == nil:
+	switch err := f.fallbackJudge.Settle(ctx, d, began, markFailure(failure)); {
+	case err == nil:
 		return f.finish(d, body)
-	case failure.RefusesPacket():
-		return client.Dead(markFailure(failure).Err)
+	case client.IsDead(err), provider.IsCostly(err):
+		return err
 	}
-	return markFailure(failure).Err
+	return failure.Err // omit the excuse, because the handler's error decides whether the attempt counts
 }
 
 // post sends the packet once, reads the response, and reports its cost.
@@ -102,22 +111,22 @@ const probeTimeout = 5 * time.Second
 
 // probe sends a HEAD request, and reports whether the service is up. The service also counts as up if it only rejects
 // the method or the missing signature.
-func (f *Forwarder) probe(ctx context.Context, failure *provider.Failure) bool {
+func probe(ctx context.Context, p *connPool, to *Config, failure *provider.Failure) bool {
 	if failure.Cause == provider.Rejected { // a rejection already proves that the service answers
 		return true
 	}
-	ctx, cancel := context.WithTimeout(ctx, min(probeTimeout, f.cfg.Timeout))
+	ctx, cancel := context.WithTimeout(ctx, min(probeTimeout, to.Timeout))
 	defer cancel()
-	c, release, err := f.service.acquire(ctx)
+	c, release, err := p.acquire(ctx)
 	if err != nil {
 		return false
 	}
 	defer release()
-	r, err := http.NewRequestWithContext(ctx, http.MethodHead, f.cfg.URL, nil)
+	r, err := http.NewRequestWithContext(ctx, http.MethodHead, to.URL, nil)
 	if err != nil {
 		return false
 	}
-	f.cfg.setBaseHeaders(r, &client.Delivery{})
+	to.setBaseHeaders(r, &client.Delivery{})
 	resp, err := c.Do(r)
 	if err != nil {
 		return false

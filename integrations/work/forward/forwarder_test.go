@@ -77,7 +77,10 @@ func TestVerdicts(t *testing.T) {
 		408: "retry", 425: "retry", 429: "retry", 500: "retry", 502: "retry", 503: "retry", 599: "retry",
 	} {
 		calls := 0
-		url := service(t, func(w http.ResponseWriter, _ *http.Request) {
+		url := service(t, func(w http.ResponseWriter, r *http.Request) {
+			if r.Method == http.MethodHead {
+				return
+			}
 			calls++
 			w.Header().Set("Location", "/elsewhere")
 			w.WriteHeader(status)
@@ -86,7 +89,7 @@ func TestVerdicts(t *testing.T) {
 			}
 		})
 		d := delivery()
-		err := forwarder(t, url, func(c *Config) { c.Fallback = url }).Fallback(within(t), d) // Fallback does not check for outages
+		err := forwarder(t, url, func(c *Config) { c.Fallback = url }).Fallback(within(t), d) // Fallback adds no excuse to the error
 		got := "retry"
 		switch {
 		case err == nil:

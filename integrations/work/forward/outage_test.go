@@ -23,8 +23,9 @@ func TestWhichFailuresAreCharged(t *testing.T) {
 		"database down":                 "a 500 405 yes, b 500 405 no, a 500 405 no, c 500 405 no",
 		"second outage":                 "a 502 502 no, b 200 405 -, a 502 502 no, a 502 502 no",
 		"lone bad packet":               "a 500 405 yes, a 502 501 yes, a 0 200 yes",
-		"bad packet among good ones":    "a 503 405 no, b 200 405 -, a 503 405 yes, a 503 405 yes",
-		"two bad packets":               "a 500 405 yes, b 500 405 no, c 200 405 -, a 500 405 yes, b 500 405 yes, a 500 405 yes",
+		"bad packet among good ones":    "a 500 405 yes, b 200 405 -, a 500 405 yes, a 500 405 yes",
+		"refusal among successes":       "a 503 405 no, b 200 405 -, a 503 405 no, b 200 405 -, a 503 405 no",
+		"two bad packets":               "a 500 405 yes, b 500 405 no, c 200 405 -, a 500 405 yes, b 500 405 no, c 200 405 -, a 500 405 yes, b 500 405 yes, a 500 405 yes",
 		"packet that crashes it":        "a 0 0 no, b 200 405 -, a 0 0 no, b 200 405 -, a 0 0 yes, a 0 0 yes",
 	} {
 		var post, head atomic.Int32

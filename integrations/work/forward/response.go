@@ -69,7 +69,7 @@ func (f *Forwarder) readBody(resp *http.Response, d *client.Delivery, abort func
 		_, _ = io.CopyN(io.Discard, from, maxDiscardBytes) // on an error, the connection is just not reused
 	}
 	if failure == nil && err != nil {
-		failure = &provider.Failure{Err: fmt.Errorf("read answer: %w", err)}
+		failure = &provider.Failure{Err: fmt.Errorf("read answer: %w", err), Billed: true}
 	}
 	joiner.Flush()
 	if r.body = raw.bytes; raw.room == 0 || f.cfg.StreamOutput { // the result must match the live output, because --follow compares them
