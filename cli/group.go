@@ -21,7 +21,7 @@ func groupCommands() []command.Command {
 		{Name: "list", Summary: "list the groups, with their waiting packets, dead letters and workers", Run: runGroupList},
 		{Name: "show", Args: "GROUP", Summary: "show a group's settings", Run: runGroupShow},
 		{Name: "pause", Args: "GROUP", Summary: "stop delivering a group's packets; new packets are still accepted", Run: runGroupPause},
-		{Name: "resume", Args: "GROUP", Summary: "end a group's pause or hold", Run: runGroupPause},
+		{Name: "resume", Args: "GROUP", Summary: "end a group's pause, holds and free retries' waits", Run: runGroupPause},
 		{Name: "purge", Args: "GROUP [--yes]", Summary: "count the packets that wait for a group, and with --yes remove them", Run: runGroupPurge},
 		{Name: "seek", Args: "GROUP --to TIME", Summary: "continue a group at a time: skip packets, or deliver them again", Run: runGroupSeek},
 	}

@@ -38,8 +38,10 @@ func runGroupPause(ctx context.Context, cmd *command.Invocation) error {
 	case x.GetHeldUntil() != nil:
 		text = "no longer paused, but held until " + command.LocalTime(x.GetHeldUntil()) + ": %s\n" +
 			"Ending a hold needs feature level 13: update all nodes, run `waystation upgrade --yes`, and resume the group again.\n"
+	case x.GetIncomplete():
+		text += "A partition did not answer, so some tenants or retries may still wait. See `status`, and resume the group again.\n"
 	case x.GetHoldEnded():
-		text += "The hold has ended. A worker holds the group again if its service still refuses.\n"
+		text += "The hold has ended. Packets wait again if the workers' service still refuses them.\n"
 	case !x.GetPauseEnded():
 		text = "neither paused nor held: %s\n"
 	}

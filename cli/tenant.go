@@ -19,7 +19,7 @@ func tenantCommands() []command.Command {
 		{Name: "list", Args: "--group GROUP", Summary: "list a group's tenants that have packets, use a limit, or are held or paused", Run: runTenantList},
 		{Name: "show", Args: "TENANT", Summary: "show what a tenant has waiting and running, its limits, and its dead letters", Run: runTenantShow},
 		{Name: "pause", Args: "TENANT", Summary: "stop a tenant's deliveries; its packets are still accepted", Run: runTenantPause},
-		{Name: "resume", Args: "TENANT", Summary: "end a tenant's pause or hold", Run: runTenantResume},
+		{Name: "resume", Args: "TENANT", Summary: "end a tenant's pause, hold and free retries' waits", Run: runTenantResume},
 		{Name: "purge", Args: "TENANT", Summary: "count a tenant's unsettled packets, and with --yes remove them", Run: runTenantPurge},
 		{Name: "reset", Args: "TENANT", Summary: "forget what a tenant's rate limit and budget have counted", Run: runTenantReset},
 	}

@@ -169,6 +169,17 @@ func (f *Facts) tenantStatus() Status {
 	return s
 }
 
+// OfTenantsBackoff returns the status of a tenant whose longest wait is the back-off of the given packet. It quotes no error, because
+// a caller who may see the tenant may not be allowed to read its packets.
+func OfTenantsBackoff(group, tenant string, next *repository.NextPacket) Status {
+	s := Status{Reason: Backoff, UntilMs: next.RetryMs, Text: "packets have failed, and wait for their next attempt"}
+	if next.Failure.Blame != repository.BlamePacket {
+		s.Text = "packets wait for a retry, because the service that the workers call has failed. A resume ends the wait"
+		s.Remedy = formatCommand("tenant resume", tenant, "--group "+shell.Quote(group))
+	}
+	return s
+}
+
 func (f *Facts) heldStatus() Status {
 	if f.Limit.OfTenant {
 		return f.tenantStatus()

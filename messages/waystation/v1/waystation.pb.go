@@ -8674,10 +8674,12 @@ type Resumed struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// PauseEnded is true if the group was paused.
 	PauseEnded bool `protobuf:"varint,1,opt,name=pause_ended,json=pauseEnded,proto3" json:"pause_ended,omitempty"`
-	// HoldEnded is true if the group was held, or was starting gradually after a hold.
+	// HoldEnded is true if the group or a tenant was held, or a packet waited for an uncharged retry.
 	HoldEnded bool `protobuf:"varint,2,opt,name=hold_ended,json=holdEnded,proto3" json:"hold_ended,omitempty"`
 	// HeldUntil is when the group's hold expires. It is set only if the hold could not be ended. Ending a hold needs feature level 13.
-	HeldUntil     *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=held_until,json=heldUntil,proto3" json:"held_until,omitempty"`
+	HeldUntil *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=held_until,json=heldUntil,proto3" json:"held_until,omitempty"`
+	// Incomplete is true if a partition did not answer, so that tenants or retries may still wait. Repeat the request.
+	Incomplete    bool `protobuf:"varint,4,opt,name=incomplete,proto3" json:"incomplete,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -8731,6 +8733,13 @@ func (x *Resumed) GetHeldUntil() *timestamppb.Timestamp {
 		return x.HeldUntil
 	}
 	return nil
+}
+
+func (x *Resumed) GetIncomplete() bool {
+	if x != nil {
+		return x.Incomplete
+	}
+	return false
 }
 
 type DeleteGroupRequest struct {
@@ -9480,7 +9489,7 @@ type Tenant struct {
 	Held bool `protobuf:"varint,8,opt,name=held,proto3" json:"held,omitempty"`
 	// Limits has each of the tenant's own limits.
 	Limits []*LimitUse `protobuf:"bytes,9,rep,name=limits,proto3" json:"limits,omitempty"`
-	// Status is the limit, hold or pause that delays the tenant's packets. It is absent if there is none.
+	// Status is the limit, hold, pause or back-off that delays the tenant's packets. It is absent if there is none.
 	Status *LaneStatus `protobuf:"bytes,10,opt,name=status,proto3" json:"status,omitempty"`
 	// LastFailure is the latest failure among the packets that still wait, and each repository's first dead letter.
 	LastFailure *TenantFailure `protobuf:"bytes,11,opt,name=last_failure,json=lastFailure,proto3" json:"last_failure,omitempty"`
@@ -22547,14 +22556,17 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\bsettings\x18\x02 \x01(\v2\x1c.waystation.v1.GroupSettingsB\x06\xe2\xf3\x18\x02 \x01R\bsettings\"\x83\x01\n" +
 	"\x13UpdateGroupResponse\x122\n" +
 	"\x05group\x18\x01 \x01(\v2\x14.waystation.v1.GroupB\x06\xe2\xf3\x18\x02 \x01R\x05group\x128\n" +
-	"\aresumed\x18\x02 \x01(\v2\x16.waystation.v1.ResumedB\x06\xe2\xf3\x18\x02\b\x03R\aresumed\"\x8c\x01\n" +
+	"\aresumed\x18\x02 \x01(\v2\x16.waystation.v1.ResumedB\x06\xe2\xf3\x18\x02\b\x03R\aresumed\"\xb4\x01\n" +
 	"\aResumed\x12\x1f\n" +
 	"\vpause_ended\x18\x01 \x01(\bR\n" +
 	"pauseEnded\x12\x1d\n" +
 	"\n" +
 	"hold_ended\x18\x02 \x01(\bR\tholdEnded\x12A\n" +
 	"\n" +
-	"held_until\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampB\x06\xe2\xf3\x18\x02\b\x03R\theldUntil\"(\n" +
+	"held_until\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampB\x06\xe2\xf3\x18\x02\b\x03R\theldUntil\x12&\n" +
+	"\n" +
+	"incomplete\x18\x04 \x01(\bB\x06\xe2\xf3\x18\x02\b\x03R\n" +
+	"incomplete\"(\n" +
 	"\x12DeleteGroupRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\"B\n" +
 	"\x13DeleteGroupResponse:+\xd2\xf3\x18'\n" +
@@ -23668,7 +23680,7 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\x04DONE\x10\x01\x12\t\n" +
 	"\x05RETRY\x10\x02\x12\b\n" +
 	"\x04DEAD\x10\x03\x12\v\n" +
-	"\aRELEASE\x10\x042\x93\x90\x01\n" +
+	"\aRELEASE\x10\x042\xa0\x90\x01\n" +
 	"\n" +
 	"Waystation\x12\x8f\x04\n" +
 	"\aPublish\x12\x1d.waystation.v1.PublishRequest\x1a\x1e.waystation.v1.PublishResponse\"\xc4\x03\xca\xf3\x18\xbf\x03\x12\x04send\x1a\x01\x012!\n" +
@@ -23727,12 +23739,12 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\x12DiscardDeadLetters\x12(.waystation.v1.DiscardDeadLettersRequest\x1a).waystation.v1.DiscardDeadLettersResponse\"A\xca\xf3\x18=\x12\fdead discard\x1a\x01\x05\"\x02\x03\x062&\n" +
 	"$POST /v1/groups/{group}/dead/discard\x12\x81\x01\n" +
 	"\vCreateGroup\x12!.waystation.v1.CreateGroupRequest\x1a\".waystation.v1.CreateGroupResponse\"+\xca\xf3\x18'\x12\fgroup create\x1a\x01\x05\"\x01\x032\x11\n" +
-	"\x0fPOST /v1/groups\x12\x91\x03\n" +
-	"\vUpdateGroup\x12!.waystation.v1.UpdateGroupRequest\x1a\".waystation.v1.UpdateGroupResponse\"\xba\x02\xca\xf3\x18\xb5\x02\x12\tgroup set\x1a\x01\x05\"\x01\x032\x19\n" +
+	"\x0fPOST /v1/groups\x12\x9e\x03\n" +
+	"\vUpdateGroup\x12!.waystation.v1.UpdateGroupRequest\x1a\".waystation.v1.UpdateGroupResponse\"\xc7\x02\xca\xf3\x18\xc2\x02\x12\tgroup set\x1a\x01\x05\"\x01\x032\x19\n" +
 	"\x17POST /v1/groups/{group}2\x89\x01\n" +
 	"\x1dPOST /v1/groups/{group}/pause\x12\n" +
-	"PauseGroup\x1aBPauseGroup stops new leases. Packets go on arriving for the group.:\x18settings: {paused: true}2{\n" +
-	"\x1ePOST /v1/groups/{group}/resume\x12\vResumeGroup\x1a1ResumeGroup ends a pause, and a hold by a worker.:\x19settings: {paused: false}\x12\x8b\x01\n" +
+	"PauseGroup\x1aBPauseGroup stops new leases. Packets go on arriving for the group.:\x18settings: {paused: true}2\x87\x01\n" +
+	"\x1ePOST /v1/groups/{group}/resume\x12\vResumeGroup\x1a=ResumeGroup ends a pause, all holds, and uncharged back-offs.:\x19settings: {paused: false}\x12\x8b\x01\n" +
 	"\vDeleteGroup\x12!.waystation.v1.DeleteGroupRequest\x1a\".waystation.v1.DeleteGroupResponse\"5\xca\xf3\x181\x12\fgroup delete\x1a\x01\x05\"\x01\x032\x1b\n" +
 	"\x19DELETE /v1/groups/{group}\x12\xe4\x01\n" +
 	"\n" +

@@ -224,7 +224,7 @@ type WaystationClient interface {
 	GetTenant(ctx context.Context, in *GetTenantRequest, opts ...grpc.CallOption) (*GetTenantResponse, error)
 	// PauseTenant stops a tenant's deliveries until it is resumed. Its running packets continue, and new ones are accepted.
 	PauseTenant(ctx context.Context, in *PauseTenantRequest, opts ...grpc.CallOption) (*PauseTenantResponse, error)
-	// ResumeTenant ends a tenant's pause and its hold.
+	// ResumeTenant ends a tenant's pause, hold and uncharged back-offs.
 	ResumeTenant(ctx context.Context, in *ResumeTenantRequest, opts ...grpc.CallOption) (*ResumeTenantResponse, error)
 	// ResetTenant forgets what the windows of a tenant's rate limit and budget have counted.
 	ResetTenant(ctx context.Context, in *ResetTenantRequest, opts ...grpc.CallOption) (*ResetTenantResponse, error)
@@ -1394,7 +1394,7 @@ type WaystationServer interface {
 	GetTenant(context.Context, *GetTenantRequest) (*GetTenantResponse, error)
 	// PauseTenant stops a tenant's deliveries until it is resumed. Its running packets continue, and new ones are accepted.
 	PauseTenant(context.Context, *PauseTenantRequest) (*PauseTenantResponse, error)
-	// ResumeTenant ends a tenant's pause and its hold.
+	// ResumeTenant ends a tenant's pause, hold and uncharged back-offs.
 	ResumeTenant(context.Context, *ResumeTenantRequest) (*ResumeTenantResponse, error)
 	// ResetTenant forgets what the windows of a tenant's rate limit and budget have counted.
 	ResetTenant(context.Context, *ResetTenantRequest) (*ResetTenantResponse, error)

@@ -94,6 +94,10 @@ func (a *Admin) UpdateGroup(ctx context.Context, q *waystationv1.UpdateGroupRequ
 			return nil, err
 		}
 		out, err := g.save(ctx, name, record.Version, &cfg, labels...)
+		if err == nil && resumed != nil {
+			freed, failed := a.groupControl.FreeDelayed(ctx, cfg.ID, "") // the update has succeeded, even if a partition is down
+			resumed.HoldEnded, resumed.Incomplete = resumed.GetHoldEnded() || freed, failed != nil
+		}
 		if !errors.Is(err, meta.ErrGroupChanged) {
 			return &waystationv1.UpdateGroupResponse{Group: out, Resumed: resumed}, err
 		}

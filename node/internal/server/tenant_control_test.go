@@ -111,6 +111,36 @@ func TestHeldTenantGetsOneTrialAtATimeUntilItIsResumed(t *testing.T) {
 	})
 }
 
+// The resume reaches leaders on other nodes, and more tenants than fit into one entry.
+func TestGroupResumeFreesAllTenantsAndRetries(t *testing.T) {
+	withTenants(t, "", func(c team, _ []*fixture) {
+		const held = 520
+		for i := range held {
+			c.send(fmt.Sprint("held", i, "/r"), 1)
+		}
+		pullAll := func(each func(d *waystationv1.Delivery)) (n int) {
+			for {
+				list := testkit.Must(c.rpc.Pull(c.ctx, &waystationv1.PullRequest{Group: "g", Max: 100, WaitMs: 5000, LeaseMs: 3_600_000})).GetDeliveries()
+				if n += len(list); len(list) == 0 {
+					return n
+				}
+				for _, d := range list {
+					each(d)
+				}
+			}
+		}
+		pullAll(func(d *waystationv1.Delivery) {
+			testkit.Must(c.rpc.Settle(c.ctx, &waystationv1.SettleRequest{Group: "g", Settlements: []*waystationv1.Settlement{{
+				RepoId: d.GetPacket().GetRepoId(), Sequence: 1, LeaseToken: d.GetLeaseToken(), Outcome: waystationv1.Outcome_RETRY,
+				Uncharged: true, RetryAfterMs: 3_600_000, HoldTenant: strings.HasPrefix(d.GetPacket().GetRepoId(), "held"),
+			}}}))
+		})
+		testkit.Equal(t, "remedy", c.tenant("acme").GetStatus().GetRemedy(), "tenant resume acme --group g")
+		c.do("POST /v1/groups/g/resume", "", nil)
+		testkit.Equal(t, "packets", pullAll(func(*waystationv1.Delivery) {}), held+24)
+	})
+}
+
 func TestOutageCostsNoQuotaAndIsOneFinding(t *testing.T) {
 	withTenants(t, `,"tenant_rate_limit":{"*":"12/h"},"tenant_budget":{"*":"12/d"},"rate_limit":30,"rate_period":"24h"`, func(c team, _ []*fixture) {
 		refused := c.workFor(2*time.Minute, always(holdGroup+`,"started":false`))

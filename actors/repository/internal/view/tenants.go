@@ -34,9 +34,14 @@ func (m *View) RestrainedTenant(id record.GroupID, repo, named string, now int64
 }
 
 // TalliedTenants returns up to limit tenants of a group that have a tally: they use a limit, or are held or paused.
-func (m *View) TalliedTenants(id record.GroupID, limit int) (tenants []string, err error) {
+// It continues after the given tenant, unless that is "".
+func (m *View) TalliedTenants(id record.GroupID, after string, limit int) (tenants []string, err error) {
 	prefix := bytes.Clone(m.state.Keys.GroupPrefix(record.TableTally, id))
-	err = state.ScanChecked(m.state.Reader.Scan, prefix, storage.PrefixEnd(prefix), func(k, _ []byte) (bool, error) {
+	from := prefix
+	if g := m.state.Group(id); g != nil && after != "" {
+		from = append(bytes.Clone(m.state.Keys.Tally(id, g.TallyName(after))), 0)
+	}
+	err = state.ScanChecked(m.state.Reader.Scan, from, storage.PrefixEnd(prefix), func(k, _ []byte) (bool, error) {
 		name, _, ok := record.SplitRepo(k[len(prefix):])
 		if !ok {
 			return false, state.Corrupt(k, "tally")

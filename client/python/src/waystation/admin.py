@@ -831,10 +831,13 @@ class Resumed(TypedDict):
     pause_ended: bool
     """PauseEnded is true if the group was paused."""
     hold_ended: bool
-    """HoldEnded is true if the group was held, or was starting gradually after a hold."""
+    """HoldEnded is true if the group or a tenant was held, or a packet waited for an uncharged retry."""
     held_until: NotRequired[datetime]
     """HeldUntil is when the group's hold expires. It is set only if the hold could not be ended. Ending a hold
     needs feature level 13."""
+    incomplete: NotRequired[bool]
+    """Incomplete is true if a partition did not answer, so that tenants or retries may still wait. Repeat the
+    request."""
 
 
 class DeleteGroupResponse(TypedDict):
@@ -1228,7 +1231,8 @@ class Tenant(TypedDict):
     limits: list[LimitUse]
     """Limits has each of the tenant's own limits."""
     status: NotRequired[LaneStatus]
-    """Status is the limit, hold or pause that delays the tenant's packets. It is absent if there is none."""
+    """Status is the limit, hold, pause or back-off that delays the tenant's packets. It is absent if there is
+    none."""
     last_failure: NotRequired[TenantFailure]
     """LastFailure is the latest failure among the packets that still wait, and each repository's first dead
     letter."""
@@ -3135,7 +3139,7 @@ class Admin:
         self,
         group: str,
     ) -> UpdateGroupResponse:
-        """ResumeGroup ends a pause, and a hold by a worker.
+        """ResumeGroup ends a pause, all holds, and uncharged back-offs.
         """
         request = Request("POST", "/v1/groups/{}/resume", (group,), {}, None, "ResumeGroupRequest", "UpdateGroupResponse", False, False)
         return cast(UpdateGroupResponse, self._send(request))
@@ -3288,7 +3292,7 @@ class Admin:
         *,
         tenant: str | None = None,
     ) -> ResumeTenantResponse:
-        """ResumeTenant ends a tenant's pause and its hold.
+        """ResumeTenant ends a tenant's pause, hold and uncharged back-offs.
         """
         request = Request("POST", "/v1/groups/{}/tenant/resume", (group,), {}, {"tenant": tenant}, "ResumeTenantRequest", "ResumeTenantResponse", False, False)
         return cast(ResumeTenantResponse, self._send(request))
@@ -4652,7 +4656,7 @@ class AsyncAdmin:
         self,
         group: str,
     ) -> UpdateGroupResponse:
-        """ResumeGroup ends a pause, and a hold by a worker.
+        """ResumeGroup ends a pause, all holds, and uncharged back-offs.
         """
         request = Request("POST", "/v1/groups/{}/resume", (group,), {}, None, "ResumeGroupRequest", "UpdateGroupResponse", False, False)
         return cast(UpdateGroupResponse, await self._send(request))
@@ -4805,7 +4809,7 @@ class AsyncAdmin:
         *,
         tenant: str | None = None,
     ) -> ResumeTenantResponse:
-        """ResumeTenant ends a tenant's pause and its hold.
+        """ResumeTenant ends a tenant's pause, hold and uncharged back-offs.
         """
         request = Request("POST", "/v1/groups/{}/tenant/resume", (group,), {}, {"tenant": tenant}, "ResumeTenantRequest", "ResumeTenantResponse", False, False)
         return cast(ResumeTenantResponse, await self._send(request))

@@ -1063,13 +1063,18 @@ export interface UpdateGroupResponse {
 export interface Resumed {
   /** PauseEnded is true if the group was paused. */
   pauseEnded: boolean;
-  /** HoldEnded is true if the group was held, or was starting gradually after a hold. */
+  /** HoldEnded is true if the group or a tenant was held, or a packet waited for an uncharged retry. */
   holdEnded: boolean;
   /**
    * HeldUntil is when the group's hold expires. It is set only if the hold could not be ended. Ending a hold
    * needs feature level 13.
    */
   heldUntil?: Date;
+  /**
+   * Incomplete is true if a partition did not answer, so that tenants or retries may still wait. Repeat the
+   * request.
+   */
+  incomplete?: boolean;
 }
 
 export interface DeleteGroupResponse {
@@ -1590,7 +1595,10 @@ export interface Tenant {
   held: boolean;
   /** Limits has each of the tenant's own limits. */
   limits: LimitUse[];
-  /** Status is the limit, hold or pause that delays the tenant's packets. It is absent if there is none. */
+  /**
+   * Status is the limit, hold, pause or back-off that delays the tenant's packets. It is absent if there is
+   * none.
+   */
   status?: LaneStatus;
   /**
    * LastFailure is the latest failure among the packets that still wait, and each repository's first dead
@@ -4078,7 +4086,7 @@ const shapes: Shapes = {
   VariantFlow: [["name", "name", ""], ["workers", "workers", ""], ["rates", "rates", "VariantFlowGroupRates"]],
   VariantFlowGroupRates: [["done", "done", ""], ["failed", "failed", ""], ["packetSeconds", "packet_seconds", ""]],
   UpdateGroupResponse: [["name", "name", ""], ["version", "version", ""], ["start", "start", ""], ["maxAttempts", "max_attempts", ""], ["backoffBaseMs", "backoff_base", "duration"], ["backoffMaxMs", "backoff_max", "duration"], ["leaseMs", "lease", "duration"], ["maxBatch", "max_batch", ""], ["orderPolicy", "order_policy", ""], ["strategy", "strategy", ""], ["timeToLiveMs", "time_to_live", "duration"], ["rateLimit", "rate_limit", ""], ["workerRate", "worker_rate", ""], ["workerRateMin", "worker_rate_min", ""], ["resultTtlMs", "result_ttl", "duration"], ["kindResultTtlMs", "kind_result_ttl", "{}duration"], ["variant", "variant", ""], ["variantShare", "variant_share", ""], ["variantMatch", "variant_match", ""], ["variantMaxFailures", "variant_max_failures", ""], ["variantStopped", "variant_stopped", ""], ["repos", "repos", ""], ["kinds", "kinds", ""], ["paused", "paused", ""], ["newestBy", "newest_by", ""], ["debounceMs", "debounce", "duration"], ["debounceMaxMs", "debounce_max", "duration"], ["stopSuperseded", "stop_superseded", ""], ["ratePeriodMs", "rate_period", "duration"], ["budget", "budget", ""], ["budgetPeriodMs", "budget_period", "duration"], ["maxInFlight", "max_in_flight", ""], ["fairBy", "fair_by", ""], ["tenantWeight", "tenant_weight", "{}"], ["tenantMaxInFlight", "tenant_max_in_flight", "{}"], ["tenantRateLimit", "tenant_rate_limit", "{}"], ["tenantBudget", "tenant_budget", "{}"], ["moreRateLimits", "more_rate_limits", ""], ["moreBudgets", "more_budgets", ""], ["limit", "limit", ""], ["onExpiry", "on_expiry", ""], ["lateDone", "late_done", ""], ["labels", "labels", "{}"], ["counts", "counts", "GroupCounts"], ["flow", "flow", "GroupFlow"], ["resumed", "resumed", "Resumed"]],
-  Resumed: [["pauseEnded", "pause_ended", ""], ["holdEnded", "hold_ended", ""], ["heldUntil", "held_until", "time"]],
+  Resumed: [["pauseEnded", "pause_ended", ""], ["holdEnded", "hold_ended", ""], ["heldUntil", "held_until", "time"], ["incomplete", "incomplete", ""]],
   DeleteGroupResponse: [["deleted", "deleted", ""]],
   ListGroupsResponse: [["groups", "groups", "Group"], ["total", "total", ""], ["unanswered", "unanswered", ""]],
   Group: [["name", "name", ""], ["version", "version", ""], ["start", "start", ""], ["maxAttempts", "max_attempts", ""], ["backoffBaseMs", "backoff_base", "duration"], ["backoffMaxMs", "backoff_max", "duration"], ["leaseMs", "lease", "duration"], ["maxBatch", "max_batch", ""], ["orderPolicy", "order_policy", ""], ["strategy", "strategy", ""], ["timeToLiveMs", "time_to_live", "duration"], ["rateLimit", "rate_limit", ""], ["workerRate", "worker_rate", ""], ["workerRateMin", "worker_rate_min", ""], ["resultTtlMs", "result_ttl", "duration"], ["kindResultTtlMs", "kind_result_ttl", "{}duration"], ["variant", "variant", ""], ["variantShare", "variant_share", ""], ["variantMatch", "variant_match", ""], ["variantMaxFailures", "variant_max_failures", ""], ["variantStopped", "variant_stopped", ""], ["repos", "repos", ""], ["kinds", "kinds", ""], ["paused", "paused", ""], ["newestBy", "newest_by", ""], ["debounceMs", "debounce", "duration"], ["debounceMaxMs", "debounce_max", "duration"], ["stopSuperseded", "stop_superseded", ""], ["ratePeriodMs", "rate_period", "duration"], ["budget", "budget", ""], ["budgetPeriodMs", "budget_period", "duration"], ["maxInFlight", "max_in_flight", ""], ["fairBy", "fair_by", ""], ["tenantWeight", "tenant_weight", "{}"], ["tenantMaxInFlight", "tenant_max_in_flight", "{}"], ["tenantRateLimit", "tenant_rate_limit", "{}"], ["tenantBudget", "tenant_budget", "{}"], ["moreRateLimits", "more_rate_limits", ""], ["moreBudgets", "more_budgets", ""], ["limit", "limit", ""], ["onExpiry", "on_expiry", ""], ["lateDone", "late_done", ""], ["labels", "labels", "{}"], ["counts", "counts", "GroupCounts"], ["flow", "flow", "GroupFlow"]],
@@ -4369,7 +4377,7 @@ export class Admin {
     return invoke(this.#send, shapes, route, [group], {}, options) as Promise<UpdateGroupResponse>;
   }
 
-  /** ResumeGroup ends a pause, and a hold by a worker. */
+  /** ResumeGroup ends a pause, all holds, and uncharged back-offs. */
   resumeGroup(group: string, options?: AdminOptions): Promise<UpdateGroupResponse> {
     const route = { method: "POST", path: "/v1/groups/{group}/resume", fixed: "", query: [], request: "ResumeGroupRequest", answer: "UpdateGroupResponse", idempotent: false, lasts: false };
     return invoke(this.#send, shapes, route, [group], {}, options) as Promise<UpdateGroupResponse>;
@@ -4467,7 +4475,7 @@ export class Admin {
     return invoke(this.#send, shapes, route, [group], request, options) as Promise<PauseTenantResponse>;
   }
 
-  /** ResumeTenant ends a tenant's pause and its hold. */
+  /** ResumeTenant ends a tenant's pause, hold and uncharged back-offs. */
   resumeTenant(group: string, request: ResumeTenantRequest = {}, options?: AdminOptions): Promise<ResumeTenantResponse> {
     const route = { method: "POST", path: "/v1/groups/{group}/tenant/resume", fixed: "", query: [], request: "ResumeTenantRequest", answer: "ResumeTenantResponse", idempotent: false, lasts: false };
     return invoke(this.#send, shapes, route, [group], request, options) as Promise<ResumeTenantResponse>;

@@ -55,6 +55,8 @@ export function PauseDialog({ group, resume, hold }: { group: string; resume: bo
             The group stays held until {dateTime(Date.parse(resumed.held_until))}. To end a hold, update all nodes and run{" "}
             <code>waystation upgrade</code>.
           </Notice>
+        ) : resumed?.incomplete ? (
+          `Resumed ${group}, but a partition did not answer. Some packets may still wait, so resume it again later.`
         ) : (
           `${verb}d ${group}.`
         )
@@ -62,7 +64,7 @@ export function PauseDialog({ group, resume, hold }: { group: string; resume: bo
     >
       <p>
         {resume
-          ? "The group's workers get packets again. This ends a pause, and a hold by a worker."
+          ? "The group's workers get packets again. This ends a pause, and the waits after an outage."
           : "Workers finish the packets that they hold, and get no new ones. Packets go on arriving, and their time to live and retention go on."}
       </p>
     </ActionDialog>

@@ -19,7 +19,7 @@ const changes = {
   },
   Resume: {
     past: "Resumed",
-    effect: "Workers get the tenant's packets again. This ends a pause, and a hold by a worker. Its limits still apply.",
+    effect: "Workers get the tenant's packets again. This ends a pause, and the waits after an outage. Its limits still apply.",
   },
   Reset: {
     past: "Reset",
@@ -27,7 +27,7 @@ const changes = {
   },
 };
 
-export function TenantActions({ group, tenant: { name: tenant, paused, held, limits } }: { group: string; tenant: Tenant }) {
+export function TenantActions({ group, tenant: { name: tenant, paused, held, status, limits } }: { group: string; tenant: Tenant }) {
   const change = (verb: keyof typeof changes, offered: boolean) => (
     <ActionButton
       allowed={offered && can(`${verb}Tenant`)}
@@ -39,7 +39,7 @@ export function TenantActions({ group, tenant: { name: tenant, paused, held, lim
   );
   return (
     <>
-      {change("Resume", paused || held)}
+      {change("Resume", paused || held || (status?.reason === "backoff" && !!status.remedy))}
       {change("Pause", !paused)}
       {change(
         "Reset",

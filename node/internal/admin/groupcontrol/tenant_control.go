@@ -1,11 +1,9 @@
 package groupcontrol
 
 import (
-	"cmp"
 	"context"
 	"math/rand/v2"
 	"slices"
-	"strings"
 
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
@@ -26,7 +24,7 @@ func (c *Control) PauseTenant(ctx context.Context, q *waystationv1.PauseTenantRe
 	return &waystationv1.PauseTenantResponse{}, c.changeTenant(ctx, q.GetGroup(), q.GetTenant(), repository.PauseTenant)
 }
 
-// ResumeTenant ends a tenant's pause and hold.
+// ResumeTenant ends a tenant's pause and hold, and the back-offs of its free retries.
 func (c *Control) ResumeTenant(ctx context.Context, q *waystationv1.ResumeTenantRequest) (*waystationv1.ResumeTenantResponse, error) {
 	return &waystationv1.ResumeTenantResponse{}, c.changeTenant(ctx, q.GetGroup(), q.GetTenant(), repository.ResumeTenant)
 }
@@ -44,16 +42,24 @@ func (c *Control) changeTenant(ctx context.Context, group, tenant string, action
 	if err == nil {
 		err = c.cfg.RequireLevel(ctx, repository.LevelProgress, managingTenants)
 	}
-	for _, action := range []repository.TenantAction{action, recheckOnly} {
-		if err != nil {
-			break
-		}
-		_, err = inAllPartitions(ctx, c, "did not confirm", "the change may take effect in some partitions: repeat the request",
-			func(ctx context.Context, p repository.PartitionID) (*peerv1.ChangeTenantResponse, error) {
-				q := &peerv1.ChangeTenantRequest{Partition: uint32(p), Group: uint32(id), Tenant: tenant, Action: uint32(action)}
-				return callLeader(ctx, c, q, peerv1.Peer_ChangeTenant_FullMethodName, c.changeTenantLocally)
-			})
+	if err == nil {
+		err = c.changeTenantEverywhere(ctx, id, tenant, action)
 	}
+	if err == nil {
+		err = c.changeTenantEverywhere(ctx, id, tenant, recheckOnly)
+	}
+	if err == nil && action == repository.ResumeTenant {
+		_, err = c.FreeDelayed(ctx, id, tenant)
+	}
+	return err
+}
+
+func (c *Control) changeTenantEverywhere(ctx context.Context, id repository.GroupID, tenant string, action repository.TenantAction) error {
+	_, err := inAllPartitions(ctx, c, "did not confirm", "the change may take effect in some partitions: repeat the request",
+		func(ctx context.Context, p repository.PartitionID) (*peerv1.ChangeTenantResponse, error) {
+			q := &peerv1.ChangeTenantRequest{Partition: uint32(p), Group: uint32(id), Tenant: tenant, Action: uint32(action)}
+			return callLeader(ctx, c, q, peerv1.Peer_ChangeTenant_FullMethodName, c.changeTenantLocally)
+		})
 	return err
 }
 
@@ -85,7 +91,7 @@ func proposeTenantChange(ctx context.Context, p Partition, x *repository.TenantC
 	var others []string
 	if x.Action != repository.PauseTenant {
 		err = p.View(func(m *repository.View) (err error) {
-			others, err = m.TalliedTenants(x.Group, maxReposRead)
+			others, err = m.TalliedTenants(x.Group, "", maxReposRead)
 			return err
 		})
 	}
@@ -93,7 +99,7 @@ func proposeTenantChange(ctx context.Context, p Partition, x *repository.TenantC
 		return err
 	}
 	others = slices.DeleteFunc(others, func(name string) bool {
-		return name == x.Tenant || cmp.Or(strings.ToValidUTF8(name, ""), wire.UnnamedTenant) != x.Tenant
+		return name == x.Tenant || shownTenant(name) != x.Tenant
 	})
 	return propose(ctx, p, func(e *repository.EntryBuilder) {
 		for _, name := range append(others, x.Tenant) {

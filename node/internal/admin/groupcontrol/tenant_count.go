@@ -1,11 +1,13 @@
 package groupcontrol
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
 	"strings"
 
+	"github.com/waystation/waystation/actors/diagnosis"
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
@@ -56,7 +58,7 @@ func (c *Control) countTenantsLocally(ctx context.Context, q *peerv1.CountTenant
 		}
 		why := c.cfg.WhyWaiting(repository.PartitionID(q.GetPartition()), x.g.ID, name)
 		if why.OfTenant || t.GetWaiting() > 0 {
-			t.Status = limitStatus(x.g, t.GetName(), why, x.nowMs)
+			t.Status = cmp.Or(limitStatus(x.g, t.GetName(), why, x.nowMs), t.GetStatus())
 		}
 	}
 	list := slices.DeleteFunc(slices.SortedFunc(maps.Values(x.tenants), compareTenants), func(t *waystationv1.Tenant) bool { return q.GetTenant() == "" && isIdle(t) })
@@ -84,7 +86,7 @@ func (x *tenantCount) begin(id repository.GroupID, only string) error {
 		}
 		names := []string{only}
 		if only == "" {
-			names, err = m.TalliedTenants(id, maxReposRead)
+			names, err = m.TalliedTenants(id, "", maxReposRead)
 			x.capped = len(names) == maxReposRead
 		}
 		for _, name := range names {
@@ -133,7 +135,12 @@ func (x *tenantCount) addLane(repo string) error {
 	if failure.AtMs != 0 {
 		lane.LastFailure = &waystationv1.TenantFailure{RepoId: namespace.Plain(repo), Sequence: uint64(seq), At: wire.TimestampOf(failure.AtMs), Error: failure.Error}
 	}
-	addTenant(x.of(x.g.TenantOf(repo, l.Tenant)), lane)
+	tenant := x.of(x.g.TenantOf(repo, l.Tenant))
+	if l.Token == 0 && l.Next.RetryMs > x.nowMs {
+		s := diagnosis.OfTenantsBackoff(namespace.Plain(x.g.Name), cmp.Or(tenant.GetName(), wire.UnnamedTenant), &l.Next)
+		lane.Status = &waystationv1.LaneStatus{Reason: string(s.Reason), Text: s.Text, Until: wire.TimestampOf(s.UntilMs), Remedy: s.Remedy}
+	}
+	addTenant(tenant, lane)
 	return nil
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/text/unicode/norm"
 
+	"github.com/waystation/waystation/actors/diagnosis"
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
 	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
@@ -111,7 +112,7 @@ func addTenant(sum, x *waystationv1.Tenant) {
 	sum.Waiting, sum.Running, sum.Dead = sum.GetWaiting()+x.GetWaiting(), sum.GetRunning()+x.GetRunning(), sum.GetDead()+x.GetDead()
 	sum.Paused, sum.Held = sum.GetPaused() || x.GetPaused(), sum.GetHeld() || x.GetHeld()
 	sum.OldestAcceptedAt, sum.Limits = earlier(sum.GetOldestAcceptedAt(), x.GetOldestAcceptedAt()), addUse(sum.GetLimits(), x.GetLimits())
-	if sum.GetStatus() == nil || x.GetStatus().GetUntil().AsTime().After(sum.GetStatus().GetUntil().AsTime()) {
+	if outranks(x.GetStatus(), sum.GetStatus()) {
 		sum.Status = x.GetStatus()
 	}
 	if timeOf(x.GetLastFailure()).After(timeOf(sum.GetLastFailure())) {
@@ -123,6 +124,18 @@ func addTenant(sum, x *waystationv1.Tenant) {
 		list := slices.Insert(sum.GetWaitingRepos(), at, r)
 		sum.WaitingRepos = list[:min(len(list), maxWaitingRepos)]
 	}
+}
+
+// outranks reports whether a tenant shows the status a in place of b. Either may be nil. A limit, hold or pause delays all of the
+// tenant's packets, so it outranks a back-off. Otherwise the longer wait is shown.
+func outranks(a, b *waystationv1.LaneStatus) bool {
+	if a == nil || b == nil {
+		return b == nil
+	}
+	if backsOff := b.GetReason() == string(diagnosis.Backoff); backsOff != (a.GetReason() == string(diagnosis.Backoff)) {
+		return backsOff
+	}
+	return a.GetUntil().AsTime().After(b.GetUntil().AsTime())
 }
 
 func compareWaiting(a, b *waystationv1.WaitingRepository) int {

@@ -1026,13 +1026,18 @@ export interface UpdateGroupResponse {
 export interface Resumed {
     /** PauseEnded is true if the group was paused. */
     pauseEnded: boolean;
-    /** HoldEnded is true if the group was held, or was starting gradually after a hold. */
+    /** HoldEnded is true if the group or a tenant was held, or a packet waited for an uncharged retry. */
     holdEnded: boolean;
     /**
      * HeldUntil is when the group's hold expires. It is set only if the hold could not be ended. Ending a hold
      * needs feature level 13.
      */
     heldUntil?: Date;
+    /**
+     * Incomplete is true if a partition did not answer, so that tenants or retries may still wait. Repeat the
+     * request.
+     */
+    incomplete?: boolean;
 }
 export interface DeleteGroupResponse {
     /** The name of the group. */
@@ -1539,7 +1544,10 @@ export interface Tenant {
     held: boolean;
     /** Limits has each of the tenant's own limits. */
     limits: LimitUse[];
-    /** Status is the limit, hold or pause that delays the tenant's packets. It is absent if there is none. */
+    /**
+     * Status is the limit, hold, pause or back-off that delays the tenant's packets. It is absent if there is
+     * none.
+     */
     status?: LaneStatus;
     /**
      * LastFailure is the latest failure among the packets that still wait, and each repository's first dead
@@ -3899,7 +3907,7 @@ export declare class Admin {
     updateGroup(group: string, request?: UpdateGroupRequest, options?: AdminOptions): Promise<UpdateGroupResponse>;
     /** PauseGroup stops new leases. Packets go on arriving for the group. */
     pauseGroup(group: string, options?: AdminOptions): Promise<UpdateGroupResponse>;
-    /** ResumeGroup ends a pause, and a hold by a worker. */
+    /** ResumeGroup ends a pause, all holds, and uncharged back-offs. */
     resumeGroup(group: string, options?: AdminOptions): Promise<UpdateGroupResponse>;
     /**
      * DeleteGroup deletes a group, its dead letters and results, and the packets that no other group still
@@ -3949,7 +3957,7 @@ export declare class Admin {
      * are accepted.
      */
     pauseTenant(group: string, request?: PauseTenantRequest, options?: AdminOptions): Promise<PauseTenantResponse>;
-    /** ResumeTenant ends a tenant's pause and its hold. */
+    /** ResumeTenant ends a tenant's pause, hold and uncharged back-offs. */
     resumeTenant(group: string, request?: ResumeTenantRequest, options?: AdminOptions): Promise<ResumeTenantResponse>;
     /** ResetTenant forgets what the windows of a tenant's rate limit and budget have counted. */
     resetTenant(group: string, request?: ResetTenantRequest, options?: AdminOptions): Promise<ResetTenantResponse>;

@@ -58,7 +58,7 @@ var File_waystation_peer_v1_service_proto protoreflect.FileDescriptor
 
 const file_waystation_peer_v1_service_proto_rawDesc = "" +
 	"\n" +
-	" waystation/peer/v1/service.proto\x12\x12waystation.peer.v1\x1a google/protobuf/descriptor.proto\x1a\x1fwaystation/peer/v1/access.proto\x1a\x1fwaystation/peer/v1/backup.proto\x1a\x1fwaystation/peer/v1/cancel.proto\x1a\x1fwaystation/peer/v1/demand.proto\x1a\x1dwaystation/peer/v1/flow.proto\x1a&waystation/peer/v1/group_control.proto\x1a waystation/peer/v1/listing.proto\x1a\x1dwaystation/peer/v1/loan.proto\x1a(waystation/peer/v1/namespace_admin.proto\x1a!waystation/peer/v1/overview.proto\x1a\x1dwaystation/peer/v1/peer.proto\x1a!waystation/peer/v1/schedule.proto\x1a\x1ewaystation/peer/v1/scrub.proto\x1a\x1fwaystation/peer/v1/search.proto\x1a\x1dwaystation/peer/v1/slow.proto\x1a\x1ewaystation/peer/v1/split.proto\x1a\x1fwaystation/peer/v1/stream.proto\x1a\"waystation/peer/v1/take_back.proto\x1a\x1fwaystation/peer/v1/tenant.proto\x1a\x1ewaystation/peer/v1/usage.proto2\x9b(\n" +
+	" waystation/peer/v1/service.proto\x12\x12waystation.peer.v1\x1a google/protobuf/descriptor.proto\x1a\x1fwaystation/peer/v1/access.proto\x1a\x1fwaystation/peer/v1/backup.proto\x1a\x1fwaystation/peer/v1/cancel.proto\x1a\x1fwaystation/peer/v1/demand.proto\x1a\x1dwaystation/peer/v1/flow.proto\x1a&waystation/peer/v1/group_control.proto\x1a waystation/peer/v1/listing.proto\x1a\x1dwaystation/peer/v1/loan.proto\x1a(waystation/peer/v1/namespace_admin.proto\x1a!waystation/peer/v1/overview.proto\x1a\x1dwaystation/peer/v1/peer.proto\x1a!waystation/peer/v1/schedule.proto\x1a\x1ewaystation/peer/v1/scrub.proto\x1a\x1fwaystation/peer/v1/search.proto\x1a\x1dwaystation/peer/v1/slow.proto\x1a\x1ewaystation/peer/v1/split.proto\x1a\x1fwaystation/peer/v1/stream.proto\x1a\"waystation/peer/v1/take_back.proto\x1a\x1fwaystation/peer/v1/tenant.proto\x1a\x1ewaystation/peer/v1/usage.proto2\x87)\n" +
 	"\x04Peer\x12I\n" +
 	"\x04Info\x12\x1f.waystation.peer.v1.InfoRequest\x1a .waystation.peer.v1.InfoResponse\x12R\n" +
 	"\aPromise\x12\".waystation.peer.v1.PromiseRequest\x1a#.waystation.peer.v1.PromiseResponse\x12I\n" +
@@ -103,7 +103,8 @@ const file_waystation_peer_v1_service_proto_rawDesc = "" +
 	"\x05Ahead\x12 .waystation.peer.v1.AheadRequest\x1a!.waystation.peer.v1.AheadResponse\"\x0f\xea\xf9\x18\vGetPosition\x12c\n" +
 	"\bExpedite\x12#.waystation.peer.v1.ExpediteRequest\x1a$.waystation.peer.v1.ExpediteResponse\"\f\xea\xf9\x18\bRetryNow\x12r\n" +
 	"\fCountTenants\x12'.waystation.peer.v1.CountTenantsRequest\x1a(.waystation.peer.v1.CountTenantsResponse\"\x0f\xea\xf9\x18\vListTenants\x12r\n" +
-	"\fChangeTenant\x12'.waystation.peer.v1.ChangeTenantRequest\x1a(.waystation.peer.v1.ChangeTenantResponse\"\x0f\xea\xf9\x18\vPauseTenant\x12l\n" +
+	"\fChangeTenant\x12'.waystation.peer.v1.ChangeTenantRequest\x1a(.waystation.peer.v1.ChangeTenantResponse\"\x0f\xea\xf9\x18\vPauseTenant\x12j\n" +
+	"\tEndOutage\x12$.waystation.peer.v1.EndOutageRequest\x1a%.waystation.peer.v1.EndOutageResponse\"\x10\xea\xf9\x18\fResumeTenant\x12l\n" +
 	"\n" +
 	"PurgeLanes\x12%.waystation.peer.v1.PurgeLanesRequest\x1a&.waystation.peer.v1.PurgeLanesResponse\"\x0f\xea\xf9\x18\vPurgeTenant\x12k\n" +
 	"\vCountGroups\x12&.waystation.peer.v1.CountGroupsRequest\x1a'.waystation.peer.v1.CountGroupsResponse\"\v\xe2\xf9\x18\aListing\x12e\n" +
@@ -164,73 +165,75 @@ var file_waystation_peer_v1_service_proto_goTypes = []any{
 	(*ExpediteRequest)(nil),            // 33: waystation.peer.v1.ExpediteRequest
 	(*CountTenantsRequest)(nil),        // 34: waystation.peer.v1.CountTenantsRequest
 	(*ChangeTenantRequest)(nil),        // 35: waystation.peer.v1.ChangeTenantRequest
-	(*PurgeLanesRequest)(nil),          // 36: waystation.peer.v1.PurgeLanesRequest
-	(*CountGroupsRequest)(nil),         // 37: waystation.peer.v1.CountGroupsRequest
-	(*RankReposRequest)(nil),           // 38: waystation.peer.v1.RankReposRequest
-	(*SearchReposRequest)(nil),         // 39: waystation.peer.v1.SearchReposRequest
-	(*CountUnorderedRequest)(nil),      // 40: waystation.peer.v1.CountUnorderedRequest
-	(*CountDemandRequest)(nil),         // 41: waystation.peer.v1.CountDemandRequest
-	(*SampleFlowsRequest)(nil),         // 42: waystation.peer.v1.SampleFlowsRequest
-	(*CopyFlowsRequest)(nil),           // 43: waystation.peer.v1.CopyFlowsRequest
-	(*InspectRequest)(nil),             // 44: waystation.peer.v1.InspectRequest
-	(*ReadSamplesRequest)(nil),         // 45: waystation.peer.v1.ReadSamplesRequest
-	(*CancelRequest)(nil),              // 46: waystation.peer.v1.CancelRequest
-	(*ConfirmScrubRequest)(nil),        // 47: waystation.peer.v1.ConfirmScrubRequest
-	(*DescribeSplitRequest)(nil),       // 48: waystation.peer.v1.DescribeSplitRequest
-	(*MeasureSplitRequest)(nil),        // 49: waystation.peer.v1.MeasureSplitRequest
-	(*LastTimesRequest)(nil),           // 50: waystation.peer.v1.LastTimesRequest
-	(*NoteBackupRequest)(nil),          // 51: waystation.peer.v1.NoteBackupRequest
-	(*InfoResponse)(nil),               // 52: waystation.peer.v1.InfoResponse
-	(*PromiseResponse)(nil),            // 53: waystation.peer.v1.PromiseResponse
-	(*JoinResponse)(nil),               // 54: waystation.peer.v1.JoinResponse
-	(*ProposeResponse)(nil),            // 55: waystation.peer.v1.ProposeResponse
-	(*SpreadResponse)(nil),             // 56: waystation.peer.v1.SpreadResponse
-	(*ReportResponse)(nil),             // 57: waystation.peer.v1.ReportResponse
-	(*WatchLeadersResponse)(nil),       // 58: waystation.peer.v1.WatchLeadersResponse
-	(*MarkFolderResponse)(nil),         // 59: waystation.peer.v1.MarkFolderResponse
-	(*WorkersResponse)(nil),            // 60: waystation.peer.v1.WorkersResponse
-	(*SlowPacketsResponse)(nil),        // 61: waystation.peer.v1.SlowPacketsResponse
-	(*DeliverResponse)(nil),            // 62: waystation.peer.v1.DeliverResponse
-	(*TakeBackResponse)(nil),           // 63: waystation.peer.v1.TakeBackResponse
-	(*SpellingResponse)(nil),           // 64: waystation.peer.v1.SpellingResponse
-	(*SendToStreamResponse)(nil),       // 65: waystation.peer.v1.SendToStreamResponse
-	(*CancelToolCallResponse)(nil),     // 66: waystation.peer.v1.CancelToolCallResponse
-	(*BorrowResponse)(nil),             // 67: waystation.peer.v1.BorrowResponse
-	(*NotifyBorrowerResponse)(nil),     // 68: waystation.peer.v1.NotifyBorrowerResponse
-	(*TenantUseResponse)(nil),          // 69: waystation.peer.v1.TenantUseResponse
-	(*CopyTenantHoldResponse)(nil),     // 70: waystation.peer.v1.CopyTenantHoldResponse
-	(*VerifyResponse)(nil),             // 71: waystation.peer.v1.VerifyResponse
-	(*AdvanceResponse)(nil),            // 72: waystation.peer.v1.AdvanceResponse
-	(*ExportResponse)(nil),             // 73: waystation.peer.v1.ExportResponse
-	(*AwaitAccessResponse)(nil),        // 74: waystation.peer.v1.AwaitAccessResponse
-	(*ShareUsageResponse)(nil),         // 75: waystation.peer.v1.ShareUsageResponse
-	(*LastOperationResponse)(nil),      // 76: waystation.peer.v1.LastOperationResponse
-	(*CountNamespaceResponse)(nil),     // 77: waystation.peer.v1.CountNamespaceResponse
-	(*AwaitDeletionResponse)(nil),      // 78: waystation.peer.v1.AwaitDeletionResponse
-	(*StoredBytesResponse)(nil),        // 79: waystation.peer.v1.StoredBytesResponse
-	(*CountGroupResponse)(nil),         // 80: waystation.peer.v1.CountGroupResponse
-	(*MarkGroupResponse)(nil),          // 81: waystation.peer.v1.MarkGroupResponse
-	(*ActivityResponse)(nil),           // 82: waystation.peer.v1.ActivityResponse
-	(*AheadResponse)(nil),              // 83: waystation.peer.v1.AheadResponse
-	(*ExpediteResponse)(nil),           // 84: waystation.peer.v1.ExpediteResponse
-	(*CountTenantsResponse)(nil),       // 85: waystation.peer.v1.CountTenantsResponse
-	(*ChangeTenantResponse)(nil),       // 86: waystation.peer.v1.ChangeTenantResponse
-	(*PurgeLanesResponse)(nil),         // 87: waystation.peer.v1.PurgeLanesResponse
-	(*CountGroupsResponse)(nil),        // 88: waystation.peer.v1.CountGroupsResponse
-	(*RankReposResponse)(nil),          // 89: waystation.peer.v1.RankReposResponse
-	(*SearchReposResponse)(nil),        // 90: waystation.peer.v1.SearchReposResponse
-	(*CountUnorderedResponse)(nil),     // 91: waystation.peer.v1.CountUnorderedResponse
-	(*CountDemandResponse)(nil),        // 92: waystation.peer.v1.CountDemandResponse
-	(*SampleFlowsResponse)(nil),        // 93: waystation.peer.v1.SampleFlowsResponse
-	(*CopyFlowsResponse)(nil),          // 94: waystation.peer.v1.CopyFlowsResponse
-	(*InspectResponse)(nil),            // 95: waystation.peer.v1.InspectResponse
-	(*ReadSamplesResponse)(nil),        // 96: waystation.peer.v1.ReadSamplesResponse
-	(*CancelResponse)(nil),             // 97: waystation.peer.v1.CancelResponse
-	(*ConfirmScrubResponse)(nil),       // 98: waystation.peer.v1.ConfirmScrubResponse
-	(*DescribeSplitResponse)(nil),      // 99: waystation.peer.v1.DescribeSplitResponse
-	(*MeasureSplitResponse)(nil),       // 100: waystation.peer.v1.MeasureSplitResponse
-	(*LastTimesResponse)(nil),          // 101: waystation.peer.v1.LastTimesResponse
-	(*NoteBackupResponse)(nil),         // 102: waystation.peer.v1.NoteBackupResponse
+	(*EndOutageRequest)(nil),           // 36: waystation.peer.v1.EndOutageRequest
+	(*PurgeLanesRequest)(nil),          // 37: waystation.peer.v1.PurgeLanesRequest
+	(*CountGroupsRequest)(nil),         // 38: waystation.peer.v1.CountGroupsRequest
+	(*RankReposRequest)(nil),           // 39: waystation.peer.v1.RankReposRequest
+	(*SearchReposRequest)(nil),         // 40: waystation.peer.v1.SearchReposRequest
+	(*CountUnorderedRequest)(nil),      // 41: waystation.peer.v1.CountUnorderedRequest
+	(*CountDemandRequest)(nil),         // 42: waystation.peer.v1.CountDemandRequest
+	(*SampleFlowsRequest)(nil),         // 43: waystation.peer.v1.SampleFlowsRequest
+	(*CopyFlowsRequest)(nil),           // 44: waystation.peer.v1.CopyFlowsRequest
+	(*InspectRequest)(nil),             // 45: waystation.peer.v1.InspectRequest
+	(*ReadSamplesRequest)(nil),         // 46: waystation.peer.v1.ReadSamplesRequest
+	(*CancelRequest)(nil),              // 47: waystation.peer.v1.CancelRequest
+	(*ConfirmScrubRequest)(nil),        // 48: waystation.peer.v1.ConfirmScrubRequest
+	(*DescribeSplitRequest)(nil),       // 49: waystation.peer.v1.DescribeSplitRequest
+	(*MeasureSplitRequest)(nil),        // 50: waystation.peer.v1.MeasureSplitRequest
+	(*LastTimesRequest)(nil),           // 51: waystation.peer.v1.LastTimesRequest
+	(*NoteBackupRequest)(nil),          // 52: waystation.peer.v1.NoteBackupRequest
+	(*InfoResponse)(nil),               // 53: waystation.peer.v1.InfoResponse
+	(*PromiseResponse)(nil),            // 54: waystation.peer.v1.PromiseResponse
+	(*JoinResponse)(nil),               // 55: waystation.peer.v1.JoinResponse
+	(*ProposeResponse)(nil),            // 56: waystation.peer.v1.ProposeResponse
+	(*SpreadResponse)(nil),             // 57: waystation.peer.v1.SpreadResponse
+	(*ReportResponse)(nil),             // 58: waystation.peer.v1.ReportResponse
+	(*WatchLeadersResponse)(nil),       // 59: waystation.peer.v1.WatchLeadersResponse
+	(*MarkFolderResponse)(nil),         // 60: waystation.peer.v1.MarkFolderResponse
+	(*WorkersResponse)(nil),            // 61: waystation.peer.v1.WorkersResponse
+	(*SlowPacketsResponse)(nil),        // 62: waystation.peer.v1.SlowPacketsResponse
+	(*DeliverResponse)(nil),            // 63: waystation.peer.v1.DeliverResponse
+	(*TakeBackResponse)(nil),           // 64: waystation.peer.v1.TakeBackResponse
+	(*SpellingResponse)(nil),           // 65: waystation.peer.v1.SpellingResponse
+	(*SendToStreamResponse)(nil),       // 66: waystation.peer.v1.SendToStreamResponse
+	(*CancelToolCallResponse)(nil),     // 67: waystation.peer.v1.CancelToolCallResponse
+	(*BorrowResponse)(nil),             // 68: waystation.peer.v1.BorrowResponse
+	(*NotifyBorrowerResponse)(nil),     // 69: waystation.peer.v1.NotifyBorrowerResponse
+	(*TenantUseResponse)(nil),          // 70: waystation.peer.v1.TenantUseResponse
+	(*CopyTenantHoldResponse)(nil),     // 71: waystation.peer.v1.CopyTenantHoldResponse
+	(*VerifyResponse)(nil),             // 72: waystation.peer.v1.VerifyResponse
+	(*AdvanceResponse)(nil),            // 73: waystation.peer.v1.AdvanceResponse
+	(*ExportResponse)(nil),             // 74: waystation.peer.v1.ExportResponse
+	(*AwaitAccessResponse)(nil),        // 75: waystation.peer.v1.AwaitAccessResponse
+	(*ShareUsageResponse)(nil),         // 76: waystation.peer.v1.ShareUsageResponse
+	(*LastOperationResponse)(nil),      // 77: waystation.peer.v1.LastOperationResponse
+	(*CountNamespaceResponse)(nil),     // 78: waystation.peer.v1.CountNamespaceResponse
+	(*AwaitDeletionResponse)(nil),      // 79: waystation.peer.v1.AwaitDeletionResponse
+	(*StoredBytesResponse)(nil),        // 80: waystation.peer.v1.StoredBytesResponse
+	(*CountGroupResponse)(nil),         // 81: waystation.peer.v1.CountGroupResponse
+	(*MarkGroupResponse)(nil),          // 82: waystation.peer.v1.MarkGroupResponse
+	(*ActivityResponse)(nil),           // 83: waystation.peer.v1.ActivityResponse
+	(*AheadResponse)(nil),              // 84: waystation.peer.v1.AheadResponse
+	(*ExpediteResponse)(nil),           // 85: waystation.peer.v1.ExpediteResponse
+	(*CountTenantsResponse)(nil),       // 86: waystation.peer.v1.CountTenantsResponse
+	(*ChangeTenantResponse)(nil),       // 87: waystation.peer.v1.ChangeTenantResponse
+	(*EndOutageResponse)(nil),          // 88: waystation.peer.v1.EndOutageResponse
+	(*PurgeLanesResponse)(nil),         // 89: waystation.peer.v1.PurgeLanesResponse
+	(*CountGroupsResponse)(nil),        // 90: waystation.peer.v1.CountGroupsResponse
+	(*RankReposResponse)(nil),          // 91: waystation.peer.v1.RankReposResponse
+	(*SearchReposResponse)(nil),        // 92: waystation.peer.v1.SearchReposResponse
+	(*CountUnorderedResponse)(nil),     // 93: waystation.peer.v1.CountUnorderedResponse
+	(*CountDemandResponse)(nil),        // 94: waystation.peer.v1.CountDemandResponse
+	(*SampleFlowsResponse)(nil),        // 95: waystation.peer.v1.SampleFlowsResponse
+	(*CopyFlowsResponse)(nil),          // 96: waystation.peer.v1.CopyFlowsResponse
+	(*InspectResponse)(nil),            // 97: waystation.peer.v1.InspectResponse
+	(*ReadSamplesResponse)(nil),        // 98: waystation.peer.v1.ReadSamplesResponse
+	(*CancelResponse)(nil),             // 99: waystation.peer.v1.CancelResponse
+	(*ConfirmScrubResponse)(nil),       // 100: waystation.peer.v1.ConfirmScrubResponse
+	(*DescribeSplitResponse)(nil),      // 101: waystation.peer.v1.DescribeSplitResponse
+	(*MeasureSplitResponse)(nil),       // 102: waystation.peer.v1.MeasureSplitResponse
+	(*LastTimesResponse)(nil),          // 103: waystation.peer.v1.LastTimesResponse
+	(*NoteBackupResponse)(nil),         // 104: waystation.peer.v1.NoteBackupResponse
 }
 var file_waystation_peer_v1_service_proto_depIdxs = []int32{
 	0,   // 0: waystation.peer.v1.wire_service:extendee -> google.protobuf.MethodOptions
@@ -270,75 +273,77 @@ var file_waystation_peer_v1_service_proto_depIdxs = []int32{
 	33,  // 34: waystation.peer.v1.Peer.Expedite:input_type -> waystation.peer.v1.ExpediteRequest
 	34,  // 35: waystation.peer.v1.Peer.CountTenants:input_type -> waystation.peer.v1.CountTenantsRequest
 	35,  // 36: waystation.peer.v1.Peer.ChangeTenant:input_type -> waystation.peer.v1.ChangeTenantRequest
-	36,  // 37: waystation.peer.v1.Peer.PurgeLanes:input_type -> waystation.peer.v1.PurgeLanesRequest
-	37,  // 38: waystation.peer.v1.Peer.CountGroups:input_type -> waystation.peer.v1.CountGroupsRequest
-	38,  // 39: waystation.peer.v1.Peer.RankRepos:input_type -> waystation.peer.v1.RankReposRequest
-	39,  // 40: waystation.peer.v1.Peer.SearchRepos:input_type -> waystation.peer.v1.SearchReposRequest
-	40,  // 41: waystation.peer.v1.Peer.CountUnordered:input_type -> waystation.peer.v1.CountUnorderedRequest
-	41,  // 42: waystation.peer.v1.Peer.CountDemand:input_type -> waystation.peer.v1.CountDemandRequest
-	42,  // 43: waystation.peer.v1.Peer.SampleFlows:input_type -> waystation.peer.v1.SampleFlowsRequest
-	43,  // 44: waystation.peer.v1.Peer.CopyFlows:input_type -> waystation.peer.v1.CopyFlowsRequest
-	44,  // 45: waystation.peer.v1.Peer.Inspect:input_type -> waystation.peer.v1.InspectRequest
-	45,  // 46: waystation.peer.v1.Peer.ReadSamples:input_type -> waystation.peer.v1.ReadSamplesRequest
-	46,  // 47: waystation.peer.v1.Peer.Cancel:input_type -> waystation.peer.v1.CancelRequest
-	47,  // 48: waystation.peer.v1.Peer.ConfirmScrub:input_type -> waystation.peer.v1.ConfirmScrubRequest
-	48,  // 49: waystation.peer.v1.Peer.DescribeSplit:input_type -> waystation.peer.v1.DescribeSplitRequest
-	49,  // 50: waystation.peer.v1.Peer.MeasureSplit:input_type -> waystation.peer.v1.MeasureSplitRequest
-	50,  // 51: waystation.peer.v1.Peer.LastTimes:input_type -> waystation.peer.v1.LastTimesRequest
-	51,  // 52: waystation.peer.v1.Peer.NoteBackup:input_type -> waystation.peer.v1.NoteBackupRequest
-	52,  // 53: waystation.peer.v1.Peer.Info:output_type -> waystation.peer.v1.InfoResponse
-	53,  // 54: waystation.peer.v1.Peer.Promise:output_type -> waystation.peer.v1.PromiseResponse
-	54,  // 55: waystation.peer.v1.Peer.Join:output_type -> waystation.peer.v1.JoinResponse
-	55,  // 56: waystation.peer.v1.Peer.Propose:output_type -> waystation.peer.v1.ProposeResponse
-	56,  // 57: waystation.peer.v1.Peer.Spread:output_type -> waystation.peer.v1.SpreadResponse
-	57,  // 58: waystation.peer.v1.Peer.Report:output_type -> waystation.peer.v1.ReportResponse
-	58,  // 59: waystation.peer.v1.Peer.WatchLeaders:output_type -> waystation.peer.v1.WatchLeadersResponse
-	59,  // 60: waystation.peer.v1.Peer.MarkFolder:output_type -> waystation.peer.v1.MarkFolderResponse
-	60,  // 61: waystation.peer.v1.Peer.Workers:output_type -> waystation.peer.v1.WorkersResponse
-	61,  // 62: waystation.peer.v1.Peer.SlowPackets:output_type -> waystation.peer.v1.SlowPacketsResponse
-	62,  // 63: waystation.peer.v1.Peer.Deliver:output_type -> waystation.peer.v1.DeliverResponse
-	63,  // 64: waystation.peer.v1.Peer.TakeBack:output_type -> waystation.peer.v1.TakeBackResponse
-	64,  // 65: waystation.peer.v1.Peer.Spelling:output_type -> waystation.peer.v1.SpellingResponse
-	65,  // 66: waystation.peer.v1.Peer.SendToStream:output_type -> waystation.peer.v1.SendToStreamResponse
-	66,  // 67: waystation.peer.v1.Peer.CancelToolCall:output_type -> waystation.peer.v1.CancelToolCallResponse
-	67,  // 68: waystation.peer.v1.Peer.Borrow:output_type -> waystation.peer.v1.BorrowResponse
-	68,  // 69: waystation.peer.v1.Peer.NotifyBorrower:output_type -> waystation.peer.v1.NotifyBorrowerResponse
-	69,  // 70: waystation.peer.v1.Peer.TenantUse:output_type -> waystation.peer.v1.TenantUseResponse
-	70,  // 71: waystation.peer.v1.Peer.CopyTenantHold:output_type -> waystation.peer.v1.CopyTenantHoldResponse
-	71,  // 72: waystation.peer.v1.Peer.Verify:output_type -> waystation.peer.v1.VerifyResponse
-	72,  // 73: waystation.peer.v1.Peer.Advance:output_type -> waystation.peer.v1.AdvanceResponse
-	73,  // 74: waystation.peer.v1.Peer.Export:output_type -> waystation.peer.v1.ExportResponse
-	74,  // 75: waystation.peer.v1.Peer.AwaitAccess:output_type -> waystation.peer.v1.AwaitAccessResponse
-	75,  // 76: waystation.peer.v1.Peer.ShareUsage:output_type -> waystation.peer.v1.ShareUsageResponse
-	76,  // 77: waystation.peer.v1.Peer.LastOperation:output_type -> waystation.peer.v1.LastOperationResponse
-	77,  // 78: waystation.peer.v1.Peer.CountNamespace:output_type -> waystation.peer.v1.CountNamespaceResponse
-	78,  // 79: waystation.peer.v1.Peer.AwaitDeletion:output_type -> waystation.peer.v1.AwaitDeletionResponse
-	79,  // 80: waystation.peer.v1.Peer.StoredBytes:output_type -> waystation.peer.v1.StoredBytesResponse
-	80,  // 81: waystation.peer.v1.Peer.CountGroup:output_type -> waystation.peer.v1.CountGroupResponse
-	81,  // 82: waystation.peer.v1.Peer.MarkGroup:output_type -> waystation.peer.v1.MarkGroupResponse
-	82,  // 83: waystation.peer.v1.Peer.Activity:output_type -> waystation.peer.v1.ActivityResponse
-	83,  // 84: waystation.peer.v1.Peer.Ahead:output_type -> waystation.peer.v1.AheadResponse
-	84,  // 85: waystation.peer.v1.Peer.Expedite:output_type -> waystation.peer.v1.ExpediteResponse
-	85,  // 86: waystation.peer.v1.Peer.CountTenants:output_type -> waystation.peer.v1.CountTenantsResponse
-	86,  // 87: waystation.peer.v1.Peer.ChangeTenant:output_type -> waystation.peer.v1.ChangeTenantResponse
-	87,  // 88: waystation.peer.v1.Peer.PurgeLanes:output_type -> waystation.peer.v1.PurgeLanesResponse
-	88,  // 89: waystation.peer.v1.Peer.CountGroups:output_type -> waystation.peer.v1.CountGroupsResponse
-	89,  // 90: waystation.peer.v1.Peer.RankRepos:output_type -> waystation.peer.v1.RankReposResponse
-	90,  // 91: waystation.peer.v1.Peer.SearchRepos:output_type -> waystation.peer.v1.SearchReposResponse
-	91,  // 92: waystation.peer.v1.Peer.CountUnordered:output_type -> waystation.peer.v1.CountUnorderedResponse
-	92,  // 93: waystation.peer.v1.Peer.CountDemand:output_type -> waystation.peer.v1.CountDemandResponse
-	93,  // 94: waystation.peer.v1.Peer.SampleFlows:output_type -> waystation.peer.v1.SampleFlowsResponse
-	94,  // 95: waystation.peer.v1.Peer.CopyFlows:output_type -> waystation.peer.v1.CopyFlowsResponse
-	95,  // 96: waystation.peer.v1.Peer.Inspect:output_type -> waystation.peer.v1.InspectResponse
-	96,  // 97: waystation.peer.v1.Peer.ReadSamples:output_type -> waystation.peer.v1.ReadSamplesResponse
-	97,  // 98: waystation.peer.v1.Peer.Cancel:output_type -> waystation.peer.v1.CancelResponse
-	98,  // 99: waystation.peer.v1.Peer.ConfirmScrub:output_type -> waystation.peer.v1.ConfirmScrubResponse
-	99,  // 100: waystation.peer.v1.Peer.DescribeSplit:output_type -> waystation.peer.v1.DescribeSplitResponse
-	100, // 101: waystation.peer.v1.Peer.MeasureSplit:output_type -> waystation.peer.v1.MeasureSplitResponse
-	101, // 102: waystation.peer.v1.Peer.LastTimes:output_type -> waystation.peer.v1.LastTimesResponse
-	102, // 103: waystation.peer.v1.Peer.NoteBackup:output_type -> waystation.peer.v1.NoteBackupResponse
-	53,  // [53:104] is the sub-list for method output_type
-	2,   // [2:53] is the sub-list for method input_type
+	36,  // 37: waystation.peer.v1.Peer.EndOutage:input_type -> waystation.peer.v1.EndOutageRequest
+	37,  // 38: waystation.peer.v1.Peer.PurgeLanes:input_type -> waystation.peer.v1.PurgeLanesRequest
+	38,  // 39: waystation.peer.v1.Peer.CountGroups:input_type -> waystation.peer.v1.CountGroupsRequest
+	39,  // 40: waystation.peer.v1.Peer.RankRepos:input_type -> waystation.peer.v1.RankReposRequest
+	40,  // 41: waystation.peer.v1.Peer.SearchRepos:input_type -> waystation.peer.v1.SearchReposRequest
+	41,  // 42: waystation.peer.v1.Peer.CountUnordered:input_type -> waystation.peer.v1.CountUnorderedRequest
+	42,  // 43: waystation.peer.v1.Peer.CountDemand:input_type -> waystation.peer.v1.CountDemandRequest
+	43,  // 44: waystation.peer.v1.Peer.SampleFlows:input_type -> waystation.peer.v1.SampleFlowsRequest
+	44,  // 45: waystation.peer.v1.Peer.CopyFlows:input_type -> waystation.peer.v1.CopyFlowsRequest
+	45,  // 46: waystation.peer.v1.Peer.Inspect:input_type -> waystation.peer.v1.InspectRequest
+	46,  // 47: waystation.peer.v1.Peer.ReadSamples:input_type -> waystation.peer.v1.ReadSamplesRequest
+	47,  // 48: waystation.peer.v1.Peer.Cancel:input_type -> waystation.peer.v1.CancelRequest
+	48,  // 49: waystation.peer.v1.Peer.ConfirmScrub:input_type -> waystation.peer.v1.ConfirmScrubRequest
+	49,  // 50: waystation.peer.v1.Peer.DescribeSplit:input_type -> waystation.peer.v1.DescribeSplitRequest
+	50,  // 51: waystation.peer.v1.Peer.MeasureSplit:input_type -> waystation.peer.v1.MeasureSplitRequest
+	51,  // 52: waystation.peer.v1.Peer.LastTimes:input_type -> waystation.peer.v1.LastTimesRequest
+	52,  // 53: waystation.peer.v1.Peer.NoteBackup:input_type -> waystation.peer.v1.NoteBackupRequest
+	53,  // 54: waystation.peer.v1.Peer.Info:output_type -> waystation.peer.v1.InfoResponse
+	54,  // 55: waystation.peer.v1.Peer.Promise:output_type -> waystation.peer.v1.PromiseResponse
+	55,  // 56: waystation.peer.v1.Peer.Join:output_type -> waystation.peer.v1.JoinResponse
+	56,  // 57: waystation.peer.v1.Peer.Propose:output_type -> waystation.peer.v1.ProposeResponse
+	57,  // 58: waystation.peer.v1.Peer.Spread:output_type -> waystation.peer.v1.SpreadResponse
+	58,  // 59: waystation.peer.v1.Peer.Report:output_type -> waystation.peer.v1.ReportResponse
+	59,  // 60: waystation.peer.v1.Peer.WatchLeaders:output_type -> waystation.peer.v1.WatchLeadersResponse
+	60,  // 61: waystation.peer.v1.Peer.MarkFolder:output_type -> waystation.peer.v1.MarkFolderResponse
+	61,  // 62: waystation.peer.v1.Peer.Workers:output_type -> waystation.peer.v1.WorkersResponse
+	62,  // 63: waystation.peer.v1.Peer.SlowPackets:output_type -> waystation.peer.v1.SlowPacketsResponse
+	63,  // 64: waystation.peer.v1.Peer.Deliver:output_type -> waystation.peer.v1.DeliverResponse
+	64,  // 65: waystation.peer.v1.Peer.TakeBack:output_type -> waystation.peer.v1.TakeBackResponse
+	65,  // 66: waystation.peer.v1.Peer.Spelling:output_type -> waystation.peer.v1.SpellingResponse
+	66,  // 67: waystation.peer.v1.Peer.SendToStream:output_type -> waystation.peer.v1.SendToStreamResponse
+	67,  // 68: waystation.peer.v1.Peer.CancelToolCall:output_type -> waystation.peer.v1.CancelToolCallResponse
+	68,  // 69: waystation.peer.v1.Peer.Borrow:output_type -> waystation.peer.v1.BorrowResponse
+	69,  // 70: waystation.peer.v1.Peer.NotifyBorrower:output_type -> waystation.peer.v1.NotifyBorrowerResponse
+	70,  // 71: waystation.peer.v1.Peer.TenantUse:output_type -> waystation.peer.v1.TenantUseResponse
+	71,  // 72: waystation.peer.v1.Peer.CopyTenantHold:output_type -> waystation.peer.v1.CopyTenantHoldResponse
+	72,  // 73: waystation.peer.v1.Peer.Verify:output_type -> waystation.peer.v1.VerifyResponse
+	73,  // 74: waystation.peer.v1.Peer.Advance:output_type -> waystation.peer.v1.AdvanceResponse
+	74,  // 75: waystation.peer.v1.Peer.Export:output_type -> waystation.peer.v1.ExportResponse
+	75,  // 76: waystation.peer.v1.Peer.AwaitAccess:output_type -> waystation.peer.v1.AwaitAccessResponse
+	76,  // 77: waystation.peer.v1.Peer.ShareUsage:output_type -> waystation.peer.v1.ShareUsageResponse
+	77,  // 78: waystation.peer.v1.Peer.LastOperation:output_type -> waystation.peer.v1.LastOperationResponse
+	78,  // 79: waystation.peer.v1.Peer.CountNamespace:output_type -> waystation.peer.v1.CountNamespaceResponse
+	79,  // 80: waystation.peer.v1.Peer.AwaitDeletion:output_type -> waystation.peer.v1.AwaitDeletionResponse
+	80,  // 81: waystation.peer.v1.Peer.StoredBytes:output_type -> waystation.peer.v1.StoredBytesResponse
+	81,  // 82: waystation.peer.v1.Peer.CountGroup:output_type -> waystation.peer.v1.CountGroupResponse
+	82,  // 83: waystation.peer.v1.Peer.MarkGroup:output_type -> waystation.peer.v1.MarkGroupResponse
+	83,  // 84: waystation.peer.v1.Peer.Activity:output_type -> waystation.peer.v1.ActivityResponse
+	84,  // 85: waystation.peer.v1.Peer.Ahead:output_type -> waystation.peer.v1.AheadResponse
+	85,  // 86: waystation.peer.v1.Peer.Expedite:output_type -> waystation.peer.v1.ExpediteResponse
+	86,  // 87: waystation.peer.v1.Peer.CountTenants:output_type -> waystation.peer.v1.CountTenantsResponse
+	87,  // 88: waystation.peer.v1.Peer.ChangeTenant:output_type -> waystation.peer.v1.ChangeTenantResponse
+	88,  // 89: waystation.peer.v1.Peer.EndOutage:output_type -> waystation.peer.v1.EndOutageResponse
+	89,  // 90: waystation.peer.v1.Peer.PurgeLanes:output_type -> waystation.peer.v1.PurgeLanesResponse
+	90,  // 91: waystation.peer.v1.Peer.CountGroups:output_type -> waystation.peer.v1.CountGroupsResponse
+	91,  // 92: waystation.peer.v1.Peer.RankRepos:output_type -> waystation.peer.v1.RankReposResponse
+	92,  // 93: waystation.peer.v1.Peer.SearchRepos:output_type -> waystation.peer.v1.SearchReposResponse
+	93,  // 94: waystation.peer.v1.Peer.CountUnordered:output_type -> waystation.peer.v1.CountUnorderedResponse
+	94,  // 95: waystation.peer.v1.Peer.CountDemand:output_type -> waystation.peer.v1.CountDemandResponse
+	95,  // 96: waystation.peer.v1.Peer.SampleFlows:output_type -> waystation.peer.v1.SampleFlowsResponse
+	96,  // 97: waystation.peer.v1.Peer.CopyFlows:output_type -> waystation.peer.v1.CopyFlowsResponse
+	97,  // 98: waystation.peer.v1.Peer.Inspect:output_type -> waystation.peer.v1.InspectResponse
+	98,  // 99: waystation.peer.v1.Peer.ReadSamples:output_type -> waystation.peer.v1.ReadSamplesResponse
+	99,  // 100: waystation.peer.v1.Peer.Cancel:output_type -> waystation.peer.v1.CancelResponse
+	100, // 101: waystation.peer.v1.Peer.ConfirmScrub:output_type -> waystation.peer.v1.ConfirmScrubResponse
+	101, // 102: waystation.peer.v1.Peer.DescribeSplit:output_type -> waystation.peer.v1.DescribeSplitResponse
+	102, // 103: waystation.peer.v1.Peer.MeasureSplit:output_type -> waystation.peer.v1.MeasureSplitResponse
+	103, // 104: waystation.peer.v1.Peer.LastTimes:output_type -> waystation.peer.v1.LastTimesResponse
+	104, // 105: waystation.peer.v1.Peer.NoteBackup:output_type -> waystation.peer.v1.NoteBackupResponse
+	54,  // [54:106] is the sub-list for method output_type
+	2,   // [2:54] is the sub-list for method input_type
 	2,   // [2:2] is the sub-list for extension type_name
 	0,   // [0:2] is the sub-list for extension extendee
 	0,   // [0:0] is the sub-list for field type_name

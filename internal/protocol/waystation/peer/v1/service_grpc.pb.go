@@ -54,6 +54,7 @@ const (
 	Peer_Expedite_FullMethodName       = "/waystation.peer.v1.Peer/Expedite"
 	Peer_CountTenants_FullMethodName   = "/waystation.peer.v1.Peer/CountTenants"
 	Peer_ChangeTenant_FullMethodName   = "/waystation.peer.v1.Peer/ChangeTenant"
+	Peer_EndOutage_FullMethodName      = "/waystation.peer.v1.Peer/EndOutage"
 	Peer_PurgeLanes_FullMethodName     = "/waystation.peer.v1.Peer/PurgeLanes"
 	Peer_CountGroups_FullMethodName    = "/waystation.peer.v1.Peer/CountGroups"
 	Peer_RankRepos_FullMethodName      = "/waystation.peer.v1.Peer/RankRepos"
@@ -165,6 +166,8 @@ type PeerClient interface {
 	CountTenants(ctx context.Context, in *CountTenantsRequest, opts ...grpc.CallOption) (*CountTenantsResponse, error)
 	// ChangeTenant pauses, resumes or resets a tenant in a partition that the callee leads. All need the same permission.
 	ChangeTenant(ctx context.Context, in *ChangeTenantRequest, opts ...grpc.CallOption) (*ChangeTenantResponse, error)
+	// EndOutage ends some of the waits that an outage has caused in a partition that the callee leads.
+	EndOutage(ctx context.Context, in *EndOutageRequest, opts ...grpc.CallOption) (*EndOutageResponse, error)
 	// PurgeLanes removes some of a tenant's packets in a partition that the callee leads.
 	PurgeLanes(ctx context.Context, in *PurgeLanesRequest, opts ...grpc.CallOption) (*PurgeLanesResponse, error)
 	// CountGroups counts the work of a namespace's groups.
@@ -589,6 +592,16 @@ func (c *peerClient) ChangeTenant(ctx context.Context, in *ChangeTenantRequest, 
 	return out, nil
 }
 
+func (c *peerClient) EndOutage(ctx context.Context, in *EndOutageRequest, opts ...grpc.CallOption) (*EndOutageResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(EndOutageResponse)
+	err := c.cc.Invoke(ctx, Peer_EndOutage_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *peerClient) PurgeLanes(ctx context.Context, in *PurgeLanesRequest, opts ...grpc.CallOption) (*PurgeLanesResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(PurgeLanesResponse)
@@ -842,6 +855,8 @@ type PeerServer interface {
 	CountTenants(context.Context, *CountTenantsRequest) (*CountTenantsResponse, error)
 	// ChangeTenant pauses, resumes or resets a tenant in a partition that the callee leads. All need the same permission.
 	ChangeTenant(context.Context, *ChangeTenantRequest) (*ChangeTenantResponse, error)
+	// EndOutage ends some of the waits that an outage has caused in a partition that the callee leads.
+	EndOutage(context.Context, *EndOutageRequest) (*EndOutageResponse, error)
 	// PurgeLanes removes some of a tenant's packets in a partition that the callee leads.
 	PurgeLanes(context.Context, *PurgeLanesRequest) (*PurgeLanesResponse, error)
 	// CountGroups counts the work of a namespace's groups.
@@ -990,6 +1005,9 @@ func (UnimplementedPeerServer) CountTenants(context.Context, *CountTenantsReques
 }
 func (UnimplementedPeerServer) ChangeTenant(context.Context, *ChangeTenantRequest) (*ChangeTenantResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ChangeTenant not implemented")
+}
+func (UnimplementedPeerServer) EndOutage(context.Context, *EndOutageRequest) (*EndOutageResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method EndOutage not implemented")
 }
 func (UnimplementedPeerServer) PurgeLanes(context.Context, *PurgeLanesRequest) (*PurgeLanesResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method PurgeLanes not implemented")
@@ -1658,6 +1676,24 @@ func _Peer_ChangeTenant_Handler(srv interface{}, ctx context.Context, dec func(i
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Peer_EndOutage_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(EndOutageRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(PeerServer).EndOutage(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Peer_EndOutage_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(PeerServer).EndOutage(ctx, req.(*EndOutageRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _Peer_PurgeLanes_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(PurgeLanesRequest)
 	if err := dec(in); err != nil {
@@ -2076,6 +2112,10 @@ var Peer_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "ChangeTenant",
 			Handler:    _Peer_ChangeTenant_Handler,
+		},
+		{
+			MethodName: "EndOutage",
+			Handler:    _Peer_EndOutage_Handler,
 		},
 		{
 			MethodName: "PurgeLanes",

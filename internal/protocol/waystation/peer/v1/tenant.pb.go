@@ -240,6 +240,156 @@ func (*ChangeTenantResponse) Descriptor() ([]byte, []int) {
 	return file_waystation_peer_v1_tenant_proto_rawDescGZIP(), []int{3}
 }
 
+// EndOutageRequest ends the holds of a group's tenants, and the back-offs after failures that counted no attempt.
+type EndOutageRequest struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Partition uint32                 `protobuf:"varint,1,opt,name=partition,proto3" json:"partition,omitempty"`
+	Group     uint32                 `protobuf:"varint,2,opt,name=group,proto3" json:"group,omitempty"`
+	// If tenant is set, only that tenant's back-offs end.
+	Tenant string `protobuf:"bytes,3,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	// Last is the previous response. It is absent in the first request.
+	Last          *EndOutageResponse `protobuf:"bytes,4,opt,name=last,proto3" json:"last,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *EndOutageRequest) Reset() {
+	*x = EndOutageRequest{}
+	mi := &file_waystation_peer_v1_tenant_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *EndOutageRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*EndOutageRequest) ProtoMessage() {}
+
+func (x *EndOutageRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_waystation_peer_v1_tenant_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use EndOutageRequest.ProtoReflect.Descriptor instead.
+func (*EndOutageRequest) Descriptor() ([]byte, []int) {
+	return file_waystation_peer_v1_tenant_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *EndOutageRequest) GetPartition() uint32 {
+	if x != nil {
+		return x.Partition
+	}
+	return 0
+}
+
+func (x *EndOutageRequest) GetGroup() uint32 {
+	if x != nil {
+		return x.Group
+	}
+	return 0
+}
+
+func (x *EndOutageRequest) GetTenant() string {
+	if x != nil {
+		return x.Tenant
+	}
+	return ""
+}
+
+func (x *EndOutageRequest) GetLast() *EndOutageResponse {
+	if x != nil {
+		return x.Last
+	}
+	return nil
+}
+
+type EndOutageResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The next request continues after these positions. Each is empty once its list is finished.
+	NextTenant []byte `protobuf:"bytes,1,opt,name=next_tenant,json=nextTenant,proto3" json:"next_tenant,omitempty"`
+	NextLane   []byte `protobuf:"bytes,2,opt,name=next_lane,json=nextLane,proto3" json:"next_lane,omitempty"`
+	// Before is the index at the first request. Back-offs that begin later stay.
+	Before uint64 `protobuf:"varint,3,opt,name=before,proto3" json:"before,omitempty"`
+	// Ended is true if this request has found a wait.
+	Ended         bool `protobuf:"varint,4,opt,name=ended,proto3" json:"ended,omitempty"`
+	Done          bool `protobuf:"varint,5,opt,name=done,proto3" json:"done,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *EndOutageResponse) Reset() {
+	*x = EndOutageResponse{}
+	mi := &file_waystation_peer_v1_tenant_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *EndOutageResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*EndOutageResponse) ProtoMessage() {}
+
+func (x *EndOutageResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_waystation_peer_v1_tenant_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use EndOutageResponse.ProtoReflect.Descriptor instead.
+func (*EndOutageResponse) Descriptor() ([]byte, []int) {
+	return file_waystation_peer_v1_tenant_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *EndOutageResponse) GetNextTenant() []byte {
+	if x != nil {
+		return x.NextTenant
+	}
+	return nil
+}
+
+func (x *EndOutageResponse) GetNextLane() []byte {
+	if x != nil {
+		return x.NextLane
+	}
+	return nil
+}
+
+func (x *EndOutageResponse) GetBefore() uint64 {
+	if x != nil {
+		return x.Before
+	}
+	return 0
+}
+
+func (x *EndOutageResponse) GetEnded() bool {
+	if x != nil {
+		return x.Ended
+	}
+	return false
+}
+
+func (x *EndOutageResponse) GetDone() bool {
+	if x != nil {
+		return x.Done
+	}
+	return false
+}
+
 // PurgeLanesRequest removes a tenant's packets up to a position, in the repositories after a name.
 type PurgeLanesRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -255,7 +405,7 @@ type PurgeLanesRequest struct {
 
 func (x *PurgeLanesRequest) Reset() {
 	*x = PurgeLanesRequest{}
-	mi := &file_waystation_peer_v1_tenant_proto_msgTypes[4]
+	mi := &file_waystation_peer_v1_tenant_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -267,7 +417,7 @@ func (x *PurgeLanesRequest) String() string {
 func (*PurgeLanesRequest) ProtoMessage() {}
 
 func (x *PurgeLanesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_peer_v1_tenant_proto_msgTypes[4]
+	mi := &file_waystation_peer_v1_tenant_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -280,7 +430,7 @@ func (x *PurgeLanesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeLanesRequest.ProtoReflect.Descriptor instead.
 func (*PurgeLanesRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_peer_v1_tenant_proto_rawDescGZIP(), []int{4}
+	return file_waystation_peer_v1_tenant_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *PurgeLanesRequest) GetPartition() uint32 {
@@ -336,7 +486,7 @@ type PurgeLanesResponse struct {
 
 func (x *PurgeLanesResponse) Reset() {
 	*x = PurgeLanesResponse{}
-	mi := &file_waystation_peer_v1_tenant_proto_msgTypes[5]
+	mi := &file_waystation_peer_v1_tenant_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -348,7 +498,7 @@ func (x *PurgeLanesResponse) String() string {
 func (*PurgeLanesResponse) ProtoMessage() {}
 
 func (x *PurgeLanesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_peer_v1_tenant_proto_msgTypes[5]
+	mi := &file_waystation_peer_v1_tenant_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -361,7 +511,7 @@ func (x *PurgeLanesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeLanesResponse.ProtoReflect.Descriptor instead.
 func (*PurgeLanesResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_peer_v1_tenant_proto_rawDescGZIP(), []int{5}
+	return file_waystation_peer_v1_tenant_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *PurgeLanesResponse) GetAfter() string {
@@ -390,7 +540,7 @@ type CountTenantsRequest struct {
 
 func (x *CountTenantsRequest) Reset() {
 	*x = CountTenantsRequest{}
-	mi := &file_waystation_peer_v1_tenant_proto_msgTypes[6]
+	mi := &file_waystation_peer_v1_tenant_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -402,7 +552,7 @@ func (x *CountTenantsRequest) String() string {
 func (*CountTenantsRequest) ProtoMessage() {}
 
 func (x *CountTenantsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_peer_v1_tenant_proto_msgTypes[6]
+	mi := &file_waystation_peer_v1_tenant_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -415,7 +565,7 @@ func (x *CountTenantsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CountTenantsRequest.ProtoReflect.Descriptor instead.
 func (*CountTenantsRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_peer_v1_tenant_proto_rawDescGZIP(), []int{6}
+	return file_waystation_peer_v1_tenant_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *CountTenantsRequest) GetPartition() uint32 {
@@ -449,7 +599,7 @@ type CountTenantsResponse struct {
 
 func (x *CountTenantsResponse) Reset() {
 	*x = CountTenantsResponse{}
-	mi := &file_waystation_peer_v1_tenant_proto_msgTypes[7]
+	mi := &file_waystation_peer_v1_tenant_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -461,7 +611,7 @@ func (x *CountTenantsResponse) String() string {
 func (*CountTenantsResponse) ProtoMessage() {}
 
 func (x *CountTenantsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_peer_v1_tenant_proto_msgTypes[7]
+	mi := &file_waystation_peer_v1_tenant_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -474,7 +624,7 @@ func (x *CountTenantsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CountTenantsResponse.ProtoReflect.Descriptor instead.
 func (*CountTenantsResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_peer_v1_tenant_proto_rawDescGZIP(), []int{7}
+	return file_waystation_peer_v1_tenant_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *CountTenantsResponse) GetTenants() []*v1.Tenant {
@@ -508,7 +658,19 @@ const file_waystation_peer_v1_tenant_proto_rawDesc = "" +
 	"\x05group\x18\x02 \x01(\rR\x05group\x12\x16\n" +
 	"\x06tenant\x18\x03 \x01(\tR\x06tenant\x12\x16\n" +
 	"\x06action\x18\x04 \x01(\rR\x06action\"\x16\n" +
-	"\x14ChangeTenantResponse\"\xa0\x01\n" +
+	"\x14ChangeTenantResponse\"\x99\x01\n" +
+	"\x10EndOutageRequest\x12\x1c\n" +
+	"\tpartition\x18\x01 \x01(\rR\tpartition\x12\x14\n" +
+	"\x05group\x18\x02 \x01(\rR\x05group\x12\x16\n" +
+	"\x06tenant\x18\x03 \x01(\tR\x06tenant\x129\n" +
+	"\x04last\x18\x04 \x01(\v2%.waystation.peer.v1.EndOutageResponseR\x04last\"\x93\x01\n" +
+	"\x11EndOutageResponse\x12\x1f\n" +
+	"\vnext_tenant\x18\x01 \x01(\fR\n" +
+	"nextTenant\x12\x1b\n" +
+	"\tnext_lane\x18\x02 \x01(\fR\bnextLane\x12\x16\n" +
+	"\x06before\x18\x03 \x01(\x04R\x06before\x12\x14\n" +
+	"\x05ended\x18\x04 \x01(\bR\x05ended\x12\x12\n" +
+	"\x04done\x18\x05 \x01(\bR\x04done\"\xa0\x01\n" +
 	"\x11PurgeLanesRequest\x12\x1c\n" +
 	"\tpartition\x18\x01 \x01(\rR\tpartition\x12\x14\n" +
 	"\x05group\x18\x02 \x01(\rR\x05group\x12\x16\n" +
@@ -539,25 +701,28 @@ func file_waystation_peer_v1_tenant_proto_rawDescGZIP() []byte {
 	return file_waystation_peer_v1_tenant_proto_rawDescData
 }
 
-var file_waystation_peer_v1_tenant_proto_msgTypes = make([]protoimpl.MessageInfo, 8)
+var file_waystation_peer_v1_tenant_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
 var file_waystation_peer_v1_tenant_proto_goTypes = []any{
 	(*CopyTenantHoldRequest)(nil),  // 0: waystation.peer.v1.CopyTenantHoldRequest
 	(*CopyTenantHoldResponse)(nil), // 1: waystation.peer.v1.CopyTenantHoldResponse
 	(*ChangeTenantRequest)(nil),    // 2: waystation.peer.v1.ChangeTenantRequest
 	(*ChangeTenantResponse)(nil),   // 3: waystation.peer.v1.ChangeTenantResponse
-	(*PurgeLanesRequest)(nil),      // 4: waystation.peer.v1.PurgeLanesRequest
-	(*PurgeLanesResponse)(nil),     // 5: waystation.peer.v1.PurgeLanesResponse
-	(*CountTenantsRequest)(nil),    // 6: waystation.peer.v1.CountTenantsRequest
-	(*CountTenantsResponse)(nil),   // 7: waystation.peer.v1.CountTenantsResponse
-	(*v1.Tenant)(nil),              // 8: waystation.v1.Tenant
+	(*EndOutageRequest)(nil),       // 4: waystation.peer.v1.EndOutageRequest
+	(*EndOutageResponse)(nil),      // 5: waystation.peer.v1.EndOutageResponse
+	(*PurgeLanesRequest)(nil),      // 6: waystation.peer.v1.PurgeLanesRequest
+	(*PurgeLanesResponse)(nil),     // 7: waystation.peer.v1.PurgeLanesResponse
+	(*CountTenantsRequest)(nil),    // 8: waystation.peer.v1.CountTenantsRequest
+	(*CountTenantsResponse)(nil),   // 9: waystation.peer.v1.CountTenantsResponse
+	(*v1.Tenant)(nil),              // 10: waystation.v1.Tenant
 }
 var file_waystation_peer_v1_tenant_proto_depIdxs = []int32{
-	8, // 0: waystation.peer.v1.CountTenantsResponse.tenants:type_name -> waystation.v1.Tenant
-	1, // [1:1] is the sub-list for method output_type
-	1, // [1:1] is the sub-list for method input_type
-	1, // [1:1] is the sub-list for extension type_name
-	1, // [1:1] is the sub-list for extension extendee
-	0, // [0:1] is the sub-list for field type_name
+	5,  // 0: waystation.peer.v1.EndOutageRequest.last:type_name -> waystation.peer.v1.EndOutageResponse
+	10, // 1: waystation.peer.v1.CountTenantsResponse.tenants:type_name -> waystation.v1.Tenant
+	2,  // [2:2] is the sub-list for method output_type
+	2,  // [2:2] is the sub-list for method input_type
+	2,  // [2:2] is the sub-list for extension type_name
+	2,  // [2:2] is the sub-list for extension extendee
+	0,  // [0:2] is the sub-list for field type_name
 }
 
 func init() { file_waystation_peer_v1_tenant_proto_init() }
@@ -571,7 +736,7 @@ func file_waystation_peer_v1_tenant_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_waystation_peer_v1_tenant_proto_rawDesc), len(file_waystation_peer_v1_tenant_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   8,
+			NumMessages:   10,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
