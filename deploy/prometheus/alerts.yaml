@@ -120,7 +120,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $value }} nodes of {{ $labels.job }} cannot reach an issuer of tokens."
+          summary: "{{ $value }} of the nodes of {{ $labels.job }} cannot reach an issuer of tokens."
           runbook_url: https://github.com/waystation/waystation/blob/main/docs/alerts.md#waystationissuerunreachable
 
   - name: waystation-groups
