@@ -197,11 +197,11 @@ func TestSigningKeysRotateAndOutlastTheIssuerAndARestart(t *testing.T) {
 	x.issuer.Rotate(1)
 	has(t, x.publish(x.token(nil), "r"), "503", "cannot be reached")
 	x.issuer.SetDown(false)
-	has(t, x.publish(x.token(nil), "r"), "200")
 	testkit.Until(t, time.Minute, 100*time.Millisecond, "the finding's end", func() bool {
 		out, _ := x.try("findings")
 		return !strings.Contains(out, "issuer "+x.name+" ")
 	})
+	has(t, x.publish(x.token(nil), "r"), "200")
 	has(t, listed(), "2, fetched")
 }
 

@@ -123,7 +123,7 @@ func (c *Client) Finish(ctx context.Context, a Attempt, code string) (Tokens, er
 }
 
 func awaitTokens(ctx context.Context, patience time.Duration, request func() (*oauth2.Token, error)) (tokens Tokens, _ error) {
-	err := new(Pause).try(ctx, patience, func() (err error) {
+	err := new(Pause).Try(ctx, patience, func() (err error) {
 		tokens, err = tokensOf(request())
 		return err
 	})
@@ -136,7 +136,7 @@ func (c *Client) OnAnotherDevice(ctx context.Context, show func(page, code strin
 	lenient := *c.http
 	lenient.Transport = numbersUnquoted{c.http.Transport}
 	var begun *oauth2.DeviceAuthResponse
-	err := new(Pause).try(ctx, signInPatience, func() (err error) {
+	err := new(Pause).Try(ctx, signInPatience, func() (err error) {
 		begun, err = c.config.DeviceAuth(oidc.ClientContext(ctx, &lenient), oauth2.S256ChallengeOption(verifier))
 		return errorOf(err)
 	})
@@ -187,7 +187,7 @@ func errorOf(err error) error {
 	case !slices.Contains([]string{"", "temporarily_unavailable", "server_error"}, answer.ErrorCode) && answer.Response.StatusCode < http.StatusTooManyRequests:
 		return &RefusedError{Reason: fmt.Sprintf("%.200q", strings.TrimSuffix(answer.ErrorCode+": "+answer.ErrorDescription, ": "))}
 	default:
-		return newStatusError(answer.Response)
+		return NewStatusError(answer.Response)
 	}
 }
 

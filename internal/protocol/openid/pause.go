@@ -19,7 +19,7 @@ const (
 
 var errPaused = errors.New("its last request has failed, and the next one is not due yet")
 
-// Pause is the back-off between one sign-in's failed requests. It doubles, and is at least the provider's Retry-After.
+// Pause is the back-off between the failed requests of one sign-in, or for one provider's keys. It doubles, and is at least the provider's Retry-After.
 // The zero value allows a request at once.
 type Pause struct {
 	Failures int       `json:"failures"` // in a row
@@ -34,9 +34,9 @@ func (p *Pause) Left() time.Duration {
 	return 0
 }
 
-// try makes a request when it is due, and repeats it until the provider accepts or refuses it. It stops if the next
+// Try makes a request when it is due, and repeats it until the provider accepts or refuses it. It stops if the next
 // request would be due later than patience from its start, and then returns the last error.
-func (p *Pause) try(ctx context.Context, patience time.Duration, request func() error) error {
+func (p *Pause) Try(ctx context.Context, patience time.Duration, request func() error) error {
 	err := errPaused
 	for end := time.Now().Add(patience); p.Left() <= time.Until(end); {
 		if !cadence.Sleep(ctx, p.Left()) {
@@ -63,7 +63,8 @@ type statusError struct {
 	retryAfter time.Duration
 }
 
-func newStatusError(resp *http.Response) *statusError {
+// NewStatusError returns the error for a failed answer, from which Try takes the Retry-After.
+func NewStatusError(resp *http.Response) error {
 	header := resp.Header.Get("Retry-After")
 	seconds, _ := strconv.ParseUint(header, 10, 31)
 	wait := time.Duration(seconds) * time.Second

@@ -26,7 +26,7 @@ func (t Tokens) Patience() time.Duration {
 // Refresh returns the newest tokens, also with an error, because a failed renewal may have replaced the refresh token.
 // It observes and updates the pause, which the caller must keep with the tokens. timeout limits each request.
 func (c *Client) Refresh(ctx context.Context, t Tokens, pause *Pause, timeout time.Duration) (Tokens, error) {
-	err := pause.try(ctx, t.Patience(), func() error {
+	err := pause.Try(ctx, t.Patience(), func() error {
 		if t.Refresh == "" {
 			return &RefusedError{Reason: "it gave no refresh token, for which some issuers need `issuer put --scopes offline_access`, and Google `--auth-params access_type=offline,prompt=consent`"}
 		}
@@ -73,7 +73,7 @@ func (c *Client) Revoke(ctx context.Context, t Tokens) error {
 	case c.revocation == "":
 		return errors.New("the issuer cannot revoke tokens")
 	}
-	return new(Pause).try(ctx, briefPatience, func() error { return c.requestRevocation(ctx, t.Refresh) })
+	return new(Pause).Try(ctx, briefPatience, func() error { return c.requestRevocation(ctx, t.Refresh) })
 }
 
 func (c *Client) requestRevocation(ctx context.Context, refresh string) error {
@@ -96,5 +96,5 @@ func (c *Client) requestRevocation(ctx context.Context, refresh string) error {
 	case resp.StatusCode < http.StatusTooManyRequests:
 		return &RefusedError{Reason: resp.Status}
 	}
-	return newStatusError(resp)
+	return NewStatusError(resp)
 }

@@ -10,7 +10,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -28,7 +27,7 @@ const (
 	// IssuerPrefix begins the name of an issuer's access record.
 	IssuerPrefix = meta.ClusterAccessPrefix + "issuer "
 	// refetchInterval is also about the time for which a node accepts a key that its issuer has withdrawn.
-	// An issuer that has failed is tried again after outageInterval.
+	// Every outageInterval, an issuer that has failed is tried again if its back-off allows that.
 	refetchInterval, outageInterval = time.Minute, 5 * time.Second
 	// fetchPause limits the requests to an issuer, because anybody can cause one with an invented token.
 	fetchPause = 2 * time.Second
@@ -39,14 +38,12 @@ type issuer struct {
 	*trust.Issuer
 	name    string
 	fetches *Rounds
-	outage  atomic.Pointer[IssuerOutage] // nil after a successful fetch
 }
 
 // IssuerOutage describes an issuer whose documents this node cannot fetch.
 type IssuerOutage struct {
-	Name  string
-	Since time.Time
-	Cause error
+	Name string
+	*trust.Outage
 }
 
 // DecodeIssuer returns the issuer in an access record with its name, or nil if the record is of another kind.
@@ -71,24 +68,13 @@ func (b *builder) addIssuer(r *meta.AccessRecord) error {
 	x := b.old.issuers[url]
 	if x == nil || x.name != name || !proto.Equal(x.Settings, stored.GetSettings()) {
 		x = &issuer{name: name}
-		x.fetches = NewRounds(func() error { return x.fetch(context.Background()) }, func() time.Duration { return fetchPause })
+		x.fetches = NewRounds(func() error { return x.Fetch(context.Background()) }, func() time.Duration { return fetchPause })
 		if x.Issuer, err = trust.NewIssuer(stored.GetSettings()); err != nil {
 			return err
 		}
 	}
 	b.issuers[url] = x
 	return x.Adopt(stored.GetDocuments())
-}
-
-func (x *issuer) fetch(ctx context.Context) error {
-	err := x.Fetch(ctx)
-	if err == nil {
-		x.outage.Store(nil)
-		return nil
-	}
-	since := cmp.Or(x.outage.Load(), &IssuerOutage{Since: time.Now()}).Since
-	x.outage.Store(&IssuerOutage{x.name, since, err})
-	return err
 }
 
 func (t *table) issuersByName() []*issuer {
@@ -98,8 +84,8 @@ func (t *table) issuersByName() []*issuer {
 // IssuerOutages lists the issuers that this node cannot reach, by name.
 func (g *Gate) IssuerOutages() (list []*IssuerOutage) {
 	for _, x := range g.current().issuersByName() {
-		if o := x.outage.Load(); o != nil {
-			list = append(list, o)
+		if o := x.Outage(); o != nil {
+			list = append(list, &IssuerOutage{x.name, o})
 		}
 	}
 	return list
@@ -127,9 +113,9 @@ func (g *Gate) followIssuers(ctx context.Context) {
 			next = time.Now().Add(refetchInterval)
 		}
 		for _, x := range g.current().issuers {
-			if wasDown := x.outage.Load() != nil; wasDown || due {
+			if wasDown := x.Outage() != nil; wasDown || due {
 				fetches.Go(func() {
-					if err := x.fetch(ctx); err != nil && !wasDown && ctx.Err() == nil {
+					if err := x.Fetch(ctx); err != nil && !wasDown && ctx.Err() == nil {
 						g.cfg.Logger.Warn("an issuer cannot be reached, so its stored signing keys stay in use", slog.String("issuer", x.name), slog.Any("error", err))
 					}
 					g.Notify() // the maintainer stores what has changed

@@ -32,6 +32,8 @@ const (
 	maxDocumentBytes = 1 << 20
 	// maxKeySetBytes limits the keys without their certificates, so that they fit into an access record.
 	maxKeySetBytes = 40 << 10
+	// fetchPatience is for how long Fetch repeats a failed download. It is short, because a caller may be waiting.
+	fetchPatience = 2 * time.Second
 )
 
 // Issuer is a provider with its newest known documents. It is safe for concurrent use.
@@ -39,6 +41,14 @@ type Issuer struct {
 	Settings *waystationv1.IssuerSettings
 	http     *http.Client
 	current  atomic.Pointer[KeySet]
+	outage   atomic.Pointer[Outage]
+}
+
+// Outage describes the failed fetches since the last successful one. It is immutable.
+type Outage struct {
+	Since time.Time
+	Cause error // of the last one
+	pause openid.Pause
 }
 
 // KeySet is one version of an issuer's documents. It is immutable.
@@ -54,12 +64,15 @@ func NewIssuer(s *waystationv1.IssuerSettings) (_ *Issuer, err error) {
 	if x.http, err = openid.HTTPClient(s.GetCa()); err != nil {
 		return nil, err
 	}
-	x.http.Transport = limitedBodies{x.http.Transport}
+	x.http.Transport = checkedAnswers{x.http.Transport}
 	return x, nil
 }
 
 // Keys returns the current key set. The pointer changes whenever the documents do.
 func (x *Issuer) Keys() *KeySet { return x.current.Load() }
+
+// Outage returns nil unless the last fetch has failed.
+func (x *Issuer) Outage() *Outage { return x.outage.Load() }
 
 // KeyIDs returns the ids of the signing keys in stored documents.
 func KeyIDs(d *peerv1.IssuerDocuments) (list []string) {
@@ -83,9 +96,27 @@ func (x *Issuer) Adopt(d *peerv1.IssuerDocuments) error {
 	return nil
 }
 
-// Fetch reads the issuer's documents, and adopts them if they have changed. It blocks for two requests at most.
-// An issuer whose settings have the keys is not contacted.
-func (x *Issuer) Fetch(ctx context.Context) (err error) {
+// Fetch reads the issuer's documents, and adopts them if they have changed. All calls share one back-off, during which
+// they return the last error. An issuer whose settings have the keys is not contacted.
+func (x *Issuer) Fetch(ctx context.Context) error {
+	if x.Settings.GetKeys() != "" {
+		return x.fetchOnce(ctx)
+	}
+	o := *cmp.Or(x.Outage(), &Outage{Since: time.Now()})
+	var asked bool
+	err := o.pause.Try(ctx, fetchPatience, func() error {
+		asked, o.Cause = true, x.fetchOnce(ctx)
+		return o.Cause
+	})
+	if err == nil {
+		x.outage.Store(nil)
+	} else if asked {
+		x.outage.Store(&o)
+	}
+	return cmp.Or(o.Cause, err)
+}
+
+func (x *Issuer) fetchOnce(ctx context.Context) (err error) {
 	d, published := &peerv1.IssuerDocuments{}, []byte(x.Settings.GetKeys())
 	if len(published) == 0 {
 		if d.Endpoints, published, err = x.download(ctx); err != nil {
@@ -105,7 +136,9 @@ func (x *Issuer) Fetch(ctx context.Context) (err error) {
 
 func (x *Issuer) download(ctx context.Context) (_ *waystationv1.IssuerEndpoints, keys []byte, _ error) {
 	provider, err := oidc.NewProvider(oidc.ClientContext(ctx, x.http), x.Settings.GetUrl())
-	if err != nil {
+	if failed, ok := errors.AsType[*url.Error](err); ok {
+		return nil, nil, fmt.Errorf("read its discovery document: %w", failed)
+	} else if err != nil { // it can quote the whole answer
 		return nil, nil, fmt.Errorf("read its discovery document: %.300q", err.Error())
 	}
 	var more struct {
@@ -145,15 +178,20 @@ func (x *Issuer) get(ctx context.Context, address string) ([]byte, error) {
 	return io.ReadAll(resp.Body)
 }
 
-// limitedBodies limits each response, because go-oidc reads a document of any size.
-type limitedBodies struct{ http.RoundTripper }
+// checkedAnswers does what go-oidc does not: it limits the size of each response, and keeps the Retry-After of a failure.
+type checkedAnswers struct{ http.RoundTripper }
 
-func (t limitedBodies) RoundTrip(req *http.Request) (*http.Response, error) {
+func (t checkedAnswers) RoundTrip(req *http.Request) (*http.Response, error) {
 	resp, err := t.RoundTripper.RoundTrip(req)
-	if err == nil {
-		resp.Body = http.MaxBytesReader(nil, resp.Body, maxDocumentBytes)
+	if err != nil {
+		return nil, err
 	}
-	return resp, err
+	if resp.StatusCode >= http.StatusBadRequest && resp.Header.Get("Retry-After") != "" {
+		defer resp.Body.Close()
+		return nil, openid.NewStatusError(resp)
+	}
+	resp.Body = http.MaxBytesReader(nil, resp.Body, maxDocumentBytes)
+	return resp, nil
 }
 
 // signingKeys returns a key set with only the public keys for signatures. Equal keys in any order give equal bytes.
