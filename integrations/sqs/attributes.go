@@ -109,7 +109,7 @@ func (q *queue) number(name string) int {
 func (q *queue) has(name, value string) bool {
 	var stored, given map[string]any
 	if json.Unmarshal([]byte(q.attribute(name)), &stored) != nil || json.Unmarshal([]byte(value), &given) != nil {
-		return value == q.attribute(name)
+		return value == q.attribute(name) || name == attrScope && value == q.scope()
 	}
 	return reflect.DeepEqual(stored, given)
 }
@@ -203,7 +203,7 @@ func (o *op) setAttributes(in *setRequest) (any, error) {
 		return nil, missing("Attribute.Name")
 	}
 	values, err := o.checkAttributes(q, in.Attributes)
-	if err == nil {
+	if err = cmp.Or(err, q.checkScope(values[attrScope])); err == nil {
 		_, err = o.update(o.cfg.API, q, settingsOf(values))
 	}
 	return nil, err
@@ -233,7 +233,7 @@ func (o *op) getAttributes(in *getRequest) (any, error) {
 		}
 	}
 	if q.fifo {
-		values[attrScope] = q.shownScope()
+		values[attrScope] = q.scope()
 	}
 	if o.cfg.ContentLimit != nil {
 		values[attrMaxSize] = strconv.Itoa(min(q.number(attrMaxSize), o.cfg.ContentLimit(o.space)))
@@ -249,7 +249,7 @@ func (o *op) getAttributes(in *getRequest) (any, error) {
 	if wanted(attrVisible) || wanted(attrInFlight) || wanted(attrDelayed) {
 		switch n, err := o.count(q); {
 		case err == nil:
-			values[attrVisible], values[attrInFlight], values[attrDelayed] = decimal(n.visible), decimal(n.inFlight), decimal(n.delayed)
+			values[attrVisible], values[attrInFlight], values[attrDelayed] = decimal(visibleOf(n)), decimal(n.GetInFlight()), decimal(n.GetDelayed()-n.GetBackingOff())
 		case !hasCode(err, codeDenied): // frameworks ask for all attributes, even with a key that may only send
 			return nil, err
 		}

@@ -2,8 +2,11 @@ package sqs_test
 
 import (
 	"errors"
+	"fmt"
 	"slices"
+	"strconv"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -180,5 +183,94 @@ func TestTaskOfADeadNodeFailsAndLosesNothing(t *testing.T) {
 		c.awaitTask("dead", "COMPLETED")
 		c.counts(dead, "0", "0", "0")
 		c.counts(to, "2", "0", "0")
+	})
+}
+
+// fill sends numbered messages, in so many message groups if the queue is a FIFO queue.
+func (c *client) fill(url, label string, messages, groups int) {
+	c.t.Helper()
+	var bodies []string
+	for i := range messages {
+		bodies = append(bodies, fmt.Sprintf("%c-%s-%d", 'A'+i%groups, label, i))
+	}
+	for part := range slices.Chunk(bodies, 10) {
+		c.send(url, part...)
+	}
+}
+
+// Receivers still fail, so new messages keep arriving. Some arrive while the task starts, and a receiver deletes an older one.
+func TestTaskEndsWhileMessagesKeepArriving(t *testing.T) {
+	withNode(t, func(c *client) {
+		for _, suffix := range []string{"", ".fifo"} {
+			name := "dead" + suffix
+			dead, to := c.create(name), c.create("to"+suffix)
+			c.create("jobs"+suffix, "RedrivePolicy", redrive(name, 1))
+			c.fill(dead, "old", 30, 3)
+			start := args{"SourceArn": arn(name), "DestinationArn": arn("to" + suffix), "MaxNumberOfMessagesPerSecond": 10}
+			arrivals := 0
+			arrive := func() {
+				pass(time.Millisecond)
+				arrivals++
+				c.do("SendMessage", args{"QueueUrl": dead, "MessageBody": fmt.Sprint("new", arrivals), "MessageGroupId": fmt.Sprint("g", arrivals)})
+			}
+			other, _ := c.through(faulty{c.conn, func(method string, _ any, call func() error) error {
+				if method == "ListGroups" { // so the task never counts without a new message
+					arrive()
+				}
+				if arrivals > 100 {
+					return errors.New("the task keeps counting")
+				}
+				return call()
+			}})
+			other.do("StartMessageMoveTask", start)
+			c.do("DeleteMessage", about(dead, c.do("ReceiveMessage", args{"QueueUrl": dead}).list("Messages")[0]))
+			task := c.awaitTask(name, "COMPLETED")
+			c.counts(to, task.at("ApproximateNumberOfMessagesMoved"), "0", "0")
+			pass(10 * time.Second)
+			left := column(c.do("ReceiveMessage", args{"QueueUrl": dead, "MaxNumberOfMessages": 10}).list("Messages"), "Body")
+			testkit.Equal(c.t, "new messages, old messages in "+left, []bool{strings.Contains(left, "new"), strings.Contains(left, "old")}, []bool{true, false})
+			c.do("StartMessageMoveTask", start)
+		}
+	})
+}
+
+func TestTaskWaitsQuietlyForAMessageThatAReceiverHas(t *testing.T) {
+	withNode(t, func(c *client) {
+		dead, to := c.create("dead"), c.create("to")
+		c.create("jobs", "RedrivePolicy", redrive("dead", 1))
+		c.send(dead, "hidden")
+		c.receive(dead, "hidden", "VisibilityTimeout", 30)
+		var pulls atomic.Int64
+		other, _ := c.through(faulty{c.conn, func(method string, _ any, call func() error) error {
+			if method == "Pull" {
+				pulls.Add(1)
+			}
+			return call()
+		}})
+		other.do("StartMessageMoveTask", args{"SourceArn": arn("dead"), "DestinationArn": arn("to"), "MaxNumberOfMessagesPerSecond": 5})
+		pass(time.Millisecond)
+		c.fill(dead, "new", 100, 1)
+		pass(25 * time.Second)
+		c.awaitTask("dead", "RUNNING")
+		testkit.Equal(c.t, fmt.Sprint("about one pull a second, with ", pulls.Load()), pulls.Load() < 40, true)
+		c.want(c.awaitTask("dead", "COMPLETED"), "ApproximateNumberOfMessagesMoved", "1", "ApproximateNumberOfMessagesToMove", "1")
+		c.receive(to, "hidden")
+	})
+}
+
+// The bubble's clock advances only while the task waits.
+func TestTaskKeepsItsRateWithAnyNumberOfMessageGroups(t *testing.T) {
+	withNode(t, func(c *client) {
+		for _, groups := range []int{1, 20} {
+			name := fmt.Sprintf("dead%d.fifo", groups)
+			dead, to := c.create(name), c.create("to-"+name, "RedrivePolicy", redrive(name, 1))
+			c.fill(dead, "old", 300, groups)
+			c.do("StartMessageMoveTask", args{"SourceArn": arn(name), "DestinationArn": arn("to-" + name), "MaxNumberOfMessagesPerSecond": 100})
+			pass(2050 * time.Millisecond)
+			moved := testkit.Must(strconv.Atoi(c.attributes(to).at("ApproximateNumberOfMessages")))
+			testkit.Equal(c.t, fmt.Sprintf("%d messages of %d groups after 2 s are within the rate", moved, groups), moved <= 200, true)
+			pass(2 * time.Second)
+			c.counts(to, "300", "0", "0")
+		}
 	})
 }

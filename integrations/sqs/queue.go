@@ -298,11 +298,11 @@ func (o *op) queues(wanted func(*queue) bool) (list []*queue, err error) {
 	return list, err
 }
 
-// counts are the numbers of a queue's messages. The visible ones include those that are backing off.
-type counts struct{ visible, inFlight, delayed, backingOff uint64 }
+// visibleOf returns the number of visible messages, which includes those that are backing off.
+func visibleOf(n *waystationv1.GroupCounts) uint64 { return n.GetWaiting() + n.GetBackingOff() }
 
 // count fails rather than leave out a partition, because a program may take a low number for an empty queue.
-func (o *op) count(q *queue) (n counts, err error) {
+func (o *op) count(q *queue) (n *waystationv1.GroupCounts, err error) {
 	err = o.retry(func() error {
 		answer, err := o.cfg.API.ListGroups(o.ctx, &waystationv1.ListGroupsRequest{Counts: true, Name: q.name}) // the other calls with counts cache them for seconds
 		if err != nil {
@@ -312,8 +312,8 @@ func (o *op) count(q *queue) (n counts, err error) {
 			return refusalOf(&waystationv1.Error{Code: codeUnavailable, Message: "some partitions have not counted their messages", RetryAfterMs: 500})
 		}
 		for _, g := range answer.GetGroups() {
-			if c := g.GetCounts(); g.GetName() == q.name {
-				n = counts{c.GetWaiting() + c.GetBackingOff(), c.GetInFlight(), c.GetDelayed() - c.GetBackingOff(), c.GetBackingOff()}
+			if g.GetName() == q.name {
+				n = g.GetCounts()
 				return nil
 			}
 		}

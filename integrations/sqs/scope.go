@@ -1,16 +1,16 @@
 package sqs
 
 import (
-	"cmp"
 	"crypto/rand"
 	"strings"
 
+	"github.com/waystation/waystation/integrations/sqs/awswire"
 	"github.com/waystation/waystation/internal/protocol/fifoqueue"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
 // newPrefix returns the prefix for the repositories of a new queue. The prefix decides where a deduplication id counts.
-// So a later change of DeduplicationScope has no effect, as in SQS. Below fifoqueue.Level an id counts in its message
+// So DeduplicationScope cannot be changed later. Below fifoqueue.Level an id counts in its message
 // group, because creating a queue must neither fail during an update nor prevent the way back.
 func (o *op) newPrefix(name, scope string) (string, error) {
 	incarnation := strings.ToLower(rand.Text()[:8])
@@ -26,12 +26,19 @@ func (o *op) newPrefix(name, scope string) (string, error) {
 	return "sqs/" + name + "/" + incarnation + "/", nil
 }
 
-// shownScope returns the DeduplicationScope that a client has set, because tools such as Terraform wait until they read it back.
-// If none was set, it returns the scope that the queue really has.
-func (q *queue) shownScope() string {
-	actual := "queue"
+// scope returns the DeduplicationScope that is in effect. The label has the one that a client has asked for.
+func (q *queue) scope() string {
 	if fifoqueue.WidePrefix(q.prefix) == "" {
-		actual = "messageGroup"
+		return "messageGroup"
 	}
-	return cmp.Or(q.settings.GetLabels()[labelPrefix+attrScope], actual)
+	return "queue"
+}
+
+// checkScope refuses a change of DeduplicationScope. An empty value is no change.
+func (q *queue) checkScope(value string) error {
+	if value == "" || value == q.scope() {
+		return nil
+	}
+	return awswire.Errorf(awswire.InvalidAttributeValue, "Invalid value for the parameter DeduplicationScope. Reason: This queue has the scope %s, "+
+		"which cannot be changed. Create another queue with the scope %s, and move to it.", q.scope(), value)
 }

@@ -163,12 +163,15 @@ func TestScopeOfIDsIsChosenWhenTheQueueIsCreated(t *testing.T) {
 			}
 			return err
 		}})
-		for _, x := range []struct{ url, changedTo, bodies string }{
-			{c.create("queue.fifo", "DeduplicationScope", "queue"), "messageGroup", "a"},
-			{c.create("group.fifo", "DeduplicationScope", "messageGroup"), "queue", "a b"},
-			{older.create("older.fifo"), "queue", "a b"},
+		for _, x := range []struct{ url, has, changedTo, bodies string }{
+			{c.create("queue.fifo", "DeduplicationScope", "queue"), "queue", "messageGroup", "a"},
+			{c.create("group.fifo", "DeduplicationScope", "messageGroup"), "messageGroup", "queue", "a b"},
+			{older.create("older.fifo"), "messageGroup", "queue", "a b"},
 		} {
-			c.do("SetQueueAttributes", args{"QueueUrl": x.url, "Attributes": texts{"DeduplicationScope": x.changedTo}})
+			c.refused("SetQueueAttributes", args{"QueueUrl": x.url, "Attributes": texts{"DeduplicationScope": x.changedTo, "DelaySeconds": "5"}},
+				"InvalidAttributeValue", "has the scope "+x.has, "Create another queue")
+			c.do("SetQueueAttributes", args{"QueueUrl": x.url, "Attributes": texts{"DeduplicationScope": x.has}})
+			c.want(c.attributes(x.url), "DeduplicationScope", x.has, "DelaySeconds", "0")
 			for _, group := range []string{"a", "b", "a"} {
 				c.do("SendMessage", withID(x.url, group, "x"))
 				pass(time.Millisecond)
@@ -184,5 +187,14 @@ func TestQueueOfAnEarlierReleaseShowsTheScopeThatItHas(t *testing.T) {
 			Repos: []string{"sqs/old.fifo/abcdefgh/*"}, Labels: texts{"sqs.CreatedTimestamp": "1"},
 		}}))
 		c.want(c.attributes(c.do("GetQueueUrl", args{"QueueName": "old.fifo"}).at("QueueUrl")), "DeduplicationScope", "messageGroup")
+		c.create("old.fifo", "ContentBasedDeduplication", "false", "DeduplicationScope", "messageGroup")
+
+		// Earlier releases stored a change that had no effect. A program that creates the queue at each start must still get its URL.
+		url := c.create("changed.fifo")
+		testkit.Must(c.native.UpdateGroup(c.admin, &waystationv1.UpdateGroupRequest{Name: "changed.fifo", Settings: &waystationv1.GroupSettings{
+			Labels: texts{"sqs.DeduplicationScope": "messageGroup"},
+		}}))
+		c.want(c.attributes(url), "DeduplicationScope", "queue")
+		c.create("changed.fifo", "DeduplicationScope", "messageGroup")
 	})
 }

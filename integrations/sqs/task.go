@@ -161,7 +161,7 @@ func (o *op) newTask(q *queue, in *taskRequest) (*task, error) {
 	case len(sources) == 0:
 		return nil, invalid("Source queue must be configured as a Dead Letter Queue.")
 	}
-	t := &task{ID: deriveID(rand.Text()), Status: running, Rate: rate, Started: time.Now().UnixMilli()}
+	t := &task{ID: deriveID(rand.Text()), Status: running, Rate: rate}
 	if in.DestinationARN != "" {
 		to, err := o.neighbour(in.DestinationARN)
 		if err != nil {
@@ -172,7 +172,7 @@ func (o *op) newTask(q *queue, in *taskRequest) (*task, error) {
 		}
 	}
 	n, err := o.count(q)
-	t.ToMove = int64(n.visible)
+	t.ToMove, t.Started = int64(visibleOf(n)+n.GetInFlight()), time.Now().UnixMilli() // after the count, so that the task moves what it has counted
 	return t, cmp.Or(q.checkAlone(t), err)
 }
 

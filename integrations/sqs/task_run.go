@@ -6,6 +6,8 @@ import (
 	"log/slog"
 	"time"
 
+	"google.golang.org/protobuf/types/known/timestamppb"
+
 	"github.com/waystation/waystation/integrations/sqs/awswire"
 	"github.com/waystation/waystation/internal/cadence"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
@@ -54,22 +56,36 @@ func (o *op) launch(source *queue, t *task) error {
 	return nil
 }
 
+// run takes steps until the task ends. The rate counts what a step has moved, because a pull returns only ten messages of a message group.
 func (r *taskRun) run(o *op) {
+	batch := min(taskBatch, cmp.Or(r.Rate, taskBatch))
+	idle := cadence.Backoff{Min: 10 * time.Millisecond, Max: time.Second}
 	var err error
-	for began, paced := time.Now(), int64(-1); err == nil && r.Status == running; {
-		batch := min(taskBatch, cmp.Or(r.Rate, taskBatch))
-		if r.Rate != 0 && r.Moved != paced { // a step that has moved nothing does not count against the rate
-			cadence.Sleep(o.ctx, time.Until(began.Add(time.Duration(batch)*time.Second/time.Duration(r.Rate))))
-			began, paced = time.Now(), r.Moved
-		}
+	for next := time.Now().Add(r.timeFor(int64(batch))); err == nil && r.Status == running; {
+		cadence.Sleep(o.ctx, time.Until(next))
+		began, before := time.Now(), r.Moved
 		if err = r.step(o, batch); hasCode(err, codeExhausted) { // a limit, or a full destination, slows the task down
 			err = cadence.Wait(o.ctx, time.Second)
+		}
+		if r.Moved > before {
+			next = began.Add(r.timeFor(r.Moved - before))
+			idle.Reset()
+		} else {
+			next = began.Add(idle.Next())
 		}
 		if err == nil && r.Status == running {
 			err = r.report(o)
 		}
 	}
 	r.finish(o, err)
+}
+
+// timeFor returns how long so many messages take at the task's rate.
+func (r *taskRun) timeFor(messages int64) time.Duration {
+	if r.Rate == 0 {
+		return 0
+	}
+	return time.Duration(messages) * time.Second / time.Duration(r.Rate)
 }
 
 // step moves the next messages, or ends the task by changing its status.
@@ -85,32 +101,24 @@ func (r *taskRun) step(o *op, batch int) error {
 	case stored.Status != running: // this node was silent for too long, and another task may run by now
 		return errTaskStopped
 	}
-	if r.Moved < r.ToMove {
-		list, err := r.pull(o, min(int64(batch), r.ToMove-r.Moved))
-		if err != nil {
-			return err
-		}
-		if len(list) == 0 {
-			return r.completeIfEmpty(o)
-		}
-		if err := r.moveAll(o, list); err != nil {
-			return err
-		}
+	list, err := r.pull(o, batch)
+	if err == nil && len(list) > 0 {
+		err = r.moveAll(o, list)
 	}
-	if r.Moved >= r.ToMove {
-		r.Status = completed
+	if err != nil || len(list) > 0 && r.Moved < r.ToMove { // counting is expensive, and the end is not near
+		return err
 	}
-	return nil
+	return r.completeIfNoneIsLeft(o)
 }
 
 // pull returns messages that are older than the task, and sets the others aside. A failing receiver returns messages to the source
-// while the task runs, and they must not be counted in place of the older ones.
-func (r *taskRun) pull(o *op, most int64) (older []*waystationv1.Delivery, err error) {
+// while the task runs, and they must not go round in a circle.
+func (r *taskRun) pull(o *op, most int) (older []*waystationv1.Delivery, err error) {
 	pull := &waystationv1.PullRequest{Group: r.source.name, Max: uint32(most), WaitMs: 1000, LeaseMs: uint32(2 * actionLimit.Milliseconds())}
 	answer, err := call(o, o.cfg.API.Pull, pull)
 	var newer []*waystationv1.Delivery
 	for _, d := range answer.GetDeliveries() {
-		if d.GetAcceptedAt().AsTime().UnixMilli() > r.Started {
+		if r.isNewer(d.GetAcceptedAt()) {
 			newer = append(newer, d)
 		} else {
 			older = append(older, d)
@@ -139,15 +147,18 @@ func (r *taskRun) stored(o *op) (*task, error) {
 	return nil, errNoQueue
 }
 
-// completeIfEmpty counts the messages, because a pull also finds none while a partition has no leader. Messages that are set aside
-// do not count, once those that an earlier task has set aside must have returned.
-func (r *taskRun) completeIfEmpty(o *op) error {
-	onlyOwn := time.Since(time.UnixMilli(r.Started)) > 2*asideFor
+// completeIfNoneIsLeft ends the task if the source has no message from before the task's start. An empty pull does not show that,
+// because a message may be hidden, or its partition may have no leader.
+func (r *taskRun) completeIfNoneIsLeft(o *op) error {
 	n, err := o.count(r.source)
-	if err == nil && (n.visible == 0 || onlyOwn && n.visible == n.backingOff) {
+	if oldest := n.GetOldestAcceptedAt(); err == nil && !n.GetCounting() && (oldest == nil || r.isNewer(oldest)) {
 		r.Status = completed
 	}
 	return err
+}
+
+func (r *taskRun) isNewer(accepted *timestamppb.Timestamp) bool {
+	return accepted.AsTime().UnixMilli() > r.Started
 }
 
 // moveAll moves the messages that have a destination, and returns an error if one has none. Such a message stops its message group.
