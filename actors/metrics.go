@@ -104,6 +104,11 @@ func (r *Relay) depthsForMetrics() map[string][repository.Priorities]uint64 {
 	return all
 }
 
+// CountMovedAsDead counts packets that a group has settled with wire.MovedAsDead. They have used up their attempts.
+func (p *Partition) CountMovedAsDead(group string, n int) {
+	p.relay.metrics.deadLetters.With(group, repository.ReasonAttempts.String()).Add(uint64(n))
+}
+
 // deadLetterCollector exports a series for each group and reason even while it is 0, because an
 // alert on the first dead letter needs an earlier sample.
 type deadLetterCollector struct {

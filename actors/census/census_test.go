@@ -91,8 +91,7 @@ func TestASlowSurveyIsAwaitedBrieflyAndThenRests(t *testing.T) {
 		oldest := func(wait time.Duration) int64 {
 			ctx, cancel := context.WithTimeout(t.Context(), wait)
 			defer cancel()
-			at, _ := c.Waits(ctx)
-			return at["g"]
+			return c.Waits(ctx)["g"].GetOldestMs()
 		}
 		testkit.Equal(t, "without packets, and surveys", []int64{oldest(time.Second), int64(p.scans)}, []int64{0, 0})
 		for i, repo := range []string{"a", "b", "c"} {

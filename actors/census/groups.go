@@ -47,22 +47,26 @@ func (c *Census) Groups(ctx context.Context, scope repository.Scope) (list []*pe
 	return list
 }
 
-// Waits returns two values for each group: the log time of its oldest unsettled packet, and the number of packets that are delayed by
-// debouncing. It omits zeros. It waits for a scan of the partitions that this node leads; if ctx ends first, it uses the previous scan.
-func (c *Census) Waits(ctx context.Context) (oldest map[string]int64, debounced map[string]uint64) {
-	led, scope := c.led(), repository.Scope{All: true}
-	oldest, debounced = map[string]int64{}, map[string]uint64{}
+// Waits returns the counts of each group that has work, by its stored name. It waits for a scan of the partitions that this node leads;
+// if ctx ends first, it uses the previous scan. Unlike Groups, it takes the packets in flight from that scan, so it reads little itself.
+func (c *Census) Waits(ctx context.Context) map[string]*peerv1.CountedGroup {
+	led, scope, sums := c.led(), repository.Scope{All: true}, map[string]*peerv1.CountedGroup{}
 	for i, lanes := range c.surveyAll(ctx, led, scope) {
 		for _, t := range totalsOf(led[i], scope) {
-			if at := lanes.groups[t.ID].oldestMs; at != 0 && hasWork(t) {
-				oldest[t.Name] = earlier(oldest[t.Name], at)
+			if !hasWork(t) {
+				continue
 			}
-			if n := min(lanes.groups[t.ID].debounced, t.Unsettled); n > 0 {
-				debounced[t.Name] += n
+			if sums[t.Name] == nil {
+				sums[t.Name] = &peerv1.CountedGroup{}
 			}
+			x := lanes.groups[t.ID]
+			leased := min(x.leased, t.Unsettled)
+			Add(sums[t.Name], &peerv1.CountedGroup{
+				Unsettled: t.Unsettled, InFlight: leased, Delayed: min(x.delayed, t.Unsettled-leased), Debounced: min(x.debounced, t.Unsettled), OldestMs: x.oldestMs,
+			})
 		}
 	}
-	return oldest, debounced
+	return sums
 }
 
 // combine merges the exact totals with the counts from the last scan of the lanes. It returns only groups with work or dead letters.
@@ -114,6 +118,7 @@ type survey struct {
 
 type laneTotals struct {
 	unsettled, delayed, debounced, backingOff uint64
+	leased                                    uint64 // only in a survey of all namespaces
 	oldestMs                                  int64
 }
 
@@ -184,6 +189,15 @@ func (c *Census) runSurvey(p Partition, key surveyKey, s *survey) {
 func (c *Census) readLanes(p Partition, scope repository.Scope) (map[repository.GroupID]laneTotals, error) {
 	groups, now := map[repository.GroupID]laneTotals{}, c.nowMs()
 	return groups, p.ViewSnapshotOf(scope, func(m *repository.View) error {
+		if scope.All {
+			leased, err := m.LeasedPackets(slices.DeleteFunc(m.GroupTotals(scope), func(t repository.GroupTotal) bool { return !hasWork(t) }))
+			if err != nil {
+				return err
+			}
+			for id, n := range leased {
+				groups[id] = laneTotals{leased: n}
+			}
+		}
 		return c.eachRepo(c.ctx, m, &repository.RepoScan{Scope: scope}, func(r *repository.RepoLoad) error {
 			return m.EachLaneLoad(r.Name, scope.Group, now, func(l repository.LaneLoad) {
 				t := groups[l.Group]

@@ -57,8 +57,9 @@ type openLease struct {
 	growth      growthState
 	growsFrom   time.Duration // the earliest time to grow the lease; by then the lease has existed for as long as its grant took
 	redelivered bool
-	promisedMs  int64         // wall-clock time until which the worker may rely on the lease
-	settledAt   time.Duration // when packets were last settled
+	movedAsDead []repository.Seq // packets that were settled with wire.MovedAsDead
+	promisedMs  int64            // wall-clock time until which the worker may rely on the lease
+	settledAt   time.Duration    // when packets were last settled
 	timing      leaseTiming
 
 	refusedSeq repository.Seq // the first packet whose settlement on a stream was refused, or 0

@@ -47,6 +47,7 @@ type Partition interface {
 	CachedSpan(refs []repository.Ref) (entry []byte, ok bool)
 	PrepareNext(repo string, packets []*waystationv1.CodePacket, from actors.Inheritance) ([]repository.PublishPacket, *refuse.Refusal)
 	Committed(ref repository.Ref) (timing.Committed, bool)
+	CountMovedAsDead(group string, n int)
 }
 
 // Service delivers the packets of the partitions that this node leads. It picks ready lanes,

@@ -209,6 +209,9 @@ func (g *consumerGroup) settleOne(cb *commandBatch, s *session, x *Settlement, t
 	}
 	l.batch.AcceptLate(l.anyOrder && g.cfg.Load().LateDone)
 	verdict, freed := l.batch.SettleWith(x.Seq, lease.SettleOutcome(x.Outcome), why, result, extras, l.mayGoAhead(s, x.Seq), t)
+	if verdict == lease.Accepted && x.Outcome == OutcomeDone && x.Error == wire.MovedAsDead {
+		l.movedAsDead = append(l.movedAsDead, x.Seq)
+	}
 	if unseen > 0 {
 		unseen -= l.batch.QueuedCredit()
 	}

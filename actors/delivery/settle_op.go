@@ -2,7 +2,9 @@ package delivery
 
 import (
 	"errors"
+	"slices"
 
+	"github.com/waystation/waystation/actors/lease"
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/internal/metric"
@@ -151,6 +153,7 @@ func (op *settleOp) finishApplied(cb *commandBatch) (n int, t metric.Tally) {
 	if op.out.Dead {
 		cb.markDead(from, op.cmd.Failed)
 	}
+	settled = l.countMovedAsDead(settled)
 	n = len(settled)
 	now := l.leader.service.mono()
 	for i := range settled {
@@ -184,4 +187,14 @@ func (op *settleOp) finishApplied(cb *commandBatch) (n int, t metric.Tally) {
 		s.unref() // op holds another reference
 	}
 	return n, t
+}
+
+// countMovedAsDead counts the packets that went to a dead-letter queue as dead letters, and returns the others. The caller holds l.mu.
+func (l *openLease) countMovedAsDead(settled []lease.LeasedPacket) []lease.LeasedPacket {
+	if len(l.movedAsDead) == 0 {
+		return settled
+	}
+	rest := slices.DeleteFunc(slices.Clone(settled), func(p lease.LeasedPacket) bool { return slices.Contains(l.movedAsDead, p.Seq) })
+	l.leader.partition.CountMovedAsDead(l.s.g.cfg.Load().Name, len(settled)-len(rest))
+	return rest
 }

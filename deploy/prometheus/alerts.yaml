@@ -151,8 +151,13 @@ groups:
           summary: "The mirror of group {{ $labels.namespace }}/{{ $labels.group }} in {{ $labels.job }} is {{ $value | humanizeDuration }} behind."
           runbook_url: https://github.com/waystation/waystation/blob/main/docs/alerts.md#waystationmirrorbehind
 
+      # Every message in a dead-letter queue of SQS is a dead letter.
       - alert: WaystationDeadLetters
-        expr: sum by (job, namespace, group) (waystation_dead_letters_held) > 0
+        expr: |
+          sum by (job, namespace, group) (
+            waystation_dead_letters_held
+            or (waystation_queue_depth and on (job, namespace, group) waystation_sqs_dead_letter_queue)
+          ) > 0
         for: 5m
         labels:
           severity: warning

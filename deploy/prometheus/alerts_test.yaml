@@ -364,6 +364,23 @@ tests:
           - {labels: '{alertname="WaystationDeadLetters", job="a", namespace="shop", group="ci"}', value: 1}
       - {expr: *firing, eval_time: 11m, exp_samples: []}
 
+  - name: a dead-letter queue of SQS has messages until they are moved back; its source and a queue of another namespace have a backlog
+    interval: 1m
+    input_series:
+      - {series: 'waystation_sqs_dead_letter_queue{job="a", instance="n1", namespace="shop", group="dead"}', values: 1x15}
+      - {series: 'waystation_sqs_dead_letter_queue{job="a", instance="n2", namespace="shop", group="dead"}', values: 1x15}
+      - {series: 'waystation_dead_letters_held{job="a", instance="n2", namespace="shop", group="dead"}', values: 0x15}
+      - {series: 'waystation_queue_depth{job="a", instance="n2", namespace="shop", group="dead", priority="normal"}', values: 1x9 0x5}
+      - {series: 'waystation_queue_depth{job="a", instance="n2", namespace="shop", group="jobs", priority="normal"}', values: 7x15}
+      - {series: 'waystation_queue_depth{job="a", instance="n2", namespace="bank", group="dead", priority="normal"}', values: 7x15}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 4m, exp_samples: []}
+      - expr: *firing
+        eval_time: 6m
+        exp_samples:
+          - {labels: '{alertname="WaystationDeadLetters", job="a", namespace="shop", group="dead"}', value: 1}
+      - {expr: *firing, eval_time: 11m, exp_samples: []}
+
   - name: one disk fills up and one is nearly full; in b a log grows, a disk fills slowly, and one cannot be measured
     interval: 1m
     input_series:

@@ -13,5 +13,7 @@
 //	a dead-letter queue  gets a copy of the packet, and then the original is settled (redrive.go, move.go)
 //	a move task          runs on the node that started it (task_run.go), and writes its state to a label (task.go)
 //
+// metrics.go has the counters of each queue.
+//
 // The texts of errors are those of AWS wherever they are known, because some programs match them.
 package sqs

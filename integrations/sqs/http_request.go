@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/waystation/waystation/integrations/sqs/awswire"
+	"github.com/waystation/waystation/internal/cadence"
 	"github.com/waystation/waystation/internal/protocol/apikey"
 	"github.com/waystation/waystation/node/plug"
 )
@@ -19,6 +20,8 @@ const (
 	bodyCopies = 3
 	// minBodyBytes admits the largest request that SQS allows: 1 MiB, with every byte escaped.
 	minBodyBytes = 4 << 20
+	// startingPause delays a starting node's empty answer, because receivers ask again at once.
+	startingPause = time.Second
 )
 
 var errNoKey = awswire.Errorf(awswire.MissingAuthenticationToken, "This cluster requires a key. Sign the request with SigV4, with the pair that `key create --sqs` prints.")
@@ -83,7 +86,7 @@ func (x *httpRequest) Terms() plug.Terms {
 		MaxBytes: maxBodyBytes, Copies: bodyCopies, ExistingGroups: true, NoKey: errNoKey,
 		Insecure: func(err error) error { return awswire.Errorf(awswire.InvalidSecurity, "%v", err) },
 	}
-	t.Settles = settles(strings.TrimPrefix(x.r.Header.Get("X-Amz-Target"), "AmazonSQS.")) // the older query protocol has the action in its body
+	t.Settles = settles(x.target())
 	t.Call, t.Try = awswire.TryOf(x.r.Header)
 	if x.signature != nil {
 		t.Signature = x
@@ -147,12 +150,45 @@ func (x *httpRequest) Perform(ctx context.Context, key *plug.Key, body []byte) e
 func (x *httpRequest) Answer(header http.Header, err error) (status int, body []byte) {
 	protocol := awswire.ProtocolOf(x.r.Header)
 	requestID := protocol.BeginAnswer(header)
-	if err == nil {
-		x.p.count(x.call.Request.Action, "ok")
-		return http.StatusOK, x.call.Request.AppendAnswer(make([]byte, 0, 2<<10), x.answer, requestID)
+	if err != nil {
+		e := cmp.Or(x.otherService(), x.p.errorOf(err))
+		if e.Code != awswire.ServiceUnavailable || !x.endsEmpty() {
+			e = awswire.Errorf(e.Code, "%.2000s", apikey.Redact(e.Message)) // an error may quote the request
+			x.p.count(x.call.Request.Action, e.Code)
+			return e.Status(), e.Answer(protocol, header, requestID)
+		}
 	}
-	e := x.p.errorOf(err)
-	e = awswire.Errorf(e.Code, "%.2000s", apikey.Redact(e.Message)) // an error may quote the request
-	x.p.count(x.call.Request.Action, e.Code)
-	return e.Status(), e.Answer(protocol, header, requestID)
+	x.p.count(x.call.Request.Action, "ok")
+	return http.StatusOK, x.call.Request.AppendAnswer(make([]byte, 0, 2<<10), x.answer, requestID)
+}
+
+// otherService returns the error for a failed request that was meant for another service of AWS, or else nil. A program sends such
+// requests here if it has one endpoint for all services. Without keys, an action of SQS may be signed for any service but SNS.
+func (x *httpRequest) otherService() *awswire.Error {
+	s := x.signature
+	if s == nil || s.Service == "" || s.Service == "sqs" || s.Service != "sns" && slices.Contains(knownActions, x.call.Request.Action) {
+		return nil
+	}
+	return awswire.Errorf(awswire.InvalidAction, "%.40s is not offered: of the services of AWS, Waystation has only SQS. "+
+		"Send to each queue directly, or set AWS_ENDPOINT_URL_SQS instead of AWS_ENDPOINT_URL, so that other services reach AWS.", strings.ToUpper(s.Service))
+}
+
+// endsEmpty gives a receive an empty answer if its node is restarting, and reports whether it has done so. Some clients, such as
+// kombu 5.7.0, stop for good after a 503. The server still knows that the receive has failed, and takes its leases back.
+func (x *httpRequest) endsEmpty() bool {
+	unread := x.call.Request.Action == "" && x.target() == "ReceiveMessage" // a starting node reads no body
+	if !x.p.node.Restarting() || !unread && x.call.Request.Action != "ReceiveMessage" {
+		return false
+	}
+	if unread {
+		x.call.Request = awswire.NewJSON(x.target(), nil)
+		cadence.Sleep(x.r.Context(), startingPause)
+	}
+	x.answer = &receiveAnswer{}
+	return true
+}
+
+// target returns the action in the request's header. The older Query protocol has the action in its body.
+func (x *httpRequest) target() string {
+	return strings.TrimPrefix(x.r.Header.Get("X-Amz-Target"), "AmazonSQS.")
 }

@@ -47,6 +47,7 @@ type client struct {
 	admin  context.Context // for native calls with the admin's key
 	header http.Header
 	post   func(ctx context.Context, header http.Header, body []byte) []byte
+	web    *http.Client
 }
 
 // withNode runs a test in a synctest bubble, so that its waits take no real time.
@@ -70,7 +71,7 @@ func withNode(t *testing.T, test func(c *client), changes ...func(*config.Config
 		// bufconn may apply a read deadline after its removal, and so would cancel a connection's next request.
 		transport.DisableKeepAlives = true
 		test(&client{
-			t: t, native: waystationv1.NewWaystationClient(conn), conn: conn, header: http.Header{},
+			t: t, native: waystationv1.NewWaystationClient(conn), conn: conn, header: http.Header{}, web: &http.Client{Transport: transport},
 			admin: metadata.AppendToOutgoingContext(t.Context(), "authorization", "Bearer "+key),
 			post: func(ctx context.Context, header http.Header, body []byte) []byte {
 				request := testkit.Must(http.NewRequestWithContext(ctx, http.MethodPost, endpoint, bytes.NewReader(body)))

@@ -54,8 +54,8 @@ func deadLetterOf(d *waystationv1.Delivery, from, to *queue) *waystationv1.CodeP
 }
 
 // move publishes the copies, and settles the originals of those that were stored. It returns the deliveries whose copies
-// have failed, the errors of the settlements, and the first error of a copy.
-func (o *op) move(api waystationv1.WaystationClient, from *queue, list []*waystationv1.Delivery, copies []*publication) (left []*waystationv1.Delivery, unsettled []error, err error) {
+// have failed, the errors of the settlements, and the first error of a copy. The details are those of op.settle.
+func (o *op) move(api waystationv1.WaystationClient, from *queue, list []*waystationv1.Delivery, copies []*publication, details ...func(*waystationv1.Settlement)) (left []*waystationv1.Delivery, unsettled []error, err error) {
 	o.publish(api, copies)
 	var moved []handle
 	for i, x := range copies {
@@ -67,7 +67,7 @@ func (o *op) move(api waystationv1.WaystationClient, from *queue, list []*waysta
 	}
 	o, cancel := o.detached().within(moveLimit) // the copies may have used up the time, and must not stay beside their originals
 	defer cancel()
-	return left, o.settle(api, from, moved, waystationv1.Outcome_DONE), err
+	return left, o.settle(api, from, moved, waystationv1.Outcome_DONE, details...), err
 }
 
 // moveExhausted moves the messages that were received too often to the dead-letter queue, and returns the others. It acts
@@ -99,7 +99,7 @@ func (o *op) moveExhausted(q *queue, list []*waystationv1.Delivery, leaseMs uint
 			copies[i].packet = deadLetterOf(d, q, to)
 		}
 	}
-	left, unsettled, _ := o.move(o.cfg.Node, q, exhausted, copies)
+	left, unsettled, _ := o.move(o.cfg.Node, q, exhausted, copies, func(s *waystationv1.Settlement) { s.Error = wire.MovedAsDead })
 	doubted := map[string]bool{}
 	for i, x := range copies {
 		// Without an answer, nothing shows whether an earlier receive has stored the copy.

@@ -37,10 +37,19 @@ func NewProtocol(node plug.Node) plug.Protocol {
 	p := &Protocol{node: node, requests: prometheus.NewCounterVec(prometheus.CounterOpts{
 		Name: "waystation_sqs_requests_total", Help: "Requests of clients of SQS, by action and by the error's code, or ok.",
 	}, []string{"action", "code"})}
-	p.Service = sync.OnceValue(func() Performer { return New(ConfigFor(node)) })
+	var queues *queueMetrics
 	if node.Registerer != nil {
 		node.Registerer.MustRegister(p.requests)
+		if node.Labelled != nil {
+			queues = newQueueMetrics(node)
+			node.Registerer.MustRegister(queues)
+		}
 	}
+	p.Service = sync.OnceValue(func() Performer {
+		cfg := ConfigFor(node)
+		cfg.metrics = queues
+		return New(cfg)
+	})
 	return p
 }
 

@@ -76,6 +76,9 @@ func (o *op) receiveMessage(in *receiveRequest) (any, error) {
 		o.release(q, list)
 		return nil, o.ctx.Err()
 	}
+	if o.add(q, receivedMessages, len(list)); len(list) == 0 {
+		o.add(q, emptyReceives, 1)
+	}
 	return out, nil
 }
 

@@ -16,8 +16,12 @@ type redrivePolicy struct {
 
 // deadLetterQueue returns the name of the queue that gets a message after so many receives, or "" if there is none.
 func (q *queue) deadLetterQueue() (name string, maxReceives int) {
+	return parseRedrivePolicy(q.attribute(attrRedrive))
+}
+
+func parseRedrivePolicy(text string) (name string, maxReceives int) {
 	var p redrivePolicy
-	if text := q.attribute(attrRedrive); text == "" || json.Unmarshal([]byte(text), &p) != nil {
+	if text == "" || json.Unmarshal([]byte(text), &p) != nil {
 		return "", 0
 	}
 	at, _ := parseARN(p.TargetARN)

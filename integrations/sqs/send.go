@@ -60,7 +60,7 @@ func (o *op) sendMessage(m *outgoing) (any, error) {
 		return nil, x.err
 	}
 	m.ID = ""
-	return new(sentOf(q, m, x.receipt)), nil
+	return new(o.noteSent(m, x)), nil
 }
 
 type sendBatchRequest struct {
@@ -93,7 +93,7 @@ func (o *op) sendMessageBatch(in *sendBatchRequest) (any, error) {
 		if errs[i] = x.err; x.err != nil {
 			out.Failed = append(out.Failed, o.failedEntry(in.Entries[i].ID, x.err))
 		} else {
-			out.Successful = append(out.Successful, sentOf(q, &in.Entries[i], x.receipt))
+			out.Successful = append(out.Successful, o.noteSent(&in.Entries[i], x))
 		}
 	}
 	return out, o.batchError(errs)
@@ -203,7 +203,15 @@ func (q *queue) place(p *waystationv1.CodePacket, group, id string, window time.
 	}
 }
 
-func sentOf(q *queue, m *outgoing, r *waystationv1.Receipt) sent {
+// noteSent counts a message that has its receipt, and returns the answer to it.
+func (o *op) noteSent(m *outgoing, x *publication) sent {
+	q, r := x.to, x.receipt
+	if r.GetDuplicate() && !x.inDoubt { // otherwise it may be a duplicate of this node's own earlier try
+		o.add(q, deduplicatedMessages, 1)
+	} else {
+		o.add(q, sentMessages, 1)
+		o.add(q, sentBytes, m.size())
+	}
 	out := sent{
 		ID: m.ID, MessageID: messageIDOf(r.GetRepoId(), r.GetPacketId(), r.GetSequence()), MD5OfMessageBody: digestOf([]byte(m.MessageBody)),
 		MD5OfMessageAttributes: m.MessageAttributes.digest(), MD5OfMessageSystemAttributes: m.MessageSystemAttributes.digest(),

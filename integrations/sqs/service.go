@@ -20,6 +20,8 @@ type Config struct {
 	// ContentLimit returns the size of the largest content that a namespace accepts at this node. It must not block, and may be nil.
 	ContentLimit func(namespace string) int
 	Logger       *slog.Logger
+
+	metrics *queueMetrics // may be nil
 }
 
 // Service carries out actions. It is safe for concurrent use.

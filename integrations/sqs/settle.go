@@ -94,7 +94,9 @@ func (o *op) deleteAll(q *queue, entries []handled) []error {
 				err = expired(valid[i])
 			}
 		}
-		errs[places[i]] = err
+		if errs[places[i]] = err; err == nil {
+			o.add(q, deletedMessages, 1)
+		}
 	}
 	return errs
 }

@@ -24,9 +24,9 @@ func NewGroupDesc(names namespace.Names, name, help string, more ...string) Grou
 	return GroupDesc{prometheus.NewDesc(name, help, append([]string{"namespace", "group"}, more...), nil), names, len(more)}
 }
 
-// Group declares a metric that has the labels "namespace" and "group".
-func (f *Families) Group(names namespace.Names, name, help string) GroupDesc {
-	d := NewGroupDesc(names, name, help)
+// Group declares a metric that has the labels "namespace" and "group", and at most two more.
+func (f *Families) Group(names namespace.Names, name, help string, more ...string) GroupDesc {
+	d := NewGroupDesc(names, name, help, more...)
 	f.add(d.Desc)
 	return d
 }

@@ -8,6 +8,7 @@ package plug
 
 import (
 	"context"
+	"iter"
 	"log/slog"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -41,10 +42,18 @@ type Node struct {
 	RefusalOf func(error) Refusal
 	// ContentLimit returns the size of the largest content that a namespace accepts. It does not block, and may be nil.
 	ContentLimit func(namespace string) int
-	Logger       *slog.Logger
+	// Restarting reports whether the node is starting or draining. The server then closes each connection after its response.
+	Restarting func() bool
+	// Labelled yields the groups of all namespaces that have a label, with the label's value. It reads this node's copy of the
+	// groups, and does not block. It may be nil.
+	Labelled func(label string) iter.Seq2[Group, string]
+	Logger   *slog.Logger
 	// Registerer gets the integration's metrics. It is nil while the node starts.
 	Registerer prometheus.Registerer
 }
+
+// Group names a consumer group.
+type Group struct{ Namespace, Name string }
 
 // Refusal is the server's reason for refusing a request.
 type Refusal struct {

@@ -28,13 +28,13 @@ const (
 
 // Signature is what a request states about its signature of version 4. Nothing in it is trustworthy until Verify has succeeded.
 type Signature struct {
-	AccessKeyID, Region string
+	AccessKeyID, Region, Service string
 
-	place                     v4.SignatureType
-	algorithm, service, value string
-	headers                   signedHeaders
-	time                      time.Time // zero if it is missing or malformed
-	expires                   string    // of a presigned URL, in seconds
+	place            v4.SignatureType
+	algorithm, value string
+	headers          signedHeaders
+	time             time.Time // zero if it is missing or malformed
+	expires          string    // of a presigned URL, in seconds
 }
 
 // signedHeaders lists headers in lower case.
@@ -68,7 +68,7 @@ func SignatureOf(r *http.Request) *Signature {
 		return nil
 	}
 	scope := strings.SplitN(credential+"////", "/", 5) // ID/DAY/REGION/SERVICE/aws4_request
-	s.AccessKeyID, s.Region, s.service = scope[0], scope[2], scope[3]
+	s.AccessKeyID, s.Region, s.Service = scope[0], scope[2], scope[3]
 	s.headers = strings.SplitN(headers, ";", maxSignedHeaders)
 	for _, layout := range []string{timeFormat, http.TimeFormat, time.RFC1123Z} {
 		if t, err := time.Parse(layout, date); err == nil {
@@ -92,7 +92,7 @@ func (s *Signature) Check(r *http.Request, now time.Time) *Error {
 	switch {
 	case s.algorithm != algorithm, s.value == "", s.time.IsZero():
 		return Errorf(IncompleteSignature, "The request needs the algorithm %s, Credential, SignedHeaders, Signature and X-Amz-Date. Sign it with an SDK of AWS.", algorithm)
-	case s.service != "sqs":
+	case s.Service != "sqs":
 		return Errorf(SignatureDoesNotMatch, "Credential should be scoped to correct service: 'sqs'.")
 	case !s.headers.IsSigned("host"):
 		return Errorf(IncompleteSignature, "The header Host must be among the signed headers.")
@@ -126,7 +126,7 @@ func (s *Signature) Verify(r *http.Request, host string, body []byte, secret str
 	}
 	hash := sha256.Sum256(body)
 	err = sigv4.New(func(o *v4.SignerOptions) { o.HeaderRules = s.headers }).SignRequest(&sigv4.SignRequestInput{
-		Request: again, PayloadHash: hash[:], Service: s.service, Region: s.Region, Time: s.time, SignatureType: s.place,
+		Request: again, PayloadHash: hash[:], Service: s.Service, Region: s.Region, Time: s.time, SignatureType: s.place,
 		Credentials: credentials.Credentials{AccessKeyID: s.AccessKeyID, SecretAccessKey: secret},
 	})
 	// Read the result only where the signer has put it, because the client has chosen the request's other parts.

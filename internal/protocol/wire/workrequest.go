@@ -15,6 +15,10 @@ const (
 	MaxDepth = 16
 )
 
+// MovedAsDead is the error text of a settlement with the outcome DONE whose packet has failed for good, and was copied to a dead-letter
+// queue. It changes only the metrics, so it needs no feature level: older nodes ignore the text of such a settlement.
+const MovedAsDead = "moved to a dead-letter queue"
+
 // SettlementFields are the fields of a Settlement to encode. Strings must be UTF-8.
 type SettlementFields struct {
 	RepoID               string

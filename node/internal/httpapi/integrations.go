@@ -57,6 +57,7 @@ func (h *Handler) forIntegrations() plug.Node {
 			return plugRefusal(e)
 		},
 		TrackAnswer: api.TrackAnswer, ContentLimit: h.cfg.ContentLimit, Logger: h.cfg.Logger, Registerer: h.cfg.Registerer,
+		Restarting: h.isRestarting, Labelled: h.cfg.Labelled,
 	}
 }
 
@@ -87,6 +88,8 @@ func (c localCalls) NewStream(ctx context.Context, desc *grpc.StreamDesc, method
 	}
 	return api.NewFrameStream(ctx, c), nil
 }
+
+func (h *Handler) isRestarting() bool { return h.calls == nil || h.isDraining() }
 
 func (h *Handler) isDraining() bool {
 	select {

@@ -52,11 +52,11 @@ func (h *Handler) serveProtocol(w http.ResponseWriter, r *http.Request, p *proto
 	err := (&protocolRequest{h: h, w: w, r: r, terms: call.Terms(), release: func() {}}).perform(p.rule, call)
 	if err != nil {
 		discardBody(r)
-		if h.isDraining() {
-			w.Header().Set("Connection", "close") // behind a load balancer, the SDK's next attempt then reaches another node
-		}
 	}
 	status, body := call.Answer(w.Header(), err)
+	if h.isRestarting() {
+		w.Header().Set("Connection", "close") // behind a load balancer, the client's next request then reaches another node
+	}
 	sent = h.writeBody(w, status, body) && err == nil
 }
 

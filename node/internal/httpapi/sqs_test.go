@@ -198,8 +198,42 @@ func TestDrainEndsALongPollOfSQS(t *testing.T) {
 		f.backend.hang = 1
 		time.AfterFunc(time.Second, f.health.Drain)
 		begin := time.Now()
-		header := wantAnswer(t, h, jsonRequest(t, "ReceiveMessage", `{"QueueUrl":"q","WaitTimeSeconds":20}`), "503 ServiceUnavailable;Receiver.*draining")
+		header := wantAnswer(t, h, jsonRequest(t, "ReceiveMessage", `{"QueueUrl":"q","WaitTimeSeconds":20}`), "200 {}$")
 		testkit.Prints(t, "time, connection", "1s close", time.Since(begin), header.Get("Connection"))
+		header = wantAnswer(t, h, formRequest(t, "/", "Action=ReceiveMessage&QueueUrl=q"), "200 .*<ReceiveMessageResult")
+		testkit.Prints(t, "time, connection of a later receive", "1s close", time.Since(begin), header.Get("Connection"))
+		wantAnswer(t, h, jsonRequest(t, "ReceiveMessage", `{"QueueUrl":"q","WaitTimeSeconds":21}`), "400 InvalidParameterValue")
+		wantAnswer(t, h, jsonRequest(t, "SendMessage", `{"QueueUrl":"q","MessageBody":"a"}`), "503 ServiceUnavailable;Receiver.*draining")
+	})
+}
+
+func TestStartingNodeHasNoMessagesForSQS(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
+		f, begin := newFixture(), time.Now()
+		header := wantAnswer(t, newHandler(nil, Config{Health: f.health}), jsonRequest(t, "ReceiveMessage", `{"QueueUrl":"q"}`), "200 {}$")
+		testkit.Prints(t, "time, connection", "1s close", time.Since(begin), header.Get("Connection"))
+		wantAnswer(t, f.http, jsonRequest(t, "ReceiveMessage", "").WithContext(WithOverLimit(t.Context())), "503 .*connection limit")
+	})
+}
+
+func TestOtherServicesOfAWSAreNotOffered(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
+		keyed, _, gate := newKeyedSQS(t)
+		pair, _ := newSigningKey(gate)
+		f := newFixture()
+		keyless := newHandler(api.NewCalls(f.relay, f.backend, oneQueue{f.backend}, f.health, wire.DefaultLimits()), f.http.cfg)
+		defer keyless.Close()
+		request := func(id, service, body string) *http.Request {
+			return formRequest(t, "/", body, "X-Amz-Date", time.Now().UTC().Format("20060102T150405Z"),
+				"Authorization", "AWS4-HMAC-SHA256 Credential="+id+"/20270101/us-east-1/"+service+"/aws4_request, SignedHeaders=host, Signature=00")
+		}
+		const notOffered = "400 .*<Code>InvalidAction</Code>.*%s is not offered"
+		wantAnswer(t, keyed, request(pair.AccessKeyID, "sns", "Action=Publish"), fmt.Sprintf(notOffered, "SNS"))
+		wantAnswer(t, keyed, request("AKIAOFAWS", "sns", "Action=Publish"), fmt.Sprintf(notOffered, "SNS"))
+		wantAnswer(t, keyed, request(pair.AccessKeyID, "sts", "Action=GetCallerIdentity"), fmt.Sprintf(notOffered, "STS"))
+		wantAnswer(t, keyless, request("ANY", "sns", "Action=Publish"), fmt.Sprintf(notOffered, "SNS"))
+		wantAnswer(t, keyless, request("ANY", "sns", "Action=AddPermission"), fmt.Sprintf(notOffered, "SNS"))
+		wantAnswer(t, keyless, request("ANY", "execute-api", "Action=GetQueueUrl"), "400 .*<Code>MissingParameter<")
 	})
 }
 

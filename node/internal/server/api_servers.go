@@ -43,6 +43,7 @@ type apiServers struct {
 	grpc        *grpc.Server
 	health      *health.Server
 	http        *http.Server
+	httpPort    net.Listener
 	handler     atomic.Pointer[http.Handler] // replaced when the node starts to serve
 	calls       *api.GRPC                    // nil until startGRPC
 	start       *startGate
@@ -106,6 +107,7 @@ func newAPIServers(l wire.Limits, largest, window int, withTLS bool, logger *slo
 // startHTTP starts the HTTP server with pages as its handler.
 func (s *apiServers) startHTTP(l net.Listener, pages http.Handler) {
 	s.handler.Store(&pages)
+	s.httpPort = l
 	s.serving.Go(func() {
 		if err := s.http.Serve(l); !errors.Is(err, http.ErrServerClosed) {
 			s.failed <- fmt.Errorf("serve HTTP: %w", err)
@@ -167,6 +169,10 @@ func (s *apiServers) drain(ctx context.Context) {
 	}
 	s.grpc.Stop()
 	<-graceful
+	// Shutdown drops a request that arrives on an accepted connection. A proxy cannot repeat that request, so it would answer 502.
+	// Serve now fails, but nobody reads s.failed during a drain.
+	_ = s.httpPort.Close()
+	cadence.Sleep(ctx, drainQuietPeriod)
 	if err := s.http.Shutdown(ctx); err != nil {
 		_ = s.http.Close() // drops the connections that Shutdown waited for
 	}

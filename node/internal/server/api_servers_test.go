@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"net/http"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -89,6 +91,7 @@ func (c scriptedCluster) Groups(context.Context, string) ([]*waystationv1.Group,
 func serveGroups(t *testing.T, log io.Writer, list func() error) (*apiServers, func() error) {
 	s, port := newAPIServers(wire.DefaultLimits(), mib, mib, false, textLog(log)), listenInMemory("127.0.0.1:1")
 	s.startGRPC(port, api.NewGRPC(api.NewCalls(nil, nil, scriptedCluster{list: list}, nil, wire.DefaultLimits()), 1))
+	s.startHTTP(listenInMemory("127.0.0.1:2"), nil)
 	s.openAPI(nil)
 	t.Cleanup(s.stopNow)
 	c := waystationv1.NewWaystationClient(dialInMemory(t, port))
@@ -105,6 +108,28 @@ func TestDrainAnswersAUnaryCallInFlight(t *testing.T) {
 			s.drain(t.Context())
 		})
 		testkit.NoError(t, call())
+	})
+}
+
+// A proxy that has connected cannot take its request to another node.
+func TestDrainAnswersARequestOnAnAcceptedConnection(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
+		s, port := newAPIServers(wire.DefaultLimits(), mib, mib, false, noLog()), listenInMemory("127.0.0.1:1")
+		s.startHTTP(port, http.NotFoundHandler())
+		accepted := testkit.Must(port.DialContext(t.Context()))
+		defer accepted.Close()
+		var draining sync.WaitGroup
+		defer draining.Wait()
+		draining.Go(func() { s.drain(t.Context()) })
+		testkit.Until(t, time.Minute, 10*time.Millisecond, "the port to close", func() bool {
+			conn, err := port.DialContext(t.Context())
+			if err == nil {
+				conn.Close()
+			}
+			return err != nil
+		})
+		fmt.Fprint(accepted, "GET / HTTP/1.0\r\n\r\n")
+		testkit.Equal(t, "answered", strings.HasPrefix(string(testkit.Must(io.ReadAll(accepted))), "HTTP/1.0 404"), true)
 	})
 }
 

@@ -1,9 +1,11 @@
 package server
 
 import (
+	"iter"
 	"log/slog"
 	"net/http"
 	"runtime"
+	"slices"
 	"strconv"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -17,6 +19,7 @@ import (
 	"github.com/waystation/waystation/node/config"
 	"github.com/waystation/waystation/node/internal/server/scrape"
 	"github.com/waystation/waystation/node/internal/server/usage"
+	"github.com/waystation/waystation/node/plug"
 )
 
 // metricsRegistry is the part of prometheus.Registry that a node uses.
@@ -95,6 +98,23 @@ func (n *node) collectedGroups() (names []string) {
 func (n *node) hasGroup(name string) bool {
 	_, ok := n.meta.View().Group(name)
 	return ok
+}
+
+// labelledGroups implements plug.Node.Labelled.
+func (n *node) labelledGroups(label string) iter.Seq2[plug.Group, string] {
+	return func(yield func(plug.Group, string) bool) {
+		v := n.meta.View()
+		for i := range v.Groups {
+			g := &v.Groups[i]
+			at := slices.IndexFunc(g.Labels, func(l meta.Label) bool { return l.Name == label })
+			if at < 0 {
+				continue
+			}
+			if space, name, ok := namespace.Names(n.namespaceName).Split(g.Name); ok && !yield(plug.Group{Namespace: space, Name: name}, g.Labels[at].Value) {
+				return
+			}
+		}
+	}
 }
 
 // metricsHandler serves the metrics of reg. Unless n is nil, it adds the zeros that collectedGroups omits.

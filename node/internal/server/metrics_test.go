@@ -75,7 +75,7 @@ func TestEveryNamespaceHasTheSeriesOfDefault(t *testing.T) {
 			page = f.scrape()
 			return !strings.Contains(page, `depth{group="g",namespace="c",priority="normal"} 0`) && !strings.Contains(page, `age_seconds{group="g",namespace="c"} 0`+"\n")
 		})
-		testkit.Equal(t, "series with a packet", []int{len(seriesIn(page, "c")), strings.Count(page, `group="g"`)}, []int{16, 4 * 16})
+		testkit.Equal(t, "series with a packet", []int{len(seriesIn(page, "c")), strings.Count(page, `group="g"`)}, []int{17, 4*16 + 1}) // with waystation_unsettled_packets
 	})
 }
 

@@ -283,6 +283,7 @@ func (in *instance) httpHandler(calls *api.Calls) http.Handler {
 	if calls != nil {
 		c.ToolWaits, c.CancelToolCall = &in.node.toolWaits, in.node.cancelToolCall
 		c.Registerer, c.ContentLimit, c.AddCause = in.registry, in.node.admin.Namespaces.ContentLimit, in.servers.withFullDisks
+		c.Labelled = in.node.labelledGroups
 	}
 	if in.cfg.Console {
 		c.Console = console.Embedded()

@@ -25,7 +25,7 @@ type Census interface {
 	Repos(ctx context.Context, q *peerv1.RankReposRequest) ([]census.Row, []repository.PartitionID, error)
 	SearchRepos(ctx context.Context, q *peerv1.SearchReposRequest) (*peerv1.SearchReposResponse, error)
 	CountUnordered(ctx context.Context, q *peerv1.CountUnorderedRequest) (*peerv1.CountUnorderedResponse, error)
-	Waits(ctx context.Context) (oldest map[string]int64, debounced map[string]uint64)
+	Waits(ctx context.Context) map[string]*peerv1.CountedGroup
 }
 
 // Cluster is what the listings need from the rest of the node. The methods with a context act in its
