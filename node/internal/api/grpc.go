@@ -3,8 +3,10 @@ package api
 import (
 	"context"
 	"sync"
+	"time"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/metadata"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/waystation/waystation/actors/refuse"
@@ -168,8 +170,15 @@ func (g *GRPC) work(_ any, stream grpc.ServerStream) error {
 		return GRPCError(err)
 	}
 	first, err := grpcWork{stream}.receive()
-	if err == nil {
-		err = newWorkStream(g.calls, grpcWork{stream}).run(first, &g.readers, nil)
+	if err != nil {
+		return GRPCError(err)
 	}
-	return GRPCError(err)
+	w := newWorkStream(g.calls, grpcWork{stream})
+	// A proxy answers the worker's pings itself. Only the stream's silence can then show that this node is frozen.
+	if len(metadata.ValueFromIncomingContext(stream.Context(), "x-forwarded-for")) > 0 {
+		keepAlive := time.NewTicker(splitKeepAlive)
+		defer keepAlive.Stop()
+		w.keepAlive = keepAlive.C
+	}
+	return GRPCError(w.run(first, &g.readers, nil))
 }

@@ -26,7 +26,7 @@ import (
 //     is decoded, because a decoded message can be a hundred times as large as the encoded one.
 
 const (
-	// splitKeepAlive is how often a worker's HTTP stream sends an empty response. Clients expect a response at least every 5 s.
+	// splitKeepAlive is how often a worker's HTTP or proxied stream sends an empty response. Clients expect a response at least every 5 s.
 	splitKeepAlive = 3 * time.Second
 	// maxSendWait limits how long a message waits for its stream, because a waiting message holds memory that all requests
 	// share. It is shorter than the timeout of a forwarded call.

@@ -58,7 +58,7 @@ func (s grpcWork) receive() (*waystationv1.WorkRequest, error) {
 type workStream struct {
 	calls            *Calls
 	stream           workTransport
-	keepAlive        <-chan time.Time // each tick sends an empty response; nil if the transport has its own pings
+	keepAlive        <-chan time.Time // each tick sends an empty response; nil if gRPC's pings reach the worker
 	session          Session
 	probe            *sizeProbe  // wraps the session; nil if the worker receives large messages
 	guard            *stallGuard // wraps the session
@@ -161,7 +161,8 @@ func (w *workStream) open(first *waystationv1.WorkRequest) error {
 		session = w.probe
 	}
 	w.Lock() // lock, because onRevoked may already be running
-	w.guard = newStallGuard(w.stream.Context(), session, &cfg, time.Duration(o.GetStallMs())*time.Millisecond, w.keepAlive == nil)
+	_, pinged := w.stream.(grpcWork)
+	w.guard = newStallGuard(w.stream.Context(), session, &cfg, time.Duration(o.GetStallMs())*time.Millisecond, pinged)
 	w.Unlock()
 	w.session, w.group, w.worker = w.guard, o.GetGroup(), o.GetWorker()
 	return nil

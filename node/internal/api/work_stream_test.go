@@ -2,6 +2,7 @@ package api
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"io"
 	"sync"
@@ -10,6 +11,7 @@ import (
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
@@ -18,6 +20,7 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/internal/cadence"
 	"github.com/waystation/waystation/internal/protocol/wire"
+	"github.com/waystation/waystation/internal/testkit"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
@@ -77,6 +80,22 @@ func TestWorkIsReadyOnceAllWasLookedFor(t *testing.T) {
 	if resp, err := s.Recv(); err != nil || !resp.GetReady() || len(resp.GetDeliveries()) != 0 {
 		t.Fatalf("once all of them spoke: %v, %v", resp, err)
 	}
+}
+
+// A proxy's limit on silence can then end the stream of a frozen node, and no other.
+func TestWorkStreamThroughAProxyIsNeverSilent(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
+		_, _, c := grpcFixture(t)
+		ctx, cancel := context.WithTimeout(metadata.AppendToOutgoingContext(t.Context(), "x-forwarded-for", "127.0.0.1"), 10*time.Second)
+		defer cancel()
+		s := testkit.Must(c.Work(ctx))
+		testkit.NoError(t, s.Send(opening()))
+		responses := 0
+		for testkit.ErrorOf(s.Recv()) == nil {
+			responses++
+		}
+		testkit.Equal(t, "Ready, and one response every 3 s", responses, 4)
+	})
 }
 
 func TestWork(t *testing.T) {
