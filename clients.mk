@@ -38,7 +38,7 @@ doubling-clients: ## Double the partitions under load from the released Go, Pyth
 mcp-trial: ## Let ten official MCP clients work off pieces of work while clients and a node are killed; PIECES=1000
 	go test ./systemtest/clients/mcp -count=1 -v -run TestTenClients -pieces $(or $(PIECES),1000)
 
-sqs-clients: ## Run boto3, AWS's SDKs for Go and JavaScript, sqs-consumer and Celery on three nodes, while a node is killed and the partitions are doubled
+sqs-clients: ## Run boto3, AWS's SDKs for Go and JavaScript, sqs-consumer and Celery on three nodes, while a node is killed and the partitions are doubled; test the recipes for nginx, which must be installed
 	go test ./systemtest/clients/sqs -count=1 -v -timeout 30m -trial
 
 sqs-stranded: ## Run AWS's SDKs for MINUTES=60 with a visibility timeout of an hour, while a node is killed or paused every minute; each message must arrive once and in time

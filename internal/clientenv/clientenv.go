@@ -40,10 +40,12 @@ func PythonMCP(ctx context.Context) (*Env, error) {
 		[]string{"--no-deps", "-r", "requirements-earlier.txt", "--target", ".venv/earlier"})
 }
 
-// PythonSQS finds Python 3.11 or later, for tests that use boto3 and Celery's transport for SQS.
+// PythonSQS finds Python 3.11 or later, for tests that use boto3 and Celery's transport for SQS. Install puts an earlier
+// Celery and kombu into .venv/earlier.
 func PythonSQS(ctx context.Context) (*Env, error) {
-	return pythonEnv(ctx, "systemtest/clients/sqs/python", "boto3, celery.bin.celery, kombu.transport.SQS", []string{"requirements.txt"},
-		[]string{"--no-deps", "-r", "requirements.txt"})
+	return pythonEnv(ctx, "systemtest/clients/sqs/python", "boto3, celery.bin.celery, kombu.transport.SQS", []string{"requirements*.txt"},
+		[]string{"--no-deps", "-r", "requirements.txt"},
+		[]string{"--no-deps", "-r", "requirements-earlier.txt", "--target", ".venv/earlier"})
 }
 
 // pythonEnv describes a virtual environment. Each variadic argument lists the arguments of one `pip install`. To save

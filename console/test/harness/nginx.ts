@@ -20,7 +20,7 @@ export async function startNginx(t: TestContext, node: TestNode): Promise<string
   await once(probe.close(), "close");
 
   const [, documented = ""] = /## The console.*?```nginx(.*?)```/s.exec(readFileSync("../docs/operate/proxy.md", "utf8")) ?? [];
-  const site = documented.replace("listen 443", `listen ${address}`).replace("http://127.0.0.1:7401", node.address);
+  const site = documented.replace("listen 443", `listen ${address}`).replace("https://waystation", node.address);
   assert.ok(site.includes(address) && site.includes(node.address), "the addresses in proxy.md have changed");
   const paths = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"].map((name) => `${name}_temp_path ${name};`).join(" ");
   writeFileSync(join(folder, "nginx.conf"), `daemon off; master_process off; pid pid; events {} http { access_log off; ${paths} ${site} }`);
