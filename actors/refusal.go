@@ -9,6 +9,7 @@ import (
 	"github.com/waystation/waystation/actors/intake"
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/internal/days"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	"github.com/waystation/waystation/internal/protocol/wire"
 )
@@ -132,5 +133,5 @@ func (p *Partition) checkDelay(id namespace.ID, deliverAfterMs int64) *refuse.Re
 	return invalidPacketRefusal(&wire.FieldError{Field: "deliver_after", Message: fmt.Sprintf(
 		"is %v, and packets are retained for %v: the packet would be dropped before it is delivered; "+
 			"shorten the delay, or raise the namespace's retention with `namespace set --retention`",
-		time.Duration(deliverAfterMs)*time.Millisecond, time.Duration(retained)*time.Millisecond)})
+		days.Format(time.Duration(deliverAfterMs)*time.Millisecond), days.Format(time.Duration(retained)*time.Millisecond))})
 }

@@ -102,5 +102,5 @@ func TestRefusalsSayWhatToDo(t *testing.T) {
 	const week = 7 * 24 * 3600 * 1000
 	testkit.Equal(t, "a delay within the retention", p.checkDelay(namespace.Default, week-1), nil)
 	testkit.Equal(t, "a delay at the retention", actorstest.CodeOf(p.checkDelay(namespace.Default, week)), "INVALID_ARGUMENT deliver_after")
-	testkit.Equal(t, "message", strings.HasPrefix(p.checkDelay(namespace.Default, 2*week).Message, "is 336h0m0s, and packets are retained for 168h0m0s"), true)
+	testkit.Equal(t, "message", strings.HasPrefix(p.checkDelay(namespace.Default, 2*week).Message, "is 14d, and packets are retained for 7d:"), true)
 }
