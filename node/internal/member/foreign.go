@@ -35,8 +35,9 @@ func (m *Member) ForeignNodes() (out []gossip.Member) {
 }
 
 // ForeignProblem describes this cluster and the foreign nodes. It returns "" if there are no foreign nodes.
-func (m *Member) ForeignProblem() string {
-	foreign := m.ForeignNodes()
+func (m *Member) ForeignProblem() string { return m.problemWith(m.ForeignNodes()) }
+
+func (m *Member) problemWith(foreign []gossip.Member) string {
 	if len(foreign) == 0 {
 		return ""
 	}
@@ -66,8 +67,9 @@ func describeClusters(nodes []gossip.Member) string {
 func (m *Member) watchForeignNodes() {
 	logged := ""
 	for cadence.Next(m.ctx, foreignCheckInterval, nil) {
-		m.meetForeignPeers()
-		problem := m.ForeignProblem()
+		foreign := m.ForeignNodes()
+		m.meetForeignPeers(foreign) // the next check lists the nodes that this one meets
+		problem := m.problemWith(foreign)
 		switch problem {
 		case logged:
 		case "":
@@ -81,8 +83,7 @@ func (m *Member) watchForeignNodes() {
 
 // meetForeignPeers contacts gossip at the address of each member whose peer port now belongs to another cluster.
 // Otherwise a node with --join none would stay unnoticed, because gossip does not look for a member that has left.
-func (m *Member) meetForeignPeers() {
-	foreign := m.ForeignNodes()
+func (m *Member) meetForeignPeers(foreign []gossip.Member) {
 	for _, s := range m.transport.Peers() {
 		n, _ := m.attachedView().Node(s.Node)
 		met := slices.ContainsFunc(foreign, func(x gossip.Member) bool { return x.Address.String() == n.Addresses.Gossip })
