@@ -109,7 +109,7 @@ func (o *outboxDialer) dial(ctx context.Context, d outbox.Destination) (*grpc.Cl
 		config.KeyVariable: d.Key, config.KeyFileVariable: d.KeyFile, config.TLSVariable: d.TLS,
 		config.TLSCAVariable: d.TLSCA, config.TLSClientCertVariable: d.TLSClientCert, config.TLSClientKeyVariable: d.TLSClientKey,
 	}
-	s := command.Streams{OfProcess: o.streams.OfProcess, Getenv: func(name string) (string, bool) { return variables[name], variables[name] != "" }}
+	s := command.Streams{Err: o.streams.Err, OfProcess: o.streams.OfProcess, Getenv: func(name string) (string, bool) { return variables[name], variables[name] != "" }}
 	ctx = command.WithNamespace(command.WithCredentials(ctx, nil, ""), d.NamespaceToSend())
 	if o.cluster == nil || d.Addr != o.clusterAddr {
 		o.resumeCluster(d.Addr)
