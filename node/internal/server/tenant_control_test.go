@@ -211,6 +211,14 @@ func TestPausedTenantWaitsThroughARestartAndIsPurged(t *testing.T) {
 	})
 }
 
+func TestTenantsShortLimitDoesNotMakeItsGroupFallBehind(t *testing.T) {
+	withTenants(t, `,"tenant_rate_limit":{"acme":"1/m"}`, func(c team, _ []*fixture) {
+		c.workFor(90*time.Second, func(string) string { c.send("acme/more", 2); return succeed })
+		g := testkit.Must(c.rpc.GetGroupHistory(c.ctx, &waystationv1.GetGroupHistoryRequest{Group: "g"})).GetGroup()
+		testkit.Prints(c.t, "group", "tenant_rate_limit limited", g.GetCounts().GetLimitedBy(), g.GetFlow().GetState())
+	})
+}
+
 func TestEveryViewNamesATenantsLimit(t *testing.T) {
 	withTenants(t, `,"tenant_rate_limit":{"acme":"2/h"}`, func(c team, _ []*fixture) {
 		testkit.Equal(c.t, "served", c.workFor(30*time.Second, always(succeed)), map[string]int{"acme": 2, "beta": 12})

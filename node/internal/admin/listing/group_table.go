@@ -4,11 +4,11 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"google.golang.org/protobuf/types/known/durationpb"
 
-	"github.com/waystation/waystation/actors/diagnosis"
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/cluster/meta"
 	"github.com/waystation/waystation/internal/cadence"
@@ -137,13 +137,14 @@ func backlogOf(g *waystationv1.Group) uint64 {
 func outlookOf(g *waystationv1.Group, r flow.Rates) (state string, catchUp time.Duration) {
 	c := g.GetCounts()
 	state, catchUp = r.Outlook(backlogOf(g), c.GetInFlight())
-	// The rates of the last minute say nothing about a limit with a longer period, or about a tenant that is stopped.
-	lasting := c.GetLimitPeriod().AsDuration() > time.Minute || c.GetLimitedBy() == string(diagnosis.TenantHeld) || c.GetLimitedBy() == string(diagnosis.TenantPaused)
-	if lasting && state != flow.KeepingUp {
+	// The rates of the last minute say nothing about a limit with a longer period. A tenant that waits for its own limit, hold or
+	// pause waits as intended, so its packets never make the group fall behind.
+	ofTenant := strings.HasPrefix(c.GetLimitedBy(), "tenant_")
+	if (ofTenant || c.GetLimitPeriod().AsDuration() > time.Minute) && state != flow.KeepingUp {
 		return flow.Limited, 0
 	}
 	failed := c.GetBackingOff() > 0 || c.GetWaiting() > 0 && c.GetDead() > 0 && g.GetSettings().GetOrderPolicy() == "block"
-	if oldest := c.GetOldestAcceptedAt(); state == flow.KeepingUp && failed && oldest != nil && time.Since(oldest.AsTime()) >= stuckAge {
+	if oldest := c.GetOldestAcceptedAt(); state == flow.KeepingUp && failed && !ofTenant && oldest != nil && time.Since(oldest.AsTime()) >= stuckAge {
 		return flow.FallingBehind, 0
 	}
 	return state, catchUp
