@@ -7,10 +7,14 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/waystation/waystation/internal/testkit"
 )
 
 func TestEmptyAndNotFoundAnswersNameTheirNamespace(t *testing.T) {
 	e := startNode(t)
+	testkit.Equal(t, "with only the default namespace", cli(t, "", "repos").err, "waystation: found no repositories\n")
+	cli(t, "", "repos", "--namespace", "default").says(t, exitOK, "in namespace default")
 	cli(t, "", "namespace", "create", "shop").says(t, exitOK)
 	for name, flag := range map[string]string{"default": "", "shop": " --namespace shop"} {
 		for _, line := range []string{

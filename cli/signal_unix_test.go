@@ -72,6 +72,20 @@ func TestNodeEndsWithSIGTERM(t *testing.T) {
 	}
 }
 
+func TestTailFollowEndsWithCtrlC(t *testing.T) {
+	e := startNode(t)
+	cmd, out := process(t, "tail", "r", "--follow", "--addr", e.Addresses.GRPC)
+	if line, err := out.ReadString('\n'); !strings.Contains(line, "waiting for the first packet") {
+		t.Fatalf("first line: %q, %v", line, err)
+	}
+	if err := cmd.Process.Signal(syscall.SIGINT); err != nil {
+		t.Fatal(err)
+	}
+	if err := cmd.Wait(); err != nil {
+		t.Error(err)
+	}
+}
+
 // A worker that is told to stop lets its command finish. If the command cannot finish, its packet
 // goes back to the relay without an attempt counted, and another worker gets it at once.
 func TestWorkerFinishesAndEnds(t *testing.T) {

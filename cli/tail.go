@@ -49,6 +49,9 @@ func runTail(ctx context.Context, cmd *command.Invocation) error {
 		return command.Usagef("tail: give only one of --full, --raw and --output json")
 	}
 	if t.follow {
+		var stop context.CancelFunc
+		ctx, stop = command.UntilFirstSignal(ctx)
+		defer stop()
 		t.pages = cmd.WithFailover(ctx, 0)
 	}
 	t.repo, t.output = cmd.LongName(ctx, cmd.Arg(0)), cmd.Format

@@ -9,6 +9,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/waystation/waystation/internal/command"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
@@ -34,7 +35,7 @@ func TestTailOverEveryPatternOfGaps(t *testing.T) {
 		for lines := range 10 {
 			var out strings.Builder
 			x := tailer{pages: keptPackets{set: set}, stderr: io.Discard, lines: uint64(lines)}
-			if err := x.run(t.Context(), &out); err != nil || strings.Count(out.String(), "\n") != min(lines, bits.OnesCount(set)) {
+			if err := x.run(command.WithNamespace(t.Context(), "default"), &out); err != nil || strings.Count(out.String(), "\n") != min(lines, bits.OnesCount(set)) {
 				t.Fatalf("the last %d of %08b: %v\n%s", lines, set, err, out.String())
 			}
 		}

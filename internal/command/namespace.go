@@ -8,6 +8,7 @@ import (
 
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	"github.com/waystation/waystation/internal/shell"
+	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 	"github.com/waystation/waystation/node/config"
 )
 
@@ -48,10 +49,16 @@ func NamespaceArg(ctx context.Context) string {
 }
 
 // InNamespace returns a phrase that names the namespace. Commands print it when they find nothing, because the user may
-// have meant another namespace. It returns "" if the node does not report the key's namespace.
+// have meant another namespace. It returns "" if the node does not report the key's namespace, or if the user has named none and
+// can see only the default one.
 func (n *Conn) InNamespace(ctx context.Context) string {
 	if NamedNamespace(ctx) == "" && n.LearnNamespace(ctx) != nil {
 		return ""
+	}
+	if NamedNamespace(ctx) == "" && NamespaceOf(ctx) == namespace.DefaultName {
+		if all, _ := n.ListNamespaces(ctx, &waystationv1.ListNamespacesRequest{Limit: 2}); len(all.GetNamespaces()) < 2 {
+			return ""
+		}
 	}
 	return namespace.In(NamespaceOf(ctx))
 }
