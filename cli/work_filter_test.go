@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
@@ -90,7 +91,7 @@ func TestPacketThatIsLeasedAfterALaterOneIsDone(t *testing.T) {
 	cli(t, "normal", "send", "--repo", "r").says(t, exitOK)
 	cli(t, "urgent", "send", "--repo", "r", "--priority", "high").says(t, exitOK)
 	testkit.Equal(t, "order", workOne(t, "g").out+workOne(t, "g").out, "urgentnormal")
-	cli(t, "", "result", "r", "1", "--group", "g").says(t, exitFailure, "the packet is done")
+	cli(t, "", "result", "r", "1", "--group", "g").says(t, exitFailure, "the group has moved past the packet")
 }
 
 func TestPacketOfAnotherKindIsNotShownAsDone(t *testing.T) {
@@ -102,9 +103,31 @@ func TestPacketOfAnotherKindIsNotShownAsDone(t *testing.T) {
 		workOne(t, kind).says(t, exitOK)
 	}
 	cli(t, "", "result", "r", "1", "--group", "b").says(t, exitFailure, "no worker of the group has had this packet")
-	cli(t, "", "result", "r", "2", "--group", "a").says(t, exitFailure, "either the group did not take the packet's kind")
-	cli(t, "", "result", "r", "2", "--group", "a", "--follow").says(t, exitOK, "did not take the packet's kind")
+	cli(t, "", "result", "r", "2", "--group", "a").says(t, exitFailure, "or the group never got the packet")
+	cli(t, "", "result", "r", "2", "--group", "a", "--follow").says(t, exitOK, "or the group never got the packet")
 	var result struct{ Reason string }
 	get(t, addr, "/v1/repos/r/results/2?group=a&empty=true", &result)
 	testkit.Equal(t, "reason", result.Reason, "passed")
+}
+
+func TestOnlyAResultShowsThatAGroupGotAPacket(t *testing.T) {
+	addr := startNode(t).Addresses.HTTP
+	cli(t, "", "group", "create", "g").says(t, exitOK)
+	for _, flags := range [][]string{{"--keep-output"}, nil} {
+		cli(t, "x", "send", "--repo", "r").says(t, exitOK)
+		workOne(t, "g", flags...).says(t, exitOK)
+	}
+	type state struct{ State, Reason string }
+	var lane struct{ Packets []state }
+	get(t, addr, "/v1/lane?repo=r&group=g&from=1", &lane)
+	for i, want := range []state{{"done", ""}, {"done", "passed"}} {
+		var result state
+		var lookup struct{ Groups []state }
+		get(t, addr, fmt.Sprintf("/v1/repos/r/results/%d?group=g&empty=true", i+1), &result)
+		get(t, addr, fmt.Sprintf("/v1/repos/r/packets/%d", i+1), &lookup)
+		testkit.Equal(t, "result, lookup and lane", []state{result, lookup.Groups[0], lane.Packets[i]}, []state{want, want, want})
+	}
+	if r := cli(t, "", "result", "r", "2", "--group", "g", "--follow"); r.code != exitOK || strings.Contains(r.err, "done") {
+		t.Errorf("result --follow: %+v", r)
+	}
 }

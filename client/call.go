@@ -17,7 +17,8 @@ type ResultState string
 const (
 	// ResultPending means that the packet is not settled yet.
 	ResultPending ResultState = "pending"
-	// ResultDone means that a worker settled the packet as done.
+	// ResultDone means that a worker settled the packet as done. With the Reason "passed", the node knows only that the group has
+	// moved past the packet: no result is stored, and the group may never have got the packet.
 	ResultDone ResultState = "done"
 	// ResultDead means that the packet is a dead letter.
 	ResultDead ResultState = "dead"
@@ -49,7 +50,7 @@ type PacketResult struct {
 	// ExpiresAt is when the result expires, by the cluster's clock.
 	ExpiresAt time.Time
 	// Reason, Attempts and LastError say why the group gave up on a dead letter. If State is [ResultCancelled]
-	// and the packet was removed from this group only, then Reason is "purged", "skipped", "discarded" or "expired". With [ResultDone], "passed" means that the group may not have taken the packet's kind.
+	// and the packet was removed from this group only, then Reason is "purged", "skipped", "discarded" or "expired". See also [ResultDone].
 	Reason    string
 	Attempts  uint32
 	LastError string

@@ -26,6 +26,7 @@ type PacketState struct {
 	Group string
 	// State is "waiting", "leased", "done", "dead", "cancelled" or "superseded". It is "passed" if the group filters by
 	// kind and the packet is already deleted. The group has then either settled the packet or filtered it out.
+	// "done" has the Reason "passed" if no result is stored: see [ResultDone].
 	State     string
 	Attempts  uint32
 	Reason    string

@@ -22,27 +22,25 @@ var errNotTaken = &refuse.Refusal{
 		"Otherwise compare the group's repos and kinds with the packet's, which a lookup or tail shows",
 }
 
-// resolveKinds removes the groups that do not take a packet's kind. The others have settled the packet
+// resolveKinds removes the groups that do not take a packet's kind. The others count as done
 // if they have passed it.
 func (info *PacketInfo) resolveKinds(packet []byte, filters map[string]*repository.Filter) {
 	kind := string(wire.KindOf(packet))
 	info.Groups = slices.DeleteFunc(info.Groups, func(x *waystationv1.PacketState) bool { return !filters[x.Group].TakesKind(kind) })
 	for _, x := range info.Groups {
 		if x.State == statePassed {
-			x.State = "done"
+			x.State, x.Reason = ResultDone, ReasonPassed
 		}
 	}
 }
 
-// resolvePassed changes repository.StatePassed to StateNotTaken or StateDone, if the payload is still stored.
+// resolvePassed changes repository.StatePassed to StateNotTaken, if the payload is still stored and has a kind that the group does not take.
 func (a *resultCall) resolvePassed(at *repository.PacketStatus, filter *repository.Filter) error {
 	if at.Ref == (repository.Ref{}) {
 		return nil
 	}
 	packet, err := readPayload(a.p, at.Ref)
-	if packet != nil && filter.TakesKind(string(wire.KindOf(packet))) {
-		at.State = repository.StateDone
-	} else if packet != nil {
+	if packet != nil && !filter.TakesKind(string(wire.KindOf(packet))) {
 		at.State = repository.StateNotTaken
 	}
 	return err

@@ -136,8 +136,10 @@ func (r *laneReader) describe(p Partition, seq repository.Seq, x *repository.Lan
 		out.State = "not_taken"
 	case x.NeverGot:
 		out.State = statePassed
-	default:
+	case x.HasResult:
 		out.State = ResultDone
+	default:
+		out.State, out.Reason = ResultDone, ReasonPassed
 	}
 	return out
 }

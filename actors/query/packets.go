@@ -194,6 +194,8 @@ func (h *Handler) addGroupStates(m *repository.View, repo string, o LookupOption
 				x.Result, err = h.decompressor.Decompress(&kept)
 			} else if at.State == repository.StatePassed {
 				x.State = statePassed
+			} else {
+				x.Reason = ReasonPassed
 			}
 			if err != nil {
 				return err

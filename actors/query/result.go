@@ -24,7 +24,9 @@ const (
 	ResultSuperseded = "superseded"
 )
 
-// ReasonPassed is the reason of a done packet that the group may instead have left out because of its kind. See kinds.go.
+// ReasonPassed is the reason of a done packet if nothing shows that the group got it. A lane's cursor also passes packets that were
+// filtered out or withdrawn, and the records of those expire. So only a stored result is proof, or a call that has seen the packet
+// wait. The state stays done, because programs wait for it.
 const ReasonPassed = statePassed
 
 // ResultQuery identifies a packet, like PacketName, and the group whose result is wanted.
@@ -112,6 +114,8 @@ type resultCall struct {
 	// These fields hold the results of the last check.
 	lastErase uint64 // the index of the partition's last erase
 	sought    bool   // true if the group has had a seek; its results can then be replaced, so they are not cached
+
+	waited bool // true if a check has found the packet waiting for the group
 }
 
 // run checks the packet's state, and watches the lane while the packet is pending. Every answer except a final
@@ -166,17 +170,15 @@ func (a *resultCall) isFinal(x *waystationv1.PacketResult) bool {
 // settledResult returns the answer for a settled packet. It is NOT_FOUND if the packet was done
 // before the call and has no stored result.
 func (a *resultCall) settledResult(x *waystationv1.PacketResult, first bool) (*waystationv1.PacketResult, error) {
-	if x.Reason == ReasonPassed && !first { // the packet has waited for this group
-		x.Reason = ""
-	}
 	if x.State != ResultDone || x.Result != nil || !first || a.q.AllowEmpty {
 		return x, nil
 	}
-	message := "the packet is done, and no result is stored: the worker returned none, or the result has expired"
-	if x.Reason == ReasonPassed {
-		message = "either the group did not take the packet's kind, or " + message
-	}
-	return nil, &refuse.Refusal{Code: refuse.CodeNotFound, Field: "sequence", Message: message}
+	return nil, refusedNoResult
+}
+
+var refusedNoResult = &refuse.Refusal{
+	Code: refuse.CodeNotFound, Field: "sequence",
+	Message: "the group has moved past the packet, and no result is stored: the worker returned none, the result has expired, or the group never got the packet",
 }
 
 var refusedGroupDeleted = &refuse.Refusal{Code: refuse.CodeNotFound, Field: "group", Message: "the group or its namespace was deleted, so it will not process the packet"}
@@ -253,7 +255,10 @@ func (a *resultCall) check() (x *waystationv1.PacketResult, at repository.Packet
 	if neverGot && at.State != repository.StateNotTaken {
 		return nil, at, refusedNeverDelivered
 	}
-	x, err = resultWithoutData(&at)
+	a.waited = a.waited || at.State == repository.StateWaiting
+	if x, err = resultWithoutData(&at); x.GetState() == ResultDone && !a.waited {
+		x.Reason = ReasonPassed
+	}
 	return x, at, err
 }
 
@@ -277,10 +282,8 @@ func resultWithoutData(at *repository.PacketStatus) (*waystationv1.PacketResult,
 	switch at.State {
 	case repository.StateWaiting:
 		return &waystationv1.PacketResult{Sequence: uint64(at.Seq), State: ResultPending}, nil
-	case repository.StateDone:
+	case repository.StateDone, repository.StatePassed:
 		return &waystationv1.PacketResult{Sequence: uint64(at.Seq), State: ResultDone}, nil
-	case repository.StatePassed:
-		return &waystationv1.PacketResult{Sequence: uint64(at.Seq), State: ResultDone, Reason: ReasonPassed}, nil
 	case repository.StateNotTaken:
 		return nil, errNotTaken
 	case repository.StateCancelled:

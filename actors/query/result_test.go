@@ -23,7 +23,7 @@ func TestResultShowsEachState(t *testing.T) {
 		return h.Result(t.Context(), ResultQuery{Repo: "r", Seq: seq, ID: "5", OrSequence: true, AllowEmpty: allowEmpty})
 	}
 	for _, want := range []*waystationv1.PacketResult{
-		{Sequence: 2, State: ResultDone}, {Sequence: 3, State: ResultDead, Reason: "rejected", Attempts: 1, LastError: "no"}, {Sequence: 4, State: ResultPending},
+		{Sequence: 2, State: ResultDone, Reason: ReasonPassed}, {Sequence: 3, State: ResultDead, Reason: "rejected", Attempts: 1, LastError: "no"}, {Sequence: 4, State: ResultPending},
 	} {
 		testkit.Equal(t, "result", testkit.Must(ask(repository.Seq(want.Sequence), want.State == ResultDone)), want)
 	}
@@ -156,8 +156,8 @@ func TestResultExpiresByTheLaterClock(t *testing.T) {
 		p.addEveryState()
 		q := ResultQuery{Repo: "r", Seq: 1, AllowEmpty: true}
 		advance(h, p, wire.UnixMs(testkit.Must(h.Result(t.Context(), q)).ExpiresAt))
-		testkit.Equal(t, name, testkit.Must(h.Result(t.Context(), q)), &waystationv1.PacketResult{Sequence: 1, State: ResultDone})
-		testkit.Equal(t, name+": in a lookup", testkit.Must(h.Lookup(t.Context(), "r", PacketName{Seq: 1})).Groups, []*waystationv1.PacketState{{Group: "g", State: "done"}})
+		testkit.Equal(t, name, testkit.Must(h.Result(t.Context(), q)), &waystationv1.PacketResult{Sequence: 1, State: ResultDone, Reason: ReasonPassed})
+		testkit.Equal(t, name+": in a lookup", testkit.Must(h.Lookup(t.Context(), "r", PacketName{Seq: 1})).Groups, []*waystationv1.PacketState{{Group: "g", State: "done", Reason: ReasonPassed}})
 	}
 }
 

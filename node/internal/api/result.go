@@ -169,7 +169,7 @@ func (c *Calls) CallFrame(ctx context.Context, frame []byte, q *waystationv1.Cal
 	if err != nil {
 		return nil, err
 	}
-	if x.GetReason() == query.ReasonPassed { // awaitGroup has checked the packet's kind
+	if x.GetReason() == query.ReasonPassed && !receipt.GetDuplicate() { // the group takes this new packet, and a withdrawal would have left a record
 		x.Reason = ""
 	}
 	return &waystationv1.CallResponse{Receipt: receipt, Result: x}, nil

@@ -19,6 +19,7 @@ type LanePacket struct {
 	DeliverAtMs, DebounceMs, RetryMs int64
 	Leased, Blocks                   bool
 	NeverGot                         bool // see [View.NeverGot]
+	HasResult                        bool // set only if the packet neither waits nor is a dead letter
 	Attempts                         uint32
 	Failures                         []record.Failure
 }
@@ -69,7 +70,9 @@ func (m *View) LanePacket(id record.GroupID, repo []byte, seq record.Seq, now in
 		x.setStored(dead.Packet(seq), dead.Priority)
 		x.Attempts, x.Failures, x.Blocks = dead.Attempts, dead.Failures, l.BlockedSeq == seq
 	default:
-		err = m.describeEndedRedrive(g, r, now, &x)
+		if _, x.HasResult, err = m.ResultOf(id, repo, seq, now); err == nil {
+			err = m.describeEndedRedrive(r, &x)
+		}
 	}
 	return x, err
 }
@@ -98,17 +101,16 @@ func (m *View) describeWaiting(g *state.Group, r *state.Repo, l *state.Lane, x *
 
 // describeEndedRedrive completes x for a finished packet that got its sequence from a redrive. Only one group received that packet, and
 // the state does not record which group. So with several groups, the packet is reported as done only if this group has a result.
-func (m *View) describeEndedRedrive(g *state.Group, r *state.Repo, now int64, x *LanePacket) error {
+func (m *View) describeEndedRedrive(r *state.Repo, x *LanePacket) error {
 	first, err := m.PublishedSeq([]byte(r.ID), x.Status.Seq)
 	if err != nil || first == x.Status.Seq {
 		return err
 	}
 	x.FirstSeq = first
-	_, hasResult, err := m.ResultOf(g.Cfg.ID, []byte(r.ID), x.Status.Seq, now)
-	if x.Status.State == state.StateDone && !hasResult && len(m.state.GroupsOf(r)) > 1 {
+	if x.Status.State == state.StateDone && !x.HasResult && len(m.state.GroupsOf(r)) > 1 {
 		x.Status.State = state.StatePassed
 	}
-	return err
+	return nil
 }
 
 // A restore makes the sequences jump (SeqFloor). An era is the range of sequences between two jumps. The state
