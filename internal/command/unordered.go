@@ -103,12 +103,16 @@ func (cmd *Invocation) PrintNamed(ctx context.Context, answer proto.Message, fil
 	})
 }
 
-// FindUnordered splits NAME#ID. ok is false unless the cluster knows that unordered packet, and has no repository with the whole name.
+// FindUnordered is SplitShown for the command's cluster.
 func (cmd *Invocation) FindUnordered(ctx context.Context, shown string) (name, id string, ok bool) {
-	ask := func(q *waystationv1.GetRepositoryRequest) codes.Code {
+	return SplitShown(shown, func(q *waystationv1.GetRepositoryRequest) codes.Code {
 		code, _ := cmd.Node.InvokeWithCode(ctx, waystationv1.Waystation_GetRepository_FullMethodName, q, &waystationv1.GetRepositoryResponse{}, nil)
 		return code
-	}
+	})
+}
+
+// SplitShown splits NAME#ID. ok is false unless the cluster knows that unordered packet, and has no repository with the whole name.
+func SplitShown(shown string, ask func(*waystationv1.GetRepositoryRequest) codes.Code) (name, id string, ok bool) {
 	for at := 1; at < len(shown); at++ {
 		if id, ok = strings.CutPrefix(shown[at:], idSeparator); ok && ask(&waystationv1.GetRepositoryRequest{RepoId: wire.UnorderedRepo(shown[:at], id), IdOnly: true}) == codes.OK {
 			code := ask(&waystationv1.GetRepositoryRequest{RepoId: shown})

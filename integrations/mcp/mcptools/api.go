@@ -102,7 +102,10 @@ func hasCode(err error, code string) bool { return err != nil && refusalOf(err).
 
 // explain rewrites an error for the model, and adds advice on how to continue.
 func explain(err error) error {
-	r, remedy := refusalOf(err), ""
+	r, remedy := *refusalOf(err), ""
+	if cause, _, ok := strings.Cut(r.message, "give a packet's id, or its long name"); ok { // the tools take no id
+		r.message = cause + "give repo as NAME#ID, or call look with this repo to list them"
+	}
 	switch {
 	case r.temporary():
 		remedy = " Repeat the call, which is safe. If it keeps failing, tell your user."

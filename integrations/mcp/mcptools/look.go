@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/waystation/waystation/internal/excerpt"
@@ -41,6 +42,7 @@ type repoSummary struct {
 type packetSummary struct {
 	Sequence  uint64 `json:"sequence"`
 	State     string `json:"state"`
+	Reason    string `json:"reason,omitempty"`
 	Kind      string `json:"kind,omitempty"`
 	Attempts  uint32 `json:"attempts,omitempty"`
 	Blocks    bool   `json:"blocks_later_work,omitempty"`
@@ -48,7 +50,7 @@ type packetSummary struct {
 }
 
 func (t *tools) look(ctx context.Context, in lookInput) (out *lookOutput, err error) {
-	switch {
+	switch in.Repo = t.longName(ctx, in.Repo); {
 	case in.Sequence != 0 && in.Repo == "", in.Part != "" && in.Sequence == 0:
 		return nil, invalid("", "give both repo and sequence to see one piece of work")
 	case in.Sequence != 0:
@@ -125,6 +127,7 @@ func (t *tools) addRepos(ctx context.Context, in lookInput, out *lookOutput) err
 	for _, r := range repos {
 		out.Repos = append(out.Repos, repoSummary{r.GetRepoId(), r.GetBacklog()})
 	}
+	t.addShownNames(ctx, out)
 	return err
 }
 
@@ -145,8 +148,11 @@ func (t *tools) lookAtRepo(ctx context.Context, in lookInput) (*lookOutput, erro
 	out := &lookOutput{Untrusted: newUntrusted(), NextOffset: lane.GetLater(), Next: "Add a sequence to read that work, or call wait for its result."}
 	for _, p := range lane.GetPackets() {
 		out.Untrusted.Packets = append(out.Untrusted.Packets, packetSummary{
-			p.GetSequence(), p.GetState(), p.GetKind(), p.GetAttempts(), p.GetBlocks(), excerpt.Of(p.GetLastError(), maxListedErrorText),
+			p.GetSequence(), p.GetState(), p.GetReason(), p.GetKind(), p.GetAttempts(), p.GetBlocks(), excerpt.Of(p.GetLastError(), maxListedErrorText),
 		})
+	}
+	if slices.ContainsFunc(out.Untrusted.Packets, func(p packetSummary) bool { return p.Reason == reasonPassed }) {
+		out.Next += " The reason passed means that no result is stored, and that this group may never have got the work."
 	}
 	return out, nil
 }

@@ -26,8 +26,11 @@ func TestLookOmitsCountsThatAreUnknown(t *testing.T) {
 
 func TestLookListsTheUnorderedWorkOfAName(t *testing.T) {
 	withRelay(t, func(t *testing.T, r *relay) {
-		r.publish(&waystationv1.CodePacket{RepoId: "q", PacketId: "a", Unordered: true})
+		r.publish(&waystationv1.CodePacket{RepoId: "q", PacketId: "a", Content: []byte("work"), Unordered: true})
 		r.agent().call("look", args{"repo": "q"}).advises(t, "unordered work").want(t, "repos", "[map[repo:"+wire.UnorderedRepo("q", "a")+" unfinished:1]]")
-		r.agent().refused("wait", args{"repo": "q", "sequence": 1}, "q~unordered-")
+		r.agent().call("look", args{"group": "agents"}).want(t, "untrusted.unordered", "[q#a]")
+		r.agent().refused("wait", args{"repo": "q", "sequence": 1}, "give repo as NAME#ID")
+		r.agent().call("wait", args{"repo": "q#a", "sequence": 1, "wait_seconds": 1}).want(t, "state", "waiting")
+		r.agent().call("look", args{"repo": "q#a", "sequence": 1}).want(t, "untrusted.content.text", "work")
 	})
 }

@@ -82,6 +82,7 @@ type waitOutput struct {
 
 func (t *tools) wait(ctx context.Context, in waitInput) (*waitOutput, error) {
 	until := waitEnd(in.WaitSeconds)
+	in.Repo = t.longName(ctx, in.Repo)
 	group, err := t.existingGroup(ctx, in.Group, in.Repo, in.Sequence)
 	if err != nil {
 		return nil, err
@@ -115,6 +116,9 @@ func (t *tools) wait(ctx context.Context, in waitInput) (*waitOutput, error) {
 	return out, nil
 }
 
+// reasonPassed accompanies the state done if the node knows only that the group has moved past the packet.
+const reasonPassed = "passed"
+
 func afterWait(out *waitOutput, u *untrusted) string {
 	switch out.State {
 	case "waiting":
@@ -131,8 +135,8 @@ func afterWait(out *waitOutput, u *untrusted) string {
 		return "The work was withdrawn, and has no result."
 	}
 	switch {
-	case u.Result == nil && u.Output == nil:
-		return "The work no longer waits, but nothing is stored about it: it had no result, the result has expired, or this group never got it. Check before you rely on it."
+	case out.Reason == reasonPassed:
+		return "The work no longer waits, but no result is stored: it had none, it has expired, or this group never got it. Check before you rely on it."
 	case u.Result == nil:
 		return "The work is done. It had no result, or the result has expired."
 	}

@@ -30,6 +30,7 @@ type untrusted struct {
 	Output       *page             `json:"output,omitempty"`
 	LastError    string            `json:"last_error,omitempty"`
 	Packets      []packetSummary   `json:"packets,omitempty"`
+	Unordered    []string          `json:"unordered,omitempty"`
 }
 
 func newUntrusted() *untrusted {
