@@ -18,7 +18,7 @@ import type { Result } from "./results/result.js";
 import { throwIfAborted, watchdog } from "./timing.js";
 import { configureTracing, type TracingOptions } from "./tracing/tracing.js";
 import { randomName } from "./wire/bytes.js";
-import { type JsonContent, splitJson, takeJson, type WithJson } from "./wire/json.js";
+import { type JsonContent, splitJson, takeJson } from "./wire/json.js";
 import { PACKET_OPTIONS, type Content, type PacketOptions } from "./wire/packet.js";
 import type { Receipt } from "./wire/publish.js";
 import type { AcrossOptions, WorkOptions } from "./work/options.js";
@@ -202,9 +202,9 @@ export class Client {
    * dead, cancelled or superseded, or still pending after `timeoutMs`. Repeating a call with the same `id` returns the stored
    * result. It first waits until this client's earlier packets of the repository are stored or have failed.
    */
-  call(repo: string, packet: JsonPacket & GroupOptions): Promise<Result & WithJson>;
-  call(repo: string, content: Content | JsonPacket, options: PacketOptions & GroupOptions): Promise<Result & WithJson>;
-  async call(repo: string, body: Content | JsonPacket, given?: PacketOptions & GroupOptions): Promise<Result & WithJson> {
+  call(repo: string, packet: JsonPacket & GroupOptions): Promise<Result>;
+  call(repo: string, content: Content | JsonPacket, options: PacketOptions & GroupOptions): Promise<Result>;
+  async call(repo: string, body: Content | JsonPacket, given?: PacketOptions & GroupOptions): Promise<Result> {
     const [content, options] = splitJson(body, given!);
     checkGroupCall(options, PUBLISH_TO_GROUP_OPTIONS);
     const packet = this.#encode(repo, content, options.id || options.idByContent ? options : { ...options, id: randomName() });
@@ -220,7 +220,7 @@ export class Client {
    *
    * @param packet The packet's sequence (a number) or its id (a string).
    */
-  async result(repo: string, packet: number | string, options: GroupOptions & { waitMs?: number | undefined }): Promise<Result & WithJson> {
+  async result(repo: string, packet: number | string, options: GroupOptions & { waitMs?: number | undefined }): Promise<Result> {
     checkGroupCall(options, RESULT_OPTIONS);
     return getResult(this.#connection, repo, packet, { ...options, waitMs: checkNumber("waitMs", options.waitMs ?? 0, 0, Infinity) });
   }

@@ -2,7 +2,6 @@ import { checkInteger, checkText } from "../check.js";
 import { invalid, WaystationError } from "../errors.js";
 import { route, SILENCE_MS, type CallOptions, type Connection } from "../net/connection.js";
 import { toBase64 } from "../wire/bytes.js";
-import type { WithJson } from "../wire/json.js";
 import { checkRepo, readPacket, type PacketOptions } from "../wire/packet.js";
 import { Reader } from "../wire/reader.js";
 import { NoResultError, resultOf, type Result, type ResultJson } from "./result.js";
@@ -31,7 +30,7 @@ function wait(connection: Connection, path: string, body: object | undefined, de
   });
 }
 
-export async function getResult(connection: Connection, repo: string, packet: number | string, options: CallOptions & { group: string; waitMs: number }): Promise<Result & WithJson> {
+export async function getResult(connection: Connection, repo: string, packet: number | string, options: CallOptions & { group: string; waitMs: number }): Promise<Result> {
   const deadline = performance.now() + options.waitMs;
   const timeoutMs = options.timeoutMs ?? Math.max(connection.timeoutMs, options.waitMs);
   const start = () => wait(connection, resultPath(repo, packet, options.group), undefined, deadline, { ...options, timeoutMs });
@@ -39,7 +38,7 @@ export async function getResult(connection: Connection, repo: string, packet: nu
 }
 
 /** Publishes an encoded packet, and waits for its result. The packet must have an id. */
-export async function call(connection: Connection, encoded: Uint8Array, deadline: number, options: CallOptions & PacketOptions & { group: string }): Promise<Result & WithJson> {
+export async function call(connection: Connection, encoded: Uint8Array, deadline: number, options: CallOptions & PacketOptions & { group: string }): Promise<Result> {
   const { repo, body } = packetJson(encoded, options);
   connection.discover();
   const start = () => wait(connection, route`/v1/repos/${repo}/call?group=${options.group}`, body, deadline, { ...options, timeoutMs: deadline - performance.now() });

@@ -5,7 +5,6 @@ import { backoffMs, sleep } from "../timing.js";
 import { fromBase64, toBytes } from "../wire/bytes.js";
 import { decodeText } from "../wire/reader.js";
 import { serverEvents } from "./events.js";
-import type { WithJson } from "../wire/json.js";
 import { resultOf, type Result, type ResultJson } from "./result.js";
 
 /** One event of a packet's live output. Two attempts can have the same number, if the first was not counted as a failure. */
@@ -17,7 +16,7 @@ export type OutputEvent =
   /** The end of the attempt's output may be missing. */
   | { type: "truncated"; attempt: number }
   /** The last event. It is also sent if the packet is dead, cancelled or superseded; no error is thrown in those cases. */
-  | { type: "outcome"; attempt: number; result: Result & WithJson };
+  | { type: "outcome"; attempt: number; result: Result };
 
 /** The timeout for a silent stream. The node sends a heartbeat every 15 s. */
 const SILENCE_MS = 25_000;

@@ -1,6 +1,5 @@
 import { WaystationError } from "../errors.js";
 import { fromBase64 } from "../wire/bytes.js";
-import type { WithJson } from "../wire/json.js";
 import { decodeText } from "../wire/reader.js";
 
 export type ResultState = "pending" | "done" | "dead" | "cancelled" | "superseded";
@@ -16,8 +15,17 @@ export interface Result {
   readonly content: Uint8Array | undefined;
   /** The content, decoded as UTF-8. It is "" if there is no content. */
   readonly text: string;
+  /**
+   * `json()` parses the content as JSON, or throws a SyntaxError. It returns undefined if there is no content. The client always sets it.
+   * Its type lets a program call it without a check, and lets a test's own results omit it.
+   */
+  // eslint-disable-next-line @typescript-eslint/no-explicit-any -- see above
+  readonly json?: any;
   readonly expiresAt: Date | undefined;
-  /** Why the packet is a dead letter, or why it was removed from this group alone. */
+  /**
+   * Why the packet is a dead letter, or why it was removed from this group alone. With the state "done", "passed" means that the
+   * node knows only that the group has moved past the packet: no result is stored, and the group may never have got the packet.
+   */
   readonly reason: string;
   readonly attempts: number;
   readonly lastError: string;
@@ -44,7 +52,7 @@ export interface ResultJson {
   content_differs?: boolean;
 }
 
-export function resultOf(json: ResultJson): Result & WithJson {
+export function resultOf(json: ResultJson): Result {
   const content = json.result === undefined ? undefined : fromBase64(json.result);
   const result: Result = {
     repo: json.repo_id,
@@ -64,7 +72,7 @@ export function resultOf(json: ResultJson): Result & WithJson {
     contentDiffers: json.content_differs ?? false,
   };
   // The method is not enumerable, so that a result can still be cloned and compared.
-  return Object.defineProperty(result, "json", { value: (): unknown => (result.text ? JSON.parse(result.text) : undefined) }) as Result & WithJson;
+  return Object.defineProperty(result, "json", { value: (): unknown => (result.text ? JSON.parse(result.text) : undefined) });
 }
 
 /** Thrown by `call` if its packet was stored but is not done. The code is the packet's state: `DEAD`, `CANCELLED`, `SUPERSEDED` or `PENDING`. */

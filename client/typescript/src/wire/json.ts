@@ -7,9 +7,9 @@ export interface JsonContent {
   json: unknown;
 }
 
-/** The client adds this method to each packet and result. It is not part of `Packet` and `Result`, because the tests of users implement these. */
+/** The client adds this method to each packet. It is not part of `Packet`, because the tests of users implement that. */
 export interface WithJson {
-  /** Parses the content as JSON, or throws a SyntaxError. For a result without content, it returns undefined. */
+  /** Parses the content as JSON, or throws a SyntaxError. */
   // eslint-disable-next-line @typescript-eslint/no-explicit-any -- the type of JSON.parse
   json(): any;
 }

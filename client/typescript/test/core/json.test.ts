@@ -67,7 +67,8 @@ describe("JSON", () => {
     const handler: Handler = (packet) => packet.text;
     assert.equal(handler({ text: "a" } as Omit<Packet, "json">), "a");
     await serve(t, "released", handler);
-    const result: Result = structuredClone<Omit<Result, "json">>(await client.call("released", "b", { group: "released" }));
-    assert.equal(result.text, "b");
+    const result = structuredClone<Omit<Result, "json">>(await client.call("released", "b", { group: "released" }));
+    const fake: Pick<Client, "call" | "result"> = { call: () => Promise.resolve(result), result: () => Promise.resolve(result) };
+    assert.equal((await fake.call("r", "", { group: "g" })).text, "b");
   });
 });
