@@ -54,7 +54,7 @@ type Facts struct {
 	// LeasedUntilMs is when the lease ends unless it is renewed.
 	LeasedUntilMs int64
 
-	// RepoParked is true if the repository is parked because its actor kept failing. BacklogAtLimit is true if
+	// RepoParked is true if the repository is stopped because its actor kept failing. BacklogAtLimit is true if
 	// its backlog is full. In both cases new packets are refused.
 	RepoParked, BacklogAtLimit bool
 	// Slowest is the group with the most waiting packets of the repository.

@@ -304,7 +304,7 @@ test("a chain is cancelled from its first packet, finished or not", async (t) =>
   assert.equal(await state(4), "cancelled");
 });
 
-test("a long lane is paged, a limit is raised, and a parked repository is unparked", async (t) => {
+test("a long lane is paged, a limit is raised, and a stopped repository is restarted", async (t) => {
   const node = await production();
   await createGroup(node, "limited", { repos: ["long"], rate_limit: "1/h" });
   await fill(node, 100, (i) => ({ repo_id: "long", packet_id: `id-${i + 1}` }));
@@ -322,14 +322,14 @@ test("a long lane is paged, a limit is raised, and a parked repository is unpark
   await page.keyboard.press("Enter");
   await see(page.locator("[aria-current]"), "id-90");
 
-  // A node parks (stops) a repository whose processing keeps panicking. Only a bug can cause that, so fake it in the answer.
+  // A node stops a repository whose processing keeps panicking. Only a bug can cause that, so fake it in the answer.
   await page.route("**/v1/repos/long?*", async (route) =>
     route.fulfill({ json: { ...(await node.api<object>("GET", "/v1/repos/long")), parked: true } }),
   );
-  await button(page, "Unpark").click();
+  await button(page, "Restart").click();
   await assert.rejects(node.paste(await shownCommand(page)), { stdout: /not stopped: long takes packets/ });
-  await confirm(page, "Unpark");
-  await see(page, "The repository was not parked any more.");
+  await confirm(page, "Restart");
+  await see(page, "The repository was not stopped any more.");
   await page.unrouteAll({ behavior: "wait" });
 });
 

@@ -102,6 +102,9 @@ test("the sender's name shows, promotes and finds its unordered packets", async 
   await see(page, "2 matches");
   await linkTo(page, "jobs#job-1").click();
   await see(page.getByRole("heading", { level: 1 }), /^jobs#job-1$/);
+  await button(page, "Cancel packet").click();
+  await see(dialogOf(page), /^waystation cancel 'jobs#job-1' \d+ --sequence/);
+  await page.keyboard.press("Escape");
 
   await node.send("jobs", { text: "ordered" });
   await node.cli("cancel", "jobs", "1", "--sequence");

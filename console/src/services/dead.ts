@@ -1,10 +1,11 @@
 import { call, type Schemas } from "../api/call";
 import type { Step } from "../api/useSteps";
 import type { Command } from "../lib/command";
+import { typedName } from "./unordered";
 
 export type DeadLetter = Schemas["DeadLetter"];
 export type ErrorGroup = Schemas["ErrorGroup"];
-export type Letter = Pick<DeadLetter, "repo_id" | "sequence"> & { at?: string };
+export type Letter = Pick<DeadLetter, "repo_id" | "sequence"> & { at?: string; packet_id?: string };
 export type Filter = Partial<Record<"repo" | "reason" | "error_group" | "error_text" | "since" | "until", string>>;
 
 /** Selects dead letters of a group, either by a filter or by an explicit list. */
@@ -62,10 +63,10 @@ export function deadCommand(action: Action, group: string, { filter, letters }: 
     return {
       verb,
       args,
-      flags: { group, letter: letters.map(({ repo_id, sequence }) => `${repo_id}:${sequence}`), until: untilOf(letters) },
+      flags: { group, letter: letters.map((one) => `${typedName(one.repo_id, one.packet_id)}:${one.sequence}`), until: untilOf(letters) },
     };
   const flags = Object.fromEntries(Object.entries(filter).map(([name, value]) => [name.replace("_", "-"), value || undefined]));
-  return { verb, args, flags: { group, ...flags } };
+  return { verb, args, flags: { group, ...flags, repo: filter.repo ? typedName(filter.repo) : undefined } };
 }
 
 const lettersInStep = 2000;

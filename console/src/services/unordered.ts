@@ -9,10 +9,14 @@ const ids = new Map<string, string>();
 /** Returns the name under which the sender sent a packet. */
 export const sentName = (repo: string) => repo.replace(unorderedSuffix, "");
 
-/** Returns the name that people read and type: NAME#ID for an unordered packet. */
+/** Returns the name to use in a command: NAME#ID for an unordered packet, or its long name if the id is unknown. */
+export function typedName(repo: string, id = ids.get(repo)): string {
+  return id && unorderedSuffix.test(repo) ? `${sentName(repo)}#${id}` : repo;
+}
+
+/** Returns the name that people read. It differs from `typedName` only if an unordered packet's id is unknown. */
 export function shownName(repo: string, id = ids.get(repo)): string {
-  if (!unorderedSuffix.test(repo)) return repo;
-  return id ? `${sentName(repo)}#${id}` : `${sentName(repo)} (unordered)`;
+  return id ? typedName(repo, id) : repo.replace(unorderedSuffix, " (unordered)");
 }
 
 let lastLookup: Promise<unknown> = Promise.resolve();

@@ -3228,7 +3228,8 @@ type PacketResult struct {
 	// ExpiresAt is when the result expires, by the cluster's clock.
 	ExpiresAt *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=expires_at,json=expiresAt,proto3" json:"expires_at,omitempty"`
 	// Reason, attempts and last_error are as in DeadLetter, if state is dead. If the packet was withdrawn from this group
-	// only, state is cancelled, and reason is cancelled, purged, skipped (by a seek), discarded or expired. If state is done, the reason passed means that the group may not have taken the packet's kind.
+	// only, state is cancelled, and reason is cancelled, purged, skipped (by a seek), discarded or expired. If state is done, the reason
+	// passed means that the group is past the packet, but may never have got it.
 	Reason    string `protobuf:"bytes,7,opt,name=reason,proto3" json:"reason,omitempty"`
 	Attempts  uint32 `protobuf:"varint,8,opt,name=attempts,proto3" json:"attempts,omitempty"`
 	LastError string `protobuf:"bytes,9,opt,name=last_error,json=lastError,proto3" json:"last_error,omitempty"`
@@ -4448,7 +4449,7 @@ type LanePacket struct {
 	Sequence uint64                 `protobuf:"varint,1,opt,name=sequence,proto3" json:"sequence,omitempty"`
 	// State is one of waiting, delayed, leased, done, dead, cancelled, superseded, redriven, not_taken, passed. Not_taken
 	// means that the group's filter excludes the packet. Passed means that the packet is either done or was never meant for
-	// this group. A packet that is no longer stored is shown as done once its other records have expired.
+	// this group. Done has the reason passed unless a result is stored.
 	State string `protobuf:"bytes,2,opt,name=state,proto3" json:"state,omitempty"`
 	// Reason is "delay", "debounce" or "backoff" if the packet is delayed. Otherwise it has the same meaning as in PacketResult.
 	Reason   string   `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
@@ -5663,7 +5664,7 @@ func (x *UnparkRepositoryRequest) GetRepoId() string {
 
 type UnparkRepositoryResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Unparked is true if the repository was parked before this call.
+	// Unparked is true if the repository was stopped before this call.
 	Unparked      bool `protobuf:"varint,1,opt,name=unparked,proto3" json:"unparked,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -7960,7 +7961,7 @@ type GroupFlow struct {
 	// catching_up: the backlog shrinks, see catch_up;
 	// falling_behind: the backlog does not shrink, so the group never catches up at this speed;
 	// stalled: no packet was done in the last minute, and attempts fail, or packets wait while none is in flight;
-	// limited: a limit with a period above a minute, or a tenant's hold or pause, delays packets, so the rates predict nothing;
+	// limited: a limit with a period above a minute, or a tenant's limit, hold or pause, delays packets;
 	// paused;
 	// unknown: rates or counts are missing.
 	// Packets that are backing off count as waiting here.

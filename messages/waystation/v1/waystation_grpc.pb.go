@@ -181,7 +181,7 @@ type WaystationClient interface {
 	// uses positions should resolve names first, because positions are counted separately for each
 	// spelling. INVALID_ARGUMENT means that no repository can have the name.
 	ResolveRepository(ctx context.Context, in *ResolveRepositoryRequest, opts ...grpc.CallOption) (*ResolveRepositoryResponse, error)
-	// UnparkRepository restarts a repository that was parked because its actor kept failing.
+	// UnparkRepository restarts a repository that was stopped because its actor kept failing.
 	UnparkRepository(ctx context.Context, in *UnparkRepositoryRequest, opts ...grpc.CallOption) (*UnparkRepositoryResponse, error)
 	// ListDeadLetters returns a group's dead letters, lowest sequence first.
 	ListDeadLetters(ctx context.Context, in *ListDeadLettersRequest, opts ...grpc.CallOption) (*ListDeadLettersResponse, error)
@@ -1351,7 +1351,7 @@ type WaystationServer interface {
 	// uses positions should resolve names first, because positions are counted separately for each
 	// spelling. INVALID_ARGUMENT means that no repository can have the name.
 	ResolveRepository(context.Context, *ResolveRepositoryRequest) (*ResolveRepositoryResponse, error)
-	// UnparkRepository restarts a repository that was parked because its actor kept failing.
+	// UnparkRepository restarts a repository that was stopped because its actor kept failing.
 	UnparkRepository(context.Context, *UnparkRepositoryRequest) (*UnparkRepositoryResponse, error)
 	// ListDeadLetters returns a group's dead letters, lowest sequence first.
 	ListDeadLetters(context.Context, *ListDeadLettersRequest) (*ListDeadLettersResponse, error)

@@ -380,7 +380,7 @@ class ResolveRepositoryResponse(TypedDict):
 class UnparkRepositoryResponse(TypedDict):
     """An object of the API."""
     unparked: bool
-    """Unparked is true if the repository was parked before this call."""
+    """Unparked is true if the repository was stopped before this call."""
 
 
 class ListDeadLettersResponse(TypedDict):
@@ -641,9 +641,9 @@ class GroupFlow(TypedDict):
     """State is one of these: keeping_up: no packet waits, or only the work of a few seconds; catching_up: the
     backlog shrinks, see catch_up; falling_behind: the backlog does not shrink, so the group never catches up
     at this speed; stalled: no packet was done in the last minute, and attempts fail, or packets wait while
-    none is in flight; limited: a limit with a period above a minute, or a tenant's hold or pause, delays
-    packets, so the rates predict nothing; paused; unknown: rates or counts are missing. Packets that are
-    backing off count as waiting here."""
+    none is in flight; limited: a limit with a period above a minute, or a tenant's limit, hold or pause,
+    delays packets; paused; unknown: rates or counts are missing. Packets that are backing off count as
+    waiting here."""
     catch_up: NotRequired[float]
     """CatchUp is the time until no packet waits, at the present rates. It is set only if the state is
     catching_up."""
@@ -2737,7 +2737,7 @@ class Admin:
         self,
         repo: str,
     ) -> UnparkRepositoryResponse:
-        """UnparkRepository restarts a repository that was parked because its actor kept failing.
+        """UnparkRepository restarts a repository that was stopped because its actor kept failing.
         """
         request = Request("POST", "/v1/repos/{}/unpark", (repo,), {}, None, "UnparkRepositoryRequest", "UnparkRepositoryResponse", False, False)
         return cast(UnparkRepositoryResponse, self._send(request))
@@ -4254,7 +4254,7 @@ class AsyncAdmin:
         self,
         repo: str,
     ) -> UnparkRepositoryResponse:
-        """UnparkRepository restarts a repository that was parked because its actor kept failing.
+        """UnparkRepository restarts a repository that was stopped because its actor kept failing.
         """
         request = Request("POST", "/v1/repos/{}/unpark", (repo,), {}, None, "UnparkRepositoryRequest", "UnparkRepositoryResponse", False, False)
         return cast(UnparkRepositoryResponse, await self._send(request))

@@ -7,7 +7,7 @@ import { type PublishManyOptions } from "./publish/many.js";
 import { type OutputEvent } from "./results/follow.js";
 import type { Result } from "./results/result.js";
 import { type TracingOptions } from "./tracing/tracing.js";
-import { type JsonContent, type WithJson } from "./wire/json.js";
+import { type JsonContent } from "./wire/json.js";
 import { type Content, type PacketOptions } from "./wire/packet.js";
 import type { Receipt } from "./wire/publish.js";
 import type { AcrossOptions, WorkOptions } from "./work/options.js";
@@ -88,8 +88,8 @@ export declare class Client {
      * dead, cancelled or superseded, or still pending after `timeoutMs`. Repeating a call with the same `id` returns the stored
      * result. It first waits until this client's earlier packets of the repository are stored or have failed.
      */
-    call(repo: string, packet: JsonPacket & GroupOptions): Promise<Result & WithJson>;
-    call(repo: string, content: Content | JsonPacket, options: PacketOptions & GroupOptions): Promise<Result & WithJson>;
+    call(repo: string, packet: JsonPacket & GroupOptions): Promise<Result>;
+    call(repo: string, content: Content | JsonPacket, options: PacketOptions & GroupOptions): Promise<Result>;
     /**
      * Returns a packet's state in a group, and its result. It waits up to `waitMs` while the packet is pending. It rejects with
      * a NotFoundError if there is no such packet or group.
@@ -98,7 +98,7 @@ export declare class Client {
      */
     result(repo: string, packet: number | string, options: GroupOptions & {
         waitMs?: number | undefined;
-    }): Promise<Result & WithJson>;
+    }): Promise<Result>;
     /**
      * Iterates over the live output of a packet's latest attempt, from its first byte to the outcome. Each byte arrives once,
      * even if a node fails. `timeoutMs` limits only the time during which no node is reachable.

@@ -247,8 +247,7 @@ export interface LanePacket {
   /**
    * State is one of waiting, delayed, leased, done, dead, cancelled, superseded, redriven, not_taken,
    * passed. Not_taken means that the group's filter excludes the packet. Passed means that the packet is
-   * either done or was never meant for this group. A packet that is no longer stored is shown as done once
-   * its other records have expired.
+   * either done or was never meant for this group. Done has the reason passed unless a result is stored.
    */
   state: string;
   /**
@@ -468,7 +467,7 @@ export interface ResolveRepositoryResponse {
 }
 
 export interface UnparkRepositoryResponse {
-  /** Unparked is true if the repository was parked before this call. */
+  /** Unparked is true if the repository was stopped before this call. */
   unparked: boolean;
 }
 
@@ -798,9 +797,9 @@ export interface GroupFlow {
    * State is one of these: keeping_up: no packet waits, or only the work of a few seconds; catching_up: the
    * backlog shrinks, see catch_up; falling_behind: the backlog does not shrink, so the group never catches up
    * at this speed; stalled: no packet was done in the last minute, and attempts fail, or packets wait while
-   * none is in flight; limited: a limit with a period above a minute, or a tenant's hold or pause, delays
-   * packets, so the rates predict nothing; paused; unknown: rates or counts are missing. Packets that are
-   * backing off count as waiting here.
+   * none is in flight; limited: a limit with a period above a minute, or a tenant's limit, hold or pause,
+   * delays packets; paused; unknown: rates or counts are missing. Packets that are backing off count as
+   * waiting here.
    */
   state: string;
   /**
@@ -4319,7 +4318,7 @@ export class Admin {
     return invoke(this.#send, shapes, route, [], request, options) as Promise<ResolveRepositoryResponse>;
   }
 
-  /** UnparkRepository restarts a repository that was parked because its actor kept failing. */
+  /** UnparkRepository restarts a repository that was stopped because its actor kept failing. */
   unparkRepository(repo: string, options?: AdminOptions): Promise<UnparkRepositoryResponse> {
     const route = { method: "POST", path: "/v1/repos/{repo}/unpark", fixed: "", query: [], request: "UnparkRepositoryRequest", answer: "UnparkRepositoryResponse", idempotent: false, lasts: false };
     return invoke(this.#send, shapes, route, [repo], {}, options) as Promise<UnparkRepositoryResponse>;

@@ -3,16 +3,17 @@ import { Copyable } from "../../components/Copy";
 import { Badge, type Tone } from "../../components/Figures";
 import { Icon, type IconName } from "../../components/Icon";
 import { Card } from "../../components/Page";
-import { RepoName } from "../../components/RepoName";
+import { RepoName, useShownName } from "../../components/RepoName";
 import { Loaded, Notice } from "../../components/States";
 import { Text } from "../../components/Text";
 import { Time } from "../../components/Time";
+import { quote } from "../../lib/command";
 import { count, plural, sentence } from "../../lib/format";
 import { visible } from "../../lib/visible";
 import { overviewRoute } from "../../routes/overview";
 import { listFindings, type Finding, type Findings } from "../../services/findings";
 import { can } from "../../services/session";
-import { shownName } from "../../services/unordered";
+import { shownName, typedName } from "../../services/unordered";
 import { TenantLink } from "../tenants/TenantLink";
 import { isProblem, splitReason, subjectOf, whereToMend } from "./findings";
 
@@ -79,6 +80,9 @@ function Mark({ icon, label }: { icon: IconName; label?: string }) {
 function Item({ finding }: { finding: Finding }) {
   const { label, href } = whereToMend(finding, can("ListDeadLetters"));
   const subject = subjectOf(finding);
+  const repo = finding.repo_id ?? "";
+  useShownName(repo, { namespace: finding.namespace }); // renders the command again once the id is known
+  const command = finding.command?.replace(quote(repo), () => quote(typedName(repo)));
   const { text, source, error } = splitReason(sentence(finding.reason));
   return (
     <li class={tones[finding.severity] ?? "neutral"}>
@@ -120,10 +124,10 @@ function Item({ finding }: { finding: Finding }) {
         <p class="muted">
           <Text>{sentence(finding.remedy)}</Text>
         </p>
-        {finding.command && (
+        {command && (
           <details>
             <summary>Command</summary>
-            <Copyable label="command">{`waystation ${finding.command}`}</Copyable>
+            <Copyable label="command">{`waystation ${command}`}</Copyable>
           </details>
         )}
       </div>

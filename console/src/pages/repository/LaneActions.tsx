@@ -5,13 +5,14 @@ import { Notice } from "../../components/States";
 import { Text } from "../../components/Text";
 import { repositoryRoute } from "../../routes/repository";
 import type { PacketRef } from "../../services/repositories";
+import { typedName } from "../../services/unordered";
 
 export function RetryDialog({ repo, group, sequence }: PacketRef) {
   return (
     <ActionDialog
       title={`Retry packet ${sequence} now`}
       confirm="Retry now"
-      command={{ verb: "retry", args: [repo], flags: { group } }}
+      command={{ verb: "retry", args: [typedName(repo)], flags: { group } }}
       run={() => call("RetryNow", { path: { group }, body: { repo_id: repo, sequence } })}
       done={({ backoffs, delays, debounces }) =>
         [backoffs, delays, debounces].some(Number) ? (
@@ -34,7 +35,7 @@ export function PromoteDialog({ repo, group }: { repo: string; group: string }) 
     <ActionDialog
       title="Promote the repository"
       confirm="Promote"
-      command={{ verb: "promote", args: [repo], flags: { group } }}
+      command={{ verb: "promote", args: [typedName(repo)], flags: { group } }}
       run={() => call("PromoteRepository", { path: { group }, body: { repo_id: repo } })}
       done={({ promoted, unordered_repo_id: long }) =>
         long ? (

@@ -8,6 +8,7 @@ import { Text } from "../../components/Text";
 import { toBase64 } from "../../lib/bytes";
 import { bytes, plural, sentence } from "../../lib/format";
 import { lookUp, type PacketRef } from "../../services/repositories";
+import { typedName } from "../../services/unordered";
 
 const chainMeaning = "The later steps of a chain are the next packets that workers have published for this packet.";
 
@@ -25,7 +26,7 @@ export function CancelDialog({ finished = false, ...packet }: PacketRef & { fini
       confirm={chain ? "Cancel the chain" : "Cancel the packet"}
       dismiss="Keep it"
       danger
-      command={{ verb: "cancel", args: [repo, sequence], flags: { sequence: true, group: only, chain } }}
+      command={{ verb: "cancel", args: [typedName(repo), sequence], flags: { sequence: true, group: only, chain } }}
       run={() => call("CancelPacket", { path: { repo, packet: sequence }, query: { by: "sequence", group: only, chain } })}
       done={(answer) => {
         if (!("cancelled" in answer && answer.cancelled))
@@ -60,16 +61,16 @@ export function CancelDialog({ finished = false, ...packet }: PacketRef & { fini
   );
 }
 
-export function UnparkDialog({ repo }: { repo: string }) {
+export function RestartDialog({ repo }: { repo: string }) {
   return (
     <ActionDialog
-      title="Unpark the repository"
-      confirm="Unpark"
-      command={{ verb: "repo", args: [repo], flags: { unpark: true } }}
+      title="Restart the repository"
+      confirm="Restart"
+      command={{ verb: "repo", args: [typedName(repo)], flags: { unpark: true } }}
       run={() => call("UnparkRepository", { path: { repo } })}
-      done={({ unparked }) => (unparked ? "The repository takes packets again." : "The repository was not parked any more.")}
+      done={({ unparked }) => (unparked ? "The repository takes packets again." : "The repository was not stopped any more.")}
     >
-      <p>The repository takes packets again. If the cause remains, the node parks it again. The node's log has the cause.</p>
+      <p>The repository takes packets again. If the cause remains, the node stops it again. The node's log has the cause.</p>
     </ActionDialog>
   );
 }

@@ -21,7 +21,7 @@ import { TenantLink } from "../tenants/TenantLink";
 import { tenantOf } from "../tenants/tenants";
 import { mostUrgent } from "./causes";
 import { LaneView } from "./Lane";
-import { SendDialog, UnparkDialog } from "./PacketActions";
+import { RestartDialog, SendDialog } from "./PacketActions";
 import { Unordered } from "./Unordered";
 import "./repository.css";
 
@@ -124,12 +124,12 @@ function Troubles({ repo, group, about }: { repo: string; group: string; about: 
   return (
     <>
       {about.parked && (
-        <section class="why danger" aria-label="Parked repository">
-          <h2>The repository is parked</h2>
-          <p>Its actor kept failing, so new packets are refused. Read the node's log, and then unpark it.</p>
+        <section class="why danger" aria-label="Stopped repository">
+          <h2>The repository is stopped</h2>
+          <p>Its actor kept failing, so new packets are refused. Read the node's log, and then restart it.</p>
           <div class="row">
-            <ActionButton allowed={can("UnparkRepository")} look="primary" dialog={() => <UnparkDialog repo={repo} />}>
-              Unpark
+            <ActionButton allowed={can("UnparkRepository")} look="primary" dialog={() => <RestartDialog repo={repo} />}>
+              Restart
             </ActionButton>
           </div>
         </section>

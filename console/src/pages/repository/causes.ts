@@ -171,11 +171,11 @@ const states: Record<string, [Tone, string]> = {
   cancelled: ["neutral", "Cancelled"],
   redriven: ["neutral", "Redriven"],
   not_taken: ["neutral", "Not taken"],
-  passed: ["neutral", "Passed"],
+  passed: ["neutral", "Moved past"],
 };
 
 export function stateOf({ state, reason }: LanePacket): { tone: Tone; label: string } {
-  const [tone, label] = states[state] ?? ["neutral", state];
+  const [tone, label] = states[reason === "passed" ? reason : state] ?? ["neutral", state];
   return { tone, label: reason === "backoff" ? "Backing off" : label };
 }
 

@@ -75,7 +75,7 @@ func (groups inspectedGroups) of(id repository.GroupID) *peerv1.InspectedGroup {
 	return groups[id]
 }
 
-// stoppedIn returns a candidate for each of the group's repositories that has a parked actor.
+// stoppedIn returns a candidate for each of the group's repositories that has a stopped actor.
 func (o *Overview) stoppedIn(g *repository.GroupConfig) (list []candidate) {
 	for _, repo := range o.cfg.Relay.ParkedRepositories() {
 		if id, plain := namespace.Split(repo); id == namespace.Of(g.Name) && g.Filter.TakesRepo(plain) {

@@ -97,7 +97,7 @@ var kinds = []kindInfo{
 	{namespaceFull, critical, "The namespace is at its disk limit", "Let its workers catch up, discard dead letters, or raise the namespace's --disk-bytes."},
 	{backlogFull, critical, "A backlog is full", "Add workers to the group that is behind, or delete that group if it is unused."},
 	{keyExpired, critical, "Callers are refused, because their key has expired", "Extend the key with the admin key of the cluster. Its callers keep their secret, but restart those that have exited. If the key should stay invalid, revoke it."},
-	{repositoryStopped, critical, "A repository is stopped", "Find the stack trace in the log of the partition's leader, and report it as a bug. Then unpark the repository."},
+	{repositoryStopped, critical, "A repository is stopped", "Find the stack trace in the log of the partition's leader, and report it as a bug. Then restart the repository."},
 	{nodeDown, warning, "A node does not answer", "Start the node, or repair the network to it. If it runs, read its log: it may be waiting for disk space. If its data is lost, start it with --replace. If it will not return, remove it from the cluster."},
 	{copiesMissing, warning, "Partitions lack a copy", "Do not stop another node. Start the missing node, or wait until it has caught up."},
 	{zoneRisk, warning, "The loss of a zone would stop the cluster", "Run nodes in at least three zones, give each node its --zone, and use --replication 3 or more."},

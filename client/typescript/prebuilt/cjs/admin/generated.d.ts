@@ -236,8 +236,7 @@ export interface LanePacket {
     /**
      * State is one of waiting, delayed, leased, done, dead, cancelled, superseded, redriven, not_taken,
      * passed. Not_taken means that the group's filter excludes the packet. Passed means that the packet is
-     * either done or was never meant for this group. A packet that is no longer stored is shown as done once
-     * its other records have expired.
+     * either done or was never meant for this group. Done has the reason passed unless a result is stored.
      */
     state: string;
     /**
@@ -446,7 +445,7 @@ export interface ResolveRepositoryResponse {
     repoId: string;
 }
 export interface UnparkRepositoryResponse {
-    /** Unparked is true if the repository was parked before this call. */
+    /** Unparked is true if the repository was stopped before this call. */
     unparked: boolean;
 }
 export interface ListDeadLettersResponse {
@@ -766,9 +765,9 @@ export interface GroupFlow {
      * State is one of these: keeping_up: no packet waits, or only the work of a few seconds; catching_up: the
      * backlog shrinks, see catch_up; falling_behind: the backlog does not shrink, so the group never catches up
      * at this speed; stalled: no packet was done in the last minute, and attempts fail, or packets wait while
-     * none is in flight; limited: a limit with a period above a minute, or a tenant's hold or pause, delays
-     * packets, so the rates predict nothing; paused; unknown: rates or counts are missing. Packets that are
-     * backing off count as waiting here.
+     * none is in flight; limited: a limit with a period above a minute, or a tenant's limit, hold or pause,
+     * delays packets; paused; unknown: rates or counts are missing. Packets that are backing off count as
+     * waiting here.
      */
     state: string;
     /**
@@ -3881,7 +3880,7 @@ export declare class Admin {
      * INVALID_ARGUMENT means that no repository can have the name.
      */
     resolveRepository(request?: ResolveRepositoryRequest, options?: AdminOptions): Promise<ResolveRepositoryResponse>;
-    /** UnparkRepository restarts a repository that was parked because its actor kept failing. */
+    /** UnparkRepository restarts a repository that was stopped because its actor kept failing. */
     unparkRepository(repo: string, options?: AdminOptions): Promise<UnparkRepositoryResponse>;
     /** ListDeadLetters returns a group's dead letters, lowest sequence first. */
     listDeadLetters(group: string, request?: ListDeadLettersRequest, options?: AdminOptions): Promise<ListDeadLettersResponse>;

@@ -1,5 +1,4 @@
 import { type CallOptions, type Connection } from "../net/connection.js";
-import type { WithJson } from "../wire/json.js";
 import { type PacketOptions } from "../wire/packet.js";
 import { type Result } from "./result.js";
 /** Returns the URL path of a packet's result or output. `packet` is the packet's sequence (a number) or its id (a string). */
@@ -7,8 +6,8 @@ export declare function resultPath(repo: string, packet: number | string, group:
 export declare function getResult(connection: Connection, repo: string, packet: number | string, options: CallOptions & {
     group: string;
     waitMs: number;
-}): Promise<Result & WithJson>;
+}): Promise<Result>;
 /** Publishes an encoded packet, and waits for its result. The packet must have an id. */
 export declare function call(connection: Connection, encoded: Uint8Array, deadline: number, options: CallOptions & PacketOptions & {
     group: string;
-}): Promise<Result & WithJson>;
+}): Promise<Result>;

@@ -1,5 +1,4 @@
 import { type CallOptions, type Connection } from "../net/connection.js";
-import type { WithJson } from "../wire/json.js";
 import { type Result } from "./result.js";
 /** One event of a packet's live output. Two attempts can have the same number, if the first was not counted as a failure. */
 export type OutputEvent = 
@@ -24,7 +23,7 @@ export type OutputEvent =
  | {
     type: "outcome";
     attempt: number;
-    result: Result & WithJson;
+    result: Result;
 };
 /** Reads the events at a URL path. After a failure, it connects to any node and resumes after the last event, so each byte arrives once. */
 export declare function follow(connection: Connection, path: string, options: CallOptions): AsyncGenerator<OutputEvent, void>;

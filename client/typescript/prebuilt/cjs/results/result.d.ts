@@ -1,5 +1,4 @@
 import { WaystationError } from "../errors.js";
-import type { WithJson } from "../wire/json.js";
 export type ResultState = "pending" | "done" | "dead" | "cancelled" | "superseded";
 /** The state of a packet in a consumer group, and the worker's result if there is one. */
 export interface Result {
@@ -12,8 +11,16 @@ export interface Result {
     readonly content: Uint8Array | undefined;
     /** The content, decoded as UTF-8. It is "" if there is no content. */
     readonly text: string;
+    /**
+     * `json()` parses the content as JSON, or throws a SyntaxError. It returns undefined if there is no content. The client always sets it.
+     * Its type lets a program call it without a check, and lets a test's own results omit it.
+     */
+    readonly json?: any;
     readonly expiresAt: Date | undefined;
-    /** Why the packet is a dead letter, or why it was removed from this group alone. */
+    /**
+     * Why the packet is a dead letter, or why it was removed from this group alone. With the state "done", "passed" means that the
+     * node knows only that the group has moved past the packet: no result is stored, and the group may never have got the packet.
+     */
     readonly reason: string;
     readonly attempts: number;
     readonly lastError: string;
@@ -38,7 +45,7 @@ export interface ResultJson {
     packet_id?: string;
     content_differs?: boolean;
 }
-export declare function resultOf(json: ResultJson): Result & WithJson;
+export declare function resultOf(json: ResultJson): Result;
 /** Thrown by `call` if its packet was stored but is not done. The code is the packet's state: `DEAD`, `CANCELLED`, `SUPERSEDED` or `PENDING`. */
 export declare class NoResultError extends WaystationError {
     readonly result: Result;

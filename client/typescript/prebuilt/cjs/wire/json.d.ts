@@ -3,9 +3,9 @@ import type { Content } from "./packet.js";
 export interface JsonContent {
     json: unknown;
 }
-/** The client adds this method to each packet and result. It is not part of `Packet` and `Result`, because the tests of users implement these. */
+/** The client adds this method to each packet. It is not part of `Packet`, because the tests of users implement that. */
 export interface WithJson {
-    /** Parses the content as JSON, or throws a SyntaxError. For a result without content, it returns undefined. */
+    /** Parses the content as JSON, or throws a SyntaxError. */
     json(): any;
 }
 /** Returns the content and the options of a call whose argument for the content may be `{ json, ...options }`. */

@@ -258,7 +258,7 @@ export class Admin {
         const route = { method: "GET", path: "/v1/resolve", fixed: "", query: ["repo_id"], request: "ResolveRepositoryRequest", answer: "ResolveRepositoryResponse", idempotent: true, lasts: false };
         return invoke(this.#send, shapes, route, [], request, options);
     }
-    /** UnparkRepository restarts a repository that was parked because its actor kept failing. */
+    /** UnparkRepository restarts a repository that was stopped because its actor kept failing. */
     unparkRepository(repo, options) {
         const route = { method: "POST", path: "/v1/repos/{repo}/unpark", fixed: "", query: [], request: "UnparkRepositoryRequest", answer: "UnparkRepositoryResponse", idempotent: false, lasts: false };
         return invoke(this.#send, shapes, route, [repo], {}, options);
