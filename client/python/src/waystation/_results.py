@@ -33,8 +33,8 @@ class Result:
     content: bytes | None
     """None if the worker returned nothing, or if the result has expired."""
     reason: str
-    """With `attempts` and `last_error`, this explains a dead letter. With the state "done", "passed" means that the node
-    knows only that the group has moved past the packet: no result is stored, and the group may never have got the packet."""
+    """With `attempts` and `last_error`, this explains a dead letter. With the state "done", "passed" means that
+    the group has moved past the packet, that no result is stored, and that the group may never have got it."""
     attempts: int
     last_error: str
     superseded_by: int

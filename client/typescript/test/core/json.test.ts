@@ -42,9 +42,11 @@ describe("JSON", () => {
   for (const [group, handler] of Object.entries({ plain: double, threads: threads(MODULE, { export: "double" }), processes: processes(MODULE, { export: "double" }) })) {
     it(`is taken by calls, next packets and results: ${group}`, LIMIT, async (t) => {
       await serve(t, group, handler);
+      /* eslint-disable @typescript-eslint/no-unsafe-call -- see Result.json */
       assert.deepEqual((await client.call(group, { json: { n: 1 }, group })).json(), { n: 2 });
       assert.deepEqual((await client.result(group, "next", { group, waitMs: 60_000 })).json(), { n: 20 });
       assert.equal((await client.call(group, { json: null }, { group })).json(), undefined);
+      /* eslint-enable @typescript-eslint/no-unsafe-call */
     });
   }
 
