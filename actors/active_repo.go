@@ -77,15 +77,15 @@ func (r *activeRepo) Receipt(producer []byte, epoch, sequence uint64) (seq repos
 }
 
 // FindID implements intake.State.
-func (r *activeRepo) FindID(id []byte) (seq repository.Seq, contentCRC uint32, found bool, err error) {
+func (r *activeRepo) FindID(id []byte) (seq repository.Seq, f repository.Fingerprint, found bool, err error) {
 	err = r.partition.View(func(m *repository.View) error {
-		seq, contentCRC, found, err = m.FindID(r.name, id, 0)
+		seq, f, found, err = m.FindID(r.name, id, 0)
 		if now := r.partition.relay.cfg.NowMs; found && now != nil { // most ids are new, and need no clock reading
-			seq, contentCRC, found, err = m.FindID(r.name, id, now())
+			seq, f, found, err = m.FindID(r.name, id, now())
 		}
 		return err
 	})
-	return seq, contentCRC, found, err
+	return seq, f, found, err
 }
 
 // requestPassivation asks the actor to stop if it is idle. At most one request is pending, so that

@@ -59,7 +59,7 @@ func (t *batchHandler) filterPacket() {
 		t.answer(in.refusedResult(i, refusal))
 		return
 	}
-	view := intake.Packet{ID: p.ID, ContentCRC: p.CRC}
+	view := intake.Packet{ID: p.ID, Fingerprint: repository.FingerprintOf(p.CRC, p.Kind)}
 	if p.HasPosition {
 		view.Producer, view.Epoch, view.Sequence = producerOf(p), p.Epoch, p.Sequence
 		view.AssumeNext = t.assumeNext
@@ -78,7 +78,7 @@ func (t *batchHandler) filterPacket() {
 		t.queued = append(t.queued, queuedPacket{in: in, at: i, repo: a.r, flight: v.Flight})
 	case intake.Attach:
 		w := waitingResend{sink: in.sink, index: in.frame.Index(int(i)), id: string(p.ID)}
-		a.filter.Attach(v.Flight, p.CRC, w)
+		a.filter.Attach(v.Flight, view.Fingerprint, w)
 		in.relay.metrics.countContentID(p.IDByContent, true)
 		t.skip(p)
 	case intake.Busy:

@@ -12,6 +12,18 @@ import (
 	"github.com/waystation/waystation/internal/testkit"
 )
 
+func TestAnotherKindIsNoResend(t *testing.T) {
+	withRelay(t, nil, func(t *testing.T, h *relayHarness) {
+		ofKind := func(kind string) []byte {
+			return actorstest.Packet(wire.PacketFields{RepoID: "r", PacketID: "id", Content: []byte("x"), Kind: kind})
+		}
+		for _, answeredBy := range []string{"the packet in flight", "the state"} {
+			got := h.publish(ofKind("email"), ofKind("invoice"), ofKind(""), ofKind("email"))
+			testkit.Equal(t, answeredBy, []bool{got[0].contentDiffers, got[1].contentDiffers, got[2].contentDiffers, got[3].contentDiffers}, []bool{false, true, true, false})
+		}
+	})
+}
+
 // A receipt has all its fields, whether an entry, the state or a packet in flight answers.
 func TestReceiptsOfResends(t *testing.T) {
 	withRelay(t, nil, func(t *testing.T, h *relayHarness) {

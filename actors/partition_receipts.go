@@ -216,6 +216,6 @@ func (r *Relay) logReusedID(repo []byte, res *PublishResult) {
 		return
 	}
 	r.logger.Warn("packet id reused", event.IDReused.Because(fmt.Sprintf(
-		"a packet for %s was not stored: its id %q was already used for packet %d, which has other content; give each packet its own id",
+		"a packet for %s was not stored: its id %q was already used for packet %d, which has other content or another kind; give each packet its own id",
 		r.cfg.Namespaces.Quote(string(repo)), res.ID, res.Seq)))
 }

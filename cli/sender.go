@@ -96,7 +96,7 @@ func (s *sender) run(ctx context.Context, items iter.Seq[packetInput]) error {
 			refused.Store(true)
 			failed = append(failed, err)
 		} else if s.failsOnOtherContent && a.receipt.ContentDiffers && !strings.HasPrefix(a.receipt.Withdrawn, "erased") { // an erased packet has no checksum
-			failed = append(failed, fmt.Errorf("%s was not stored, because packet %d has its id and other content: change its packet_id", a.name, a.receipt.Sequence))
+			failed = append(failed, fmt.Errorf("%s was not stored, because packet %d has its id, and other content or another kind: change its packet_id", a.name, a.receipt.Sequence))
 		}
 	}
 	if canceled != nil {
@@ -141,6 +141,9 @@ func (s *sender) print(a sendResult) error {
 	}
 	if r.Withdrawn != "" {
 		fmt.Fprintf(s.stderr, "waystation: %s was %s (--id)\n", label, command.Printable(r.Withdrawn))
+	}
+	if r.ContentDiffers && r.Withdrawn == "" && !s.failsOnOtherContent {
+		fmt.Fprintf(s.stderr, "waystation: this packet was not stored, because %s has its id, and other content or another kind: give a new --id\n", label)
 	}
 	if s.output == "json" {
 		return command.PrintJSON(s.out, &waystationv1.Receipt{

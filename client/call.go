@@ -42,7 +42,7 @@ type PacketResult struct {
 	// be empty.
 	Value []byte
 	// ContentDiffers reports that the packet given to Call was not stored, because its id had
-	// already been used for different content. The result belongs to that earlier packet.
+	// already been used for different content or another kind. The result belongs to that earlier packet.
 	ContentDiffers bool
 	// Kept reports whether the cluster has a result. It is false if the worker set none, or if the
 	// result has expired.

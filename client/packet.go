@@ -221,7 +221,7 @@ type Receipt struct {
 	// Duplicate reports that a packet with this id or position was already stored. Sequence then
 	// refers to that packet. The client's own resends can also set it.
 	Duplicate bool
-	// ContentDiffers reports that the packet is a duplicate by id, but its content differs from the
+	// ContentDiffers reports that the packet is a duplicate by id, but its content or kind differs from the
 	// stored packet's.
 	ContentDiffers bool
 	// DeadGroup is set if the already stored packet is a dead letter of that group, under the

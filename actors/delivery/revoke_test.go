@@ -163,7 +163,8 @@ func TestEraseBySequenceClearsTheChecksumOfASettledPacket(t *testing.T) {
 		w.settle(done(&w.take(1)[0])).want("OK")
 		testkit.Must(d.queries.Erase(t.Context(), "r", query.PacketName{Seq: 1}))
 		d.partition("r").Read(func(m *repository.View) {
-			testkit.Equal(t, "the id's record", fmt.Sprint(m.FindID([]byte("r"), []byte("a"), 0)), "1 0 true <nil>")
+			seq, f, found, err := m.FindID([]byte("r"), []byte("a"), 0)
+			testkit.Equal(t, "the id's record", fmt.Sprint(seq, f.Content, found, err), "1 0 true <nil>")
 		})
 	})
 }

@@ -14,17 +14,17 @@ type State interface {
 	// Receipt returns Duplicate with the sequence that a position got, or another code if there is
 	// no receipt.
 	Receipt(producer []byte, epoch, sequence uint64) (repository.Seq, repository.Code, error)
-	// FindID returns the sequence and content checksum of the packet with this id.
-	FindID(id []byte) (seq repository.Seq, contentCRC uint32, found bool, err error)
+	// FindID returns the sequence and fingerprint of the packet with this id.
+	FindID(id []byte) (seq repository.Seq, f repository.Fingerprint, found bool, err error)
 }
 
 // Packet holds the fields of a packet that a Filter needs. The Filter does not keep its slices.
 type Packet struct {
-	ID         []byte
-	Producer   []byte // empty: no position
-	Epoch      uint64
-	Sequence   uint64
-	ContentCRC uint32
+	ID          []byte
+	Producer    []byte // empty: no position
+	Epoch       uint64
+	Sequence    uint64
+	Fingerprint repository.Fingerprint
 	// AssumeNext lets the Filter assume that this is the producer's next position, if it knows nothing
 	// of the producer. A state read for each packet costs more than an occasional useless proposal.
 	// Apply still decides.
@@ -126,13 +126,13 @@ func (f *Filter[W]) offerID(p *Packet, st State) (Verdict[W], error) {
 	if first, ok := f.ids[string(p.ID)]; ok {
 		return f.attachVerdict(first), nil
 	}
-	seq, crc, found, err := st.FindID(p.ID)
+	seq, stored, found, err := st.FindID(p.ID)
 	if err != nil {
 		return Verdict[W]{}, err
 	}
 	if found {
 		return answerVerdict[W](repository.PublishResult{
-			Code: repository.Duplicate, Seq: seq, ContentDiffers: crc != p.ContentCRC,
+			Code: repository.Duplicate, Seq: seq, ContentDiffers: stored.Differs(p.Fingerprint),
 		}), nil
 	}
 	fl := f.newFlight(p)
@@ -160,13 +160,12 @@ func (f *Filter[W]) attachVerdict(first *Flight[W]) Verdict[W] {
 }
 
 // Attach makes a resend wait for the outcome of first, the flight that Offer has just returned.
-// contentCRC is the resend's checksum.
-func (f *Filter[W]) Attach(first *Flight[W], contentCRC uint32, w W) {
+func (f *Filter[W]) Attach(first *Flight[W], resend repository.Fingerprint, w W) {
 	f.attachedCount++
 	if len(first.attached) == 0 {
 		f.withAttached = append(f.withAttached, first)
 	}
-	first.attached = append(first.attached, attachedResend[W]{w, contentCRC})
+	first.attached = append(first.attached, attachedResend[W]{w, resend})
 }
 
 // Resolve ends a flight whose Outcome is set, and calls notify for each attached resend. The flight
@@ -233,7 +232,7 @@ func (f *Filter[W]) resolveAttached(fl *Flight[W], notify func(w W, o Outcome)) 
 				// The resend is compared with the packet in flight, which may itself be a
 				// duplicate. It counts as different from the stored content if either comparison
 				// differs.
-				o.Result.ContentDiffers = o.Result.ContentDiffers || a.crc != fl.crc
+				o.Result.ContentDiffers = o.Result.ContentDiffers || a.fingerprint.Differs(fl.fingerprint)
 			}
 		}
 		f.attachedCount--

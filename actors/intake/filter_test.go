@@ -39,9 +39,11 @@ func (s *stubState) Receipt(_ []byte, epoch, n uint64) (repository.Seq, reposito
 	return 0, repository.OK, nil
 }
 
-func (s *stubState) FindID(id []byte) (repository.Seq, uint32, bool, error) {
+func content(crc uint32) repository.Fingerprint { return repository.Fingerprint{Content: crc} }
+
+func (s *stubState) FindID(id []byte) (repository.Seq, repository.Fingerprint, bool, error) {
 	seq, ok := s.ids[string(id)]
-	return seq, s.crc, ok, s.err
+	return seq, content(s.crc), ok, s.err
 }
 
 func at(epoch, seq uint64) *Packet {
@@ -74,7 +76,7 @@ func TestVerdicts(t *testing.T) {
 		ids: map[string]repository.Seq{"a": 90, "b": 91}, crc: 7,
 	}
 	named := func(p *Packet, id string, crc uint32) *Packet {
-		p.ID, p.ContentCRC = []byte(id), crc
+		p.ID, p.Fingerprint = []byte(id), content(crc)
 		return p
 	}
 	for _, c := range []struct {
@@ -112,9 +114,9 @@ func TestVerdicts(t *testing.T) {
 		{"neither id nor position", known, false, nil, &Packet{}, "propose"},
 		{"a new id", stubState{}, false, nil, &Packet{ID: []byte("a")}, "propose"},
 		{"an id in flight", stubState{}, false, []*Packet{{ID: []byte("a")}}, &Packet{ID: []byte("a")}, "attach"},
-		{"a known id", stubState{ids: map[string]repository.Seq{"a": 5}, crc: 7}, false, nil, &Packet{ID: []byte("a"), ContentCRC: 7}, "duplicate 5 false"},
-		{"a known id, other content", stubState{ids: map[string]repository.Seq{"a": 5}, crc: 7}, false, nil, &Packet{ID: []byte("a"), ContentCRC: 8}, "duplicate 5 true"},
-		{"a known id, a lower checksum", stubState{ids: map[string]repository.Seq{"a": 5}, crc: 7}, false, nil, &Packet{ID: []byte("a"), ContentCRC: 6}, "duplicate 5 true"},
+		{"a known id", stubState{ids: map[string]repository.Seq{"a": 5}, crc: 7}, false, nil, &Packet{ID: []byte("a"), Fingerprint: content(7)}, "duplicate 5 false"},
+		{"a known id, other content", stubState{ids: map[string]repository.Seq{"a": 5}, crc: 7}, false, nil, &Packet{ID: []byte("a"), Fingerprint: content(8)}, "duplicate 5 true"},
+		{"a known id, a lower checksum", stubState{ids: map[string]repository.Seq{"a": 5}, crc: 7}, false, nil, &Packet{ID: []byte("a"), Fingerprint: content(6)}, "duplicate 5 true"},
 		// If the filter answered it, the producer's position would not advance.
 		{
 			"a known id under a position",
@@ -161,13 +163,13 @@ func TestInFlightIsBounded(t *testing.T) {
 // Attached resends are limited too.
 func TestAttachedAreBounded(t *testing.T) {
 	f, st := NewFilter[int](3, false), &stubState{}
-	first, _ := f.Offer(&Packet{ID: []byte("a"), ContentCRC: 1}, st)
+	first, _ := f.Offer(&Packet{ID: []byte("a"), Fingerprint: content(1)}, st)
 	for i := range 3 {
 		v, _ := f.Offer(&Packet{ID: []byte("a")}, st)
 		if v.Action != Attach || v.Flight != first.Flight {
 			t.Fatalf("resend %d: %v", i, v)
 		}
-		f.Attach(v.Flight, uint32(i), i)
+		f.Attach(v.Flight, content(uint32(i)), i)
 	}
 	if v, _ := f.Offer(&Packet{ID: []byte("a")}, st); v.Action != Busy || f.AttachedCount() != 3 {
 		t.Errorf("the fourth resend: %v, %d wait", v, f.AttachedCount())
@@ -189,7 +191,7 @@ func TestRefusedFlightStartsAgain(t *testing.T) {
 	a, _ := f.Offer(at(1, 5), st)
 	b, _ := f.Offer(at(1, 6), st)
 	waits, _ := f.Offer(at(1, 6), st)
-	f.Attach(waits.Flight, 0, 77)
+	f.Attach(waits.Flight, content(0), 77)
 	a.Flight.Outcome.Result = repository.PublishResult{Code: repository.BacklogFull}
 	f.Resolve(a.Flight, nil)
 	if v, _ := f.Offer(at(1, 7), st); v.String() != "gap 5" {
@@ -220,8 +222,8 @@ func TestAbandon(t *testing.T) {
 	old, st := NewFilter[int](1024, false), &stubState{}
 	pos, _ := old.Offer(at(1, 1), st)
 	id, _ := old.Offer(&Packet{ID: []byte("a")}, st)
-	old.Attach(pos.Flight, 0, 1)
-	old.Attach(id.Flight, 0, 2)
+	old.Attach(pos.Flight, content(0), 1)
+	old.Attach(id.Flight, content(0), 2)
 	var got []int
 	old.Abandon(func(w int) { got = append(got, w) })
 	if fmt.Sprint(got) != "[1 2]" {
@@ -368,7 +370,7 @@ func TestResendsShareAFailure(t *testing.T) {
 	} {
 		f := NewFilter[int](9, false)
 		v, _ := f.Offer(c.p, &stubState{})
-		f.Attach(v.Flight, 77, 1)
+		f.Attach(v.Flight, content(77), 1)
 		v.Flight.Outcome = c.out
 		var got []Outcome
 		f.Resolve(v.Flight, func(_ int, o Outcome) { got = append(got, o) })

@@ -30,17 +30,17 @@ type Flight[W any] struct {
 	// Next lets the caller link flights into a list.
 	Next *Flight[W]
 
-	owner    *Filter[W]
-	producer *producerState[W] // nil: the flight is tracked by its id
-	chain    uint64            // the producer's chain that it belongs to; 0: none
-	id       string
-	crc      uint32
-	attached []attachedResend[W]
+	owner       *Filter[W]
+	producer    *producerState[W] // nil: the flight is tracked by its id
+	chain       uint64            // the producer's chain that it belongs to; 0: none
+	id          string
+	fingerprint repository.Fingerprint
+	attached    []attachedResend[W]
 }
 
 type attachedResend[W any] struct {
-	waiter W
-	crc    uint32
+	waiter      W
+	fingerprint repository.Fingerprint
 }
 
 // maxFreeFlights limits the flights that a filter keeps for reuse.
@@ -58,7 +58,7 @@ func (f *Filter[W]) newFlight(p *Packet) *Flight[W] {
 	} else {
 		fl = &Flight[W]{}
 	}
-	fl.owner, fl.crc = f, p.ContentCRC
+	fl.owner, fl.fingerprint = f, p.Fingerprint
 	return fl
 }
 

@@ -61,9 +61,9 @@ func (w *filterModel) Receipt(producer []byte, epoch, n uint64) (repository.Seq,
 	return a.seqs[n], repository.Duplicate, nil
 }
 
-func (w *filterModel) FindID(id []byte) (repository.Seq, uint32, bool, error) {
+func (w *filterModel) FindID(id []byte) (repository.Seq, repository.Fingerprint, bool, error) {
 	k, ok := w.ids[string(id)]
-	return k.seq, k.crc, ok, nil
+	return k.seq, content(k.crc), ok, nil
 }
 
 // apply is the naive Apply. full refuses the packet for the backlog.
@@ -81,7 +81,7 @@ func (w *filterModel) apply(p *Packet, full bool) repository.PublishResult {
 			k := w.ids[string(p.ID)]
 			return repository.PublishResult{
 				Code: repository.Duplicate, Seq: a.seqs[p.Sequence],
-				ContentDiffers: len(p.ID) > 0 && k.seq == a.seqs[p.Sequence] && k.crc != p.ContentCRC,
+				ContentDiffers: len(p.ID) > 0 && k.seq == a.seqs[p.Sequence] && k.crc != p.Fingerprint.Content,
 			}
 		case a != nil && p.Epoch == a.epoch && p.Sequence > a.last+1:
 			return repository.PublishResult{Code: repository.Gap, Expected: a.last + 1}
@@ -89,14 +89,14 @@ func (w *filterModel) apply(p *Packet, full bool) repository.PublishResult {
 	}
 	res := repository.PublishResult{Code: repository.OK}
 	if k, ok := w.ids[string(p.ID)]; ok && len(p.ID) > 0 {
-		res = repository.PublishResult{Code: repository.Duplicate, Seq: k.seq, ContentDiffers: k.crc != p.ContentCRC}
+		res = repository.PublishResult{Code: repository.Duplicate, Seq: k.seq, ContentDiffers: k.crc != p.Fingerprint.Content}
 	} else if full {
 		return repository.PublishResult{Code: repository.BacklogFull}
 	} else {
 		w.head++
 		res.Seq = w.head
 		if len(p.ID) > 0 {
-			w.ids[string(p.ID)] = modelID{w.head, p.ContentCRC}
+			w.ids[string(p.ID)] = modelID{w.head, p.Fingerprint.Content}
 		}
 	}
 	if len(p.Producer) > 0 {
@@ -122,7 +122,7 @@ func (w *filterModel) send(p Packet) {
 	case Propose:
 		w.log = append(w.log, modelProposal{p, v.Flight, waiter})
 	case Attach:
-		w.filter.Attach(v.Flight, p.ContentCRC, waiter)
+		w.filter.Attach(v.Flight, p.Fingerprint, waiter)
 	case Busy:
 		w.answered[waiter]++
 	case Reply:
@@ -183,7 +183,7 @@ func (w *filterModel) answer(waiter int, o Outcome) {
 		w.numbers[name] = o.Result.Seq
 	}
 	if len(p.ID) > 0 && len(p.Producer) == 0 && !w.unsure {
-		if first := w.ids[string(p.ID)]; (first.crc != p.ContentCRC) != o.Result.ContentDiffers {
+		if first := w.ids[string(p.ID)]; (first.crc != p.Fingerprint.Content) != o.Result.ContentDiffers {
 			w.t.Fatalf("%s: content differs %v, stored %d", show(p), o.Result.ContentDiffers, first.crc)
 		}
 	}
@@ -262,8 +262,8 @@ func TestFilterAgainstModel(t *testing.T) {
 			},
 			"id": func(t *rapid.T) {
 				w.send(Packet{
-					ID:         fmt.Append(nil, rapid.IntRange(0, 6).Draw(t, "which")),
-					ContentCRC: uint32(rapid.IntRange(0, 1).Draw(t, "content")),
+					ID:          fmt.Append(nil, rapid.IntRange(0, 6).Draw(t, "which")),
+					Fingerprint: content(uint32(rapid.IntRange(0, 1).Draw(t, "content"))),
 				})
 			},
 			"plain": func(*rapid.T) { w.send(Packet{}) },

@@ -143,11 +143,11 @@ func (f *Filter[W]) offerApplied(x *producerState[W], p *Packet, st State) (Verd
 		res := repository.PublishResult{Code: code, Seq: seq}
 		if code == repository.Duplicate && len(p.ID) > 0 {
 			// Like the first reply, say whether the content differs from that of the id's packet.
-			known, crc, found, err := st.FindID(p.ID)
+			known, stored, found, err := st.FindID(p.ID)
 			if err != nil {
 				return Verdict[W]{}, err
 			}
-			res.ContentDiffers = found && known == seq && crc != p.ContentCRC
+			res.ContentDiffers = found && known == seq && stored.Differs(p.Fingerprint)
 		}
 		return answerVerdict[W](res), nil
 	}

@@ -20,9 +20,9 @@ func TestLandTakesAllFlightsOrNone(t *testing.T) {
 	a.Flight.Next = b.Flight
 	testkit.Equal(t, "both", f.ResolveAll(a.Flight) && f.Idle() && len(f.ids) == 0, true)
 	c, _ := f.Offer(&Packet{ID: []byte("c")}, st)
-	f.Attach(c.Flight, 0, 1)
+	f.Attach(c.Flight, content(0), 1)
 	testkit.Equal(t, "with a resend", f.ResolveAll(c.Flight), false)
-	f.Attach(c.Flight, 0, 2)
+	f.Attach(c.Flight, content(0), 2)
 	testkit.Equal(t, "with resends", f.ResolveAll(c.Flight), false)
 	c.Flight.Outcome.Result = repository.PublishResult{Code: repository.Duplicate, ContentDiffers: true}
 	f.Resolve(c.Flight, func(_ int, o Outcome) { testkit.Equal(t, "differs as the first does", o.Result.ContentDiffers, true) })
@@ -31,8 +31,8 @@ func TestLandTakesAllFlightsOrNone(t *testing.T) {
 
 type unreadableIDs struct{ *stubState }
 
-func (unreadableIDs) FindID([]byte) (repository.Seq, uint32, bool, error) {
-	return 0, 0, false, errors.New("disk")
+func (unreadableIDs) FindID([]byte) (repository.Seq, repository.Fingerprint, bool, error) {
+	return 0, content(0), false, errors.New("disk")
 }
 
 func TestNoVerdictOnAKnownProducerWithoutTheState(t *testing.T) {

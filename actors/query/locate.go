@@ -67,7 +67,9 @@ func (h *Handler) locateID(ctx context.Context, p Partition, w *repository.Withd
 	w.ID = []byte(id)
 	known := false
 	err := p.View(func(m *repository.View) (err error) {
-		w.Seq, w.ContentCRC, known, err = m.FindID(w.Repo, w.ID, h.cfg.NowMs())
+		var f repository.Fingerprint
+		w.Seq, f, known, err = m.FindID(w.Repo, w.ID, h.cfg.NowMs())
+		w.ContentCRC = f.Content
 		return err
 	})
 	if err != nil || known {

@@ -109,6 +109,9 @@ func (m *Machine) writeID(repo string, id []byte, x record.ID) (b *state.DedupBu
 }
 
 func (m *Machine) encodeIDRecord(x record.ID) []byte {
+	if !m.state.LevelWithdrawn() {
+		x.Kind = 0
+	}
 	m.vbuf = x.Append(m.vbuf[:0])
 	return m.vbuf
 }

@@ -26,8 +26,8 @@ func TestImportedIDsAreDuplicates(t *testing.T) {
 	testkit.Equal(t, "log time", r.m.LogTime(), to)
 	for i, x := range ranges {
 		id := fmt.Append(nil, i+1)
-		testkit.Equal(t, "in its window", answer(r.m.FindID([]byte("a"), id, x[0]+hour-1)), answer(Seq(i+1), uint32(7), true, nil))
-		testkit.Equal(t, "after its window", answer(r.m.FindID([]byte("a"), id, x[0]+hour)), answer(Seq(0), uint32(0), false, nil))
+		testkit.Equal(t, "in its window", idAnswer(r.m.FindID([]byte("a"), id, x[0]+hour-1)), answer(Seq(i+1), uint32(7), true, nil))
+		testkit.Equal(t, "after its window", idAnswer(r.m.FindID([]byte("a"), id, x[0]+hour)), answer(Seq(0), uint32(0), false, nil))
 	}
 
 	later := newReplica(t, Options{})

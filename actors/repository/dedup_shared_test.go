@@ -45,7 +45,7 @@ func TestDistinctWindowsDoNotKeepEachOthersIDs(t *testing.T) {
 		c.now = start + int64(ms) - 1
 		c.sweepWhileDue(99)
 		testkit.Equal(t, "at the window's end", c.publishSettled(id, "x"), Duplicate)
-		testkit.Equal(t, "after it", answer(c.first().FindID([]byte(id.Qualify("r")), []byte("x"), c.now+1)), answer(Seq(0), uint32(0), false, nil))
+		testkit.Equal(t, "after it", idAnswer(c.first().FindID([]byte(id.Qualify("r")), []byte("x"), c.now+1)), answer(Seq(0), uint32(0), false, nil))
 		c.now = start + int64(ms+ms/6+1)
 		c.sweepWhileDue(99)
 		testkit.Equal(t, "stored ids and buckets", c.records(record.TableID, record.TableSharedBucket), []int{len(windows) - i - 1, len(windows) - i - 1})

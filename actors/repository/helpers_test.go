@@ -36,6 +36,11 @@ func (c *testCluster) backlogs(repos ...string) (list []uint64) {
 // answer collects the results of a call, to compare them at once.
 func answer(results ...any) []any { return results }
 
+// idAnswer is answer for FindID, without the hash of the kind.
+func idAnswer(seq Seq, f Fingerprint, found bool, err error) []any {
+	return answer(seq, f.Content, found, err)
+}
+
 // together builds one entry from several commands.
 func together(commands ...func(*EntryBuilder)) func(*EntryBuilder) {
 	return func(e *EntryBuilder) {

@@ -41,7 +41,7 @@ func (m *Machine) findInQueue(r *state.Repo, p *commandPacket) (res PublishResul
 		return res, false, err
 	}
 	first, _, err := m.state.FindID(res.Repo, p.id, m.state.LogTimeMs)
-	res.Code, res.Seq, res.ContentDiffers = Duplicate, x.Seq, first.CRC != p.contentCRC
+	res.Code, res.Seq, res.ContentDiffers = Duplicate, x.Seq, p.differsFrom(&first)
 	return res, true, err
 }
 

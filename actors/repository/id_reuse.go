@@ -32,19 +32,32 @@ func (b *repoPublish) findDuplicate(p *commandPacket, known *record.ID) (found b
 	return m.state.MayReuse(b.r, known, p.fields, known.Seq > b.lastStored, m.state.LogTimeMs)
 }
 
+// fingerprint returns what is compared with the record of p's id. A resend whose payload the leader has removed has no known kind.
+func (p *commandPacket) fingerprint() Fingerprint {
+	if len(p.payload) == 0 {
+		return Fingerprint{Content: p.contentCRC}
+	}
+	return record.FingerprintOf(p.contentCRC, wire.KindOf(p.fields))
+}
+
+// differsFrom reports whether p is no resend of the packet that has its id.
+func (p *commandPacket) differsFrom(known *record.ID) bool {
+	return known.Fingerprint().Differs(p.fingerprint())
+}
+
 // isKnownCopy reports whether a packet from a mirror is a duplicate of a packet in the repository.
 func (b *repoPublish) isKnownCopy(p *commandPacket, origin wire.Place, known *record.ID) (bool, error) {
 	if stored, decided, err := b.m.state.FindCopy(b.r.ID, p.id, origin, known, b.m.state.LogTimeMs); decided || err != nil {
-		known.CRC = p.contentCRC // report no content conflict, because a later copy may have reused the id
+		known.CRC, known.Kind = p.contentCRC, 0 // report no content conflict, because a later copy may have reused the id
 		return stored, err
 	}
 	// If senders have switched to this cluster, the packet may have arrived directly before the mirror's copy. It is the same packet if the
-	// checksums match, or if an erase has removed the stored checksum.
+	// fingerprints match, or if an erase has removed the stored checksum.
 	c, err := b.m.state.LoadCancelRecord(b.r.ID, known.Seq)
-	if err != nil || known.CRC != p.contentCRC && c.ErasedAt == 0 {
+	if err != nil || p.differsFrom(known) && c.ErasedAt == 0 {
 		return false, err
 	}
-	if known.CRC = p.contentCRC; c.ErasedAt == 0 {
+	if known.CRC, known.Kind = p.contentCRC, p.fingerprint().Kind; c.ErasedAt == 0 {
 		b.m.rememberCopy(b.r, p.id, known)
 		known.Origin = origin
 		b.m.replaceID(b.r.ID, p.id, *known, known.AtMs)

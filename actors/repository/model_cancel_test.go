@@ -219,7 +219,7 @@ func (m *referenceModel) checkIDsAndErased(rep *testReplica) {
 				want = answer(x.seq, r.idChecksum(x), true, nil)
 			}
 			if !r.cancels.retired[id] {
-				testkit.Equal(m.t, fmt.Sprintf("entry %d: %q of %q", m.index(), id, r.name), answer(rep.m.FindID([]byte(r.name), []byte(id), m.now)), want)
+				testkit.Equal(m.t, fmt.Sprintf("entry %d: %q of %q", m.index(), id, r.name), idAnswer(rep.m.FindID([]byte(r.name), []byte(id), m.now)), want)
 			}
 		}
 		for _, seq := range r.cancels.erased {

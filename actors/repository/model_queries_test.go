@@ -99,7 +99,7 @@ func (m *referenceModel) checkRepoAnswers(x *Machine, r *modelRepo) {
 				want = answer(known.seq, r.packets[known.seq-1].crc, true, nil)
 			}
 			if !r.cancels.retired[id] {
-				testkit.Equal(m.t, id, answer(x.FindID(name, []byte(id), now)), want)
+				testkit.Equal(m.t, id, idAnswer(x.FindID(name, []byte(id), now)), want)
 			}
 		}
 	}

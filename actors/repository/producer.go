@@ -74,7 +74,7 @@ func (m *Machine) withContentCheck(r *state.Repo, p *commandPacket, res PublishR
 		return res, nil
 	}
 	known, found, err := m.state.FindID(r.ID, p.id, m.state.LogTimeMs)
-	res.ContentDiffers = found && known.Seq == res.Seq && known.CRC != p.contentCRC
+	res.ContentDiffers = found && known.Seq == res.Seq && p.differsFrom(&known)
 	return res, err
 }
 

@@ -194,7 +194,7 @@ func (b *repoPublish) applyPacket(p *commandPacket) (PublishResult, error) {
 			if positioned { // a duplicate by id still advances the position
 				m.advancePosition(r, p, &b.producer, known.Seq)
 			}
-			return PublishResult{Seq: known.Seq, Code: Duplicate, ContentDiffers: known.CRC != p.contentCRC}, nil
+			return PublishResult{Seq: known.Seq, Code: Duplicate, ContentDiffers: p.differsFrom(&known)}, nil
 		}
 		if res, found, err := m.findInQueue(r, p); found || err != nil {
 			return res, err

@@ -13,6 +13,7 @@ type (
 	Priority        = record.Priority
 	Reason          = record.Reason
 	Ref             = record.Ref
+	Fingerprint     = record.Fingerprint
 	Worker          = record.Worker
 	Failure         = record.Failure
 	ExpiredLeases   = record.ExpiredLeases
@@ -139,6 +140,11 @@ func ValidatePatterns(list []string) error { return record.ValidatePatterns(list
 
 // PatternsOverlap reports whether some name matches two lists of patterns.
 func PatternsOverlap(a, b []string) bool { return record.PatternsOverlap(a, b) }
+
+// FingerprintOf returns the fingerprint of a packet with the given content checksum and kind.
+func FingerprintOf(contentCRC uint32, kind []byte) Fingerprint {
+	return record.FingerprintOf(contentCRC, kind)
+}
 
 // PriorityOf converts a value of the public enum.
 func PriorityOf(enum uint8) Priority { return record.PriorityOf(enum) }

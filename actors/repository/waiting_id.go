@@ -38,6 +38,7 @@ func (m *Machine) rememberPacketID(r *state.Repo, p *commandPacket, known *recor
 		}
 		x.UntilMs = x.AtMs + windowMs
 	}
+	x.Kind = p.fingerprint().Kind
 	m.noteID(r, &x)
 	m.rememberInQueue(r, p, &x)
 	switch {

@@ -337,7 +337,11 @@ func (x *withdrawal) restartID() error {
 	if len(x.cmd.ID) == 0 || x.cmd.IDHasWindow {
 		return nil
 	}
-	return x.m.extendID(x.r.ID, x.cmd.ID, x.seq, x.cmd.ContentCRC, x.cmd.Origin, x.m.state.LogTimeMs+x.m.state.DedupWindowMs(x.r.ID))
+	f := record.FingerprintOf(x.cmd.ContentCRC, x.cmd.Kind)
+	if len(x.cmd.Kind) == 0 { // the proposer may have been unable to read the packet
+		f.Kind = 0
+	}
+	return x.m.extendID(x.r.ID, x.cmd.ID, x.seq, f, x.cmd.Origin, x.m.state.LogTimeMs+x.m.state.DedupWindowMs(x.r.ID))
 }
 
 // outlastID keeps the cancellation record for as long as the packet's id is known. A result, a webhook or id_window can

@@ -114,7 +114,7 @@ func (m *Machine) storeResult(g *state.Group, r *state.Repo, priority Priority, 
 			seq = before[n-1] // the original sequence, which all groups know
 		}
 		if !x.IDHasWindow {
-			err = m.extendID(r.ID, x.ID, seq, x.ContentCRC, x.Origin, until)
+			err = m.extendID(r.ID, x.ID, seq, record.FingerprintOf(x.ContentCRC, x.Kind), x.Origin, until)
 		}
 		if err = cmp.Or(err, m.limitReuse(r, x.ID, seq, until)); err != nil {
 			return err
@@ -142,7 +142,7 @@ func (m *Machine) seqsBeforeRedrive(g *state.Group, r *state.Repo, l *state.Lane
 
 // extendID keeps a packet's id until its result expires or its dedup window ends, whichever is
 // later. If a newer packet has the same id, the id stays with that packet. An id with its own window is never extended.
-func (m *Machine) extendID(repo string, id []byte, seq Seq, crc uint32, origin wire.Place, until int64) error {
+func (m *Machine) extendID(repo string, id []byte, seq Seq, f Fingerprint, origin wire.Place, until int64) error {
 	windowMs := m.state.DedupWindowMs(repo)
 	at, extras := until-windowMs, record.IDExtras{Origin: origin}
 	// Below LevelCorrected the stored id is checked only if its dedup window may outlast the
@@ -157,11 +157,11 @@ func (m *Machine) extendID(repo string, id []byte, seq Seq, crc uint32, origin w
 			return nil
 		case found:
 			if at = max(at, known.AtMs); known.Seq == seq {
-				extras = known.IDExtras
+				extras, f.Kind = known.IDExtras, known.Kind
 			}
 		}
 	}
-	if b := m.writeID(repo, id, record.ID{Seq: seq, AtMs: at, CRC: crc, IDExtras: extras}); m.state.LevelCorrected() {
+	if b := m.writeID(repo, id, record.ID{Seq: seq, AtMs: at, CRC: f.Content, Kind: f.Kind, IDExtras: extras}); m.state.LevelCorrected() {
 		m.keepBucketUntil(b, at+windowMs) // another result has set the later time
 	}
 	return nil

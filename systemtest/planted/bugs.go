@@ -307,7 +307,7 @@ var bugs = []bug{
 	{
 		name: "a call's id is forgotten before its result", promise: "result",
 		file: "actors/repository/worker_result.go",
-		old:  "m.extendID(r.ID, x.ID, seq, x.ContentCRC, x.Origin, until)", new: "m.extendID(r.ID, x.ID, seq, x.ContentCRC, x.Origin, m.state.LogTimeMs)",
+		old:  "m.extendID(r.ID, x.ID, seq, record.FingerprintOf(x.ContentCRC, x.Kind), x.Origin, until)", new: "m.extendID(r.ID, x.ID, seq, record.FingerprintOf(x.ContentCRC, x.Kind), x.Origin, m.state.LogTimeMs)",
 		pkg: "actors/repository", test: "TestResultKeepsItsID",
 	},
 }

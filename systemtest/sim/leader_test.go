@@ -100,7 +100,7 @@ func (r *repoActor) Receipt(producer []byte, epoch, sequence uint64) (repository
 }
 
 // FindID implements intake.State.
-func (r *repoActor) FindID(id []byte) (repository.Seq, uint32, bool, error) {
+func (r *repoActor) FindID(id []byte) (repository.Seq, repository.Fingerprint, bool, error) {
 	return r.g.part.machine.FindID([]byte(r.repo), id, 0)
 }
 
@@ -108,7 +108,7 @@ func (r *repoActor) FindID(id []byte) (repository.Seq, uint32, bool, error) {
 func (d *partitionLeader) offer(packets []*sentPacket, take func(publishReply)) {
 	r := d.actorFor(packets[0].repo)
 	for _, p := range packets {
-		view := intake.Packet{ID: p.id, ContentCRC: p.crc}
+		view := intake.Packet{ID: p.id, Fingerprint: repository.Fingerprint{Content: p.crc}}
 		if p.position > 0 {
 			view.Producer, view.Epoch, view.Sequence = []byte(p.producer), p.epoch, p.position
 			view.AssumeNext = len(packets) == 1 // as the hint is set with very many repositories
@@ -121,7 +121,7 @@ func (d *partitionLeader) offer(packets []*sentPacket, take func(publishReply)) 
 		case intake.Propose:
 			d.batcher.Push(&r.flow, queuedPacket{w, r, v.Flight}, len(p.content))
 		case intake.Attach:
-			r.filter.Attach(v.Flight, p.crc, w)
+			r.filter.Attach(v.Flight, view.Fingerprint, w)
 		case intake.Reply:
 			take(publishReply{p: p, result: v.Result})
 		case intake.Busy:

@@ -918,7 +918,7 @@ type Receipt struct {
 	// Duplicate is true if a packet with this id or position was already stored. sequence then refers
 	// to that packet.
 	Duplicate bool `protobuf:"varint,4,opt,name=duplicate,proto3" json:"duplicate,omitempty"`
-	// ContentDiffers is true if the packet is a duplicate by id, but its content differs from the
+	// ContentDiffers is true if the packet is a duplicate by id, but its content or kind differs from the
 	// stored packet's.
 	ContentDiffers bool `protobuf:"varint,5,opt,name=content_differs,json=contentDiffers,proto3" json:"content_differs,omitempty"`
 	// DeadGroup is set if the already stored packet is a dead letter of that group, under the

@@ -48,8 +48,15 @@ type ID struct {
 	Seq  Seq
 	AtMs int64
 	CRC  uint32
+	Kind uint32 // as in Fingerprint; requires LevelWithdrawn
 	IDExtras
 }
+
+// idVersionWithKind is the version byte of an id's record in which the hash of the kind follows the checksum.
+const idVersionWithKind = 2
+
+// Fingerprint returns the fingerprint of the packet that has the id.
+func (x *ID) Fingerprint() Fingerprint { return Fingerprint{x.CRC, x.Kind} }
 
 // IDExtras are optional fields of a stored packet id. They require LevelCombined, and are zero for most ids.
 type IDExtras struct {
@@ -66,8 +73,13 @@ func (x *ID) ExpiryMs(dedupWindowMs int64) int64 { return cmp.Or(x.UntilMs, x.At
 
 // Append appends the encoding to b.
 func (x ID) Append(b []byte) []byte {
+	start := len(b)
 	b = binary.AppendUvarint(append(b, Version1), uint64(x.Seq))
 	b = binary.LittleEndian.AppendUint32(binary.AppendUvarint(b, uint64(x.AtMs)), x.CRC)
+	if x.Kind != 0 {
+		b[start] = idVersionWithKind
+		b = binary.AppendUvarint(b, uint64(x.Kind))
+	}
 	if x.IDExtras == (IDExtras{}) {
 		return b
 	}
@@ -86,6 +98,9 @@ func (x *ID) Decode(b []byte) error {
 	d := decode.New(b)
 	version := d.Byte()
 	*x = ID{Seq: Seq(d.Uvarint()), AtMs: int64(d.Uvarint()), CRC: d.Little32()}
+	if version == idVersionWithKind {
+		x.Kind = uint32(d.Uvarint())
+	}
 	if d.More() {
 		x.IDExtras = IDExtras{Origin: ReadPlace(&d), ByContent: d.Uvarint() != 0, ResultUntilMs: int64(d.Uvarint())}
 	}
@@ -95,7 +110,7 @@ func (x *ID) Decode(b []byte) error {
 	if d.More() {
 		x.Group = string(d.Bytes())
 	}
-	if d.Err() != nil || version != Version1 {
+	if d.Err() != nil || version != Version1 && x.Kind == 0 {
 		return fmt.Errorf("dedup id, version %d: %v", version, d.Err()) //nolint:errorlint // the error may be nil
 	}
 	return nil

@@ -142,11 +142,11 @@ func (m *View) StripResend(repo []byte, p *PublishPacket, now int64) {
 		id, known, _ = m.state.FindID(string(repo), p.ID, max(now, m.state.LogTimeMs)) // a read error is left for Apply to report
 	}
 	if known {
-		from, now := provenanceOf(p.Raw), max(now, m.state.LogTimeMs)
+		from, now := wire.ProvenanceOf(fieldsOf(p.Raw)), max(now, m.state.LogTimeMs)
 		stored, decided, _ := m.state.FindCopy(string(repo), p.ID, wire.ParsePlace(string(from.Origin)), &id, now)
 		c, _ := m.state.LoadCancelRecord(string(repo), id.Seq)
 		if known = c.ErasedAt != 0 && (stored || !decided) && !m.state.IsOutlived(string(repo), &id, &from, now); known && stored {
-			p.ContentCRC = id.CRC // a later copy may have the id, and a mirror would resolve a conflict by sending the content again
+			p.ContentCRC, id.Kind = id.CRC, 0 // a later copy may have the id, and a mirror would resolve a conflict by sending the content again
 		}
 	}
 	if !known && len(p.Producer) > 0 {
@@ -156,7 +156,8 @@ func (m *View) StripResend(repo []byte, p *PublishPacket, now int64) {
 	if !known {
 		return
 	}
-	if p.Raw, p.Tail, p.RawCRC = nil, nil, 0; p.ContentCRC != id.CRC {
+	differs := id.Fingerprint().Differs(record.FingerprintOf(p.ContentCRC, wire.KindOf(fieldsOf(p.Raw))))
+	if p.Raw, p.Tail, p.RawCRC = nil, nil, 0; differs {
 		p.ContentCRC = ^id.CRC // hide the real checksum, but keep a mismatch so that the receipt reports different content
 	}
 }

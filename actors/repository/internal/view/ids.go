@@ -61,12 +61,12 @@ func (m *View) anyBucketExpired(now int64) bool {
 		slices.ContainsFunc(m.state.SharedBuckets, func(b state.DedupBucket) bool { return m.state.BucketExpired(&b, now) })
 }
 
-// provenanceOf reads a payload, which may be packed.
-func provenanceOf(payload []byte) wire.Provenance {
+// fieldsOf returns the encoded fields of a payload, which may be packed.
+func fieldsOf(payload []byte) []byte {
 	if v, err := wire.ParsePacked(payload); wire.IsPacked(payload) && err == nil {
-		payload = v.Fields
+		return v.Fields
 	}
-	return wire.ProvenanceOf(payload)
+	return payload
 }
 
 // IsRenewed reports whether p would be accepted as a new packet although its id is known. The id's expiry is checked at

@@ -111,10 +111,10 @@ func (m *View) Receipt(repo, producer []byte, epoch, position uint64) (record.Se
 
 // FindID looks up a packet id. An id is found within the dedup window, and for as long as its packet waits. The id's age is measured at
 // the given time, or at the log time if that is later.
-func (m *View) FindID(repo, id []byte, now int64) (seq record.Seq, contentCRC uint32, found bool, err error) {
+func (m *View) FindID(repo, id []byte, now int64) (seq record.Seq, f record.Fingerprint, found bool, err error) {
 	defer m.state.Repos.Trim()
 	x, found, err := m.state.FindID(string(repo), id, max(now, m.state.LogTimeMs))
-	return x.Seq, x.CRC, found, err
+	return x.Seq, x.Fingerprint(), found, err
 }
 
 // Repo describes a repository; ok is false if nothing was ever accepted for it.
