@@ -38,6 +38,9 @@ func packetFlags(ctx context.Context, cmd *command.Invocation, more string) (rea
 		switch {
 		case unordered && cmd.NArg() == 1:
 			return packetName{repo: repo, shown: cmd.Arg(0), id: id, byID: true}, nil
+		case id != "" && cmd.NArg() == 1:
+			return packetName{}, command.Usagef("%s: %q names both a repository and an unordered packet: add the id of a packet in that repository, or name the unordered packet as %s %s",
+				cmd.Name(), repo, command.ShellWord(wire.UnorderedRepo(name, id)), command.ShellWord(id))
 		case cmd.NArg() != 2 || packet == "":
 			return packetName{}, command.Usagef("%s: want a repository, and a packet's id or sequence", cmd.Name())
 		case *byID && *bySequence:

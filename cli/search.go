@@ -33,6 +33,7 @@ func runSearch(ctx context.Context, cmd *command.Invocation) error {
 	case req.GetContains() == "" && req.GetPrefix() == "" && req.GetPacketId() == "":
 		return command.Usagef("search: want a part of a repository's name, --prefix, --id, or --repo with a text")
 	}
+	req.Contains = cmd.LongName(ctx, req.GetContains())
 	return searchRepositories(ctx, cmd, req)
 }
 

@@ -22,6 +22,7 @@ type tailer struct {
 	pages  waystationv1.WaystationClient // only a follower waits for a node that has stopped
 	stderr io.Writer
 	repo   string
+	shown  string // the repository as the user has named it
 	output string
 	follow bool
 	lines  uint64
@@ -54,7 +55,7 @@ func runTail(ctx context.Context, cmd *command.Invocation) error {
 		defer stop()
 		t.pages = cmd.WithFailover(ctx, 0)
 	}
-	t.repo, t.output = cmd.LongName(ctx, cmd.Arg(0)), cmd.Format
+	t.repo, t.shown, t.output = cmd.LongName(ctx, cmd.Arg(0)), cmd.Arg(0), cmd.Format
 	err := t.run(ctx, cmd.Out)
 	if t.follow && ctx.Err() != nil {
 		return nil //nolint:nilerr // interrupted, possibly during a call
@@ -100,8 +101,7 @@ func (t *tailer) run(ctx context.Context, out io.Writer) error {
 			return fmt.Errorf("nothing was ever accepted for %q%s", t.repo, t.node.InNamespace(ctx))
 		default:
 			if !shown && t.lines > 0 {
-				fmt.Fprintf(t.stderr, "waystation: tail: nothing to show%s: the newest packet had number %d, and packets that no group needs any more are not kept\n",
-					t.node.InNamespace(ctx), page.GetHead())
+				fmt.Fprintf(t.stderr, "waystation: tail: nothing to show%s: the newest packet had number %d, and %s\n", t.node.InNamespace(ctx), page.GetHead(), t.whyEmpty(ctx))
 			}
 			return nil
 		}
@@ -109,6 +109,18 @@ func (t *tailer) run(ctx context.Context, out io.Writer) error {
 			return nil
 		}
 	}
+}
+
+// whyEmpty explains why a repository that had packets shows none. Dead letters are stored apart from its other packets.
+func (t *tailer) whyEmpty(ctx context.Context) string {
+	repo, _ := t.node.GetRepository(ctx, &waystationv1.GetRepositoryRequest{RepoId: t.repo})
+	for _, g := range repo.GetGroups() {
+		if g.GetDeadLetters() > 0 {
+			return fmt.Sprintf("tail leaves out dead letters: `dead export --group %s --repo %s%s` prints them",
+				command.ShellWord(g.GetGroup()), command.ShellWord(t.shown), command.NamespaceArg(ctx))
+		}
+	}
+	return "packets that no group needs any more are not kept"
 }
 
 // checkOrdered fails if the name has only unordered packets. They have no common sequence that could be followed.

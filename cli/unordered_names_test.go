@@ -3,6 +3,8 @@ package cli
 import (
 	"strings"
 	"testing"
+
+	"github.com/waystation/waystation/internal/testkit"
 )
 
 func TestUnorderedPacketsAreShownAndFoundByNameAndID(t *testing.T) {
@@ -20,7 +22,7 @@ func TestUnorderedPacketsAreShownAndFoundByNameAndID(t *testing.T) {
 	run("send --repo hooli/chat --unordered --id job#1").says(t, exitOK, "hooli/chat~unordered-") // scripts keep the API's name
 	awaitOut(t, func(out string) bool { return strings.Contains(out, "repository hooli/chat#job#1)") }, "findings")
 	for _, words := range []string{
-		"repos", "repos --stuck --group g", "repo hooli/chat", "repo hooli/chat#job#1", "search chat", "search --id job#1", "promote hooli/chat --group g", "promote hooli/chat#job#1 --group g",
+		"repos", "repos --stuck --group g", "repo hooli/chat", "repo hooli/chat#job#1", "search chat", "search hooli/chat#job#1", "search --id job#1", "promote hooli/chat --group g", "promote hooli/chat#job#1 --group g",
 	} {
 		shows(words, "hooli/chat#job#1")
 	}
@@ -34,13 +36,26 @@ func TestUnorderedPacketsAreShownAndFoundByNameAndID(t *testing.T) {
 	awaitOut(t, func(out string) bool { return strings.Contains(out, "hooli/chat#late ") }, "dead", "list", "--group", "g", "--namespace", "shop")
 	shows("tenant show hooli --group g", "in hooli/chat#late")
 	shows("dead list --group g --repo hooli/chat#late", "expired")
+	run("tail hooli/chat#late").says(t, exitOK, "`dead export --group g --repo 'hooli/chat#late' --namespace shop` prints them")
 	shows("dead discard --group g --letter hooli/chat#late:1", "1")
 	shows("cancel hooli/chat late", "packet 1 of hooli/chat for g")
 
 	run("send --repo hooli/chat --unordered --id twin").says(t, exitOK)
 	run("send --repo hooli/chat#twin --id ordinary").says(t, exitOK)
 	shows("tail hooli/chat#twin", "ordinary") // a repository keeps its name
-	run("cancel hooli/chat#twin").says(t, exitUsage)
+	run("cancel hooli/chat#twin").says(t, exitUsage, "both a repository and an unordered packet", "hooli/chat~unordered-")
 	shows("cancel hooli/chat#job#1", "of hooli/chat#job#1 for g")
 	shows("erase hooli/chat#job#1", "erased packet 1 of hooli/chat#job#1 ")
+}
+
+func TestUnorderedDeadLetterIsFoundAfterItsIDHasEnded(t *testing.T) {
+	addr := startNode(t).Addresses.HTTP
+	line(t, "", "group create g").says(t, exitOK)
+	line(t, "x", "send --repo c/img --unordered --id p1 --id-window 1s --ttl 1ms").says(t, exitOK)
+	awaitOut(t, func(out string) bool { return strings.Contains(out, "c/img#p1 ") }, "dead", "list", "--group", "g")
+	awaitOut(t, func(out string) bool { return !strings.Contains(out, "c/img") }, "search", "--id", "p1")
+	line(t, "", "result c/img#p1 --group g").says(t, exitFailure, "dead letter")
+	var lookup struct{ Groups []struct{ State string } }
+	get(t, addr, "/v1/repos/c%2Fimg%23p1/packets/p1", &lookup)
+	testkit.Prints(t, "lookup", "[{dead}]", lookup.Groups)
 }

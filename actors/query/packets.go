@@ -10,6 +10,7 @@ import (
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/internal/cadence"
+	"github.com/waystation/waystation/internal/protocol/wire"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
@@ -101,6 +102,12 @@ func (h *Handler) Inspect(ctx context.Context, repo string, name PacketName, o L
 	}
 	if err := refuse.CheckRepository(repo); err != nil {
 		return nil, err
+	}
+	if name.Seq == 0 && wire.IsUnorderedRepo(repo) {
+		if err := awaitBarrier(ctx, h.partitionOf(repo)); err != nil {
+			return nil, err
+		}
+		name.Seq = h.unorderedSeq(ctx, repo, name.ID)
 	}
 	if name.Seq == 0 && name.OrSequence {
 		var err error

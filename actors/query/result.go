@@ -127,6 +127,9 @@ func (a *resultCall) run(ctx context.Context, over <-chan time.Time) (*waystatio
 	if err := awaitBarrier(ctx, a.p); err != nil {
 		return nil, err
 	}
+	if a.q.Seq == 0 {
+		a.q.Seq = a.h.unorderedSeq(ctx, a.q.Repo, a.q.ID)
+	}
 	for first := true; ; first = false {
 		x, at, err := a.check()
 		if err != nil {

@@ -38,5 +38,15 @@ func (h *Handler) UnorderedID(ctx context.Context, repo string) (id string, err 
 	return id, refuse.OrInternal(err)
 }
 
+// unorderedSeq returns the sequence of an unordered packet even after its dedup window, for as long as it is stored. It returns 0 if there is
+// no such packet, and for an ordered repository, which may be too large to search. The caller has awaited a read barrier.
+func (h *Handler) unorderedSeq(ctx context.Context, repo, id string) repository.Seq {
+	w := repository.Withdraw{Repo: []byte(repo)}
+	if !wire.IsUnorderedRepo(repo) || h.locateID(ctx, h.partitionOf(repo), &w, id) != nil {
+		return 0
+	}
+	return w.Seq
+}
+
 // maxIDsExamined limits the ids that UnorderedID reads while Apply waits. Only a chain of next packets has several.
 const maxIDsExamined = 100

@@ -105,14 +105,23 @@ func (cmd *Invocation) PrintNamed(ctx context.Context, answer proto.Message, fil
 
 // FindUnordered is SplitShown for the command's cluster.
 func (cmd *Invocation) FindUnordered(ctx context.Context, shown string) (name, id string, ok bool) {
-	return SplitShown(shown, func(q *waystationv1.GetRepositoryRequest) codes.Code {
-		code, _ := cmd.Node.InvokeWithCode(ctx, waystationv1.Waystation_GetRepository_FullMethodName, q, &waystationv1.GetRepositoryResponse{}, nil)
-		return code
+	return SplitShown(shown, func(q *waystationv1.GetRepositoryRequest) (string, codes.Code) {
+		found := &waystationv1.GetRepositoryResponse{}
+		code, _ := cmd.Node.InvokeWithCode(ctx, waystationv1.Waystation_GetRepository_FullMethodName, q, found, nil)
+		return found.GetRepoId(), code
 	})
 }
 
 // SplitShown splits NAME#ID. ok is false unless the cluster knows that unordered packet, and has no repository with the whole name.
-func SplitShown(shown string, ask func(*waystationv1.GetRepositoryRequest) codes.Code) (name, id string, ok bool) {
+// The callback returns the name in the node's answer, which is the long name if the node has read the request as NAME#ID.
+func SplitShown(shown string, get func(*waystationv1.GetRepositoryRequest) (string, codes.Code)) (name, id string, ok bool) {
+	ask := func(q *waystationv1.GetRepositoryRequest) codes.Code {
+		repo, code := get(q)
+		if code == codes.OK && repo != q.GetRepoId() && wire.IsUnorderedRepo(repo) {
+			return codes.NotFound
+		}
+		return code
+	}
 	for at := 1; at < len(shown); at++ {
 		if id, ok = strings.CutPrefix(shown[at:], idSeparator); ok && ask(&waystationv1.GetRepositoryRequest{RepoId: wire.UnorderedRepo(shown[:at], id), IdOnly: true}) == codes.OK {
 			code := ask(&waystationv1.GetRepositoryRequest{RepoId: shown})

@@ -13,9 +13,9 @@ import (
 
 // longName turns NAME#ID into the unordered packet's long name. It returns any other name unchanged.
 func (t *tools) longName(ctx context.Context, shown string) string {
-	name, id, ok := command.SplitShown(shown, func(q *waystationv1.GetRepositoryRequest) codes.Code {
-		_, err := t.api.GetRepository(ctx, q)
-		return status.Code(err)
+	name, id, ok := command.SplitShown(shown, func(q *waystationv1.GetRepositoryRequest) (string, codes.Code) {
+		found, err := t.api.GetRepository(ctx, q)
+		return found.GetRepoId(), status.Code(err)
 	})
 	if !ok {
 		return shown

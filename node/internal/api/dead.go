@@ -118,6 +118,9 @@ func (c *Calls) redriveOrDiscard(ctx context.Context, o query.DeadLetterCommand,
 	if err := c.checkNotDraining(); err != nil {
 		return done, err
 	}
+	if o.Repo, err = c.longName(ctx, o.Repo); err != nil { // Invoke sees neither listed letters nor the requests over HTTP
+		return done, err
+	}
 	if o.Repo, err = c.resolve(ctx, o.Repo); err != nil {
 		return done, err
 	}

@@ -26,6 +26,9 @@ func (c *Calls) WriteOutput(ctx context.Context, q *waystationv1.WriteOutputRequ
 
 // ReadOutput returns a packet's unread live output, or waits for more. It stops waiting when the node starts to drain.
 func (c *Calls) ReadOutput(ctx context.Context, q *waystationv1.ReadOutputRequest) (*waystationv1.ReadOutputResponse, error) {
+	if err := c.useLongName(ctx, q); err != nil { // an HTTP request does not pass Invoke
+		return nil, err
+	}
 	if err := access.FromContext(ctx).CheckRead(q.GetRepoId()); err != nil {
 		return nil, err
 	}

@@ -21,6 +21,9 @@ import (
 // ReadStored serves a LookupPacketRequest or a ReadPacketsRequest, and returns the encoded response. The last argument says how many
 // copies of the response will be in memory while it is sent. All copies count against a budget until the response's Release is called.
 func (c *Calls) ReadStored(ctx context.Context, request proto.Message, copies int) (*codec.Raw, error) {
+	if err := c.useLongName(ctx, request); err != nil {
+		return nil, err
+	}
 	if q, ok := request.(*waystationv1.ReadPacketsRequest); ok && q.GetWaitMs() > 0 {
 		if err := c.awaitPacket(ctx, q); err != nil { // wait before taking a read permit, so that the wait does not block other reads
 			return nil, err

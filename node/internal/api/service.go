@@ -51,7 +51,7 @@ func (c *Calls) Invoke(ctx context.Context, call *apispec.Call, read func(reques
 			return err
 		}
 		access.Note(ctx, request)
-		return nil
+		return c.useLongName(ctx, request)
 	}, nil)
 	response, _ := result.(proto.Message)
 	if response != nil && call.GetAuditOutcome() != "" {

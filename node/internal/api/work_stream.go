@@ -153,7 +153,9 @@ func (w *workStream) open(first *waystationv1.WorkRequest) error {
 	}
 	w.calls.workerConflicts.makeUnique(w.namespace().ID, &cfg, time.Now())
 	session, err := w.calls.delivery.Open(w.stream.Context(), cfg)
-	if err != nil {
+	if err != nil && o.GetExistingGroup() { // such a worker creates its group itself, if at all
+		return err
+	} else if err != nil {
 		return withKeyHint(caller, err)
 	}
 	if !o.GetLargeMessages() {
