@@ -14,9 +14,19 @@ from . import _results, _runtime
 from ._cluster import Cluster
 from ._compression import compressor
 from ._duration import Duration, to_seconds
-from ._errors import ClosedError, InvalidArgumentError, UnavailableError, UnsentError, WaystationError
+from ._errors import ClosedError, InvalidArgumentError, UnavailableError, UnsentError, WaystationError, check_type
 from ._json import Request, from_json, to_json
-from ._packet import Content, PacketOptions, Receipt, build_packet, content_of, encode_packet, random_name, to_bytes
+from ._packet import (
+    Content,
+    PacketOptions,
+    Receipt,
+    build_packet,
+    content_of,
+    encode_packet,
+    iterate,
+    random_name,
+    to_bytes,
+)
 from ._publisher import INTERRUPTED_TIMEOUT, Publisher, report_unsent
 from ._runtime import PerProcess
 from ._settings import TLS, Settings, StrPath
@@ -74,6 +84,7 @@ class BaseClient:
             compressor(compression)
         if not isinstance(wire_compression, bool | None):
             raise InvalidArgumentError(f"is {wire_compression!r}: pass True, False or None", field="wire_compression")
+        check_type("producer", producer, str | None, "a str")
         if producer is not None and not 0 < len(producer.encode()) <= 128:
             raise InvalidArgumentError("must have 1 to 128 bytes", field="producer")
         limit = to_seconds(timeout)
@@ -131,7 +142,7 @@ class BaseClient:
         if isinstance(packets, str | bytes):
             raise InvalidArgumentError("is one content: pass a list", field="packets")
         prepared = []
-        for packet in packets:
+        for packet in iterate(packets):
             item = (None, packet) if isinstance(packet, dict) else packet
             content, options = item if isinstance(item, tuple) else (item, {})
             try:

@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Any
 from ._errors import ClosedError, InvalidArgumentError, UnavailableError
 from ._frame import TARGET_BYTES, Bundle
 from ._lane import MAX_IN_FLIGHT
-from ._packet import Content, PacketOptions, encode_packet
+from ._packet import Content, PacketOptions, encode_packet, iterate
 from ._runtime import Job
 from ._window import Failure, Pending, unsent_error
 
@@ -68,7 +68,7 @@ class Bulk:
         max_size = min(window.max_size // _TRACKS, TARGET_BYTES)
         traced = self._client._tracing is not None
         prepared: Pending | None
-        for packet in packets:
+        for packet in iterate(packets):
             match packet:
                 case repo, dict() as options:
                     prepared = self._client._prepare(repo, None, options)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Sequence
+from types import UnionType
 from typing import Any
 
 _RETRIABLE = frozenset({"RESOURCE_EXHAUSTED", "UNAVAILABLE", "UNKNOWN", "GAP", "UNKNOWN_PRODUCER"})
@@ -124,6 +125,16 @@ class NoResultError(WaystationError):
 
 _BY_CODE = {kind.code: kind for kind in WaystationError.__subclasses__()}
 _CODE_OF_STATUS = {401: "UNAUTHENTICATED", 403: "PERMISSION_DENIED", 404: "NOT_FOUND", 429: "RESOURCE_EXHAUSTED"}
+
+
+def wrong_type(field: str, value: object, wanted: str) -> InvalidArgumentError:
+    """Return the error for an argument of the wrong type. It leaves out the value, which may be a secret."""
+    return InvalidArgumentError(f"is {type(value).__name__}: pass {wanted}", field=field)
+
+
+def check_type(field: str, value: object, types: type | UnionType, wanted: str) -> None:
+    if not isinstance(value, types):
+        raise wrong_type(field, value, wanted)
 
 
 def make_error(code: str, message: str, field: str = "", retry_after: float = 0.0) -> WaystationError:

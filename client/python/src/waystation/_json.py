@@ -9,7 +9,7 @@ from datetime import datetime, timedelta
 from typing import Any, NamedTuple
 
 from ._duration import to_seconds
-from ._errors import InvalidArgumentError
+from ._errors import wrong_type
 from ._packet import content_of
 
 # Maps an object's name to the keys that need a conversion, and each key to its kind: "int64", "duration", "time",
@@ -33,14 +33,14 @@ class Request(NamedTuple):
     lasts: bool
 
 
-def to_json(value: Any, kind: str, shapes: Shapes) -> Any:
+def to_json(value: Any, kind: str, shapes: Shapes, field: str = "") -> Any:
     """Convert an argument to JSON. Strings stay unchanged, because the node itself parses forms such as "7d"."""
     if isinstance(value, Mapping):
         if "json" in value and _kind_of("json", kind, shapes) == "json":
             value = {**value, "content": content_of(value.get("content"), value), "json": None}
-        return {k: to_json(v, _kind_of(k, kind, shapes), shapes) for k, v in value.items() if v is not None}
+        return {k: to_json(v, _kind_of(k, kind, shapes), shapes, k) for k, v in value.items() if v is not None}
     if isinstance(value, list | tuple):
-        return [to_json(element, kind, shapes) for element in value]
+        return [to_json(element, kind, shapes, field) for element in value]
     if kind == "ms" and isinstance(value, timedelta):
         return round(value.total_seconds() * 1000)
     if kind == "duration" and isinstance(value, int | float | timedelta):
@@ -50,7 +50,7 @@ def to_json(value: Any, kind: str, shapes: Shapes) -> Any:
     if isinstance(value, datetime):
         return value.astimezone().isoformat()
     if not isinstance(value, str | int | float):
-        raise InvalidArgumentError(f"a {type(value).__name__} cannot be sent here: see the method's signature")
+        raise wrong_type(field, value, "the type in the method's signature")
     return value
 
 

@@ -5,13 +5,13 @@ from __future__ import annotations
 import functools
 import json
 import os
-from collections.abc import Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from typing import Any, Literal, NamedTuple, TypedDict, TypeVar
 
 from . import _proto
 from ._compression import MAX_DECODED, compressor
 from ._duration import Duration, to_seconds
-from ._errors import InvalidArgumentError
+from ._errors import InvalidArgumentError, check_type, wrong_type
 
 Content = bytes | bytearray | memoryview | str
 
@@ -25,6 +25,7 @@ _PRIORITIES = {"normal": 0, "high": 1, "low": 2}
 _PLAIN_OPTIONS = {"id": "packet_id"} | {
     name: name for name in ("kind", "cost", "unordered", "id_by_content", "forget_idle", "traceparent", "from_worker")
 }
+_WANTED = {"cost": "an int"} | dict.fromkeys(("unordered", "id_by_content", "forget_idle"), "True or False")
 
 
 class PacketOptions(TypedDict, total=False):
@@ -64,7 +65,7 @@ class Receipt(NamedTuple):
     duplicate: bool = False
     """The packet was already stored. The client's own resends can also set this."""
     content_differs: bool = False
-    """The packet is a duplicate by its id, but the stored one has another content."""
+    """The packet is a duplicate by its id, but the stored one has another content or kind."""
     dead_group: str = ""
     """The group, if any, in which the already stored packet is the dead letter `dead_sequence`."""
     dead_sequence: int = 0
@@ -74,6 +75,13 @@ class Receipt(NamedTuple):
 
 def random_name() -> str:
     return os.urandom(16).hex()
+
+
+def iterate(packets: Iterable[_T]) -> Iterator[_T]:
+    try:
+        return iter(packets)
+    except TypeError:
+        raise wrong_type("packets", packets, "a list or another iterable") from None
 
 
 def content_of(content: _T | None, options: Mapping[str, Any], field: str = "content") -> _T | bytes:
@@ -99,8 +107,7 @@ def to_bytes(content: Content, field: str = "content") -> bytes:
             raise InvalidArgumentError(f"is not valid Unicode: {error}", field=field) from None
     if isinstance(content, bytes | bytearray | memoryview):
         return bytes(content)
-    remedy = "pass bytes or str" + (", or a value as json=" if field == "content" else "")
-    raise InvalidArgumentError(f"is {type(content).__name__}: {remedy}", field=field)
+    raise wrong_type(field, content, "bytes or str" + (", or a value as json=" if field == "content" else ""))
 
 
 def build_packet(repo: str, content: Content, options: Mapping[str, Any], compression: str | None = None) -> Any:
@@ -115,7 +122,7 @@ def build_packet(repo: str, content: Content, options: Mapping[str, Any], compre
             data, encoding = smaller, number
     if len(data) > _MAX_CONTENT:
         raise InvalidArgumentError(f"{len(data)} bytes, at most {_MAX_CONTENT}", field="content")
-    packet, name = _proto.CodePacket(), "repo"
+    packet, name, value = _proto.CodePacket(), "repo", repo
     try:
         packet.repo_id = repo
         packet.content = data
@@ -126,13 +133,17 @@ def build_packet(repo: str, content: Content, options: Mapping[str, Any], compre
                 raise ValueError("is not an option: use " + ", ".join(PacketOptions.__annotations__))
             if value is not None and name != "json":  # `content_of` has made it the content
                 _set_option(packet, name, value)
-    except (TypeError, ValueError) as error:
+    except TypeError:  # protobuf's message names no type
+        raise wrong_type(name, value, _WANTED.get(name, "a str")) from None
+    except ValueError as error:
         raise InvalidArgumentError(str(error), field=name) from None
     return packet
 
 
 def encode_packet(repo: str, content: Content, options: Mapping[str, Any], compression: str | None) -> bytes:
     """Return an encoded CodePacket. Raise an error if the packet would make a node refuse the whole frame."""
+    if type(repo) is not str:  # before the cache, which needs a hashable name
+        check_type("repo", repo, str, "a str")
     if not options and not compression and type(content) is bytes and len(content) <= _MAX_CONTENT:
         # Encoding by hand is four times as fast as building a protobuf message.
         return _repo_field(repo) + _proto.varint(len(content)) + content
@@ -147,8 +158,6 @@ def encode_packet(repo: str, content: Content, options: Mapping[str, Any], compr
 @functools.lru_cache(1 << 14)
 def _repo_field(repo: str) -> bytes:
     """Validate a repository name. Return its encoded field, followed by the protobuf tag of the content field."""
-    if not isinstance(repo, str):
-        raise InvalidArgumentError(f"is {type(repo).__name__}: pass a str", field="repo")
     name = to_bytes(repo, "repo")
     if not 0 < len(name) <= _MAX_REPO:
         raise InvalidArgumentError(f"{len(name)} bytes: a name has 1 to {_MAX_REPO}", field="repo")
@@ -160,7 +169,7 @@ def _set_option(packet: Any, name: str, value: Any) -> None:
         setattr(packet, _PLAIN_OPTIONS[name], value)
     elif name == "metadata":
         if not isinstance(value, Mapping) or not all(isinstance(v, str) for pair in value.items() for v in pair):
-            raise TypeError("must be a mapping whose keys and values are str")
+            raise ValueError("must be a mapping whose keys and values are str")
         packet.metadata.update(value)
     elif name == "priority":
         if value not in _PRIORITIES:

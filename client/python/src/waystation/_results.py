@@ -9,12 +9,13 @@ import time
 from collections import deque
 from dataclasses import dataclass
 from functools import partial
+from numbers import Integral, Real
 from typing import Any, Literal
 
 from google.protobuf import json_format
 
 from ._backoff import RECONNECT_LIMIT, backoff
-from ._errors import NoResultError, OutcomeUnknownError, WaystationError, error_from_json
+from ._errors import NoResultError, OutcomeUnknownError, WaystationError, check_type, error_from_json
 from ._http import EventParser
 from ._transport import Stream, Transport, path_of
 
@@ -96,6 +97,7 @@ def _is_about_another(answer: dict[str, Any], first: dict[str, Any]) -> bool:
 
 def selector(packet: int | str) -> str:
     """Return the query parameter `by`, which says whether a packet is named by sequence (int) or by id (str)."""
+    check_type("packet", packet, str | Integral, "an id as a str, or a sequence as an int")
     return "id" if isinstance(packet, str) else "sequence"
 
 
@@ -106,6 +108,7 @@ def _wait_ms(deadline: float) -> int:
 async def get_result(
     transport: Transport, repo: str, packet: int | str, group: str, wait: float, timeout: float | None
 ) -> Result:
+    check_type("wait", wait, Real, "seconds or a timedelta")
     deadline = time.monotonic() + wait
 
     last: dict[str, Any] = {}

@@ -11,7 +11,7 @@ import time
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
-from ._errors import InvalidArgumentError
+from ._errors import InvalidArgumentError, check_type, wrong_type
 from ._files import read_lines, tls_context
 from ._tokens import Tokens, check_successor
 
@@ -35,6 +35,10 @@ class TLS:
     cert: StrPath | None = None
     key: StrPath | None = None
 
+    def __post_init__(self) -> None:
+        for name, path in vars(self).items():
+            check_type(name, path or "", str | bytes | os.PathLike, "a file's path")
+
 
 class Settings:
     """How to reach a cluster. The constructor raises InvalidArgumentError for a setting that cannot work."""
@@ -49,6 +53,9 @@ class Settings:
         namespace: str | None = None,
         tls: bool | TLS | ssl.SSLContext | None = None,
     ) -> None:
+        check_type("key", key or "", str, "a str")
+        check_type("key_file", key_file or "", str | bytes | os.PathLike, "a file's path")
+        check_type("namespace", namespace or "", str, "a str")
         if address is None:
             address = os.environ.get("WAYSTATION_ADDR") or "127.0.0.1"
         self.addresses, https = _parse_addresses(address)
@@ -153,7 +160,11 @@ def is_address(text: str) -> bool:
 def _parse_addresses(given: str | Sequence[str]) -> tuple[list[str], bool]:
     """Return the addresses as host:port, and whether one of them asks for TLS."""
     addresses, https = [], False
-    for text in (given if isinstance(given, str) else ",".join(given)).split(","):
+    try:
+        joined = given if isinstance(given, str) else ",".join(given)
+    except TypeError:
+        raise wrong_type("address", given, "a str, or a list of them") from None
+    for text in joined.split(","):
         match = _ADDRESS.fullmatch(text.strip())
         port = match and (match[3] or (443 if match[1] == "https" else _DEFAULT_PORT))
         if not match or not is_address(f"{match[2]}:{port}"):

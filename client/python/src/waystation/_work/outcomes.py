@@ -8,7 +8,7 @@ from datetime import timedelta
 from typing import Any, NamedTuple
 
 from .._duration import Duration, to_seconds
-from .._errors import WaystationError
+from .._errors import WaystationError, wrong_type
 from .packet import Packet
 
 DONE, RETRY, DEAD, RELEASE = 1, 2, 3, 4
@@ -38,7 +38,10 @@ class Retry(Exception):
         if isinstance(message, int | float | timedelta):
             raise TypeError(f"the first argument is a message: for a delay, write after={message!r}")
         super().__init__(message)
-        self.after = min(max(0.0, float(to_seconds(after))), _MAX_DELAY)
+        try:
+            self.after = min(max(0.0, float(to_seconds(after))), _MAX_DELAY)
+        except (TypeError, ValueError):
+            raise wrong_type("after", after, "seconds or a timedelta") from None
         self.uncharged = bool(uncharged)
         self.started = bool(started)
 
