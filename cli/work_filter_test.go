@@ -1,10 +1,13 @@
 package cli
 
 import (
+	"context"
 	"fmt"
+	"log/slog"
 	"strings"
 	"testing"
 
+	"github.com/waystation/waystation/client"
 	"github.com/waystation/waystation/internal/testkit"
 )
 
@@ -39,12 +42,34 @@ func TestWorkerWithAKeyChecksTheFilter(t *testing.T) {
 	work := func(n *tlsNode, repos string) commandResult {
 		return n.run("", "work", "--group", "ci", "--repos", repos, "--max", "1", "--", "cat")
 	}
-	work(worker, "a").says(t, exitFailure, "A worker with an access key creates no group")
-	work(admin, "a").says(t, exitFailure, "A worker with an access key creates no group")
-	admin.run("", "group", "create", "ci", "--repos", "a").says(t, exitOK)
+	work(worker, "a/*,b").says(t, exitFailure, "no such group", "needs the permission admin: have an admin run `waystation group create ci --repos 'a/*,b' --namespace acme`")
+	admin.run("first", "send", "--repo", "a").says(t, exitOK)
+	work(admin, "a").says(t, exitOK, "first")
 	admin.run("content", "send", "--repo", "a").says(t, exitOK)
 	work(worker, "b").says(t, exitFailure, "exists with the filter (repos: a; kinds: all)")
 	work(worker, "a").says(t, exitOK, "content")
+}
+
+func TestPatternWithACommaIsVisible(t *testing.T) {
+	addr := startNode(t).Addresses.GRPC
+	var log strings.Builder
+	c := testkit.Must(client.Dial(t.Context(), addr, client.WithLogger(slog.New(slog.NewTextHandler(&log, nil)))))
+	testkit.Equal(t, "work", c.Work(t.Context(), "kc", func(context.Context, *client.Delivery) error { return nil }, client.WithKinds("email,invoice"), client.WithExitWhenEmpty(0)), nil)
+	_ = c.Close()
+	testkit.Equal(t, "the worker has warned", strings.Contains(log.String(), "a comma in its filter is part of a name"), true)
+	const marked = `"email,invoice" (one pattern)`
+	cli(t, "", "group", "show", "kc").says(t, exitOK, marked)
+	cli(t, "x", "send", "--repo", "r", "--kind", "email").says(t, exitOK)
+	cli(t, "", "repo", "r").says(t, exitOK, marked)
+	workOne(t, "kc", "--kinds", "email,invoice").says(t, exitFailure, marked, "(repos: all; kinds: email, invoice)")
+}
+
+func TestIDCountsAcrossKinds(t *testing.T) {
+	startNode(t)
+	line(t, "x", "send --repo acme/x --kind email --id order-17").says(t, exitOK)
+	line(t, "x", "send --repo acme/x --kind invoice --id order-17").says(t, exitOK, "duplicate (of other content)", "was not stored", "another kind")
+	r := line(t, "x", "send --repo acme/x --kind email --id order-17")
+	testkit.Equal(t, "a resend", r.out+r.err, "acme/x 1 order-17 duplicate\n")
 }
 
 func TestNoViewSaysThatAGroupSettledADeletedPacket(t *testing.T) { checkLateGroup(t, "0") }

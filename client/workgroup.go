@@ -11,7 +11,9 @@ import (
 
 	"golang.org/x/text/unicode/norm"
 
+	"github.com/waystation/waystation/internal/protocol/namespace"
 	"github.com/waystation/waystation/internal/protocol/setting"
+	"github.com/waystation/waystation/internal/shell"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
@@ -53,15 +55,20 @@ func (w *worker) createMissingGroup(cause error) error {
 	if e, ok := errors.AsType[*Error](cause); !ok || e.Code != CodeNotFound || e.Field != "group" || w.cfg.existingGroup {
 		return cause
 	}
-	if w.c.cfg.access.Key != nil {
-		return fmt.Errorf("%w. A worker with an access key creates no group: use `group create`", cause)
-	}
 	ctx, cancel := context.WithTimeout(w.c.ctx, groupCheckTimeout)
 	defer cancel()
 	switch _, err := w.c.CreateGroup(ctx, w.cfg.group, GroupSettings{Repos: w.cfg.repos, Kinds: w.cfg.kinds}); {
 	case errors.Is(err, ErrGroupExists): // another worker was faster
+	case ErrorCode(err) == CodePermissionDenied:
+		return fmt.Errorf("%w. Creating it needs the permission admin: have an admin run `%s`", cause, w.createCommand())
 	case err != nil:
 		return err
+	case slices.ContainsFunc(slices.Concat(w.cfg.repos, w.cfg.kinds), func(pattern string) bool { return strings.Contains(pattern, ",") }):
+		w.c.cfg.visibleLogger().Warn("waystation: the group is new, and a comma in its filter is part of a name. To list several patterns, pass each on its own to a new group, and delete this one",
+			slog.String("group", w.cfg.group), slog.String("filter", filterText(w.cfg.repos, w.cfg.kinds)))
+		if w.cfg.groupCreated != nil {
+			w.cfg.groupCreated()
+		}
 	case w.cfg.groupCreated != nil:
 		w.cfg.groupCreated()
 	case !w.cfg.hasFilter():
@@ -69,6 +76,18 @@ func (w *worker) createMissingGroup(cause error) error {
 			"To narrow that, use a new group with client.WithRepos or client.WithKinds, and delete this one", slog.String("group", w.cfg.group))
 	}
 	return errGroupCreated
+}
+
+// createCommand returns the command that creates the worker's group with its filter.
+func (w *worker) createCommand() string {
+	line := "waystation group create " + shell.Quote(w.cfg.group)
+	if len(w.cfg.repos) > 0 {
+		line += " --repos " + shell.Quote(strings.Join(w.cfg.repos, ","))
+	}
+	if len(w.cfg.kinds) > 0 {
+		line += " --kinds " + shell.Quote(strings.Join(w.cfg.kinds, ","))
+	}
+	return line + namespace.Flag(w.c.Namespace())
 }
 
 // checkFilter compares the group's filter with the worker's. It runs before each stream, because the group may have been replaced.

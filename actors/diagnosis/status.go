@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/internal/protocol/setting"
 	"github.com/waystation/waystation/internal/shell"
 )
 
@@ -219,7 +220,7 @@ func filterText(x *repository.Filter) string {
 		if n := len(list.patterns); n > maxPatterns {
 			text += fmt.Sprintf(" %s with %d patterns", list.flag, n)
 		} else if n > 0 {
-			text += " " + list.flag + " " + shell.Quote(strings.Join(list.patterns, ","))
+			text += " " + list.flag + " " + shell.Quote(setting.JoinPatterns(list.patterns, ","))
 		}
 	}
 	if text == "" {

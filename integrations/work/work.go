@@ -64,13 +64,13 @@ type options struct {
 
 func addFlags(fs *pflag.FlagSet) *options {
 	o := &options{}
-	fs.StringVar(&o.group, "group", "", "`GROUP` to work for; created if missing (required)")
-	fs.StringArrayVar(&o.repos, "repos", nil, "give a new group only the repositories that match a `LIST` of patterns, as in group create; exit with code 1 if the group has another filter")
+	fs.StringVar(&o.group, "group", "", "`GROUP` to work for; created if missing, for which a key needs the permission admin (required)")
+	fs.StringArrayVar(&o.repos, "repos", nil, "give a new group only the repositories that match a `LIST` of patterns, as in group create, which also needs the permission admin; exit with code 1 if the group has another filter")
 	fs.StringArrayVar(&o.kinds, "kinds", nil, "like --repos, for a `LIST` of the kinds of packets")
 	fs.BoolVar(&o.existingGroup, "existing-group", false, "exit with code 1 if the group does not exist, instead of creating it")
 	fs.IntVar(&o.concurrency, "concurrency", 1, "run up to `N` commands or requests at a time, each for a different repository")
 	fs.IntVar(&o.max, "max", 0, "exit after `N` packets; 0: never")
-	fs.BoolVar(&o.exitWhenEmpty, "exit-when-empty", false, "exit once the group has no packets left")
+	fs.BoolVar(&o.exitWhenEmpty, "exit-when-empty", false, "exit once the group has no packets left; unlike the libraries' option, it waits for delays and back-offs")
 	fs.StringVar(&o.name, "worker", "", "`NAME` that the workers command shows; need not be unique (default: HOST-PID-RANDOM)")
 	fs.StringVar(&o.version, "worker-version", "", "`VERSION` of the command or service, shown by the workers command and in dead letters (default: this program's)")
 	fs.DurationVar(&o.lease, "lease", 0, "if this worker dies, another takes over its repositories after `DURATION` (default: the group's lease)")

@@ -51,3 +51,8 @@ test("an edit of labels changes only the edited ones, whatever the others contai
   const text = textOf(named("labels"), group).replace("gone=1h0m0s", 'team=a,b=c\nquoted=" x "');
   assert.deepEqual(changesOf(groupSettings, group, { labels: text }, 0).body, { labels: { gone: "", team: "a,b=c", quoted: " x " } });
 });
+
+test("a pattern with a comma does not look like a list", () => {
+  const setting = groupSettings.find(({ name }) => name === "kinds")!;
+  assert.equal(textOf(setting, { kinds: ["a", "b,c"] }), 'a,"b,c" (one pattern)');
+});

@@ -93,7 +93,9 @@ export function textOf({ name, kind, period, more = "", default_key }: Setting, 
     return Object.entries(value as Record<string, string | number>)
       .map(([key, entry]) => `${key}=${shortDuration(String(entry))}`)
       .join(",");
-  return Array.isArray(value) ? value.join(",") : typeof value === "string" ? value : JSON.stringify(value);
+  // A pattern with a comma would look like a list.
+  if (Array.isArray(value)) return (value as string[]).map((item) => (item.includes(",") ? `"${item}" (one pattern)` : item)).join(",");
+  return typeof value === "string" ? value : JSON.stringify(value);
 }
 
 const zeros: Record<string, string> = {

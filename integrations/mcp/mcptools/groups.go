@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/metadata"
@@ -13,6 +12,7 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/internal/excerpt"
 	"github.com/waystation/waystation/internal/protocol/namespace"
+	"github.com/waystation/waystation/internal/protocol/setting"
 	"github.com/waystation/waystation/internal/shell"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
@@ -36,7 +36,7 @@ func summarizeGroup(g *waystationv1.Group) *groupSummary {
 	s := g.GetSettings()
 	out := &groupSummary{
 		Name: g.GetName(), Paused: s.GetPaused(),
-		Repos: excerpt.Of(strings.Join(s.GetRepos(), ","), maxFilterBytes), Kinds: excerpt.Of(strings.Join(s.GetKinds(), ","), maxFilterBytes),
+		Repos: excerpt.Of(setting.JoinPatterns(s.GetRepos(), ","), maxFilterBytes), Kinds: excerpt.Of(setting.JoinPatterns(s.GetKinds(), ","), maxFilterBytes),
 	}
 	if c := g.GetCounts(); c != nil {
 		out.Waiting, out.InFlight, out.Delayed, out.Dead, out.LimitedBy = &c.Waiting, &c.InFlight, &c.Delayed, &c.Dead, c.GetLimitedBy()

@@ -41,4 +41,15 @@ func SplitPatterns(values []string) (list []string) {
 }
 
 // PatternsText formats one list of a filter for people.
-func PatternsText(list []string) string { return cmp.Or(strings.Join(list, ", "), "all") }
+func PatternsText(list []string) string { return cmp.Or(JoinPatterns(list, ", "), "all") }
+
+// JoinPatterns joins patterns for people. It marks each pattern that has a comma, because that would look like a list.
+func JoinPatterns(list []string, separator string) string {
+	texts := slices.Clone(list)
+	for i, pattern := range list {
+		if strings.Contains(pattern, ",") {
+			texts[i] = fmt.Sprintf("%q (one pattern)", pattern)
+		}
+	}
+	return strings.Join(texts, separator)
+}

@@ -1,3 +1,4 @@
+import re
 import threading
 from typing import Any
 
@@ -7,9 +8,11 @@ from waystation import InvalidArgumentError, NotFoundError, Packet
 
 
 def test_a_worker_with_a_key_checks_the_filter(queue: Any) -> None:
-    with pytest.raises(NotFoundError, match="access key creates no group"):
-        queue.client.work("mail", print, repos=["emails"])
-    queue.http("POST", "/v1/groups", {"name": "mail", "repos": ["a/*", "emails"]})
+    made = queue.http("POST", "/v1/keys", {"name": "worker", "allow": ["work"], "groups": ["mail"]})
+    command = f"`waystation group create mail --repos 'a/*,emails' --namespace {queue.namespace}`"
+    worker = queue.team.client(key=made["secret"], namespace=queue.namespace)
+    with worker, pytest.raises(NotFoundError, match=re.escape(command)):
+        worker.work("mail", print, repos=["a/*", "emails"])
     queue.client.publish("invoices", "an invoice")
     queue.client.publish("emails", "a mail")
     handled: list[str] = []
@@ -25,3 +28,16 @@ def test_a_worker_with_a_key_checks_the_filter(queue: Any) -> None:
         queue.client.work_batch("mail", print, kinds=["x"])
     with pytest.raises(InvalidArgumentError, match="pass a list"):
         queue.client.work("mail", print, repos="emails")
+
+
+def test_a_worker_warns_of_a_comma_in_its_new_filter(queue: Any, caplog: pytest.LogCaptureFixture) -> None:
+    queue.client.work("kc", print, kinds=["email,invoice"], exit_when_empty=0)
+    assert 'a comma in its filter (repos: all; kinds: "email,invoice" (one pattern))' in caplog.text
+
+
+def test_a_listed_name_selects_an_unordered_dead_letter(queue: Any) -> None:
+    for id in ("py-22", "py-23"):
+        queue.client.publish("acme/img", "x", id=id, unordered=True, time_to_live=0.001)
+    queue.until(lambda: len(list(queue.client.dead_letters("g"))) == 2)
+    assert len(list(queue.client.dead_letters("g", repo="acme/img#py-22"))) == 1
+    assert queue.client.admin.redrive_dead_letters("g", repo_id="acme/img#py-22")["redriven"] == 1

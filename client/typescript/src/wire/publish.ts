@@ -11,7 +11,7 @@ export interface Receipt {
   sequence: number;
   /** Whether the packet was already stored, under the same id or by an earlier try of this client. `sequence` refers to the stored packet. */
   duplicate: boolean;
-  /** Whether a packet with the same id but different content was already stored. */
+  /** Whether a packet with the same id but different content or another kind was already stored. */
   contentDiffers: boolean;
   /** Set if this is a duplicate of a dead letter: the group that gave up on it, and the dead letter's sequence. */
   deadGroup?: string;

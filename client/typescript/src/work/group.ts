@@ -23,18 +23,27 @@ export async function checkFilter({ connection, config }: WorkContext, address: 
  */
 export async function createMissingGroup({ connection, config }: WorkContext, address: string, cause: unknown): Promise<void> {
   if (!(cause instanceof WaystationError) || cause.code !== "NOT_FOUND" || cause.field !== "group" || config.existingGroup) throw cause;
-  if ("authorization" in connection.settings.headers()) {
-    throw errorOf("NOT_FOUND", `${cause.detail}. A worker with an access key creates no group: use \`group create\``, { field: "group" });
-  }
-  const { group: name, repos, kinds } = config;
+  const { group: name, repos = [], kinds = [] } = config;
   try {
-    await connection.send(address, { method: "POST", path: "/v1/groups", body: { name, ...(repos?.length && { repos }), ...(kinds?.length && { kinds }) } });
+    await connection.send(address, { method: "POST", path: "/v1/groups", body: { name, ...(repos.length && { repos }), ...(kinds.length && { kinds }) } });
   } catch (error) {
     if (error instanceof WaystationError && error.message.includes("there is one of this name")) return; // nodes have no error code for a taken name
-    throw error;
+    if (!(error instanceof WaystationError) || error.code !== "PERMISSION_DENIED") throw error;
+    const command = createCommand(name, { repos: repos.join(), kinds: kinds.join(), namespace: connection.settings.namespace });
+    throw errorOf("NOT_FOUND", `${cause.detail}. Creating it needs the permission admin: have an admin run \`${command}\``, { field: "group" });
+  }
+  if ([...repos, ...kinds].some((pattern) => pattern.includes(","))) {
+    const remedy = "To list several patterns, pass each on its own to a new group, and delete this one";
+    config.onWarning(`the group is new, and a comma in its filter ${filterText(config)} is part of a name. ${remedy}`, undefined);
   }
   if (hasFilter(config)) return;
   config.onWarning("the group is new, and gets every packet of every repository. To narrow that, use a new group with the option repos or kinds, and delete this one", undefined);
+}
+
+/** Returns the command that creates a group, without the flags that are empty. */
+function createCommand(group: string, flags: Record<string, string>): string {
+  const words = ["waystation", "group", "create", group, ...Object.entries(flags).flatMap(([name, value]) => (value ? [`--${name}`, value] : []))];
+  return words.map((word) => (/^[\w,./-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`)).join(" ");
 }
 
 /** Reports whether a node would store the given patterns as it has stored the others. */
@@ -44,5 +53,6 @@ function samePatterns(given: readonly string[] = [], stored: readonly string[] =
 }
 
 function filterText({ repos = [], kinds = [] }: Filter): string {
-  return `(repos: ${repos.join(", ") || "all"}; kinds: ${kinds.join(", ") || "all"})`;
+  const text = (list: readonly string[]) => list.map((pattern) => (pattern.includes(",") ? `"${pattern}" (one pattern)` : pattern)).join(", ") || "all";
+  return `(repos: ${text(repos)}; kinds: ${text(kinds)})`;
 }

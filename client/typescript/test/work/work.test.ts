@@ -258,6 +258,15 @@ describe("work", () => {
     assert.equal(g.warnings.length, 2);
   });
 
+  it("creates its group only if its key may, and warns of a comma in the filter", LIMIT, async () => {
+    const g = await newGroup();
+    const { secret } = await g.client.admin.createKey({ name: "worker", allow: ["work"], groups: ["new"] });
+    const refused = g.team.client({ key: secret! }).work("new", () => undefined, { repos: ["a/*", "it's"], kinds: ["a"] });
+    await assert.rejects(refused, { code: "NOT_FOUND", message: /`waystation group create new --repos 'a\/\*,it'\\''s' --kinds a`/ });
+    await g.client.work("new", () => undefined, g.until(1, { kinds: ["email,invoice"], exitWhenEmptyMs: 0 }));
+    assert.match(g.warnings.join(), /a comma in its filter \(repos: all; kinds: "email,invoice" \(one pattern\)\)/);
+  });
+
   it("names a wrong argument, and a group that is missing or deleted", LIMIT, async () => {
     const g = await newGroup();
     const work = (options: object, group = g.name) => g.client.work(group, () => undefined, options);
@@ -270,7 +279,6 @@ describe("work", () => {
     await assert.rejects(work({ existingGroup: true }, "typo"), { code: "NOT_FOUND" });
     await assert.rejects(work({ repos: "emails" }), { field: "repos" });
     await assert.rejects(work({ repos: ["emails"] }), { code: "INVALID_ARGUMENT", message: /asks for \(repos: emails; kinds: all\)/ });
-    await assert.rejects(work({ kinds: ["a"] }, "typo"), { code: "NOT_FOUND", message: /access key creates no group/ });
     await work({ repos: [g.repo("*")], exitWhenEmptyMs: 0 });
     await g.publish("a", "");
     await assert.rejects(g.client.work(g.name, () => g.api("DELETE", `/v1/groups/${g.name}`)), { code: "NOT_FOUND" });

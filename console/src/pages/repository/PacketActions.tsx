@@ -113,7 +113,7 @@ export function SendDialog({ repo }: { repo: string }) {
       done={({ sequence, duplicate, content_differs, withdrawn = "" }) =>
         duplicate ? (
           <Notice tone="warning">
-            Nothing was sent, because packet {sequence} has this id{content_differs && ", with another content"}.{" "}
+            Nothing was sent, because packet {sequence} has this id{content_differs && ", with another content or kind"}.{" "}
             <Text>{sentence(withdrawn)}</Text>
           </Notice>
         ) : (

@@ -60,7 +60,7 @@ function Sent({ receipt, group }: { receipt: Answer<"Publish">; group: string })
   return (
     <Notice tone={content_differs ? "warning" : "good"}>
       {duplicate ? "An earlier request has already sent it" : "Sent it"}
-      {content_differs && ", with another content,"} as{" "}
+      {content_differs && ", with another content or kind,"} as{" "}
       <a href={repositoryRoute.link({ repo, group, packet: sequence })} onClick={closeDialog}>
         packet {sequence} of <RepoName repo={repo} />
       </a>

@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 import logging
+import shlex
 import unicodedata
 from collections.abc import Sequence
 
-from .._errors import InvalidArgumentError, NotFoundError
+from .._errors import InvalidArgumentError, NotFoundError, PermissionDeniedError
 from .._transport import Transport, path_of
 from .options import StreamOptions
 
@@ -38,12 +39,16 @@ async def create_missing(transport: Transport, address: str, options: StreamOpti
     """
     if cause.field != "group" or options.existing_group:
         raise cause
-    if "Authorization" in transport.settings.headers():
-        remedy = "A worker with an access key creates no group: use `group create`"
-        raise NotFoundError(f"{cause.message}. {remedy}", field="group") from None
     given = {name: list(value) for name, value in (("repos", options.repos), ("kinds", options.kinds)) if value}
     try:
         await transport.call_at(address, "POST", "/v1/groups", {"name": options.group, **given}, _TIMEOUT)
+    except PermissionDeniedError:
+        flags = [word for name, patterns in given.items() for word in (f"--{name}", ",".join(patterns))]
+        if transport.settings.namespace:
+            flags += ["--namespace", transport.settings.namespace]
+        command = shlex.join(["waystation", "group", "create", options.group, *flags])
+        remedy = f"Creating it needs the permission admin: have an admin run `{command}`"
+        raise NotFoundError(f"{cause.message}. {remedy}", field="group") from None
     except InvalidArgumentError as error:
         if "there is one of this name" not in error.message:  # nodes have no error code for a taken name
             raise
@@ -54,6 +59,13 @@ async def create_missing(transport: Transport, address: str, options: StreamOpti
                 "To narrow that, use a new group with repos=[...] or kinds=[...], and delete this one",
                 options.group,
             )
+        elif any("," in pattern for pattern in (*options.repos, *options.kinds)):
+            log.warning(
+                "group %s is new, and a comma in its filter %s is part of a name. "
+                "To list several patterns, pass each on its own to a new group, and delete this one",
+                options.group,
+                _text(options.repos, options.kinds),
+            )
 
 
 def _as_stored(patterns: Sequence[str]) -> set[str]:
@@ -62,4 +74,8 @@ def _as_stored(patterns: Sequence[str]) -> set[str]:
 
 
 def _text(repos: Sequence[str], kinds: Sequence[str]) -> str:
-    return f"(repos: {', '.join(repos) or 'all'}; kinds: {', '.join(kinds) or 'all'})"
+    return f"(repos: {_list_text(repos)}; kinds: {_list_text(kinds)})"
+
+
+def _list_text(patterns: Sequence[str]) -> str:
+    return ", ".join(f'"{pattern}" (one pattern)' if "," in pattern else pattern for pattern in patterns) or "all"

@@ -24,21 +24,30 @@ async function checkFilter({ connection, config }, address) {
 async function createMissingGroup({ connection, config }, address, cause) {
     if (!(cause instanceof errors_js_1.WaystationError) || cause.code !== "NOT_FOUND" || cause.field !== "group" || config.existingGroup)
         throw cause;
-    if ("authorization" in connection.settings.headers()) {
-        throw (0, errors_js_1.errorOf)("NOT_FOUND", `${cause.detail}. A worker with an access key creates no group: use \`group create\``, { field: "group" });
-    }
-    const { group: name, repos, kinds } = config;
+    const { group: name, repos = [], kinds = [] } = config;
     try {
-        await connection.send(address, { method: "POST", path: "/v1/groups", body: { name, ...(repos?.length && { repos }), ...(kinds?.length && { kinds }) } });
+        await connection.send(address, { method: "POST", path: "/v1/groups", body: { name, ...(repos.length && { repos }), ...(kinds.length && { kinds }) } });
     }
     catch (error) {
         if (error instanceof errors_js_1.WaystationError && error.message.includes("there is one of this name"))
             return; // nodes have no error code for a taken name
-        throw error;
+        if (!(error instanceof errors_js_1.WaystationError) || error.code !== "PERMISSION_DENIED")
+            throw error;
+        const command = createCommand(name, { repos: repos.join(), kinds: kinds.join(), namespace: connection.settings.namespace });
+        throw (0, errors_js_1.errorOf)("NOT_FOUND", `${cause.detail}. Creating it needs the permission admin: have an admin run \`${command}\``, { field: "group" });
+    }
+    if ([...repos, ...kinds].some((pattern) => pattern.includes(","))) {
+        const remedy = "To list several patterns, pass each on its own to a new group, and delete this one";
+        config.onWarning(`the group is new, and a comma in its filter ${filterText(config)} is part of a name. ${remedy}`, undefined);
     }
     if (hasFilter(config))
         return;
     config.onWarning("the group is new, and gets every packet of every repository. To narrow that, use a new group with the option repos or kinds, and delete this one", undefined);
+}
+/** Returns the command that creates a group, without the flags that are empty. */
+function createCommand(group, flags) {
+    const words = ["waystation", "group", "create", group, ...Object.entries(flags).flatMap(([name, value]) => (value ? [`--${name}`, value] : []))];
+    return words.map((word) => (/^[\w,./-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`)).join(" ");
 }
 /** Reports whether a node would store the given patterns as it has stored the others. */
 function samePatterns(given = [], stored = []) {
@@ -46,5 +55,6 @@ function samePatterns(given = [], stored = []) {
     return kept.size === stored.length && stored.every((pattern) => kept.has(pattern));
 }
 function filterText({ repos = [], kinds = [] }) {
-    return `(repos: ${repos.join(", ") || "all"}; kinds: ${kinds.join(", ") || "all"})`;
+    const text = (list) => list.map((pattern) => (pattern.includes(",") ? `"${pattern}" (one pattern)` : pattern)).join(", ") || "all";
+    return `(repos: ${text(repos)}; kinds: ${text(kinds)})`;
 }
