@@ -113,7 +113,7 @@ func (t *tailer) run(ctx context.Context, out io.Writer) error {
 
 // whyEmpty explains why a repository that had packets shows none. Dead letters are stored apart from its other packets.
 func (t *tailer) whyEmpty(ctx context.Context) string {
-	repo, _ := t.node.GetRepository(ctx, &waystationv1.GetRepositoryRequest{RepoId: t.repo})
+	repo, _ := t.pages.GetRepository(ctx, &waystationv1.GetRepositoryRequest{RepoId: t.repo})
 	for _, g := range repo.GetGroups() {
 		if g.GetDeadLetters() > 0 {
 			return fmt.Sprintf("tail leaves out dead letters: `dead export --group %s --repo %s%s` prints them",

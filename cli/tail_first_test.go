@@ -30,6 +30,10 @@ func (k keptPackets) ReadPackets(_ context.Context, q *waystationv1.ReadPacketsR
 	return page, nil
 }
 
+func (keptPackets) GetRepository(context.Context, *waystationv1.GetRepositoryRequest, ...grpc.CallOption) (*waystationv1.GetRepositoryResponse, error) {
+	return &waystationv1.GetRepositoryResponse{}, nil
+}
+
 func TestTailOverEveryPatternOfGaps(t *testing.T) {
 	for set := range uint(256) {
 		for lines := range 10 {
