@@ -24,7 +24,7 @@ func TestSend(t *testing.T) {
 	if r.code != 0 || r.out != "acme/api 4 x\n" {
 		t.Errorf("standard input: %+v", r)
 	}
-	if r = cli(t, "piped", "send", "--repo", "acme/api", "--id", "x", "-"); r.code != 0 || r.out != "acme/api 4 x duplicate\n" {
+	if r = cli(t, "piped", "send", "--repo", "acme/api", "--id", "x", "--kind", "diff", "-"); r.code != 0 || r.out != "acme/api 4 x duplicate\n" {
 		t.Errorf("resend: %+v", r)
 	}
 	r = cli(t, "other", "send", "--repo", "acme/api", "--id", "x", "--output", "json")
