@@ -62,8 +62,8 @@ func parseBackup(cmd *command.Invocation) (*backupCommand, error) {
 	fs.IntVar(&c.keep.Count, "keep", 0, "keep the cluster's newest `N` backups in the store (default: all, unless --keep-for is given)")
 	fs.DurationVar(&c.keep.Age, "keep-for", 0, "keep the cluster's backups that are younger than `DURATION`, beside those of --keep")
 	c.store = addStoreFlags(fs)
-	fs.StringVar(&c.store.encryption, "s3-sse", "", "have S3 encrypt with this `METHOD`: AES256, aws:kms or aws:kms:dsse (default: the bucket's)")
-	fs.StringVar(&c.store.kmsKey, "s3-sse-kms-key-id", "", "`ARN` of the KMS key for --s3-sse")
+	fs.StringVar(&c.store.encryption, "s3-sse", "", "have S3 encrypt with the method `NAME`: AES256, aws:kms or aws:kms:dsse (default: the bucket's)")
+	fs.StringVar(&c.store.kmsKey, "s3-sse-kms-key-id", "", "`ID` or ARN of the KMS key for --s3-sse")
 	if err := cmd.ParseFlags("(DIR | --to STORE) [flags]"); err != nil {
 		return nil, err
 	}

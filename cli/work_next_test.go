@@ -67,13 +67,13 @@ func TestThenKindBuysNoAnswerTwiceForARepositoryOutsideItsKey(t *testing.T) {
 
 func TestThenKindStopsWhenItsKeyFileGetsANarrowerKey(t *testing.T) {
 	admin := startReviews(t, "r")
+	admin.run("", strings.Fields("group set g --backoff-base 4s --backoff-max 4s")...).says(t, exitOK) // the file is cached for a moment
 	path, narrow := file(t, "key", admin.withNewKey("wide", "--allow", "work,publish", "--groups", "g").key()), admin.withNewKey("narrow", "--allow", "work", "--groups", "g").key()
 	var requests atomic.Int32
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Method == http.MethodPost {
 			requests.Add(1)
 			_ = os.WriteFile(path, []byte(narrow), 0o600)
-			w.Header().Set("Retry-After", "2") // the file is cached for a moment
 			w.WriteHeader(http.StatusInternalServerError)
 		}
 	}))

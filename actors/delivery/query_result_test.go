@@ -106,7 +106,7 @@ func TestResultIsWaitedFor(t *testing.T) {
 		w.settle(done(&b[0])).want("OK")
 		want(t, "the third, which has none", third, "done 3 ")
 		want(t, "the third, later", d.ask(query.ResultQuery{Seq: 3}), "NOT_FOUND sequence")
-		want(t, "the third, later, empty", d.ask(query.ResultQuery{Seq: 3, AllowEmpty: true}), "done 3 ")
+		want(t, "the third, later, empty", d.ask(query.ResultQuery{Seq: 3, AllowEmpty: true}), "done 3 passed")
 		want(t, "no such packet", d.ask(query.ResultQuery{Seq: 4}), "NOT_FOUND sequence")
 		want(t, "no such id", d.ask(query.ResultQuery{ID: "four"}), "NOT_FOUND packet_id")
 		want(t, "no packet", d.ask(query.ResultQuery{}), "INVALID_ARGUMENT sequence")
