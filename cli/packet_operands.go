@@ -2,7 +2,11 @@ package cli
 
 import (
 	"context"
+	"fmt"
 	"strconv"
+	"strings"
+
+	"google.golang.org/grpc/codes"
 
 	"github.com/waystation/waystation/internal/command"
 	"github.com/waystation/waystation/internal/protocol/wire"
@@ -41,6 +45,8 @@ func packetFlags(ctx context.Context, cmd *command.Invocation, more string) (rea
 		case id != "" && cmd.NArg() == 1:
 			return packetName{}, command.Usagef("%s: %q names both a repository and an unordered packet: add the id of a packet in that repository, or name the unordered packet as %s %s",
 				cmd.Name(), repo, command.ShellWord(wire.UnorderedRepo(name, id)), command.ShellWord(id))
+		case cmd.NArg() == 1 && strings.Contains(strings.Trim(repo, "#"), "#"):
+			return unconfirmedPacket(ctx, cmd, repo)
 		case cmd.NArg() != 2 || packet == "":
 			return packetName{}, command.Usagef("%s: want a repository, and a packet's id or sequence", cmd.Name())
 		case *byID && *bySequence:
@@ -52,6 +58,22 @@ func packetFlags(ctx context.Context, cmd *command.Invocation, more string) (rea
 		}
 		return packetName{repo: repo, shown: cmd.Arg(0), id: packet, byID: *byID}, nil
 	}
+}
+
+// unconfirmedPacket reads a NAME#ID that the cluster has not confirmed. If the lookup was refused or has failed, it returns the packet
+// anyway, so that the command's own call reports the cause, such as the permission that it needs.
+func unconfirmedPacket(ctx context.Context, cmd *command.Invocation, shown string) (packetName, error) {
+	at := 1 + strings.Index(shown[1:], "#")
+	name, id := shown[:at], shown[at+1:]
+	q := &waystationv1.GetRepositoryRequest{RepoId: shown}
+	switch code, _ := cmd.Node.InvokeWithCode(ctx, waystationv1.Waystation_GetRepository_FullMethodName, q, &waystationv1.GetRepositoryResponse{}, nil); code {
+	case codes.OK:
+		return packetName{}, command.Usagef("%s: %q is a repository: add a packet's id or sequence", cmd.Name(), shown)
+	case codes.NotFound:
+		return packetName{}, fmt.Errorf("%s: %q has no unordered packet with the id %q%s: it was never sent, or is finished and forgotten. Name an ordered packet with two words: %s %s",
+			cmd.Name(), name, id, cmd.Node.InNamespace(ctx), command.ShellWord(name), command.ShellWord(id))
+	}
+	return packetName{repo: wire.UnorderedRepo(name, id), shown: shown, id: id, byID: true}, nil
 }
 
 // parsePacketOperands parses the arguments of a command that acts on one packet.

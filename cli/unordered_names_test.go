@@ -59,3 +59,20 @@ func TestUnorderedDeadLetterIsFoundAfterItsIDHasEnded(t *testing.T) {
 	get(t, addr, "/v1/repos/c%2Fimg%23p1/packets/p1", &lookup)
 	testkit.Prints(t, "lookup", "[{dead}]", lookup.Groups)
 }
+
+func TestUnknownOrForbiddenNameAndIDGivesTheRealError(t *testing.T) {
+	isolate(t)
+	root := startTeamNode(t, newCertFolder(t), "")
+	admin, sender := root.withNewKey("admin", "--allow", "admin"), root.withNewKey("sender", "--allow", "publish")
+	admin.run("", "group", "create", "g").says(t, exitOK)
+	admin.run("x", "send", "--repo", "c0/jobs", "--unordered", "--id", "invoice-1").says(t, exitOK)
+	for words, permission := range map[string]string{"cancel": "admin", "erase": "admin", "result --group g": "read"} {
+		admin.run("", strings.Fields(words+" c0/jobs#invoice-999")...).says(t, exitFailure, `"c0/jobs" has no unordered packet with the id "invoice-999"`)
+		sender.run("", strings.Fields(words+" c0/jobs#invoice-1")...).says(t, exitFailure, "permission "+permission)
+	}
+	for _, words := range []string{"repo", "tail", "retry --group g", "promote --group g", "dead list --group g --repo", "search text --repo"} {
+		sender.run("", strings.Fields(words+" c0/jobs#invoice-1")...).says(t, exitFailure, "permission")
+	}
+	admin.run("x", "send", "--repo", "pr#5").says(t, exitOK)
+	admin.run("", "cancel", "pr#5").says(t, exitUsage, "is a repository")
+}
