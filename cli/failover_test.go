@@ -5,9 +5,15 @@ import (
 	"fmt"
 	"io"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/waystation/waystation/internal/protocol/apikey"
 	"github.com/waystation/waystation/internal/testkit"
 	"github.com/waystation/waystation/internal/testkit/fakenode"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
@@ -57,4 +63,24 @@ func TestExportErrors(t *testing.T) {
 			t.Errorf("%q: %v after %q", answer, err, n.Requests())
 		}
 	}
+}
+
+// The node that is asked for the key's namespace stops after it has answered the probe.
+func TestWorkerStartsAlthoughItsFirstNodeStops(t *testing.T) {
+	isolate(t)
+	var stopped atomic.Bool
+	var addrs []string
+	for range 3 {
+		n := fakenode.Start(t)
+		n.Deliver("r")
+		n.ServeStream("DescribeCluster", func(s grpc.ServerStream) error {
+			if !stopped.Swap(true) {
+				return status.Error(codes.Unavailable, "connection refused")
+			}
+			return s.SendMsg(&waystationv1.DescribeClusterResponse{})
+		})
+		addrs = append(addrs, n.Addr)
+	}
+	key := file(t, "key", apikey.New())
+	cli(t, "", "work", "--group", "g", "--max", "1", "--key-file", key, "--addr", strings.Join(addrs, ","), "--", "go", "version").says(t, exitOK, "go version")
 }

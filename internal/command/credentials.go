@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/spf13/pflag"
+	"google.golang.org/grpc/codes"
 
 	"github.com/waystation/waystation/client"
 	"github.com/waystation/waystation/internal/credential"
@@ -224,13 +225,19 @@ func (c *Credentials) clientOptions(s Streams) (opts []client.Option) {
 // LearnNamespace asks the node for the namespace of the command's key. Call it only if the name is needed. It makes the same API
 // call as `status`, so for an invalid key the audit log would show that call, and not the user's actual command.
 func (n *Conn) LearnNamespace(ctx context.Context) error {
+	_, err := n.learnNamespace(ctx)
+	return err
+}
+
+func (n *Conn) learnNamespace(ctx context.Context) (codes.Code, error) {
 	c := CredentialsOf(ctx)
 	if c.Key == nil || c.namespace != "" {
-		return nil
+		return codes.OK, nil
 	}
-	resp, err := n.DescribeCluster(ctx, &waystationv1.DescribeClusterRequest{})
+	resp := &waystationv1.DescribeClusterResponse{}
+	code, err := n.InvokeWithCode(ctx, waystationv1.Waystation_DescribeCluster_FullMethodName, &waystationv1.DescribeClusterRequest{}, resp, nil)
 	c.namespace = resp.GetNamespace()
-	return err
+	return code, err
 }
 
 // FindNodesAndNamespace returns the nodes that answer. It also asks a node for the key's namespace, and stores that in the credentials of ctx.
@@ -239,9 +246,17 @@ func FindNodesAndNamespace(ctx context.Context, s Streams, addr string) ([]strin
 	if err != nil {
 		return nil, err
 	}
-	n := NewConn(func(context.Context) ([]string, error) { return found, nil })
-	defer n.Close()
-	return found, n.LearnNamespace(ctx)
+	left := slices.Clone(found)
+	n := NewConn(func(context.Context) ([]string, error) { return left, nil })
+	for range found { // a node may stop after it has answered the probe
+		var code codes.Code
+		code, err = n.learnNamespace(ctx)
+		left = slices.DeleteFunc(left, func(addr string) bool { return addr == n.Addr })
+		if n.Close(); code != codes.Unavailable && code != codes.DeadlineExceeded || len(left) == 0 || ctx.Err() != nil {
+			break
+		}
+	}
+	return found, err
 }
 
 // explainTLS returns the cause and the remedy of a failed TLS handshake, or "" for another error.
