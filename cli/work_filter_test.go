@@ -50,6 +50,17 @@ func TestWorkerWithAKeyChecksTheFilter(t *testing.T) {
 	work(worker, "a").says(t, exitOK, "content")
 }
 
+func TestWorkerWithoutThePermissionLearnsOnlyThat(t *testing.T) {
+	isolate(t)
+	root := startTeamNode(t, newCertFolder(t), "")
+	root.withNewKey("admin", "--allow", "admin").run("", "group", "create", "invoices", "--kinds", "invoice").says(t, exitOK)
+	for _, key := range []*tlsNode{root.withNewKey("sender", "--allow", "publish"), root.withNewKey("mailer", "--allow", "publish,work", "--groups", "mail")} {
+		for _, group := range []string{"invoices", "missing"} {
+			key.run("", "work", "--group", group, "--kinds", "zzz", "--", "cat").says(t, exitFailure, "permission work")
+		}
+	}
+}
+
 func TestPatternWithACommaIsVisible(t *testing.T) {
 	addr := startNode(t).Addresses.GRPC
 	var log strings.Builder
@@ -155,4 +166,20 @@ func TestOnlyAResultShowsThatAGroupGotAPacket(t *testing.T) {
 	if r := cli(t, "", "result", "r", "2", "--group", "g", "--follow"); r.code != exitOK || strings.Contains(r.err, "done") {
 		t.Errorf("result --follow: %+v", r)
 	}
+}
+
+func TestReusedIDIsLoggedOnce(t *testing.T) {
+	addr := startNode(t).Addresses.GRPC
+	warnings := func(kinds string, opts ...client.Option) int {
+		var log testkit.Buffer
+		c := testkit.Must(client.Dial(t.Context(), addr, append(opts, client.WithLogger(slog.New(slog.NewTextHandler(&log, nil))))...))
+		for _, kind := range strings.Fields(kinds) {
+			testkit.Must(c.Publish(t.Context(), &client.Packet{RepoID: "shop", PacketID: "order-17", Kind: kind, Content: []byte("x")}))
+		}
+		_ = c.Close()
+		return strings.Count(log.String(), "putting the kind into it")
+	}
+	testkit.Equal(t, "a resend", warnings("mail mail"), 0)
+	testkit.Equal(t, "other kinds", warnings("invoice label"), 1)
+	testkit.Equal(t, "expected", warnings("invoice", client.WithoutIDWarning()), 0)
 }

@@ -174,6 +174,7 @@ func (c *Client) startCall(ctx context.Context, p *Packet, id, group string, wai
 	r, x := resp.GetReceipt(), resultFrom(resp.GetResult())
 	c.reportPublished(event, Receipt{Sequence: r.GetSequence(), Duplicate: r.GetDuplicate()}, nil)
 	x.PacketID, x.ContentDiffers = r.GetPacketId(), r.GetContentDiffers()
+	c.warnOfReusedID(&Receipt{RepoID: p.RepoID, PacketID: x.PacketID, ContentDiffers: x.ContentDiffers, Withdrawn: r.GetWithdrawn()})
 	return answer{x, resp.GetResult().GetNumbering()}, nil
 }
 

@@ -35,6 +35,7 @@ type config struct {
 	logger          *slog.Logger
 	cluster         *nearby.Cluster // set by Dial
 	ownLogger       bool
+	noIDWarning     bool
 	observer        Observer
 	tracer          Tracer // nil: none
 	access          credential.Config
@@ -138,7 +139,7 @@ func WithoutPosition() Option { return func(c *config) { c.usePositions = false 
 func WithRetry(p RetryPolicy) Option { return func(c *config) { c.retry = p.withDefaults() } }
 
 // WithLogger sets the logger. Failed handlers and unreachable nodes are logged as warnings; dead letters,
-// panics and abandoned handlers as errors. Without a logger, only the warnings about another cluster and a new group are
+// panics and abandoned handlers as errors. Without a logger, only the warnings about another cluster, a new group and a reused id are
 // logged, with [slog.Default].
 func WithLogger(l *slog.Logger) Option { return func(c *config) { c.logger, c.ownLogger = l, true } }
 

@@ -90,6 +90,19 @@ func (w *worker) createCommand() string {
 	return line + namespace.Flag(w.c.Namespace())
 }
 
+// preferDenial returns the node's refusal if the key may not work for the group, and otherwise cause. A key that only publishes may
+// read a group's settings too, so checkFilter alone would blame the filter or a missing group.
+func (w *worker) preferDenial(ctx context.Context, s waystationv1.WaystationClient, cause error) error {
+	if code := ErrorCode(cause); code != CodeInvalidArgument && code != CodeNotFound {
+		return cause
+	}
+	_, err := s.GetGroupHistory(ctx, &waystationv1.GetGroupHistoryRequest{Group: w.cfg.group})
+	if err = fromStatus(ctx, err); ErrorCode(err) == CodePermissionDenied {
+		return err
+	}
+	return cause
+}
+
 // checkFilter compares the group's filter with the worker's. It runs before each stream, because the group may have been replaced.
 func (w *worker) checkFilter(ctx context.Context, s waystationv1.WaystationClient) error {
 	resp, err := s.ResolveGroup(ctx, &waystationv1.ResolveGroupRequest{Name: w.cfg.group})
@@ -131,7 +144,7 @@ func (w *worker) checkGroup(ctx context.Context, s waystationv1.WaystationClient
 	ctx, cancel := context.WithTimeout(ctx, groupCheckTimeout)
 	defer cancel()
 	if w.cfg.hasFilter() {
-		return w.checkFilter(ctx, s)
+		return w.preferDenial(ctx, s, w.checkFilter(ctx, s))
 	}
 	for _, wait := range []time.Duration{0, groupPropagationDelay} {
 		if err := sleep(ctx, wait); err != nil {

@@ -37,6 +37,7 @@ from ._errors import (
     error_from_proto,
 )
 from ._frame import Bundle, BundleFrame, Frame
+from ._id_warning import IdWarning
 from ._lane import Ended, Lane, Refusal
 from ._packet import Receipt, random_name
 from ._router import Router
@@ -44,7 +45,8 @@ from ._transport import Transport
 from ._window import Failure, Pending, Window
 
 _HEADERS = {"Content-Type": _proto.CONTENT_TYPE}
-_ResultColumns = _proto.columns("PublishStreamResponse", "results.error")
+_ResultColumns = _proto.columns("PublishStreamResponse", "results.error", "results.receipt.content_differs")
+_Request = _proto.message("PublishStreamRequest")
 _REQUESTS_PER_NODE, _REQUESTS_PER_FAR_NODE = 4, 16
 _FAR_ROUND_TRIP = 0.01
 _REQUEST_TIMEOUT = 20.0
@@ -57,8 +59,15 @@ class Publisher:
     """The pipeline of one client in one process. Its methods run on the IO thread."""
 
     def __init__(
-        self, transport: Transport, producer: str | None, window: int, window_bytes: int, timeout: float | None
+        self,
+        transport: Transport,
+        producer: str | None,
+        window: int,
+        window_bytes: int,
+        timeout: float | None,
+        id_warning: IdWarning,
     ) -> None:
+        self._id_warning = id_warning
         self.window = Window(window, window_bytes, self._pump, self._exit)
         self._runtime = _runtime.current()
         self._transport, self._router, self._timeout = transport, Router(transport), timeout
@@ -330,8 +339,9 @@ class Publisher:
     async def _exchange(self, address: str, frame: Frame) -> tuple[Sequence[Any], bool]:
         """Send a frame. Return a PublishResult or a Refusal for each packet, and whether there is a Refusal."""
         headers = ROUTES_HEADERS if self._router.wants_routes(address) else _HEADERS
+        request = frame.encode()
         try:
-            body = await self._post(address, frame.encode(), headers)
+            body = await self._post(address, request, headers)
         except InvalidArgumentError as error:
             if error.field == "Waystation-Routes":
                 raise UnavailableError(f"the node at {address} is too old for this client: update it") from None
@@ -344,9 +354,20 @@ class Publisher:
             raise OutcomeUnknownError(f"{address} did not answer with receipts: is it a node's HTTP address?")
         if response.HasField("routes"):
             self._router.merge(address, response.routes)
-        if not _ResultColumns.FromString(body).results.error:
+        columns = _ResultColumns.FromString(body).results
+        if columns.receipt.content_differs and self._id_warning.is_due():
+            self._warn_of_reused_id(request, response.results)
+        if not columns.error:
             return response.results, False
         return [_refusal(result.error) if result.HasField("error") else result for result in response.results], True
+
+    def _warn_of_reused_id(self, request: bytes, results: Sequence[Any]) -> None:
+        """Read the names from the request, because `publish_many` keeps no object for each packet."""
+        for packet, result in zip(_Request.FromString(request).packets, results, strict=True):
+            receipt = result.receipt
+            if receipt.content_differs and not receipt.withdrawn.startswith("erased"):  # erasing removes the checksum
+                self._id_warning.log(packet.repo_id, receipt.packet_id or packet.packet_id)
+                return
 
     async def _post(self, address: str, body: bytes, headers: dict[str, str]) -> bytes:
         transport = self._transport

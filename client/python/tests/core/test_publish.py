@@ -29,6 +29,21 @@ def numbers(count):
     return [b"%d" % n for n in range(count)]
 
 
+@pytest.mark.parametrize("bulk", [False, True])
+def test_a_reused_id_is_logged_once(relay, repo, caplog, bulk):
+    def send(*kinds):
+        if bulk:
+            relay.publish_many([(repo, "x", {"id": "order-17", "kind": kind}) for kind in kinds])
+        else:
+            for kind in kinds:
+                relay.publish(repo, "x", id="order-17", kind=kind)
+        return [line for line in caplog.messages if "putting the kind into it" in line]
+
+    assert send("mail", "mail") == []
+    (line,) = send("invoice", "label")
+    assert f"of {repo} was not stored, because its id 'order-17'" in line
+
+
 def test_a_packet_keeps_its_fields_and_its_id_is_stored_once(relay, repo):
     options = {"kind": "diff", "metadata": {"größe": "1"}, "priority": "high", "cost": 7}
     first = relay.publish(repo, "é", id="a/b", time_to_live=90, deliver_after=1.5, **options)

@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 
-from waystation import InvalidArgumentError, NotFoundError, Packet
+from waystation import InvalidArgumentError, NotFoundError, Packet, PermissionDeniedError
 
 
 def test_a_worker_with_a_key_checks_the_filter(queue: Any) -> None:
@@ -41,3 +41,11 @@ def test_a_listed_name_selects_an_unordered_dead_letter(queue: Any) -> None:
     queue.until(lambda: len(list(queue.client.dead_letters("g"))) == 2)
     assert len(list(queue.client.dead_letters("g", repo="acme/img#py-22"))) == 1
     assert queue.client.admin.redrive_dead_letters("g", repo_id="acme/img#py-22")["redriven"] == 1
+
+
+@pytest.mark.parametrize("group", ["g", "missing"])
+def test_a_worker_without_the_permission_learns_only_that(queue: Any, group: str) -> None:
+    made = queue.http("POST", "/v1/keys", {"name": "sender", "allow": ["publish"]})
+    sender = queue.team.client(key=made["secret"], namespace=queue.namespace)
+    with sender, pytest.raises(PermissionDeniedError, match="permission work"):
+        sender.work(group, print, kinds=["zzz"])

@@ -1,5 +1,6 @@
 import { isBytes } from "../check.js";
 import { closedError, WaystationError } from "../errors.js";
+import { IdWarning } from "../id-warning.js";
 import { backoffMs, onAbort, sleep, throwIfAborted, watchdog } from "../timing.js";
 import { readAll, toBytes } from "../wire/bytes.js";
 import { decodeText, malformed } from "../wire/reader.js";
@@ -62,6 +63,7 @@ export class Connection {
   readonly nodes: Nodes;
   readonly cluster: Cluster;
   readonly compression: WireCompression;
+  readonly idWarning = new IdWarning();
   private readonly transport: Transport;
   private readonly closing = new AbortController();
   private current = 0;

@@ -44,6 +44,7 @@ export async function call(connection: Connection, encoded: Uint8Array, deadline
   const start = () => wait(connection, route`/v1/repos/${repo}/call?group=${options.group}`, body, deadline, { ...options, timeoutMs: deadline - performance.now() });
   const result = resultOf(await whilePending(connection, start, deadline, options));
   if (result.state !== "done") throw new NoResultError(result);
+  connection.idWarning.check(result);
   return result;
 }
 

@@ -10,7 +10,20 @@ export function hasFilter({ repos = [], kinds = [] }: Filter): boolean {
 }
 
 /** Compares the group's filter with the worker's. Call it before each stream, because the group may have been replaced. */
-export async function checkFilter({ connection, config }: WorkContext, address: string): Promise<void> {
+export async function checkFilter(context: WorkContext, address: string): Promise<void> {
+  try {
+    await compareFilter(context, address);
+  } catch (cause) {
+    if (!(cause instanceof WaystationError) || (cause.code !== "INVALID_ARGUMENT" && cause.code !== "NOT_FOUND")) throw cause;
+    // A key that only publishes may read the settings too. Its error must name the missing permission instead.
+    await context.connection.jsonAt(address, { method: "GET", path: route`/v1/groups/${context.config.group}/history` }).catch((error: unknown) => {
+      if (error instanceof WaystationError && error.code === "PERMISSION_DENIED") throw error;
+    });
+    throw cause;
+  }
+}
+
+async function compareFilter({ connection, config }: WorkContext, address: string): Promise<void> {
   const has = await connection.jsonAt<Filter>(address, { method: "GET", path: route`/v1/groups/${config.group}/settings` });
   if (samePatterns(config.repos?.map((pattern) => pattern.normalize("NFC")), has.repos) && samePatterns(config.kinds, has.kinds)) return;
   const remedy = "A filter cannot be changed: use a new group, or start the worker without repos and kinds";

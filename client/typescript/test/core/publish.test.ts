@@ -37,6 +37,16 @@ test("each option reaches the node", LIMIT, async () => {
   assert.deepEqual(packet, { ...packet, ...options, priority: "HIGH", content: new TextEncoder().encode("grüße 🙂") });
 });
 
+test("a reused id is logged once, and a resend is not", LIMIT, async (t) => {
+  const relay = team().client();
+  const warn = t.mock.method(console, "warn", () => undefined);
+  const warnings = () => warn.mock.calls.filter((call) => /"order-17".*putting the kind into it/.test(String(call.arguments[0]))).length;
+  for (const kind of ["mail", "mail"]) await relay.publish("shop", "x", { id: "order-17", kind });
+  assert.equal(warnings(), 0);
+  for (const kind of ["invoice", "label"]) await relay.publish("shop", "x", { id: "order-17", kind });
+  assert.equal(warnings(), 1);
+});
+
 test("an id deduplicates, whichever client sends it", LIMIT, async () => {
   const [first, second] = [team().client(), team().client()];
   const summary = ({ sequence, duplicate, contentDiffers }: Receipt) => [sequence, duplicate, contentDiffers];

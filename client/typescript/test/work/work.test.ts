@@ -267,6 +267,14 @@ describe("work", () => {
     assert.match(g.warnings.join(), /a comma in its filter \(repos: all; kinds: "email,invoice" \(one pattern\)\)/);
   });
 
+  it("names the missing permission, not the filter, if its key only publishes", LIMIT, async () => {
+    const g = await newGroup();
+    const { secret } = await g.client.admin.createKey({ name: "sender", allow: ["publish"] });
+    for (const group of [g.name, "missing"]) {
+      await assert.rejects(g.team.client({ key: secret! }).work(group, () => undefined, { kinds: ["zzz"] }), { code: "PERMISSION_DENIED", message: /permission work/ });
+    }
+  });
+
   it("names a wrong argument, and a group that is missing or deleted", LIMIT, async () => {
     const g = await newGroup();
     const work = (options: object, group = g.name) => g.client.work(group, () => undefined, options);

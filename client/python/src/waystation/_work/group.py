@@ -7,7 +7,7 @@ import shlex
 import unicodedata
 from collections.abc import Sequence
 
-from .._errors import InvalidArgumentError, NotFoundError, PermissionDeniedError
+from .._errors import InvalidArgumentError, NotFoundError, PermissionDeniedError, WaystationError
 from .._transport import Transport, path_of
 from .options import StreamOptions
 
@@ -20,6 +20,19 @@ async def check_filter(transport: Transport, address: str, options: StreamOption
     """Compare the group's filter with the worker's. Call it before each stream, because a group can be replaced."""
     if not (options.repos or options.kinds):
         return
+    try:
+        await _compare_filter(transport, address, options)
+    except (InvalidArgumentError, NotFoundError):
+        # A key that only publishes may read the settings too. Its error must name the missing permission instead.
+        try:
+            await transport.call_at(address, "GET", path_of("/v1/groups/{}/history", options.group), None, _TIMEOUT)
+        except WaystationError as error:
+            if isinstance(error, PermissionDeniedError):
+                raise error from None
+        raise
+
+
+async def _compare_filter(transport: Transport, address: str, options: StreamOptions) -> None:
     group = await transport.call_at(address, "GET", path_of("/v1/groups/{}/settings", options.group), None, _TIMEOUT)
     repos, kinds = group.get("repos", []), group.get("kinds", [])
     composed = [unicodedata.normalize("NFC", pattern) for pattern in options.repos]

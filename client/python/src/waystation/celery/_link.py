@@ -190,7 +190,9 @@ def split_key(url: str) -> tuple[str, str]:
 
 @functools.cache
 def _shared_link(addresses: str | None, **settings: Any) -> Link:
-    return Link(Client(addresses, timeout=TIMEOUT, **settings))
+    client = Client(addresses, timeout=TIMEOUT, **settings)
+    client._id_warning.disable()  # the transport chooses the ids, and a resent message may differ
+    return Link(client)
 
 
 def _parse_url(url: str, settings: dict[str, Any]) -> str:

@@ -1,3 +1,4 @@
+import { IdWarning } from "../id-warning.js";
 import { Cluster } from "./cluster.js";
 import { Nodes } from "./nodes.js";
 import type { HttpResponse, Platform, Pulses } from "./platform.js";
@@ -43,6 +44,7 @@ export declare class Connection {
     readonly nodes: Nodes;
     readonly cluster: Cluster;
     readonly compression: WireCompression;
+    readonly idWarning: IdWarning;
     private readonly transport;
     private readonly closing;
     private current;

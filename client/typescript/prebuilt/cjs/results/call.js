@@ -47,6 +47,7 @@ async function call(connection, encoded, deadline, options) {
     const result = (0, result_js_1.resultOf)(await whilePending(connection, start, deadline, options));
     if (result.state !== "done")
         throw new result_js_1.NoResultError(result);
+    connection.idWarning.check(result);
     return result;
 }
 /** Sends the first request, and then waits. It starts again if the cluster or the namespace is replaced, because the sequence may then name another packet. */

@@ -10,7 +10,22 @@ function hasFilter({ repos = [], kinds = [] }) {
     return repos.length + kinds.length > 0;
 }
 /** Compares the group's filter with the worker's. Call it before each stream, because the group may have been replaced. */
-async function checkFilter({ connection, config }, address) {
+async function checkFilter(context, address) {
+    try {
+        await compareFilter(context, address);
+    }
+    catch (cause) {
+        if (!(cause instanceof errors_js_1.WaystationError) || (cause.code !== "INVALID_ARGUMENT" && cause.code !== "NOT_FOUND"))
+            throw cause;
+        // A key that only publishes may read the settings too. Its error must name the missing permission instead.
+        await context.connection.jsonAt(address, { method: "GET", path: (0, connection_js_1.route) `/v1/groups/${context.config.group}/history` }).catch((error) => {
+            if (error instanceof errors_js_1.WaystationError && error.code === "PERMISSION_DENIED")
+                throw error;
+        });
+        throw cause;
+    }
+}
+async function compareFilter({ connection, config }, address) {
     const has = await connection.jsonAt(address, { method: "GET", path: (0, connection_js_1.route) `/v1/groups/${config.group}/settings` });
     if (samePatterns(config.repos?.map((pattern) => pattern.normalize("NFC")), has.repos) && samePatterns(config.kinds, has.kinds))
         return;

@@ -1,5 +1,6 @@
 import { isBytes } from "../check.js";
 import { closedError, WaystationError } from "../errors.js";
+import { IdWarning } from "../id-warning.js";
 import { backoffMs, onAbort, sleep, throwIfAborted, watchdog } from "../timing.js";
 import { readAll, toBytes } from "../wire/bytes.js";
 import { decodeText, malformed } from "../wire/reader.js";
@@ -25,6 +26,7 @@ export class Connection {
     nodes;
     cluster;
     compression;
+    idWarning = new IdWarning();
     transport;
     closing = new AbortController();
     current = 0;

@@ -42,6 +42,7 @@ export async function call(connection, encoded, deadline, options) {
     const result = resultOf(await whilePending(connection, start, deadline, options));
     if (result.state !== "done")
         throw new NoResultError(result);
+    connection.idWarning.check(result);
     return result;
 }
 /** Sends the first request, and then waits. It starts again if the cluster or the namespace is replaced, because the sequence may then name another packet. */
