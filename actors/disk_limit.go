@@ -38,7 +38,7 @@ func (p *Partition) namespaceFullRefusal(repo []byte) *refuse.Refusal {
 	p.Read(func(m *repository.View) { u = m.NamespaceUsage(namespace.Of(repo)) })
 	r := *refusedNamespaceFull
 	if u.Limit > 0 { // otherwise the limit has just been removed
-		r.Message = fmt.Sprintf("the packet does not fit into the namespace's disk limit: its waiting packets and dead letters take %d bytes, and it has --disk-bytes %d. "+
+		r.Message = fmt.Sprintf("the packet does not fit into the namespace's disk limit: its waiting packets, dead letters, states and timers take %d bytes, and it has --disk-bytes %d. "+
 			"Send again when workers have caught up, discard dead letters, or raise the limit with `namespace set`", u.Stored-u.Spare+u.Elsewhere, u.Limit)
 	}
 	p.checksDiskLimitUntil.Store(int64(p.relay.now() + fullNamespaceMemory))

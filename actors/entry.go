@@ -102,13 +102,10 @@ func (e *entry) estimatedSize() int {
 	return n
 }
 
-// resultBytes is the approximate size of a settlement's results and next packets.
+// resultBytes is the approximate size of a settlement's results and other effects.
 func resultBytes(s *repository.Settle) (n int) {
 	for i := range s.Results {
-		n += len(s.Results[i].Result)
-		for _, next := range s.Results[i].Next {
-			n += commandSize + len(next.ID) + len(next.Raw)
-		}
+		n += s.Results[i].Size()
 	}
 	return n
 }
@@ -156,7 +153,7 @@ func (e *entry) addPacket(b *repository.EntryBuilder, repo []byte, p *wire.Packe
 	item := repository.PublishPacket{
 		Raw: packed, ContentCRC: p.CRC, Priority: repository.PriorityOf(p.Priority), ID: p.ID,
 		TTLMs: uint64(p.TTLMs), DeliverAfterMs: uint64(p.DeliverAfterMs),
-		RequireRepo: existing,
+		RequireRepo: existing, Timer: timerOf(p),
 	}
 	if packed == nil {
 		item.Raw, item.RawCRC = p.Raw, p.RawCRC()

@@ -135,7 +135,11 @@ func (in *inboundFrame) groupByRepo(limits *wire.Limits, seed uint64) {
 	seed = partition.Seed(seed, in.frame.Namespace)
 	for i := range in.frame.Packets {
 		p := &in.frame.Packets[i]
-		if err := p.Validate(limits); err != nil {
+		err := p.Validate(limits)
+		if err == nil {
+			err = in.relay.checkTimer(p)
+		}
+		if err != nil {
 			in.results = append(in.results, in.refusedResult(int32(i), invalidPacketRefusal(err)))
 			continue
 		}

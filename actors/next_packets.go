@@ -3,6 +3,9 @@ package actors
 import (
 	"errors"
 	"fmt"
+	"math"
+	"slices"
+	"time"
 
 	"google.golang.org/protobuf/proto"
 
@@ -21,35 +24,71 @@ type Inheritance struct {
 	Traceparent string // used for next packets that have no traceparent of their own; may be empty
 }
 
-// PrepareNext validates and encodes the packets that a settlement publishes. It adds the repository, a checksum and the inherited
-// fields to each packet. repo must be the repository's stored name. PrepareNext keeps no reference to the given packets.
-func (p *Partition) PrepareNext(repo string, packets []*waystationv1.CodePacket, from Inheritance) ([]repository.PublishPacket, *refuse.Refusal) {
-	out, size := make([]repository.PublishPacket, len(packets)), 0
+// IsSend reports whether a next packet goes to another repository than the settled packet's. repo may be a stored name.
+func IsSend(repo string, next *waystationv1.CodePacket) bool {
+	plain, named := namespace.Plain(repo), next.GetRepoId()
+	if named == "" || named == plain {
+		return false
+	}
+	composed, _ := reponame.Canonical(named)
+	return composed != plain
+}
+
+// IsTimer reports whether a packet has any field of a timer.
+func IsTimer(p *waystationv1.CodePacket) bool {
+	return p.GetTimer() != "" || p.GetTimerIn() != nil || p.GetTimerAt() != nil
+}
+
+// PrepareNext validates and encodes the packets that a settlement publishes, and adds them to x. It adds the repository, a checksum and
+// the inherited fields to each packet. repo must be the repository's stored name. PrepareNext keeps no reference to the given packets.
+func (p *Partition) PrepareNext(repo string, packets []*waystationv1.CodePacket, from Inheritance, x *repository.SettleResult) *refuse.Refusal {
+	size := 0
 	for i, packet := range packets {
 		if size += proto.Size(packet); size > wire.MaxNextBytes {
-			return nil, refuse.Invalid("next", "must be at most 1 MiB together: send a reference to the data instead")
+			return refuse.Invalid("next", "must be at most 4 MiB together: send a reference to the data instead")
 		}
 		view, err := p.encodeNext(repo, packet, from)
-		if err != nil {
-			return nil, nextRefusal(i, err)
-		}
-		out[i] = repository.PublishPacket{
-			Raw: view.Raw, RawCRC: view.RawCRC(), ContentCRC: view.CRC, Priority: repository.PriorityOf(view.Priority), ID: view.ID,
-			TTLMs: uint64(view.TTLMs), DeliverAfterMs: uint64(view.DeliverAfterMs),
+		switch {
+		case err != nil:
+			return nextRefusal(i, err)
+		case IsSend(repo, packet):
+			x.Sends = append(x.Sends, repository.Send{Target: []byte(namespace.Of(repo).Qualify(string(view.Repo))), Packet: view.Raw})
+		default:
+			x.Next = append(x.Next, repository.PublishPacket{
+				Raw: view.Raw, RawCRC: view.RawCRC(), ContentCRC: view.CRC, Priority: repository.PriorityOf(view.Priority), ID: view.ID,
+				TTLMs: uint64(view.TTLMs), DeliverAfterMs: uint64(view.DeliverAfterMs), Timer: timerOf(view),
+			})
 		}
 	}
-	return out, nil
+	return nil
+}
+
+// timerOf returns a packet's timer, or nil.
+func timerOf(p *wire.Packet) *wire.Timer {
+	if !p.HasTimer {
+		return nil
+	}
+	return new(wire.TimerOf(p.Raw))
 }
 
 func (p *Partition) encodeNext(repo string, packet *waystationv1.CodePacket, from Inheritance) (*wire.Packet, error) {
-	plain, named := namespace.Plain(repo), packet.GetRepoId()
-	switch composed, _ := reponame.Canonical(named); {
-	case named != "" && named != plain && composed != plain:
-		return nil, refuse.Invalid("repo_id", fmt.Sprintf("%.80q is not the settled packet's repository: leave it out, or publish the packet separately", named))
+	target, isSend := namespace.Plain(repo), IsSend(repo, packet)
+	switch {
 	case packet.GetUnordered():
-		return nil, refuse.Invalid("unordered", "is not allowed, because a next packet stays in its repository: leave it out")
+		return nil, refuse.Invalid("unordered", "is not allowed for a next packet: leave it out, or send to a repository of its own, with forget_idle")
 	case packet.GetPosition() != nil:
 		return nil, refuse.Invalid("position", "is not allowed, because the settlement takes effect only once: leave it out")
+	case isSend:
+		target = packet.GetRepoId()
+		if _, err := reponame.Canonical(target); err != nil {
+			return nil, refuse.Invalid("repo_id", err.Error())
+		}
+	}
+	if isSend || IsTimer(packet) { // a chain's root is a sequence of the settled packet's repository
+		from.First, from.Root = "", ""
+	}
+	if IsTimer(packet) {
+		from.Depth = 0
 	}
 	raw, err := proto.MarshalOptions{Deterministic: true}.Marshal(packet)
 	if err != nil {
@@ -68,9 +107,22 @@ func (p *Partition) encodeNext(repo string, packet *waystationv1.CodePacket, fro
 	if !view.HasCRC {
 		view.HasCRC, view.CRC = true, wire.ContentCRC(view.Content)
 	}
-	view.Repo, view.SentAs, view.Depth = []byte(plain), nil, from.Depth
+	view.Repo, view.SentAs, view.Depth, view.FromWorker = []byte(target), nil, from.Depth, view.FromWorker || isSend
 	view.Reencode()
+	if isSend { // the target must never refuse a send for good, so it is checked at the size that it will have there
+		if err := p.checkWithPosition(view); err != nil {
+			return nil, err
+		}
+	}
 	return view, p.validateNext(namespace.Of(repo), view)
+}
+
+func (p *Partition) checkWithPosition(send *wire.Packet) error {
+	var sent wire.Packet
+	if err := sent.Parse(wire.WithSendPosition(slices.Clip(send.Raw), "", math.MaxUint64, math.MaxUint64)); err != nil {
+		return err
+	}
+	return sent.Validate(&p.relay.cfg.Limits)
 }
 
 // validateNext applies the same checks to a next packet as the intake applies to a published packet.
@@ -87,7 +139,19 @@ func (p *Partition) validateNext(ns namespace.ID, view *wire.Packet) error {
 	if refusal := p.checkDelay(ns, view.DeliverAfterMs); refusal != nil {
 		return refusal
 	}
-	return nil
+	return p.relay.checkTimer(view)
+}
+
+// checkTimer refuses a timer that is too far ahead.
+func (r *Relay) checkTimer(p *wire.Packet) error {
+	if !p.HasTimer {
+		return nil
+	}
+	nowMs := time.Now().UnixMilli()
+	if clock := r.cfg.NowMs; clock != nil {
+		nowMs = clock()
+	}
+	return timerOf(p).CheckAhead(nowMs)
 }
 
 // nextRefusal converts a validation error to a refusal that names the invalid next packet and its field.

@@ -89,6 +89,8 @@ type Partition struct {
 	// draining refuses new requests. Queued requests are still proposed.
 	draining bool
 
+	timerSet, sendQueued chan struct{} // see DueChanged
+
 	wake     chan struct{}
 	reported chan *entry
 	drained  chan struct{} // closed when draining and nothing is queued or in flight
@@ -102,6 +104,7 @@ func newPartition(r *Relay, id repository.PartitionID) *Partition {
 		id: id, relay: r,
 		wake: make(chan struct{}, 1), reported: make(chan *entry, maxEntriesInFlight),
 		drained: make(chan struct{}), quit: make(chan struct{}),
+		timerSet: make(chan struct{}, 1), sendQueued: make(chan struct{}, 1),
 	}
 	divisor := r.Layout().Divisor(id)
 	p.State = applied.New(id, r.state, applied.Config{
@@ -123,6 +126,9 @@ func (p *Partition) Parked(repo string) bool { return p.relay.Parked(repo) }
 // RecentPackets returns the packets that this node has accepted in the last minute, by the
 // repositories' stored names. See census.Recent for its limits.
 func (p *Partition) RecentPackets() map[string]uint64 { return p.recent.Counts(p.relay.now()) }
+
+// DueChanged returns the channels that get a value after an entry of this leader has set a timer, or has queued sends. Each is for one reader.
+func (p *Partition) DueChanged() (timers, sends <-chan struct{}) { return p.timerSet, p.sendQueued }
 
 // Leading returns the term in which this node leads the partition and accepts commands.
 func (p *Partition) Leading() (term uint64, ok bool) {
@@ -221,6 +227,9 @@ func (p *Partition) RefusePacketsWhile(why PacketGate) {
 // PacketRefusal returns why the partition refuses new packets at the moment, or nil. A caller that
 // publishes through Command must respect it. See RefusePacketsWhile.
 func (p *Partition) PacketRefusal() *refuse.Refusal { return p.refusalOf(0, false) }
+
+// WorkersRefusal is PacketRefusal for packets that the partition has accepted earlier, and that workers wait for.
+func (p *Partition) WorkersRefusal() *refuse.Refusal { return p.refusalOf(0, true) }
 
 func (p *Partition) refusalOf(bytes int, fromWorker bool) *refuse.Refusal {
 	if why := p.packetRefusalFunc.Load(); why != nil {

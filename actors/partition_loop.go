@@ -8,6 +8,7 @@ import (
 	"github.com/waystation/waystation/actors/intake"
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/internal/cadence"
 	"github.com/waystation/waystation/internal/cpulabel"
 	"github.com/waystation/waystation/internal/inflight"
 )
@@ -280,6 +281,12 @@ func (p *Partition) finishEntry(e *entry) {
 	}
 	e.answerCommands(err)
 	p.countResults(res)
+	if res.TimerSet {
+		cadence.Wake(p.timerSet)
+	}
+	if res.SendQueued {
+		cadence.Wake(p.sendQueued)
+	}
 	p.loop.activeGroups, p.loop.groups = res.ActiveGroups, res.Groups
 	if !listens {
 		return

@@ -20,6 +20,9 @@ import (
 // An error together with done == len(batch) fails only the last packet. Therefore "return
 // len(batch), tx.Commit()" loses packets when the commit fails. Use [AllOrNothing] for a
 // transaction.
+//
+// In a stateful group, the packets of a call share the state, and are done together. After an error none is done: unless the first
+// packet has failed, it is retried alone, and no attempt is charged.
 type BatchHandler func(ctx context.Context, batch []*Delivery) (done int, err error)
 
 // WorkBatch is like [Client.Work], but passes several packets of one repository to each handler

@@ -53,7 +53,7 @@ type Delivery struct {
 	FirstSequence uint64
 	// Cost is the sender's estimate of how much of the group's budget the packet uses. A cost of 0 counts as 1.
 	Cost uint32
-	// Depth is 0 if a sender has published the packet. If [Delivery.Then] has published it, Depth is the depth of the parent packet plus 1.
+	// Depth is 0 for a timer, and if a sender has published the packet. If [Delivery.Then] has published it, Depth is the depth of the parent packet plus 1.
 	Depth uint32
 	// Origin names the original of a packet that a mirror has copied. Root names the packet that began
 	// a chain of [Delivery.Then] calls. Both have the form CLUSTER/SEQUENCE.
@@ -65,6 +65,8 @@ type Delivery struct {
 	// (see GroupSettings.NewestBy). SupersededMetadata is the metadata of the oldest of them.
 	Superseded         uint64
 	SupersededMetadata map[string]string
+	// Checkpoint is what an attempt at this packet has last saved with [Delivery.SaveCheckpoint].
+	Checkpoint []byte
 
 	reply
 	worker *worker       // nil in a Delivery that a test has built
@@ -74,6 +76,10 @@ type Delivery struct {
 	lease  time.Duration
 	age    time.Duration // time from the grant to the delivery's arrival
 	extra  bool          // the packet uses no credit at the node
+
+	stored       []byte // the repository's state as the node sent it; nil if it sent none
+	stateFollows bool   // the state is what the lease's earlier packets have made of it
+	maxDepth     uint32 // the group's limit; 0 for the default
 
 	startsFirst bool // the lease goes before those that the worker has read ahead
 
@@ -85,11 +91,19 @@ type reply struct {
 	result []byte
 	cost   *uint32
 	next   [][]byte // the encoded packets from Delivery.Then
+	state  *callState
+
+	cancelledTimers []string
+	deepens         bool // one of the next packets is not a timer
 }
 
-// discard drops the result and the follow-up packets after a failure. The cost stays: a failed
-// attempt also uses the budget.
-func (r *reply) discard() { r.result, r.next = nil, nil }
+// discard drops the result and all effects after a failure. The cost stays: a failed attempt also uses the budget.
+func (r *reply) discard() {
+	if r.state != nil {
+		r.state.changed = nil
+	}
+	*r = reply{cost: r.cost, state: r.state}
+}
 
 // BaseRepoID returns the RepoID that the sender gave. For an unordered packet, Delivery.RepoID has
 // a suffix after that name. Otherwise the two are equal.

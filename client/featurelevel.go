@@ -19,11 +19,14 @@ type featureLevels struct {
 	inUse     atomic.Bool
 	queues    atomic.Bool // all nodes support wire.LevelQueues
 	wide      atomic.Bool // all nodes support fifoqueue.Level
+	timers    atomic.Bool // all nodes support wire.LevelState
 }
 
 // checkSupport returns an error if p uses a field that an older node in the cluster would silently ignore.
 func (c *Client) checkSupport(ctx context.Context, p *Packet) error {
 	switch {
+	case p.isTimer():
+		return c.requireTimers(ctx)
 	case fifoqueue.WidePrefix(p.RepoID) != "": // an older node would store it in the wrong partition
 		return c.requireLevel(ctx, &c.levels.wide, fifoqueue.Level, "a message of a FIFO queue with DeduplicationScope=queue", "update all nodes")
 	case p.IDWindow != 0 || p.ForgetIdle:
@@ -34,6 +37,10 @@ func (c *Client) checkSupport(ctx context.Context, p *Packet) error {
 		return c.requireSupport(ctx, "an id by content")
 	}
 	return nil
+}
+
+func (c *Client) requireTimers(ctx context.Context) error {
+	return c.requireLevel(ctx, &c.levels.timers, wire.LevelState, "a timer", "update all nodes")
 }
 
 // requireSupport returns an error unless all nodes are new enough for the feature. It blocks to ask
@@ -77,6 +84,9 @@ func (c *Client) fetchLevels(ctx context.Context, s waystationv1.WaystationClien
 	}
 	if max(resp.GetFeatureLevel(), resp.GetSupportedFeatureLevel()) >= fifoqueue.Level {
 		c.levels.wide.Store(true)
+	}
+	if max(resp.GetFeatureLevel(), resp.GetSupportedFeatureLevel()) >= wire.LevelState {
+		c.levels.timers.Store(true)
 	}
 	if resp.GetFeatureLevel() >= wire.LevelCostly {
 		c.levels.inUse.Store(true)

@@ -47,6 +47,17 @@ func (c *Client) SeekGroup(ctx context.Context, name string, to time.Time) error
 	return wrapf(err, "seek group %q", name)
 }
 
+// SeekStatefulGroup is like [Client.SeekGroup] for a stateful group. If resetState is true, the states of all its repositories are
+// deleted. Otherwise they stay, although they may include packets that the group now gets again.
+func (c *Client) SeekStatefulGroup(ctx context.Context, name string, to time.Time, resetState bool) error {
+	req := &waystationv1.SeekGroupRequest{Group: name, To: timestamppb.New(to), State: "keep"}
+	if resetState {
+		req.State = "reset"
+	}
+	_, err := unary(ctx, c, waystationv1.WaystationClient.SeekGroup, req)
+	return wrapf(err, "seek group %q", name)
+}
+
 // EndedWaits counts the repositories whose next packet no longer waits, by what the packet waited for.
 type EndedWaits struct{ Backoffs, Delays, Debounces uint64 }
 

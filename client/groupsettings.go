@@ -8,6 +8,7 @@ import (
 
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"github.com/waystation/waystation/internal/protocol/wire"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
@@ -100,6 +101,13 @@ type GroupSettings struct {
 	// Labels are notes that the cluster stores and does not interpret: at most 128, with 64 KiB together. The value ""
 	// removes a label. Labels that are not in the map stay unchanged.
 	Labels map[string]string
+	// If Stateful is true, each repository has a state in this group (see [Delivery.State]). It cannot be changed later, and
+	// excludes LateDone and NewestBy.
+	Stateful *bool
+	// StateTTL deletes a repository's state once no packet was done for this long, and no packet or timer waits; 0 means never.
+	StateTTL *time.Duration
+	// MaxDepth ends chains of [Delivery.Then] calls at this depth. 0 means 16, and math.MaxInt means no limit.
+	MaxDepth *int
 }
 
 func (s *GroupSettings) proto() *waystationv1.GroupSettings {
@@ -116,6 +124,7 @@ func (s *GroupSettings) proto() *waystationv1.GroupSettings {
 		TenantMaxInFlight: s.TenantMaxInFlight, TenantRateLimit: s.TenantRateLimit, TenantBudget: s.TenantBudget,
 		MoreRateLimits: s.MoreRateLimits, MoreBudgets: s.MoreBudgets, Limit: s.Limit,
 		OnExpiry: s.OnExpiry, LateDone: s.LateDone, Labels: s.Labels,
+		Stateful: s.Stateful, StateTtl: durationOf(s.StateTTL), MaxDepth: numberOf(s.MaxDepth),
 	}
 	for tenant, weight := range s.TenantWeight {
 		out.TenantWeight[tenant] = *numberOf(&weight)
@@ -143,6 +152,7 @@ func settingsFrom(s *waystationv1.GroupSettings) GroupSettings {
 		TenantMaxInFlight: s.TenantMaxInFlight, TenantRateLimit: s.TenantRateLimit, TenantBudget: s.TenantBudget,
 		MoreRateLimits: s.MoreRateLimits, MoreBudgets: s.MoreBudgets, Limit: s.Limit,
 		OnExpiry: s.OnExpiry, LateDone: s.LateDone, Labels: s.Labels,
+		Stateful: s.Stateful, StateTTL: durationFrom(s.StateTtl), MaxDepth: numberFrom(s.MaxDepth),
 	}
 	for tenant, weight := range s.TenantWeight {
 		out.TenantWeight[tenant] = int(weight)
@@ -173,6 +183,9 @@ func (s *GroupSettings) checkKnown(answer *waystationv1.GroupSettings) error {
 // checkSupport returns an error if s has a setting that an older node would ignore. The check must precede the
 // update, because a node that ignores RatePeriod would apply RateLimit per second.
 func (s *GroupSettings) checkSupport(ctx context.Context, c *Client) error {
+	if isSet(s.Stateful) || isSet(s.StateTTL) || isSet(s.MaxDepth) {
+		return c.requireLevel(ctx, &c.levels.timers, wire.LevelState, "Stateful, StateTTL or MaxDepth", "update all nodes")
+	}
 	if isSet(s.NewestBy) || isSet(s.Debounce) || isSet(s.DebounceMax) || isSet(s.StopSuperseded) ||
 		isSet(s.Budget) || isSet(s.MaxInFlight) || s.RatePeriod != nil && *s.RatePeriod > time.Second {
 		return c.requireSupport(ctx, "NewestBy, Budget, MaxInFlight or RatePeriod")

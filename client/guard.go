@@ -60,7 +60,7 @@ func (w *worker) callWithFallback(ctx context.Context, c *handlerCall, batch []*
 		done, err = w.callWithTimeout(ctx, w.handler, batch)
 		w.recordHandlerResult(ctx, c, err)
 	}
-	if err == nil || w.cfg.fallback == nil {
+	if err == nil || w.cfg.fallback == nil || done > 0 && batch[0].Stateful() { // the failed packet returns alone later
 		return done, err
 	}
 	if batch[0].ConfirmLease(ctx) != nil || w.interrupted(ctx, err) || c.breakerErr == nil && !w.cfg.fallbackFor(err) {
@@ -156,9 +156,13 @@ func (w *worker) callWithTimeout(ctx context.Context, h BatchHandler, batch []*D
 // copyDeliveries returns shallow copies without results.
 func copyDeliveries(batch []*Delivery) []*Delivery {
 	all, out := make([]Delivery, len(batch)), make([]*Delivery, len(batch))
+	var state *callState
+	if s := batch[0].state; s != nil {
+		state = &callState{before: s.before}
+	}
 	for i, d := range batch {
 		all[i], out[i] = *d, &all[i]
-		all[i].discard()
+		all[i].reply = reply{cost: d.cost, state: state}
 	}
 	return out
 }

@@ -110,7 +110,7 @@ func (w *worker) runLane(l *leasedLane) {
 		if n == 0 || !w.mayStart() {
 			return
 		}
-		if l.isHeld() {
+		if l.isHeld() || !l.knowsState() {
 			w.releaseRest(l)
 			return
 		}
@@ -131,6 +131,7 @@ func (w *worker) runLane(l *leasedLane) {
 			return
 		}
 		c.batch = l.take(n)
+		l.shareState(c.batch)
 		if c.suspect = c.batch[0].Suspect; c.suspect {
 			w.readAhead.runningSuspects++
 		}
@@ -188,7 +189,7 @@ func (w *worker) runHandler(ctx context.Context, l *leasedLane, c *handlerCall) 
 			l.handlerTime += now - c.startedAt
 		}
 		w.packetsEnded += n
-		w.unsentSettlements += w.ledger.finish(l, list...)
+		w.unsentSettlements += w.ledger.finish(l, l.joinSettlements(c.batch, list)...)
 		if left := len(c.batch) - n; left > 0 {
 			w.packetsStarted -= left
 			w.scheduleOthers(l)

@@ -54,6 +54,9 @@ type leasedLane struct {
 
 	heldToken uint64 // after HoldGroup, queued packets that have this lease token must not start
 
+	state      []byte // the repository's state after the packets that were done under stateToken
+	stateToken uint64
+
 	handled     int           // packets of the newest grant that handlers have finished
 	handlerTime time.Duration // the time that they took
 

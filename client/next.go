@@ -12,13 +12,14 @@ import (
 // levelTimeout limits how long Delivery.Then waits to learn whether the cluster supports follow-up packets.
 const levelTimeout = 10 * time.Second
 
-// Then adds packets that the cluster publishes to the delivery's repository when the handler returns nil. These packets and the
-// settlement take effect together or not at all, so the next step is published exactly once. A packet's RepoID may be empty.
+// Then adds packets that the cluster publishes when the handler returns nil. These packets and the settlement take effect together
+// or not at all, so the next step is published exactly once. An empty RepoID means the delivery's repository. Packets for another
+// repository arrive there in the order of their settlements. A packet with TimerIn or TimerAt sets a timer.
 // Every group whose filter matches gets the packets, including the handler's own group. To prevent that, give the packets a Kind
 // and let the groups filter by kind.
 //
-// A settlement can publish at most 16 such packets, with a total size of 1 MiB. Their Depth is the delivery's Depth plus 1. If a
-// handler adds packets to a delivery of Depth 16, that delivery becomes a dead letter. This stops endless chains.
+// A settlement can publish at most 1,000 such packets, with a total size of 4 MiB. Their Depth is the delivery's Depth plus 1, and
+// 0 for a timer. If that would exceed [GroupSettings.MaxDepth], the delivery becomes a dead letter. This stops endless chains.
 //
 // If the client has a [Tracer], an empty Traceparent is set to [Delivery.ChildTraceparent].
 //
@@ -53,17 +54,42 @@ func (d *Delivery) Then(packets ...Packet) error {
 		}
 	}
 	d.next = next
+	d.deepens = d.deepens || slices.ContainsFunc(packets, func(p Packet) bool { return !p.isTimer() })
+	return nil
+}
+
+// CancelTimer cancels a timer of the delivery's repository when the handler returns nil. The handler's group never gets that timer's
+// packet afterwards, even if the timer has already fired. It also removes a timer of that name that this handler call has set with
+// [Delivery.Then]. A timer that does not exist is not an error. Errors and blocking are as for Then.
+func (d *Delivery) CancelTimer(name string) error {
+	if err := wire.CheckTimerName("timer", name); err != nil {
+		return fmt.Errorf("cancel timer: %w", invalidArgument("timer", fmt.Sprintf("%.80q is not the name of a timer", name)))
+	}
+	if len(d.cancelledTimers) == wire.MaxNextPackets {
+		return fmt.Errorf("cancel timer: %w", invalidArgument("cancel_timers", "at most 1,000 for one packet: cancel the others with a next packet"))
+	}
+	if w := d.worker; w != nil {
+		ctx, cancel := context.WithTimeout(w.handlerCtx, levelTimeout)
+		defer cancel()
+		if err := w.c.requireTimers(ctx); err != nil {
+			return Uncharged(fmt.Errorf("cancel timer: %w", err))
+		}
+	}
+	d.cancelledTimers = append(slices.Clip(d.cancelledTimers), name)
+	d.next = slices.DeleteFunc(slices.Clone(d.next), func(encoded []byte) bool { // the cluster cancels first, and then sets
+		var p wire.Packet
+		return p.Parse(encoded) == nil && len(p.Repo) == 0 && string(wire.TimerOf(encoded).Name) == name
+	})
 	return nil
 }
 
 func (d *Delivery) encodeNext(p *Packet) (_ []byte, err error) {
-	switch {
-	case p.RepoID != "" && p.RepoID != d.RepoID && p.RepoID != d.BaseRepoID():
-		return nil, invalidArgument("repo_id", fmt.Sprintf("%q is not the delivery's repository: leave it empty, or use Publish", p.RepoID))
-	case p.Unordered:
-		return nil, invalidArgument("unordered", "a next packet stays in the delivery's repository: remove Unordered, or use Publish")
+	if p.Unordered {
+		return nil, invalidArgument("unordered", "is not allowed for a next packet: send to a repository of its own with ForgetIdle, or use Publish")
 	}
-	p.RepoID = d.RepoID
+	if p.RepoID == "" || p.RepoID == d.BaseRepoID() {
+		p.RepoID = d.RepoID
+	}
 	if p.Traceparent == "" && d.worker != nil && d.worker.c.cfg.tracer != nil {
 		p.Traceparent = d.ChildTraceparent()
 	}
@@ -77,6 +103,8 @@ func (d *Delivery) encodeNext(p *Packet) (_ []byte, err error) {
 	}
 	var f wire.PacketFields
 	p.copyTo(&f)
-	f.RepoID = ""
+	if f.RepoID == d.RepoID {
+		f.RepoID = ""
+	}
 	return wire.AppendPacket(nil, &f), nil
 }

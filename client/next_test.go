@@ -53,7 +53,7 @@ func TestNextPacketsThatCannotBePublishedFailThePacket(t *testing.T) {
 		w.send(`deliveries{packet{repo_id:"deep" depth:16} sequence:1 lease_token:7 lease_ms:60000}`, grantOf("deep", 2))
 		finish("deep")
 		w.says(`settlements{repo_id:"deep" sequence:1 lease_token:7 outcome:DEAD
-			error:"a packet of depth 16 cannot have next packets: check that the chain does not feed itself"}`)
+			error:"a packet of depth 16 cannot have next packets: check that the chain does not feed itself, or raise the limit with ` + "`group set --max-depth`" + `"}`)
 		w.started.expect(t, "after the dead letter")
 	})
 }
@@ -73,11 +73,11 @@ func TestFallbackDropsTheHandlersNextPackets(t *testing.T) {
 
 func TestThenRefusesWhatTheRelayWould(t *testing.T) {
 	for want, packets := range map[string][]Packet{
-		`"other" is not the delivery's repository`: {{}, {RepoID: "other"}},
-		"remove Unordered":                         {{Unordered: true}},
-		"time_to_live: is negative":                {{TimeToLive: -1}},
-		"17 packets":                               make([]Packet, 17),
-		"store large content elsewhere":            {{Content: make([]byte, 1<<20)}},
+		"set either TimerIn or TimerAt":    {{}, {Timer: "t"}},
+		"is not allowed for a next packet": {{Unordered: true}},
+		"time_to_live: is negative":        {{TimeToLive: -1}},
+		"1001 packets":                     make([]Packet, 1001),
+		"store large content elsewhere":    {{Content: make([]byte, 4<<20)}},
 	} {
 		d := &Delivery{RepoID: "r"}
 		mentions(t, fmt.Sprint(d.Then(packets...)), want)

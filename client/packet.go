@@ -74,8 +74,14 @@ type Packet struct {
 	// that it has no limit of its own. It is truncated to milliseconds.
 	TimeToLive time.Duration
 	// DeliverAfter delays delivery by this long after acceptance. It must be shorter than
-	// TimeToLive, if that is set.
+	// TimeToLive, if that is set. The repository's later packets wait behind this one; see TimerIn.
 	DeliverAfter time.Duration
+	// TimerIn or TimerAt makes the packet a timer: it enters its repository only that long after its acceptance, or at that
+	// time, at most 366 days ahead. Until then it has no sequence, and delays nothing. Its content has at most 1 MiB.
+	TimerIn time.Duration
+	TimerAt time.Time
+	// Timer names the timer: at most 128 bytes. A later timer of that name in the same repository replaces it.
+	Timer string
 	// CreatedAt is the sender's timestamp. The cluster stores it and does not interpret it. The zero
 	// time is not sent.
 	CreatedAt time.Time
@@ -104,6 +110,8 @@ type Packet struct {
 	Origin, Root string
 }
 
+func (p *Packet) isTimer() bool { return p.TimerIn != 0 || !p.TimerAt.IsZero() || p.Timer != "" }
+
 // copyTo copies the packet's fields to f, and sets f's checksum. f shares the memory of Content and Metadata with p.
 func (p *Packet) copyTo(f *wire.PacketFields) {
 	*f = wire.PacketFields{
@@ -114,6 +122,7 @@ func (p *Packet) copyTo(f *wire.PacketFields) {
 		CreatedAt:    p.CreatedAt, Traceparent: p.Traceparent,
 		Cost: p.Cost, Unordered: p.Unordered, IDByContent: p.IDByContent, Origin: p.Origin, Root: p.Root,
 		IDWindow: p.IDWindow.Truncate(time.Millisecond), ForgetIdle: p.ForgetIdle,
+		Timer: p.Timer, TimerIn: p.TimerIn, TimerAt: p.TimerAt,
 		HasCRC: true, CRC: crc32.Checksum(p.Content, castagnoli),
 	}
 }
@@ -172,7 +181,25 @@ func (p *Packet) check() error {
 			return err
 		}
 	}
+	if p.isTimer() {
+		if err := p.checkTimer(); err != nil {
+			return err
+		}
+	}
 	return p.checkScalars()
+}
+
+// checkTimer finds the mistakes that a handler must learn of before it returns. The node checks the rest.
+func (p *Packet) checkTimer() error {
+	switch {
+	case p.TimerIn < 0:
+		return invalidArgument("timer_in", "is negative: use TimerAt for a time that may have passed")
+	case lacksUnit(p.TimerIn):
+		return invalidArgument("timer_in", fmt.Sprintf("%v is below 1ms; %s", p.TimerIn, unitHint))
+	case (p.TimerIn == 0) == p.TimerAt.IsZero():
+		return invalidArgument("timer", "needs one time: set either TimerIn or TimerAt")
+	}
+	return checkText("timer", p.Timer, wire.MaxTimerName)
 }
 
 func (p *Packet) checkTexts() error {
@@ -216,7 +243,7 @@ type Receipt struct {
 	// RepoID is the packet's repository. If the packet is unordered, the name includes the suffix (see Packet.Unordered).
 	RepoID   string
 	PacketID string
-	// Sequence is the packet's number within its repository, normally from 1.
+	// Sequence is the packet's number within its repository, normally from 1. It is 0 for a timer.
 	Sequence uint64
 	// Duplicate reports that a packet with this id or position was already stored. Sequence then
 	// refers to that packet. The client's own resends can also set it.

@@ -56,7 +56,7 @@ func (c *Client) publish(ctx context.Context, p *Packet) (Receipt, error) {
 
 // PublishAsync queues p for sending and returns without waiting for the receipt. It blocks while too many packets wait
 // for receipts (see [WithWindow]). It also blocks for one call to the cluster when the client first uses one of these:
-// Packet.Unordered, IDByContent, IDWindow, ForgetIdle, or a name that needs [Client.ResolveRepository]. Both waits end when ctx ends.
+// Packet.Unordered, IDByContent, IDWindow, ForgetIdle, a timer, or a name that needs [Client.ResolveRepository]. Both waits end when ctx ends.
 //
 // If PublishAsync returns nil, the done callback is called exactly once with the receipt or an error. If PublishAsync
 // returns an error, the callback is not called. The callback may be nil.

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -24,6 +25,9 @@ type settlement struct {
 	outcome         settlementOutcome
 	message         string
 	reply
+	newState      []byte // with outcomeDone: the state to store; nil keeps it
+	withFollowing bool   // with outcomeDone: it takes effect only together with the lease's next settlement
+
 	retryAfter time.Duration // with outcomeRetry: the minimum delay
 	uncharged  bool          // with outcomeRetry: the attempt does not count
 	holdGroup  bool          // the whole group must be held; used only with outcomeRetry
@@ -59,8 +63,12 @@ func (w *worker) settleCall(ctx context.Context, dst []settlement, c *handlerCal
 // appendBatchSettlements appends the settlements of the first done packets and, if err is not nil,
 // of the packet that failed.
 func appendBatchSettlements(dst []settlement, batch []*Delivery, done int, err error) []settlement {
-	for _, d := range batch[:done] {
-		s := newSettlement(d, nil)
+	for i, d := range batch[:done] {
+		var refused error
+		if i == done-1 || !d.Stateful() { // the last packet carries a shared state
+			refused = d.checkState()
+		}
+		s := newSettlement(d, refused)
 		if dst = append(dst, s); s.outcome != outcomeDone {
 			return dst
 		}
@@ -94,7 +102,11 @@ func (s *settlement) continues(before *settlement) bool {
 }
 
 func (s *settlement) isPlainDone() bool {
-	return s.outcome == outcomeDone && len(s.result)+len(s.next) == 0 && s.cost == nil
+	return s.outcome == outcomeDone && len(s.result) == 0 && s.cost == nil && !s.hasEffects() && !s.withFollowing
+}
+
+func (s *settlement) hasEffects() bool {
+	return len(s.next)+len(s.cancelledTimers) > 0 || s.newState != nil
 }
 
 // appendTo encodes s as an element of WorkRequest.settlements. A count above 1 makes it a range.
@@ -103,6 +115,7 @@ func (s *settlement) appendTo(b []byte, repo string, count int) []byte {
 		RepoID: repo, Sequence: s.sequence, LeaseToken: s.token, Outcome: uint8(s.outcome), Error: s.message,
 		Result: s.result, RetryAfterMs: uint32(s.retryAfter.Milliseconds()), Uncharged: s.uncharged, HoldGroup: s.holdGroup, Next: s.next,
 		HasStarted: s.started || s.unstarted, Started: s.started, HoldTenant: s.holdTenant,
+		State: s.newState, CancelTimers: s.cancelledTimers, WithFollowing: s.withFollowing,
 	}
 	if count > 1 {
 		f.Count = uint32(count)
@@ -113,14 +126,14 @@ func (s *settlement) appendTo(b []byte, repo string, count int) []byte {
 	return wire.AppendSettlement(b, &f)
 }
 
-// failIfNextRefused turns s into a failure if the node has permanently refused the packets from
+// failIfNextRefused turns s into a failure if the node has permanently refused its effects, such as the packets from
 // Delivery.Then. It reports whether it changed s. The failure lets a later dead letter show the cause.
 func (s *settlement) failIfNextRefused(refusal *Error) bool {
-	if s.next == nil || refusal == nil || refusal.Code != CodeInvalidArgument && refusal.Code != CodePermissionDenied {
+	if !s.hasEffects() && !s.withFollowing || refusal == nil || refusal.Code != CodeInvalidArgument && refusal.Code != CodePermissionDenied {
 		return false
 	}
 	err := fmt.Errorf("publish next packets: %w", refusal)
-	s.discard()
+	s.reply, s.newState, s.withFollowing = reply{cost: s.cost}, nil, false
 	s.outcome, s.message = outcomeRetry, errorText(err)
 	if s.event != nil {
 		s.event.Outcome, s.event.Err = WorkRetry, err
@@ -132,8 +145,9 @@ func (s *settlement) failIfNextRefused(refusal *Error) bool {
 // long. A retry would fail in the same way. The node checks the chain too, but too late: its refusal would arrive
 // after the lease's next packet has started.
 func checkResult(d *Delivery) error {
-	if d.next != nil && d.Depth >= wire.MaxDepth {
-		return Dead(fmt.Errorf("a packet of depth %d cannot have next packets: check that the chain does not feed itself", d.Depth))
+	if d.deepens && d.Depth >= cmp.Or(d.maxDepth, wire.MaxDepth) {
+		return Dead(fmt.Errorf("a packet of depth %d cannot have next packets: check that the chain does not feed itself, "+
+			"or raise the limit with `group set --max-depth`", d.Depth))
 	}
 	if len(d.result) <= maxResult {
 		return nil

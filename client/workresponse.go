@@ -55,6 +55,7 @@ func (d *parsedDelivery) parse(message []byte, unpacker *wire.Unpacker) (err err
 	d.Sequence, d.Attempt, d.LeaseToken, d.lease = v.Sequence, v.Attempt, v.LeaseToken, millis(int64(v.LeaseMs))
 	d.Redelivered, d.RedriveOf, d.Suspect, d.extra = v.Redelivered, v.RedriveOf, v.Suspect, v.Extra
 	d.FirstSequence, d.startsFirst, d.Tenant = cmp.Or(v.FirstSequence, v.RedriveOf, v.Sequence), v.StartsFirst, v.Tenant
+	d.stored, d.stateFollows, d.Checkpoint, d.maxDepth = v.State, v.StateFollows, v.Checkpoint, v.MaxDepth
 	if d.Superseded = v.Superseded; len(v.SupersededMetadata) > 0 {
 		d.SupersededMetadata = map[string]string{}
 		v.EachSupersededMetadata(func(k, v []byte) bool {

@@ -20,6 +20,7 @@ type handout struct {
 	attempt     uint32
 	expiresMs   int64
 	redelivered bool
+	values      handoutValues
 
 	payload []byte
 	buffer  *packetBuffer // holds payload; nil if that is not pooled
@@ -71,6 +72,9 @@ func (h *Connection) takeUpTo(limit, maxBytes int, dst []Delivery) []Delivery {
 		pool = nil // the packets of a pull are not recycled
 	}
 	r.read(d, pool)
+	for i := range r.list {
+		r.list[i].readValues()
+	}
 	if !h.packed {
 		r.unpack(pool)
 	}
@@ -87,7 +91,7 @@ func (h *Connection) appendDeliveries(dst []Delivery, list []handout) []Delivery
 	dst = slices.Grow(dst, len(list))
 	unreadable := 0 // without extra packets, for which no Ask has paid
 	var t metric.Tally
-	nowMs := time.Now().UnixMilli()
+	nowMs, maxDepth := time.Now().UnixMilli(), uint32(h.s.g.cfg.Load().MaxDepth)
 	var ended *openLease // the last lease with an unreadable packet
 	for i := range list {
 		x := &list[i]
@@ -106,6 +110,7 @@ func (h *Connection) appendDeliveries(dst []Delivery, list []handout) []Delivery
 			ExpiresMs: x.expiresMs, AcceptedMs: x.item.AcceptedMs, Redelivered: x.redelivered, RedriveOf: x.item.RedriveOf,
 			Suspect: x.at == 0 && x.l.suspect, StartsFirst: x.at == 0 && x.l.startsFirst, FirstSeq: x.item.FirstSeq, Extra: x.item.Extra,
 			Packet: slices.Clip(x.payload), buffer: x.buffer, Tenant: x.l.tenant,
+			State: x.values.state, StateFollows: x.values.stateFollows, Checkpoint: x.values.checkpoint, MaxDepth: maxDepth,
 		})
 		if x.item.Replaces != nil {
 			dst[len(dst)-1].setReplaced(x.replaced())
@@ -162,8 +167,9 @@ func (h *Connection) dequeue(limit, maxBytes int, list []handout) []handout {
 			if at == 0 {
 				attempt = l.attempt
 			}
-			list = append(list, handout{l: l, at: at, item: *it, attempt: attempt, expiresMs: expiresMs, redelivered: l.redelivered})
-			size += int(it.Ref.Size())
+			values := l.planValues(at)
+			list = append(list, handout{l: l, at: at, item: *it, attempt: attempt, expiresMs: expiresMs, redelivered: l.redelivered, values: values})
+			size += int(it.Ref.Size()) + values.assumedBytes()
 			if l.requester == h && !l.redelivered {
 				h.untaken--
 			}

@@ -15,6 +15,7 @@
 //	settle_late.go    settlements whose lease has ended
 //	session_growth.go adding a busy lane's next packets to its lease
 //	payloads.go       reading the packets that are handed out
+//	values.go         the state and the checkpoint that they carry
 //	backlog.go        letting new packets go before a backlog
 //	lease_timing.go   spans, and slow packets
 //	renew.go          renewals

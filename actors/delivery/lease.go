@@ -28,6 +28,7 @@ type openLease struct {
 	tenant             string // see Delivery.Tenant
 	isLong             bool   // its renewals are logged, even without a stored end
 	anyOrder           bool   // settlements may go ahead: see settle_ahead.go
+	hasCheckpoints     bool   // its lane had checkpoints at the grant
 
 	priority    repository.Priority
 	expired     *repository.ExpiredLeases // earlier attempts at the packets after the first
@@ -71,6 +72,7 @@ func newLease(s *session, pl *partitionLeader, repo string, leaseMs uint32, res 
 	l := &openLease{
 		s: s, leader: pl, repo: repo, token: res.Token, attempt: res.Attempt, leaseMs: leaseMs, laneHasMore: res.More, hasOtherPriorities: res.OtherPriorities, suspect: res.Suspect,
 		isLong: res.RenewedMs != 0, anyOrder: res.AnyOrder, priority: res.Priority, expired: res.Expired, storedEndMs: res.EndMs, renewedMs: res.RenewedMs, leftMs: res.LeftMs, tenant: res.Tenant,
+		hasCheckpoints: res.Checkpoints,
 	}
 	l.deadline.Value, l.createdAt = l, pl.service.mono()
 	l.batch.Reset(res.Packets)

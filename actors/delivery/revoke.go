@@ -110,6 +110,8 @@ func revocationRefusal(x *repository.Revocation) *refuse.Refusal {
 		message = fmt.Sprintf("packet %d was superseded by a later packet; no attempt is charged", x.Seq)
 	case repository.RevokedByLateDone:
 		message = fmt.Sprintf("packet %d was done by the worker of an earlier lease; no attempt is charged", x.Seq)
+	case repository.RevokedByNewState:
+		message = "the repository's state was set or deleted; no attempt is charged"
 	case repository.RevokedByCancel:
 	}
 	return &refuse.Refusal{Code: refuse.CodeStaleLease, Field: "revoked", Message: message}

@@ -45,7 +45,7 @@ type Partition interface {
 	StoredPayload(ref repository.Ref, dst []byte) ([]byte, error)
 	PayloadSpan(refs []repository.Ref, dst []byte) ([]byte, bool)
 	CachedSpan(refs []repository.Ref) (entry []byte, ok bool)
-	PrepareNext(repo string, packets []*waystationv1.CodePacket, from actors.Inheritance) ([]repository.PublishPacket, *refuse.Refusal)
+	PrepareNext(repo string, packets []*waystationv1.CodePacket, from actors.Inheritance, x *repository.SettleResult) *refuse.Refusal
 	Committed(ref repository.Ref) (timing.Committed, bool)
 	CountMovedAsDead(group string, n int)
 }

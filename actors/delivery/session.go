@@ -68,6 +68,7 @@ type session struct {
 	largeLeases    bool
 	extraPackets   bool
 	growingLeases  bool
+	carriesState   bool
 	weight         uint32
 	draining       bool
 	grantsInFlight int
@@ -114,6 +115,9 @@ func (s *session) attach(h *Connection, cfg *SessionConfig) {
 	s.conn, s.draining = h, false
 	s.ownLeaseMs, s.ownMaxBatch, s.weight = cfg.LeaseMs, cfg.MaxBatch, cfg.Weight
 	s.largeLeases, s.extraPackets, s.growingLeases = cfg.LargeLeases, cfg.ExtraPackets, cfg.GrowingLeases
+	if s.carriesState = cfg.CarriesState; s.takesSinglePackets() {
+		s.largeLeases, s.growingLeases = false, false
+	}
 	s.credit, s.onDemand = lease.Credit{}, onDemandCredit{enabled: cfg.OnDemand}
 	s.credit.SetLimit(min(int(cfg.Credit), s.g.service.cfg.MaxCredit))
 	s.creditIsBatch = cfg.Credit == 0 && !h.pull && !cfg.OnDemand

@@ -29,6 +29,8 @@ type SessionConfig struct {
 	ExtraPackets bool
 	// If GrowingLeases is true, a busy lane's next packets may be added to its open lease, even beyond the group's MaxBatch. LargeLeases must be true too.
 	GrowingLeases bool
+	// CarriesState is true if the worker follows Delivery.StateFollows.
+	CarriesState bool
 	// If HidesStarts is true, the worker may return or release packets that it has already started. Such packets then still count against the
 	// group's rate limit and budget.
 	HidesStarts bool

@@ -174,12 +174,15 @@ func (g *consumerGroup) settleOne(cb *commandBatch, s *session, x *Settlement, t
 		return
 	}
 	var extras *lease.Extras
-	if len(x.Next) > 0 || x.Cost != nil || x.HoldGroup || x.HoldTenant {
+	if x.HasEffects() || x.Cost != nil || x.HoldGroup || x.HoldTenant {
 		l.mu.Lock()
 		packet, _ := l.batch.Packet(x.Seq)
-		repeated := l.batch.IsSettled(x.Seq)
+		repeated, joined := l.batch.IsSettled(x.Seq), l.batch.JoinedBytes(x.Seq)
 		l.mu.Unlock()
-		resolved, more, refusal := pl.resolveExtras(x, packet, repeated)
+		resolved, more, refusal := pl.resolveExtras(g.cfg.Load(), x, packet, repeated)
+		if joined > maxJoinedBytes {
+			refusal = refusedJoined
+		}
 		if refusal != nil {
 			g.noteRefused(s, x)
 			cb.addReply(t, x.Repo, x.Seq, refusal)

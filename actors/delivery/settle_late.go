@@ -20,7 +20,7 @@ func (g *consumerGroup) settleLate(cb *commandBatch, s *session, pl *partitionLe
 			cfg, _ := m.GroupByID(g.id)
 			late = cfg.LateDone || isInFIFOQueue(x.Repo) // the packet may be hidden
 		}
-		if err == nil && late && len(x.Result)+len(x.Next) > 0 {
+		if err == nil && late && (len(x.Result) > 0 || x.HasEffects()) {
 			packet, err = m.WaitingPacket(g.id, nocopy.Bytes(x.Repo), x.Seq)
 		}
 		switch {
@@ -47,11 +47,11 @@ func (g *consumerGroup) settleLate(cb *commandBatch, s *session, pl *partitionLe
 		return
 	}
 	if buried && len(x.Next) > 0 { // Apply checks whether x repeats a settlement that exceeded the depth limit
-		x, packet = tooDeep(x), repository.GrantedPacket{}
+		x, packet = tooDeep(g.cfg.Load(), x), repository.GrantedPacket{}
 	}
 	cmd := lateCommand(g.id, x, anyOrder)
 	if cmd.Late = late && x.Outcome == OutcomeDone; packet.Seq != 0 {
-		if refusal := pl.addLateResult(&cmd, x, packet); refusal != nil {
+		if refusal := pl.addLateResult(g.cfg.Load(), &cmd, x, packet); refusal != nil {
 			cb.addReply(t, x.Repo, x.Seq, refusal)
 			return
 		}
@@ -83,17 +83,17 @@ func lateCommand(g repository.GroupID, x *Settlement, anyOrder bool) repository.
 	return cmd
 }
 
-// addLateResult adds the result and the next packets of a late settlement to its command. The packet must still wait.
-func (pl *partitionLeader) addLateResult(cmd *repository.Settle, x *Settlement, packet repository.GrantedPacket) *refuse.Refusal {
-	resolved, extras, refusal := pl.resolveExtras(x, packet, false)
+// addLateResult adds the result and the effects of a late settlement to its command. The packet must still wait.
+func (pl *partitionLeader) addLateResult(cfg *repository.GroupConfig, cmd *repository.Settle, x *Settlement, packet repository.GrantedPacket) *refuse.Refusal {
+	resolved, extras, refusal := pl.resolveExtras(cfg, x, packet, false)
 	switch {
 	case refusal != nil:
 		return refusal
 	case resolved.Outcome != OutcomeDone: // the chain is too deep, and only a lease can make a dead letter
 		return refusedStale
 	}
-	cmd.Results = []repository.SettleResult{{Seq: x.Seq, Next: extras.Next}}
-	if len(x.Result) > 0 {
+	cmd.Results = []repository.SettleResult{extras.Effects}
+	if cmd.Results[0].Seq = x.Seq; len(x.Result) > 0 {
 		cmd.Results[0].Result = pl.encodeResult(packet.Ref, x.Result)
 	}
 	return nil

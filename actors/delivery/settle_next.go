@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/waystation/waystation/actors"
@@ -13,10 +14,15 @@ import (
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/internal/protocol/wire"
+	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
 var (
 	refusedNextLevel = refuse.Invalid("next", "needs a higher feature level: update all nodes, and run `waystation upgrade`")
+
+	refusedStateless      = refuse.Invalid("state", "is not allowed, because the group is not stateful: create a group with `group create --stateful`")
+	refusedUnorderedState = refuse.Invalid("state", "is not allowed for an unordered packet, which shares its repository with no other: send the packet in order, or save a checkpoint")
+	refusedJoined         = refuse.Invalid("with_following", "joins settlements whose results, states and next packets exceed 8 MiB together: use smaller batches")
 
 	refusedNextBacklog = &refuse.Refusal{
 		Code: refuse.CodeResourceExhausted, Field: "next", RetryAfter: time.Second,
@@ -28,16 +34,18 @@ var (
 	}
 )
 
-// resolveExtras handles a settlement that carries a cost, a hold or packets to publish. It returns the settlement that
+// maxJoinedBytes limits the effects of the settlements that WithFollowing puts into one entry.
+const maxJoinedBytes = 8 << 20
+
+// resolveExtras handles a settlement that carries a cost, a hold or effects. It returns the settlement that
 // takes effect, and the extra fields for the settle command. It may read the settled packet from the disk.
 // The packet's sequence is 0 if the settlement names no known packet.
-func (pl *partitionLeader) resolveExtras(x *Settlement, packet repository.GrantedPacket, repeated bool) (*Settlement, *lease.Extras, *refuse.Refusal) {
-	extras := &lease.Extras{}
-	var supported bool
+func (pl *partitionLeader) resolveExtras(cfg *repository.GroupConfig, x *Settlement, packet repository.GrantedPacket, repeated bool) (*Settlement, *lease.Extras, *refuse.Refusal) {
+	var level uint64
 	var full *refuse.Refusal
 	err := pl.partition.View(func(m *repository.View) (err error) {
-		if supported = m.Config().FeatureLevel >= repository.LevelCostly; len(x.Next) > 0 {
-			full, err = noRoomForNext(m, x.Repo)
+		if level = m.Config().FeatureLevel; len(x.Next) > 0 {
+			full, err = noRoomForNext(m, x)
 		}
 		return err
 	})
@@ -45,12 +53,19 @@ func (pl *partitionLeader) resolveExtras(x *Settlement, packet repository.Grante
 	case err != nil:
 		pl.service.log.Error("look up backlog", "partition", pl.partition.ID(), "repository", x.Repo, "error", err)
 		return nil, nil, refuse.StateUnreadable
-	case !supported && len(x.Next) > 0:
+	case level < repository.LevelCostly && x.HasEffects(), level < repository.LevelWithdrawn && x.NeedsStateLevel():
 		return nil, nil, refusedNextLevel
-	case !supported:
+	case level < repository.LevelCostly:
 		return x, nil, nil
+	case x.State != nil && !cfg.Stateful:
+		return nil, nil, refusedStateless
+	case x.State != nil && wire.IsUnorderedRepo(x.Repo):
+		return nil, nil, refusedUnorderedState
 	}
-	extras.Cost, extras.HoldGroup, extras.HoldTenant = x.Cost, x.HoldGroup, x.HoldTenant
+	extras := &lease.Extras{
+		Cost: x.Cost, HoldGroup: x.HoldGroup, HoldTenant: x.HoldTenant, WithFollowing: x.WithFollowing && cfg.Stateful,
+		Effects: repository.SettleResult{State: x.State, CancelTimers: x.CancelTimers},
+	}
 	if len(x.Next) == 0 || packet.Seq == 0 {
 		return x, extras, nil
 	}
@@ -59,29 +74,32 @@ func (pl *partitionLeader) resolveExtras(x *Settlement, packet repository.Grante
 	switch {
 	case refusal != nil:
 		return nil, nil, refusal
-	case parent.Depth >= wire.MaxDepth:
-		return tooDeep(x), extras, nil
+	case uint64(parent.Depth) >= maxDepth(cfg) && slices.ContainsFunc(x.Next, func(p *waystationv1.CodePacket) bool { return !actors.IsTimer(p) }):
+		return tooDeep(cfg, x), &lease.Extras{Cost: x.Cost}, nil
 	case full != nil && !repeated: // accept a repeated settlement, because its own next packets may have filled the backlog
 		return nil, nil, full
 	}
 	first := wire.FormatPlace("", uint64(cmp.Or(packet.FirstSeq, packet.Seq)))
-	if parent.Depth > 0 {
+	if parent.ContinuesChain() {
 		first = string(parent.FirstRoot)
 	}
-	extras.Next, refusal = pl.partition.PrepareNext(x.Repo, x.Next, actors.Inheritance{
+	return x, extras, pl.partition.PrepareNext(x.Repo, x.Next, actors.Inheritance{
 		Depth: parent.Depth + 1, Traceparent: pl.service.inheritedTraceparent(settled),
 		First: first, Root: cmp.Or(parent.InheritedAge(), first),
-	})
-	return x, extras, refusal
+	}, &extras.Effects)
 }
 
+func maxDepth(cfg *repository.GroupConfig) uint64 { return cmp.Or(cfg.MaxDepth, wire.MaxDepth) }
+
 // noRoomForNext refuses the packets that a settlement publishes if the backlog or the namespace has reached twice its limit. The normal
-// limit is not used here, because workers could then never empty a full backlog: their settlements would be refused.
-func noRoomForNext(m *repository.View, repo string) (*refuse.Refusal, error) {
-	switch disk, backlog, err := m.FullForWorkers(nocopy.Bytes(repo)); {
+// limit is not used here, because workers could then never empty a full backlog: their settlements would be refused. Timers and sends
+// do not enter the backlog.
+func noRoomForNext(m *repository.View, x *Settlement) (*refuse.Refusal, error) {
+	entersBacklog := func(p *waystationv1.CodePacket) bool { return !actors.IsTimer(p) && !actors.IsSend(x.Repo, p) }
+	switch disk, backlog, err := m.FullForWorkers(nocopy.Bytes(x.Repo)); {
 	case disk:
 		return refusedNextDisk, nil
-	case backlog:
+	case backlog && slices.ContainsFunc(x.Next, entersBacklog):
 		return refusedNextBacklog, nil
 	default:
 		return nil, err
@@ -100,9 +118,10 @@ func (pl *partitionLeader) readSettled(ref repository.Ref) ([]byte, *refuse.Refu
 }
 
 // tooDeep returns a dead-letter settlement to replace x. It is used if the packets that x publishes would exceed the depth limit.
-func tooDeep(x *Settlement) *Settlement {
+func tooDeep(cfg *repository.GroupConfig, x *Settlement) *Settlement {
 	return &Settlement{
 		Repo: x.Repo, Seq: x.Seq, Token: x.Token, Outcome: OutcomeDead,
-		Error: fmt.Sprintf("the chain of next packets has reached the greatest depth, %d: check whether a group receives the packets that it publishes", wire.MaxDepth),
+		Error: fmt.Sprintf("the chain of next packets has reached the greatest depth, %d: check whether a group receives the packets that it publishes, "+
+			"or raise the limit with `group set --max-depth`", maxDepth(cfg)),
 	}
 }

@@ -2,9 +2,14 @@ package delivery
 
 import (
 	"encoding/binary"
+	"errors"
+	"fmt"
 	"iter"
 	"unicode/utf8"
 
+	"google.golang.org/protobuf/proto"
+
+	"github.com/waystation/waystation/actors"
 	"github.com/waystation/waystation/actors/internal/resultcodec"
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
@@ -44,6 +49,10 @@ type Delivery struct {
 	// replaced packet, encoded as in wire.DeliveryView.
 	Superseded         uint64
 	SupersededMetadata []byte
+	// State, StateFollows, Checkpoint and MaxDepth are as in wire.DeliveryView.
+	State, Checkpoint []byte
+	StateFollows      bool
+	MaxDepth          uint32
 	// Packet is the packet's protobuf encoding. If SessionConfig.Packed is true, it may still be compressed by wire.Pack.
 	// After a pull, the receiver may modify these bytes. On a stream it must not, because they can be a slice of a cached entry.
 	Packet []byte
@@ -91,6 +100,28 @@ type Settlement struct {
 	HoldTenant bool
 	// Next holds the packets that are published if the outcome is OutcomeDone. The caller must not modify them until the settlement is answered.
 	Next []*waystationv1.CodePacket
+	// These fields are allowed with OutcomeDone, from repository.LevelWithdrawn on. State replaces the repository's state unless it
+	// is nil. The caller must not modify it until the settlement is answered.
+	State         []byte
+	CancelTimers  []string
+	WithFollowing bool
+}
+
+// HasEffects reports whether the settlement stores or publishes anything besides its result. If the node refuses such a settlement,
+// the worker still holds the packet.
+func (x *Settlement) HasEffects() bool {
+	return len(x.Next) > 0 || x.State != nil || len(x.CancelTimers) > 0 || x.WithFollowing
+}
+
+// NeedsStateLevel reports whether the settlement uses a feature of repository.LevelWithdrawn.
+func (x *Settlement) NeedsStateLevel() bool {
+	size := 0
+	for _, p := range x.Next {
+		if size += proto.Size(p); size > wire.MaxOldNextBytes || actors.IsTimer(p) || actors.IsSend(x.Repo, p) {
+			return true
+		}
+	}
+	return len(x.Next) > wire.MaxOldNextPackets || x.State != nil || len(x.CancelTimers) > 0 || x.WithFollowing
 }
 
 func (x *Settlement) check() *refuse.Refusal {
@@ -111,10 +142,6 @@ func (x *Settlement) check() *refuse.Refusal {
 		return refuse.Invalid("result", "is allowed only with the outcome done")
 	case x.RetryAfterMs > 0 && x.Outcome != OutcomeRetry:
 		return refuse.Invalid("retry_after_ms", "is allowed only with the outcome retry")
-	case len(x.Next) > 0 && x.Outcome != OutcomeDone:
-		return refuse.Invalid("next", "is allowed only with the outcome done")
-	case len(x.Next) > wire.MaxNextPackets:
-		return refuse.Invalid("next", "must have at most 16 packets")
 	case x.Unstarted && x.Outcome != OutcomeRetry && x.Outcome != OutcomeRelease:
 		return refuse.Invalid("started", "can be false only with the outcome release or retry")
 	case x.HoldGroup && x.Outcome != OutcomeRetry:
@@ -125,6 +152,34 @@ func (x *Settlement) check() *refuse.Refusal {
 		return refuse.Invalid("uncharged", "is allowed only with the outcome retry")
 	case x.RetryAfterMs > maxRetryAfterMs:
 		return refuse.Invalid("retry_after_ms", "must be at most a day")
+	case x.HasEffects():
+		return x.checkEffects()
+	}
+	return nil
+}
+
+func (x *Settlement) checkEffects() *refuse.Refusal {
+	const onlyWithDone = "is allowed only with the outcome done"
+	switch failed := x.Outcome != OutcomeDone; {
+	case failed && len(x.Next) > 0:
+		return refuse.Invalid("next", onlyWithDone)
+	case failed && x.State != nil:
+		return refuse.Invalid("state", onlyWithDone+": save a checkpoint to keep the progress of a failed attempt")
+	case failed && x.WithFollowing:
+		return refuse.Invalid("with_following", onlyWithDone)
+	case failed:
+		return refuse.Invalid("cancel_timers", onlyWithDone)
+	case len(x.Next) > wire.MaxNextPackets:
+		return refuse.Invalid("next", "must have at most 1,000 packets: let one of them send the others")
+	case len(x.CancelTimers) > wire.MaxNextPackets:
+		return refuse.Invalid("cancel_timers", "must have at most 1,000 names")
+	case len(x.State) > wire.MaxStateBytes:
+		return refuse.Invalid("state", fmt.Sprintf("has %d bytes, and may have 256 KiB: store the data elsewhere, and keep a reference", len(x.State)))
+	}
+	for _, name := range x.CancelTimers {
+		if f, bad := errors.AsType[*wire.FieldError](wire.CheckTimerName("cancel_timers", name)); bad {
+			return refuse.Invalid(f.Field, f.Message)
+		}
 	}
 	return nil
 }
@@ -203,7 +258,7 @@ type RenewReply struct {
 // DefaultCredit is the credit of a worker that names neither a credit nor a batch size.
 const DefaultCredit = 32
 
-// OverheadBytes is the maximum size of an encoded delivery, not counting the packet and the fields that describe superseded packets.
+// OverheadBytes is the maximum size of an encoded delivery, not counting the packet, state, checkpoint and superseded packets.
 const OverheadBytes = 96
 
 // Size returns an upper bound on the size of the encoded delivery. It counts the packet at its unpacked size.
@@ -214,6 +269,9 @@ func (d *Delivery) HeadSize() int {
 	n := OverheadBytes
 	if d.Superseded > 0 {
 		n += 1 + binary.MaxVarintLen64 + len(d.SupersededMetadata)
+	}
+	if d.State != nil || d.StateFollows || d.Checkpoint != nil || d.MaxDepth != 0 {
+		n += 3*binary.MaxVarintLen64 + len(d.State) + len(d.Checkpoint)
 	}
 	return n
 }

@@ -26,6 +26,9 @@ type workerSpeed struct {
 
 // batchSize returns the packet limit of the worker's next grant. The caller holds s.mu.
 func (s *session) batchSize() uint32 {
+	if s.takesSinglePackets() {
+		return 1
+	}
 	v := &s.worker.speed
 	v.mu.Lock()
 	defer v.mu.Unlock()

@@ -116,6 +116,9 @@ func (b *Batch[T]) NextDelivery(now time.Duration) (it *LeasedPacket, at int, ok
 
 func (b *Batch[T]) canDeliver() bool { return !b.ended && !b.suspended }
 
+// Place reports whether the item with the given index is the first that is not durably settled, and whether it is the lease's last.
+func (b *Batch[T]) Place(at int) (first, last bool) { return at == b.durableEnd, at == len(b.items)-1 }
+
 // NoneDelivered reports whether all unsettled packets are still undelivered.
 func (b *Batch[T]) NoneDelivered() bool { return b.delivered <= b.durableEnd }
 

@@ -26,9 +26,12 @@ type FailureDetail struct {
 
 // Extras holds the rarely used parts of a settlement.
 type Extras struct {
-	Cost                  *uint32                    // the actual cost, or nil to keep the cost that the grant charged
-	HoldGroup, HoldTenant bool                       // used only with the outcome Retry
-	Next                  []repository.PublishPacket // used only with the outcome Done
+	Cost                  *uint32 // the actual cost, or nil to keep the cost that the grant charged
+	HoldGroup, HoldTenant bool    // used only with the outcome Retry
+
+	// These fields are used only with the outcome Done. The batch sets the sequence and the result in Effects.
+	Effects       repository.SettleResult
+	WithFollowing bool // the packet is settled in one step with the following packet, or else returns to the lane with it
 }
 
 // Verdict is a Batch's response to one settlement.
@@ -95,9 +98,14 @@ func (b *Batch[T]) SettleWith(seq repository.Seq, o SettleOutcome, why FailureDe
 	if b.ended || late && (o != Done || !b.acceptsLate) {
 		return LeaseEnded, 0
 	}
+	if extras != nil && at == len(b.items)-1 {
+		extras.WithFollowing = false
+	}
 	freed, b.items[at].extras = b.freeCredit(at), extras
 	if o == Done {
-		b.items[at].done, b.items[at].result = true, result
+		if b.items[at].done, b.items[at].result = true, result; at+1 == b.stopIndex {
+			freed += b.stopAt(b.stopIndex) // the following packet has failed already
+		}
 	} else {
 		freed += b.failAt(at, o, why)
 	}
@@ -202,12 +210,32 @@ func (b *Batch[T]) failAt(at int, o SettleOutcome, why FailureDetail) (freed int
 
 func (b *Batch[T]) stopAt(at int) (freed int) {
 	b.stopIndex = min(b.stopIndex, at)
+	b.stopBeforeJoined()
 	for i := b.stopIndex; i < len(b.items); i++ {
 		if freed += b.freeCredit(i); b.acceptsLate && b.items[i].done {
 			b.allowAhead(i)
 		}
 	}
 	return freed
+}
+
+// stopBeforeJoined ends the lease before the packets that cannot be done without the packet at stopIndex. If that packet has failed, the
+// first of them is retried instead. It is then delivered alone, so the failing packet soon comes first, and uses up its own attempts.
+func (b *Batch[T]) stopBeforeJoined() {
+	first := b.stopIndex
+	for first > b.durableEnd && b.stopIndex < len(b.items) && b.items[first-1].needsFollowing() {
+		first--
+	}
+	if first == b.stopIndex {
+		return
+	}
+	if b.failIndex == b.stopIndex && b.failOutcome != Release {
+		b.items[first].extras = b.items[b.failIndex].extras
+		b.failIndex, b.failOutcome, b.failDetail.Uncharged, b.failDetail.Unstarted = first, Retry, true, false
+	} else {
+		b.failIndex = -1
+	}
+	b.stopIndex = first
 }
 
 // TakeStranded removes the settlements that can no longer take effect, because the lease ends before
@@ -218,7 +246,7 @@ func (b *Batch[T]) TakeStranded(dst []SettleReply[T]) []SettleReply[T] {
 		switch {
 		case w.at == b.failIndex && returnIsStored:
 			dst = append(dst, b.ticketAnswer(w, false))
-		case w.at < b.stopIndex || w.at == b.failIndex || b.items[w.at].isDoneAhead():
+		case w.at < b.stopIndex || w.at == b.failIndex && !b.items[w.at].done || b.items[w.at].isDoneAhead():
 			kept = append(kept, w)
 		default:
 			dst = append(dst, b.ticketAnswer(w, true))

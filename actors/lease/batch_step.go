@@ -66,8 +66,8 @@ func (b *Batch[T]) NextStep() (s Step, ok bool) {
 
 // addDone adds the result and the extras of a packet that is done.
 func (b *Batch[T]) addDone(s *Step, it *LeasedPacket) {
-	if it.stepBytes() > 0 {
-		b.results = append(b.results, repository.SettleResult{Seq: it.Seq, Result: it.result, Next: it.next()})
+	if it.stepBytes() > 0 || it.extras != nil && it.extras.Effects.State != nil {
+		b.results = append(b.results, it.settleResult())
 	}
 	s.addExtras(it.extras)
 }
@@ -79,24 +79,28 @@ func (s *Step) addExtras(x *Extras) {
 	}
 }
 
-func (it *LeasedPacket) next() []repository.PublishPacket {
-	if it.extras == nil {
-		return nil
+func (it *LeasedPacket) settleResult() (x repository.SettleResult) {
+	if it.extras != nil {
+		x = it.extras.Effects
 	}
-	return it.extras.Next
+	x.Seq, x.Result = it.Seq, it.result
+	return x
 }
 
 func (it *LeasedPacket) stepBytes() int {
-	n := len(it.result)
-	for _, p := range it.next() {
-		n += len(p.Raw)
+	if it.extras == nil {
+		return len(it.result)
 	}
-	return n
+	return len(it.result) + it.extras.Effects.Size()
+}
+
+func (it *LeasedPacket) needsFollowing() bool {
+	return it.done && it.extras != nil && it.extras.WithFollowing
 }
 
 // Overtake stops waiting for the settle command in flight if all later packets are done too. NextStep then returns a command that completes
 // the lease. The new command repeats the packets of the command in flight, so it does not matter when or whether the older command is
-// applied. Overtake does nothing if a settlement has a result, a cost, a hold or next packets, because these would be written twice.
+// applied. Overtake does nothing if a settlement has a result, a cost, a hold or other effects, because these would be written twice.
 func (b *Batch[T]) Overtake() {
 	if !b.stepInFlight || b.stepEnd == len(b.items) || b.stopIndex < len(b.items) {
 		return
@@ -110,15 +114,28 @@ func (b *Batch[T]) Overtake() {
 }
 
 // donePrefix returns the end of the done items that the next step can settle within maxStepBytes. The size
-// is that of these items, or exceeds the limit.
+// is that of these items, or exceeds the limit. The end never separates an item from the following one that it needs.
 func (b *Batch[T]) donePrefix() (to, size int) {
-	for to = b.durableEnd; to < b.stopIndex && b.items[to].done; to++ {
-		size += b.items[to].stepBytes()
+	to = b.durableEnd
+	for i := to; i < b.stopIndex && b.items[i].done; i++ {
+		size += b.items[i].stepBytes()
 		if size > maxStepBytes && to > b.durableEnd {
 			break
 		}
+		if !b.items[i].needsFollowing() {
+			to = i + 1
+		}
 	}
 	return to, size
+}
+
+// JoinedBytes returns the size of the effects that would have to share a step with a packet's settlement, because of WithFollowing.
+func (b *Batch[T]) JoinedBytes(seq repository.Seq) (size int) {
+	at, _ := b.find(seq)
+	for i := at - 1; i >= b.durableEnd && b.items[i].needsFollowing(); i-- {
+		size += b.items[i].stepBytes()
+	}
+	return size
 }
 
 // StepInFlight reports whether a step is in flight.

@@ -55,13 +55,13 @@ func TestStepBeforeAReleaseIsNotOvertaken(t *testing.T) {
 func TestNextPacketsAreProposedOnceAndBoundAStep(t *testing.T) {
 	var b Batch[int]
 	b.Reset([]repository.GrantedPacket{{Seq: 1}, {Seq: 2}})
-	large := &Extras{Next: []repository.PublishPacket{{Raw: make([]byte, 400<<10)}}}
+	large := &Extras{Effects: repository.SettleResult{Next: []repository.PublishPacket{{Raw: make([]byte, 400<<10)}}}}
 	b.SettleWith(1, Done, FailureDetail{}, nil, large, false, 0)
 	b.SettleWith(2, Done, FailureDetail{}, nil, large, false, 0)
 	b.SettleWith(2, Done, FailureDetail{}, nil, nil, false, 0) // a repeated settlement must not replace the extras
 	for seq := repository.Seq(1); seq <= 2; seq++ {
 		step, _ := b.NextStep()
-		testkit.Equal(t, "results", step.Results, []repository.SettleResult{{Seq: seq, Next: large.Next}})
+		testkit.Equal(t, "results", step.Results, []repository.SettleResult{{Seq: seq, Next: large.Effects.Next}})
 		b.Overtake()
 		testkit.Equal(t, "still in flight", b.StepInFlight(), true)
 		b.StepApplied(seq == 2, nil)

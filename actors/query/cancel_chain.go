@@ -75,7 +75,7 @@ func chainOf(p Partition, w *repository.Withdraw) (c chain, err error) {
 		}
 	}
 	first := wire.ProvenanceOf(raw)
-	if first.Depth > 0 {
+	if first.ContinuesChain() {
 		return c, refuseLaterStep(&first)
 	}
 	c = chain{repo: w.Repo, age: wire.ParsePlace(first.InheritedAge()), ageKnown: true}
@@ -120,7 +120,7 @@ func (c *chain) findSteps(ctx context.Context, p Partition) (steps []*repository
 			}
 			var packet wire.Packet
 			switch origin := wire.ProvenanceOf(raw); {
-			case origin.Depth > 0 && len(origin.Root) == 0:
+			case origin.ContinuesChain() && len(origin.Root) == 0:
 				return nil, false, refuse.Invalid("chain", fmt.Sprintf(
 					"packet %d is a step from an earlier version, which does not record its chain: cancel the steps one by one, without chain", x.Seqs[0]))
 			case c.has(x.Seqs[0], &origin) && packet.Parse(raw) == nil:

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"slices"
 	"sync/atomic"
 
 	"golang.org/x/sync/semaphore"
@@ -26,7 +27,7 @@ const (
 	outputWriteOverhead = 512
 )
 
-// OutputWrite is a part of the live output of a leased packet.
+// OutputWrite is a part of the live output of a leased packet, or its checkpoint.
 type OutputWrite struct {
 	Group, Repo string
 	Seq         repository.Seq
@@ -57,44 +58,93 @@ var (
 		Code: refuse.CodeStaleLease, Field: "lease_token",
 		Message: "the lease has ended, or does not hold this packet: its output is not stored",
 	}
+	refusedCheckpointStale = &refuse.Refusal{
+		Code: refuse.CodeStaleLease, Field: "lease_token",
+		Message: "the lease has ended, or does not hold this packet: its checkpoint is not stored",
+	}
 )
 
 // WriteOutput appends to a packet's live output, and returns once this node has applied the write. After an error it
 // may be unknown whether the data was stored; repeating the write is harmless. w.Data must not be modified afterwards.
 func (h *Handler) WriteOutput(ctx context.Context, w OutputWrite) (*waystationv1.WriteOutputResponse, error) {
-	if err := w.check(); err != nil {
-		return nil, err
+	g, p, err := h.prepareWrite(&w)
+	if err == nil {
+		err = checkOutputLevel(ctx, p)
 	}
-	g, err := h.delivery.GroupID(w.Group)
 	if err != nil {
 		return nil, err
-	}
-	at := h.hash(nocopy.Bytes(w.Repo))
-	p, queue, size := h.partition(at), h.outputQueues.LoadOrCreate(at, newOutputQueue), int64(outputWriteOverhead+len(w.Data))
-	if err := checkOutputLevel(ctx, p); err != nil {
-		return nil, err
-	}
-	defer queue.queued.Add(-size)
-	if queue.queued.Add(size) > maxQueuedOutputBytes {
-		return nil, refusedOutputBusy
 	}
 	cmd := &repository.OutputWrite{Group: g, Repo: []byte(w.Repo), Token: w.Token, Seq: w.Seq, Offset: w.Offset, Data: w.Data, Tag: h.commandTag.Add(1)}
 	if err := addPacketFields(ctx, p, cmd); err != nil {
 		return nil, err
 	}
-	if err := queue.proposed.Acquire(ctx, size); err != nil {
+	if p, err = h.awaitTurn(ctx, p, len(w.Data)); err != nil {
 		return nil, err
 	}
 	add := func(e *repository.EntryBuilder) {
-		_ = p.View(func(m *repository.View) error {
-			if m.LostSinceErase(g, cmd.Repo, w.Token, w.Seq) {
-				cmd.Kind, cmd.Data = nil, nil
-			}
-			return nil
-		})
+		if w.isErased(p, g) {
+			cmd.Kind, cmd.Data = nil, nil
+		}
 		e.AddOutput(cmd)
 	}
-	return runCommand(ctx, releasing{p, func() { queue.proposed.Release(size) }}, add, cmd.Tag, findOutputOutcome)
+	return runCommand(ctx, p, add, cmd.Tag, findOutputOutcome)
+}
+
+// SaveCheckpoint replaces a packet's checkpoint with w.Data, and otherwise works like WriteOutput. The cluster must have reached
+// repository.LevelWithdrawn.
+func (h *Handler) SaveCheckpoint(ctx context.Context, w OutputWrite) error {
+	g, p, err := h.prepareWrite(&w)
+	if err == nil {
+		p, err = h.awaitTurn(ctx, p, len(w.Data))
+	}
+	if err != nil {
+		return err
+	}
+	cmd := &repository.Checkpoint{Group: g, Repo: []byte(w.Repo), Token: w.Token, Seq: w.Seq, Data: w.Data, Tag: h.commandTag.Add(1)}
+	add := func(e *repository.EntryBuilder) {
+		if w.isErased(p, g) {
+			cmd.Data = nil
+		}
+		e.AddCheckpoint(cmd)
+	}
+	out, err := runCommand(ctx, p, add, cmd.Tag, findChange)
+	if err == nil && out.Code != repository.OK {
+		return refusedCheckpointStale
+	}
+	return err
+}
+
+func findChange(res *repository.Results, tag uint64) (repository.ChangeOutcome, error) {
+	if i := slices.IndexFunc(res.Changes, func(x repository.ChangeOutcome) bool { return x.Tag == tag }); i >= 0 {
+		return res.Changes[i], nil
+	}
+	return repository.ChangeOutcome{}, refuse.NotLeader // the entry was voided by a change of term
+}
+
+func (h *Handler) prepareWrite(w *OutputWrite) (repository.GroupID, Partition, error) {
+	if err := w.check(); err != nil {
+		return 0, nil, err
+	}
+	g, err := h.delivery.GroupID(w.Group)
+	return g, h.partitionOf(w.Repo), err
+}
+
+// awaitTurn waits until a partition has room for a write of so many bytes. The caller must propose exactly one command to the result.
+func (h *Handler) awaitTurn(ctx context.Context, p Partition, bytes int) (Partition, error) {
+	queue, size := h.outputQueues.LoadOrCreate(p.ID(), newOutputQueue), int64(outputWriteOverhead+bytes)
+	defer queue.queued.Add(-size)
+	if queue.queued.Add(size) > maxQueuedOutputBytes {
+		return nil, refusedOutputBusy
+	}
+	if err := queue.proposed.Acquire(ctx, size); err != nil {
+		return nil, err
+	}
+	return releasing{p, func() { queue.proposed.Release(size) }}, nil
+}
+
+// isErased reports whether the write's packet may have been erased, so that its data must stay out of the log.
+func (w *OutputWrite) isErased(p Partition, g repository.GroupID) bool {
+	return repository.Read(p, func(m *repository.View) bool { return m.LostSinceErase(g, nocopy.Bytes(w.Repo), w.Token, w.Seq) })
 }
 
 func (w *OutputWrite) check() error {

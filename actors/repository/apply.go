@@ -27,7 +27,7 @@ func (m *Machine) Apply(index, term uint64, data []byte, eff *Effects) error {
 	m.index, m.term, m.manifest, m.removedGroups = index, term, m.manifest[:0], m.removedGroups[:0]
 	m.ageNames, m.ageRecords, m.removedNamespaces = m.ageNames[:0], 0, m.removedNamespaces[:0]
 	m.filteredTakers, m.examinedForEviction, m.rewrittenPackets = 0, 0, 0
-	m.state.Applying, m.settled = true, settledRange{}
+	m.state.Applying, m.settled, m.dueNumber = true, settledRange{}, 0
 	defer func() { m.writeTo(nil); m.state.Applying, m.state.ScratchOwner = false, state.RunOwner{} }()
 	if invariant.Broken(invariant.DedupApart) || invariant.Broken(invariant.ScheduleApart) {
 		m.makeDelayedWrites()
@@ -43,6 +43,7 @@ func (m *Machine) Apply(index, term uint64, data []byte, eff *Effects) error {
 	if err := m.finishEmptied(); err != nil {
 		return fmt.Errorf("apply entry %d: %w", index, err)
 	}
+	m.resetValues()
 	if len(m.manifest) > 0 {
 		eff.setNew(m.state.Keys.Manifest(index), m.manifest)
 	}
@@ -82,13 +83,23 @@ func (m *Machine) applyEntry(term uint64, data []byte) error {
 func (m *Machine) applyCommand(kind byte, body []byte, off int) error {
 	switch kind {
 	case cmdPublish:
-		return m.applyPublish(body, off, true)
+		return m.applyPublish(body, off, bySender)
 	case cmdGrant, cmdGrantInTurn, cmdGrantCosted, cmdGrantAhead:
 		return m.applyGrant(kind, body)
 	case cmdSettle, cmdSettleCosted, cmdSettleAhead:
 		return m.applySettle(kind, body)
-	case cmdNext:
-		return m.applyNext(body, off)
+	case cmdNext, cmdNewState, cmdCancelTimers, cmdSend:
+		return m.applyEffect(kind, body, off)
+	case cmdSetState:
+		return m.applySetState(body)
+	case cmdCheckpoint:
+		return m.applyCheckpoint(body)
+	case cmdCancelTimer:
+		return m.applyCancelTimer(body)
+	case cmdFire:
+		return m.applyFire(body, off)
+	case cmdSent:
+		return m.applySent(body)
 	case cmdOutput:
 		return m.applyOutput(body)
 	case cmdLend:

@@ -31,6 +31,14 @@ type DeadOutcome struct {
 	Next     []byte // the cursor for DeadFilter.After; nil: no more dead letters
 }
 
+// ChangeOutcome is the outcome of a command that sets a state, saves a checkpoint or cancels a timer.
+type ChangeOutcome struct {
+	Tag     uint64
+	Code    Code
+	Existed bool   // there was a state, or a timer whose packet no worker had
+	Erased  uint64 // after an erase, the index of its entry
+}
+
 // Results holds the results of an entry's commands. Each list is in command order. Reset reuses the
 // memory, so copy what must last longer.
 type Results struct {
@@ -61,6 +69,10 @@ type Results struct {
 	Outputs        []OutputOutcome
 	Expedited      []ExpediteOutcome
 	Reclaimed      int64 // bytes that reclaim commands have freed
+	Changes        []ChangeOutcome
+	TimerSet       bool // see View.DueTimers
+	SendQueued     bool // see View.DueSends
+	Fired          int  // timers whose packets have entered their repositories
 
 	// TookNs is how long this node took to apply the entry, in nanoseconds. The caller of Apply
 	// sets it. It never affects the state.
@@ -71,8 +83,8 @@ type Results struct {
 // Reset empties r and keeps its memory.
 func (r *Results) Reset() {
 	*r = Results{
-		Scheduled: r.Scheduled[:0],
-		Publish:   r.Publish[:0], Grants: r.Grants[:0], Settles: r.Settles[:0], Dead: r.Dead[:0],
+		Scheduled: r.Scheduled[:0], Changes: r.Changes[:0],
+		Publish: r.Publish[:0], Grants: r.Grants[:0], Settles: r.Settles[:0], Dead: r.Dead[:0],
 		Lanes: r.Lanes[:0], NewDeadLetters: r.NewDeadLetters[:0], items: r.items[:0],
 		Revoked: r.Revoked[:0], Withdrawn: r.Withdrawn[:0], withdrawnKeys: r.withdrawnKeys[:0], changedGroups: r.changedGroups[:0],
 		Superseded: r.Superseded[:0], Dropped: r.Dropped[:0], Held: r.Held[:0], Outputs: r.Outputs[:0], Expedited: r.Expedited[:0], Renewals: r.Renewals[:0],

@@ -79,6 +79,16 @@ const (
 	cmdChangeTenant   = 85
 	cmdPurgeLane      = 86
 
+	// These commands require LevelWithdrawn. The first three belong to the settlement before them, like cmdNext.
+	cmdNewState     = 90
+	cmdCancelTimers = 91
+	cmdSend         = 92
+	cmdSetState     = 93
+	cmdCheckpoint   = 94
+	cmdCancelTimer  = 95
+	cmdFire         = 96
+	cmdSent         = 97
+
 	commandHeader = 6
 )
 
@@ -162,6 +172,27 @@ type SettleResult struct {
 	Result []byte
 	// Next is published to the same repository if the command settles the packet. It requires LevelCostly.
 	Next []PublishPacket
+	// These fields take effect under the same condition, and require LevelWithdrawn. State replaces the repository's state unless it is
+	// nil. An empty slice deletes the state. CancelTimers applies before Next.
+	State        []byte
+	CancelTimers []string
+	Sends        []Send
+}
+
+// Size returns the approximate size of x in an entry.
+func (x *SettleResult) Size() int {
+	const perItem = 64
+	n := len(x.Result) + len(x.State)
+	for i := range x.Next {
+		n += perItem + len(x.Next[i].ID) + len(x.Next[i].Raw)
+	}
+	for i := range x.Sends {
+		n += len(x.Sends[i].Target) + len(x.Sends[i].Packet)
+	}
+	for _, name := range x.CancelTimers {
+		n += len(name)
+	}
+	return n
 }
 
 // eachCommand visits an entry's commands in order. off is the offset of the command's body in the

@@ -88,6 +88,10 @@ func (e *EntryBuilder) AddPacket(p *PublishPacket) {
 		flags |= record.PacketNeedsRepo
 	}
 	b := append(e.b, flags)
+	if t := p.Timer; t != nil {
+		b[len(b)-1] |= record.PacketIsTimer
+		b = record.AppendUvarints(record.AppendBytes(append(b, byte(p.Priority)), t.Name), uint64(t.InMs), uint64(t.AtMs))
+	}
 	b = binary.LittleEndian.AppendUint32(b, p.RawCRC)
 	b = binary.LittleEndian.AppendUint32(b, p.ContentCRC)
 	if flags&record.PacketHasPosition != 0 {
@@ -181,7 +185,7 @@ func (e *EntryBuilder) beginSettle(s *Settle) {
 	e.b = record.AppendUvarints(e.b, flags|s.Unstarted<<settleUnstartedShift, cost)
 }
 
-// AddSettle adds a settlement, and the next packets that it publishes.
+// AddSettle adds a settlement, and what its handlers have stored and published.
 func (e *EntryBuilder) AddSettle(s *Settle) {
 	e.beginSettle(s)
 	b := binary.AppendUvarint(e.b, uint64(s.Group))
@@ -205,11 +209,7 @@ func (e *EntryBuilder) AddSettle(s *Settle) {
 	}
 	e.b = b
 	e.endCommand()
-	for i := range s.Results {
-		if len(s.Results[i].Next) > 0 {
-			e.addNext(s.Repo, &s.Results[i])
-		}
-	}
+	e.addEffects(s)
 }
 
 // AddDeadLetters adds a command that examines at most limit dead letters and applies action to those that

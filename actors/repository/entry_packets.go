@@ -17,7 +17,7 @@ import (
 func EachPacket(entry []byte, visit func(ns namespace.ID, offset int, packet []byte) error) (others int, err error) {
 	damaged := 0
 	err = eachCommand(entry, func(kind byte, body []byte, off int) error {
-		if kind != cmdPublish && kind != cmdScheduled && kind != cmdNext {
+		if kind != cmdPublish && kind != cmdScheduled && kind != cmdNext && kind != cmdFire {
 			others++
 			return nil
 		}
@@ -25,6 +25,8 @@ func EachPacket(entry []byte, visit func(ns namespace.ID, offset int, packet []b
 		switch kind {
 		case cmdScheduled:
 			readScheduledHeader(&d)
+		case cmdFire:
+			readFireHeader(&d)
 		case cmdNext:
 			d.Uvarint() // skip the sequence of the settled packet
 		}

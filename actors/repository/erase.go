@@ -72,7 +72,7 @@ func (x *withdrawal) eraseResults(g *state.Group) error {
 	return nil
 }
 
-// eraseOutputAndMetadata deletes the packet's live output in a group. It also deletes any metadata copy kept for superseding.
+// eraseOutputAndMetadata deletes the packet's live output and checkpoint in a group. It also deletes any metadata copy kept for superseding.
 func (x *withdrawal) eraseOutputAndMetadata(g *state.Group) error {
 	m := x.m
 	o := packetOutput{m: m, g: g.Cfg.ID, repo: x.r.ID, seq: x.seq}
@@ -80,6 +80,11 @@ func (x *withdrawal) eraseOutputAndMetadata(g *state.Group) error {
 		return err
 	} else if found {
 		o.delete()
+	}
+	for _, seq := range x.seqs {
+		if err := m.setValue(g, x.r.ID, seq, nil); err != nil { // its checkpoint
+			return err
+		}
 	}
 	key := m.state.Keys.OldestMetadata(g.Cfg.ID, x.r.ID, x.seq)
 	_, found, err := m.state.Get(key)

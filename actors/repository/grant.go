@@ -92,8 +92,11 @@ func (m *Machine) grantLane(g *state.Group, q *grantRequest) (GrantResult, error
 		return GrantResult{}, err
 	}
 	defer func() { l.Granted = l.Touched }()
+	sendsAreFull, err := m.state.SendsAreFull(r.ID)
 	switch backoffEnd := l.BackoffEndMs(); {
-	case l.Token != 0 && q.grows != 0:
+	case err != nil:
+		return GrantResult{}, err
+	case l.Token != 0 && q.grows != 0 && !sendsAreFull:
 		return m.growLease(g, r, l, q)
 	case l.Token != 0:
 		return GrantResult{Code: Leased}, nil
@@ -106,6 +109,8 @@ func (m *Machine) grantLane(g *state.Group, q *grantRequest) (GrantResult, error
 		return GrantResult{Code: NotReady, ReadyMs: m.state.LogTimeMs}, nil
 	case backoffEnd > m.state.LogTimeMs:
 		return GrantResult{Code: NotReady, ReadyMs: backoffEnd}, nil
+	case sendsAreFull:
+		return GrantResult{Code: NotReady, ReadyMs: m.state.LogTimeMs + fullSendsRetryMs}, nil
 	}
 	if q.grows != 0 && m.mayGrow(g, r, l) {
 		q.maxItems = q.maxAhead
@@ -211,7 +216,7 @@ func (m *Machine) pickAfter(g *state.Group, r *state.Repo, l *state.Lane, priori
 					return 0, it.DeliverAtMs, nil
 				}
 				return 0, 0, nil
-			case !head && size+uint64(it.Size()) > maxBytes:
+			case !head && size+uint64(it.Size()) > maxBytes, startsNextLease(l, it, head):
 				return 0, 0, nil
 			}
 			size += uint64(it.Size())
@@ -240,7 +245,7 @@ func (m *Machine) pickWithRedriven(g *state.Group, r *state.Repo, l *state.Lane,
 			return x.Info.Seq, 0, nil
 		case i == 0 && x.Info.DeliverAtMs > m.state.LogTimeMs:
 			return 0, x.Info.DeliverAtMs, nil
-		case i > 0 && (expires || x.Info.DeliverAtMs > m.state.LogTimeMs || size+uint64(x.Info.Size()) > maxBytes):
+		case i > 0 && (expires || x.Info.DeliverAtMs > m.state.LogTimeMs || size+uint64(x.Info.Size()) > maxBytes), startsNextLease(l, &x.Info, i == 0):
 			return 0, 0, nil
 		}
 		size += uint64(x.Info.Size())
@@ -273,7 +278,8 @@ func (m *Machine) startLease(g *state.Group, r *state.Repo, l *state.Lane, prior
 	*res = GrantResult{
 		Code: OK, Token: l.Token, Priority: priority, Attempt: h.Attempts,
 		Packets: m.keepPicked(), More: r.Priorities[priority].Last > l.LeaseLast || l.Redriven[priority] > 0,
-		Suspect: h.Failures.AllSilent(), AnyOrder: m.state.LevelQueues(), EndMs: l.LeaseEndMs, RenewedMs: l.RenewedMs, Expired: l.Expired, Tenant: m.state.DeliveredTenant(g, r, l),
+		Suspect: h.Failures.AllSilent(), AnyOrder: m.state.LevelQueues() && !g.Cfg.Stateful, Checkpoints: l.Checkpoints != nil,
+		EndMs: l.LeaseEndMs, RenewedMs: l.RenewedMs, Expired: l.Expired, Tenant: m.state.DeliveredTenant(g, r, l),
 	}
 	if l.ByKind {
 		res.More = l.Taken[priority]+l.Redriven[priority] > uint64(len(m.picked))

@@ -24,7 +24,7 @@ func (m *Machine) applySetGroup(body []byte) error {
 					return err
 				}
 			}
-			c.Start, c.StartMs, c.Filter = g.Cfg.Start, g.Cfg.StartMs, g.Cfg.Filter // these cannot change
+			c.Start, c.StartMs, c.Filter, c.Stateful = g.Cfg.Start, g.Cfg.StartMs, g.Cfg.Filter, g.Cfg.Stateful // these cannot change
 			if g.Cfg.OrderPolicy == OrderBlock && c.OrderPolicy != OrderBlock && g.Dead > 0 && m.state.LevelCorrected() {
 				m.eff.set(m.state.Keys.Parking(c.ID, ""), nil)
 			}

@@ -20,7 +20,11 @@ func revokeCauseOf(k MarkKind) RevokeCause {
 // AddMark adds a command that seeks or purges a group, or purges one of its tenants. Later maintenance commands move
 // the lanes. It requires [LevelManaged].
 func (e *EntryBuilder) AddMark(x *Mark) {
-	e.add(cmdMark, x.Append(record.AppendUvarints(nil, uint64(x.Group), x.Request)))
+	body := x.Append(record.AppendUvarints(nil, uint64(x.Group), x.Request))
+	if x.ResetsState {
+		body = append(body, 1)
+	}
+	e.add(cmdMark, body)
 }
 
 // MaxPendingMarks is the maximum number of unfinished seeks and purges in one group. Apply ignores any further ones.
@@ -64,7 +68,11 @@ func (m *Machine) applyMark(body []byte) error {
 		return nil
 	}
 	m.restartGroupTTL(g)
-	return m.freeLeasedLanes(g)
+	resets := d.Tag(1) && m.state.LevelWithdrawn()
+	if resets {
+		m.resetGroups = append(m.resetGroups, g)
+	}
+	return m.freeLeasedLanes(g, resets)
 }
 
 // restartGroupTTL restarts the group's time to live at each step of an unfinished seek. A lane is not delivered until the seek has reached

@@ -19,6 +19,9 @@ func (b *repoPublish) findDuplicate(p *commandPacket, known *record.ID) (found b
 	if *known, found, err = m.state.FindID(b.r.ID, p.id, m.state.LogTimeMs); !found || !m.state.LevelCombined() {
 		return found, err
 	}
+	if known.Seq == 0 { // a timer has the id, and passes it on to its packet
+		return b.by < byTimer, nil
+	}
 	from := wire.ProvenanceOf(p.fields)
 	if origin := wire.ParsePlace(string(from.Origin)); !origin.IsZero() {
 		return b.isKnownCopy(p, origin, known)

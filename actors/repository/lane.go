@@ -43,6 +43,11 @@ func (m *Machine) storeLane(g *state.Group, r *state.Repo, l *state.Lane) error 
 	if err := m.forgetExpedited(g, r, l); err != nil {
 		return err
 	}
+	if l.Checkpoints != nil {
+		if err := m.dropEndedCheckpoints(g, r, l); err != nil {
+			return err
+		}
+	}
 	if len(g.Cfg.TenantLimits) > 0 && l.Token == 0 && l.ReadyIndexMs != [Priorities]int64{} { // its tenant may wait for room for that packet
 		m.eff.Results.Lanes = append(m.eff.Results.Lanes, LaneEvent{Group: g.Cfg.ID, Repo: r.ID, Changed: true})
 	}

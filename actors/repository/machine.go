@@ -75,7 +75,11 @@ type Machine struct {
 	removedNamespaces []namespace.ID // like removedGroups
 	publishGroups     publishGroups
 	settled           settledRange
-	heldTenant        *TenantChange // the change of a hold that the current settlement has made
+	settledIn         *state.Group // the group and the repository of settled
+	settledRepo       []byte
+	dueNumber         uint32         // how many timers and queues this entry has added to the indexes by time
+	resetGroups       []*state.Group // for resetValues
+	heldTenant        *TenantChange  // the change of a hold that the current settlement has made
 	manifest          []byte
 	ageNames          []byte       // encoded repositories that this entry has still to add to the age index
 	ageNamespace      namespace.ID // of ageNames

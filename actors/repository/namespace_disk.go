@@ -22,6 +22,33 @@ func (m *Machine) countDeadBytes(repo string, delta int64) {
 	}
 }
 
+// countHeld adds to the size of a namespace's states, checkpoints, timers and sends. A negative change wraps around.
+func (m *Machine) countHeld(ns *state.Namespace, change uint64) {
+	if change != 0 {
+		ns.Usage.Held += change
+		m.touchNamespace(ns)
+	}
+}
+
+// replaceHeld writes a record that counts as held, or deletes it if the value is nil. It takes the record's former HeldBytes, and returns
+// their change.
+func (m *Machine) replaceHeld(ns *state.Namespace, key, value []byte, former uint64) (change uint64) {
+	if value == nil {
+		m.eff.delete(key)
+	} else {
+		m.eff.setOrInsert(former != 0, key, value)
+	}
+	change = record.HeldBytes(key, value) - former
+	m.countHeld(ns, change)
+	return change
+}
+
+// loadHeld decodes a record that counts as held, and returns its HeldBytes, or 0 if there is none.
+func (m *Machine) loadHeld(key []byte, decode func([]byte) error) (held uint64, err error) {
+	_, err = m.state.GetRecord(key, func(v []byte) error { held = record.HeldBytes(key, v); return decode(v) })
+	return held, err
+}
+
 // AddNamespaceUsage adds a command that reports a namespace's stored bytes in all other partitions. Apply ignores
 // a namespace without Limits.DiskBytes. The command requires [LevelManaged].
 func (e *EntryBuilder) AddNamespaceUsage(id namespace.ID, elsewhere uint64) {

@@ -106,7 +106,8 @@ func (m *Machine) remainsUntil(ns *state.Namespace, table byte) (until int64, se
 	case record.TableRecheck:
 		return math.MaxInt64, ns.Removal.Found&record.FoundCancellations != 0
 	}
-	return math.MaxInt64, hadPackets && m.state.Cfg.FeatureLevel >= tables[table].level
+	mayHaveStates := table == record.TableExpiry && m.state.LevelWithdrawn() // an operator can set a state without any packet
+	return math.MaxInt64, mayHaveStates || hadPackets && m.state.Cfg.FeatureLevel >= tables[table].level
 }
 
 // removeRepos deletes about limit packets and repositories.
@@ -197,7 +198,9 @@ func (m *Machine) removeByPrefix(ns *state.Namespace, limit int) (n int, done bo
 			return n, false, err
 		}
 		for _, key := range keys {
-			m.removeNamespaceRecord(ns, key)
+			if err := m.removeNamespaceRecord(ns, key); err != nil {
+				return n, false, err
+			}
 		}
 		if n += len(keys); n >= limit {
 			return n, false, nil
@@ -206,9 +209,10 @@ func (m *Machine) removeByPrefix(ns *state.Namespace, limit int) (n int, done bo
 	return n, true, nil
 }
 
-func (m *Machine) removeNamespaceRecord(ns *state.Namespace, key []byte) {
-	m.eff.delete(key)
+func (m *Machine) removeNamespaceRecord(ns *state.Namespace, key []byte) error {
 	switch table := key[2]; {
+	case table == record.TableTimer, table == record.TableSend, table == record.TableSendQueue:
+		return m.removePending(ns, key)
 	case table == record.TableMeta:
 		delete(m.state.Fences, string(key[4:]))
 	case table == record.TableProducer:
@@ -218,6 +222,33 @@ func (m *Machine) removeNamespaceRecord(ns *state.Namespace, key []byte) {
 	case table == record.TableNamespaceAge && len(key) == 7+record.AgeSuffixLen:
 		m.eff.delete(m.state.Keys.AgeOrder(key))
 	}
+	m.eff.delete(key)
+	return nil
+}
+
+// removePending deletes a record of a timer or of sends, with its place in the index by time.
+func (m *Machine) removePending(ns *state.Namespace, key []byte) error {
+	repo, name, err := ownerOf(key)
+	if err != nil {
+		return err
+	}
+	var queue record.SendQueue
+	switch key[2] {
+	case record.TableTimer:
+		_, err = m.replaceTimer(ns, string(repo), name, nil)
+		return err
+	case record.TableSend:
+		held, err := m.loadHeld(key, func([]byte) error { return nil })
+		m.replaceHeld(ns, key, nil, held)
+		ns.Usage.Sends--
+		return err
+	}
+	if len(name) > 0 {
+		_, err = m.state.GetRecord(key, queue.Decode)
+		m.eff.delete(m.state.Keys.Pending(record.TableSendDue, queue.Due, string(repo), name))
+	}
+	m.eff.delete(key)
+	return err
 }
 
 // removeFromTimeIndex examines at most limit records of a time index up to until, whose keys continue

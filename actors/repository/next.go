@@ -11,6 +11,9 @@ import (
 // A settlement can publish "next packets", by a separate command directly after the settle command. They are
 // published only once, because the command has no effect after a repeated or stale settlement. The backlog
 // and disk limits do not apply to them, because otherwise workers could never empty a full repository.
+//
+// A new state (value.go), cancelled timers (timer.go) and sends (send.go) are such commands too. So all effects of a
+// handler are in the entry of its settlement, and share one condition.
 
 // settledRange holds the packets that the latest settle command has settled as done.
 type settledRange struct {
@@ -27,6 +30,52 @@ func (x *settledRange) has(seq Seq) bool {
 	return !repeated
 }
 
+// addEffects adds the commands that follow a settle command. Only the last state is written, because it replaces the others.
+func (e *EntryBuilder) addEffects(s *Settle) {
+	var lastState *SettleResult
+	for i := range s.Results {
+		x := &s.Results[i]
+		if len(x.CancelTimers) > 0 {
+			e.addCancelTimers(x)
+		}
+		if len(x.Next) > 0 {
+			e.addNext(s.Repo, x)
+		}
+		if len(x.Sends) > 0 {
+			e.addSends(x)
+		}
+		if x.State != nil {
+			lastState = x
+		}
+	}
+	if lastState != nil {
+		e.beginCommand(cmdNewState)
+		e.b = append(record.AppendUvarints(e.b, lastState.Seq), lastState.State...)
+		e.endCommand()
+	}
+}
+
+// applyEffect applies a command that follows a settle command, if that has settled the command's packet.
+func (m *Machine) applyEffect(kind byte, body []byte, off int) error {
+	d := decode.New(body)
+	seq := Seq(d.Uvarint())
+	switch {
+	case d.Err() != nil:
+		return fmt.Errorf("decode command %d: %w", kind, d.Err())
+	case !m.settled.has(seq) || !m.state.LevelCostly():
+		return nil
+	case kind == cmdNext:
+		return m.applyNext(d.Rest(), off+d.Offset())
+	case !m.state.LevelWithdrawn():
+		return nil
+	case kind == cmdCancelTimers:
+		return m.applyCancelTimers(&d)
+	case kind == cmdSend:
+		return m.applySends(&d)
+	}
+	return m.applyNewState(d.Rest())
+}
+
 func (e *EntryBuilder) addNext(repo []byte, x *SettleResult) {
 	e.beginCommand(cmdNext)
 	e.b = record.AppendUvarints(e.b, x.Seq)
@@ -39,17 +88,9 @@ func (e *EntryBuilder) addNext(repo []byte, x *SettleResult) {
 }
 
 func (m *Machine) applyNext(body []byte, off int) error {
-	d := decode.New(body)
-	seq := Seq(d.Uvarint())
-	if d.Err() != nil {
-		return fmt.Errorf("decode next packets: %w", d.Err())
-	}
-	if !m.settled.has(seq) || !m.state.LevelCostly() {
-		return nil
-	}
 	results := &m.eff.Results
 	n := len(results.Publish)
-	err := m.applyPublish(d.Rest(), off+d.Offset(), false)
+	err := m.applyPublish(body, off, byNext)
 	results.Publish = results.Publish[:n] // drop the next packets' results, because the partition loop matches results to sent packets by index
 	return err
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/waystation/waystation/actors/repository/internal/state"
 	"github.com/waystation/waystation/internal/decode"
 	"github.com/waystation/waystation/internal/protocol/namespace"
+	"github.com/waystation/waystation/internal/protocol/wire"
 	"github.com/waystation/waystation/storage"
 )
 
@@ -90,7 +91,9 @@ func (m *Machine) advancePosition(r *state.Repo, p *commandPacket, prod **record
 		x.Epoch, x.Last, x.Ranges = p.epoch, 0, x.Ranges[:0]
 	}
 	x.Advance(seq)
-	x.SeenMs = m.state.LogTimeMs
+	if x.SeenMs = m.state.LogTimeMs; wire.IsSendProducer(p.producer) && m.state.LevelWithdrawn() {
+		x.SeenMs += max(minSendMemoryMs-int64(m.state.Cfg.ProducerIdleMs), 0)
+	}
 	if !x.Dirty {
 		x.Dirty = true
 		m.advanced = append(m.advanced, advancedProducer{p.producer, x})

@@ -26,10 +26,16 @@ type commandPacket struct {
 	size           int // the packet's size as it was sent, before packing
 	payload        []byte
 	fields         []byte // the CodePacket, without its content if the payload is packed
+	isTimer        bool
+	timer          wire.Timer
 }
 
 func (p *commandPacket) decode(d *decode.Decoder) {
 	p.flags = d.Byte()
+	if p.isTimer = p.flags&record.PacketPriorityMask == record.PacketIsTimer; p.isTimer {
+		p.flags = p.flags&^record.PacketPriorityMask | d.Byte()&record.PacketPriorityMask
+		p.timer = wire.Timer{Name: d.Bytes(), InMs: int64(d.Uvarint()), AtMs: int64(d.Uvarint())}
+	}
 	p.rawCRC, p.contentCRC = d.Little32(), d.Little32()
 	if Priority(p.flags&record.PacketPriorityMask) >= Priorities {
 		d.Fail()
@@ -62,9 +68,19 @@ func (p *commandPacket) decode(d *decode.Decoder) {
 	}
 }
 
+// publisher says where the packets of a publish command come from. The backlog and disk limits refuse only those of a sender.
+type publisher uint8
+
+const (
+	bySender publisher = iota
+	byNext
+	byTimer
+	byNamedTimer
+)
+
 // applyPublish accepts or refuses the packets of a publish command. The second argument is the offset of the command's
-// body in the entry. The last argument says whether the backlog limit and the disk limit may refuse packets.
-func (m *Machine) applyPublish(body []byte, off int, limited bool) error {
+// body in the entry.
+func (m *Machine) applyPublish(body []byte, off int, by publisher) error {
 	d := decode.New(body)
 	prefetcher := m.newRepoPrefetcher(body)
 	m.publishGroups.ns = nil
@@ -80,11 +96,16 @@ func (m *Machine) applyPublish(body []byte, off int, limited bool) error {
 		if err != nil {
 			return err
 		}
-		p := repoPublish{m: m, r: r, ns: m.state.NamespaceOf(r), lastStored: r.LastSeq, off: off, limited: limited}
+		p := repoPublish{m: m, r: r, ns: m.state.NamespaceOf(r), lastStored: r.LastSeq, off: off, by: by}
 		p.audience = p.ns.AudienceOf(r)
 		m.selectPublishGroups(p.ns)
 		if err := p.applyPackets(&d, int(n)); err != nil {
 			return err
+		}
+		for _, seq := range p.replaced {
+			if _, err := m.withdrawFired(r, seq); err != nil {
+				return err
+			}
 		}
 	}
 	if d.Err() != nil {
@@ -104,9 +125,10 @@ type repoPublish struct {
 	lastStored  Seq              // the last sequence in a stored run; later packets are still in m.newRuns
 	off         int
 	producer    *record.Producer // of the current packet
-	limited     bool
+	by          publisher
 	anyAccepted bool
 	matched     []*state.Group // groups whose variant a packet has matched
+	replaced    []Seq          // the packets of fired timers that were replaced
 }
 
 // packetHeaderBytes is the approximate size of the fields before a packet's payload.
@@ -203,13 +225,11 @@ func (b *repoPublish) applyPacket(p *commandPacket) (PublishResult, error) {
 	if len(p.payload) == 0 && m.state.LevelCombined() { // the leader removed the payload because it expected a duplicate (View.StripResend)
 		return PublishResult{Code: Void}, nil
 	}
-	if b.isFull(p.size) {
-		if fits, err := b.makeRoom(p.size); !fits && b.enforcesLimits(p) || err != nil {
-			return PublishResult{Code: BacklogFull}, err
-		}
+	if code, err := b.checkRoom(p); code != OK || err != nil {
+		return PublishResult{Code: code}, err
 	}
-	if !b.ns.HasRoomFor(p.size, b.freed().Bytes) && b.enforcesLimits(p) {
-		return PublishResult{Code: NamespaceFull}, nil
+	if p.isTimer {
+		return b.setTimer(p)
 	}
 	if !b.anyAccepted {
 		if err := m.storeLateStartLanes(r); err != nil {
@@ -224,7 +244,7 @@ func (b *repoPublish) applyPacket(p *commandPacket) (PublishResult, error) {
 		b.anyAccepted = true
 	}
 	r.LastSeq = max(r.LastSeq, state.SeqFloor(m.index)) + 1
-	m.addToRun(b.ns, r, p, b.off)
+	m.addToRun(b.ns, r, p, b.off, b.by == byNamedTimer)
 	b.matchVariants(p.fields)
 	for _, g := range m.publishGroups.newestOnly {
 		if err := m.noteArrival(g, r, p); err != nil {
@@ -248,7 +268,7 @@ func (b *repoPublish) applyPacket(p *commandPacket) (PublishResult, error) {
 		m.addSpare(b.ns, uint32(p.size))
 	}
 	if len(p.id) > 0 {
-		if err := m.rememberPacketID(r, p, &known); err != nil {
+		if err := m.rememberPacketID(r, p, r.LastSeq, &known); err != nil {
 			return PublishResult{}, err
 		}
 	}
@@ -258,21 +278,43 @@ func (b *repoPublish) applyPacket(p *commandPacket) (PublishResult, error) {
 	return PublishResult{Seq: r.LastSeq, Code: OK}, nil
 }
 
+// checkRoom returns the code with which a full backlog or namespace refuses p, or OK. A timer is not part of the backlog.
+func (b *repoPublish) checkRoom(p *commandPacket) (Code, error) {
+	if !p.isTimer && b.isFull(p.size) {
+		fits, err := b.makeRoom(p.size)
+		if !fits && err == nil && b.isSend(p) {
+			fits, err = b.hasRoomForSend()
+		} else if !fits {
+			fits = !b.enforcesLimits(p)
+		}
+		if !fits || err != nil {
+			return BacklogFull, err
+		}
+	}
+	if !b.ns.HasRoomFor(p.size, b.freed().Bytes) && b.enforcesLimits(p) && !b.isSend(p) { // the namespace has stored a send already
+		return NamespaceFull, nil
+	}
+	return OK, nil
+}
+
 // enforcesLimits reports whether a full backlog or namespace refuses p. Only workers can make room, so the packets that they
 // must send first have higher limits.
 func (b *repoPublish) enforcesLimits(p *commandPacket) bool {
-	if !b.limited || !b.m.state.LevelProgress() || !wire.ProvenanceOf(p.fields).FromWorker {
-		return b.limited
+	if b.by != bySender || !b.m.state.LevelProgress() || !wire.ProvenanceOf(p.fields).FromWorker {
+		return b.by == bySender
 	}
 	return b.ns.IsBacklogFullForWorkers(b.r.RetainedPackets(), b.r.Bytes) || b.ns.IsFullForWorkers()
 }
 
 // addToRun adds an accepted packet to the new run of its priority, and updates the counters.
-func (m *Machine) addToRun(ns *state.Namespace, r *state.Repo, p *commandPacket, off int) {
+func (m *Machine) addToRun(ns *state.Namespace, r *state.Repo, p *commandPacket, off int, startsLease bool) {
 	priority := Priority(p.flags & record.PacketPriorityMask)
 	it := record.RunPacket{
 		Seq: r.LastSeq, Offset: uint32(off + p.offset), Length: uint32(len(p.payload)), Saved: uint32(p.size - len(p.payload)), CRC: p.rawCRC,
 		Flags: p.flags &^ (record.PacketPriorityMask | record.PacketSameProducer | record.PacketNeedsRepo),
+	}
+	if startsLease {
+		it.Flags |= record.PacketStartsLease
 	}
 	if p.ttlMs > 0 {
 		it.ExpireMs = m.state.LogTimeMs + int64(p.ttlMs)

@@ -85,6 +85,8 @@ func (m *Machine) applyRemove(limit int) error {
 			m.removedGroups = append(m.removedGroups, g.Cfg.ID)
 			m.eff.delete(m.state.Keys.Group(g.Cfg.ID))
 			m.deleteGroupRanges(g)
+			m.countHeld(g.Namespace, -g.Held)
+			g.Held = 0
 			g.Namespace.DeletedGroups--
 			m.state.Namespaces.Enqueue(g.Namespace)
 		}

@@ -113,7 +113,9 @@ func (m *Machine) renewLease(x *Renewal) (SettleOutcome, error) {
 		m.restartLease(g, r, l)
 		return SettleOutcome{Code: OK}, nil
 	}
-	m.storeTimes(l, x.Times)
+	if !g.Cfg.Stateful { // its packets must not be settled out of order
+		m.storeTimes(l, x.Times)
+	}
 	if x.LeaseMs > 0 {
 		l.LeaseEndMs, l.Dirty = m.state.LogTimeMs+int64(x.LeaseMs), true
 		m.touchLane(g, r, l)

@@ -79,7 +79,7 @@ func (m *Machine) applyScheduled(body []byte, off int) error {
 	if current && at.AtMs <= last.AtMs {
 		res.Code = Duplicate
 	} else if current {
-		if res, err = m.publishOne(d.Rest(), off+d.Offset()); err != nil {
+		if res, err = m.publishOne(d.Rest(), off+d.Offset(), bySender); err != nil {
 			return err
 		}
 		if res.Code == OK || res.Code == Duplicate {
@@ -101,14 +101,14 @@ func (m *Machine) storeScheduleTime(id uint64, at ScheduleTime) {
 
 // publishOne applies the body of a publish command with one packet. It keeps the result out of
 // Results.Publish, which the partition loop matches to its own packets by index.
-func (m *Machine) publishOne(body []byte, off int) (PublishResult, error) {
+func (m *Machine) publishOne(body []byte, off int, by publisher) (PublishResult, error) {
 	results := &m.eff.Results
 	n := len(results.Publish)
-	if err := m.applyPublish(body, off, true); err != nil {
+	if err := m.applyPublish(body, off, by); err != nil {
 		return PublishResult{}, err
 	}
 	if len(results.Publish) != n+1 {
-		return PublishResult{}, fmt.Errorf("decode scheduled packet: %d packets instead of 1", len(results.Publish)-n)
+		return PublishResult{}, fmt.Errorf("decode publish: %d packets instead of 1", len(results.Publish)-n)
 	}
 	res := results.Publish[n]
 	results.Publish = results.Publish[:n]

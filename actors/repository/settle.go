@@ -53,7 +53,7 @@ func (m *Machine) applySettle(kind byte, body []byte) error {
 		s.Unstarted = uint32(flags >> settleUnstartedShift)
 	}
 	s.Ahead, s.Late = ahead, flags&settleIsLate != 0 && len(ahead) == 1
-	m.settled, m.heldTenant = settledRange{}, nil
+	m.settled, m.settledIn, m.settledRepo, m.heldTenant = settledRange{}, m.state.Group(s.Group), s.Repo, nil
 	out, err := m.settleLane(&s)
 	if err != nil {
 		return err
@@ -135,6 +135,9 @@ func (m *Machine) settleDone(g *state.Group, r *state.Repo, l *state.Lane, s *Se
 		}
 	}
 	m.settled = settledRange{after: cursor, through: through, except: l.DoneAhead.Of(l.Token)}
+	if g.Cfg.Stateful && through > cursor {
+		m.noteStateInUse(g, r, l)
+	}
 	for i := range s.Results {
 		if m.settled.has(s.Results[i].Seq) && len(s.Results[i].Result) > 0 {
 			if err := m.storeResult(g, r, priority, l, &s.Results[i]); err != nil {
@@ -151,7 +154,7 @@ func (m *Machine) badSettlement(g *state.Group, r *state.Repo, l *state.Lane, s 
 	if through > l.LeaseLast || s.Failed > l.LeaseLast {
 		return true, nil
 	}
-	if n := len(s.Ahead); n > 0 && (s.Kind != SettleDone && s.Ahead[0] <= s.Failed || s.Ahead[n-1] > l.LeaseLast || !m.state.LevelQueues()) {
+	if n := len(s.Ahead); n > 0 && (s.Kind != SettleDone && s.Ahead[0] <= s.Failed || s.Ahead[n-1] > l.LeaseLast || !m.state.LevelQueues() || g.Cfg.Stateful) {
 		return true, nil
 	}
 	if !s.Kind.IsFailure() {
@@ -315,6 +318,7 @@ const (
 	RevokedByPurge
 	RevokedBySuccessor // a packet of the lease was superseded
 	RevokedByLateDone  // a packet of the lease was done under an earlier lease
+	RevokedByNewState  // an operator has set or deleted the repository's state
 )
 
 // Revocation reports a lease that Apply ended without a settlement. The leader notifies its worker.

@@ -25,6 +25,7 @@ const added, removed uint64 = 1, math.MaxUint64
 type namespaceCounts struct {
 	retained         [Priorities]uint64
 	bytes, deadBytes uint64
+	held, sends      uint64
 	groupsWithLanes  map[GroupID]bool // a group stays listed after its last lane is deleted
 }
 
@@ -32,6 +33,7 @@ type groupCounts struct {
 	group        *state.Group       // nil if it is deleted; it has no Namespace
 	waiting      [Priorities]uint64 // the sum of splitLane.waiting
 	dead, leases uint64
+	held         uint64
 	charges      leaseCharges
 }
 
@@ -112,6 +114,13 @@ func (h *Halves) countRecord(key, value []byte, factor uint64) error {
 		var x record.Redriven
 		err = x.Decode(value)
 		ns.deadBytes += factor * uint64(x.Ref.Size())
+	case record.TableValue:
+		ns.held += factor * record.HeldBytes(key, value)
+		h.upper.group(groupInKey(key)).held += factor * record.HeldBytes(key, value)
+	case record.TableTimer:
+		ns.held += factor * record.HeldBytes(key, value)
+	case record.TableSend:
+		ns.held, ns.sends = ns.held+factor*record.HeldBytes(key, value), ns.sends+factor
 	case record.TableRecheck:
 		if len(rest) == 8 && record.LastSeqOf(rest) == 0 {
 			h.upper.reposWithIDs += factor

@@ -101,14 +101,15 @@ func (h *Halves) divideNamespace(parent Reader, key, value []byte) (values halfV
 	}
 	packets, err := h.packetsOf(parent, ns.Cfg.ID)
 	counts, usage := h.dividePackets(ns.Cfg.ID, packets), ns.Usage
-	upperDead := takeUpTo(&usage.Dead, h.upper.namespace(ns.Cfg.ID).deadBytes)
-	dead := [2]uint64{usage.Dead, upperDead}
+	counted := h.upper.namespace(ns.Cfg.ID)
+	divide := func(total, upper uint64) [2]uint64 { upper = takeUpTo(&total, upper); return [2]uint64{total, upper} }
+	dead, held, sends := divide(usage.Dead, counted.deadBytes), divide(usage.Held, counted.held), divide(usage.Sends, counted.sends)
 	for half := range values {
 		// The spare bytes are an upper bound, and may all be in either child. A new search lowers them.
 		spare := func(half int) uint64 { return min(usage.Spare.Count, counts[half].Bytes) }
-		ns.Counts, ns.Usage = &counts[half], record.DiskUsage{Dead: dead[half], Spare: record.SpareBytes{Count: spare(half)}}
+		ns.Counts, ns.Usage = &counts[half], record.DiskUsage{Dead: dead[half], Held: held[half], Sends: sends[half], Spare: record.SpareBytes{Count: spare(half)}}
 		if other := 1 - half; ns.Cfg.DiskBytes != 0 {
-			ns.Usage.Elsewhere = usage.Elsewhere + counts[other].Bytes + dead[other] - spare(other)
+			ns.Usage.Elsewhere = usage.Elsewhere + counts[other].Bytes + dead[other] + held[other] - spare(other)
 		}
 		values[half] = ns.Append(nil)
 	}
@@ -122,7 +123,7 @@ func (h *Halves) divideGroup(parent Reader, key, value []byte) (values halfValue
 	}
 	halves := [2]record.Group{h.groupIn(lowerHalf, g.Group), h.groupIn(upperHalf, g.Group)}
 	lower, upper, counted := &halves[lowerHalf], &halves[upperHalf], h.upper.group(g.Cfg.ID)
-	upper.Dead = takeUpTo(&lower.Dead, counted.dead)
+	upper.Dead, upper.Held = takeUpTo(&lower.Dead, counted.dead), takeUpTo(&lower.Held, counted.held)
 	if g.Account != nil {
 		h.divideAccount(&g.Cfg, lower.Account, upper.Account)
 	}

@@ -63,6 +63,12 @@ var tables = [256]tableRules{
 	record.TableFinished:         {ofRepo, keyOf("bucket repo"), toOwner, record.RemoveByPrefix, noData, withBucket, LevelFinished},
 	record.TableTally:            {ofGroup, keyOf("group rest"), asTally, asRange, noData, whenDue, LevelTenants},
 	record.TableDue:              {ofRepo, keyOf("time group repo priority seq"), toOwner, record.RemoveRechecks, noData, whenDue, LevelProgress},
+	record.TableValue:            {ofGroup, keyOf("group repo seq"), toOwnerCounted, asRange, deletesRecord, whenDue, LevelWithdrawn},
+	record.TableTimer:            {ofRepo, keyOf("repo rest"), toOwnerCounted, record.RemoveByPrefix, noData, whenDue, LevelWithdrawn}, // erased by its name
+	record.TableTimerDue:         {ofRepo, keyOf("time index number repo rest"), toOwner, withItsRecord, noData, whenDue, LevelWithdrawn},
+	record.TableSend:             {ofRepo, keyOf("repo rest"), toOwnerCounted, record.RemoveByPrefix, noData, whenDue, LevelWithdrawn},
+	record.TableSendQueue:        {ofRepo, keyOf("repo rest"), toOwner, record.RemoveByPrefix, noData, whenDue, LevelWithdrawn},
+	record.TableSendDue:          {ofRepo, keyOf("time index number repo rest"), toOwner, withItsRecord, noData, whenDue, LevelWithdrawn},
 }
 
 type (

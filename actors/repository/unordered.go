@@ -72,7 +72,11 @@ func (m *Machine) runExpiry(task *timeIndexRecord) error {
 		againMs, err = m.expireUnordered(name, task.value)
 	} else if seq == tallyCheck {
 		againMs, err = m.expireTally(id, string(name))
-	} else if g := m.state.Group(id); g != nil { // a deleted group's output is removed together with the group
+	} else if id == 0 {
+		againMs, err = m.expireFired(name, task.value, seq)
+	} else if g := m.state.Group(id); g != nil && seq == stateCheck { // a deleted group's records are removed together with the group
+		againMs, err = m.expireState(g, name, task.value)
+	} else if g != nil {
 		againMs, err = m.expireOutput(g, name, seq)
 	}
 	if m.eff.delete(task.key); againMs != 0 {

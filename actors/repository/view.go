@@ -58,6 +58,12 @@ type (
 	FilterLoader   = view.FilterLoader
 	Lender         = view.Lender
 	Home           = view.Home
+	StateInfo      = view.StateInfo
+	PendingTimer   = view.PendingTimer
+	SendQueue      = view.SendQueue
+	DueSends       = view.DueSends
+	WaitingSends   = view.WaitingSends
+	Round          = view.Round
 	Code           = state.Code
 	PublishResult  = state.PublishResult
 	GrantedPacket  = state.GrantedPacket

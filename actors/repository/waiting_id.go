@@ -26,9 +26,10 @@ import (
 // WebhookIDMs is the minimum time for which a webhook's id is remembered, because webhook senders retry for up to three days.
 const WebhookIDMs = 4 * day
 
-// rememberPacketID records the id of the newly accepted packet. The last argument is the id's previous record, or zero.
-func (m *Machine) rememberPacketID(r *state.Repo, p *commandPacket, known *record.ID) error {
-	x, from := record.ID{Seq: r.LastSeq, AtMs: m.state.LogTimeMs, CRC: p.contentCRC}, wire.ProvenanceOf(p.fields)
+// rememberPacketID records the id of the newly accepted packet, whose sequence is 0 if it is a timer. The last argument is the id's
+// previous record, or zero.
+func (m *Machine) rememberPacketID(r *state.Repo, p *commandPacket, seq Seq, known *record.ID) error {
+	x, from := record.ID{Seq: seq, AtMs: m.state.LogTimeMs, CRC: p.contentCRC}, wire.ProvenanceOf(p.fields)
 	if m.state.LevelCombined() {
 		x.Origin, x.ByContent = wire.ParsePlace(string(from.Origin)), from.IDByContent
 	}
@@ -42,10 +43,10 @@ func (m *Machine) rememberPacketID(r *state.Repo, p *commandPacket, known *recor
 	m.noteID(r, &x)
 	m.rememberInQueue(r, p, &x)
 	switch {
-	case known.Seq != 0:
+	case *known != record.ID{}:
 		m.rememberCopy(r, p.id, known)
 		m.replaceID(r.ID, p.id, x, known.AtMs)
-	case from.Webhook && x.UntilMs == 0 && m.state.LevelInstantMarks():
+	case from.Webhook && x.UntilMs == 0 && seq != 0 && m.state.LevelInstantMarks():
 		x.AtMs += WebhookIDMs
 		return m.storeWaitingID(r, p.id, x)
 	default:

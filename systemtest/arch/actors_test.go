@@ -13,6 +13,7 @@ var actorsTable = map[string][]string{
 	"actors":             {"actors/applied", "actors/census", "actors/maintenance", "actors/timing"},
 	"actors/census":      {},
 	"actors/delivery":    {"actors", "actors/applied", "actors/maintenance", "actors/timing"},
+	"actors/due":         {"actors"},
 	"actors/timing":      {},
 	"actors/query":       {"actors/applied"},
 	"actors/idfill":      {"actors/applied"},

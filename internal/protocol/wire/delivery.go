@@ -27,10 +27,21 @@ type DeliveryView struct {
 	SupersededMetadata []byte
 	// Tenant is as in Delivery.
 	Tenant string
+	// State is nil if the delivery has none, and empty if the repository has no state yet. StateFollows and Checkpoint are as in Delivery.
+	State, Checkpoint []byte
+	StateFollows      bool
+	// MaxDepth is as in Delivery.
+	MaxDepth uint32
 }
 
-// tenantKey is the first key of a Delivery that takes two bytes.
-const tenantKey = 16<<3 | bytes
+// The keys of a Delivery that take two bytes.
+const (
+	tenantKey       = 16<<3 | bytes
+	stateKey        = 17<<3 | bytes
+	stateFollowsKey = 18<<3 | varint
+	checkpointKey   = 19<<3 | bytes
+	maxDepthKey     = 20<<3 | varint
+)
 
 const supersededMetadataKey = 14<<3 | bytes
 
@@ -71,6 +82,13 @@ func AppendDeliveryHead(b []byte, d *DeliveryView) []byte {
 	if d.Tenant != "" {
 		size += 1 + sizeLen(len(d.Tenant))
 	}
+	if d.State != nil {
+		size += 1 + sizeLen(len(d.State))
+	}
+	if len(d.Checkpoint) > 0 {
+		size += 1 + sizeLen(len(d.Checkpoint))
+	}
+	size += sizeWideUint(protowire.EncodeBool(d.StateFollows)) + sizeWideUint(uint64(d.MaxDepth))
 	b = appendLen(b, 1<<3|byte(bytes), size)
 	b = appendUint(b, 2<<3|byte(varint), d.Sequence)
 	b = appendUint(b, 3<<3|byte(varint), uint64(d.Attempt))
@@ -89,6 +107,13 @@ func AppendDeliveryHead(b []byte, d *DeliveryView) []byte {
 	if d.Tenant != "" {
 		b = protowire.AppendString(protowire.AppendVarint(b, tenantKey), d.Tenant)
 	}
+	if d.State != nil {
+		b = protowire.AppendBytes(protowire.AppendVarint(b, stateKey), d.State)
+	}
+	if len(d.Checkpoint) > 0 {
+		b = protowire.AppendBytes(protowire.AppendVarint(b, checkpointKey), d.Checkpoint)
+	}
+	b = appendWideUint(appendWideUint(b, stateFollowsKey, protowire.EncodeBool(d.StateFollows)), maxDepthKey, uint64(d.MaxDepth))
 	return appendLen(b, 1<<3|byte(bytes), len(d.Packet))
 }
 

@@ -22,6 +22,9 @@ const (
 	idWindowKey    = 22<<3 | bytes
 	forgetIdleKey  = 23<<3 | varint
 	fromWorkerKey  = 24<<3 | varint
+	timerKey       = 25<<3 | bytes
+	timerInKey     = 26<<3 | bytes
+	timerAtKey     = 27<<3 | bytes
 )
 
 // Packet is a view of one encoded CodePacket. Its slices alias the encoded bytes, must not be
@@ -56,6 +59,8 @@ type Packet struct {
 	ForgetIdle bool
 	// FromWorker lets the packet exceed the backlog and disk limits, as a next packet may.
 	FromWorker bool
+	// HasTimer is true if the packet has any field of a timer. [TimerOf] reads them.
+	HasTimer bool
 	// TTLMs, DeliverAfterMs and IDWindowMs are milliseconds, rounded away from zero; 0: not set.
 	TTLMs, DeliverAfterMs, IDWindowMs int64
 	// CreatedAtMs is milliseconds since the Unix epoch; 0: not set.
@@ -110,6 +115,8 @@ func (p *Packet) parse(raw []byte) *FieldError {
 			p.ForgetIdle = s.value != 0
 		case fromWorkerKey:
 			p.FromWorker = s.value != 0
+		case timerKey, timerInKey, timerAtKey:
+			p.HasTimer, err = true, checkTimerField(s.key, s.bytes)
 		default:
 			if s.key&7 == bytes {
 				err = p.parseBytes(s.key>>3, s.bytes, &m)
@@ -302,6 +309,10 @@ type PacketFields struct {
 	// IDWindow is how long PacketID lasts; it is omitted if 0. ForgetIdle lets the relay forget the repository that this packet creates.
 	IDWindow   time.Duration
 	ForgetIdle bool
+	// Timer is the name of the packet's timer. TimerIn or TimerAt makes the packet a timer. All three are omitted if zero.
+	Timer   string
+	TimerIn time.Duration
+	TimerAt time.Time
 }
 
 // AppendPacket appends an encoded CodePacket to b. The encoding is deterministic.
@@ -332,7 +343,8 @@ func AppendPacket(b []byte, f *PacketFields) []byte {
 	b = appendWideUint(b, idByContentKey, protowire.EncodeBool(f.IDByContent))
 	b = appendWideUint(b, depthKey, uint64(f.Depth))
 	b = appendWideBytes(appendWideBytes(b, originKey, f.Origin), rootKey, f.Root)
-	return appendWideUint(appendWideDuration(b, idWindowKey, f.IDWindow), forgetIdleKey, protowire.EncodeBool(f.ForgetIdle))
+	b = appendWideUint(appendWideDuration(b, idWindowKey, f.IDWindow), forgetIdleKey, protowire.EncodeBool(f.ForgetIdle))
+	return f.appendTimer(b)
 }
 
 // SizePacket returns the number of bytes that AppendPacket appends.
@@ -342,7 +354,8 @@ func SizePacket(f *PacketFields) int {
 		sizeTime(protoDuration(f.TimeToLive)) + sizeTime(protoDuration(f.DeliverAfter)) + sizeTime(f.created()) +
 		sizeBytes(len(f.Traceparent)) + sizeBool(f.Webhook) + sizeWideUint(uint64(f.Cost)) + sizeWideUint(uint64(f.Depth)) +
 		sizeWideUint(protowire.EncodeBool(f.Unordered)) + sizeWideUint(protowire.EncodeBool(f.IDByContent)) +
-		sizeWideBytes(f.Origin) + sizeWideBytes(f.Root) + sizeWideDuration(f.IDWindow) + sizeWideUint(protowire.EncodeBool(f.ForgetIdle))
+		sizeWideBytes(f.Origin) + sizeWideBytes(f.Root) + sizeWideDuration(f.IDWindow) + sizeWideUint(protowire.EncodeBool(f.ForgetIdle)) +
+		len(f.appendTimer(nil))
 	for k, v := range f.Metadata {
 		size += sizeLen(sizePair(k, v))
 	}

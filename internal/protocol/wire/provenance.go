@@ -16,13 +16,20 @@ type Provenance struct {
 	Origin, Root                                 []byte
 	// FirstRoot is the first occurrence of the field root, while Root is the last. They differ in some next packets: see WithRoot.
 	FirstRoot []byte
+	// IsSend is true for a next packet from another repository. It has a depth, but begins a new chain here.
+	IsSend bool
 }
+
+// ContinuesChain reports whether the packet is a next packet of an earlier packet in the same repository.
+func (x *Provenance) ContinuesChain() bool { return x.Depth > 0 && !x.IsSend }
 
 // ProvenanceOf reads the provenance fields of an encoded CodePacket. It checks no other field. The result aliases the input.
 func ProvenanceOf(raw []byte) (x Provenance) {
 	var window protoTime
 	for s := scan(raw); s.next(); {
 		switch s.key {
+		case 5<<3 | bytes:
+			x.IsSend = isSendPosition(s.bytes)
 		case 15<<3 | varint:
 			x.Webhook = s.value != 0
 		case idByContentKey:
@@ -58,7 +65,7 @@ func (x *Provenance) InheritedAge() string {
 	switch {
 	case len(x.Root) > 0:
 		return string(x.Root)
-	case x.Depth > 0: // earlier versions published next packets without a root
+	case x.ContinuesChain(): // earlier versions published next packets without a root
 		return UnknownRoot
 	}
 	return string(x.Origin)
@@ -97,7 +104,7 @@ func (p Place) IsZero() bool { return p == Place{} }
 // Follows reports whether p and q are in the same cluster, and p has the higher sequence.
 func (p Place) Follows(q Place) bool { return p.Cluster == q.Cluster && p.Seq > q.Seq }
 
-// WithRoot returns a copy of a valid, encoded CodePacket, in which the field `root` is set and the field `origin` is removed.
+// WithRoot returns a copy of a valid, encoded CodePacket, in which the field `root` is set, unless empty, and the field `origin` is removed.
 //
 // The root gives a next packet its age. If the chain's first packet was mirrored or imported, the root does not name that packet in
 // this cluster, as the argument `first` does. The field is then written twice. Protobuf readers see only the second value, the root.

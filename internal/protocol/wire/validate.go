@@ -39,6 +39,11 @@ func (p *Packet) validate(l *Limits) *FieldError {
 	if err := p.validateTimes(); err != nil {
 		return err
 	}
+	if p.HasTimer {
+		if err := p.validateTimer(); err != nil {
+			return err
+		}
+	}
 	switch {
 	case p.Priority >= Priorities:
 		return fieldErrorf("priority", "is unknown: NORMAL (0), HIGH (1) and LOW (2) are known")

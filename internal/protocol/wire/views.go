@@ -58,6 +58,14 @@ func (d *DeliveryView) parse(message []byte) (expires, accepted protoTime, err e
 			d.StartsFirst = s.value != 0
 		case tenantKey:
 			d.Tenant, ok = string(s.bytes), utf8.Valid(s.bytes)
+		case stateKey:
+			d.State = s.bytes
+		case stateFollowsKey:
+			d.StateFollows = s.value != 0
+		case checkpointKey:
+			d.Checkpoint = s.bytes
+		case maxDepthKey:
+			d.MaxDepth = uint32(s.value)
 		}
 	}
 	if !ok || s.malformed {

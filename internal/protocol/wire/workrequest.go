@@ -5,14 +5,17 @@ import "google.golang.org/protobuf/encoding/protowire"
 // The functions of this file each append one field of a WorkRequest. Any sequence of such fields is
 // a valid request.
 
-// Limits of Settlement.next.
+// Limits of a settlement. Below LevelState, it may publish only MaxOldNextPackets and MaxOldNextBytes.
 const (
-	// MaxNextPackets is the maximum number of packets that one settlement may publish.
-	MaxNextPackets = 16
+	// MaxNextPackets is the maximum number of packets that one settlement may publish, and of timers that it may cancel.
+	MaxNextPackets, MaxOldNextPackets = 1000, 16
 	// MaxNextBytes limits the total encoded size of the packets that one settlement publishes.
-	MaxNextBytes = 1 << 20
-	// MaxDepth limits a chain in which the settlement of each packet publishes the next. A packet at this depth cannot publish another.
+	MaxNextBytes, MaxOldNextBytes = 4 << 20, 1 << 20
+	// MaxDepth is the default limit of a chain in which the settlement of each packet publishes the next. A packet at this depth cannot
+	// publish another.
 	MaxDepth = 16
+	// MaxStateBytes limits a repository's state, and a checkpoint.
+	MaxStateBytes = 256 << 10
 )
 
 // MovedAsDead is the error text of a settlement with the outcome DONE whose packet has failed for good, and was copied to a dead-letter
@@ -39,7 +42,14 @@ type SettlementFields struct {
 	Next [][]byte
 	// Count is the length of a range, or 0.
 	Count uint32
+	// State is omitted if nil. An empty slice deletes the repository's state.
+	State         []byte
+	CancelTimers  []string
+	WithFollowing bool
 }
+
+// The keys of a Settlement that take two bytes.
+const cancelTimersKey, withFollowingKey = 16<<3 | bytes, 17<<3 | varint
 
 // AppendSettlement appends an element of WorkRequest.settlements to b.
 func AppendSettlement(b []byte, f *SettlementFields) []byte {
@@ -52,7 +62,13 @@ func AppendSettlement(b []byte, f *SettlementFields) []byte {
 	for _, packet := range f.Next {
 		size += sizeLen(len(packet))
 	}
-	b = appendLen(b, 2<<3|byte(bytes), size)
+	if f.State != nil {
+		size += sizeLen(len(f.State))
+	}
+	for _, name := range f.CancelTimers {
+		size += 1 + sizeLen(len(name))
+	}
+	b = appendLen(b, 2<<3|byte(bytes), size+sizeWideUint(protowire.EncodeBool(f.WithFollowing)))
 	b = appendBytes(b, 1<<3|byte(bytes), f.RepoID)
 	b = appendUint(b, 2<<3|byte(varint), f.Sequence)
 	b = appendUint(b, 3<<3|byte(varint), f.LeaseToken)
@@ -72,7 +88,14 @@ func AppendSettlement(b []byte, f *SettlementFields) []byte {
 		b = append(b, 12<<3|byte(varint), byte(protowire.EncodeBool(f.Started)))
 	}
 	b = appendBool(b, 13<<3|byte(varint), f.HoldTenant)
-	return appendUint(b, 14<<3|byte(varint), uint64(f.Count))
+	b = appendUint(b, 14<<3|byte(varint), uint64(f.Count))
+	if f.State != nil {
+		b = append(appendLen(b, 15<<3|byte(bytes), len(f.State)), f.State...)
+	}
+	for _, name := range f.CancelTimers {
+		b = protowire.AppendString(protowire.AppendVarint(b, cancelTimersKey), name)
+	}
+	return appendWideUint(b, withFollowingKey, protowire.EncodeBool(f.WithFollowing))
 }
 
 // AppendRenewal appends an element of WorkRequest.renewals to b.

@@ -242,7 +242,7 @@ func (x CallSpec_Permission) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use CallSpec_Permission.Descriptor instead.
 func (CallSpec_Permission) EnumDescriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{274, 0}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{292, 0}
 }
 
 // Trait is a property of a call.
@@ -330,7 +330,7 @@ func (x CallSpec_Trait) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use CallSpec_Trait.Descriptor instead.
 func (CallSpec_Trait) EnumDescriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{274, 1}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{292, 1}
 }
 
 // Body is the form of a request's body.
@@ -395,7 +395,7 @@ func (x HttpRoute_Body) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use HttpRoute_Body.Descriptor instead.
 func (HttpRoute_Body) EnumDescriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{275, 0}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{293, 0}
 }
 
 // Answer is the form of a successful response.
@@ -448,7 +448,7 @@ func (x HttpRoute_Answer) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use HttpRoute_Answer.Descriptor instead.
 func (HttpRoute_Answer) EnumDescriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{275, 1}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{293, 1}
 }
 
 // Shown is the condition under which a JSON key appears in a response.
@@ -511,7 +511,7 @@ func (x JsonField_Shown) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use JsonField_Shown.Descriptor instead.
 func (JsonField_Shown) EnumDescriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{276, 0}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{294, 0}
 }
 
 // Format selects a JSON notation for a value, instead of the default notation.
@@ -575,7 +575,7 @@ func (x JsonField_Format) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use JsonField_Format.Descriptor instead.
 func (JsonField_Format) EnumDescriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{276, 1}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{294, 1}
 }
 
 // Position numbers the packets that one producer sends to one repository. The cluster uses it to keep
@@ -689,7 +689,8 @@ type CodePacket struct {
 	Unordered bool `protobuf:"varint,17,opt,name=unordered,proto3" json:"unordered,omitempty"`
 	// IDByContent makes the cluster derive packet_id from the content, its encoding, the kind and the metadata.
 	IdByContent bool `protobuf:"varint,18,opt,name=id_by_content,json=idByContent,proto3" json:"id_by_content,omitempty"`
-	// Depth is set by the cluster. It is 0 for a packet that a sender published. For a packet from Settlement.next, it is the settled packet's depth plus 1.
+	// Depth is set by the cluster. It is 0 for a timer, and for a packet that a sender published. For any other packet from
+	// Settlement.next, it is the settled packet's depth plus 1.
 	Depth uint32 `protobuf:"varint,19,opt,name=depth,proto3" json:"depth,omitempty"`
 	// Origin is set only by mirrors. It names the original packet, as `CLUSTER/SEQUENCE`. A copy with a duplicate
 	// packet_id is still stored if its origin is later than the origin of the earlier copy.
@@ -706,7 +707,15 @@ type CodePacket struct {
 	// FromWorker marks a packet that a worker must send before it can take more work. Like a next packet, it is accepted up to
 	// twice the backlog and disk limits, from feature level 18. It may also use a third of the nodes' disk reserve. The field
 	// is ignored for a key without `work`.
-	FromWorker    bool `protobuf:"varint,24,opt,name=from_worker,json=fromWorker,proto3" json:"from_worker,omitempty"`
+	FromWorker bool `protobuf:"varint,24,opt,name=from_worker,json=fromWorker,proto3" json:"from_worker,omitempty"`
+	// Timer names the packet's timer: at most 128 bytes, and not starting with ~. A later timer of that name in the same
+	// repository replaces it. It needs timer_in or timer_at.
+	Timer string `protobuf:"bytes,25,opt,name=timer,proto3" json:"timer,omitempty"`
+	// TimerIn makes the packet a timer: it enters its repository this long after its acceptance, at most 366 days. Until
+	// then it has no sequence, and delays nothing. Its content has at most 1 MiB. Timers need feature level 19.
+	TimerIn *durationpb.Duration `protobuf:"bytes,26,opt,name=timer_in,json=timerIn,proto3" json:"timer_in,omitempty"`
+	// TimerAt replaces timer_in with a time on the cluster's clock. A time in the past means at once.
+	TimerAt       *timestamppb.Timestamp `protobuf:"bytes,27,opt,name=timer_at,json=timerAt,proto3" json:"timer_at,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -909,12 +918,34 @@ func (x *CodePacket) GetFromWorker() bool {
 	return false
 }
 
+func (x *CodePacket) GetTimer() string {
+	if x != nil {
+		return x.Timer
+	}
+	return ""
+}
+
+func (x *CodePacket) GetTimerIn() *durationpb.Duration {
+	if x != nil {
+		return x.TimerIn
+	}
+	return nil
+}
+
+func (x *CodePacket) GetTimerAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.TimerAt
+	}
+	return nil
+}
+
 // Receipt confirms that a packet is durably stored, and gives its sequence within the repository.
 type Receipt struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	RepoId   string                 `protobuf:"bytes,1,opt,name=repo_id,json=repoId,proto3" json:"repo_id,omitempty"`
 	PacketId string                 `protobuf:"bytes,2,opt,name=packet_id,json=packetId,proto3" json:"packet_id,omitempty"`
-	Sequence uint64                 `protobuf:"varint,3,opt,name=sequence,proto3" json:"sequence,omitempty"`
+	// Sequence is 0 for a timer, which gets its sequence when it fires.
+	Sequence uint64 `protobuf:"varint,3,opt,name=sequence,proto3" json:"sequence,omitempty"`
 	// Duplicate is true if a packet with this id or position was already stored. sequence then refers
 	// to that packet.
 	Duplicate bool `protobuf:"varint,4,opt,name=duplicate,proto3" json:"duplicate,omitempty"`
@@ -1762,7 +1793,10 @@ type WorkOpen struct {
 	ReportsStarted bool `protobuf:"varint,46,opt,name=reports_started,json=reportsStarted,proto3" json:"reports_started,omitempty"`
 	// Ranges declares that the worker reads SettlementResult.count, and asks whether it may set Settlement.count. Older nodes
 	// ignore this field.
-	Ranges        bool `protobuf:"varint,47,opt,name=ranges,proto3" json:"ranges,omitempty"`
+	Ranges bool `protobuf:"varint,47,opt,name=ranges,proto3" json:"ranges,omitempty"`
+	// CarriesState promises that the worker follows Delivery.state_follows. Without it, each lease of a stateful group has
+	// one packet.
+	CarriesState  bool `protobuf:"varint,48,opt,name=carries_state,json=carriesState,proto3" json:"carries_state,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1937,6 +1971,13 @@ func (x *WorkOpen) GetRanges() bool {
 	return false
 }
 
+func (x *WorkOpen) GetCarriesState() bool {
+	if x != nil {
+		return x.CarriesState
+	}
+	return false
+}
+
 type WorkResponse struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
 	Deliveries  []*Delivery            `protobuf:"bytes,1,rep,name=deliveries,proto3" json:"deliveries,omitempty"`
@@ -2086,7 +2127,17 @@ type Delivery struct {
 	// a lease's first packet. It is a hint, which a worker may ignore.
 	StartsFirst bool `protobuf:"varint,15,opt,name=starts_first,json=startsFirst,proto3" json:"starts_first,omitempty"`
 	// Tenant is empty unless the group has fair_by, and the cluster has feature level 18. It is "(none)" if the repository names no tenant.
-	Tenant        string `protobuf:"bytes,16,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	Tenant string `protobuf:"bytes,16,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	// State is the repository's state in a stateful group, and empty if there is none yet. It is absent in other groups, for
+	// an unordered packet, and with state_follows.
+	State []byte `protobuf:"bytes,17,opt,name=state,proto3,oneof" json:"state,omitempty"`
+	// StateFollows replaces state for a worker with WorkOpen.carries_state: the state is what the worker has made of it with
+	// the lease's earlier packets. A worker that has not run those packets must release this one.
+	StateFollows bool `protobuf:"varint,18,opt,name=state_follows,json=stateFollows,proto3" json:"state_follows,omitempty"`
+	// Checkpoint is what an earlier attempt at this packet has last saved with SaveCheckpoint.
+	Checkpoint []byte `protobuf:"bytes,19,opt,name=checkpoint,proto3" json:"checkpoint,omitempty"`
+	// MaxDepth is the group's max_depth, if that is set.
+	MaxDepth      uint32 `protobuf:"varint,20,opt,name=max_depth,json=maxDepth,proto3" json:"max_depth,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2233,6 +2284,34 @@ func (x *Delivery) GetTenant() string {
 	return ""
 }
 
+func (x *Delivery) GetState() []byte {
+	if x != nil {
+		return x.State
+	}
+	return nil
+}
+
+func (x *Delivery) GetStateFollows() bool {
+	if x != nil {
+		return x.StateFollows
+	}
+	return false
+}
+
+func (x *Delivery) GetCheckpoint() []byte {
+	if x != nil {
+		return x.Checkpoint
+	}
+	return nil
+}
+
+func (x *Delivery) GetMaxDepth() uint32 {
+	if x != nil {
+		return x.MaxDepth
+	}
+	return 0
+}
+
 type Settlement struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	RepoId     string                 `protobuf:"bytes,1,opt,name=repo_id,json=repoId,proto3" json:"repo_id,omitempty"`
@@ -2255,9 +2334,9 @@ type Settlement struct {
 	// HoldGroup applies only to RETRY. It stops all deliveries of the group for retry_after_ms (by default, for the group's
 	// backoff_base). Delivery then resumes gradually, starting with one trial packet. No attempt is charged.
 	HoldGroup bool `protobuf:"varint,10,opt,name=hold_group,json=holdGroup,proto3" json:"hold_group,omitempty"`
-	// The field `next` applies only to DONE. It has up to 16 packets. They are published to the same repository, if and only
-	// if the settlement takes effect. They have no position, and their repo_id may be empty. A packet of depth 16 cannot
-	// have next packets: it becomes a dead letter instead.
+	// The field `next` applies only to DONE. It has up to 1,000 packets and 4 MiB, which are published exactly once if the
+	// settlement takes effect. They have no position. An empty repo_id means the settled packet's repository. A packet at
+	// the group's max_depth can only set timers: with other next packets, it becomes a dead letter instead.
 	Next []*CodePacket `protobuf:"bytes,11,rep,name=next,proto3" json:"next,omitempty"`
 	// Started applies to RELEASE and RETRY, and says whether work on the packet had begun. If it is false, this packet and the
 	// rest of its lease do not count against the group's rate limit and budget (from feature level 13). For RETRY, the default
@@ -2269,7 +2348,17 @@ type Settlement struct {
 	// Count settles a range: this many packets of the lease, whose sequences follow each other without a gap. 0 counts as 1.
 	// A range must be DONE, without a result, a cost or next packets. Only a work stream accepts ranges, and only after
 	// WorkResponse.ranges. One request may settle at most 65,536 packets.
-	Count         uint32 `protobuf:"varint,14,opt,name=count,proto3" json:"count,omitempty"`
+	Count uint32 `protobuf:"varint,14,opt,name=count,proto3" json:"count,omitempty"`
+	// State applies only to DONE in a stateful group. It replaces the repository's state: at most 256 KiB. An empty value
+	// deletes the state, and an absent one keeps it.
+	State []byte `protobuf:"bytes,15,opt,name=state,proto3,oneof" json:"state,omitempty"`
+	// CancelTimers applies only to DONE. It names up to 1,000 timers of the settled packet's repository. They are cancelled
+	// before the timers in `next` are set.
+	CancelTimers []string `protobuf:"bytes,16,rep,name=cancel_timers,json=cancelTimers,proto3" json:"cancel_timers,omitempty"`
+	// WithFollowing applies only to DONE in a stateful group. The settlement then takes effect only together with that of
+	// the lease's following packet. Set it for all packets of a batch but the last, which carries the batch's state. If
+	// one of them fails, none is done, and the first is retried alone without using an attempt.
+	WithFollowing bool `protobuf:"varint,17,opt,name=with_following,json=withFollowing,proto3" json:"with_following,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2400,6 +2489,27 @@ func (x *Settlement) GetCount() uint32 {
 		return x.Count
 	}
 	return 0
+}
+
+func (x *Settlement) GetState() []byte {
+	if x != nil {
+		return x.State
+	}
+	return nil
+}
+
+func (x *Settlement) GetCancelTimers() []string {
+	if x != nil {
+		return x.CancelTimers
+	}
+	return nil
+}
+
+func (x *Settlement) GetWithFollowing() bool {
+	if x != nil {
+		return x.WithFollowing
+	}
+	return false
 }
 
 type SettlementResult struct {
@@ -3491,6 +3601,120 @@ func (x *WriteOutputResponse) GetTruncated() bool {
 	return false
 }
 
+type SaveCheckpointRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Group string                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
+	// RepoID, sequence and lease_token are copied from the delivery.
+	RepoId     string `protobuf:"bytes,2,opt,name=repo_id,json=repoId,proto3" json:"repo_id,omitempty"`
+	Sequence   uint64 `protobuf:"varint,3,opt,name=sequence,proto3" json:"sequence,omitempty"`
+	LeaseToken uint64 `protobuf:"varint,4,opt,name=lease_token,json=leaseToken,proto3" json:"lease_token,omitempty"`
+	// Data replaces the packet's checkpoint: at most 256 KiB.
+	Data          []byte `protobuf:"bytes,5,opt,name=data,proto3" json:"data,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SaveCheckpointRequest) Reset() {
+	*x = SaveCheckpointRequest{}
+	mi := &file_waystation_v1_waystation_proto_msgTypes[33]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SaveCheckpointRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SaveCheckpointRequest) ProtoMessage() {}
+
+func (x *SaveCheckpointRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_waystation_v1_waystation_proto_msgTypes[33]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SaveCheckpointRequest.ProtoReflect.Descriptor instead.
+func (*SaveCheckpointRequest) Descriptor() ([]byte, []int) {
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{33}
+}
+
+func (x *SaveCheckpointRequest) GetGroup() string {
+	if x != nil {
+		return x.Group
+	}
+	return ""
+}
+
+func (x *SaveCheckpointRequest) GetRepoId() string {
+	if x != nil {
+		return x.RepoId
+	}
+	return ""
+}
+
+func (x *SaveCheckpointRequest) GetSequence() uint64 {
+	if x != nil {
+		return x.Sequence
+	}
+	return 0
+}
+
+func (x *SaveCheckpointRequest) GetLeaseToken() uint64 {
+	if x != nil {
+		return x.LeaseToken
+	}
+	return 0
+}
+
+func (x *SaveCheckpointRequest) GetData() []byte {
+	if x != nil {
+		return x.Data
+	}
+	return nil
+}
+
+type SaveCheckpointResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SaveCheckpointResponse) Reset() {
+	*x = SaveCheckpointResponse{}
+	mi := &file_waystation_v1_waystation_proto_msgTypes[34]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SaveCheckpointResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SaveCheckpointResponse) ProtoMessage() {}
+
+func (x *SaveCheckpointResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_waystation_v1_waystation_proto_msgTypes[34]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SaveCheckpointResponse.ProtoReflect.Descriptor instead.
+func (*SaveCheckpointResponse) Descriptor() ([]byte, []int) {
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{34}
+}
+
 type ReadOutputRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	RepoId string                 `protobuf:"bytes,1,opt,name=repo_id,json=repoId,proto3" json:"repo_id,omitempty"`
@@ -3510,7 +3734,7 @@ type ReadOutputRequest struct {
 
 func (x *ReadOutputRequest) Reset() {
 	*x = ReadOutputRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[33]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3522,7 +3746,7 @@ func (x *ReadOutputRequest) String() string {
 func (*ReadOutputRequest) ProtoMessage() {}
 
 func (x *ReadOutputRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[33]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3535,7 +3759,7 @@ func (x *ReadOutputRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadOutputRequest.ProtoReflect.Descriptor instead.
 func (*ReadOutputRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{33}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *ReadOutputRequest) GetRepoId() string {
@@ -3618,7 +3842,7 @@ type ReadOutputResponse struct {
 
 func (x *ReadOutputResponse) Reset() {
 	*x = ReadOutputResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[34]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3630,7 +3854,7 @@ func (x *ReadOutputResponse) String() string {
 func (*ReadOutputResponse) ProtoMessage() {}
 
 func (x *ReadOutputResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[34]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3643,7 +3867,7 @@ func (x *ReadOutputResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadOutputResponse.ProtoReflect.Descriptor instead.
 func (*ReadOutputResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{34}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *ReadOutputResponse) GetRun() uint64 {
@@ -3715,7 +3939,7 @@ type AttemptEvent struct {
 
 func (x *AttemptEvent) Reset() {
 	*x = AttemptEvent{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[35]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3727,7 +3951,7 @@ func (x *AttemptEvent) String() string {
 func (*AttemptEvent) ProtoMessage() {}
 
 func (x *AttemptEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[35]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3740,7 +3964,7 @@ func (x *AttemptEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptEvent.ProtoReflect.Descriptor instead.
 func (*AttemptEvent) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{35}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *AttemptEvent) GetAttempt() uint32 {
@@ -3772,7 +3996,7 @@ type OutputEvent struct {
 
 func (x *OutputEvent) Reset() {
 	*x = OutputEvent{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[36]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3784,7 +4008,7 @@ func (x *OutputEvent) String() string {
 func (*OutputEvent) ProtoMessage() {}
 
 func (x *OutputEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[36]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3797,7 +4021,7 @@ func (x *OutputEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutputEvent.ProtoReflect.Descriptor instead.
 func (*OutputEvent) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{36}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *OutputEvent) GetOffset() uint64 {
@@ -3833,7 +4057,7 @@ type TruncatedEvent struct {
 
 func (x *TruncatedEvent) Reset() {
 	*x = TruncatedEvent{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[37]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3845,7 +4069,7 @@ func (x *TruncatedEvent) String() string {
 func (*TruncatedEvent) ProtoMessage() {}
 
 func (x *TruncatedEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[37]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3858,7 +4082,7 @@ func (x *TruncatedEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TruncatedEvent.ProtoReflect.Descriptor instead.
 func (*TruncatedEvent) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{37}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *TruncatedEvent) GetSize() uint64 {
@@ -3886,7 +4110,7 @@ type LookupPacketRequest struct {
 
 func (x *LookupPacketRequest) Reset() {
 	*x = LookupPacketRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[38]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3898,7 +4122,7 @@ func (x *LookupPacketRequest) String() string {
 func (*LookupPacketRequest) ProtoMessage() {}
 
 func (x *LookupPacketRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[38]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3911,7 +4135,7 @@ func (x *LookupPacketRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LookupPacketRequest.ProtoReflect.Descriptor instead.
 func (*LookupPacketRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{38}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *LookupPacketRequest) GetRepoId() string {
@@ -3972,7 +4196,7 @@ type LookupPacketResponse struct {
 
 func (x *LookupPacketResponse) Reset() {
 	*x = LookupPacketResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[39]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3984,7 +4208,7 @@ func (x *LookupPacketResponse) String() string {
 func (*LookupPacketResponse) ProtoMessage() {}
 
 func (x *LookupPacketResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[39]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3997,7 +4221,7 @@ func (x *LookupPacketResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LookupPacketResponse.ProtoReflect.Descriptor instead.
 func (*LookupPacketResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{39}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *LookupPacketResponse) GetPacket() *StoredPacket {
@@ -4052,7 +4276,7 @@ type ContentPreview struct {
 
 func (x *ContentPreview) Reset() {
 	*x = ContentPreview{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[40]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4064,7 +4288,7 @@ func (x *ContentPreview) String() string {
 func (*ContentPreview) ProtoMessage() {}
 
 func (x *ContentPreview) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[40]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4077,7 +4301,7 @@ func (x *ContentPreview) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ContentPreview.ProtoReflect.Descriptor instead.
 func (*ContentPreview) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{40}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *ContentPreview) GetData() []byte {
@@ -4119,7 +4343,7 @@ type StoredPacket struct {
 
 func (x *StoredPacket) Reset() {
 	*x = StoredPacket{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[41]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4131,7 +4355,7 @@ func (x *StoredPacket) String() string {
 func (*StoredPacket) ProtoMessage() {}
 
 func (x *StoredPacket) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[41]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4144,7 +4368,7 @@ func (x *StoredPacket) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoredPacket.ProtoReflect.Descriptor instead.
 func (*StoredPacket) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{41}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *StoredPacket) GetPacket() *CodePacket {
@@ -4191,7 +4415,7 @@ type PacketState struct {
 
 func (x *PacketState) Reset() {
 	*x = PacketState{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[42]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4203,7 +4427,7 @@ func (x *PacketState) String() string {
 func (*PacketState) ProtoMessage() {}
 
 func (x *PacketState) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[42]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4216,7 +4440,7 @@ func (x *PacketState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PacketState.ProtoReflect.Descriptor instead.
 func (*PacketState) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{42}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *PacketState) GetGroup() string {
@@ -4298,7 +4522,7 @@ type ReadLaneRequest struct {
 
 func (x *ReadLaneRequest) Reset() {
 	*x = ReadLaneRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[43]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4310,7 +4534,7 @@ func (x *ReadLaneRequest) String() string {
 func (*ReadLaneRequest) ProtoMessage() {}
 
 func (x *ReadLaneRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[43]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4323,7 +4547,7 @@ func (x *ReadLaneRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadLaneRequest.ProtoReflect.Descriptor instead.
 func (*ReadLaneRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{43}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *ReadLaneRequest) GetGroup() string {
@@ -4373,7 +4597,7 @@ type ReadLaneResponse struct {
 
 func (x *ReadLaneResponse) Reset() {
 	*x = ReadLaneResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[44]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4385,7 +4609,7 @@ func (x *ReadLaneResponse) String() string {
 func (*ReadLaneResponse) ProtoMessage() {}
 
 func (x *ReadLaneResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[44]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4398,7 +4622,7 @@ func (x *ReadLaneResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadLaneResponse.ProtoReflect.Descriptor instead.
 func (*ReadLaneResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{44}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *ReadLaneResponse) GetPackets() []*LanePacket {
@@ -4479,7 +4703,7 @@ type LanePacket struct {
 
 func (x *LanePacket) Reset() {
 	*x = LanePacket{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[45]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4491,7 +4715,7 @@ func (x *LanePacket) String() string {
 func (*LanePacket) ProtoMessage() {}
 
 func (x *LanePacket) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[45]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4504,7 +4728,7 @@ func (x *LanePacket) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LanePacket.ProtoReflect.Descriptor instead.
 func (*LanePacket) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{45}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *LanePacket) GetSequence() uint64 {
@@ -4637,7 +4861,7 @@ type SearchRepositoriesRequest struct {
 
 func (x *SearchRepositoriesRequest) Reset() {
 	*x = SearchRepositoriesRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[46]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4649,7 +4873,7 @@ func (x *SearchRepositoriesRequest) String() string {
 func (*SearchRepositoriesRequest) ProtoMessage() {}
 
 func (x *SearchRepositoriesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[46]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4662,7 +4886,7 @@ func (x *SearchRepositoriesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SearchRepositoriesRequest.ProtoReflect.Descriptor instead.
 func (*SearchRepositoriesRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{46}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *SearchRepositoriesRequest) GetPrefix() string {
@@ -4713,7 +4937,7 @@ type SearchRepositoriesResponse struct {
 
 func (x *SearchRepositoriesResponse) Reset() {
 	*x = SearchRepositoriesResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[47]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4725,7 +4949,7 @@ func (x *SearchRepositoriesResponse) String() string {
 func (*SearchRepositoriesResponse) ProtoMessage() {}
 
 func (x *SearchRepositoriesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[47]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4738,7 +4962,7 @@ func (x *SearchRepositoriesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SearchRepositoriesResponse.ProtoReflect.Descriptor instead.
 func (*SearchRepositoriesResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{47}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *SearchRepositoriesResponse) GetRepos() []*RepositoryMatch {
@@ -4777,7 +5001,7 @@ type RepositoryMatch struct {
 
 func (x *RepositoryMatch) Reset() {
 	*x = RepositoryMatch{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[48]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4789,7 +5013,7 @@ func (x *RepositoryMatch) String() string {
 func (*RepositoryMatch) ProtoMessage() {}
 
 func (x *RepositoryMatch) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[48]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4802,7 +5026,7 @@ func (x *RepositoryMatch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RepositoryMatch.ProtoReflect.Descriptor instead.
 func (*RepositoryMatch) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{48}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *RepositoryMatch) GetRepoId() string {
@@ -4847,7 +5071,7 @@ type SearchPacketsRequest struct {
 
 func (x *SearchPacketsRequest) Reset() {
 	*x = SearchPacketsRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[49]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4859,7 +5083,7 @@ func (x *SearchPacketsRequest) String() string {
 func (*SearchPacketsRequest) ProtoMessage() {}
 
 func (x *SearchPacketsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[49]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4872,7 +5096,7 @@ func (x *SearchPacketsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SearchPacketsRequest.ProtoReflect.Descriptor instead.
 func (*SearchPacketsRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{49}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *SearchPacketsRequest) GetRepoId() string {
@@ -4922,7 +5146,7 @@ type SearchPacketsResponse struct {
 
 func (x *SearchPacketsResponse) Reset() {
 	*x = SearchPacketsResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[50]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4934,7 +5158,7 @@ func (x *SearchPacketsResponse) String() string {
 func (*SearchPacketsResponse) ProtoMessage() {}
 
 func (x *SearchPacketsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[50]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4947,7 +5171,7 @@ func (x *SearchPacketsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SearchPacketsResponse.ProtoReflect.Descriptor instead.
 func (*SearchPacketsResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{50}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *SearchPacketsResponse) GetPackets() []*PacketMatch {
@@ -5012,7 +5236,7 @@ type PacketMatch struct {
 
 func (x *PacketMatch) Reset() {
 	*x = PacketMatch{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[51]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5024,7 +5248,7 @@ func (x *PacketMatch) String() string {
 func (*PacketMatch) ProtoMessage() {}
 
 func (x *PacketMatch) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[51]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5037,7 +5261,7 @@ func (x *PacketMatch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PacketMatch.ProtoReflect.Descriptor instead.
 func (*PacketMatch) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{51}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *PacketMatch) GetSequence() uint64 {
@@ -5112,7 +5336,7 @@ type ReadPacketsRequest struct {
 
 func (x *ReadPacketsRequest) Reset() {
 	*x = ReadPacketsRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[52]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5124,7 +5348,7 @@ func (x *ReadPacketsRequest) String() string {
 func (*ReadPacketsRequest) ProtoMessage() {}
 
 func (x *ReadPacketsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[52]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5137,7 +5361,7 @@ func (x *ReadPacketsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadPacketsRequest.ProtoReflect.Descriptor instead.
 func (*ReadPacketsRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{52}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *ReadPacketsRequest) GetRepoId() string {
@@ -5182,7 +5406,7 @@ type ReadPacketsResponse struct {
 
 func (x *ReadPacketsResponse) Reset() {
 	*x = ReadPacketsResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[53]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5194,7 +5418,7 @@ func (x *ReadPacketsResponse) String() string {
 func (*ReadPacketsResponse) ProtoMessage() {}
 
 func (x *ReadPacketsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[53]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5207,7 +5431,7 @@ func (x *ReadPacketsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadPacketsResponse.ProtoReflect.Descriptor instead.
 func (*ReadPacketsResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{53}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *ReadPacketsResponse) GetPackets() []*StoredPacket {
@@ -5240,7 +5464,7 @@ type OpenProducerRequest struct {
 
 func (x *OpenProducerRequest) Reset() {
 	*x = OpenProducerRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[54]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5252,7 +5476,7 @@ func (x *OpenProducerRequest) String() string {
 func (*OpenProducerRequest) ProtoMessage() {}
 
 func (x *OpenProducerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[54]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5265,7 +5489,7 @@ func (x *OpenProducerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenProducerRequest.ProtoReflect.Descriptor instead.
 func (*OpenProducerRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{54}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *OpenProducerRequest) GetProducer() string {
@@ -5289,7 +5513,7 @@ type OpenProducerResponse struct {
 
 func (x *OpenProducerResponse) Reset() {
 	*x = OpenProducerResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[55]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5301,7 +5525,7 @@ func (x *OpenProducerResponse) String() string {
 func (*OpenProducerResponse) ProtoMessage() {}
 
 func (x *OpenProducerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[55]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5314,7 +5538,7 @@ func (x *OpenProducerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenProducerResponse.ProtoReflect.Descriptor instead.
 func (*OpenProducerResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{55}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *OpenProducerResponse) GetProducer() string {
@@ -5353,7 +5577,7 @@ type GetRepositoryRequest struct {
 
 func (x *GetRepositoryRequest) Reset() {
 	*x = GetRepositoryRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[56]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5365,7 +5589,7 @@ func (x *GetRepositoryRequest) String() string {
 func (*GetRepositoryRequest) ProtoMessage() {}
 
 func (x *GetRepositoryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[56]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5378,7 +5602,7 @@ func (x *GetRepositoryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRepositoryRequest.ProtoReflect.Descriptor instead.
 func (*GetRepositoryRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{56}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *GetRepositoryRequest) GetRepoId() string {
@@ -5425,14 +5649,16 @@ type GetRepositoryResponse struct {
 	// Incomplete is true if not all unordered packets were counted, because they are too many or a partition did not answer.
 	Incomplete bool `protobuf:"varint,9,opt,name=incomplete,proto3" json:"incomplete,omitempty"`
 	// PacketId is the id from which an unordered packet's long name was made. It needs id_only and the permission to read. It is empty if the id is forgotten.
-	PacketId      string `protobuf:"bytes,10,opt,name=packet_id,json=packetId,proto3" json:"packet_id,omitempty"`
+	PacketId string `protobuf:"bytes,10,opt,name=packet_id,json=packetId,proto3" json:"packet_id,omitempty"`
+	// Sends is set if packets wait at this repository for other repositories.
+	Sends         *WaitingSends `protobuf:"bytes,11,opt,name=sends,proto3" json:"sends,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GetRepositoryResponse) Reset() {
 	*x = GetRepositoryResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[57]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5444,7 +5670,7 @@ func (x *GetRepositoryResponse) String() string {
 func (*GetRepositoryResponse) ProtoMessage() {}
 
 func (x *GetRepositoryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[57]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5457,7 +5683,7 @@ func (x *GetRepositoryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRepositoryResponse.ProtoReflect.Descriptor instead.
 func (*GetRepositoryResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{57}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *GetRepositoryResponse) GetRepoId() string {
@@ -5530,6 +5756,100 @@ func (x *GetRepositoryResponse) GetPacketId() string {
 	return ""
 }
 
+func (x *GetRepositoryResponse) GetSends() *WaitingSends {
+	if x != nil {
+		return x.Sends
+	}
+	return nil
+}
+
+// WaitingSends describes the packets that a repository's handlers have sent, and that have not reached their targets yet.
+type WaitingSends struct {
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Packets uint64                 `protobuf:"varint,1,opt,name=packets,proto3" json:"packets,omitempty"`
+	Bytes   uint64                 `protobuf:"varint,2,opt,name=bytes,proto3" json:"bytes,omitempty"`
+	// Full is true if they have reached the limits of a backlog. The repository's packets are not delivered until some have left.
+	Full bool `protobuf:"varint,3,opt,name=full,proto3" json:"full,omitempty"`
+	// RefusedBy is the target that has refused its sends for the longest time, if any. Refusal is its reason.
+	RefusedBy     string                 `protobuf:"bytes,4,opt,name=refused_by,json=refusedBy,proto3" json:"refused_by,omitempty"`
+	Refusal       string                 `protobuf:"bytes,5,opt,name=refusal,proto3" json:"refusal,omitempty"`
+	RefusedSince  *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=refused_since,json=refusedSince,proto3" json:"refused_since,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *WaitingSends) Reset() {
+	*x = WaitingSends{}
+	mi := &file_waystation_v1_waystation_proto_msgTypes[60]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *WaitingSends) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*WaitingSends) ProtoMessage() {}
+
+func (x *WaitingSends) ProtoReflect() protoreflect.Message {
+	mi := &file_waystation_v1_waystation_proto_msgTypes[60]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use WaitingSends.ProtoReflect.Descriptor instead.
+func (*WaitingSends) Descriptor() ([]byte, []int) {
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{60}
+}
+
+func (x *WaitingSends) GetPackets() uint64 {
+	if x != nil {
+		return x.Packets
+	}
+	return 0
+}
+
+func (x *WaitingSends) GetBytes() uint64 {
+	if x != nil {
+		return x.Bytes
+	}
+	return 0
+}
+
+func (x *WaitingSends) GetFull() bool {
+	if x != nil {
+		return x.Full
+	}
+	return false
+}
+
+func (x *WaitingSends) GetRefusedBy() string {
+	if x != nil {
+		return x.RefusedBy
+	}
+	return ""
+}
+
+func (x *WaitingSends) GetRefusal() string {
+	if x != nil {
+		return x.Refusal
+	}
+	return ""
+}
+
+func (x *WaitingSends) GetRefusedSince() *timestamppb.Timestamp {
+	if x != nil {
+		return x.RefusedSince
+	}
+	return nil
+}
+
 type ResolveRepositoryRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	RepoId        string                 `protobuf:"bytes,1,opt,name=repo_id,json=repoId,proto3" json:"repo_id,omitempty"`
@@ -5539,7 +5859,7 @@ type ResolveRepositoryRequest struct {
 
 func (x *ResolveRepositoryRequest) Reset() {
 	*x = ResolveRepositoryRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[58]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5551,7 +5871,7 @@ func (x *ResolveRepositoryRequest) String() string {
 func (*ResolveRepositoryRequest) ProtoMessage() {}
 
 func (x *ResolveRepositoryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[58]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5564,7 +5884,7 @@ func (x *ResolveRepositoryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResolveRepositoryRequest.ProtoReflect.Descriptor instead.
 func (*ResolveRepositoryRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{58}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *ResolveRepositoryRequest) GetRepoId() string {
@@ -5583,7 +5903,7 @@ type ResolveRepositoryResponse struct {
 
 func (x *ResolveRepositoryResponse) Reset() {
 	*x = ResolveRepositoryResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[59]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5595,7 +5915,7 @@ func (x *ResolveRepositoryResponse) String() string {
 func (*ResolveRepositoryResponse) ProtoMessage() {}
 
 func (x *ResolveRepositoryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[59]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5608,7 +5928,7 @@ func (x *ResolveRepositoryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResolveRepositoryResponse.ProtoReflect.Descriptor instead.
 func (*ResolveRepositoryResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{59}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *ResolveRepositoryResponse) GetRepoId() string {
@@ -5627,7 +5947,7 @@ type UnparkRepositoryRequest struct {
 
 func (x *UnparkRepositoryRequest) Reset() {
 	*x = UnparkRepositoryRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[60]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5639,7 +5959,7 @@ func (x *UnparkRepositoryRequest) String() string {
 func (*UnparkRepositoryRequest) ProtoMessage() {}
 
 func (x *UnparkRepositoryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[60]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5652,7 +5972,7 @@ func (x *UnparkRepositoryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnparkRepositoryRequest.ProtoReflect.Descriptor instead.
 func (*UnparkRepositoryRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{60}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *UnparkRepositoryRequest) GetRepoId() string {
@@ -5672,7 +5992,7 @@ type UnparkRepositoryResponse struct {
 
 func (x *UnparkRepositoryResponse) Reset() {
 	*x = UnparkRepositoryResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[61]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5684,7 +6004,7 @@ func (x *UnparkRepositoryResponse) String() string {
 func (*UnparkRepositoryResponse) ProtoMessage() {}
 
 func (x *UnparkRepositoryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[61]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5697,7 +6017,7 @@ func (x *UnparkRepositoryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnparkRepositoryResponse.ProtoReflect.Descriptor instead.
 func (*UnparkRepositoryResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{61}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *UnparkRepositoryResponse) GetUnparked() bool {
@@ -5744,7 +6064,7 @@ type GroupCursor struct {
 
 func (x *GroupCursor) Reset() {
 	*x = GroupCursor{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[62]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5756,7 +6076,7 @@ func (x *GroupCursor) String() string {
 func (*GroupCursor) ProtoMessage() {}
 
 func (x *GroupCursor) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[62]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5769,7 +6089,7 @@ func (x *GroupCursor) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupCursor.ProtoReflect.Descriptor instead.
 func (*GroupCursor) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{62}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *GroupCursor) GetGroup() string {
@@ -5901,7 +6221,7 @@ type UnorderedPackets struct {
 
 func (x *UnorderedPackets) Reset() {
 	*x = UnorderedPackets{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[63]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5913,7 +6233,7 @@ func (x *UnorderedPackets) String() string {
 func (*UnorderedPackets) ProtoMessage() {}
 
 func (x *UnorderedPackets) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[63]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5926,7 +6246,7 @@ func (x *UnorderedPackets) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnorderedPackets.ProtoReflect.Descriptor instead.
 func (*UnorderedPackets) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{63}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *UnorderedPackets) GetWaiting() uint64 {
@@ -5982,7 +6302,7 @@ type LaneStatus struct {
 
 func (x *LaneStatus) Reset() {
 	*x = LaneStatus{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[64]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5994,7 +6314,7 @@ func (x *LaneStatus) String() string {
 func (*LaneStatus) ProtoMessage() {}
 
 func (x *LaneStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[64]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6007,7 +6327,7 @@ func (x *LaneStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LaneStatus.ProtoReflect.Descriptor instead.
 func (*LaneStatus) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{64}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *LaneStatus) GetReason() string {
@@ -6057,7 +6377,7 @@ type Cursors struct {
 
 func (x *Cursors) Reset() {
 	*x = Cursors{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[65]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6069,7 +6389,7 @@ func (x *Cursors) String() string {
 func (*Cursors) ProtoMessage() {}
 
 func (x *Cursors) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[65]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6082,7 +6402,7 @@ func (x *Cursors) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cursors.ProtoReflect.Descriptor instead.
 func (*Cursors) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{65}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *Cursors) GetHigh() uint64 {
@@ -6133,7 +6453,7 @@ type ListDeadLettersRequest struct {
 
 func (x *ListDeadLettersRequest) Reset() {
 	*x = ListDeadLettersRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[66]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6145,7 +6465,7 @@ func (x *ListDeadLettersRequest) String() string {
 func (*ListDeadLettersRequest) ProtoMessage() {}
 
 func (x *ListDeadLettersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[66]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6158,7 +6478,7 @@ func (x *ListDeadLettersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDeadLettersRequest.ProtoReflect.Descriptor instead.
 func (*ListDeadLettersRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{66}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *ListDeadLettersRequest) GetGroup() string {
@@ -6253,7 +6573,7 @@ type ListDeadLettersResponse struct {
 
 func (x *ListDeadLettersResponse) Reset() {
 	*x = ListDeadLettersResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[67]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6265,7 +6585,7 @@ func (x *ListDeadLettersResponse) String() string {
 func (*ListDeadLettersResponse) ProtoMessage() {}
 
 func (x *ListDeadLettersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[67]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6278,7 +6598,7 @@ func (x *ListDeadLettersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDeadLettersResponse.ProtoReflect.Descriptor instead.
 func (*ListDeadLettersResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{67}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *ListDeadLettersResponse) GetDead() []*DeadLetter {
@@ -6329,7 +6649,7 @@ type CountDeadLettersRequest struct {
 
 func (x *CountDeadLettersRequest) Reset() {
 	*x = CountDeadLettersRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[68]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6341,7 +6661,7 @@ func (x *CountDeadLettersRequest) String() string {
 func (*CountDeadLettersRequest) ProtoMessage() {}
 
 func (x *CountDeadLettersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[68]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6354,7 +6674,7 @@ func (x *CountDeadLettersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CountDeadLettersRequest.ProtoReflect.Descriptor instead.
 func (*CountDeadLettersRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{68}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *CountDeadLettersRequest) GetGroup() string {
@@ -6434,7 +6754,7 @@ type CountDeadLettersResponse struct {
 
 func (x *CountDeadLettersResponse) Reset() {
 	*x = CountDeadLettersResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[69]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6446,7 +6766,7 @@ func (x *CountDeadLettersResponse) String() string {
 func (*CountDeadLettersResponse) ProtoMessage() {}
 
 func (x *CountDeadLettersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[69]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6459,7 +6779,7 @@ func (x *CountDeadLettersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CountDeadLettersResponse.ProtoReflect.Descriptor instead.
 func (*CountDeadLettersResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{69}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *CountDeadLettersResponse) GetCount() uint64 {
@@ -6526,7 +6846,7 @@ type ErrorGroup struct {
 
 func (x *ErrorGroup) Reset() {
 	*x = ErrorGroup{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[70]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6538,7 +6858,7 @@ func (x *ErrorGroup) String() string {
 func (*ErrorGroup) ProtoMessage() {}
 
 func (x *ErrorGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[70]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6551,7 +6871,7 @@ func (x *ErrorGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ErrorGroup.ProtoReflect.Descriptor instead.
 func (*ErrorGroup) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{70}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *ErrorGroup) GetId() string {
@@ -6628,7 +6948,7 @@ type DeadLetterRef struct {
 
 func (x *DeadLetterRef) Reset() {
 	*x = DeadLetterRef{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[71]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6640,7 +6960,7 @@ func (x *DeadLetterRef) String() string {
 func (*DeadLetterRef) ProtoMessage() {}
 
 func (x *DeadLetterRef) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[71]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6653,7 +6973,7 @@ func (x *DeadLetterRef) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadLetterRef.ProtoReflect.Descriptor instead.
 func (*DeadLetterRef) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{71}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *DeadLetterRef) GetRepoId() string {
@@ -6697,7 +7017,7 @@ type DeadLetter struct {
 
 func (x *DeadLetter) Reset() {
 	*x = DeadLetter{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[72]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6709,7 +7029,7 @@ func (x *DeadLetter) String() string {
 func (*DeadLetter) ProtoMessage() {}
 
 func (x *DeadLetter) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[72]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6722,7 +7042,7 @@ func (x *DeadLetter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadLetter.ProtoReflect.Descriptor instead.
 func (*DeadLetter) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{72}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *DeadLetter) GetRepoId() string {
@@ -6832,7 +7152,7 @@ type Failure struct {
 
 func (x *Failure) Reset() {
 	*x = Failure{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[73]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6844,7 +7164,7 @@ func (x *Failure) String() string {
 func (*Failure) ProtoMessage() {}
 
 func (x *Failure) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[73]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6857,7 +7177,7 @@ func (x *Failure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Failure.ProtoReflect.Descriptor instead.
 func (*Failure) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{73}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *Failure) GetAt() *timestamppb.Timestamp {
@@ -6926,7 +7246,7 @@ type RedriveDeadLettersRequest struct {
 
 func (x *RedriveDeadLettersRequest) Reset() {
 	*x = RedriveDeadLettersRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[74]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6938,7 +7258,7 @@ func (x *RedriveDeadLettersRequest) String() string {
 func (*RedriveDeadLettersRequest) ProtoMessage() {}
 
 func (x *RedriveDeadLettersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[74]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6951,7 +7271,7 @@ func (x *RedriveDeadLettersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RedriveDeadLettersRequest.ProtoReflect.Descriptor instead.
 func (*RedriveDeadLettersRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{74}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *RedriveDeadLettersRequest) GetGroup() string {
@@ -7051,7 +7371,7 @@ type RedriveDeadLettersResponse struct {
 
 func (x *RedriveDeadLettersResponse) Reset() {
 	*x = RedriveDeadLettersResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[75]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7063,7 +7383,7 @@ func (x *RedriveDeadLettersResponse) String() string {
 func (*RedriveDeadLettersResponse) ProtoMessage() {}
 
 func (x *RedriveDeadLettersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[75]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7076,7 +7396,7 @@ func (x *RedriveDeadLettersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RedriveDeadLettersResponse.ProtoReflect.Descriptor instead.
 func (*RedriveDeadLettersResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{75}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *RedriveDeadLettersResponse) GetRedriven() uint64 {
@@ -7120,7 +7440,7 @@ type DiscardDeadLettersRequest struct {
 
 func (x *DiscardDeadLettersRequest) Reset() {
 	*x = DiscardDeadLettersRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[76]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7132,7 +7452,7 @@ func (x *DiscardDeadLettersRequest) String() string {
 func (*DiscardDeadLettersRequest) ProtoMessage() {}
 
 func (x *DiscardDeadLettersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[76]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7145,7 +7465,7 @@ func (x *DiscardDeadLettersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiscardDeadLettersRequest.ProtoReflect.Descriptor instead.
 func (*DiscardDeadLettersRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{76}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *DiscardDeadLettersRequest) GetGroup() string {
@@ -7236,7 +7556,7 @@ type DiscardDeadLettersResponse struct {
 
 func (x *DiscardDeadLettersResponse) Reset() {
 	*x = DiscardDeadLettersResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[77]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7248,7 +7568,7 @@ func (x *DiscardDeadLettersResponse) String() string {
 func (*DiscardDeadLettersResponse) ProtoMessage() {}
 
 func (x *DiscardDeadLettersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[77]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7261,7 +7581,7 @@ func (x *DiscardDeadLettersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiscardDeadLettersResponse.ProtoReflect.Descriptor instead.
 func (*DiscardDeadLettersResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{77}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *DiscardDeadLettersResponse) GetDiscarded() uint64 {
@@ -7396,14 +7716,23 @@ type GroupSettings struct {
 	LateDone *bool `protobuf:"varint,71,opt,name=late_done,json=lateDone,proto3,oneof" json:"late_done,omitempty"`
 	// Labels are notes about the group, which the cluster stores and does not interpret: at most 128 pairs and 64 KiB. The value
 	// "" removes a label. Labels that are not in the map stay unchanged.
-	Labels        map[string]string `protobuf:"bytes,72,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	Labels map[string]string `protobuf:"bytes,72,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// Stateful gives each repository of the group a state, which its handlers read and replace. It cannot change, and
+	// excludes late_done and newest_by.
+	Stateful *bool `protobuf:"varint,80,opt,name=stateful,proto3,oneof" json:"stateful,omitempty"`
+	// StateTTL deletes a repository's state once no packet was done for this long, and no packet or timer waits. 0 means
+	// never. A shorter time reaches the existing states within a day.
+	StateTtl *durationpb.Duration `protobuf:"bytes,81,opt,name=state_ttl,json=stateTtl,proto3" json:"state_ttl,omitempty"`
+	// MaxDepth is the depth at which the group's handlers can no longer publish next packets. 0 means 16, and 4,294,967,295
+	// means no limit.
+	MaxDepth      *uint32 `protobuf:"varint,82,opt,name=max_depth,json=maxDepth,proto3,oneof" json:"max_depth,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GroupSettings) Reset() {
 	*x = GroupSettings{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[78]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7415,7 +7744,7 @@ func (x *GroupSettings) String() string {
 func (*GroupSettings) ProtoMessage() {}
 
 func (x *GroupSettings) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[78]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7428,7 +7757,7 @@ func (x *GroupSettings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupSettings.ProtoReflect.Descriptor instead.
 func (*GroupSettings) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{78}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *GroupSettings) GetStart() string {
@@ -7718,6 +8047,27 @@ func (x *GroupSettings) GetLabels() map[string]string {
 	return nil
 }
 
+func (x *GroupSettings) GetStateful() bool {
+	if x != nil && x.Stateful != nil {
+		return *x.Stateful
+	}
+	return false
+}
+
+func (x *GroupSettings) GetStateTtl() *durationpb.Duration {
+	if x != nil {
+		return x.StateTtl
+	}
+	return nil
+}
+
+func (x *GroupSettings) GetMaxDepth() uint32 {
+	if x != nil && x.MaxDepth != nil {
+		return *x.MaxDepth
+	}
+	return 0
+}
+
 type Group struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
@@ -7734,7 +8084,7 @@ type Group struct {
 
 func (x *Group) Reset() {
 	*x = Group{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[79]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7746,7 +8096,7 @@ func (x *Group) String() string {
 func (*Group) ProtoMessage() {}
 
 func (x *Group) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[79]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7759,7 +8109,7 @@ func (x *Group) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Group.ProtoReflect.Descriptor instead.
 func (*Group) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{79}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *Group) GetName() string {
@@ -7834,7 +8184,7 @@ type GroupCounts struct {
 
 func (x *GroupCounts) Reset() {
 	*x = GroupCounts{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[80]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7846,7 +8196,7 @@ func (x *GroupCounts) String() string {
 func (*GroupCounts) ProtoMessage() {}
 
 func (x *GroupCounts) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[80]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7859,7 +8209,7 @@ func (x *GroupCounts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupCounts.ProtoReflect.Descriptor instead.
 func (*GroupCounts) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{80}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *GroupCounts) GetWaiting() uint64 {
@@ -7986,7 +8336,7 @@ type GroupFlow struct {
 
 func (x *GroupFlow) Reset() {
 	*x = GroupFlow{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[81]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7998,7 +8348,7 @@ func (x *GroupFlow) String() string {
 func (*GroupFlow) ProtoMessage() {}
 
 func (x *GroupFlow) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[81]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8011,7 +8361,7 @@ func (x *GroupFlow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupFlow.ProtoReflect.Descriptor instead.
 func (*GroupFlow) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{81}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *GroupFlow) GetState() string {
@@ -8082,7 +8432,7 @@ type GroupRates struct {
 
 func (x *GroupRates) Reset() {
 	*x = GroupRates{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[82]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8094,7 +8444,7 @@ func (x *GroupRates) String() string {
 func (*GroupRates) ProtoMessage() {}
 
 func (x *GroupRates) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[82]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8107,7 +8457,7 @@ func (x *GroupRates) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupRates.ProtoReflect.Descriptor instead.
 func (*GroupRates) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{82}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *GroupRates) GetArrived() float64 {
@@ -8160,7 +8510,7 @@ type VariantFlow struct {
 
 func (x *VariantFlow) Reset() {
 	*x = VariantFlow{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[83]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8172,7 +8522,7 @@ func (x *VariantFlow) String() string {
 func (*VariantFlow) ProtoMessage() {}
 
 func (x *VariantFlow) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[83]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8185,7 +8535,7 @@ func (x *VariantFlow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VariantFlow.ProtoReflect.Descriptor instead.
 func (*VariantFlow) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{83}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *VariantFlow) GetName() string {
@@ -8218,7 +8568,7 @@ type GetGroupHistoryRequest struct {
 
 func (x *GetGroupHistoryRequest) Reset() {
 	*x = GetGroupHistoryRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[84]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8230,7 +8580,7 @@ func (x *GetGroupHistoryRequest) String() string {
 func (*GetGroupHistoryRequest) ProtoMessage() {}
 
 func (x *GetGroupHistoryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[84]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8243,7 +8593,7 @@ func (x *GetGroupHistoryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetGroupHistoryRequest.ProtoReflect.Descriptor instead.
 func (*GetGroupHistoryRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{84}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *GetGroupHistoryRequest) GetGroup() string {
@@ -8269,7 +8619,7 @@ type GetGroupHistoryResponse struct {
 
 func (x *GetGroupHistoryResponse) Reset() {
 	*x = GetGroupHistoryResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[85]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8281,7 +8631,7 @@ func (x *GetGroupHistoryResponse) String() string {
 func (*GetGroupHistoryResponse) ProtoMessage() {}
 
 func (x *GetGroupHistoryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[85]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8294,7 +8644,7 @@ func (x *GetGroupHistoryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetGroupHistoryResponse.ProtoReflect.Descriptor instead.
 func (*GetGroupHistoryResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{85}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *GetGroupHistoryResponse) GetGroup() *Group {
@@ -8345,7 +8695,7 @@ type GroupMinute struct {
 
 func (x *GroupMinute) Reset() {
 	*x = GroupMinute{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[86]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8357,7 +8707,7 @@ func (x *GroupMinute) String() string {
 func (*GroupMinute) ProtoMessage() {}
 
 func (x *GroupMinute) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[86]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8370,7 +8720,7 @@ func (x *GroupMinute) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupMinute.ProtoReflect.Descriptor instead.
 func (*GroupMinute) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{86}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *GroupMinute) GetAt() *timestamppb.Timestamp {
@@ -8427,7 +8777,7 @@ type ForecastMinute struct {
 
 func (x *ForecastMinute) Reset() {
 	*x = ForecastMinute{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[87]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8439,7 +8789,7 @@ func (x *ForecastMinute) String() string {
 func (*ForecastMinute) ProtoMessage() {}
 
 func (x *ForecastMinute) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[87]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8452,7 +8802,7 @@ func (x *ForecastMinute) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForecastMinute.ProtoReflect.Descriptor instead.
 func (*ForecastMinute) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{87}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *ForecastMinute) GetAt() *timestamppb.Timestamp {
@@ -8479,7 +8829,7 @@ type CreateGroupRequest struct {
 
 func (x *CreateGroupRequest) Reset() {
 	*x = CreateGroupRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[88]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8491,7 +8841,7 @@ func (x *CreateGroupRequest) String() string {
 func (*CreateGroupRequest) ProtoMessage() {}
 
 func (x *CreateGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[88]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8504,7 +8854,7 @@ func (x *CreateGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateGroupRequest.ProtoReflect.Descriptor instead.
 func (*CreateGroupRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{88}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *CreateGroupRequest) GetName() string {
@@ -8530,7 +8880,7 @@ type CreateGroupResponse struct {
 
 func (x *CreateGroupResponse) Reset() {
 	*x = CreateGroupResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[89]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8542,7 +8892,7 @@ func (x *CreateGroupResponse) String() string {
 func (*CreateGroupResponse) ProtoMessage() {}
 
 func (x *CreateGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[89]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8555,7 +8905,7 @@ func (x *CreateGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateGroupResponse.ProtoReflect.Descriptor instead.
 func (*CreateGroupResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{89}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *CreateGroupResponse) GetGroup() *Group {
@@ -8575,7 +8925,7 @@ type UpdateGroupRequest struct {
 
 func (x *UpdateGroupRequest) Reset() {
 	*x = UpdateGroupRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[90]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8587,7 +8937,7 @@ func (x *UpdateGroupRequest) String() string {
 func (*UpdateGroupRequest) ProtoMessage() {}
 
 func (x *UpdateGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[90]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8600,7 +8950,7 @@ func (x *UpdateGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateGroupRequest.ProtoReflect.Descriptor instead.
 func (*UpdateGroupRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{90}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *UpdateGroupRequest) GetName() string {
@@ -8628,7 +8978,7 @@ type UpdateGroupResponse struct {
 
 func (x *UpdateGroupResponse) Reset() {
 	*x = UpdateGroupResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[91]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8640,7 +8990,7 @@ func (x *UpdateGroupResponse) String() string {
 func (*UpdateGroupResponse) ProtoMessage() {}
 
 func (x *UpdateGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[91]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8653,7 +9003,7 @@ func (x *UpdateGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateGroupResponse.ProtoReflect.Descriptor instead.
 func (*UpdateGroupResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{91}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *UpdateGroupResponse) GetGroup() *Group {
@@ -8687,7 +9037,7 @@ type Resumed struct {
 
 func (x *Resumed) Reset() {
 	*x = Resumed{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[92]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8699,7 +9049,7 @@ func (x *Resumed) String() string {
 func (*Resumed) ProtoMessage() {}
 
 func (x *Resumed) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[92]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8712,7 +9062,7 @@ func (x *Resumed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Resumed.ProtoReflect.Descriptor instead.
 func (*Resumed) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{92}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *Resumed) GetPauseEnded() bool {
@@ -8752,7 +9102,7 @@ type DeleteGroupRequest struct {
 
 func (x *DeleteGroupRequest) Reset() {
 	*x = DeleteGroupRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[93]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8764,7 +9114,7 @@ func (x *DeleteGroupRequest) String() string {
 func (*DeleteGroupRequest) ProtoMessage() {}
 
 func (x *DeleteGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[93]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8777,7 +9127,7 @@ func (x *DeleteGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteGroupRequest.ProtoReflect.Descriptor instead.
 func (*DeleteGroupRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{93}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *DeleteGroupRequest) GetName() string {
@@ -8795,7 +9145,7 @@ type DeleteGroupResponse struct {
 
 func (x *DeleteGroupResponse) Reset() {
 	*x = DeleteGroupResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[94]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8807,7 +9157,7 @@ func (x *DeleteGroupResponse) String() string {
 func (*DeleteGroupResponse) ProtoMessage() {}
 
 func (x *DeleteGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[94]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8820,7 +9170,7 @@ func (x *DeleteGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteGroupResponse.ProtoReflect.Descriptor instead.
 func (*DeleteGroupResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{94}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{97}
 }
 
 type ListGroupsRequest struct {
@@ -8846,7 +9196,7 @@ type ListGroupsRequest struct {
 
 func (x *ListGroupsRequest) Reset() {
 	*x = ListGroupsRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[95]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8858,7 +9208,7 @@ func (x *ListGroupsRequest) String() string {
 func (*ListGroupsRequest) ProtoMessage() {}
 
 func (x *ListGroupsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[95]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8871,7 +9221,7 @@ func (x *ListGroupsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListGroupsRequest.ProtoReflect.Descriptor instead.
 func (*ListGroupsRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{95}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *ListGroupsRequest) GetCounts() bool {
@@ -8929,7 +9279,7 @@ type ListGroupsResponse struct {
 
 func (x *ListGroupsResponse) Reset() {
 	*x = ListGroupsResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[96]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8941,7 +9291,7 @@ func (x *ListGroupsResponse) String() string {
 func (*ListGroupsResponse) ProtoMessage() {}
 
 func (x *ListGroupsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[96]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8954,7 +9304,7 @@ func (x *ListGroupsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListGroupsResponse.ProtoReflect.Descriptor instead.
 func (*ListGroupsResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{96}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *ListGroupsResponse) GetGroups() []*Group {
@@ -8989,7 +9339,7 @@ type ResolveGroupRequest struct {
 
 func (x *ResolveGroupRequest) Reset() {
 	*x = ResolveGroupRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[97]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9001,7 +9351,7 @@ func (x *ResolveGroupRequest) String() string {
 func (*ResolveGroupRequest) ProtoMessage() {}
 
 func (x *ResolveGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[97]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9014,7 +9364,7 @@ func (x *ResolveGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResolveGroupRequest.ProtoReflect.Descriptor instead.
 func (*ResolveGroupRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{97}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *ResolveGroupRequest) GetName() string {
@@ -9040,7 +9390,7 @@ type ResolveGroupResponse struct {
 
 func (x *ResolveGroupResponse) Reset() {
 	*x = ResolveGroupResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[98]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9052,7 +9402,7 @@ func (x *ResolveGroupResponse) String() string {
 func (*ResolveGroupResponse) ProtoMessage() {}
 
 func (x *ResolveGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[98]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9065,7 +9415,7 @@ func (x *ResolveGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResolveGroupResponse.ProtoReflect.Descriptor instead.
 func (*ResolveGroupResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{98}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *ResolveGroupResponse) GetGroup() *Group {
@@ -9086,7 +9436,7 @@ type PurgeGroupRequest struct {
 
 func (x *PurgeGroupRequest) Reset() {
 	*x = PurgeGroupRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[99]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9098,7 +9448,7 @@ func (x *PurgeGroupRequest) String() string {
 func (*PurgeGroupRequest) ProtoMessage() {}
 
 func (x *PurgeGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[99]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9111,7 +9461,7 @@ func (x *PurgeGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeGroupRequest.ProtoReflect.Descriptor instead.
 func (*PurgeGroupRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{99}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *PurgeGroupRequest) GetGroup() string {
@@ -9144,7 +9494,7 @@ type PurgeGroupResponse struct {
 
 func (x *PurgeGroupResponse) Reset() {
 	*x = PurgeGroupResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[100]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9156,7 +9506,7 @@ func (x *PurgeGroupResponse) String() string {
 func (*PurgeGroupResponse) ProtoMessage() {}
 
 func (x *PurgeGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[100]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9169,7 +9519,7 @@ func (x *PurgeGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeGroupResponse.ProtoReflect.Descriptor instead.
 func (*PurgeGroupResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{100}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *PurgeGroupResponse) GetPackets() uint64 {
@@ -9209,7 +9559,7 @@ type GetGroupActivityRequest struct {
 
 func (x *GetGroupActivityRequest) Reset() {
 	*x = GetGroupActivityRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[101]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9221,7 +9571,7 @@ func (x *GetGroupActivityRequest) String() string {
 func (*GetGroupActivityRequest) ProtoMessage() {}
 
 func (x *GetGroupActivityRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[101]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9234,7 +9584,7 @@ func (x *GetGroupActivityRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetGroupActivityRequest.ProtoReflect.Descriptor instead.
 func (*GetGroupActivityRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{101}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *GetGroupActivityRequest) GetGroup() string {
@@ -9263,7 +9613,7 @@ type GetGroupActivityResponse struct {
 
 func (x *GetGroupActivityResponse) Reset() {
 	*x = GetGroupActivityResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[102]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9275,7 +9625,7 @@ func (x *GetGroupActivityResponse) String() string {
 func (*GetGroupActivityResponse) ProtoMessage() {}
 
 func (x *GetGroupActivityResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[102]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9288,7 +9638,7 @@ func (x *GetGroupActivityResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetGroupActivityResponse.ProtoReflect.Descriptor instead.
 func (*GetGroupActivityResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{102}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *GetGroupActivityResponse) GetRunning() []*RunningPacket {
@@ -9340,7 +9690,7 @@ type RunningPacket struct {
 
 func (x *RunningPacket) Reset() {
 	*x = RunningPacket{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[103]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9352,7 +9702,7 @@ func (x *RunningPacket) String() string {
 func (*RunningPacket) ProtoMessage() {}
 
 func (x *RunningPacket) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[103]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9365,7 +9715,7 @@ func (x *RunningPacket) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunningPacket.ProtoReflect.Descriptor instead.
 func (*RunningPacket) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{103}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *RunningPacket) GetRepoId() string {
@@ -9417,7 +9767,7 @@ type TenantActivity struct {
 
 func (x *TenantActivity) Reset() {
 	*x = TenantActivity{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[104]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9429,7 +9779,7 @@ func (x *TenantActivity) String() string {
 func (*TenantActivity) ProtoMessage() {}
 
 func (x *TenantActivity) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[104]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9442,7 +9792,7 @@ func (x *TenantActivity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TenantActivity.ProtoReflect.Descriptor instead.
 func (*TenantActivity) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{104}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *TenantActivity) GetName() string {
@@ -9504,7 +9854,7 @@ type Tenant struct {
 
 func (x *Tenant) Reset() {
 	*x = Tenant{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[105]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9516,7 +9866,7 @@ func (x *Tenant) String() string {
 func (*Tenant) ProtoMessage() {}
 
 func (x *Tenant) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[105]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9529,7 +9879,7 @@ func (x *Tenant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Tenant.ProtoReflect.Descriptor instead.
 func (*Tenant) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{105}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *Tenant) GetName() string {
@@ -9639,7 +9989,7 @@ type WaitingRepository struct {
 
 func (x *WaitingRepository) Reset() {
 	*x = WaitingRepository{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[106]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9651,7 +10001,7 @@ func (x *WaitingRepository) String() string {
 func (*WaitingRepository) ProtoMessage() {}
 
 func (x *WaitingRepository) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[106]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9664,7 +10014,7 @@ func (x *WaitingRepository) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitingRepository.ProtoReflect.Descriptor instead.
 func (*WaitingRepository) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{106}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *WaitingRepository) GetRepoId() string {
@@ -9715,7 +10065,7 @@ type TenantFailure struct {
 
 func (x *TenantFailure) Reset() {
 	*x = TenantFailure{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[107]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9727,7 +10077,7 @@ func (x *TenantFailure) String() string {
 func (*TenantFailure) ProtoMessage() {}
 
 func (x *TenantFailure) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[107]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9740,7 +10090,7 @@ func (x *TenantFailure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TenantFailure.ProtoReflect.Descriptor instead.
 func (*TenantFailure) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{107}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *TenantFailure) GetRepoId() string {
@@ -9788,7 +10138,7 @@ type LimitUse struct {
 
 func (x *LimitUse) Reset() {
 	*x = LimitUse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[108]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9800,7 +10150,7 @@ func (x *LimitUse) String() string {
 func (*LimitUse) ProtoMessage() {}
 
 func (x *LimitUse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[108]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9813,7 +10163,7 @@ func (x *LimitUse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitUse.ProtoReflect.Descriptor instead.
 func (*LimitUse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{108}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *LimitUse) GetKind() string {
@@ -9862,7 +10212,7 @@ type ListTenantsRequest struct {
 
 func (x *ListTenantsRequest) Reset() {
 	*x = ListTenantsRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[109]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9874,7 +10224,7 @@ func (x *ListTenantsRequest) String() string {
 func (*ListTenantsRequest) ProtoMessage() {}
 
 func (x *ListTenantsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[109]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9887,7 +10237,7 @@ func (x *ListTenantsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTenantsRequest.ProtoReflect.Descriptor instead.
 func (*ListTenantsRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{109}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *ListTenantsRequest) GetGroup() string {
@@ -9917,7 +10267,7 @@ type ListTenantsResponse struct {
 
 func (x *ListTenantsResponse) Reset() {
 	*x = ListTenantsResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[110]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9929,7 +10279,7 @@ func (x *ListTenantsResponse) String() string {
 func (*ListTenantsResponse) ProtoMessage() {}
 
 func (x *ListTenantsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[110]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9942,7 +10292,7 @@ func (x *ListTenantsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTenantsResponse.ProtoReflect.Descriptor instead.
 func (*ListTenantsResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{110}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *ListTenantsResponse) GetTenants() []*Tenant {
@@ -9976,7 +10326,7 @@ type GetTenantRequest struct {
 
 func (x *GetTenantRequest) Reset() {
 	*x = GetTenantRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[111]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9988,7 +10338,7 @@ func (x *GetTenantRequest) String() string {
 func (*GetTenantRequest) ProtoMessage() {}
 
 func (x *GetTenantRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[111]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10001,7 +10351,7 @@ func (x *GetTenantRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetTenantRequest.ProtoReflect.Descriptor instead.
 func (*GetTenantRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{111}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *GetTenantRequest) GetGroup() string {
@@ -10029,7 +10379,7 @@ type GetTenantResponse struct {
 
 func (x *GetTenantResponse) Reset() {
 	*x = GetTenantResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[112]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10041,7 +10391,7 @@ func (x *GetTenantResponse) String() string {
 func (*GetTenantResponse) ProtoMessage() {}
 
 func (x *GetTenantResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[112]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10054,7 +10404,7 @@ func (x *GetTenantResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetTenantResponse.ProtoReflect.Descriptor instead.
 func (*GetTenantResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{112}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *GetTenantResponse) GetTenant() *Tenant {
@@ -10081,7 +10431,7 @@ type PauseTenantRequest struct {
 
 func (x *PauseTenantRequest) Reset() {
 	*x = PauseTenantRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[113]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10093,7 +10443,7 @@ func (x *PauseTenantRequest) String() string {
 func (*PauseTenantRequest) ProtoMessage() {}
 
 func (x *PauseTenantRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[113]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10106,7 +10456,7 @@ func (x *PauseTenantRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseTenantRequest.ProtoReflect.Descriptor instead.
 func (*PauseTenantRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{113}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *PauseTenantRequest) GetGroup() string {
@@ -10131,7 +10481,7 @@ type PauseTenantResponse struct {
 
 func (x *PauseTenantResponse) Reset() {
 	*x = PauseTenantResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[114]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10143,7 +10493,7 @@ func (x *PauseTenantResponse) String() string {
 func (*PauseTenantResponse) ProtoMessage() {}
 
 func (x *PauseTenantResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[114]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10156,7 +10506,7 @@ func (x *PauseTenantResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseTenantResponse.ProtoReflect.Descriptor instead.
 func (*PauseTenantResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{114}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{117}
 }
 
 type ResumeTenantRequest struct {
@@ -10169,7 +10519,7 @@ type ResumeTenantRequest struct {
 
 func (x *ResumeTenantRequest) Reset() {
 	*x = ResumeTenantRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[115]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10181,7 +10531,7 @@ func (x *ResumeTenantRequest) String() string {
 func (*ResumeTenantRequest) ProtoMessage() {}
 
 func (x *ResumeTenantRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[115]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10194,7 +10544,7 @@ func (x *ResumeTenantRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeTenantRequest.ProtoReflect.Descriptor instead.
 func (*ResumeTenantRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{115}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *ResumeTenantRequest) GetGroup() string {
@@ -10219,7 +10569,7 @@ type ResumeTenantResponse struct {
 
 func (x *ResumeTenantResponse) Reset() {
 	*x = ResumeTenantResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[116]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10231,7 +10581,7 @@ func (x *ResumeTenantResponse) String() string {
 func (*ResumeTenantResponse) ProtoMessage() {}
 
 func (x *ResumeTenantResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[116]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10244,7 +10594,7 @@ func (x *ResumeTenantResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeTenantResponse.ProtoReflect.Descriptor instead.
 func (*ResumeTenantResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{116}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{119}
 }
 
 type ResetTenantRequest struct {
@@ -10257,7 +10607,7 @@ type ResetTenantRequest struct {
 
 func (x *ResetTenantRequest) Reset() {
 	*x = ResetTenantRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[117]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10269,7 +10619,7 @@ func (x *ResetTenantRequest) String() string {
 func (*ResetTenantRequest) ProtoMessage() {}
 
 func (x *ResetTenantRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[117]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10282,7 +10632,7 @@ func (x *ResetTenantRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResetTenantRequest.ProtoReflect.Descriptor instead.
 func (*ResetTenantRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{117}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *ResetTenantRequest) GetGroup() string {
@@ -10307,7 +10657,7 @@ type ResetTenantResponse struct {
 
 func (x *ResetTenantResponse) Reset() {
 	*x = ResetTenantResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[118]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10319,7 +10669,7 @@ func (x *ResetTenantResponse) String() string {
 func (*ResetTenantResponse) ProtoMessage() {}
 
 func (x *ResetTenantResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[118]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10332,7 +10682,7 @@ func (x *ResetTenantResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResetTenantResponse.ProtoReflect.Descriptor instead.
 func (*ResetTenantResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{118}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{121}
 }
 
 type PurgeTenantRequest struct {
@@ -10347,7 +10697,7 @@ type PurgeTenantRequest struct {
 
 func (x *PurgeTenantRequest) Reset() {
 	*x = PurgeTenantRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[119]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10359,7 +10709,7 @@ func (x *PurgeTenantRequest) String() string {
 func (*PurgeTenantRequest) ProtoMessage() {}
 
 func (x *PurgeTenantRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[119]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10372,7 +10722,7 @@ func (x *PurgeTenantRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeTenantRequest.ProtoReflect.Descriptor instead.
 func (*PurgeTenantRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{119}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *PurgeTenantRequest) GetGroup() string {
@@ -10411,7 +10761,7 @@ type PurgeTenantResponse struct {
 
 func (x *PurgeTenantResponse) Reset() {
 	*x = PurgeTenantResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[120]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10423,7 +10773,7 @@ func (x *PurgeTenantResponse) String() string {
 func (*PurgeTenantResponse) ProtoMessage() {}
 
 func (x *PurgeTenantResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[120]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10436,7 +10786,7 @@ func (x *PurgeTenantResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeTenantResponse.ProtoReflect.Descriptor instead.
 func (*PurgeTenantResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{120}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *PurgeTenantResponse) GetPackets() uint64 {
@@ -10479,7 +10829,7 @@ type GetPositionRequest struct {
 
 func (x *GetPositionRequest) Reset() {
 	*x = GetPositionRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[121]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10491,7 +10841,7 @@ func (x *GetPositionRequest) String() string {
 func (*GetPositionRequest) ProtoMessage() {}
 
 func (x *GetPositionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[121]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10504,7 +10854,7 @@ func (x *GetPositionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetPositionRequest.ProtoReflect.Descriptor instead.
 func (*GetPositionRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{121}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *GetPositionRequest) GetGroup() string {
@@ -10547,7 +10897,7 @@ type GetPositionResponse struct {
 
 func (x *GetPositionResponse) Reset() {
 	*x = GetPositionResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[122]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10559,7 +10909,7 @@ func (x *GetPositionResponse) String() string {
 func (*GetPositionResponse) ProtoMessage() {}
 
 func (x *GetPositionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[122]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10572,7 +10922,7 @@ func (x *GetPositionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetPositionResponse.ProtoReflect.Descriptor instead.
 func (*GetPositionResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{122}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *GetPositionResponse) GetQueued() bool {
@@ -10626,7 +10976,7 @@ type RetryNowRequest struct {
 
 func (x *RetryNowRequest) Reset() {
 	*x = RetryNowRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[123]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10638,7 +10988,7 @@ func (x *RetryNowRequest) String() string {
 func (*RetryNowRequest) ProtoMessage() {}
 
 func (x *RetryNowRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[123]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10651,7 +11001,7 @@ func (x *RetryNowRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryNowRequest.ProtoReflect.Descriptor instead.
 func (*RetryNowRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{123}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *RetryNowRequest) GetGroup() string {
@@ -10701,7 +11051,7 @@ type RetryNowResponse struct {
 
 func (x *RetryNowResponse) Reset() {
 	*x = RetryNowResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[124]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10713,7 +11063,7 @@ func (x *RetryNowResponse) String() string {
 func (*RetryNowResponse) ProtoMessage() {}
 
 func (x *RetryNowResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[124]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10726,7 +11076,7 @@ func (x *RetryNowResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryNowResponse.ProtoReflect.Descriptor instead.
 func (*RetryNowResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{124}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{127}
 }
 
 func (x *RetryNowResponse) GetBackoffs() uint64 {
@@ -10760,7 +11110,7 @@ type PromoteRepositoryRequest struct {
 
 func (x *PromoteRepositoryRequest) Reset() {
 	*x = PromoteRepositoryRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[125]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10772,7 +11122,7 @@ func (x *PromoteRepositoryRequest) String() string {
 func (*PromoteRepositoryRequest) ProtoMessage() {}
 
 func (x *PromoteRepositoryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[125]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10785,7 +11135,7 @@ func (x *PromoteRepositoryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PromoteRepositoryRequest.ProtoReflect.Descriptor instead.
 func (*PromoteRepositoryRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{125}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *PromoteRepositoryRequest) GetGroup() string {
@@ -10814,7 +11164,7 @@ type PromoteRepositoryResponse struct {
 
 func (x *PromoteRepositoryResponse) Reset() {
 	*x = PromoteRepositoryResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[126]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10826,7 +11176,7 @@ func (x *PromoteRepositoryResponse) String() string {
 func (*PromoteRepositoryResponse) ProtoMessage() {}
 
 func (x *PromoteRepositoryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[126]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10839,7 +11189,7 @@ func (x *PromoteRepositoryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PromoteRepositoryResponse.ProtoReflect.Descriptor instead.
 func (*PromoteRepositoryResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{126}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *PromoteRepositoryResponse) GetPromoted() bool {
@@ -10862,14 +11212,16 @@ type SeekGroupRequest struct {
 	// To must not be in the future. The start of 1970 selects all stored packets.
 	To *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=to,proto3" json:"to,omitempty"`
 	// Ago replaces to: the time is this long before now, by the cluster's clock. 0 skips all packets.
-	Ago           *durationpb.Duration `protobuf:"bytes,3,opt,name=ago,proto3" json:"ago,omitempty"`
+	Ago *durationpb.Duration `protobuf:"bytes,3,opt,name=ago,proto3" json:"ago,omitempty"`
+	// State is keep or reset. A stateful group requires it. With reset, the states of all its repositories are deleted.
+	State         string `protobuf:"bytes,4,opt,name=state,proto3" json:"state,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *SeekGroupRequest) Reset() {
 	*x = SeekGroupRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[127]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10881,7 +11233,7 @@ func (x *SeekGroupRequest) String() string {
 func (*SeekGroupRequest) ProtoMessage() {}
 
 func (x *SeekGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[127]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10894,7 +11246,7 @@ func (x *SeekGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SeekGroupRequest.ProtoReflect.Descriptor instead.
 func (*SeekGroupRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{127}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{130}
 }
 
 func (x *SeekGroupRequest) GetGroup() string {
@@ -10918,6 +11270,13 @@ func (x *SeekGroupRequest) GetAgo() *durationpb.Duration {
 	return nil
 }
 
+func (x *SeekGroupRequest) GetState() string {
+	if x != nil {
+		return x.State
+	}
+	return ""
+}
+
 type SeekGroupResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// To is the time that applies, by the cluster's clock.
@@ -10932,7 +11291,7 @@ type SeekGroupResponse struct {
 
 func (x *SeekGroupResponse) Reset() {
 	*x = SeekGroupResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[128]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10944,7 +11303,7 @@ func (x *SeekGroupResponse) String() string {
 func (*SeekGroupResponse) ProtoMessage() {}
 
 func (x *SeekGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[128]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10957,7 +11316,7 @@ func (x *SeekGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SeekGroupResponse.ProtoReflect.Descriptor instead.
 func (*SeekGroupResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{128}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{131}
 }
 
 func (x *SeekGroupResponse) GetTo() *timestamppb.Timestamp {
@@ -10999,7 +11358,7 @@ type ListRepositoriesRequest struct {
 
 func (x *ListRepositoriesRequest) Reset() {
 	*x = ListRepositoriesRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[129]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11011,7 +11370,7 @@ func (x *ListRepositoriesRequest) String() string {
 func (*ListRepositoriesRequest) ProtoMessage() {}
 
 func (x *ListRepositoriesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[129]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11024,7 +11383,7 @@ func (x *ListRepositoriesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRepositoriesRequest.ProtoReflect.Descriptor instead.
 func (*ListRepositoriesRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{129}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{132}
 }
 
 func (x *ListRepositoriesRequest) GetBy() string {
@@ -11075,7 +11434,7 @@ type ListRepositoriesResponse struct {
 
 func (x *ListRepositoriesResponse) Reset() {
 	*x = ListRepositoriesResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[130]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11087,7 +11446,7 @@ func (x *ListRepositoriesResponse) String() string {
 func (*ListRepositoriesResponse) ProtoMessage() {}
 
 func (x *ListRepositoriesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[130]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11100,7 +11459,7 @@ func (x *ListRepositoriesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRepositoriesResponse.ProtoReflect.Descriptor instead.
 func (*ListRepositoriesResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{130}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{133}
 }
 
 func (x *ListRepositoriesResponse) GetRepos() []*RepositorySummary {
@@ -11142,7 +11501,7 @@ type RepositorySummary struct {
 
 func (x *RepositorySummary) Reset() {
 	*x = RepositorySummary{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[131]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11154,7 +11513,7 @@ func (x *RepositorySummary) String() string {
 func (*RepositorySummary) ProtoMessage() {}
 
 func (x *RepositorySummary) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[131]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11167,7 +11526,7 @@ func (x *RepositorySummary) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RepositorySummary.ProtoReflect.Descriptor instead.
 func (*RepositorySummary) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{131}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{134}
 }
 
 func (x *RepositorySummary) GetRepoId() string {
@@ -11217,7 +11576,7 @@ type ListStuckRepositoriesRequest struct {
 
 func (x *ListStuckRepositoriesRequest) Reset() {
 	*x = ListStuckRepositoriesRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[132]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11229,7 +11588,7 @@ func (x *ListStuckRepositoriesRequest) String() string {
 func (*ListStuckRepositoriesRequest) ProtoMessage() {}
 
 func (x *ListStuckRepositoriesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[132]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11242,7 +11601,7 @@ func (x *ListStuckRepositoriesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListStuckRepositoriesRequest.ProtoReflect.Descriptor instead.
 func (*ListStuckRepositoriesRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{132}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{135}
 }
 
 func (x *ListStuckRepositoriesRequest) GetGroup() string {
@@ -11273,7 +11632,7 @@ type ListStuckRepositoriesResponse struct {
 
 func (x *ListStuckRepositoriesResponse) Reset() {
 	*x = ListStuckRepositoriesResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[133]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11285,7 +11644,7 @@ func (x *ListStuckRepositoriesResponse) String() string {
 func (*ListStuckRepositoriesResponse) ProtoMessage() {}
 
 func (x *ListStuckRepositoriesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[133]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11298,7 +11657,7 @@ func (x *ListStuckRepositoriesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListStuckRepositoriesResponse.ProtoReflect.Descriptor instead.
 func (*ListStuckRepositoriesResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{133}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{136}
 }
 
 func (x *ListStuckRepositoriesResponse) GetRepos() []*StuckRepository {
@@ -11345,7 +11704,7 @@ type StuckRepository struct {
 
 func (x *StuckRepository) Reset() {
 	*x = StuckRepository{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[134]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11357,7 +11716,7 @@ func (x *StuckRepository) String() string {
 func (*StuckRepository) ProtoMessage() {}
 
 func (x *StuckRepository) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[134]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11370,7 +11729,7 @@ func (x *StuckRepository) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StuckRepository.ProtoReflect.Descriptor instead.
 func (*StuckRepository) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{134}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{137}
 }
 
 func (x *StuckRepository) GetRepoId() string {
@@ -11445,7 +11804,7 @@ type CancelPacketRequest struct {
 
 func (x *CancelPacketRequest) Reset() {
 	*x = CancelPacketRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[135]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11457,7 +11816,7 @@ func (x *CancelPacketRequest) String() string {
 func (*CancelPacketRequest) ProtoMessage() {}
 
 func (x *CancelPacketRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[135]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11470,7 +11829,7 @@ func (x *CancelPacketRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelPacketRequest.ProtoReflect.Descriptor instead.
 func (*CancelPacketRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{135}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *CancelPacketRequest) GetRepoId() string {
@@ -11533,7 +11892,7 @@ type CancelPacketResponse struct {
 
 func (x *CancelPacketResponse) Reset() {
 	*x = CancelPacketResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[136]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11545,7 +11904,7 @@ func (x *CancelPacketResponse) String() string {
 func (*CancelPacketResponse) ProtoMessage() {}
 
 func (x *CancelPacketResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[136]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11558,7 +11917,7 @@ func (x *CancelPacketResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelPacketResponse.ProtoReflect.Descriptor instead.
 func (*CancelPacketResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{136}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{139}
 }
 
 func (x *CancelPacketResponse) GetSequence() uint64 {
@@ -11603,6 +11962,912 @@ func (x *CancelPacketResponse) GetSteps() []uint64 {
 	return nil
 }
 
+type GetStateRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Group         string                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
+	RepoId        string                 `protobuf:"bytes,2,opt,name=repo_id,json=repoId,proto3" json:"repo_id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GetStateRequest) Reset() {
+	*x = GetStateRequest{}
+	mi := &file_waystation_v1_waystation_proto_msgTypes[140]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GetStateRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GetStateRequest) ProtoMessage() {}
+
+func (x *GetStateRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_waystation_v1_waystation_proto_msgTypes[140]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GetStateRequest.ProtoReflect.Descriptor instead.
+func (*GetStateRequest) Descriptor() ([]byte, []int) {
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{140}
+}
+
+func (x *GetStateRequest) GetGroup() string {
+	if x != nil {
+		return x.Group
+	}
+	return ""
+}
+
+func (x *GetStateRequest) GetRepoId() string {
+	if x != nil {
+		return x.RepoId
+	}
+	return ""
+}
+
+type GetStateResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	State []byte                 `protobuf:"bytes,1,opt,name=state,proto3" json:"state,omitempty"`
+	// ChangedAt is when the state was last stored, by the cluster's clock.
+	ChangedAt     *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=changed_at,json=changedAt,proto3" json:"changed_at,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GetStateResponse) Reset() {
+	*x = GetStateResponse{}
+	mi := &file_waystation_v1_waystation_proto_msgTypes[141]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GetStateResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GetStateResponse) ProtoMessage() {}
+
+func (x *GetStateResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_waystation_v1_waystation_proto_msgTypes[141]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GetStateResponse.ProtoReflect.Descriptor instead.
+func (*GetStateResponse) Descriptor() ([]byte, []int) {
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{141}
+}
+
+func (x *GetStateResponse) GetState() []byte {
+	if x != nil {
+		return x.State
+	}
+	return nil
+}
+
+func (x *GetStateResponse) GetChangedAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.ChangedAt
+	}
+	return nil
+}
+
+type ListStatesRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Group string                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
+	// If `prefix` is set, only repositories whose names begin with it are listed.
+	Prefix string `protobuf:"bytes,2,opt,name=prefix,proto3" json:"prefix,omitempty"`
+	// Limit is the page size: at most 1,000; 0 means 100.
+	Limit         uint32 `protobuf:"varint,3,opt,name=limit,proto3" json:"limit,omitempty"`
+	Cursor        string `protobuf:"bytes,4,opt,name=cursor,proto3" json:"cursor,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListStatesRequest) Reset() {
+	*x = ListStatesRequest{}
+	mi := &file_waystation_v1_waystation_proto_msgTypes[142]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListStatesRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListStatesRequest) ProtoMessage() {}
+
+func (x *ListStatesRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_waystation_v1_waystation_proto_msgTypes[142]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListStatesRequest.ProtoReflect.Descriptor instead.
+func (*ListStatesRequest) Descriptor() ([]byte, []int) {
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{142}
+}
+
+func (x *ListStatesRequest) GetGroup() string {
+	if x != nil {
+		return x.Group
+	}
+	return ""
+}
+
+func (x *ListStatesRequest) GetPrefix() string {
+	if x != nil {
+		return x.Prefix
+	}
+	return ""
+}
+
+func (x *ListStatesRequest) GetLimit() uint32 {
+	if x != nil {
+		return x.Limit
+	}
+	return 0
+}
+
+func (x *ListStatesRequest) GetCursor() string {
+	if x != nil {
+		return x.Cursor
+	}
+	return ""
+}
+
+type ListStatesResponse struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	States []*StateInfo           `protobuf:"bytes,1,rep,name=states,proto3" json:"states,omitempty"`
+	// Cursor selects the next page. It is empty after the last page.
+	Cursor        string `protobuf:"bytes,2,opt,name=cursor,proto3" json:"cursor,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListStatesResponse) Reset() {
+	*x = ListStatesResponse{}
+	mi := &file_waystation_v1_waystation_proto_msgTypes[143]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListStatesResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListStatesResponse) ProtoMessage() {}
+
+func (x *ListStatesResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_waystation_v1_waystation_proto_msgTypes[143]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListStatesResponse.ProtoReflect.Descriptor instead.
+func (*ListStatesResponse) Descriptor() ([]byte, []int) {
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{143}
+}
+
+func (x *ListStatesResponse) GetStates() []*StateInfo {
+	if x != nil {
+		return x.States
+	}
+	return nil
+}
+
+func (x *ListStatesResponse) GetCursor() string {
+	if x != nil {
+		return x.Cursor
+	}
+	return ""
+}
+
+// StateInfo describes a repository's state in one group.
+type StateInfo struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	RepoId        string                 `protobuf:"bytes,1,opt,name=repo_id,json=repoId,proto3" json:"repo_id,omitempty"`
+	Bytes         uint32                 `protobuf:"varint,2,opt,name=bytes,proto3" json:"bytes,omitempty"`
+	ChangedAt     *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=changed_at,json=changedAt,proto3" json:"changed_at,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StateInfo) Reset() {
+	*x = StateInfo{}
+	mi := &file_waystation_v1_waystation_proto_msgTypes[144]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StateInfo) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StateInfo) ProtoMessage() {}
+
+func (x *StateInfo) ProtoReflect() protoreflect.Message {
+	mi := &file_waystation_v1_waystation_proto_msgTypes[144]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StateInfo.ProtoReflect.Descriptor instead.
+func (*StateInfo) Descriptor() ([]byte, []int) {
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{144}
+}
+
+func (x *StateInfo) GetRepoId() string {
+	if x != nil {
+		return x.RepoId
+	}
+	return ""
+}
+
+func (x *StateInfo) GetBytes() uint32 {
+	if x != nil {
+		return x.Bytes
+	}
+	return 0
+}
+
+func (x *StateInfo) GetChangedAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.ChangedAt
+	}
+	return nil
+}
+
+type SetStateRequest struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Group  string                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
+	RepoId string                 `protobuf:"bytes,2,opt,name=repo_id,json=repoId,proto3" json:"repo_id,omitempty"`
+	// State has 1 byte to 256 KiB.
+	State         []byte `protobuf:"bytes,3,opt,name=state,proto3" json:"state,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetStateRequest) Reset() {
+	*x = SetStateRequest{}
+	mi := &file_waystation_v1_waystation_proto_msgTypes[145]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetStateRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetStateRequest) ProtoMessage() {}
+
+func (x *SetStateRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_waystation_v1_waystation_proto_msgTypes[145]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetStateRequest.ProtoReflect.Descriptor instead.
+func (*SetStateRequest) Descriptor() ([]byte, []int) {
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{145}
+}
+
+func (x *SetStateRequest) GetGroup() string {
+	if x != nil {
+		return x.Group
+	}
+	return ""
+}
+
+func (x *SetStateRequest) GetRepoId() string {
+	if x != nil {
+		return x.RepoId
+	}
+	return ""
+}
+
+func (x *SetStateRequest) GetState() []byte {
+	if x != nil {
+		return x.State
+	}
+	return nil
+}
+
+type SetStateResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetStateResponse) Reset() {
+	*x = SetStateResponse{}
+	mi := &file_waystation_v1_waystation_proto_msgTypes[146]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetStateResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetStateResponse) ProtoMessage() {}
+
+func (x *SetStateResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_waystation_v1_waystation_proto_msgTypes[146]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetStateResponse.ProtoReflect.Descriptor instead.
+func (*SetStateResponse) Descriptor() ([]byte, []int) {
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{146}
+}
+
+type DeleteStateRequest struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Group  string                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
+	RepoId string                 `protobuf:"bytes,2,opt,name=repo_id,json=repoId,proto3" json:"repo_id,omitempty"`
+	// Erase also removes all versions of the state from the disks of all replicas.
+	Erase bool `protobuf:"varint,3,opt,name=erase,proto3" json:"erase,omitempty"`
+	// WaitMs is as in ErasePacketRequest.
+	WaitMs        uint32 `protobuf:"varint,4,opt,name=wait_ms,json=waitMs,proto3" json:"wait_ms,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DeleteStateRequest) Reset() {
+	*x = DeleteStateRequest{}
+	mi := &file_waystation_v1_waystation_proto_msgTypes[147]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DeleteStateRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DeleteStateRequest) ProtoMessage() {}
+
+func (x *DeleteStateRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_waystation_v1_waystation_proto_msgTypes[147]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DeleteStateRequest.ProtoReflect.Descriptor instead.
+func (*DeleteStateRequest) Descriptor() ([]byte, []int) {
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{147}
+}
+
+func (x *DeleteStateRequest) GetGroup() string {
+	if x != nil {
+		return x.Group
+	}
+	return ""
+}
+
+func (x *DeleteStateRequest) GetRepoId() string {
+	if x != nil {
+		return x.RepoId
+	}
+	return ""
+}
+
+func (x *DeleteStateRequest) GetErase() bool {
+	if x != nil {
+		return x.Erase
+	}
+	return false
+}
+
+func (x *DeleteStateRequest) GetWaitMs() uint32 {
+	if x != nil {
+		return x.WaitMs
+	}
+	return 0
+}
+
+type DeleteStateResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Deleted is false if the repository had no state.
+	Deleted bool `protobuf:"varint,1,opt,name=deleted,proto3" json:"deleted,omitempty"`
+	// Erasure is set if the request asked for an erase.
+	Erasure       *Erasure `protobuf:"bytes,2,opt,name=erasure,proto3" json:"erasure,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DeleteStateResponse) Reset() {
+	*x = DeleteStateResponse{}
+	mi := &file_waystation_v1_waystation_proto_msgTypes[148]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DeleteStateResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DeleteStateResponse) ProtoMessage() {}
+
+func (x *DeleteStateResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_waystation_v1_waystation_proto_msgTypes[148]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DeleteStateResponse.ProtoReflect.Descriptor instead.
+func (*DeleteStateResponse) Descriptor() ([]byte, []int) {
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{148}
+}
+
+func (x *DeleteStateResponse) GetDeleted() bool {
+	if x != nil {
+		return x.Deleted
+	}
+	return false
+}
+
+func (x *DeleteStateResponse) GetErasure() *Erasure {
+	if x != nil {
+		return x.Erasure
+	}
+	return nil
+}
+
+// Erasure is the progress of an erase. Its fields are as in ErasePacketResponse.
+type Erasure struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Erased        bool                   `protobuf:"varint,1,opt,name=erased,proto3" json:"erased,omitempty"`
+	Confirmed     []string               `protobuf:"bytes,2,rep,name=confirmed,proto3" json:"confirmed,omitempty"`
+	Pending       []string               `protobuf:"bytes,3,rep,name=pending,proto3" json:"pending,omitempty"`
+	Reasons       []string               `protobuf:"bytes,4,rep,name=reasons,proto3" json:"reasons,omitempty"`
+	Unsearched    []string               `protobuf:"bytes,5,rep,name=unsearched,proto3" json:"unsearched,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Erasure) Reset() {
+	*x = Erasure{}
+	mi := &file_waystation_v1_waystation_proto_msgTypes[149]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Erasure) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Erasure) ProtoMessage() {}
+
+func (x *Erasure) ProtoReflect() protoreflect.Message {
+	mi := &file_waystation_v1_waystation_proto_msgTypes[149]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Erasure.ProtoReflect.Descriptor instead.
+func (*Erasure) Descriptor() ([]byte, []int) {
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{149}
+}
+
+func (x *Erasure) GetErased() bool {
+	if x != nil {
+		return x.Erased
+	}
+	return false
+}
+
+func (x *Erasure) GetConfirmed() []string {
+	if x != nil {
+		return x.Confirmed
+	}
+	return nil
+}
+
+func (x *Erasure) GetPending() []string {
+	if x != nil {
+		return x.Pending
+	}
+	return nil
+}
+
+func (x *Erasure) GetReasons() []string {
+	if x != nil {
+		return x.Reasons
+	}
+	return nil
+}
+
+func (x *Erasure) GetUnsearched() []string {
+	if x != nil {
+		return x.Unsearched
+	}
+	return nil
+}
+
+type ListTimersRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// RepoID, if set, limits the list to one repository, with its unordered packets.
+	RepoId string `protobuf:"bytes,1,opt,name=repo_id,json=repoId,proto3" json:"repo_id,omitempty"`
+	// Limit is the page size: at most 1,000; 0 means 100.
+	Limit         uint32 `protobuf:"varint,2,opt,name=limit,proto3" json:"limit,omitempty"`
+	Cursor        string `protobuf:"bytes,3,opt,name=cursor,proto3" json:"cursor,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListTimersRequest) Reset() {
+	*x = ListTimersRequest{}
+	mi := &file_waystation_v1_waystation_proto_msgTypes[150]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListTimersRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListTimersRequest) ProtoMessage() {}
+
+func (x *ListTimersRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_waystation_v1_waystation_proto_msgTypes[150]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListTimersRequest.ProtoReflect.Descriptor instead.
+func (*ListTimersRequest) Descriptor() ([]byte, []int) {
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{150}
+}
+
+func (x *ListTimersRequest) GetRepoId() string {
+	if x != nil {
+		return x.RepoId
+	}
+	return ""
+}
+
+func (x *ListTimersRequest) GetLimit() uint32 {
+	if x != nil {
+		return x.Limit
+	}
+	return 0
+}
+
+func (x *ListTimersRequest) GetCursor() string {
+	if x != nil {
+		return x.Cursor
+	}
+	return ""
+}
+
+type ListTimersResponse struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Timers []*TimerInfo           `protobuf:"bytes,1,rep,name=timers,proto3" json:"timers,omitempty"`
+	// Cursor selects the next page. It is empty after the last page.
+	Cursor        string `protobuf:"bytes,2,opt,name=cursor,proto3" json:"cursor,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListTimersResponse) Reset() {
+	*x = ListTimersResponse{}
+	mi := &file_waystation_v1_waystation_proto_msgTypes[151]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListTimersResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListTimersResponse) ProtoMessage() {}
+
+func (x *ListTimersResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_waystation_v1_waystation_proto_msgTypes[151]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListTimersResponse.ProtoReflect.Descriptor instead.
+func (*ListTimersResponse) Descriptor() ([]byte, []int) {
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{151}
+}
+
+func (x *ListTimersResponse) GetTimers() []*TimerInfo {
+	if x != nil {
+		return x.Timers
+	}
+	return nil
+}
+
+func (x *ListTimersResponse) GetCursor() string {
+	if x != nil {
+		return x.Cursor
+	}
+	return ""
+}
+
+// TimerInfo describes a timer that has not fired.
+type TimerInfo struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	RepoId string                 `protobuf:"bytes,1,opt,name=repo_id,json=repoId,proto3" json:"repo_id,omitempty"`
+	// Name starts with ~ if the timer was set without one.
+	Name string `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	// DueAt is when the timer fires, by the cluster's clock.
+	DueAt *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=due_at,json=dueAt,proto3" json:"due_at,omitempty"`
+	Kind  string                 `protobuf:"bytes,4,opt,name=kind,proto3" json:"kind,omitempty"`
+	// Bytes is the size of the packet, with its metadata.
+	Bytes         uint32 `protobuf:"varint,5,opt,name=bytes,proto3" json:"bytes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TimerInfo) Reset() {
+	*x = TimerInfo{}
+	mi := &file_waystation_v1_waystation_proto_msgTypes[152]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TimerInfo) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TimerInfo) ProtoMessage() {}
+
+func (x *TimerInfo) ProtoReflect() protoreflect.Message {
+	mi := &file_waystation_v1_waystation_proto_msgTypes[152]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TimerInfo.ProtoReflect.Descriptor instead.
+func (*TimerInfo) Descriptor() ([]byte, []int) {
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{152}
+}
+
+func (x *TimerInfo) GetRepoId() string {
+	if x != nil {
+		return x.RepoId
+	}
+	return ""
+}
+
+func (x *TimerInfo) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *TimerInfo) GetDueAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.DueAt
+	}
+	return nil
+}
+
+func (x *TimerInfo) GetKind() string {
+	if x != nil {
+		return x.Kind
+	}
+	return ""
+}
+
+func (x *TimerInfo) GetBytes() uint32 {
+	if x != nil {
+		return x.Bytes
+	}
+	return 0
+}
+
+type CancelTimerRequest struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	RepoId string                 `protobuf:"bytes,1,opt,name=repo_id,json=repoId,proto3" json:"repo_id,omitempty"`
+	Name   string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	// Erase also removes the timer's packet from the disks of all replicas, unless the timer has fired. Use ErasePacket then.
+	Erase bool `protobuf:"varint,3,opt,name=erase,proto3" json:"erase,omitempty"`
+	// WaitMs is as in ErasePacketRequest.
+	WaitMs        uint32 `protobuf:"varint,4,opt,name=wait_ms,json=waitMs,proto3" json:"wait_ms,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CancelTimerRequest) Reset() {
+	*x = CancelTimerRequest{}
+	mi := &file_waystation_v1_waystation_proto_msgTypes[153]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CancelTimerRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CancelTimerRequest) ProtoMessage() {}
+
+func (x *CancelTimerRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_waystation_v1_waystation_proto_msgTypes[153]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CancelTimerRequest.ProtoReflect.Descriptor instead.
+func (*CancelTimerRequest) Descriptor() ([]byte, []int) {
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{153}
+}
+
+func (x *CancelTimerRequest) GetRepoId() string {
+	if x != nil {
+		return x.RepoId
+	}
+	return ""
+}
+
+func (x *CancelTimerRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *CancelTimerRequest) GetErase() bool {
+	if x != nil {
+		return x.Erase
+	}
+	return false
+}
+
+func (x *CancelTimerRequest) GetWaitMs() uint32 {
+	if x != nil {
+		return x.WaitMs
+	}
+	return 0
+}
+
+type CancelTimerResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Cancelled is false if there was no such timer, or a worker has started its packet.
+	Cancelled bool `protobuf:"varint,1,opt,name=cancelled,proto3" json:"cancelled,omitempty"`
+	// Erasure is set if the request asked for an erase.
+	Erasure       *Erasure `protobuf:"bytes,2,opt,name=erasure,proto3" json:"erasure,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CancelTimerResponse) Reset() {
+	*x = CancelTimerResponse{}
+	mi := &file_waystation_v1_waystation_proto_msgTypes[154]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CancelTimerResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CancelTimerResponse) ProtoMessage() {}
+
+func (x *CancelTimerResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_waystation_v1_waystation_proto_msgTypes[154]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CancelTimerResponse.ProtoReflect.Descriptor instead.
+func (*CancelTimerResponse) Descriptor() ([]byte, []int) {
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{154}
+}
+
+func (x *CancelTimerResponse) GetCancelled() bool {
+	if x != nil {
+		return x.Cancelled
+	}
+	return false
+}
+
+func (x *CancelTimerResponse) GetErasure() *Erasure {
+	if x != nil {
+		return x.Erasure
+	}
+	return nil
+}
+
 // ErasePacketRequest selects a packet in the same way as LookupPacketRequest.
 type ErasePacketRequest struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
@@ -11621,7 +12886,7 @@ type ErasePacketRequest struct {
 
 func (x *ErasePacketRequest) Reset() {
 	*x = ErasePacketRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[137]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[155]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11633,7 +12898,7 @@ func (x *ErasePacketRequest) String() string {
 func (*ErasePacketRequest) ProtoMessage() {}
 
 func (x *ErasePacketRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[137]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[155]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11646,7 +12911,7 @@ func (x *ErasePacketRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ErasePacketRequest.ProtoReflect.Descriptor instead.
 func (*ErasePacketRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{137}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{155}
 }
 
 func (x *ErasePacketRequest) GetRepoId() string {
@@ -11718,7 +12983,7 @@ type ErasePacketResponse struct {
 
 func (x *ErasePacketResponse) Reset() {
 	*x = ErasePacketResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[138]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[156]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11730,7 +12995,7 @@ func (x *ErasePacketResponse) String() string {
 func (*ErasePacketResponse) ProtoMessage() {}
 
 func (x *ErasePacketResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[138]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[156]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11743,7 +13008,7 @@ func (x *ErasePacketResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ErasePacketResponse.ProtoReflect.Descriptor instead.
 func (*ErasePacketResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{138}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{156}
 }
 
 func (x *ErasePacketResponse) GetSequence() uint64 {
@@ -11834,7 +13099,7 @@ type NamespaceSettings struct {
 
 func (x *NamespaceSettings) Reset() {
 	*x = NamespaceSettings{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[139]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[157]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11846,7 +13111,7 @@ func (x *NamespaceSettings) String() string {
 func (*NamespaceSettings) ProtoMessage() {}
 
 func (x *NamespaceSettings) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[139]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[157]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11859,7 +13124,7 @@ func (x *NamespaceSettings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NamespaceSettings.ProtoReflect.Descriptor instead.
 func (*NamespaceSettings) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{139}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{157}
 }
 
 func (x *NamespaceSettings) GetRetention() *durationpb.Duration {
@@ -11931,7 +13196,7 @@ type Namespace struct {
 
 func (x *Namespace) Reset() {
 	*x = Namespace{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[140]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[158]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11943,7 +13208,7 @@ func (x *Namespace) String() string {
 func (*Namespace) ProtoMessage() {}
 
 func (x *Namespace) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[140]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[158]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11956,7 +13221,7 @@ func (x *Namespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Namespace.ProtoReflect.Descriptor instead.
 func (*Namespace) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{140}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{158}
 }
 
 func (x *Namespace) GetName() string {
@@ -11990,7 +13255,7 @@ type CreateNamespaceRequest struct {
 
 func (x *CreateNamespaceRequest) Reset() {
 	*x = CreateNamespaceRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[141]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[159]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12002,7 +13267,7 @@ func (x *CreateNamespaceRequest) String() string {
 func (*CreateNamespaceRequest) ProtoMessage() {}
 
 func (x *CreateNamespaceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[141]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[159]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12015,7 +13280,7 @@ func (x *CreateNamespaceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateNamespaceRequest.ProtoReflect.Descriptor instead.
 func (*CreateNamespaceRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{141}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{159}
 }
 
 func (x *CreateNamespaceRequest) GetName() string {
@@ -12041,7 +13306,7 @@ type CreateNamespaceResponse struct {
 
 func (x *CreateNamespaceResponse) Reset() {
 	*x = CreateNamespaceResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[142]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[160]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12053,7 +13318,7 @@ func (x *CreateNamespaceResponse) String() string {
 func (*CreateNamespaceResponse) ProtoMessage() {}
 
 func (x *CreateNamespaceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[142]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[160]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12066,7 +13331,7 @@ func (x *CreateNamespaceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateNamespaceResponse.ProtoReflect.Descriptor instead.
 func (*CreateNamespaceResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{142}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{160}
 }
 
 func (x *CreateNamespaceResponse) GetNamespace() *Namespace {
@@ -12086,7 +13351,7 @@ type UpdateNamespaceRequest struct {
 
 func (x *UpdateNamespaceRequest) Reset() {
 	*x = UpdateNamespaceRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[143]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[161]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12098,7 +13363,7 @@ func (x *UpdateNamespaceRequest) String() string {
 func (*UpdateNamespaceRequest) ProtoMessage() {}
 
 func (x *UpdateNamespaceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[143]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[161]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12111,7 +13376,7 @@ func (x *UpdateNamespaceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateNamespaceRequest.ProtoReflect.Descriptor instead.
 func (*UpdateNamespaceRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{143}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{161}
 }
 
 func (x *UpdateNamespaceRequest) GetName() string {
@@ -12137,7 +13402,7 @@ type UpdateNamespaceResponse struct {
 
 func (x *UpdateNamespaceResponse) Reset() {
 	*x = UpdateNamespaceResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[144]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[162]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12149,7 +13414,7 @@ func (x *UpdateNamespaceResponse) String() string {
 func (*UpdateNamespaceResponse) ProtoMessage() {}
 
 func (x *UpdateNamespaceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[144]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[162]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12162,7 +13427,7 @@ func (x *UpdateNamespaceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateNamespaceResponse.ProtoReflect.Descriptor instead.
 func (*UpdateNamespaceResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{144}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{162}
 }
 
 func (x *UpdateNamespaceResponse) GetNamespace() *Namespace {
@@ -12181,7 +13446,7 @@ type DeleteNamespaceRequest struct {
 
 func (x *DeleteNamespaceRequest) Reset() {
 	*x = DeleteNamespaceRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[145]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[163]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12193,7 +13458,7 @@ func (x *DeleteNamespaceRequest) String() string {
 func (*DeleteNamespaceRequest) ProtoMessage() {}
 
 func (x *DeleteNamespaceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[145]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[163]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12206,7 +13471,7 @@ func (x *DeleteNamespaceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteNamespaceRequest.ProtoReflect.Descriptor instead.
 func (*DeleteNamespaceRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{145}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{163}
 }
 
 func (x *DeleteNamespaceRequest) GetName() string {
@@ -12224,7 +13489,7 @@ type DeleteNamespaceResponse struct {
 
 func (x *DeleteNamespaceResponse) Reset() {
 	*x = DeleteNamespaceResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[146]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[164]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12236,7 +13501,7 @@ func (x *DeleteNamespaceResponse) String() string {
 func (*DeleteNamespaceResponse) ProtoMessage() {}
 
 func (x *DeleteNamespaceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[146]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[164]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12249,7 +13514,7 @@ func (x *DeleteNamespaceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteNamespaceResponse.ProtoReflect.Descriptor instead.
 func (*DeleteNamespaceResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{146}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{164}
 }
 
 type GetNamespaceRequest struct {
@@ -12261,7 +13526,7 @@ type GetNamespaceRequest struct {
 
 func (x *GetNamespaceRequest) Reset() {
 	*x = GetNamespaceRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[147]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[165]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12273,7 +13538,7 @@ func (x *GetNamespaceRequest) String() string {
 func (*GetNamespaceRequest) ProtoMessage() {}
 
 func (x *GetNamespaceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[147]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[165]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12286,7 +13551,7 @@ func (x *GetNamespaceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetNamespaceRequest.ProtoReflect.Descriptor instead.
 func (*GetNamespaceRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{147}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{165}
 }
 
 func (x *GetNamespaceRequest) GetName() string {
@@ -12308,14 +13573,16 @@ type GetNamespaceResponse struct {
 	// Unanswered lists the partitions that are missing from packets and bytes.
 	Unanswered []uint32 `protobuf:"varint,6,rep,packed,name=unanswered,proto3" json:"unanswered,omitempty"`
 	// DeadBytes is the size of the dead letters and the redriven packets. The field `packets` does not count them.
-	DeadBytes     uint64 `protobuf:"varint,7,opt,name=dead_bytes,json=deadBytes,proto3" json:"dead_bytes,omitempty"`
+	DeadBytes uint64 `protobuf:"varint,7,opt,name=dead_bytes,json=deadBytes,proto3" json:"dead_bytes,omitempty"`
+	// HeldBytes is the size of the states, checkpoints, timers and waiting sends. Bytes includes it.
+	HeldBytes     uint64 `protobuf:"varint,8,opt,name=held_bytes,json=heldBytes,proto3" json:"held_bytes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GetNamespaceResponse) Reset() {
 	*x = GetNamespaceResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[148]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[166]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12327,7 +13594,7 @@ func (x *GetNamespaceResponse) String() string {
 func (*GetNamespaceResponse) ProtoMessage() {}
 
 func (x *GetNamespaceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[148]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[166]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12340,7 +13607,7 @@ func (x *GetNamespaceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetNamespaceResponse.ProtoReflect.Descriptor instead.
 func (*GetNamespaceResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{148}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{166}
 }
 
 func (x *GetNamespaceResponse) GetNamespace() *Namespace {
@@ -12392,6 +13659,13 @@ func (x *GetNamespaceResponse) GetDeadBytes() uint64 {
 	return 0
 }
 
+func (x *GetNamespaceResponse) GetHeldBytes() uint64 {
+	if x != nil {
+		return x.HeldBytes
+	}
+	return 0
+}
+
 type ListNamespacesRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Limit is the page size: at most 1,000; 0 means 1,000.
@@ -12406,7 +13680,7 @@ type ListNamespacesRequest struct {
 
 func (x *ListNamespacesRequest) Reset() {
 	*x = ListNamespacesRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[149]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[167]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12418,7 +13692,7 @@ func (x *ListNamespacesRequest) String() string {
 func (*ListNamespacesRequest) ProtoMessage() {}
 
 func (x *ListNamespacesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[149]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[167]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12431,7 +13705,7 @@ func (x *ListNamespacesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNamespacesRequest.ProtoReflect.Descriptor instead.
 func (*ListNamespacesRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{149}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{167}
 }
 
 func (x *ListNamespacesRequest) GetLimit() uint32 {
@@ -12466,7 +13740,7 @@ type ListNamespacesResponse struct {
 
 func (x *ListNamespacesResponse) Reset() {
 	*x = ListNamespacesResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[150]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[168]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12478,7 +13752,7 @@ func (x *ListNamespacesResponse) String() string {
 func (*ListNamespacesResponse) ProtoMessage() {}
 
 func (x *ListNamespacesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[150]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[168]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12491,7 +13765,7 @@ func (x *ListNamespacesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNamespacesResponse.ProtoReflect.Descriptor instead.
 func (*ListNamespacesResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{150}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{168}
 }
 
 func (x *ListNamespacesResponse) GetNamespaces() []*Namespace {
@@ -12524,7 +13798,7 @@ type ScheduleDefinition struct {
 
 func (x *ScheduleDefinition) Reset() {
 	*x = ScheduleDefinition{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[151]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[169]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12536,7 +13810,7 @@ func (x *ScheduleDefinition) String() string {
 func (*ScheduleDefinition) ProtoMessage() {}
 
 func (x *ScheduleDefinition) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[151]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[169]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12549,7 +13823,7 @@ func (x *ScheduleDefinition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleDefinition.ProtoReflect.Descriptor instead.
 func (*ScheduleDefinition) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{151}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{169}
 }
 
 func (x *ScheduleDefinition) GetCron() string {
@@ -12588,7 +13862,7 @@ type Schedule struct {
 
 func (x *Schedule) Reset() {
 	*x = Schedule{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[152]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[170]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12600,7 +13874,7 @@ func (x *Schedule) String() string {
 func (*Schedule) ProtoMessage() {}
 
 func (x *Schedule) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[152]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[170]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12613,7 +13887,7 @@ func (x *Schedule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Schedule.ProtoReflect.Descriptor instead.
 func (*Schedule) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{152}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{170}
 }
 
 func (x *Schedule) GetName() string {
@@ -12661,7 +13935,7 @@ type CreateScheduleRequest struct {
 
 func (x *CreateScheduleRequest) Reset() {
 	*x = CreateScheduleRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[153]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[171]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12673,7 +13947,7 @@ func (x *CreateScheduleRequest) String() string {
 func (*CreateScheduleRequest) ProtoMessage() {}
 
 func (x *CreateScheduleRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[153]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[171]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12686,7 +13960,7 @@ func (x *CreateScheduleRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateScheduleRequest.ProtoReflect.Descriptor instead.
 func (*CreateScheduleRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{153}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{171}
 }
 
 func (x *CreateScheduleRequest) GetName() string {
@@ -12712,7 +13986,7 @@ type CreateScheduleResponse struct {
 
 func (x *CreateScheduleResponse) Reset() {
 	*x = CreateScheduleResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[154]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[172]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12724,7 +13998,7 @@ func (x *CreateScheduleResponse) String() string {
 func (*CreateScheduleResponse) ProtoMessage() {}
 
 func (x *CreateScheduleResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[154]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[172]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12737,7 +14011,7 @@ func (x *CreateScheduleResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateScheduleResponse.ProtoReflect.Descriptor instead.
 func (*CreateScheduleResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{154}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{172}
 }
 
 func (x *CreateScheduleResponse) GetSchedule() *Schedule {
@@ -12757,7 +14031,7 @@ type UpdateScheduleRequest struct {
 
 func (x *UpdateScheduleRequest) Reset() {
 	*x = UpdateScheduleRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[155]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[173]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12769,7 +14043,7 @@ func (x *UpdateScheduleRequest) String() string {
 func (*UpdateScheduleRequest) ProtoMessage() {}
 
 func (x *UpdateScheduleRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[155]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[173]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12782,7 +14056,7 @@ func (x *UpdateScheduleRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateScheduleRequest.ProtoReflect.Descriptor instead.
 func (*UpdateScheduleRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{155}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{173}
 }
 
 func (x *UpdateScheduleRequest) GetName() string {
@@ -12808,7 +14082,7 @@ type UpdateScheduleResponse struct {
 
 func (x *UpdateScheduleResponse) Reset() {
 	*x = UpdateScheduleResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[156]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[174]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12820,7 +14094,7 @@ func (x *UpdateScheduleResponse) String() string {
 func (*UpdateScheduleResponse) ProtoMessage() {}
 
 func (x *UpdateScheduleResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[156]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[174]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12833,7 +14107,7 @@ func (x *UpdateScheduleResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateScheduleResponse.ProtoReflect.Descriptor instead.
 func (*UpdateScheduleResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{156}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{174}
 }
 
 func (x *UpdateScheduleResponse) GetSchedule() *Schedule {
@@ -12852,7 +14126,7 @@ type DeleteScheduleRequest struct {
 
 func (x *DeleteScheduleRequest) Reset() {
 	*x = DeleteScheduleRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[157]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[175]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12864,7 +14138,7 @@ func (x *DeleteScheduleRequest) String() string {
 func (*DeleteScheduleRequest) ProtoMessage() {}
 
 func (x *DeleteScheduleRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[157]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[175]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12877,7 +14151,7 @@ func (x *DeleteScheduleRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteScheduleRequest.ProtoReflect.Descriptor instead.
 func (*DeleteScheduleRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{157}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{175}
 }
 
 func (x *DeleteScheduleRequest) GetName() string {
@@ -12895,7 +14169,7 @@ type DeleteScheduleResponse struct {
 
 func (x *DeleteScheduleResponse) Reset() {
 	*x = DeleteScheduleResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[158]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[176]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12907,7 +14181,7 @@ func (x *DeleteScheduleResponse) String() string {
 func (*DeleteScheduleResponse) ProtoMessage() {}
 
 func (x *DeleteScheduleResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[158]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[176]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12920,7 +14194,7 @@ func (x *DeleteScheduleResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteScheduleResponse.ProtoReflect.Descriptor instead.
 func (*DeleteScheduleResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{158}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{176}
 }
 
 type ListSchedulesRequest struct {
@@ -12937,7 +14211,7 @@ type ListSchedulesRequest struct {
 
 func (x *ListSchedulesRequest) Reset() {
 	*x = ListSchedulesRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[159]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[177]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12949,7 +14223,7 @@ func (x *ListSchedulesRequest) String() string {
 func (*ListSchedulesRequest) ProtoMessage() {}
 
 func (x *ListSchedulesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[159]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[177]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12962,7 +14236,7 @@ func (x *ListSchedulesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSchedulesRequest.ProtoReflect.Descriptor instead.
 func (*ListSchedulesRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{159}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{177}
 }
 
 func (x *ListSchedulesRequest) GetCursor() string {
@@ -12997,7 +14271,7 @@ type ListSchedulesResponse struct {
 
 func (x *ListSchedulesResponse) Reset() {
 	*x = ListSchedulesResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[160]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[178]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13009,7 +14283,7 @@ func (x *ListSchedulesResponse) String() string {
 func (*ListSchedulesResponse) ProtoMessage() {}
 
 func (x *ListSchedulesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[160]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[178]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13022,7 +14296,7 @@ func (x *ListSchedulesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSchedulesResponse.ProtoReflect.Descriptor instead.
 func (*ListSchedulesResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{160}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{178}
 }
 
 func (x *ListSchedulesResponse) GetSchedules() []*Schedule {
@@ -13055,7 +14329,7 @@ type SharedLimitSettings struct {
 
 func (x *SharedLimitSettings) Reset() {
 	*x = SharedLimitSettings{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[161]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[179]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13067,7 +14341,7 @@ func (x *SharedLimitSettings) String() string {
 func (*SharedLimitSettings) ProtoMessage() {}
 
 func (x *SharedLimitSettings) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[161]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[179]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13080,7 +14354,7 @@ func (x *SharedLimitSettings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SharedLimitSettings.ProtoReflect.Descriptor instead.
 func (*SharedLimitSettings) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{161}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{179}
 }
 
 func (x *SharedLimitSettings) GetRateLimit() string {
@@ -13120,7 +14394,7 @@ type SharedLimit struct {
 
 func (x *SharedLimit) Reset() {
 	*x = SharedLimit{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[162]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[180]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13132,7 +14406,7 @@ func (x *SharedLimit) String() string {
 func (*SharedLimit) ProtoMessage() {}
 
 func (x *SharedLimit) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[162]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[180]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13145,7 +14419,7 @@ func (x *SharedLimit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SharedLimit.ProtoReflect.Descriptor instead.
 func (*SharedLimit) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{162}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{180}
 }
 
 func (x *SharedLimit) GetName() string {
@@ -13193,7 +14467,7 @@ type SharedLimitUse struct {
 
 func (x *SharedLimitUse) Reset() {
 	*x = SharedLimitUse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[163]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[181]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13205,7 +14479,7 @@ func (x *SharedLimitUse) String() string {
 func (*SharedLimitUse) ProtoMessage() {}
 
 func (x *SharedLimitUse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[163]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[181]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13218,7 +14492,7 @@ func (x *SharedLimitUse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SharedLimitUse.ProtoReflect.Descriptor instead.
 func (*SharedLimitUse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{163}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{181}
 }
 
 func (x *SharedLimitUse) GetGroup() string {
@@ -13245,7 +14519,7 @@ type CreateSharedLimitRequest struct {
 
 func (x *CreateSharedLimitRequest) Reset() {
 	*x = CreateSharedLimitRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[164]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[182]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13257,7 +14531,7 @@ func (x *CreateSharedLimitRequest) String() string {
 func (*CreateSharedLimitRequest) ProtoMessage() {}
 
 func (x *CreateSharedLimitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[164]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[182]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13270,7 +14544,7 @@ func (x *CreateSharedLimitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateSharedLimitRequest.ProtoReflect.Descriptor instead.
 func (*CreateSharedLimitRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{164}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{182}
 }
 
 func (x *CreateSharedLimitRequest) GetName() string {
@@ -13296,7 +14570,7 @@ type CreateSharedLimitResponse struct {
 
 func (x *CreateSharedLimitResponse) Reset() {
 	*x = CreateSharedLimitResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[165]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[183]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13308,7 +14582,7 @@ func (x *CreateSharedLimitResponse) String() string {
 func (*CreateSharedLimitResponse) ProtoMessage() {}
 
 func (x *CreateSharedLimitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[165]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[183]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13321,7 +14595,7 @@ func (x *CreateSharedLimitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateSharedLimitResponse.ProtoReflect.Descriptor instead.
 func (*CreateSharedLimitResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{165}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{183}
 }
 
 func (x *CreateSharedLimitResponse) GetLimit() *SharedLimit {
@@ -13341,7 +14615,7 @@ type UpdateSharedLimitRequest struct {
 
 func (x *UpdateSharedLimitRequest) Reset() {
 	*x = UpdateSharedLimitRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[166]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[184]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13353,7 +14627,7 @@ func (x *UpdateSharedLimitRequest) String() string {
 func (*UpdateSharedLimitRequest) ProtoMessage() {}
 
 func (x *UpdateSharedLimitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[166]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[184]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13366,7 +14640,7 @@ func (x *UpdateSharedLimitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateSharedLimitRequest.ProtoReflect.Descriptor instead.
 func (*UpdateSharedLimitRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{166}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{184}
 }
 
 func (x *UpdateSharedLimitRequest) GetName() string {
@@ -13392,7 +14666,7 @@ type UpdateSharedLimitResponse struct {
 
 func (x *UpdateSharedLimitResponse) Reset() {
 	*x = UpdateSharedLimitResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[167]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[185]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13404,7 +14678,7 @@ func (x *UpdateSharedLimitResponse) String() string {
 func (*UpdateSharedLimitResponse) ProtoMessage() {}
 
 func (x *UpdateSharedLimitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[167]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[185]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13417,7 +14691,7 @@ func (x *UpdateSharedLimitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateSharedLimitResponse.ProtoReflect.Descriptor instead.
 func (*UpdateSharedLimitResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{167}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{185}
 }
 
 func (x *UpdateSharedLimitResponse) GetLimit() *SharedLimit {
@@ -13436,7 +14710,7 @@ type DeleteSharedLimitRequest struct {
 
 func (x *DeleteSharedLimitRequest) Reset() {
 	*x = DeleteSharedLimitRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[168]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[186]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13448,7 +14722,7 @@ func (x *DeleteSharedLimitRequest) String() string {
 func (*DeleteSharedLimitRequest) ProtoMessage() {}
 
 func (x *DeleteSharedLimitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[168]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[186]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13461,7 +14735,7 @@ func (x *DeleteSharedLimitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSharedLimitRequest.ProtoReflect.Descriptor instead.
 func (*DeleteSharedLimitRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{168}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{186}
 }
 
 func (x *DeleteSharedLimitRequest) GetName() string {
@@ -13479,7 +14753,7 @@ type DeleteSharedLimitResponse struct {
 
 func (x *DeleteSharedLimitResponse) Reset() {
 	*x = DeleteSharedLimitResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[169]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[187]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13491,7 +14765,7 @@ func (x *DeleteSharedLimitResponse) String() string {
 func (*DeleteSharedLimitResponse) ProtoMessage() {}
 
 func (x *DeleteSharedLimitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[169]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[187]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13504,7 +14778,7 @@ func (x *DeleteSharedLimitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSharedLimitResponse.ProtoReflect.Descriptor instead.
 func (*DeleteSharedLimitResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{169}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{187}
 }
 
 type ListSharedLimitsRequest struct {
@@ -13517,7 +14791,7 @@ type ListSharedLimitsRequest struct {
 
 func (x *ListSharedLimitsRequest) Reset() {
 	*x = ListSharedLimitsRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[170]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[188]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13529,7 +14803,7 @@ func (x *ListSharedLimitsRequest) String() string {
 func (*ListSharedLimitsRequest) ProtoMessage() {}
 
 func (x *ListSharedLimitsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[170]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[188]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13542,7 +14816,7 @@ func (x *ListSharedLimitsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSharedLimitsRequest.ProtoReflect.Descriptor instead.
 func (*ListSharedLimitsRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{170}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{188}
 }
 
 func (x *ListSharedLimitsRequest) GetName() string {
@@ -13561,7 +14835,7 @@ type ListSharedLimitsResponse struct {
 
 func (x *ListSharedLimitsResponse) Reset() {
 	*x = ListSharedLimitsResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[171]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[189]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13573,7 +14847,7 @@ func (x *ListSharedLimitsResponse) String() string {
 func (*ListSharedLimitsResponse) ProtoMessage() {}
 
 func (x *ListSharedLimitsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[171]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[189]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13586,7 +14860,7 @@ func (x *ListSharedLimitsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSharedLimitsResponse.ProtoReflect.Descriptor instead.
 func (*ListSharedLimitsResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{171}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{189}
 }
 
 func (x *ListSharedLimitsResponse) GetLimits() []*SharedLimit {
@@ -13615,7 +14889,7 @@ type CheckSettingsRequest struct {
 
 func (x *CheckSettingsRequest) Reset() {
 	*x = CheckSettingsRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[172]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[190]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13627,7 +14901,7 @@ func (x *CheckSettingsRequest) String() string {
 func (*CheckSettingsRequest) ProtoMessage() {}
 
 func (x *CheckSettingsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[172]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[190]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13640,7 +14914,7 @@ func (x *CheckSettingsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckSettingsRequest.ProtoReflect.Descriptor instead.
 func (*CheckSettingsRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{172}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{190}
 }
 
 func (x *CheckSettingsRequest) GetName() string {
@@ -13741,7 +15015,7 @@ type CheckSettingsResponse struct {
 
 func (x *CheckSettingsResponse) Reset() {
 	*x = CheckSettingsResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[173]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[191]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13753,7 +15027,7 @@ func (x *CheckSettingsResponse) String() string {
 func (*CheckSettingsResponse) ProtoMessage() {}
 
 func (x *CheckSettingsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[173]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[191]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13766,7 +15040,7 @@ func (x *CheckSettingsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckSettingsResponse.ProtoReflect.Descriptor instead.
 func (*CheckSettingsResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{173}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{191}
 }
 
 func (x *CheckSettingsResponse) GetGroup() *GroupSettings {
@@ -13805,7 +15079,7 @@ type UpgradeClusterRequest struct {
 
 func (x *UpgradeClusterRequest) Reset() {
 	*x = UpgradeClusterRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[174]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[192]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13817,7 +15091,7 @@ func (x *UpgradeClusterRequest) String() string {
 func (*UpgradeClusterRequest) ProtoMessage() {}
 
 func (x *UpgradeClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[174]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[192]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13830,7 +15104,7 @@ func (x *UpgradeClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpgradeClusterRequest.ProtoReflect.Descriptor instead.
 func (*UpgradeClusterRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{174}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{192}
 }
 
 type UpgradeClusterResponse struct {
@@ -13842,7 +15116,7 @@ type UpgradeClusterResponse struct {
 
 func (x *UpgradeClusterResponse) Reset() {
 	*x = UpgradeClusterResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[175]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[193]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13854,7 +15128,7 @@ func (x *UpgradeClusterResponse) String() string {
 func (*UpgradeClusterResponse) ProtoMessage() {}
 
 func (x *UpgradeClusterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[175]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[193]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13867,7 +15141,7 @@ func (x *UpgradeClusterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpgradeClusterResponse.ProtoReflect.Descriptor instead.
 func (*UpgradeClusterResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{175}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{193}
 }
 
 func (x *UpgradeClusterResponse) GetFeatureLevel() uint32 {
@@ -13887,7 +15161,7 @@ type ListFindingsRequest struct {
 
 func (x *ListFindingsRequest) Reset() {
 	*x = ListFindingsRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[176]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[194]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13899,7 +15173,7 @@ func (x *ListFindingsRequest) String() string {
 func (*ListFindingsRequest) ProtoMessage() {}
 
 func (x *ListFindingsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[176]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[194]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13912,7 +15186,7 @@ func (x *ListFindingsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListFindingsRequest.ProtoReflect.Descriptor instead.
 func (*ListFindingsRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{176}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{194}
 }
 
 func (x *ListFindingsRequest) GetLimit() uint32 {
@@ -13937,7 +15211,7 @@ type ListFindingsResponse struct {
 
 func (x *ListFindingsResponse) Reset() {
 	*x = ListFindingsResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[177]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[195]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13949,7 +15223,7 @@ func (x *ListFindingsResponse) String() string {
 func (*ListFindingsResponse) ProtoMessage() {}
 
 func (x *ListFindingsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[177]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[195]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13962,7 +15236,7 @@ func (x *ListFindingsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListFindingsResponse.ProtoReflect.Descriptor instead.
 func (*ListFindingsResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{177}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{195}
 }
 
 func (x *ListFindingsResponse) GetFindings() []*Finding {
@@ -14024,7 +15298,7 @@ type Finding struct {
 
 func (x *Finding) Reset() {
 	*x = Finding{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[178]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[196]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14036,7 +15310,7 @@ func (x *Finding) String() string {
 func (*Finding) ProtoMessage() {}
 
 func (x *Finding) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[178]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[196]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14049,7 +15323,7 @@ func (x *Finding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Finding.ProtoReflect.Descriptor instead.
 func (*Finding) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{178}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{196}
 }
 
 func (x *Finding) GetKind() string {
@@ -14146,7 +15420,7 @@ type GetFiguresRequest struct {
 
 func (x *GetFiguresRequest) Reset() {
 	*x = GetFiguresRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[179]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[197]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14158,7 +15432,7 @@ func (x *GetFiguresRequest) String() string {
 func (*GetFiguresRequest) ProtoMessage() {}
 
 func (x *GetFiguresRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[179]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[197]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14171,7 +15445,7 @@ func (x *GetFiguresRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetFiguresRequest.ProtoReflect.Descriptor instead.
 func (*GetFiguresRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{179}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{197}
 }
 
 func (x *GetFiguresRequest) GetSince() *timestamppb.Timestamp {
@@ -14201,7 +15475,7 @@ type GetFiguresResponse struct {
 
 func (x *GetFiguresResponse) Reset() {
 	*x = GetFiguresResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[180]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[198]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14213,7 +15487,7 @@ func (x *GetFiguresResponse) String() string {
 func (*GetFiguresResponse) ProtoMessage() {}
 
 func (x *GetFiguresResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[180]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[198]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14226,7 +15500,7 @@ func (x *GetFiguresResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetFiguresResponse.ProtoReflect.Descriptor instead.
 func (*GetFiguresResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{180}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{198}
 }
 
 func (x *GetFiguresResponse) GetPoints() []*FigurePoint {
@@ -14304,7 +15578,7 @@ type FigurePoint struct {
 
 func (x *FigurePoint) Reset() {
 	*x = FigurePoint{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[181]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[199]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14316,7 +15590,7 @@ func (x *FigurePoint) String() string {
 func (*FigurePoint) ProtoMessage() {}
 
 func (x *FigurePoint) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[181]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[199]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14329,7 +15603,7 @@ func (x *FigurePoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FigurePoint.ProtoReflect.Descriptor instead.
 func (*FigurePoint) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{181}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{199}
 }
 
 func (x *FigurePoint) GetAt() *timestamppb.Timestamp {
@@ -14442,7 +15716,7 @@ type Percentiles struct {
 
 func (x *Percentiles) Reset() {
 	*x = Percentiles{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[182]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[200]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14454,7 +15728,7 @@ func (x *Percentiles) String() string {
 func (*Percentiles) ProtoMessage() {}
 
 func (x *Percentiles) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[182]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[200]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14467,7 +15741,7 @@ func (x *Percentiles) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Percentiles.ProtoReflect.Descriptor instead.
 func (*Percentiles) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{182}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{200}
 }
 
 func (x *Percentiles) GetP50() float64 {
@@ -14492,7 +15766,7 @@ type DescribeClusterRequest struct {
 
 func (x *DescribeClusterRequest) Reset() {
 	*x = DescribeClusterRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[183]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[201]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14504,7 +15778,7 @@ func (x *DescribeClusterRequest) String() string {
 func (*DescribeClusterRequest) ProtoMessage() {}
 
 func (x *DescribeClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[183]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[201]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14517,7 +15791,7 @@ func (x *DescribeClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeClusterRequest.ProtoReflect.Descriptor instead.
 func (*DescribeClusterRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{183}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{201}
 }
 
 type DescribeClusterResponse struct {
@@ -14559,7 +15833,7 @@ type DescribeClusterResponse struct {
 
 func (x *DescribeClusterResponse) Reset() {
 	*x = DescribeClusterResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[184]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[202]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14571,7 +15845,7 @@ func (x *DescribeClusterResponse) String() string {
 func (*DescribeClusterResponse) ProtoMessage() {}
 
 func (x *DescribeClusterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[184]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[202]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14584,7 +15858,7 @@ func (x *DescribeClusterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeClusterResponse.ProtoReflect.Descriptor instead.
 func (*DescribeClusterResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{184}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{202}
 }
 
 func (x *DescribeClusterResponse) GetClusterId() string {
@@ -14723,7 +15997,7 @@ type Zone struct {
 
 func (x *Zone) Reset() {
 	*x = Zone{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[185]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[203]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14735,7 +16009,7 @@ func (x *Zone) String() string {
 func (*Zone) ProtoMessage() {}
 
 func (x *Zone) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[185]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[203]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14748,7 +16022,7 @@ func (x *Zone) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Zone.ProtoReflect.Descriptor instead.
 func (*Zone) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{185}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{203}
 }
 
 func (x *Zone) GetName() string {
@@ -14818,7 +16092,7 @@ type RoundTrip struct {
 
 func (x *RoundTrip) Reset() {
 	*x = RoundTrip{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[186]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[204]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14830,7 +16104,7 @@ func (x *RoundTrip) String() string {
 func (*RoundTrip) ProtoMessage() {}
 
 func (x *RoundTrip) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[186]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[204]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14843,7 +16117,7 @@ func (x *RoundTrip) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RoundTrip.ProtoReflect.Descriptor instead.
 func (*RoundTrip) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{186}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{204}
 }
 
 func (x *RoundTrip) GetZone() string {
@@ -14872,7 +16146,7 @@ type ZoneSurvival struct {
 
 func (x *ZoneSurvival) Reset() {
 	*x = ZoneSurvival{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[187]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[205]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14884,7 +16158,7 @@ func (x *ZoneSurvival) String() string {
 func (*ZoneSurvival) ProtoMessage() {}
 
 func (x *ZoneSurvival) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[187]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[205]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14897,7 +16171,7 @@ func (x *ZoneSurvival) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ZoneSurvival.ProtoReflect.Descriptor instead.
 func (*ZoneSurvival) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{187}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{205}
 }
 
 func (x *ZoneSurvival) GetSurvives() bool {
@@ -14925,7 +16199,7 @@ type PreferZonesRequest struct {
 
 func (x *PreferZonesRequest) Reset() {
 	*x = PreferZonesRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[188]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[206]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14937,7 +16211,7 @@ func (x *PreferZonesRequest) String() string {
 func (*PreferZonesRequest) ProtoMessage() {}
 
 func (x *PreferZonesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[188]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[206]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14950,7 +16224,7 @@ func (x *PreferZonesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreferZonesRequest.ProtoReflect.Descriptor instead.
 func (*PreferZonesRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{188}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{206}
 }
 
 func (x *PreferZonesRequest) GetZones() []string {
@@ -14970,7 +16244,7 @@ type PreferZonesResponse struct {
 
 func (x *PreferZonesResponse) Reset() {
 	*x = PreferZonesResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[189]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[207]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14982,7 +16256,7 @@ func (x *PreferZonesResponse) String() string {
 func (*PreferZonesResponse) ProtoMessage() {}
 
 func (x *PreferZonesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[189]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[207]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14995,7 +16269,7 @@ func (x *PreferZonesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreferZonesResponse.ProtoReflect.Descriptor instead.
 func (*PreferZonesResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{189}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{207}
 }
 
 func (x *PreferZonesResponse) GetWarning() string {
@@ -15016,7 +16290,7 @@ type DrainZoneRequest struct {
 
 func (x *DrainZoneRequest) Reset() {
 	*x = DrainZoneRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[190]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[208]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15028,7 +16302,7 @@ func (x *DrainZoneRequest) String() string {
 func (*DrainZoneRequest) ProtoMessage() {}
 
 func (x *DrainZoneRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[190]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[208]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15041,7 +16315,7 @@ func (x *DrainZoneRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainZoneRequest.ProtoReflect.Descriptor instead.
 func (*DrainZoneRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{190}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{208}
 }
 
 func (x *DrainZoneRequest) GetZone() string {
@@ -15066,7 +16340,7 @@ type DrainZoneResponse struct {
 
 func (x *DrainZoneResponse) Reset() {
 	*x = DrainZoneResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[191]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[209]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15078,7 +16352,7 @@ func (x *DrainZoneResponse) String() string {
 func (*DrainZoneResponse) ProtoMessage() {}
 
 func (x *DrainZoneResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[191]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[209]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15091,7 +16365,7 @@ func (x *DrainZoneResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainZoneResponse.ProtoReflect.Descriptor instead.
 func (*DrainZoneResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{191}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{209}
 }
 
 // Doubling describes the growth of the number of partitions.
@@ -15117,7 +16391,7 @@ type Doubling struct {
 
 func (x *Doubling) Reset() {
 	*x = Doubling{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[192]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[210]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15129,7 +16403,7 @@ func (x *Doubling) String() string {
 func (*Doubling) ProtoMessage() {}
 
 func (x *Doubling) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[192]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[210]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15142,7 +16416,7 @@ func (x *Doubling) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Doubling.ProtoReflect.Descriptor instead.
 func (*Doubling) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{192}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{210}
 }
 
 func (x *Doubling) GetState() string {
@@ -15212,7 +16486,7 @@ type SplitProgress struct {
 
 func (x *SplitProgress) Reset() {
 	*x = SplitProgress{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[193]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[211]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15224,7 +16498,7 @@ func (x *SplitProgress) String() string {
 func (*SplitProgress) ProtoMessage() {}
 
 func (x *SplitProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[193]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[211]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15237,7 +16511,7 @@ func (x *SplitProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SplitProgress.ProtoReflect.Descriptor instead.
 func (*SplitProgress) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{193}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{211}
 }
 
 func (x *SplitProgress) GetNode() string {
@@ -15288,7 +16562,7 @@ type DoublePartitionsRequest struct {
 
 func (x *DoublePartitionsRequest) Reset() {
 	*x = DoublePartitionsRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[194]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[212]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15300,7 +16574,7 @@ func (x *DoublePartitionsRequest) String() string {
 func (*DoublePartitionsRequest) ProtoMessage() {}
 
 func (x *DoublePartitionsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[194]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[212]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15313,7 +16587,7 @@ func (x *DoublePartitionsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DoublePartitionsRequest.ProtoReflect.Descriptor instead.
 func (*DoublePartitionsRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{194}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{212}
 }
 
 func (x *DoublePartitionsRequest) GetDryRun() bool {
@@ -15348,7 +16622,7 @@ type DoublePartitionsResponse struct {
 
 func (x *DoublePartitionsResponse) Reset() {
 	*x = DoublePartitionsResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[195]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[213]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15360,7 +16634,7 @@ func (x *DoublePartitionsResponse) String() string {
 func (*DoublePartitionsResponse) ProtoMessage() {}
 
 func (x *DoublePartitionsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[195]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[213]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15373,7 +16647,7 @@ func (x *DoublePartitionsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DoublePartitionsResponse.ProtoReflect.Descriptor instead.
 func (*DoublePartitionsResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{195}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{213}
 }
 
 func (x *DoublePartitionsResponse) GetPartitions() uint32 {
@@ -15426,7 +16700,7 @@ type SplitSpace struct {
 
 func (x *SplitSpace) Reset() {
 	*x = SplitSpace{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[196]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[214]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15438,7 +16712,7 @@ func (x *SplitSpace) String() string {
 func (*SplitSpace) ProtoMessage() {}
 
 func (x *SplitSpace) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[196]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[214]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15451,7 +16725,7 @@ func (x *SplitSpace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SplitSpace.ProtoReflect.Descriptor instead.
 func (*SplitSpace) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{196}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{214}
 }
 
 func (x *SplitSpace) GetNode() string {
@@ -15483,7 +16757,7 @@ type StopDoublingRequest struct {
 
 func (x *StopDoublingRequest) Reset() {
 	*x = StopDoublingRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[197]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[215]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15495,7 +16769,7 @@ func (x *StopDoublingRequest) String() string {
 func (*StopDoublingRequest) ProtoMessage() {}
 
 func (x *StopDoublingRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[197]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[215]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15508,7 +16782,7 @@ func (x *StopDoublingRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopDoublingRequest.ProtoReflect.Descriptor instead.
 func (*StopDoublingRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{197}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{215}
 }
 
 type StopDoublingResponse struct {
@@ -15525,7 +16799,7 @@ type StopDoublingResponse struct {
 
 func (x *StopDoublingResponse) Reset() {
 	*x = StopDoublingResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[198]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[216]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15537,7 +16811,7 @@ func (x *StopDoublingResponse) String() string {
 func (*StopDoublingResponse) ProtoMessage() {}
 
 func (x *StopDoublingResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[198]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[216]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15550,7 +16824,7 @@ func (x *StopDoublingResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopDoublingResponse.ProtoReflect.Descriptor instead.
 func (*StopDoublingResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{198}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{216}
 }
 
 func (x *StopDoublingResponse) GetStopped() bool {
@@ -15585,7 +16859,7 @@ type SetAutoDoublingRequest struct {
 
 func (x *SetAutoDoublingRequest) Reset() {
 	*x = SetAutoDoublingRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[199]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[217]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15597,7 +16871,7 @@ func (x *SetAutoDoublingRequest) String() string {
 func (*SetAutoDoublingRequest) ProtoMessage() {}
 
 func (x *SetAutoDoublingRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[199]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[217]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15610,7 +16884,7 @@ func (x *SetAutoDoublingRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetAutoDoublingRequest.ProtoReflect.Descriptor instead.
 func (*SetAutoDoublingRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{199}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{217}
 }
 
 func (x *SetAutoDoublingRequest) GetMax() uint32 {
@@ -15630,7 +16904,7 @@ type SetAutoDoublingResponse struct {
 
 func (x *SetAutoDoublingResponse) Reset() {
 	*x = SetAutoDoublingResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[200]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[218]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15642,7 +16916,7 @@ func (x *SetAutoDoublingResponse) String() string {
 func (*SetAutoDoublingResponse) ProtoMessage() {}
 
 func (x *SetAutoDoublingResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[200]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[218]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15655,7 +16929,7 @@ func (x *SetAutoDoublingResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetAutoDoublingResponse.ProtoReflect.Descriptor instead.
 func (*SetAutoDoublingResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{200}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{218}
 }
 
 func (x *SetAutoDoublingResponse) GetWarning() string {
@@ -15678,7 +16952,7 @@ type UpdateSafety struct {
 
 func (x *UpdateSafety) Reset() {
 	*x = UpdateSafety{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[201]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[219]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15690,7 +16964,7 @@ func (x *UpdateSafety) String() string {
 func (*UpdateSafety) ProtoMessage() {}
 
 func (x *UpdateSafety) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[201]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[219]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15703,7 +16977,7 @@ func (x *UpdateSafety) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateSafety.ProtoReflect.Descriptor instead.
 func (*UpdateSafety) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{201}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{219}
 }
 
 func (x *UpdateSafety) GetSafe() bool {
@@ -15738,7 +17012,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[202]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[220]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15750,7 +17024,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[202]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[220]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15763,7 +17037,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{202}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{220}
 }
 
 func (x *Event) GetAt() *timestamppb.Timestamp {
@@ -15812,7 +17086,7 @@ type Operation struct {
 
 func (x *Operation) Reset() {
 	*x = Operation{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[203]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[221]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15824,7 +17098,7 @@ func (x *Operation) String() string {
 func (*Operation) ProtoMessage() {}
 
 func (x *Operation) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[203]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[221]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15837,7 +17111,7 @@ func (x *Operation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Operation.ProtoReflect.Descriptor instead.
 func (*Operation) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{203}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{221}
 }
 
 func (x *Operation) GetAt() *timestamppb.Timestamp {
@@ -15866,7 +17140,7 @@ type DrainNodeRequest struct {
 
 func (x *DrainNodeRequest) Reset() {
 	*x = DrainNodeRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[204]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[222]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15878,7 +17152,7 @@ func (x *DrainNodeRequest) String() string {
 func (*DrainNodeRequest) ProtoMessage() {}
 
 func (x *DrainNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[204]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[222]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15891,7 +17165,7 @@ func (x *DrainNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainNodeRequest.ProtoReflect.Descriptor instead.
 func (*DrainNodeRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{204}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{222}
 }
 
 func (x *DrainNodeRequest) GetNode() string {
@@ -15918,7 +17192,7 @@ type DrainNodeResponse struct {
 
 func (x *DrainNodeResponse) Reset() {
 	*x = DrainNodeResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[205]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[223]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15930,7 +17204,7 @@ func (x *DrainNodeResponse) String() string {
 func (*DrainNodeResponse) ProtoMessage() {}
 
 func (x *DrainNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[205]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[223]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15943,7 +17217,7 @@ func (x *DrainNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainNodeResponse.ProtoReflect.Descriptor instead.
 func (*DrainNodeResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{205}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{223}
 }
 
 func (x *DrainNodeResponse) GetWarning() string {
@@ -15963,7 +17237,7 @@ type RemoveNodeRequest struct {
 
 func (x *RemoveNodeRequest) Reset() {
 	*x = RemoveNodeRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[206]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[224]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15975,7 +17249,7 @@ func (x *RemoveNodeRequest) String() string {
 func (*RemoveNodeRequest) ProtoMessage() {}
 
 func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[206]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[224]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15988,7 +17262,7 @@ func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeRequest.ProtoReflect.Descriptor instead.
 func (*RemoveNodeRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{206}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{224}
 }
 
 func (x *RemoveNodeRequest) GetNode() string {
@@ -16008,7 +17282,7 @@ type RemoveNodeResponse struct {
 
 func (x *RemoveNodeResponse) Reset() {
 	*x = RemoveNodeResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[207]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[225]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16020,7 +17294,7 @@ func (x *RemoveNodeResponse) String() string {
 func (*RemoveNodeResponse) ProtoMessage() {}
 
 func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[207]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[225]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16033,7 +17307,7 @@ func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeResponse.ProtoReflect.Descriptor instead.
 func (*RemoveNodeResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{207}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{225}
 }
 
 func (x *RemoveNodeResponse) GetWarning() string {
@@ -16073,7 +17347,7 @@ type Node struct {
 
 func (x *Node) Reset() {
 	*x = Node{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[208]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[226]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16085,7 +17359,7 @@ func (x *Node) String() string {
 func (*Node) ProtoMessage() {}
 
 func (x *Node) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[208]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[226]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16098,7 +17372,7 @@ func (x *Node) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Node.ProtoReflect.Descriptor instead.
 func (*Node) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{208}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{226}
 }
 
 func (x *Node) GetId() string {
@@ -16206,7 +17480,7 @@ type NodeDisk struct {
 
 func (x *NodeDisk) Reset() {
 	*x = NodeDisk{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[209]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[227]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16218,7 +17492,7 @@ func (x *NodeDisk) String() string {
 func (*NodeDisk) ProtoMessage() {}
 
 func (x *NodeDisk) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[209]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[227]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16231,7 +17505,7 @@ func (x *NodeDisk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeDisk.ProtoReflect.Descriptor instead.
 func (*NodeDisk) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{209}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{227}
 }
 
 func (x *NodeDisk) GetFreeBytes() uint64 {
@@ -16267,7 +17541,7 @@ type Addresses struct {
 
 func (x *Addresses) Reset() {
 	*x = Addresses{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[210]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[228]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16279,7 +17553,7 @@ func (x *Addresses) String() string {
 func (*Addresses) ProtoMessage() {}
 
 func (x *Addresses) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[210]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[228]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16292,7 +17566,7 @@ func (x *Addresses) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Addresses.ProtoReflect.Descriptor instead.
 func (*Addresses) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{210}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{228}
 }
 
 func (x *Addresses) GetGrpc() string {
@@ -16344,7 +17618,7 @@ type Partition struct {
 
 func (x *Partition) Reset() {
 	*x = Partition{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[211]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[229]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16356,7 +17630,7 @@ func (x *Partition) String() string {
 func (*Partition) ProtoMessage() {}
 
 func (x *Partition) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[211]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[229]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16369,7 +17643,7 @@ func (x *Partition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Partition.ProtoReflect.Descriptor instead.
 func (*Partition) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{211}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{229}
 }
 
 func (x *Partition) GetId() uint32 {
@@ -16438,7 +17712,7 @@ type VerifyClusterRequest struct {
 
 func (x *VerifyClusterRequest) Reset() {
 	*x = VerifyClusterRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[212]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[230]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16450,7 +17724,7 @@ func (x *VerifyClusterRequest) String() string {
 func (*VerifyClusterRequest) ProtoMessage() {}
 
 func (x *VerifyClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[212]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[230]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16463,7 +17737,7 @@ func (x *VerifyClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifyClusterRequest.ProtoReflect.Descriptor instead.
 func (*VerifyClusterRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{212}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{230}
 }
 
 func (x *VerifyClusterRequest) GetLimitMs() uint32 {
@@ -16483,7 +17757,7 @@ type VerifyClusterResponse struct {
 
 func (x *VerifyClusterResponse) Reset() {
 	*x = VerifyClusterResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[213]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[231]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16495,7 +17769,7 @@ func (x *VerifyClusterResponse) String() string {
 func (*VerifyClusterResponse) ProtoMessage() {}
 
 func (x *VerifyClusterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[213]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[231]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16508,7 +17782,7 @@ func (x *VerifyClusterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifyClusterResponse.ProtoReflect.Descriptor instead.
 func (*VerifyClusterResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{213}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{231}
 }
 
 func (x *VerifyClusterResponse) GetGroups() []*VerifiedGroup {
@@ -16535,7 +17809,7 @@ type VerifiedGroup struct {
 
 func (x *VerifiedGroup) Reset() {
 	*x = VerifiedGroup{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[214]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[232]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16547,7 +17821,7 @@ func (x *VerifiedGroup) String() string {
 func (*VerifiedGroup) ProtoMessage() {}
 
 func (x *VerifiedGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[214]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[232]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16560,7 +17834,7 @@ func (x *VerifiedGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifiedGroup.ProtoReflect.Descriptor instead.
 func (*VerifiedGroup) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{214}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{232}
 }
 
 func (x *VerifiedGroup) GetMeta() bool {
@@ -16620,7 +17894,7 @@ type VerifiedReplica struct {
 
 func (x *VerifiedReplica) Reset() {
 	*x = VerifiedReplica{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[215]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[233]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16632,7 +17906,7 @@ func (x *VerifiedReplica) String() string {
 func (*VerifiedReplica) ProtoMessage() {}
 
 func (x *VerifiedReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[215]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[233]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16645,7 +17919,7 @@ func (x *VerifiedReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifiedReplica.ProtoReflect.Descriptor instead.
 func (*VerifiedReplica) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{215}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{233}
 }
 
 func (x *VerifiedReplica) GetNode() string {
@@ -16728,7 +18002,7 @@ type ExportGroupRequest struct {
 
 func (x *ExportGroupRequest) Reset() {
 	*x = ExportGroupRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[216]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[234]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16740,7 +18014,7 @@ func (x *ExportGroupRequest) String() string {
 func (*ExportGroupRequest) ProtoMessage() {}
 
 func (x *ExportGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[216]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[234]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16753,7 +18027,7 @@ func (x *ExportGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportGroupRequest.ProtoReflect.Descriptor instead.
 func (*ExportGroupRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{216}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{234}
 }
 
 func (x *ExportGroupRequest) GetGroup() uint32 {
@@ -16774,7 +18048,7 @@ type ExportGroupResponse struct {
 
 func (x *ExportGroupResponse) Reset() {
 	*x = ExportGroupResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[217]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[235]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16786,7 +18060,7 @@ func (x *ExportGroupResponse) String() string {
 func (*ExportGroupResponse) ProtoMessage() {}
 
 func (x *ExportGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[217]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[235]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16799,7 +18073,7 @@ func (x *ExportGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportGroupResponse.ProtoReflect.Descriptor instead.
 func (*ExportGroupResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{217}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{235}
 }
 
 func (x *ExportGroupResponse) GetHead() *GroupHead {
@@ -16826,7 +18100,7 @@ type RecordBackupRequest struct {
 
 func (x *RecordBackupRequest) Reset() {
 	*x = RecordBackupRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[218]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[236]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16838,7 +18112,7 @@ func (x *RecordBackupRequest) String() string {
 func (*RecordBackupRequest) ProtoMessage() {}
 
 func (x *RecordBackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[218]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[236]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16851,7 +18125,7 @@ func (x *RecordBackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordBackupRequest.ProtoReflect.Descriptor instead.
 func (*RecordBackupRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{218}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{236}
 }
 
 func (x *RecordBackupRequest) GetStartedAt() *timestamppb.Timestamp {
@@ -16869,7 +18143,7 @@ type RecordBackupResponse struct {
 
 func (x *RecordBackupResponse) Reset() {
 	*x = RecordBackupResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[219]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[237]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16881,7 +18155,7 @@ func (x *RecordBackupResponse) String() string {
 func (*RecordBackupResponse) ProtoMessage() {}
 
 func (x *RecordBackupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[219]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[237]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16894,7 +18168,7 @@ func (x *RecordBackupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordBackupResponse.ProtoReflect.Descriptor instead.
 func (*RecordBackupResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{219}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{237}
 }
 
 // GroupHead describes an exported raft group.
@@ -16920,7 +18194,7 @@ type GroupHead struct {
 
 func (x *GroupHead) Reset() {
 	*x = GroupHead{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[220]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[238]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16932,7 +18206,7 @@ func (x *GroupHead) String() string {
 func (*GroupHead) ProtoMessage() {}
 
 func (x *GroupHead) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[220]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[238]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16945,7 +18219,7 @@ func (x *GroupHead) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupHead.ProtoReflect.Descriptor instead.
 func (*GroupHead) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{220}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{238}
 }
 
 func (x *GroupHead) GetClusterId() []byte {
@@ -17032,7 +18306,7 @@ type ListWorkersRequest struct {
 
 func (x *ListWorkersRequest) Reset() {
 	*x = ListWorkersRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[221]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[239]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17044,7 +18318,7 @@ func (x *ListWorkersRequest) String() string {
 func (*ListWorkersRequest) ProtoMessage() {}
 
 func (x *ListWorkersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[221]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[239]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17057,7 +18331,7 @@ func (x *ListWorkersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListWorkersRequest.ProtoReflect.Descriptor instead.
 func (*ListWorkersRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{221}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{239}
 }
 
 func (x *ListWorkersRequest) GetGroup() string {
@@ -17096,7 +18370,7 @@ type ListWorkersResponse struct {
 
 func (x *ListWorkersResponse) Reset() {
 	*x = ListWorkersResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[222]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[240]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17108,7 +18382,7 @@ func (x *ListWorkersResponse) String() string {
 func (*ListWorkersResponse) ProtoMessage() {}
 
 func (x *ListWorkersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[222]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[240]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17121,7 +18395,7 @@ func (x *ListWorkersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListWorkersResponse.ProtoReflect.Descriptor instead.
 func (*ListWorkersResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{222}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{240}
 }
 
 func (x *ListWorkersResponse) GetWorkers() []*Worker {
@@ -17182,7 +18456,7 @@ type Worker struct {
 
 func (x *Worker) Reset() {
 	*x = Worker{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[223]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[241]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17194,7 +18468,7 @@ func (x *Worker) String() string {
 func (*Worker) ProtoMessage() {}
 
 func (x *Worker) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[223]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[241]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17207,7 +18481,7 @@ func (x *Worker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Worker.ProtoReflect.Descriptor instead.
 func (*Worker) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{223}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{241}
 }
 
 func (x *Worker) GetGroup() string {
@@ -17336,7 +18610,7 @@ type ListSlowPacketsRequest struct {
 
 func (x *ListSlowPacketsRequest) Reset() {
 	*x = ListSlowPacketsRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[224]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[242]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17348,7 +18622,7 @@ func (x *ListSlowPacketsRequest) String() string {
 func (*ListSlowPacketsRequest) ProtoMessage() {}
 
 func (x *ListSlowPacketsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[224]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[242]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17361,7 +18635,7 @@ func (x *ListSlowPacketsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSlowPacketsRequest.ProtoReflect.Descriptor instead.
 func (*ListSlowPacketsRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{224}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{242}
 }
 
 func (x *ListSlowPacketsRequest) GetGroup() string {
@@ -17397,7 +18671,7 @@ type ListSlowPacketsResponse struct {
 
 func (x *ListSlowPacketsResponse) Reset() {
 	*x = ListSlowPacketsResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[225]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[243]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17409,7 +18683,7 @@ func (x *ListSlowPacketsResponse) String() string {
 func (*ListSlowPacketsResponse) ProtoMessage() {}
 
 func (x *ListSlowPacketsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[225]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[243]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17422,7 +18696,7 @@ func (x *ListSlowPacketsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSlowPacketsResponse.ProtoReflect.Descriptor instead.
 func (*ListSlowPacketsResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{225}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{243}
 }
 
 func (x *ListSlowPacketsResponse) GetPackets() []*SlowPacket {
@@ -17469,7 +18743,7 @@ type SlowPacket struct {
 
 func (x *SlowPacket) Reset() {
 	*x = SlowPacket{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[226]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[244]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17481,7 +18755,7 @@ func (x *SlowPacket) String() string {
 func (*SlowPacket) ProtoMessage() {}
 
 func (x *SlowPacket) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[226]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[244]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17494,7 +18768,7 @@ func (x *SlowPacket) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SlowPacket.ProtoReflect.Descriptor instead.
 func (*SlowPacket) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{226}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{244}
 }
 
 func (x *SlowPacket) GetNamespace() string {
@@ -17610,7 +18884,7 @@ type Limits struct {
 
 func (x *Limits) Reset() {
 	*x = Limits{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[227]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[245]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17622,7 +18896,7 @@ func (x *Limits) String() string {
 func (*Limits) ProtoMessage() {}
 
 func (x *Limits) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[227]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[245]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17635,7 +18909,7 @@ func (x *Limits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Limits.ProtoReflect.Descriptor instead.
 func (*Limits) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{227}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{245}
 }
 
 func (x *Limits) GetTier() string {
@@ -17704,7 +18978,7 @@ type RateLimit struct {
 
 func (x *RateLimit) Reset() {
 	*x = RateLimit{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[228]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[246]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17716,7 +18990,7 @@ func (x *RateLimit) String() string {
 func (*RateLimit) ProtoMessage() {}
 
 func (x *RateLimit) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[228]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[246]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17729,7 +19003,7 @@ func (x *RateLimit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RateLimit.ProtoReflect.Descriptor instead.
 func (*RateLimit) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{228}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{246}
 }
 
 func (x *RateLimit) GetResource() string {
@@ -17780,7 +19054,7 @@ type Grant struct {
 
 func (x *Grant) Reset() {
 	*x = Grant{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[229]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[247]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17792,7 +19066,7 @@ func (x *Grant) String() string {
 func (*Grant) ProtoMessage() {}
 
 func (x *Grant) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[229]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[247]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17805,7 +19079,7 @@ func (x *Grant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Grant.ProtoReflect.Descriptor instead.
 func (*Grant) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{229}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{247}
 }
 
 func (x *Grant) GetAllow() []string {
@@ -17867,7 +19141,7 @@ type Key struct {
 
 func (x *Key) Reset() {
 	*x = Key{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[230]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[248]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17879,7 +19153,7 @@ func (x *Key) String() string {
 func (*Key) ProtoMessage() {}
 
 func (x *Key) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[230]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[248]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17892,7 +19166,7 @@ func (x *Key) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Key.ProtoReflect.Descriptor instead.
 func (*Key) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{230}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{248}
 }
 
 func (x *Key) GetName() string {
@@ -17990,7 +19264,7 @@ type CreateKeyRequest struct {
 
 func (x *CreateKeyRequest) Reset() {
 	*x = CreateKeyRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[231]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[249]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18002,7 +19276,7 @@ func (x *CreateKeyRequest) String() string {
 func (*CreateKeyRequest) ProtoMessage() {}
 
 func (x *CreateKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[231]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[249]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18015,7 +19289,7 @@ func (x *CreateKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateKeyRequest.ProtoReflect.Descriptor instead.
 func (*CreateKeyRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{231}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{249}
 }
 
 func (x *CreateKeyRequest) GetName() string {
@@ -18075,7 +19349,7 @@ type CreateKeyResponse struct {
 
 func (x *CreateKeyResponse) Reset() {
 	*x = CreateKeyResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[232]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[250]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18087,7 +19361,7 @@ func (x *CreateKeyResponse) String() string {
 func (*CreateKeyResponse) ProtoMessage() {}
 
 func (x *CreateKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[232]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[250]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18100,7 +19374,7 @@ func (x *CreateKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateKeyResponse.ProtoReflect.Descriptor instead.
 func (*CreateKeyResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{232}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{250}
 }
 
 func (x *CreateKeyResponse) GetKey() *Key {
@@ -18144,7 +19418,7 @@ type UpdateKeyRequest struct {
 
 func (x *UpdateKeyRequest) Reset() {
 	*x = UpdateKeyRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[233]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[251]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18156,7 +19430,7 @@ func (x *UpdateKeyRequest) String() string {
 func (*UpdateKeyRequest) ProtoMessage() {}
 
 func (x *UpdateKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[233]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[251]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18169,7 +19443,7 @@ func (x *UpdateKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateKeyRequest.ProtoReflect.Descriptor instead.
 func (*UpdateKeyRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{233}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{251}
 }
 
 func (x *UpdateKeyRequest) GetName() string {
@@ -18210,7 +19484,7 @@ type UpdateKeyResponse struct {
 
 func (x *UpdateKeyResponse) Reset() {
 	*x = UpdateKeyResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[234]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[252]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18222,7 +19496,7 @@ func (x *UpdateKeyResponse) String() string {
 func (*UpdateKeyResponse) ProtoMessage() {}
 
 func (x *UpdateKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[234]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[252]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18235,7 +19509,7 @@ func (x *UpdateKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateKeyResponse.ProtoReflect.Descriptor instead.
 func (*UpdateKeyResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{234}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{252}
 }
 
 func (x *UpdateKeyResponse) GetKey() *Key {
@@ -18267,7 +19541,7 @@ type RotateKeyRequest struct {
 
 func (x *RotateKeyRequest) Reset() {
 	*x = RotateKeyRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[235]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[253]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18279,7 +19553,7 @@ func (x *RotateKeyRequest) String() string {
 func (*RotateKeyRequest) ProtoMessage() {}
 
 func (x *RotateKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[235]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[253]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18292,7 +19566,7 @@ func (x *RotateKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateKeyRequest.ProtoReflect.Descriptor instead.
 func (*RotateKeyRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{235}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{253}
 }
 
 func (x *RotateKeyRequest) GetName() string {
@@ -18343,7 +19617,7 @@ type RotateKeyResponse struct {
 
 func (x *RotateKeyResponse) Reset() {
 	*x = RotateKeyResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[236]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[254]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18355,7 +19629,7 @@ func (x *RotateKeyResponse) String() string {
 func (*RotateKeyResponse) ProtoMessage() {}
 
 func (x *RotateKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[236]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[254]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18368,7 +19642,7 @@ func (x *RotateKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateKeyResponse.ProtoReflect.Descriptor instead.
 func (*RotateKeyResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{236}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{254}
 }
 
 func (x *RotateKeyResponse) GetKey() *Key {
@@ -18409,7 +19683,7 @@ type RevokeKeyRequest struct {
 
 func (x *RevokeKeyRequest) Reset() {
 	*x = RevokeKeyRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[237]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[255]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18421,7 +19695,7 @@ func (x *RevokeKeyRequest) String() string {
 func (*RevokeKeyRequest) ProtoMessage() {}
 
 func (x *RevokeKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[237]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[255]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18434,7 +19708,7 @@ func (x *RevokeKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeKeyRequest.ProtoReflect.Descriptor instead.
 func (*RevokeKeyRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{237}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{255}
 }
 
 func (x *RevokeKeyRequest) GetName() string {
@@ -18462,7 +19736,7 @@ type RevokeKeyResponse struct {
 
 func (x *RevokeKeyResponse) Reset() {
 	*x = RevokeKeyResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[238]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[256]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18474,7 +19748,7 @@ func (x *RevokeKeyResponse) String() string {
 func (*RevokeKeyResponse) ProtoMessage() {}
 
 func (x *RevokeKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[238]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[256]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18487,7 +19761,7 @@ func (x *RevokeKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeKeyResponse.ProtoReflect.Descriptor instead.
 func (*RevokeKeyResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{238}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{256}
 }
 
 func (x *RevokeKeyResponse) GetKey() *Key {
@@ -18526,7 +19800,7 @@ type PutKeyRequest struct {
 
 func (x *PutKeyRequest) Reset() {
 	*x = PutKeyRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[239]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[257]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18538,7 +19812,7 @@ func (x *PutKeyRequest) String() string {
 func (*PutKeyRequest) ProtoMessage() {}
 
 func (x *PutKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[239]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[257]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18551,7 +19825,7 @@ func (x *PutKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutKeyRequest.ProtoReflect.Descriptor instead.
 func (*PutKeyRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{239}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{257}
 }
 
 func (x *PutKeyRequest) GetName() string {
@@ -18630,7 +19904,7 @@ type PutKeyResponse struct {
 
 func (x *PutKeyResponse) Reset() {
 	*x = PutKeyResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[240]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[258]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18642,7 +19916,7 @@ func (x *PutKeyResponse) String() string {
 func (*PutKeyResponse) ProtoMessage() {}
 
 func (x *PutKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[240]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[258]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18655,7 +19929,7 @@ func (x *PutKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutKeyResponse.ProtoReflect.Descriptor instead.
 func (*PutKeyResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{240}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{258}
 }
 
 func (x *PutKeyResponse) GetKey() *Key {
@@ -18713,7 +19987,7 @@ type IssuerSettings struct {
 
 func (x *IssuerSettings) Reset() {
 	*x = IssuerSettings{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[241]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[259]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18725,7 +19999,7 @@ func (x *IssuerSettings) String() string {
 func (*IssuerSettings) ProtoMessage() {}
 
 func (x *IssuerSettings) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[241]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[259]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18738,7 +20012,7 @@ func (x *IssuerSettings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IssuerSettings.ProtoReflect.Descriptor instead.
 func (*IssuerSettings) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{241}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{259}
 }
 
 func (x *IssuerSettings) GetUrl() string {
@@ -18820,7 +20094,7 @@ type Issuer struct {
 
 func (x *Issuer) Reset() {
 	*x = Issuer{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[242]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[260]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18832,7 +20106,7 @@ func (x *Issuer) String() string {
 func (*Issuer) ProtoMessage() {}
 
 func (x *Issuer) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[242]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[260]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18845,7 +20119,7 @@ func (x *Issuer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Issuer.ProtoReflect.Descriptor instead.
 func (*Issuer) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{242}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{260}
 }
 
 func (x *Issuer) GetName() string {
@@ -18895,7 +20169,7 @@ type IssuerOutage struct {
 
 func (x *IssuerOutage) Reset() {
 	*x = IssuerOutage{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[243]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[261]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18907,7 +20181,7 @@ func (x *IssuerOutage) String() string {
 func (*IssuerOutage) ProtoMessage() {}
 
 func (x *IssuerOutage) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[243]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[261]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18920,7 +20194,7 @@ func (x *IssuerOutage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IssuerOutage.ProtoReflect.Descriptor instead.
 func (*IssuerOutage) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{243}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{261}
 }
 
 func (x *IssuerOutage) GetNode() string {
@@ -18956,7 +20230,7 @@ type PutIssuerRequest struct {
 
 func (x *PutIssuerRequest) Reset() {
 	*x = PutIssuerRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[244]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[262]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18968,7 +20242,7 @@ func (x *PutIssuerRequest) String() string {
 func (*PutIssuerRequest) ProtoMessage() {}
 
 func (x *PutIssuerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[244]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[262]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18981,7 +20255,7 @@ func (x *PutIssuerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutIssuerRequest.ProtoReflect.Descriptor instead.
 func (*PutIssuerRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{244}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{262}
 }
 
 func (x *PutIssuerRequest) GetName() string {
@@ -19018,7 +20292,7 @@ type PutIssuerResponse struct {
 
 func (x *PutIssuerResponse) Reset() {
 	*x = PutIssuerResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[245]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[263]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19030,7 +20304,7 @@ func (x *PutIssuerResponse) String() string {
 func (*PutIssuerResponse) ProtoMessage() {}
 
 func (x *PutIssuerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[245]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[263]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19043,7 +20317,7 @@ func (x *PutIssuerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutIssuerResponse.ProtoReflect.Descriptor instead.
 func (*PutIssuerResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{245}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{263}
 }
 
 func (x *PutIssuerResponse) GetIssuer() *Issuer {
@@ -19083,7 +20357,7 @@ type DeleteIssuerRequest struct {
 
 func (x *DeleteIssuerRequest) Reset() {
 	*x = DeleteIssuerRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[246]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[264]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19095,7 +20369,7 @@ func (x *DeleteIssuerRequest) String() string {
 func (*DeleteIssuerRequest) ProtoMessage() {}
 
 func (x *DeleteIssuerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[246]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[264]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19108,7 +20382,7 @@ func (x *DeleteIssuerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteIssuerRequest.ProtoReflect.Descriptor instead.
 func (*DeleteIssuerRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{246}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{264}
 }
 
 func (x *DeleteIssuerRequest) GetName() string {
@@ -19126,7 +20400,7 @@ type DeleteIssuerResponse struct {
 
 func (x *DeleteIssuerResponse) Reset() {
 	*x = DeleteIssuerResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[247]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[265]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19138,7 +20412,7 @@ func (x *DeleteIssuerResponse) String() string {
 func (*DeleteIssuerResponse) ProtoMessage() {}
 
 func (x *DeleteIssuerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[247]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[265]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19151,7 +20425,7 @@ func (x *DeleteIssuerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteIssuerResponse.ProtoReflect.Descriptor instead.
 func (*DeleteIssuerResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{247}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{265}
 }
 
 type ListIssuersRequest struct {
@@ -19162,7 +20436,7 @@ type ListIssuersRequest struct {
 
 func (x *ListIssuersRequest) Reset() {
 	*x = ListIssuersRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[248]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[266]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19174,7 +20448,7 @@ func (x *ListIssuersRequest) String() string {
 func (*ListIssuersRequest) ProtoMessage() {}
 
 func (x *ListIssuersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[248]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[266]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19187,7 +20461,7 @@ func (x *ListIssuersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListIssuersRequest.ProtoReflect.Descriptor instead.
 func (*ListIssuersRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{248}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{266}
 }
 
 type ListIssuersResponse struct {
@@ -19199,7 +20473,7 @@ type ListIssuersResponse struct {
 
 func (x *ListIssuersResponse) Reset() {
 	*x = ListIssuersResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[249]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[267]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19211,7 +20485,7 @@ func (x *ListIssuersResponse) String() string {
 func (*ListIssuersResponse) ProtoMessage() {}
 
 func (x *ListIssuersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[249]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[267]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19224,7 +20498,7 @@ func (x *ListIssuersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListIssuersResponse.ProtoReflect.Descriptor instead.
 func (*ListIssuersResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{249}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{267}
 }
 
 func (x *ListIssuersResponse) GetIssuers() []*Issuer {
@@ -19253,7 +20527,7 @@ type SignInOption struct {
 
 func (x *SignInOption) Reset() {
 	*x = SignInOption{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[250]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[268]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19265,7 +20539,7 @@ func (x *SignInOption) String() string {
 func (*SignInOption) ProtoMessage() {}
 
 func (x *SignInOption) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[250]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[268]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19278,7 +20552,7 @@ func (x *SignInOption) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SignInOption.ProtoReflect.Descriptor instead.
 func (*SignInOption) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{250}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{268}
 }
 
 func (x *SignInOption) GetIssuer() string {
@@ -19336,7 +20610,7 @@ type IssuerEndpoints struct {
 
 func (x *IssuerEndpoints) Reset() {
 	*x = IssuerEndpoints{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[251]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[269]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19348,7 +20622,7 @@ func (x *IssuerEndpoints) String() string {
 func (*IssuerEndpoints) ProtoMessage() {}
 
 func (x *IssuerEndpoints) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[251]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[269]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19361,7 +20635,7 @@ func (x *IssuerEndpoints) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IssuerEndpoints.ProtoReflect.Descriptor instead.
 func (*IssuerEndpoints) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{251}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{269}
 }
 
 func (x *IssuerEndpoints) GetAuthorization() string {
@@ -19400,7 +20674,7 @@ type ListSignInsRequest struct {
 
 func (x *ListSignInsRequest) Reset() {
 	*x = ListSignInsRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[252]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[270]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19412,7 +20686,7 @@ func (x *ListSignInsRequest) String() string {
 func (*ListSignInsRequest) ProtoMessage() {}
 
 func (x *ListSignInsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[252]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[270]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19425,7 +20699,7 @@ func (x *ListSignInsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSignInsRequest.ProtoReflect.Descriptor instead.
 func (*ListSignInsRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{252}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{270}
 }
 
 type ListSignInsResponse struct {
@@ -19437,7 +20711,7 @@ type ListSignInsResponse struct {
 
 func (x *ListSignInsResponse) Reset() {
 	*x = ListSignInsResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[253]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[271]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19449,7 +20723,7 @@ func (x *ListSignInsResponse) String() string {
 func (*ListSignInsResponse) ProtoMessage() {}
 
 func (x *ListSignInsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[253]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[271]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19462,7 +20736,7 @@ func (x *ListSignInsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSignInsResponse.ProtoReflect.Descriptor instead.
 func (*ListSignInsResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{253}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{271}
 }
 
 func (x *ListSignInsResponse) GetOptions() []*SignInOption {
@@ -19484,7 +20758,7 @@ type BeginSignInRequest struct {
 
 func (x *BeginSignInRequest) Reset() {
 	*x = BeginSignInRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[254]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[272]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19496,7 +20770,7 @@ func (x *BeginSignInRequest) String() string {
 func (*BeginSignInRequest) ProtoMessage() {}
 
 func (x *BeginSignInRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[254]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[272]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19509,7 +20783,7 @@ func (x *BeginSignInRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BeginSignInRequest.ProtoReflect.Descriptor instead.
 func (*BeginSignInRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{254}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{272}
 }
 
 func (x *BeginSignInRequest) GetIssuer() string {
@@ -19535,7 +20809,7 @@ type BeginSignInResponse struct {
 
 func (x *BeginSignInResponse) Reset() {
 	*x = BeginSignInResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[255]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[273]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19547,7 +20821,7 @@ func (x *BeginSignInResponse) String() string {
 func (*BeginSignInResponse) ProtoMessage() {}
 
 func (x *BeginSignInResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[255]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[273]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19560,7 +20834,7 @@ func (x *BeginSignInResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BeginSignInResponse.ProtoReflect.Descriptor instead.
 func (*BeginSignInResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{255}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{273}
 }
 
 func (x *BeginSignInResponse) GetUrl() string {
@@ -19582,7 +20856,7 @@ type FinishSignInRequest struct {
 
 func (x *FinishSignInRequest) Reset() {
 	*x = FinishSignInRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[256]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[274]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19594,7 +20868,7 @@ func (x *FinishSignInRequest) String() string {
 func (*FinishSignInRequest) ProtoMessage() {}
 
 func (x *FinishSignInRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[256]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[274]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19607,7 +20881,7 @@ func (x *FinishSignInRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishSignInRequest.ProtoReflect.Descriptor instead.
 func (*FinishSignInRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{256}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{274}
 }
 
 func (x *FinishSignInRequest) GetCode() string {
@@ -19646,7 +20920,7 @@ type Trust struct {
 
 func (x *Trust) Reset() {
 	*x = Trust{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[257]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[275]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19658,7 +20932,7 @@ func (x *Trust) String() string {
 func (*Trust) ProtoMessage() {}
 
 func (x *Trust) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[257]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[275]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19671,7 +20945,7 @@ func (x *Trust) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Trust.ProtoReflect.Descriptor instead.
 func (*Trust) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{257}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{275}
 }
 
 func (x *Trust) GetIssuer() string {
@@ -19708,7 +20982,7 @@ type ClaimMatch struct {
 
 func (x *ClaimMatch) Reset() {
 	*x = ClaimMatch{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[258]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[276]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19720,7 +20994,7 @@ func (x *ClaimMatch) String() string {
 func (*ClaimMatch) ProtoMessage() {}
 
 func (x *ClaimMatch) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[258]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[276]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19733,7 +21007,7 @@ func (x *ClaimMatch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClaimMatch.ProtoReflect.Descriptor instead.
 func (*ClaimMatch) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{258}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{276}
 }
 
 func (x *ClaimMatch) GetName() string {
@@ -19767,7 +21041,7 @@ type Rule struct {
 
 func (x *Rule) Reset() {
 	*x = Rule{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[259]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[277]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19779,7 +21053,7 @@ func (x *Rule) String() string {
 func (*Rule) ProtoMessage() {}
 
 func (x *Rule) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[259]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[277]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19792,7 +21066,7 @@ func (x *Rule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rule.ProtoReflect.Descriptor instead.
 func (*Rule) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{259}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{277}
 }
 
 func (x *Rule) GetName() string {
@@ -19852,7 +21126,7 @@ type PutRuleRequest struct {
 
 func (x *PutRuleRequest) Reset() {
 	*x = PutRuleRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[260]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[278]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19864,7 +21138,7 @@ func (x *PutRuleRequest) String() string {
 func (*PutRuleRequest) ProtoMessage() {}
 
 func (x *PutRuleRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[260]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[278]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19877,7 +21151,7 @@ func (x *PutRuleRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutRuleRequest.ProtoReflect.Descriptor instead.
 func (*PutRuleRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{260}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{278}
 }
 
 func (x *PutRuleRequest) GetName() string {
@@ -19927,7 +21201,7 @@ type PutRuleResponse struct {
 
 func (x *PutRuleResponse) Reset() {
 	*x = PutRuleResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[261]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[279]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19939,7 +21213,7 @@ func (x *PutRuleResponse) String() string {
 func (*PutRuleResponse) ProtoMessage() {}
 
 func (x *PutRuleResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[261]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[279]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19952,7 +21226,7 @@ func (x *PutRuleResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutRuleResponse.ProtoReflect.Descriptor instead.
 func (*PutRuleResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{261}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{279}
 }
 
 func (x *PutRuleResponse) GetRule() *Rule {
@@ -19986,7 +21260,7 @@ type DeleteRuleRequest struct {
 
 func (x *DeleteRuleRequest) Reset() {
 	*x = DeleteRuleRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[262]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[280]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19998,7 +21272,7 @@ func (x *DeleteRuleRequest) String() string {
 func (*DeleteRuleRequest) ProtoMessage() {}
 
 func (x *DeleteRuleRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[262]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[280]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20011,7 +21285,7 @@ func (x *DeleteRuleRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteRuleRequest.ProtoReflect.Descriptor instead.
 func (*DeleteRuleRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{262}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{280}
 }
 
 func (x *DeleteRuleRequest) GetName() string {
@@ -20040,7 +21314,7 @@ type DeleteRuleResponse struct {
 
 func (x *DeleteRuleResponse) Reset() {
 	*x = DeleteRuleResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[263]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[281]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20052,7 +21326,7 @@ func (x *DeleteRuleResponse) String() string {
 func (*DeleteRuleResponse) ProtoMessage() {}
 
 func (x *DeleteRuleResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[263]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[281]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20065,7 +21339,7 @@ func (x *DeleteRuleResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteRuleResponse.ProtoReflect.Descriptor instead.
 func (*DeleteRuleResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{263}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{281}
 }
 
 func (x *DeleteRuleResponse) GetDeleted() bool {
@@ -20091,7 +21365,7 @@ type ListRulesRequest struct {
 
 func (x *ListRulesRequest) Reset() {
 	*x = ListRulesRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[264]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[282]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20103,7 +21377,7 @@ func (x *ListRulesRequest) String() string {
 func (*ListRulesRequest) ProtoMessage() {}
 
 func (x *ListRulesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[264]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[282]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20116,7 +21390,7 @@ func (x *ListRulesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRulesRequest.ProtoReflect.Descriptor instead.
 func (*ListRulesRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{264}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{282}
 }
 
 func (x *ListRulesRequest) GetCluster() bool {
@@ -20135,7 +21409,7 @@ type ListRulesResponse struct {
 
 func (x *ListRulesResponse) Reset() {
 	*x = ListRulesResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[265]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[283]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20147,7 +21421,7 @@ func (x *ListRulesResponse) String() string {
 func (*ListRulesResponse) ProtoMessage() {}
 
 func (x *ListRulesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[265]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[283]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20160,7 +21434,7 @@ func (x *ListRulesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRulesResponse.ProtoReflect.Descriptor instead.
 func (*ListRulesResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{265}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{283}
 }
 
 func (x *ListRulesResponse) GetRules() []*Rule {
@@ -20185,7 +21459,7 @@ type ListKeysRequest struct {
 
 func (x *ListKeysRequest) Reset() {
 	*x = ListKeysRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[266]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[284]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20197,7 +21471,7 @@ func (x *ListKeysRequest) String() string {
 func (*ListKeysRequest) ProtoMessage() {}
 
 func (x *ListKeysRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[266]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[284]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20210,7 +21484,7 @@ func (x *ListKeysRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListKeysRequest.ProtoReflect.Descriptor instead.
 func (*ListKeysRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{266}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{284}
 }
 
 func (x *ListKeysRequest) GetCluster() bool {
@@ -20252,7 +21526,7 @@ type ListKeysResponse struct {
 
 func (x *ListKeysResponse) Reset() {
 	*x = ListKeysResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[267]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[285]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20264,7 +21538,7 @@ func (x *ListKeysResponse) String() string {
 func (*ListKeysResponse) ProtoMessage() {}
 
 func (x *ListKeysResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[267]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[285]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20277,7 +21551,7 @@ func (x *ListKeysResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListKeysResponse.ProtoReflect.Descriptor instead.
 func (*ListKeysResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{267}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{285}
 }
 
 func (x *ListKeysResponse) GetKeys() []*Key {
@@ -20334,7 +21608,7 @@ type ConsoleSession struct {
 
 func (x *ConsoleSession) Reset() {
 	*x = ConsoleSession{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[268]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[286]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20346,7 +21620,7 @@ func (x *ConsoleSession) String() string {
 func (*ConsoleSession) ProtoMessage() {}
 
 func (x *ConsoleSession) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[268]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[286]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20359,7 +21633,7 @@ func (x *ConsoleSession) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConsoleSession.ProtoReflect.Descriptor instead.
 func (*ConsoleSession) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{268}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{286}
 }
 
 func (x *ConsoleSession) GetKey() string {
@@ -20477,7 +21751,7 @@ type RequireKeysRequest struct {
 
 func (x *RequireKeysRequest) Reset() {
 	*x = RequireKeysRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[269]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[287]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20489,7 +21763,7 @@ func (x *RequireKeysRequest) String() string {
 func (*RequireKeysRequest) ProtoMessage() {}
 
 func (x *RequireKeysRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[269]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[287]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20502,7 +21776,7 @@ func (x *RequireKeysRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequireKeysRequest.ProtoReflect.Descriptor instead.
 func (*RequireKeysRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{269}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{287}
 }
 
 func (x *RequireKeysRequest) GetOff() bool {
@@ -20522,7 +21796,7 @@ type RequireKeysResponse struct {
 
 func (x *RequireKeysResponse) Reset() {
 	*x = RequireKeysResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[270]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[288]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20534,7 +21808,7 @@ func (x *RequireKeysResponse) String() string {
 func (*RequireKeysResponse) ProtoMessage() {}
 
 func (x *RequireKeysResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[270]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[288]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20547,7 +21821,7 @@ func (x *RequireKeysResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequireKeysResponse.ProtoReflect.Descriptor instead.
 func (*RequireKeysResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{270}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{288}
 }
 
 func (x *RequireKeysResponse) GetRequired() bool {
@@ -20584,7 +21858,7 @@ type ListAuditRequest struct {
 
 func (x *ListAuditRequest) Reset() {
 	*x = ListAuditRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[271]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[289]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20596,7 +21870,7 @@ func (x *ListAuditRequest) String() string {
 func (*ListAuditRequest) ProtoMessage() {}
 
 func (x *ListAuditRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[271]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[289]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20609,7 +21883,7 @@ func (x *ListAuditRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAuditRequest.ProtoReflect.Descriptor instead.
 func (*ListAuditRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{271}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{289}
 }
 
 func (x *ListAuditRequest) GetSince() *timestamppb.Timestamp {
@@ -20672,7 +21946,7 @@ type ListAuditResponse struct {
 
 func (x *ListAuditResponse) Reset() {
 	*x = ListAuditResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[272]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[290]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20684,7 +21958,7 @@ func (x *ListAuditResponse) String() string {
 func (*ListAuditResponse) ProtoMessage() {}
 
 func (x *ListAuditResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[272]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[290]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20697,7 +21971,7 @@ func (x *ListAuditResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAuditResponse.ProtoReflect.Descriptor instead.
 func (*ListAuditResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{272}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{290}
 }
 
 func (x *ListAuditResponse) GetRecords() []*AuditRecord {
@@ -20743,7 +22017,7 @@ type AuditRecord struct {
 
 func (x *AuditRecord) Reset() {
 	*x = AuditRecord{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[273]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[291]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20755,7 +22029,7 @@ func (x *AuditRecord) String() string {
 func (*AuditRecord) ProtoMessage() {}
 
 func (x *AuditRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[273]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[291]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20768,7 +22042,7 @@ func (x *AuditRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditRecord.ProtoReflect.Descriptor instead.
 func (*AuditRecord) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{273}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{291}
 }
 
 func (x *AuditRecord) GetAt() *timestamppb.Timestamp {
@@ -20867,7 +22141,7 @@ type CallSpec struct {
 
 func (x *CallSpec) Reset() {
 	*x = CallSpec{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[274]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[292]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20879,7 +22153,7 @@ func (x *CallSpec) String() string {
 func (*CallSpec) ProtoMessage() {}
 
 func (x *CallSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[274]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[292]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20892,7 +22166,7 @@ func (x *CallSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CallSpec.ProtoReflect.Descriptor instead.
 func (*CallSpec) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{274}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{292}
 }
 
 func (x *CallSpec) GetName() string {
@@ -20970,7 +22244,7 @@ type HttpRoute struct {
 
 func (x *HttpRoute) Reset() {
 	*x = HttpRoute{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[275]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[293]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20982,7 +22256,7 @@ func (x *HttpRoute) String() string {
 func (*HttpRoute) ProtoMessage() {}
 
 func (x *HttpRoute) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[275]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[293]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20995,7 +22269,7 @@ func (x *HttpRoute) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HttpRoute.ProtoReflect.Descriptor instead.
 func (*HttpRoute) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{275}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{293}
 }
 
 func (x *HttpRoute) GetHttp() string {
@@ -21127,7 +22401,7 @@ type JsonField struct {
 
 func (x *JsonField) Reset() {
 	*x = JsonField{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[276]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[294]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21139,7 +22413,7 @@ func (x *JsonField) String() string {
 func (*JsonField) ProtoMessage() {}
 
 func (x *JsonField) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[276]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[294]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21152,7 +22426,7 @@ func (x *JsonField) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JsonField.ProtoReflect.Descriptor instead.
 func (*JsonField) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{276}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{294}
 }
 
 func (x *JsonField) GetShown() JsonField_Shown {
@@ -21274,7 +22548,7 @@ type JsonKey struct {
 
 func (x *JsonKey) Reset() {
 	*x = JsonKey{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[277]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[295]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21286,7 +22560,7 @@ func (x *JsonKey) String() string {
 func (*JsonKey) ProtoMessage() {}
 
 func (x *JsonKey) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[277]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[295]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21299,7 +22573,7 @@ func (x *JsonKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JsonKey.ProtoReflect.Descriptor instead.
 func (*JsonKey) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{277}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{295}
 }
 
 func (x *JsonKey) GetName() string {
@@ -21387,7 +22661,7 @@ type Setting struct {
 
 func (x *Setting) Reset() {
 	*x = Setting{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[278]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[296]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21399,7 +22673,7 @@ func (x *Setting) String() string {
 func (*Setting) ProtoMessage() {}
 
 func (x *Setting) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[278]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[296]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21412,7 +22686,7 @@ func (x *Setting) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Setting.ProtoReflect.Descriptor instead.
 func (*Setting) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{278}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{296}
 }
 
 func (x *Setting) GetHelp() string {
@@ -21517,7 +22791,7 @@ type HttpRoute_Header struct {
 
 func (x *HttpRoute_Header) Reset() {
 	*x = HttpRoute_Header{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[289]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[307]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21529,7 +22803,7 @@ func (x *HttpRoute_Header) String() string {
 func (*HttpRoute_Header) ProtoMessage() {}
 
 func (x *HttpRoute_Header) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[289]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[307]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21542,7 +22816,7 @@ func (x *HttpRoute_Header) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HttpRoute_Header.ProtoReflect.Descriptor instead.
 func (*HttpRoute_Header) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{275, 0}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{293, 0}
 }
 
 func (x *HttpRoute_Header) GetName() string {
@@ -21572,7 +22846,7 @@ type HttpRoute_Event struct {
 
 func (x *HttpRoute_Event) Reset() {
 	*x = HttpRoute_Event{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[290]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[308]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21584,7 +22858,7 @@ func (x *HttpRoute_Event) String() string {
 func (*HttpRoute_Event) ProtoMessage() {}
 
 func (x *HttpRoute_Event) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[290]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[308]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21597,7 +22871,7 @@ func (x *HttpRoute_Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HttpRoute_Event.ProtoReflect.Descriptor instead.
 func (*HttpRoute_Event) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{275, 1}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{293, 1}
 }
 
 func (x *HttpRoute_Event) GetName() string {
@@ -21718,8 +22992,7 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\bPosition\x12\x1a\n" +
 	"\bproducer\x18\x01 \x01(\tR\bproducer\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x1a\n" +
-	"\bsequence\x18\x03 \x01(\x04R\bsequence\"\x96\n" +
-	"\n" +
+	"\bsequence\x18\x03 \x01(\x04R\bsequence\"\xab\v\n" +
 	"\n" +
 	"CodePacket\x12\x17\n" +
 	"\arepo_id\x18\x01 \x01(\tR\x06repoId\x12\x18\n" +
@@ -21751,7 +23024,10 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\vforget_idle\x18\x17 \x01(\bB\x06\xe2\xf3\x18\x02\b\x03R\n" +
 	"forgetIdle\x12'\n" +
 	"\vfrom_worker\x18\x18 \x01(\bB\x06\xe2\xf3\x18\x02\b\x05R\n" +
-	"fromWorker\x1a;\n" +
+	"fromWorker\x12\x1c\n" +
+	"\x05timer\x18\x19 \x01(\tB\x06\xe2\xf3\x18\x02\b\x03R\x05timer\x12>\n" +
+	"\btimer_in\x18\x1a \x01(\v2\x19.google.protobuf.DurationB\b\xe2\xf3\x18\x04\b\x030\x03R\atimerIn\x125\n" +
+	"\btimer_at\x18\x1b \x01(\v2\x1a.google.protobuf.TimestampR\atimerAt\x1a;\n" +
 	"\rMetadataEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01:<\xd2\xf3\x188\n" +
@@ -21815,7 +23091,7 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\x05drain\x18\x05 \x01(\bR\x05drain\x121\n" +
 	"\areturns\x18\x06 \x03(\v2\x17.waystation.v1.LeaseRefR\areturns\x12&\n" +
 	"\x0fbreaker_open_ms\x18\a \x01(\rR\rbreakerOpenMs\x12\x14\n" +
-	"\x05pulse\x18\b \x01(\bR\x05pulse\"\xc6\x05\n" +
+	"\x05pulse\x18\b \x01(\bR\x05pulse\"\xeb\x05\n" +
 	"\bWorkOpen\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x16\n" +
 	"\x06worker\x18\x02 \x01(\tR\x06worker\x12\x19\n" +
@@ -21836,7 +23112,8 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\bstall_ms\x18& \x01(\rR\astallMs\x12%\n" +
 	"\x0egrowing_leases\x18- \x01(\bR\rgrowingLeases\x12'\n" +
 	"\x0freports_started\x18. \x01(\bR\x0ereportsStarted\x12\x16\n" +
-	"\x06ranges\x18/ \x01(\bR\x06ranges\x1a;\n" +
+	"\x06ranges\x18/ \x01(\bR\x06ranges\x12#\n" +
+	"\rcarries_state\x180 \x01(\bR\fcarriesState\x1a;\n" +
 	"\rMetadataEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xc8\x02\n" +
@@ -21852,7 +23129,7 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"returnable\x18\x06 \x01(\bR\n" +
 	"returnable\x12\x1a\n" +
 	"\breturned\x18\a \x01(\rR\breturned\x12\x16\n" +
-	"\x06ranges\x18\b \x01(\bR\x06ranges\"\xc4\x06\n" +
+	"\x06ranges\x18\b \x01(\bR\x06ranges\"\xeb\a\n" +
 	"\bDelivery\x129\n" +
 	"\x06packet\x18\x01 \x01(\v2\x19.waystation.v1.CodePacketB\x06\xe2\xf3\x18\x02 \x01R\x06packet\x12)\n" +
 	"\bsequence\x18\x02 \x01(\x04B\r\xe2\xf3\x18\t\x1a\arepo_idR\bsequence\x12\x18\n" +
@@ -21876,10 +23153,17 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"superseded\x12h\n" +
 	"\x13superseded_metadata\x18\x0e \x03(\v2/.waystation.v1.Delivery.SupersededMetadataEntryB\x06\xe2\xf3\x18\x02\b\x03R\x12supersededMetadata\x12)\n" +
 	"\fstarts_first\x18\x0f \x01(\bB\x06\xe2\xf3\x18\x02\b\x03R\vstartsFirst\x12\x1e\n" +
-	"\x06tenant\x18\x10 \x01(\tB\x06\xe2\xf3\x18\x02\b\x03R\x06tenant\x1aE\n" +
+	"\x06tenant\x18\x10 \x01(\tB\x06\xe2\xf3\x18\x02\b\x03R\x06tenant\x12!\n" +
+	"\x05state\x18\x11 \x01(\fB\x06\xe2\xf3\x18\x02\b\x02H\x00R\x05state\x88\x01\x01\x12+\n" +
+	"\rstate_follows\x18\x12 \x01(\bB\x06\xe2\xf3\x18\x02\b\x05R\fstateFollows\x12&\n" +
+	"\n" +
+	"checkpoint\x18\x13 \x01(\fB\x06\xe2\xf3\x18\x02\b\x03R\n" +
+	"checkpoint\x12#\n" +
+	"\tmax_depth\x18\x14 \x01(\rB\x06\xe2\xf3\x18\x02\b\x03R\bmaxDepth\x1aE\n" +
 	"\x17SupersededMetadataEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xa2\x04\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\b\n" +
+	"\x06_state\"\xd9\x05\n" +
 	"\n" +
 	"Settlement\x12\x17\n" +
 	"\arepo_id\x18\x01 \x01(\tR\x06repoId\x12\x1a\n" +
@@ -21899,11 +23183,17 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\astarted\x18\f \x01(\bH\x01R\astarted\x88\x01\x01\x12\x1f\n" +
 	"\vhold_tenant\x18\r \x01(\bR\n" +
 	"holdTenant\x12\x14\n" +
-	"\x05count\x18\x0e \x01(\rR\x05count:H\xd2\xf3\x18D\n" +
+	"\x05count\x18\x0e \x01(\rR\x05count\x12\x19\n" +
+	"\x05state\x18\x0f \x01(\fH\x02R\x05state\x88\x01\x01\x12#\n" +
+	"\rcancel_timers\x18\x10 \x03(\tR\fcancelTimers\x12%\n" +
+	"\x0ewith_following\x18\x11 \x01(\bR\rwithFollowing:\x8d\x01\xd2\xf3\x18A\n" +
+	"\n" +
+	"state_text\x12)StateText replaces state with plain text.\x1a\x06string(\x01\xd2\xf3\x18D\n" +
 	"\vresult_text\x12+ResultText replaces result with plain text.\x1a\x06string(\x01B\a\n" +
 	"\x05_costB\n" +
 	"\n" +
-	"\b_started\"\xad\x01\n" +
+	"\b_startedB\b\n" +
+	"\x06_state\"\xad\x01\n" +
 	"\x10SettlementResult\x12\x17\n" +
 	"\arepo_id\x18\x01 \x01(\tR\x06repoId\x12\x1a\n" +
 	"\bsequence\x18\x02 \x01(\x04R\bsequence\x12*\n" +
@@ -21993,7 +23283,16 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\x04text\x12#Text replaces data with plain text.\x1a\x06string(\x01\"G\n" +
 	"\x13WriteOutputResponse\x12\x12\n" +
 	"\x04size\x18\x01 \x01(\x04R\x04size\x12\x1c\n" +
-	"\ttruncated\x18\x02 \x01(\bR\ttruncated\"\xf6\x01\n" +
+	"\ttruncated\x18\x02 \x01(\bR\ttruncated\"\xd2\x01\n" +
+	"\x15SaveCheckpointRequest\x12\x14\n" +
+	"\x05group\x18\x01 \x01(\tR\x05group\x12\x17\n" +
+	"\arepo_id\x18\x02 \x01(\tR\x06repoId\x12\x1a\n" +
+	"\bsequence\x18\x03 \x01(\x04R\bsequence\x12\x1f\n" +
+	"\vlease_token\x18\x04 \x01(\x04R\n" +
+	"leaseToken\x12\x12\n" +
+	"\x04data\x18\x05 \x01(\fR\x04data:9\xd2\xf3\x185\n" +
+	"\x04text\x12#Text replaces data with plain text.\x1a\x06string(\x01\"\x18\n" +
+	"\x16SaveCheckpointResponse\"\xf6\x01\n" +
 	"\x11ReadOutputRequest\x12\x17\n" +
 	"\arepo_id\x18\x01 \x01(\tR\x06repoId\x12+\n" +
 	"\x05group\x18\x02 \x01(\tB\x15\xe2\xf3\x18\x11R\x0fwrite ?group=ciR\x05group\x12\x1a\n" +
@@ -22152,7 +23451,7 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\arepo_id\x18\x01 \x01(\tR\x06repoId\x12\x14\n" +
 	"\x05group\x18\x02 \x01(\tR\x05group\x12\x1c\n" +
 	"\tunordered\x18\x03 \x01(\bR\tunordered\x12\x17\n" +
-	"\aid_only\x18\x04 \x01(\bR\x06idOnly\"\xda\x02\n" +
+	"\aid_only\x18\x04 \x01(\bR\x06idOnly\"\x95\x03\n" +
 	"\x15GetRepositoryResponse\x12\x17\n" +
 	"\arepo_id\x18\x01 \x01(\tR\x06repoId\x12\x12\n" +
 	"\x04head\x18\x02 \x01(\x04R\x04head\x12\x18\n" +
@@ -22167,7 +23466,16 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"incomplete\x18\t \x01(\bB\x06\xe2\xf3\x18\x02\b\x03R\n" +
 	"incomplete\x12#\n" +
 	"\tpacket_id\x18\n" +
-	" \x01(\tB\x06\xe2\xf3\x18\x02\b\x03R\bpacketId\"3\n" +
+	" \x01(\tB\x06\xe2\xf3\x18\x02\b\x03R\bpacketId\x129\n" +
+	"\x05sends\x18\v \x01(\v2\x1b.waystation.v1.WaitingSendsB\x06\xe2\xf3\x18\x02\b\x03R\x05sends\"\xdc\x01\n" +
+	"\fWaitingSends\x12\x18\n" +
+	"\apackets\x18\x01 \x01(\x04R\apackets\x12\x14\n" +
+	"\x05bytes\x18\x02 \x01(\x04R\x05bytes\x12\x12\n" +
+	"\x04full\x18\x03 \x01(\bR\x04full\x12%\n" +
+	"\n" +
+	"refused_by\x18\x04 \x01(\tB\x06\xe2\xf3\x18\x02\b\x03R\trefusedBy\x12 \n" +
+	"\arefusal\x18\x05 \x01(\tB\x06\xe2\xf3\x18\x02\b\x03R\arefusal\x12?\n" +
+	"\rrefused_since\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\frefusedSince\"3\n" +
 	"\x18ResolveRepositoryRequest\x12\x17\n" +
 	"\arepo_id\x18\x01 \x01(\tR\x06repoId\"4\n" +
 	"\x19ResolveRepositoryResponse\x12\x17\n" +
@@ -22338,7 +23646,7 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\tdiscarded\x18\x01 \x01(\x04R\tdiscarded\x12\x16\n" +
 	"\x06cursor\x18\x02 \x01(\tR\x06cursor\x12\x1e\n" +
 	"\x06looked\x18\x03 \x01(\x04B\x06\xe2\xf3\x18\x02\b\x05R\x06looked:z\xd2\xf3\x18v\n" +
-	"\x05scope\x12XScope is set if the request had no filter, and so covered all dead letters of the group.\x1a\x06string0\x03:\tdiscarded\"\xb9D\n" +
+	"\x05scope\x12XScope is set if the request had no filter, and so covered all dead letters of the group.\x1a\x06string0\x03:\tdiscarded\"\xe1H\n" +
 	"\rGroupSettings\x12\xbe\x01\n" +
 	"\x05start\x18\x01 \x01(\tB\xa2\x01\xe2\xf3\x18\x02\b\x01\xe2\xf9\x18\x97\x01\n" +
 	"\x8b\x01where the group starts: earliest (the default), latest, or at the packets accepted since a `TIME`, such as 2026-12-01T08:00:00Z, -2h or -7d\x1a\x05startX\x01H\x00R\x05start\x88\x01\x01\x12\x94\x01\n" +
@@ -22434,7 +23742,15 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\tlate_done\x18G \x01(\bB\x9d\x01\xe2\xf9\x18\x98\x01\n" +
 	"faccept a packet as done even if its lease has ended, so that a slow worker does not repeat it for ever\x1a\tlate done\"\x05lease`\x11j\x1aaccepting late settlementsH\x16R\blateDone\x88\x01\x01\x12\xb4\x01\n" +
 	"\x06labels\x18H \x03(\v2(.waystation.v1.GroupSettings.LabelsEntryBr\xe2\xf3\x18\x02\b\x03\xe2\xf9\x18h\n" +
-	"Hattach a note to the group, as `NAME=TEXT`; NAME= removes it; repeatable\x1a\x05label`\x11j\x13a group with labelsR\x06labels\x1a[\n" +
+	"Hattach a note to the group, as `NAME=TEXT`; NAME= removes it; repeatable\x1a\x05label`\x11j\x13a group with labelsR\x06labels\x12\x9d\x01\n" +
+	"\bstateful\x18P \x01(\bB|\xe2\xf9\x18x\n" +
+	"Vkeep a state of up to 256 KiB for each repository, which changes when a packet is done\x1a\bstatefulX\x01`\x13j\x10a stateful groupH\x17R\bstateful\x88\x01\x01\x12\xc1\x01\n" +
+	"\tstate_ttl\x18Q \x01(\v2\x19.google.protobuf.DurationB\x88\x01\xe2\xf3\x18\x02\b\x03\xe2\xf9\x18~\n" +
+	"Fdelete a repository's state after it was idle for `DURATION`; 0: never\x1a\tstate ttl*\x021s2\n" +
+	"87600h0m0sB\x05never`\x13j\x10a stateful groupR\bstateTtl\x12\xa6\x01\n" +
+	"\tmax_depth\x18R \x01(\rB\x83\x01\xe2\xf9\x18\x7f\n" +
+	"Hend a chain of next packets at depth `N`, or never with unlimited; 0: 16\x1a\tmax depth2\n" +
+	"4294967295B\x0216`\x13j\x16another limit on depthH\x18R\bmaxDepth\x88\x01\x01\x1a[\n" +
 	"\x12KindResultTtlEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12/\n" +
 	"\x05value\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x05value:\x028\x01\x1a?\n" +
@@ -22481,7 +23797,10 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\n" +
 	"_on_expiryB\f\n" +
 	"\n" +
-	"_late_done\"\xd9\x01\n" +
+	"_late_doneB\v\n" +
+	"\t_statefulB\f\n" +
+	"\n" +
+	"_max_depth\"\xd9\x01\n" +
 	"\x05Group\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\rR\aversion\x12@\n" +
@@ -22715,11 +24034,12 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\arepo_id\x18\x02 \x01(\tR\x06repoId\"k\n" +
 	"\x19PromoteRepositoryResponse\x12\x1a\n" +
 	"\bpromoted\x18\x01 \x01(\bR\bpromoted\x122\n" +
-	"\x11unordered_repo_id\x18\x02 \x01(\tB\x06\xe2\xf3\x18\x02\b\x03R\x0funorderedRepoId\"\xf1\x01\n" +
+	"\x11unordered_repo_id\x18\x02 \x01(\tB\x06\xe2\xf3\x18\x02\b\x03R\x0funorderedRepoId\"\x87\x02\n" +
 	"\x10SeekGroupRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x122\n" +
 	"\x02to\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampB\x06\xe2\xf3\x18\x02\b\x05R\x02to\x123\n" +
-	"\x03ago\x18\x03 \x01(\v2\x19.google.protobuf.DurationB\x06\xe2\xf3\x18\x02\b\x05R\x03ago:^\xd2\xf3\x18Z\n" +
+	"\x03ago\x18\x03 \x01(\v2\x19.google.protobuf.DurationB\x06\xe2\xf3\x18\x02\b\x05R\x03ago\x12\x14\n" +
+	"\x05state\x18\x04 \x01(\tR\x05state:^\xd2\xf3\x18Z\n" +
 	"\x02to\x12JTo is now, earliest, a time in RFC 3339, or a time before now such as -2h.\x1a\x06string(\x01\"\xc0\x01\n" +
 	"\x11SeekGroupResponse\x122\n" +
 	"\x02to\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampB\x06\xe2\xf3\x18\x02\b\x01R\x02to\x125\n" +
@@ -22779,7 +24099,70 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\x06leased\x18\x04 \x03(\tR\x06leased\x122\n" +
 	"\x11unordered_repo_id\x18\x05 \x01(\tB\x06\xe2\xf3\x18\x02\b\x03R\x0funorderedRepoId\x12\x1c\n" +
 	"\x05steps\x18\x06 \x03(\x04B\x06\xe2\xf3\x18\x02\b\x03R\x05steps:'\xd2\xf3\x18#\n" +
-	"\arepo_id\x12\x0fThe repository.\"\arepo_id\"\xbe\x01\n" +
+	"\arepo_id\x12\x0fThe repository.\"\arepo_id\"b\n" +
+	"\x0fGetStateRequest\x12\x14\n" +
+	"\x05group\x18\x01 \x01(\tR\x05group\x129\n" +
+	"\arepo_id\x18\x02 \x01(\tB \xe2\xf3\x18\x1cB\x04repoR\x14write ?repo=acme/apiR\x06repoId\"c\n" +
+	"\x10GetStateResponse\x12\x14\n" +
+	"\x05state\x18\x01 \x01(\fR\x05state\x129\n" +
+	"\n" +
+	"changed_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\tchangedAt\"o\n" +
+	"\x11ListStatesRequest\x12\x14\n" +
+	"\x05group\x18\x01 \x01(\tR\x05group\x12\x16\n" +
+	"\x06prefix\x18\x02 \x01(\tR\x06prefix\x12\x14\n" +
+	"\x05limit\x18\x03 \x01(\rR\x05limit\x12\x16\n" +
+	"\x06cursor\x18\x04 \x01(\tR\x06cursor\"^\n" +
+	"\x12ListStatesResponse\x120\n" +
+	"\x06states\x18\x01 \x03(\v2\x18.waystation.v1.StateInfoR\x06states\x12\x16\n" +
+	"\x06cursor\x18\x02 \x01(\tR\x06cursor\"u\n" +
+	"\tStateInfo\x12\x17\n" +
+	"\arepo_id\x18\x01 \x01(\tR\x06repoId\x12\x14\n" +
+	"\x05bytes\x18\x02 \x01(\rR\x05bytes\x129\n" +
+	"\n" +
+	"changed_at\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\tchangedAt\"V\n" +
+	"\x0fSetStateRequest\x12\x14\n" +
+	"\x05group\x18\x01 \x01(\tR\x05group\x12\x17\n" +
+	"\arepo_id\x18\x02 \x01(\tR\x06repoId\x12\x14\n" +
+	"\x05state\x18\x03 \x01(\fR\x05state\"\x12\n" +
+	"\x10SetStateResponse\"\x94\x01\n" +
+	"\x12DeleteStateRequest\x12\x14\n" +
+	"\x05group\x18\x01 \x01(\tR\x05group\x129\n" +
+	"\arepo_id\x18\x02 \x01(\tB \xe2\xf3\x18\x1cB\x04repoR\x14write ?repo=acme/apiR\x06repoId\x12\x14\n" +
+	"\x05erase\x18\x03 \x01(\bR\x05erase\x12\x17\n" +
+	"\await_ms\x18\x04 \x01(\rR\x06waitMs\"i\n" +
+	"\x13DeleteStateResponse\x12\x18\n" +
+	"\adeleted\x18\x01 \x01(\bR\adeleted\x128\n" +
+	"\aerasure\x18\x02 \x01(\v2\x16.waystation.v1.ErasureB\x06\xe2\xf3\x18\x02\b\x03R\aerasure\"\x93\x01\n" +
+	"\aErasure\x12\x16\n" +
+	"\x06erased\x18\x01 \x01(\bR\x06erased\x12\x1c\n" +
+	"\tconfirmed\x18\x02 \x03(\tR\tconfirmed\x12\x18\n" +
+	"\apending\x18\x03 \x03(\tR\apending\x12\x18\n" +
+	"\areasons\x18\x04 \x03(\tR\areasons\x12\x1e\n" +
+	"\n" +
+	"unsearched\x18\x05 \x03(\tR\n" +
+	"unsearched\"f\n" +
+	"\x11ListTimersRequest\x12#\n" +
+	"\arepo_id\x18\x01 \x01(\tB\n" +
+	"\xe2\xf3\x18\x06B\x04repoR\x06repoId\x12\x14\n" +
+	"\x05limit\x18\x02 \x01(\rR\x05limit\x12\x16\n" +
+	"\x06cursor\x18\x03 \x01(\tR\x06cursor\"^\n" +
+	"\x12ListTimersResponse\x120\n" +
+	"\x06timers\x18\x01 \x03(\v2\x18.waystation.v1.TimerInfoR\x06timers\x12\x16\n" +
+	"\x06cursor\x18\x02 \x01(\tR\x06cursor\"\x9d\x01\n" +
+	"\tTimerInfo\x12\x17\n" +
+	"\arepo_id\x18\x01 \x01(\tR\x06repoId\x12\x12\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\x121\n" +
+	"\x06due_at\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x05dueAt\x12\x1a\n" +
+	"\x04kind\x18\x04 \x01(\tB\x06\xe2\xf3\x18\x02\b\x03R\x04kind\x12\x14\n" +
+	"\x05bytes\x18\x05 \x01(\rR\x05bytes\"\xad\x01\n" +
+	"\x12CancelTimerRequest\x129\n" +
+	"\arepo_id\x18\x01 \x01(\tB \xe2\xf3\x18\x1cB\x04repoR\x14write ?repo=acme/apiR\x06repoId\x12-\n" +
+	"\x04name\x18\x02 \x01(\tB\x19\xe2\xf3\x18\x15R\x13write &name=timeoutR\x04name\x12\x14\n" +
+	"\x05erase\x18\x03 \x01(\bR\x05erase\x12\x17\n" +
+	"\await_ms\x18\x04 \x01(\rR\x06waitMs\"m\n" +
+	"\x13CancelTimerResponse\x12\x1c\n" +
+	"\tcancelled\x18\x01 \x01(\bR\tcancelled\x128\n" +
+	"\aerasure\x18\x02 \x01(\v2\x16.waystation.v1.ErasureB\x06\xe2\xf3\x18\x02\b\x03R\aerasure\"\xbe\x01\n" +
 	"\x12ErasePacketRequest\x12\x17\n" +
 	"\arepo_id\x18\x01 \x01(\tR\x06repoId\x12\x1a\n" +
 	"\bsequence\x18\x02 \x01(\x04R\bsequence\x12\x1b\n" +
@@ -22843,7 +24226,7 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\x17DeleteNamespaceResponse:/\xd2\xf3\x18+\n" +
 	"\adeleted\x12\x1aThe name of the namespace.\"\x04name\")\n" +
 	"\x13GetNamespaceRequest\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\"\xb2\x02\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\"\xe5\x02\n" +
 	"\x14GetNamespaceResponse\x12>\n" +
 	"\tnamespace\x18\x01 \x01(\v2\x18.waystation.v1.NamespaceB\x06\xe2\xf3\x18\x02 \x01R\tnamespace\x12F\n" +
 	"\teffective\x18\x02 \x01(\v2 .waystation.v1.NamespaceSettingsB\x06\xe2\xf3\x18\x02\b\x01R\teffective\x12\x18\n" +
@@ -22854,7 +24237,10 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"unanswered\x18\x06 \x03(\rR\n" +
 	"unanswered\x12*\n" +
 	"\n" +
-	"dead_bytes\x18\a \x01(\x04B\v\xe2\xf3\x18\a\x1a\x05bytesR\tdeadBytes\"]\n" +
+	"dead_bytes\x18\a \x01(\x04B\v\xe2\xf3\x18\a\x1a\x05bytesR\tdeadBytes\x121\n" +
+	"\n" +
+	"held_bytes\x18\b \x01(\x04B\x12\xe2\xf3\x18\x0e\b\x03\x1a\n" +
+	"dead_bytesR\theldBytes\"]\n" +
 	"\x15ListNamespacesRequest\x12\x14\n" +
 	"\x05limit\x18\x01 \x01(\rR\x05limit\x12\x16\n" +
 	"\x06cursor\x18\x02 \x01(\tR\x06cursor\x12\x16\n" +
@@ -23681,7 +25067,7 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\x04DONE\x10\x01\x12\t\n" +
 	"\x05RETRY\x10\x02\x12\b\n" +
 	"\x04DEAD\x10\x03\x12\v\n" +
-	"\aRELEASE\x10\x042\xa0\x90\x01\n" +
+	"\aRELEASE\x10\x042˘\x01\n" +
 	"\n" +
 	"Waystation\x12\x8f\x04\n" +
 	"\aPublish\x12\x1d.waystation.v1.PublishRequest\x1a\x1e.waystation.v1.PublishResponse\"\xc4\x03\xca\xf3\x18\xbf\x03\x12\x04send\x1a\x01\x012!\n" +
@@ -23703,7 +25089,9 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\tGetResult\x12\x1f.waystation.v1.GetResultRequest\x1a .waystation.v1.GetResultResponse\"p\xca\xf3\x18l\x12\x06result\x1a\x01\x03\"\x02\x04\x062[\n" +
 	"<GET /v1/repos/{repo}/results/{packet}?group&wait_ms&by&emptyB\x1bwhile the result is pending\x12\x8d\x01\n" +
 	"\vWriteOutput\x12!.waystation.v1.WriteOutputRequest\x1a\".waystation.v1.WriteOutputResponse\"7\xca\xf3\x183\x12\fwrite output\x1a\x01\x022 \n" +
-	"\x1ePOST /v1/groups/{group}/output\x12\xe6\x05\n" +
+	"\x1ePOST /v1/groups/{group}/output\x12\x9f\x01\n" +
+	"\x0eSaveCheckpoint\x12$.waystation.v1.SaveCheckpointRequest\x1a%.waystation.v1.SaveCheckpointResponse\"@\xca\xf3\x18<\x12\x11save a checkpoint\x1a\x01\x022$\n" +
+	"\"POST /v1/groups/{group}/checkpoint\x12\xe6\x05\n" +
 	"\n" +
 	"ReadOutput\x12 .waystation.v1.ReadOutputRequest\x1a!.waystation.v1.ReadOutputResponse\"\x92\x05\xca\xf3\x18\x8d\x05\x12\vread output\x1a\x01\x03\"\x02\x04\x062\xf6\x04\n" +
 	"5GET /v1/repos/{repo}/results/{packet}/output?group&by\x1a\x84\x01ReadOutput sends the live output of a packet's latest attempt as server-sent events, from its first byte, and ends with the outcome.ZR\n" +
@@ -23782,7 +25170,23 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\x1fPOST /v1/groups/{group}/promote\x12\x86\x01\n" +
 	"\tSeekGroup\x12\x1f.waystation.v1.SeekGroupRequest\x1a .waystation.v1.SeekGroupResponse\"6\xca\xf3\x182\x12\n" +
 	"group seek\x1a\x01\x05\"\x01\x032\x1e\n" +
-	"\x1cPOST /v1/groups/{group}/seek\x12\xa1\x01\n" +
+	"\x1cPOST /v1/groups/{group}/seek\x12\x87\x01\n" +
+	"\bGetState\x12\x1e.waystation.v1.GetStateRequest\x1a\x1f.waystation.v1.GetStateResponse\":\xca\xf3\x186\x12\tstate get\x1a\x01\x03\"\x01\x042#\n" +
+	"!GET /v1/groups/{group}/state?repo\x12\x9c\x01\n" +
+	"\n" +
+	"ListStates\x12 .waystation.v1.ListStatesRequest\x1a!.waystation.v1.ListStatesResponse\"I\xca\xf3\x18E\x12\n" +
+	"state list\x1a\x02\x03\x0423\n" +
+	"1GET /v1/groups/{group}/states?prefix&limit&cursor\x12\x83\x01\n" +
+	"\bSetState\x12\x1e.waystation.v1.SetStateRequest\x1a\x1f.waystation.v1.SetStateResponse\"6\xca\xf3\x182\x12\tstate set\x1a\x01\x05\"\x01\x032\x1f\n" +
+	"\x1dPOST /v1/groups/{group}/state\x12\xad\x01\n" +
+	"\vDeleteState\x12!.waystation.v1.DeleteStateRequest\x1a\".waystation.v1.DeleteStateResponse\"W\xca\xf3\x18S\x12\fstate delete\x1a\x01\x05\"\x01\x03*\adeleted24\n" +
+	"2DELETE /v1/groups/{group}/state?repo&erase&wait_ms\x12\x8b\x01\n" +
+	"\n" +
+	"ListTimers\x12 .waystation.v1.ListTimersRequest\x1a!.waystation.v1.ListTimersResponse\"8\xca\xf3\x184\x12\n" +
+	"timer list\x1a\x02\x03\x042\"\n" +
+	" GET /v1/timers?repo&limit&cursor\x12\x99\x01\n" +
+	"\vCancelTimer\x12!.waystation.v1.CancelTimerRequest\x1a\".waystation.v1.CancelTimerResponse\"C\xca\xf3\x18?\x12\ftimer cancel\x1a\x02\x01\x052+\n" +
+	")DELETE /v1/timers?repo&name&erase&wait_ms\x12\xa1\x01\n" +
 	"\x10ListRepositories\x12&.waystation.v1.ListRepositoriesRequest\x1a'.waystation.v1.ListRepositoriesResponse\"<\xca\xf3\x188\x12\x05repos\x1a\x01\x042,\n" +
 	"*GET /v1/repos?by&group&prefix&limit&cursor\x12\xb0\x01\n" +
 	"\x15ListStuckRepositories\x12+.waystation.v1.ListStuckRepositoriesRequest\x1a,.waystation.v1.ListStuckRepositoriesResponse\"<\xca\xf3\x188\x12\rrepos --stuck\x1a\x01\x042$\n" +
@@ -23978,7 +25382,7 @@ func file_waystation_v1_waystation_proto_rawDescGZIP() []byte {
 }
 
 var file_waystation_v1_waystation_proto_enumTypes = make([]protoimpl.EnumInfo, 9)
-var file_waystation_v1_waystation_proto_msgTypes = make([]protoimpl.MessageInfo, 291)
+var file_waystation_v1_waystation_proto_msgTypes = make([]protoimpl.MessageInfo, 309)
 var file_waystation_v1_waystation_proto_goTypes = []any{
 	(Priority)(0),                         // 0: waystation.v1.Priority
 	(ContentEncoding)(0),                  // 1: waystation.v1.ContentEncoding
@@ -24022,752 +25426,796 @@ var file_waystation_v1_waystation_proto_goTypes = []any{
 	(*PacketResult)(nil),                  // 39: waystation.v1.PacketResult
 	(*WriteOutputRequest)(nil),            // 40: waystation.v1.WriteOutputRequest
 	(*WriteOutputResponse)(nil),           // 41: waystation.v1.WriteOutputResponse
-	(*ReadOutputRequest)(nil),             // 42: waystation.v1.ReadOutputRequest
-	(*ReadOutputResponse)(nil),            // 43: waystation.v1.ReadOutputResponse
-	(*AttemptEvent)(nil),                  // 44: waystation.v1.AttemptEvent
-	(*OutputEvent)(nil),                   // 45: waystation.v1.OutputEvent
-	(*TruncatedEvent)(nil),                // 46: waystation.v1.TruncatedEvent
-	(*LookupPacketRequest)(nil),           // 47: waystation.v1.LookupPacketRequest
-	(*LookupPacketResponse)(nil),          // 48: waystation.v1.LookupPacketResponse
-	(*ContentPreview)(nil),                // 49: waystation.v1.ContentPreview
-	(*StoredPacket)(nil),                  // 50: waystation.v1.StoredPacket
-	(*PacketState)(nil),                   // 51: waystation.v1.PacketState
-	(*ReadLaneRequest)(nil),               // 52: waystation.v1.ReadLaneRequest
-	(*ReadLaneResponse)(nil),              // 53: waystation.v1.ReadLaneResponse
-	(*LanePacket)(nil),                    // 54: waystation.v1.LanePacket
-	(*SearchRepositoriesRequest)(nil),     // 55: waystation.v1.SearchRepositoriesRequest
-	(*SearchRepositoriesResponse)(nil),    // 56: waystation.v1.SearchRepositoriesResponse
-	(*RepositoryMatch)(nil),               // 57: waystation.v1.RepositoryMatch
-	(*SearchPacketsRequest)(nil),          // 58: waystation.v1.SearchPacketsRequest
-	(*SearchPacketsResponse)(nil),         // 59: waystation.v1.SearchPacketsResponse
-	(*PacketMatch)(nil),                   // 60: waystation.v1.PacketMatch
-	(*ReadPacketsRequest)(nil),            // 61: waystation.v1.ReadPacketsRequest
-	(*ReadPacketsResponse)(nil),           // 62: waystation.v1.ReadPacketsResponse
-	(*OpenProducerRequest)(nil),           // 63: waystation.v1.OpenProducerRequest
-	(*OpenProducerResponse)(nil),          // 64: waystation.v1.OpenProducerResponse
-	(*GetRepositoryRequest)(nil),          // 65: waystation.v1.GetRepositoryRequest
-	(*GetRepositoryResponse)(nil),         // 66: waystation.v1.GetRepositoryResponse
-	(*ResolveRepositoryRequest)(nil),      // 67: waystation.v1.ResolveRepositoryRequest
-	(*ResolveRepositoryResponse)(nil),     // 68: waystation.v1.ResolveRepositoryResponse
-	(*UnparkRepositoryRequest)(nil),       // 69: waystation.v1.UnparkRepositoryRequest
-	(*UnparkRepositoryResponse)(nil),      // 70: waystation.v1.UnparkRepositoryResponse
-	(*GroupCursor)(nil),                   // 71: waystation.v1.GroupCursor
-	(*UnorderedPackets)(nil),              // 72: waystation.v1.UnorderedPackets
-	(*LaneStatus)(nil),                    // 73: waystation.v1.LaneStatus
-	(*Cursors)(nil),                       // 74: waystation.v1.Cursors
-	(*ListDeadLettersRequest)(nil),        // 75: waystation.v1.ListDeadLettersRequest
-	(*ListDeadLettersResponse)(nil),       // 76: waystation.v1.ListDeadLettersResponse
-	(*CountDeadLettersRequest)(nil),       // 77: waystation.v1.CountDeadLettersRequest
-	(*CountDeadLettersResponse)(nil),      // 78: waystation.v1.CountDeadLettersResponse
-	(*ErrorGroup)(nil),                    // 79: waystation.v1.ErrorGroup
-	(*DeadLetterRef)(nil),                 // 80: waystation.v1.DeadLetterRef
-	(*DeadLetter)(nil),                    // 81: waystation.v1.DeadLetter
-	(*Failure)(nil),                       // 82: waystation.v1.Failure
-	(*RedriveDeadLettersRequest)(nil),     // 83: waystation.v1.RedriveDeadLettersRequest
-	(*RedriveDeadLettersResponse)(nil),    // 84: waystation.v1.RedriveDeadLettersResponse
-	(*DiscardDeadLettersRequest)(nil),     // 85: waystation.v1.DiscardDeadLettersRequest
-	(*DiscardDeadLettersResponse)(nil),    // 86: waystation.v1.DiscardDeadLettersResponse
-	(*GroupSettings)(nil),                 // 87: waystation.v1.GroupSettings
-	(*Group)(nil),                         // 88: waystation.v1.Group
-	(*GroupCounts)(nil),                   // 89: waystation.v1.GroupCounts
-	(*GroupFlow)(nil),                     // 90: waystation.v1.GroupFlow
-	(*GroupRates)(nil),                    // 91: waystation.v1.GroupRates
-	(*VariantFlow)(nil),                   // 92: waystation.v1.VariantFlow
-	(*GetGroupHistoryRequest)(nil),        // 93: waystation.v1.GetGroupHistoryRequest
-	(*GetGroupHistoryResponse)(nil),       // 94: waystation.v1.GetGroupHistoryResponse
-	(*GroupMinute)(nil),                   // 95: waystation.v1.GroupMinute
-	(*ForecastMinute)(nil),                // 96: waystation.v1.ForecastMinute
-	(*CreateGroupRequest)(nil),            // 97: waystation.v1.CreateGroupRequest
-	(*CreateGroupResponse)(nil),           // 98: waystation.v1.CreateGroupResponse
-	(*UpdateGroupRequest)(nil),            // 99: waystation.v1.UpdateGroupRequest
-	(*UpdateGroupResponse)(nil),           // 100: waystation.v1.UpdateGroupResponse
-	(*Resumed)(nil),                       // 101: waystation.v1.Resumed
-	(*DeleteGroupRequest)(nil),            // 102: waystation.v1.DeleteGroupRequest
-	(*DeleteGroupResponse)(nil),           // 103: waystation.v1.DeleteGroupResponse
-	(*ListGroupsRequest)(nil),             // 104: waystation.v1.ListGroupsRequest
-	(*ListGroupsResponse)(nil),            // 105: waystation.v1.ListGroupsResponse
-	(*ResolveGroupRequest)(nil),           // 106: waystation.v1.ResolveGroupRequest
-	(*ResolveGroupResponse)(nil),          // 107: waystation.v1.ResolveGroupResponse
-	(*PurgeGroupRequest)(nil),             // 108: waystation.v1.PurgeGroupRequest
-	(*PurgeGroupResponse)(nil),            // 109: waystation.v1.PurgeGroupResponse
-	(*GetGroupActivityRequest)(nil),       // 110: waystation.v1.GetGroupActivityRequest
-	(*GetGroupActivityResponse)(nil),      // 111: waystation.v1.GetGroupActivityResponse
-	(*RunningPacket)(nil),                 // 112: waystation.v1.RunningPacket
-	(*TenantActivity)(nil),                // 113: waystation.v1.TenantActivity
-	(*Tenant)(nil),                        // 114: waystation.v1.Tenant
-	(*WaitingRepository)(nil),             // 115: waystation.v1.WaitingRepository
-	(*TenantFailure)(nil),                 // 116: waystation.v1.TenantFailure
-	(*LimitUse)(nil),                      // 117: waystation.v1.LimitUse
-	(*ListTenantsRequest)(nil),            // 118: waystation.v1.ListTenantsRequest
-	(*ListTenantsResponse)(nil),           // 119: waystation.v1.ListTenantsResponse
-	(*GetTenantRequest)(nil),              // 120: waystation.v1.GetTenantRequest
-	(*GetTenantResponse)(nil),             // 121: waystation.v1.GetTenantResponse
-	(*PauseTenantRequest)(nil),            // 122: waystation.v1.PauseTenantRequest
-	(*PauseTenantResponse)(nil),           // 123: waystation.v1.PauseTenantResponse
-	(*ResumeTenantRequest)(nil),           // 124: waystation.v1.ResumeTenantRequest
-	(*ResumeTenantResponse)(nil),          // 125: waystation.v1.ResumeTenantResponse
-	(*ResetTenantRequest)(nil),            // 126: waystation.v1.ResetTenantRequest
-	(*ResetTenantResponse)(nil),           // 127: waystation.v1.ResetTenantResponse
-	(*PurgeTenantRequest)(nil),            // 128: waystation.v1.PurgeTenantRequest
-	(*PurgeTenantResponse)(nil),           // 129: waystation.v1.PurgeTenantResponse
-	(*GetPositionRequest)(nil),            // 130: waystation.v1.GetPositionRequest
-	(*GetPositionResponse)(nil),           // 131: waystation.v1.GetPositionResponse
-	(*RetryNowRequest)(nil),               // 132: waystation.v1.RetryNowRequest
-	(*RetryNowResponse)(nil),              // 133: waystation.v1.RetryNowResponse
-	(*PromoteRepositoryRequest)(nil),      // 134: waystation.v1.PromoteRepositoryRequest
-	(*PromoteRepositoryResponse)(nil),     // 135: waystation.v1.PromoteRepositoryResponse
-	(*SeekGroupRequest)(nil),              // 136: waystation.v1.SeekGroupRequest
-	(*SeekGroupResponse)(nil),             // 137: waystation.v1.SeekGroupResponse
-	(*ListRepositoriesRequest)(nil),       // 138: waystation.v1.ListRepositoriesRequest
-	(*ListRepositoriesResponse)(nil),      // 139: waystation.v1.ListRepositoriesResponse
-	(*RepositorySummary)(nil),             // 140: waystation.v1.RepositorySummary
-	(*ListStuckRepositoriesRequest)(nil),  // 141: waystation.v1.ListStuckRepositoriesRequest
-	(*ListStuckRepositoriesResponse)(nil), // 142: waystation.v1.ListStuckRepositoriesResponse
-	(*StuckRepository)(nil),               // 143: waystation.v1.StuckRepository
-	(*CancelPacketRequest)(nil),           // 144: waystation.v1.CancelPacketRequest
-	(*CancelPacketResponse)(nil),          // 145: waystation.v1.CancelPacketResponse
-	(*ErasePacketRequest)(nil),            // 146: waystation.v1.ErasePacketRequest
-	(*ErasePacketResponse)(nil),           // 147: waystation.v1.ErasePacketResponse
-	(*NamespaceSettings)(nil),             // 148: waystation.v1.NamespaceSettings
-	(*Namespace)(nil),                     // 149: waystation.v1.Namespace
-	(*CreateNamespaceRequest)(nil),        // 150: waystation.v1.CreateNamespaceRequest
-	(*CreateNamespaceResponse)(nil),       // 151: waystation.v1.CreateNamespaceResponse
-	(*UpdateNamespaceRequest)(nil),        // 152: waystation.v1.UpdateNamespaceRequest
-	(*UpdateNamespaceResponse)(nil),       // 153: waystation.v1.UpdateNamespaceResponse
-	(*DeleteNamespaceRequest)(nil),        // 154: waystation.v1.DeleteNamespaceRequest
-	(*DeleteNamespaceResponse)(nil),       // 155: waystation.v1.DeleteNamespaceResponse
-	(*GetNamespaceRequest)(nil),           // 156: waystation.v1.GetNamespaceRequest
-	(*GetNamespaceResponse)(nil),          // 157: waystation.v1.GetNamespaceResponse
-	(*ListNamespacesRequest)(nil),         // 158: waystation.v1.ListNamespacesRequest
-	(*ListNamespacesResponse)(nil),        // 159: waystation.v1.ListNamespacesResponse
-	(*ScheduleDefinition)(nil),            // 160: waystation.v1.ScheduleDefinition
-	(*Schedule)(nil),                      // 161: waystation.v1.Schedule
-	(*CreateScheduleRequest)(nil),         // 162: waystation.v1.CreateScheduleRequest
-	(*CreateScheduleResponse)(nil),        // 163: waystation.v1.CreateScheduleResponse
-	(*UpdateScheduleRequest)(nil),         // 164: waystation.v1.UpdateScheduleRequest
-	(*UpdateScheduleResponse)(nil),        // 165: waystation.v1.UpdateScheduleResponse
-	(*DeleteScheduleRequest)(nil),         // 166: waystation.v1.DeleteScheduleRequest
-	(*DeleteScheduleResponse)(nil),        // 167: waystation.v1.DeleteScheduleResponse
-	(*ListSchedulesRequest)(nil),          // 168: waystation.v1.ListSchedulesRequest
-	(*ListSchedulesResponse)(nil),         // 169: waystation.v1.ListSchedulesResponse
-	(*SharedLimitSettings)(nil),           // 170: waystation.v1.SharedLimitSettings
-	(*SharedLimit)(nil),                   // 171: waystation.v1.SharedLimit
-	(*SharedLimitUse)(nil),                // 172: waystation.v1.SharedLimitUse
-	(*CreateSharedLimitRequest)(nil),      // 173: waystation.v1.CreateSharedLimitRequest
-	(*CreateSharedLimitResponse)(nil),     // 174: waystation.v1.CreateSharedLimitResponse
-	(*UpdateSharedLimitRequest)(nil),      // 175: waystation.v1.UpdateSharedLimitRequest
-	(*UpdateSharedLimitResponse)(nil),     // 176: waystation.v1.UpdateSharedLimitResponse
-	(*DeleteSharedLimitRequest)(nil),      // 177: waystation.v1.DeleteSharedLimitRequest
-	(*DeleteSharedLimitResponse)(nil),     // 178: waystation.v1.DeleteSharedLimitResponse
-	(*ListSharedLimitsRequest)(nil),       // 179: waystation.v1.ListSharedLimitsRequest
-	(*ListSharedLimitsResponse)(nil),      // 180: waystation.v1.ListSharedLimitsResponse
-	(*CheckSettingsRequest)(nil),          // 181: waystation.v1.CheckSettingsRequest
-	(*CheckSettingsResponse)(nil),         // 182: waystation.v1.CheckSettingsResponse
-	(*UpgradeClusterRequest)(nil),         // 183: waystation.v1.UpgradeClusterRequest
-	(*UpgradeClusterResponse)(nil),        // 184: waystation.v1.UpgradeClusterResponse
-	(*ListFindingsRequest)(nil),           // 185: waystation.v1.ListFindingsRequest
-	(*ListFindingsResponse)(nil),          // 186: waystation.v1.ListFindingsResponse
-	(*Finding)(nil),                       // 187: waystation.v1.Finding
-	(*GetFiguresRequest)(nil),             // 188: waystation.v1.GetFiguresRequest
-	(*GetFiguresResponse)(nil),            // 189: waystation.v1.GetFiguresResponse
-	(*FigurePoint)(nil),                   // 190: waystation.v1.FigurePoint
-	(*Percentiles)(nil),                   // 191: waystation.v1.Percentiles
-	(*DescribeClusterRequest)(nil),        // 192: waystation.v1.DescribeClusterRequest
-	(*DescribeClusterResponse)(nil),       // 193: waystation.v1.DescribeClusterResponse
-	(*Zone)(nil),                          // 194: waystation.v1.Zone
-	(*RoundTrip)(nil),                     // 195: waystation.v1.RoundTrip
-	(*ZoneSurvival)(nil),                  // 196: waystation.v1.ZoneSurvival
-	(*PreferZonesRequest)(nil),            // 197: waystation.v1.PreferZonesRequest
-	(*PreferZonesResponse)(nil),           // 198: waystation.v1.PreferZonesResponse
-	(*DrainZoneRequest)(nil),              // 199: waystation.v1.DrainZoneRequest
-	(*DrainZoneResponse)(nil),             // 200: waystation.v1.DrainZoneResponse
-	(*Doubling)(nil),                      // 201: waystation.v1.Doubling
-	(*SplitProgress)(nil),                 // 202: waystation.v1.SplitProgress
-	(*DoublePartitionsRequest)(nil),       // 203: waystation.v1.DoublePartitionsRequest
-	(*DoublePartitionsResponse)(nil),      // 204: waystation.v1.DoublePartitionsResponse
-	(*SplitSpace)(nil),                    // 205: waystation.v1.SplitSpace
-	(*StopDoublingRequest)(nil),           // 206: waystation.v1.StopDoublingRequest
-	(*StopDoublingResponse)(nil),          // 207: waystation.v1.StopDoublingResponse
-	(*SetAutoDoublingRequest)(nil),        // 208: waystation.v1.SetAutoDoublingRequest
-	(*SetAutoDoublingResponse)(nil),       // 209: waystation.v1.SetAutoDoublingResponse
-	(*UpdateSafety)(nil),                  // 210: waystation.v1.UpdateSafety
-	(*Event)(nil),                         // 211: waystation.v1.Event
-	(*Operation)(nil),                     // 212: waystation.v1.Operation
-	(*DrainNodeRequest)(nil),              // 213: waystation.v1.DrainNodeRequest
-	(*DrainNodeResponse)(nil),             // 214: waystation.v1.DrainNodeResponse
-	(*RemoveNodeRequest)(nil),             // 215: waystation.v1.RemoveNodeRequest
-	(*RemoveNodeResponse)(nil),            // 216: waystation.v1.RemoveNodeResponse
-	(*Node)(nil),                          // 217: waystation.v1.Node
-	(*NodeDisk)(nil),                      // 218: waystation.v1.NodeDisk
-	(*Addresses)(nil),                     // 219: waystation.v1.Addresses
-	(*Partition)(nil),                     // 220: waystation.v1.Partition
-	(*VerifyClusterRequest)(nil),          // 221: waystation.v1.VerifyClusterRequest
-	(*VerifyClusterResponse)(nil),         // 222: waystation.v1.VerifyClusterResponse
-	(*VerifiedGroup)(nil),                 // 223: waystation.v1.VerifiedGroup
-	(*VerifiedReplica)(nil),               // 224: waystation.v1.VerifiedReplica
-	(*ExportGroupRequest)(nil),            // 225: waystation.v1.ExportGroupRequest
-	(*ExportGroupResponse)(nil),           // 226: waystation.v1.ExportGroupResponse
-	(*RecordBackupRequest)(nil),           // 227: waystation.v1.RecordBackupRequest
-	(*RecordBackupResponse)(nil),          // 228: waystation.v1.RecordBackupResponse
-	(*GroupHead)(nil),                     // 229: waystation.v1.GroupHead
-	(*ListWorkersRequest)(nil),            // 230: waystation.v1.ListWorkersRequest
-	(*ListWorkersResponse)(nil),           // 231: waystation.v1.ListWorkersResponse
-	(*Worker)(nil),                        // 232: waystation.v1.Worker
-	(*ListSlowPacketsRequest)(nil),        // 233: waystation.v1.ListSlowPacketsRequest
-	(*ListSlowPacketsResponse)(nil),       // 234: waystation.v1.ListSlowPacketsResponse
-	(*SlowPacket)(nil),                    // 235: waystation.v1.SlowPacket
-	(*Limits)(nil),                        // 236: waystation.v1.Limits
-	(*RateLimit)(nil),                     // 237: waystation.v1.RateLimit
-	(*Grant)(nil),                         // 238: waystation.v1.Grant
-	(*Key)(nil),                           // 239: waystation.v1.Key
-	(*CreateKeyRequest)(nil),              // 240: waystation.v1.CreateKeyRequest
-	(*CreateKeyResponse)(nil),             // 241: waystation.v1.CreateKeyResponse
-	(*UpdateKeyRequest)(nil),              // 242: waystation.v1.UpdateKeyRequest
-	(*UpdateKeyResponse)(nil),             // 243: waystation.v1.UpdateKeyResponse
-	(*RotateKeyRequest)(nil),              // 244: waystation.v1.RotateKeyRequest
-	(*RotateKeyResponse)(nil),             // 245: waystation.v1.RotateKeyResponse
-	(*RevokeKeyRequest)(nil),              // 246: waystation.v1.RevokeKeyRequest
-	(*RevokeKeyResponse)(nil),             // 247: waystation.v1.RevokeKeyResponse
-	(*PutKeyRequest)(nil),                 // 248: waystation.v1.PutKeyRequest
-	(*PutKeyResponse)(nil),                // 249: waystation.v1.PutKeyResponse
-	(*IssuerSettings)(nil),                // 250: waystation.v1.IssuerSettings
-	(*Issuer)(nil),                        // 251: waystation.v1.Issuer
-	(*IssuerOutage)(nil),                  // 252: waystation.v1.IssuerOutage
-	(*PutIssuerRequest)(nil),              // 253: waystation.v1.PutIssuerRequest
-	(*PutIssuerResponse)(nil),             // 254: waystation.v1.PutIssuerResponse
-	(*DeleteIssuerRequest)(nil),           // 255: waystation.v1.DeleteIssuerRequest
-	(*DeleteIssuerResponse)(nil),          // 256: waystation.v1.DeleteIssuerResponse
-	(*ListIssuersRequest)(nil),            // 257: waystation.v1.ListIssuersRequest
-	(*ListIssuersResponse)(nil),           // 258: waystation.v1.ListIssuersResponse
-	(*SignInOption)(nil),                  // 259: waystation.v1.SignInOption
-	(*IssuerEndpoints)(nil),               // 260: waystation.v1.IssuerEndpoints
-	(*ListSignInsRequest)(nil),            // 261: waystation.v1.ListSignInsRequest
-	(*ListSignInsResponse)(nil),           // 262: waystation.v1.ListSignInsResponse
-	(*BeginSignInRequest)(nil),            // 263: waystation.v1.BeginSignInRequest
-	(*BeginSignInResponse)(nil),           // 264: waystation.v1.BeginSignInResponse
-	(*FinishSignInRequest)(nil),           // 265: waystation.v1.FinishSignInRequest
-	(*Trust)(nil),                         // 266: waystation.v1.Trust
-	(*ClaimMatch)(nil),                    // 267: waystation.v1.ClaimMatch
-	(*Rule)(nil),                          // 268: waystation.v1.Rule
-	(*PutRuleRequest)(nil),                // 269: waystation.v1.PutRuleRequest
-	(*PutRuleResponse)(nil),               // 270: waystation.v1.PutRuleResponse
-	(*DeleteRuleRequest)(nil),             // 271: waystation.v1.DeleteRuleRequest
-	(*DeleteRuleResponse)(nil),            // 272: waystation.v1.DeleteRuleResponse
-	(*ListRulesRequest)(nil),              // 273: waystation.v1.ListRulesRequest
-	(*ListRulesResponse)(nil),             // 274: waystation.v1.ListRulesResponse
-	(*ListKeysRequest)(nil),               // 275: waystation.v1.ListKeysRequest
-	(*ListKeysResponse)(nil),              // 276: waystation.v1.ListKeysResponse
-	(*ConsoleSession)(nil),                // 277: waystation.v1.ConsoleSession
-	(*RequireKeysRequest)(nil),            // 278: waystation.v1.RequireKeysRequest
-	(*RequireKeysResponse)(nil),           // 279: waystation.v1.RequireKeysResponse
-	(*ListAuditRequest)(nil),              // 280: waystation.v1.ListAuditRequest
-	(*ListAuditResponse)(nil),             // 281: waystation.v1.ListAuditResponse
-	(*AuditRecord)(nil),                   // 282: waystation.v1.AuditRecord
-	(*CallSpec)(nil),                      // 283: waystation.v1.CallSpec
-	(*HttpRoute)(nil),                     // 284: waystation.v1.HttpRoute
-	(*JsonField)(nil),                     // 285: waystation.v1.JsonField
-	(*JsonKey)(nil),                       // 286: waystation.v1.JsonKey
-	(*Setting)(nil),                       // 287: waystation.v1.Setting
-	nil,                                   // 288: waystation.v1.CodePacket.MetadataEntry
-	nil,                                   // 289: waystation.v1.WorkOpen.MetadataEntry
-	nil,                                   // 290: waystation.v1.Delivery.SupersededMetadataEntry
-	nil,                                   // 291: waystation.v1.GroupSettings.KindResultTtlEntry
-	nil,                                   // 292: waystation.v1.GroupSettings.TenantWeightEntry
-	nil,                                   // 293: waystation.v1.GroupSettings.TenantMaxInFlightEntry
-	nil,                                   // 294: waystation.v1.GroupSettings.TenantRateLimitEntry
-	nil,                                   // 295: waystation.v1.GroupSettings.TenantBudgetEntry
-	nil,                                   // 296: waystation.v1.GroupSettings.LabelsEntry
-	nil,                                   // 297: waystation.v1.Worker.MetadataEntry
-	(*HttpRoute_Header)(nil),              // 298: waystation.v1.HttpRoute.Header
-	(*HttpRoute_Event)(nil),               // 299: waystation.v1.HttpRoute.Event
-	(*durationpb.Duration)(nil),           // 300: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil),         // 301: google.protobuf.Timestamp
-	(*descriptorpb.ServiceOptions)(nil),   // 302: google.protobuf.ServiceOptions
-	(*descriptorpb.MethodOptions)(nil),    // 303: google.protobuf.MethodOptions
-	(*descriptorpb.MessageOptions)(nil),   // 304: google.protobuf.MessageOptions
-	(*descriptorpb.FieldOptions)(nil),     // 305: google.protobuf.FieldOptions
+	(*SaveCheckpointRequest)(nil),         // 42: waystation.v1.SaveCheckpointRequest
+	(*SaveCheckpointResponse)(nil),        // 43: waystation.v1.SaveCheckpointResponse
+	(*ReadOutputRequest)(nil),             // 44: waystation.v1.ReadOutputRequest
+	(*ReadOutputResponse)(nil),            // 45: waystation.v1.ReadOutputResponse
+	(*AttemptEvent)(nil),                  // 46: waystation.v1.AttemptEvent
+	(*OutputEvent)(nil),                   // 47: waystation.v1.OutputEvent
+	(*TruncatedEvent)(nil),                // 48: waystation.v1.TruncatedEvent
+	(*LookupPacketRequest)(nil),           // 49: waystation.v1.LookupPacketRequest
+	(*LookupPacketResponse)(nil),          // 50: waystation.v1.LookupPacketResponse
+	(*ContentPreview)(nil),                // 51: waystation.v1.ContentPreview
+	(*StoredPacket)(nil),                  // 52: waystation.v1.StoredPacket
+	(*PacketState)(nil),                   // 53: waystation.v1.PacketState
+	(*ReadLaneRequest)(nil),               // 54: waystation.v1.ReadLaneRequest
+	(*ReadLaneResponse)(nil),              // 55: waystation.v1.ReadLaneResponse
+	(*LanePacket)(nil),                    // 56: waystation.v1.LanePacket
+	(*SearchRepositoriesRequest)(nil),     // 57: waystation.v1.SearchRepositoriesRequest
+	(*SearchRepositoriesResponse)(nil),    // 58: waystation.v1.SearchRepositoriesResponse
+	(*RepositoryMatch)(nil),               // 59: waystation.v1.RepositoryMatch
+	(*SearchPacketsRequest)(nil),          // 60: waystation.v1.SearchPacketsRequest
+	(*SearchPacketsResponse)(nil),         // 61: waystation.v1.SearchPacketsResponse
+	(*PacketMatch)(nil),                   // 62: waystation.v1.PacketMatch
+	(*ReadPacketsRequest)(nil),            // 63: waystation.v1.ReadPacketsRequest
+	(*ReadPacketsResponse)(nil),           // 64: waystation.v1.ReadPacketsResponse
+	(*OpenProducerRequest)(nil),           // 65: waystation.v1.OpenProducerRequest
+	(*OpenProducerResponse)(nil),          // 66: waystation.v1.OpenProducerResponse
+	(*GetRepositoryRequest)(nil),          // 67: waystation.v1.GetRepositoryRequest
+	(*GetRepositoryResponse)(nil),         // 68: waystation.v1.GetRepositoryResponse
+	(*WaitingSends)(nil),                  // 69: waystation.v1.WaitingSends
+	(*ResolveRepositoryRequest)(nil),      // 70: waystation.v1.ResolveRepositoryRequest
+	(*ResolveRepositoryResponse)(nil),     // 71: waystation.v1.ResolveRepositoryResponse
+	(*UnparkRepositoryRequest)(nil),       // 72: waystation.v1.UnparkRepositoryRequest
+	(*UnparkRepositoryResponse)(nil),      // 73: waystation.v1.UnparkRepositoryResponse
+	(*GroupCursor)(nil),                   // 74: waystation.v1.GroupCursor
+	(*UnorderedPackets)(nil),              // 75: waystation.v1.UnorderedPackets
+	(*LaneStatus)(nil),                    // 76: waystation.v1.LaneStatus
+	(*Cursors)(nil),                       // 77: waystation.v1.Cursors
+	(*ListDeadLettersRequest)(nil),        // 78: waystation.v1.ListDeadLettersRequest
+	(*ListDeadLettersResponse)(nil),       // 79: waystation.v1.ListDeadLettersResponse
+	(*CountDeadLettersRequest)(nil),       // 80: waystation.v1.CountDeadLettersRequest
+	(*CountDeadLettersResponse)(nil),      // 81: waystation.v1.CountDeadLettersResponse
+	(*ErrorGroup)(nil),                    // 82: waystation.v1.ErrorGroup
+	(*DeadLetterRef)(nil),                 // 83: waystation.v1.DeadLetterRef
+	(*DeadLetter)(nil),                    // 84: waystation.v1.DeadLetter
+	(*Failure)(nil),                       // 85: waystation.v1.Failure
+	(*RedriveDeadLettersRequest)(nil),     // 86: waystation.v1.RedriveDeadLettersRequest
+	(*RedriveDeadLettersResponse)(nil),    // 87: waystation.v1.RedriveDeadLettersResponse
+	(*DiscardDeadLettersRequest)(nil),     // 88: waystation.v1.DiscardDeadLettersRequest
+	(*DiscardDeadLettersResponse)(nil),    // 89: waystation.v1.DiscardDeadLettersResponse
+	(*GroupSettings)(nil),                 // 90: waystation.v1.GroupSettings
+	(*Group)(nil),                         // 91: waystation.v1.Group
+	(*GroupCounts)(nil),                   // 92: waystation.v1.GroupCounts
+	(*GroupFlow)(nil),                     // 93: waystation.v1.GroupFlow
+	(*GroupRates)(nil),                    // 94: waystation.v1.GroupRates
+	(*VariantFlow)(nil),                   // 95: waystation.v1.VariantFlow
+	(*GetGroupHistoryRequest)(nil),        // 96: waystation.v1.GetGroupHistoryRequest
+	(*GetGroupHistoryResponse)(nil),       // 97: waystation.v1.GetGroupHistoryResponse
+	(*GroupMinute)(nil),                   // 98: waystation.v1.GroupMinute
+	(*ForecastMinute)(nil),                // 99: waystation.v1.ForecastMinute
+	(*CreateGroupRequest)(nil),            // 100: waystation.v1.CreateGroupRequest
+	(*CreateGroupResponse)(nil),           // 101: waystation.v1.CreateGroupResponse
+	(*UpdateGroupRequest)(nil),            // 102: waystation.v1.UpdateGroupRequest
+	(*UpdateGroupResponse)(nil),           // 103: waystation.v1.UpdateGroupResponse
+	(*Resumed)(nil),                       // 104: waystation.v1.Resumed
+	(*DeleteGroupRequest)(nil),            // 105: waystation.v1.DeleteGroupRequest
+	(*DeleteGroupResponse)(nil),           // 106: waystation.v1.DeleteGroupResponse
+	(*ListGroupsRequest)(nil),             // 107: waystation.v1.ListGroupsRequest
+	(*ListGroupsResponse)(nil),            // 108: waystation.v1.ListGroupsResponse
+	(*ResolveGroupRequest)(nil),           // 109: waystation.v1.ResolveGroupRequest
+	(*ResolveGroupResponse)(nil),          // 110: waystation.v1.ResolveGroupResponse
+	(*PurgeGroupRequest)(nil),             // 111: waystation.v1.PurgeGroupRequest
+	(*PurgeGroupResponse)(nil),            // 112: waystation.v1.PurgeGroupResponse
+	(*GetGroupActivityRequest)(nil),       // 113: waystation.v1.GetGroupActivityRequest
+	(*GetGroupActivityResponse)(nil),      // 114: waystation.v1.GetGroupActivityResponse
+	(*RunningPacket)(nil),                 // 115: waystation.v1.RunningPacket
+	(*TenantActivity)(nil),                // 116: waystation.v1.TenantActivity
+	(*Tenant)(nil),                        // 117: waystation.v1.Tenant
+	(*WaitingRepository)(nil),             // 118: waystation.v1.WaitingRepository
+	(*TenantFailure)(nil),                 // 119: waystation.v1.TenantFailure
+	(*LimitUse)(nil),                      // 120: waystation.v1.LimitUse
+	(*ListTenantsRequest)(nil),            // 121: waystation.v1.ListTenantsRequest
+	(*ListTenantsResponse)(nil),           // 122: waystation.v1.ListTenantsResponse
+	(*GetTenantRequest)(nil),              // 123: waystation.v1.GetTenantRequest
+	(*GetTenantResponse)(nil),             // 124: waystation.v1.GetTenantResponse
+	(*PauseTenantRequest)(nil),            // 125: waystation.v1.PauseTenantRequest
+	(*PauseTenantResponse)(nil),           // 126: waystation.v1.PauseTenantResponse
+	(*ResumeTenantRequest)(nil),           // 127: waystation.v1.ResumeTenantRequest
+	(*ResumeTenantResponse)(nil),          // 128: waystation.v1.ResumeTenantResponse
+	(*ResetTenantRequest)(nil),            // 129: waystation.v1.ResetTenantRequest
+	(*ResetTenantResponse)(nil),           // 130: waystation.v1.ResetTenantResponse
+	(*PurgeTenantRequest)(nil),            // 131: waystation.v1.PurgeTenantRequest
+	(*PurgeTenantResponse)(nil),           // 132: waystation.v1.PurgeTenantResponse
+	(*GetPositionRequest)(nil),            // 133: waystation.v1.GetPositionRequest
+	(*GetPositionResponse)(nil),           // 134: waystation.v1.GetPositionResponse
+	(*RetryNowRequest)(nil),               // 135: waystation.v1.RetryNowRequest
+	(*RetryNowResponse)(nil),              // 136: waystation.v1.RetryNowResponse
+	(*PromoteRepositoryRequest)(nil),      // 137: waystation.v1.PromoteRepositoryRequest
+	(*PromoteRepositoryResponse)(nil),     // 138: waystation.v1.PromoteRepositoryResponse
+	(*SeekGroupRequest)(nil),              // 139: waystation.v1.SeekGroupRequest
+	(*SeekGroupResponse)(nil),             // 140: waystation.v1.SeekGroupResponse
+	(*ListRepositoriesRequest)(nil),       // 141: waystation.v1.ListRepositoriesRequest
+	(*ListRepositoriesResponse)(nil),      // 142: waystation.v1.ListRepositoriesResponse
+	(*RepositorySummary)(nil),             // 143: waystation.v1.RepositorySummary
+	(*ListStuckRepositoriesRequest)(nil),  // 144: waystation.v1.ListStuckRepositoriesRequest
+	(*ListStuckRepositoriesResponse)(nil), // 145: waystation.v1.ListStuckRepositoriesResponse
+	(*StuckRepository)(nil),               // 146: waystation.v1.StuckRepository
+	(*CancelPacketRequest)(nil),           // 147: waystation.v1.CancelPacketRequest
+	(*CancelPacketResponse)(nil),          // 148: waystation.v1.CancelPacketResponse
+	(*GetStateRequest)(nil),               // 149: waystation.v1.GetStateRequest
+	(*GetStateResponse)(nil),              // 150: waystation.v1.GetStateResponse
+	(*ListStatesRequest)(nil),             // 151: waystation.v1.ListStatesRequest
+	(*ListStatesResponse)(nil),            // 152: waystation.v1.ListStatesResponse
+	(*StateInfo)(nil),                     // 153: waystation.v1.StateInfo
+	(*SetStateRequest)(nil),               // 154: waystation.v1.SetStateRequest
+	(*SetStateResponse)(nil),              // 155: waystation.v1.SetStateResponse
+	(*DeleteStateRequest)(nil),            // 156: waystation.v1.DeleteStateRequest
+	(*DeleteStateResponse)(nil),           // 157: waystation.v1.DeleteStateResponse
+	(*Erasure)(nil),                       // 158: waystation.v1.Erasure
+	(*ListTimersRequest)(nil),             // 159: waystation.v1.ListTimersRequest
+	(*ListTimersResponse)(nil),            // 160: waystation.v1.ListTimersResponse
+	(*TimerInfo)(nil),                     // 161: waystation.v1.TimerInfo
+	(*CancelTimerRequest)(nil),            // 162: waystation.v1.CancelTimerRequest
+	(*CancelTimerResponse)(nil),           // 163: waystation.v1.CancelTimerResponse
+	(*ErasePacketRequest)(nil),            // 164: waystation.v1.ErasePacketRequest
+	(*ErasePacketResponse)(nil),           // 165: waystation.v1.ErasePacketResponse
+	(*NamespaceSettings)(nil),             // 166: waystation.v1.NamespaceSettings
+	(*Namespace)(nil),                     // 167: waystation.v1.Namespace
+	(*CreateNamespaceRequest)(nil),        // 168: waystation.v1.CreateNamespaceRequest
+	(*CreateNamespaceResponse)(nil),       // 169: waystation.v1.CreateNamespaceResponse
+	(*UpdateNamespaceRequest)(nil),        // 170: waystation.v1.UpdateNamespaceRequest
+	(*UpdateNamespaceResponse)(nil),       // 171: waystation.v1.UpdateNamespaceResponse
+	(*DeleteNamespaceRequest)(nil),        // 172: waystation.v1.DeleteNamespaceRequest
+	(*DeleteNamespaceResponse)(nil),       // 173: waystation.v1.DeleteNamespaceResponse
+	(*GetNamespaceRequest)(nil),           // 174: waystation.v1.GetNamespaceRequest
+	(*GetNamespaceResponse)(nil),          // 175: waystation.v1.GetNamespaceResponse
+	(*ListNamespacesRequest)(nil),         // 176: waystation.v1.ListNamespacesRequest
+	(*ListNamespacesResponse)(nil),        // 177: waystation.v1.ListNamespacesResponse
+	(*ScheduleDefinition)(nil),            // 178: waystation.v1.ScheduleDefinition
+	(*Schedule)(nil),                      // 179: waystation.v1.Schedule
+	(*CreateScheduleRequest)(nil),         // 180: waystation.v1.CreateScheduleRequest
+	(*CreateScheduleResponse)(nil),        // 181: waystation.v1.CreateScheduleResponse
+	(*UpdateScheduleRequest)(nil),         // 182: waystation.v1.UpdateScheduleRequest
+	(*UpdateScheduleResponse)(nil),        // 183: waystation.v1.UpdateScheduleResponse
+	(*DeleteScheduleRequest)(nil),         // 184: waystation.v1.DeleteScheduleRequest
+	(*DeleteScheduleResponse)(nil),        // 185: waystation.v1.DeleteScheduleResponse
+	(*ListSchedulesRequest)(nil),          // 186: waystation.v1.ListSchedulesRequest
+	(*ListSchedulesResponse)(nil),         // 187: waystation.v1.ListSchedulesResponse
+	(*SharedLimitSettings)(nil),           // 188: waystation.v1.SharedLimitSettings
+	(*SharedLimit)(nil),                   // 189: waystation.v1.SharedLimit
+	(*SharedLimitUse)(nil),                // 190: waystation.v1.SharedLimitUse
+	(*CreateSharedLimitRequest)(nil),      // 191: waystation.v1.CreateSharedLimitRequest
+	(*CreateSharedLimitResponse)(nil),     // 192: waystation.v1.CreateSharedLimitResponse
+	(*UpdateSharedLimitRequest)(nil),      // 193: waystation.v1.UpdateSharedLimitRequest
+	(*UpdateSharedLimitResponse)(nil),     // 194: waystation.v1.UpdateSharedLimitResponse
+	(*DeleteSharedLimitRequest)(nil),      // 195: waystation.v1.DeleteSharedLimitRequest
+	(*DeleteSharedLimitResponse)(nil),     // 196: waystation.v1.DeleteSharedLimitResponse
+	(*ListSharedLimitsRequest)(nil),       // 197: waystation.v1.ListSharedLimitsRequest
+	(*ListSharedLimitsResponse)(nil),      // 198: waystation.v1.ListSharedLimitsResponse
+	(*CheckSettingsRequest)(nil),          // 199: waystation.v1.CheckSettingsRequest
+	(*CheckSettingsResponse)(nil),         // 200: waystation.v1.CheckSettingsResponse
+	(*UpgradeClusterRequest)(nil),         // 201: waystation.v1.UpgradeClusterRequest
+	(*UpgradeClusterResponse)(nil),        // 202: waystation.v1.UpgradeClusterResponse
+	(*ListFindingsRequest)(nil),           // 203: waystation.v1.ListFindingsRequest
+	(*ListFindingsResponse)(nil),          // 204: waystation.v1.ListFindingsResponse
+	(*Finding)(nil),                       // 205: waystation.v1.Finding
+	(*GetFiguresRequest)(nil),             // 206: waystation.v1.GetFiguresRequest
+	(*GetFiguresResponse)(nil),            // 207: waystation.v1.GetFiguresResponse
+	(*FigurePoint)(nil),                   // 208: waystation.v1.FigurePoint
+	(*Percentiles)(nil),                   // 209: waystation.v1.Percentiles
+	(*DescribeClusterRequest)(nil),        // 210: waystation.v1.DescribeClusterRequest
+	(*DescribeClusterResponse)(nil),       // 211: waystation.v1.DescribeClusterResponse
+	(*Zone)(nil),                          // 212: waystation.v1.Zone
+	(*RoundTrip)(nil),                     // 213: waystation.v1.RoundTrip
+	(*ZoneSurvival)(nil),                  // 214: waystation.v1.ZoneSurvival
+	(*PreferZonesRequest)(nil),            // 215: waystation.v1.PreferZonesRequest
+	(*PreferZonesResponse)(nil),           // 216: waystation.v1.PreferZonesResponse
+	(*DrainZoneRequest)(nil),              // 217: waystation.v1.DrainZoneRequest
+	(*DrainZoneResponse)(nil),             // 218: waystation.v1.DrainZoneResponse
+	(*Doubling)(nil),                      // 219: waystation.v1.Doubling
+	(*SplitProgress)(nil),                 // 220: waystation.v1.SplitProgress
+	(*DoublePartitionsRequest)(nil),       // 221: waystation.v1.DoublePartitionsRequest
+	(*DoublePartitionsResponse)(nil),      // 222: waystation.v1.DoublePartitionsResponse
+	(*SplitSpace)(nil),                    // 223: waystation.v1.SplitSpace
+	(*StopDoublingRequest)(nil),           // 224: waystation.v1.StopDoublingRequest
+	(*StopDoublingResponse)(nil),          // 225: waystation.v1.StopDoublingResponse
+	(*SetAutoDoublingRequest)(nil),        // 226: waystation.v1.SetAutoDoublingRequest
+	(*SetAutoDoublingResponse)(nil),       // 227: waystation.v1.SetAutoDoublingResponse
+	(*UpdateSafety)(nil),                  // 228: waystation.v1.UpdateSafety
+	(*Event)(nil),                         // 229: waystation.v1.Event
+	(*Operation)(nil),                     // 230: waystation.v1.Operation
+	(*DrainNodeRequest)(nil),              // 231: waystation.v1.DrainNodeRequest
+	(*DrainNodeResponse)(nil),             // 232: waystation.v1.DrainNodeResponse
+	(*RemoveNodeRequest)(nil),             // 233: waystation.v1.RemoveNodeRequest
+	(*RemoveNodeResponse)(nil),            // 234: waystation.v1.RemoveNodeResponse
+	(*Node)(nil),                          // 235: waystation.v1.Node
+	(*NodeDisk)(nil),                      // 236: waystation.v1.NodeDisk
+	(*Addresses)(nil),                     // 237: waystation.v1.Addresses
+	(*Partition)(nil),                     // 238: waystation.v1.Partition
+	(*VerifyClusterRequest)(nil),          // 239: waystation.v1.VerifyClusterRequest
+	(*VerifyClusterResponse)(nil),         // 240: waystation.v1.VerifyClusterResponse
+	(*VerifiedGroup)(nil),                 // 241: waystation.v1.VerifiedGroup
+	(*VerifiedReplica)(nil),               // 242: waystation.v1.VerifiedReplica
+	(*ExportGroupRequest)(nil),            // 243: waystation.v1.ExportGroupRequest
+	(*ExportGroupResponse)(nil),           // 244: waystation.v1.ExportGroupResponse
+	(*RecordBackupRequest)(nil),           // 245: waystation.v1.RecordBackupRequest
+	(*RecordBackupResponse)(nil),          // 246: waystation.v1.RecordBackupResponse
+	(*GroupHead)(nil),                     // 247: waystation.v1.GroupHead
+	(*ListWorkersRequest)(nil),            // 248: waystation.v1.ListWorkersRequest
+	(*ListWorkersResponse)(nil),           // 249: waystation.v1.ListWorkersResponse
+	(*Worker)(nil),                        // 250: waystation.v1.Worker
+	(*ListSlowPacketsRequest)(nil),        // 251: waystation.v1.ListSlowPacketsRequest
+	(*ListSlowPacketsResponse)(nil),       // 252: waystation.v1.ListSlowPacketsResponse
+	(*SlowPacket)(nil),                    // 253: waystation.v1.SlowPacket
+	(*Limits)(nil),                        // 254: waystation.v1.Limits
+	(*RateLimit)(nil),                     // 255: waystation.v1.RateLimit
+	(*Grant)(nil),                         // 256: waystation.v1.Grant
+	(*Key)(nil),                           // 257: waystation.v1.Key
+	(*CreateKeyRequest)(nil),              // 258: waystation.v1.CreateKeyRequest
+	(*CreateKeyResponse)(nil),             // 259: waystation.v1.CreateKeyResponse
+	(*UpdateKeyRequest)(nil),              // 260: waystation.v1.UpdateKeyRequest
+	(*UpdateKeyResponse)(nil),             // 261: waystation.v1.UpdateKeyResponse
+	(*RotateKeyRequest)(nil),              // 262: waystation.v1.RotateKeyRequest
+	(*RotateKeyResponse)(nil),             // 263: waystation.v1.RotateKeyResponse
+	(*RevokeKeyRequest)(nil),              // 264: waystation.v1.RevokeKeyRequest
+	(*RevokeKeyResponse)(nil),             // 265: waystation.v1.RevokeKeyResponse
+	(*PutKeyRequest)(nil),                 // 266: waystation.v1.PutKeyRequest
+	(*PutKeyResponse)(nil),                // 267: waystation.v1.PutKeyResponse
+	(*IssuerSettings)(nil),                // 268: waystation.v1.IssuerSettings
+	(*Issuer)(nil),                        // 269: waystation.v1.Issuer
+	(*IssuerOutage)(nil),                  // 270: waystation.v1.IssuerOutage
+	(*PutIssuerRequest)(nil),              // 271: waystation.v1.PutIssuerRequest
+	(*PutIssuerResponse)(nil),             // 272: waystation.v1.PutIssuerResponse
+	(*DeleteIssuerRequest)(nil),           // 273: waystation.v1.DeleteIssuerRequest
+	(*DeleteIssuerResponse)(nil),          // 274: waystation.v1.DeleteIssuerResponse
+	(*ListIssuersRequest)(nil),            // 275: waystation.v1.ListIssuersRequest
+	(*ListIssuersResponse)(nil),           // 276: waystation.v1.ListIssuersResponse
+	(*SignInOption)(nil),                  // 277: waystation.v1.SignInOption
+	(*IssuerEndpoints)(nil),               // 278: waystation.v1.IssuerEndpoints
+	(*ListSignInsRequest)(nil),            // 279: waystation.v1.ListSignInsRequest
+	(*ListSignInsResponse)(nil),           // 280: waystation.v1.ListSignInsResponse
+	(*BeginSignInRequest)(nil),            // 281: waystation.v1.BeginSignInRequest
+	(*BeginSignInResponse)(nil),           // 282: waystation.v1.BeginSignInResponse
+	(*FinishSignInRequest)(nil),           // 283: waystation.v1.FinishSignInRequest
+	(*Trust)(nil),                         // 284: waystation.v1.Trust
+	(*ClaimMatch)(nil),                    // 285: waystation.v1.ClaimMatch
+	(*Rule)(nil),                          // 286: waystation.v1.Rule
+	(*PutRuleRequest)(nil),                // 287: waystation.v1.PutRuleRequest
+	(*PutRuleResponse)(nil),               // 288: waystation.v1.PutRuleResponse
+	(*DeleteRuleRequest)(nil),             // 289: waystation.v1.DeleteRuleRequest
+	(*DeleteRuleResponse)(nil),            // 290: waystation.v1.DeleteRuleResponse
+	(*ListRulesRequest)(nil),              // 291: waystation.v1.ListRulesRequest
+	(*ListRulesResponse)(nil),             // 292: waystation.v1.ListRulesResponse
+	(*ListKeysRequest)(nil),               // 293: waystation.v1.ListKeysRequest
+	(*ListKeysResponse)(nil),              // 294: waystation.v1.ListKeysResponse
+	(*ConsoleSession)(nil),                // 295: waystation.v1.ConsoleSession
+	(*RequireKeysRequest)(nil),            // 296: waystation.v1.RequireKeysRequest
+	(*RequireKeysResponse)(nil),           // 297: waystation.v1.RequireKeysResponse
+	(*ListAuditRequest)(nil),              // 298: waystation.v1.ListAuditRequest
+	(*ListAuditResponse)(nil),             // 299: waystation.v1.ListAuditResponse
+	(*AuditRecord)(nil),                   // 300: waystation.v1.AuditRecord
+	(*CallSpec)(nil),                      // 301: waystation.v1.CallSpec
+	(*HttpRoute)(nil),                     // 302: waystation.v1.HttpRoute
+	(*JsonField)(nil),                     // 303: waystation.v1.JsonField
+	(*JsonKey)(nil),                       // 304: waystation.v1.JsonKey
+	(*Setting)(nil),                       // 305: waystation.v1.Setting
+	nil,                                   // 306: waystation.v1.CodePacket.MetadataEntry
+	nil,                                   // 307: waystation.v1.WorkOpen.MetadataEntry
+	nil,                                   // 308: waystation.v1.Delivery.SupersededMetadataEntry
+	nil,                                   // 309: waystation.v1.GroupSettings.KindResultTtlEntry
+	nil,                                   // 310: waystation.v1.GroupSettings.TenantWeightEntry
+	nil,                                   // 311: waystation.v1.GroupSettings.TenantMaxInFlightEntry
+	nil,                                   // 312: waystation.v1.GroupSettings.TenantRateLimitEntry
+	nil,                                   // 313: waystation.v1.GroupSettings.TenantBudgetEntry
+	nil,                                   // 314: waystation.v1.GroupSettings.LabelsEntry
+	nil,                                   // 315: waystation.v1.Worker.MetadataEntry
+	(*HttpRoute_Header)(nil),              // 316: waystation.v1.HttpRoute.Header
+	(*HttpRoute_Event)(nil),               // 317: waystation.v1.HttpRoute.Event
+	(*durationpb.Duration)(nil),           // 318: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil),         // 319: google.protobuf.Timestamp
+	(*descriptorpb.ServiceOptions)(nil),   // 320: google.protobuf.ServiceOptions
+	(*descriptorpb.MethodOptions)(nil),    // 321: google.protobuf.MethodOptions
+	(*descriptorpb.MessageOptions)(nil),   // 322: google.protobuf.MessageOptions
+	(*descriptorpb.FieldOptions)(nil),     // 323: google.protobuf.FieldOptions
 }
 var file_waystation_v1_waystation_proto_depIdxs = []int32{
-	288, // 0: waystation.v1.CodePacket.metadata:type_name -> waystation.v1.CodePacket.MetadataEntry
+	306, // 0: waystation.v1.CodePacket.metadata:type_name -> waystation.v1.CodePacket.MetadataEntry
 	9,   // 1: waystation.v1.CodePacket.position:type_name -> waystation.v1.Position
 	0,   // 2: waystation.v1.CodePacket.priority:type_name -> waystation.v1.Priority
 	1,   // 3: waystation.v1.CodePacket.content_encoding:type_name -> waystation.v1.ContentEncoding
-	300, // 4: waystation.v1.CodePacket.time_to_live:type_name -> google.protobuf.Duration
-	300, // 5: waystation.v1.CodePacket.deliver_after:type_name -> google.protobuf.Duration
-	301, // 6: waystation.v1.CodePacket.created_at:type_name -> google.protobuf.Timestamp
-	300, // 7: waystation.v1.CodePacket.id_window:type_name -> google.protobuf.Duration
-	10,  // 8: waystation.v1.PublishRequest.packet:type_name -> waystation.v1.CodePacket
-	11,  // 9: waystation.v1.PublishResponse.receipt:type_name -> waystation.v1.Receipt
-	10,  // 10: waystation.v1.PublishStreamRequest.packets:type_name -> waystation.v1.CodePacket
-	20,  // 11: waystation.v1.PublishStreamResponse.results:type_name -> waystation.v1.PublishResult
-	17,  // 12: waystation.v1.PublishStreamResponse.routes:type_name -> waystation.v1.Routes
-	237, // 13: waystation.v1.PublishStreamResponse.rate_limit:type_name -> waystation.v1.RateLimit
-	18,  // 14: waystation.v1.Routes.nodes:type_name -> waystation.v1.RouteNode
-	19,  // 15: waystation.v1.Routes.partitions:type_name -> waystation.v1.RoutePartition
-	11,  // 16: waystation.v1.PublishResult.receipt:type_name -> waystation.v1.Receipt
-	12,  // 17: waystation.v1.PublishResult.error:type_name -> waystation.v1.Error
-	22,  // 18: waystation.v1.WorkRequest.open:type_name -> waystation.v1.WorkOpen
-	25,  // 19: waystation.v1.WorkRequest.settlements:type_name -> waystation.v1.Settlement
-	27,  // 20: waystation.v1.WorkRequest.renewals:type_name -> waystation.v1.LeaseRef
-	27,  // 21: waystation.v1.WorkRequest.returns:type_name -> waystation.v1.LeaseRef
-	289, // 22: waystation.v1.WorkOpen.metadata:type_name -> waystation.v1.WorkOpen.MetadataEntry
-	24,  // 23: waystation.v1.WorkResponse.deliveries:type_name -> waystation.v1.Delivery
-	26,  // 24: waystation.v1.WorkResponse.settlements:type_name -> waystation.v1.SettlementResult
-	28,  // 25: waystation.v1.WorkResponse.renewals:type_name -> waystation.v1.RenewResult
-	10,  // 26: waystation.v1.Delivery.packet:type_name -> waystation.v1.CodePacket
-	301, // 27: waystation.v1.Delivery.lease_expires_at:type_name -> google.protobuf.Timestamp
-	301, // 28: waystation.v1.Delivery.accepted_at:type_name -> google.protobuf.Timestamp
-	290, // 29: waystation.v1.Delivery.superseded_metadata:type_name -> waystation.v1.Delivery.SupersededMetadataEntry
-	2,   // 30: waystation.v1.Settlement.outcome:type_name -> waystation.v1.Outcome
-	10,  // 31: waystation.v1.Settlement.next:type_name -> waystation.v1.CodePacket
-	12,  // 32: waystation.v1.SettlementResult.error:type_name -> waystation.v1.Error
-	301, // 33: waystation.v1.RenewResult.lease_expires_at:type_name -> google.protobuf.Timestamp
-	12,  // 34: waystation.v1.RenewResult.error:type_name -> waystation.v1.Error
-	24,  // 35: waystation.v1.PullResponse.deliveries:type_name -> waystation.v1.Delivery
-	25,  // 36: waystation.v1.SettleRequest.settlements:type_name -> waystation.v1.Settlement
-	26,  // 37: waystation.v1.SettleResponse.results:type_name -> waystation.v1.SettlementResult
-	27,  // 38: waystation.v1.RenewRequest.leases:type_name -> waystation.v1.LeaseRef
-	28,  // 39: waystation.v1.RenewResponse.results:type_name -> waystation.v1.RenewResult
-	10,  // 40: waystation.v1.CallRequest.packet:type_name -> waystation.v1.CodePacket
-	11,  // 41: waystation.v1.CallResponse.receipt:type_name -> waystation.v1.Receipt
-	39,  // 42: waystation.v1.CallResponse.result:type_name -> waystation.v1.PacketResult
-	39,  // 43: waystation.v1.GetResultResponse.result:type_name -> waystation.v1.PacketResult
-	301, // 44: waystation.v1.PacketResult.expires_at:type_name -> google.protobuf.Timestamp
-	39,  // 45: waystation.v1.ReadOutputResponse.outcome:type_name -> waystation.v1.PacketResult
-	50,  // 46: waystation.v1.LookupPacketResponse.packet:type_name -> waystation.v1.StoredPacket
-	51,  // 47: waystation.v1.LookupPacketResponse.groups:type_name -> waystation.v1.PacketState
-	49,  // 48: waystation.v1.LookupPacketResponse.preview:type_name -> waystation.v1.ContentPreview
-	10,  // 49: waystation.v1.StoredPacket.packet:type_name -> waystation.v1.CodePacket
-	301, // 50: waystation.v1.StoredPacket.accepted_at:type_name -> google.protobuf.Timestamp
-	82,  // 51: waystation.v1.PacketState.failures:type_name -> waystation.v1.Failure
-	54,  // 52: waystation.v1.ReadLaneResponse.packets:type_name -> waystation.v1.LanePacket
-	301, // 53: waystation.v1.ReadLaneResponse.now:type_name -> google.protobuf.Timestamp
-	0,   // 54: waystation.v1.LanePacket.priority:type_name -> waystation.v1.Priority
-	301, // 55: waystation.v1.LanePacket.accepted_at:type_name -> google.protobuf.Timestamp
-	301, // 56: waystation.v1.LanePacket.until:type_name -> google.protobuf.Timestamp
-	57,  // 57: waystation.v1.SearchRepositoriesResponse.repos:type_name -> waystation.v1.RepositoryMatch
-	60,  // 58: waystation.v1.SearchPacketsResponse.packets:type_name -> waystation.v1.PacketMatch
-	301, // 59: waystation.v1.PacketMatch.accepted_at:type_name -> google.protobuf.Timestamp
-	50,  // 60: waystation.v1.ReadPacketsResponse.packets:type_name -> waystation.v1.StoredPacket
-	71,  // 61: waystation.v1.GetRepositoryResponse.groups:type_name -> waystation.v1.GroupCursor
-	74,  // 62: waystation.v1.GroupCursor.cursors:type_name -> waystation.v1.Cursors
-	301, // 63: waystation.v1.GroupCursor.leased_until:type_name -> google.protobuf.Timestamp
-	301, // 64: waystation.v1.GroupCursor.ready_at:type_name -> google.protobuf.Timestamp
-	73,  // 65: waystation.v1.GroupCursor.status:type_name -> waystation.v1.LaneStatus
-	72,  // 66: waystation.v1.GroupCursor.unordered:type_name -> waystation.v1.UnorderedPackets
-	73,  // 67: waystation.v1.UnorderedPackets.status:type_name -> waystation.v1.LaneStatus
-	301, // 68: waystation.v1.LaneStatus.since:type_name -> google.protobuf.Timestamp
-	301, // 69: waystation.v1.LaneStatus.until:type_name -> google.protobuf.Timestamp
-	301, // 70: waystation.v1.ListDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
-	301, // 71: waystation.v1.ListDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
-	81,  // 72: waystation.v1.ListDeadLettersResponse.dead:type_name -> waystation.v1.DeadLetter
-	301, // 73: waystation.v1.CountDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
-	301, // 74: waystation.v1.CountDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
-	79,  // 75: waystation.v1.CountDeadLettersResponse.error_groups:type_name -> waystation.v1.ErrorGroup
-	301, // 76: waystation.v1.CountDeadLettersResponse.until:type_name -> google.protobuf.Timestamp
-	301, // 77: waystation.v1.ErrorGroup.first_at:type_name -> google.protobuf.Timestamp
-	301, // 78: waystation.v1.ErrorGroup.last_at:type_name -> google.protobuf.Timestamp
-	301, // 79: waystation.v1.DeadLetter.at:type_name -> google.protobuf.Timestamp
-	82,  // 80: waystation.v1.DeadLetter.failures:type_name -> waystation.v1.Failure
-	10,  // 81: waystation.v1.DeadLetter.packet:type_name -> waystation.v1.CodePacket
-	301, // 82: waystation.v1.Failure.at:type_name -> google.protobuf.Timestamp
-	301, // 83: waystation.v1.RedriveDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
-	301, // 84: waystation.v1.RedriveDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
-	80,  // 85: waystation.v1.RedriveDeadLettersRequest.letters:type_name -> waystation.v1.DeadLetterRef
-	301, // 86: waystation.v1.DiscardDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
-	301, // 87: waystation.v1.DiscardDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
-	80,  // 88: waystation.v1.DiscardDeadLettersRequest.letters:type_name -> waystation.v1.DeadLetterRef
-	300, // 89: waystation.v1.GroupSettings.backoff_base:type_name -> google.protobuf.Duration
-	300, // 90: waystation.v1.GroupSettings.backoff_max:type_name -> google.protobuf.Duration
-	300, // 91: waystation.v1.GroupSettings.lease:type_name -> google.protobuf.Duration
-	300, // 92: waystation.v1.GroupSettings.time_to_live:type_name -> google.protobuf.Duration
-	300, // 93: waystation.v1.GroupSettings.result_ttl:type_name -> google.protobuf.Duration
-	291, // 94: waystation.v1.GroupSettings.kind_result_ttl:type_name -> waystation.v1.GroupSettings.KindResultTtlEntry
-	300, // 95: waystation.v1.GroupSettings.debounce:type_name -> google.protobuf.Duration
-	300, // 96: waystation.v1.GroupSettings.debounce_max:type_name -> google.protobuf.Duration
-	300, // 97: waystation.v1.GroupSettings.rate_period:type_name -> google.protobuf.Duration
-	300, // 98: waystation.v1.GroupSettings.budget_period:type_name -> google.protobuf.Duration
-	292, // 99: waystation.v1.GroupSettings.tenant_weight:type_name -> waystation.v1.GroupSettings.TenantWeightEntry
-	293, // 100: waystation.v1.GroupSettings.tenant_max_in_flight:type_name -> waystation.v1.GroupSettings.TenantMaxInFlightEntry
-	294, // 101: waystation.v1.GroupSettings.tenant_rate_limit:type_name -> waystation.v1.GroupSettings.TenantRateLimitEntry
-	295, // 102: waystation.v1.GroupSettings.tenant_budget:type_name -> waystation.v1.GroupSettings.TenantBudgetEntry
-	296, // 103: waystation.v1.GroupSettings.labels:type_name -> waystation.v1.GroupSettings.LabelsEntry
-	87,  // 104: waystation.v1.Group.settings:type_name -> waystation.v1.GroupSettings
-	89,  // 105: waystation.v1.Group.counts:type_name -> waystation.v1.GroupCounts
-	90,  // 106: waystation.v1.Group.flow:type_name -> waystation.v1.GroupFlow
-	301, // 107: waystation.v1.GroupCounts.oldest_accepted_at:type_name -> google.protobuf.Timestamp
-	301, // 108: waystation.v1.GroupCounts.held_until:type_name -> google.protobuf.Timestamp
-	300, // 109: waystation.v1.GroupCounts.limit_period:type_name -> google.protobuf.Duration
-	300, // 110: waystation.v1.GroupFlow.catch_up:type_name -> google.protobuf.Duration
-	91,  // 111: waystation.v1.GroupFlow.rates:type_name -> waystation.v1.GroupRates
-	92,  // 112: waystation.v1.GroupFlow.variants:type_name -> waystation.v1.VariantFlow
-	91,  // 113: waystation.v1.VariantFlow.rates:type_name -> waystation.v1.GroupRates
-	88,  // 114: waystation.v1.GetGroupHistoryResponse.group:type_name -> waystation.v1.Group
-	95,  // 115: waystation.v1.GetGroupHistoryResponse.minutes:type_name -> waystation.v1.GroupMinute
-	96,  // 116: waystation.v1.GetGroupHistoryResponse.forecast:type_name -> waystation.v1.ForecastMinute
-	301, // 117: waystation.v1.GroupMinute.at:type_name -> google.protobuf.Timestamp
-	301, // 118: waystation.v1.ForecastMinute.at:type_name -> google.protobuf.Timestamp
-	87,  // 119: waystation.v1.CreateGroupRequest.settings:type_name -> waystation.v1.GroupSettings
-	88,  // 120: waystation.v1.CreateGroupResponse.group:type_name -> waystation.v1.Group
-	87,  // 121: waystation.v1.UpdateGroupRequest.settings:type_name -> waystation.v1.GroupSettings
-	88,  // 122: waystation.v1.UpdateGroupResponse.group:type_name -> waystation.v1.Group
-	101, // 123: waystation.v1.UpdateGroupResponse.resumed:type_name -> waystation.v1.Resumed
-	301, // 124: waystation.v1.Resumed.held_until:type_name -> google.protobuf.Timestamp
-	88,  // 125: waystation.v1.ListGroupsResponse.groups:type_name -> waystation.v1.Group
-	88,  // 126: waystation.v1.ResolveGroupResponse.group:type_name -> waystation.v1.Group
-	112, // 127: waystation.v1.GetGroupActivityResponse.running:type_name -> waystation.v1.RunningPacket
-	113, // 128: waystation.v1.GetGroupActivityResponse.tenants:type_name -> waystation.v1.TenantActivity
-	301, // 129: waystation.v1.RunningPacket.since:type_name -> google.protobuf.Timestamp
-	301, // 130: waystation.v1.Tenant.oldest_accepted_at:type_name -> google.protobuf.Timestamp
-	117, // 131: waystation.v1.Tenant.limits:type_name -> waystation.v1.LimitUse
-	73,  // 132: waystation.v1.Tenant.status:type_name -> waystation.v1.LaneStatus
-	116, // 133: waystation.v1.Tenant.last_failure:type_name -> waystation.v1.TenantFailure
-	115, // 134: waystation.v1.Tenant.waiting_repos:type_name -> waystation.v1.WaitingRepository
-	301, // 135: waystation.v1.WaitingRepository.accepted_at:type_name -> google.protobuf.Timestamp
-	301, // 136: waystation.v1.TenantFailure.at:type_name -> google.protobuf.Timestamp
-	300, // 137: waystation.v1.LimitUse.period:type_name -> google.protobuf.Duration
-	301, // 138: waystation.v1.LimitUse.frees_at:type_name -> google.protobuf.Timestamp
-	114, // 139: waystation.v1.ListTenantsResponse.tenants:type_name -> waystation.v1.Tenant
-	114, // 140: waystation.v1.GetTenantResponse.tenant:type_name -> waystation.v1.Tenant
-	300, // 141: waystation.v1.GetPositionResponse.wait:type_name -> google.protobuf.Duration
-	73,  // 142: waystation.v1.GetPositionResponse.limit:type_name -> waystation.v1.LaneStatus
-	301, // 143: waystation.v1.SeekGroupRequest.to:type_name -> google.protobuf.Timestamp
-	300, // 144: waystation.v1.SeekGroupRequest.ago:type_name -> google.protobuf.Duration
-	301, // 145: waystation.v1.SeekGroupResponse.to:type_name -> google.protobuf.Timestamp
-	300, // 146: waystation.v1.SeekGroupResponse.keep:type_name -> google.protobuf.Duration
-	140, // 147: waystation.v1.ListRepositoriesResponse.repos:type_name -> waystation.v1.RepositorySummary
-	301, // 148: waystation.v1.RepositorySummary.oldest_accepted_at:type_name -> google.protobuf.Timestamp
-	143, // 149: waystation.v1.ListStuckRepositoriesResponse.repos:type_name -> waystation.v1.StuckRepository
-	301, // 150: waystation.v1.StuckRepository.since:type_name -> google.protobuf.Timestamp
-	73,  // 151: waystation.v1.StuckRepository.status:type_name -> waystation.v1.LaneStatus
-	300, // 152: waystation.v1.NamespaceSettings.retention:type_name -> google.protobuf.Duration
-	300, // 153: waystation.v1.NamespaceSettings.dedup_window:type_name -> google.protobuf.Duration
-	300, // 154: waystation.v1.NamespaceSettings.keep:type_name -> google.protobuf.Duration
-	236, // 155: waystation.v1.NamespaceSettings.limits:type_name -> waystation.v1.Limits
-	148, // 156: waystation.v1.Namespace.settings:type_name -> waystation.v1.NamespaceSettings
-	148, // 157: waystation.v1.CreateNamespaceRequest.settings:type_name -> waystation.v1.NamespaceSettings
-	149, // 158: waystation.v1.CreateNamespaceResponse.namespace:type_name -> waystation.v1.Namespace
-	148, // 159: waystation.v1.UpdateNamespaceRequest.settings:type_name -> waystation.v1.NamespaceSettings
-	149, // 160: waystation.v1.UpdateNamespaceResponse.namespace:type_name -> waystation.v1.Namespace
-	149, // 161: waystation.v1.GetNamespaceResponse.namespace:type_name -> waystation.v1.Namespace
-	148, // 162: waystation.v1.GetNamespaceResponse.effective:type_name -> waystation.v1.NamespaceSettings
-	149, // 163: waystation.v1.ListNamespacesResponse.namespaces:type_name -> waystation.v1.Namespace
-	10,  // 164: waystation.v1.ScheduleDefinition.packet:type_name -> waystation.v1.CodePacket
-	160, // 165: waystation.v1.Schedule.definition:type_name -> waystation.v1.ScheduleDefinition
-	301, // 166: waystation.v1.Schedule.last_at:type_name -> google.protobuf.Timestamp
-	301, // 167: waystation.v1.Schedule.next_at:type_name -> google.protobuf.Timestamp
-	160, // 168: waystation.v1.CreateScheduleRequest.definition:type_name -> waystation.v1.ScheduleDefinition
-	161, // 169: waystation.v1.CreateScheduleResponse.schedule:type_name -> waystation.v1.Schedule
-	160, // 170: waystation.v1.UpdateScheduleRequest.definition:type_name -> waystation.v1.ScheduleDefinition
-	161, // 171: waystation.v1.UpdateScheduleResponse.schedule:type_name -> waystation.v1.Schedule
-	161, // 172: waystation.v1.ListSchedulesResponse.schedules:type_name -> waystation.v1.Schedule
-	170, // 173: waystation.v1.SharedLimit.settings:type_name -> waystation.v1.SharedLimitSettings
-	172, // 174: waystation.v1.SharedLimit.use:type_name -> waystation.v1.SharedLimitUse
-	117, // 175: waystation.v1.SharedLimitUse.limits:type_name -> waystation.v1.LimitUse
-	170, // 176: waystation.v1.CreateSharedLimitRequest.settings:type_name -> waystation.v1.SharedLimitSettings
-	171, // 177: waystation.v1.CreateSharedLimitResponse.limit:type_name -> waystation.v1.SharedLimit
-	170, // 178: waystation.v1.UpdateSharedLimitRequest.settings:type_name -> waystation.v1.SharedLimitSettings
-	171, // 179: waystation.v1.UpdateSharedLimitResponse.limit:type_name -> waystation.v1.SharedLimit
-	171, // 180: waystation.v1.ListSharedLimitsResponse.limits:type_name -> waystation.v1.SharedLimit
-	87,  // 181: waystation.v1.CheckSettingsRequest.group:type_name -> waystation.v1.GroupSettings
-	148, // 182: waystation.v1.CheckSettingsRequest.namespace:type_name -> waystation.v1.NamespaceSettings
-	160, // 183: waystation.v1.CheckSettingsRequest.schedule:type_name -> waystation.v1.ScheduleDefinition
-	170, // 184: waystation.v1.CheckSettingsRequest.shared_limit:type_name -> waystation.v1.SharedLimitSettings
-	87,  // 185: waystation.v1.CheckSettingsResponse.group:type_name -> waystation.v1.GroupSettings
-	148, // 186: waystation.v1.CheckSettingsResponse.namespace:type_name -> waystation.v1.NamespaceSettings
-	160, // 187: waystation.v1.CheckSettingsResponse.schedule:type_name -> waystation.v1.ScheduleDefinition
-	170, // 188: waystation.v1.CheckSettingsResponse.shared_limit:type_name -> waystation.v1.SharedLimitSettings
-	187, // 189: waystation.v1.ListFindingsResponse.findings:type_name -> waystation.v1.Finding
-	301, // 190: waystation.v1.ListFindingsResponse.checked_at:type_name -> google.protobuf.Timestamp
-	301, // 191: waystation.v1.Finding.since:type_name -> google.protobuf.Timestamp
-	301, // 192: waystation.v1.GetFiguresRequest.since:type_name -> google.protobuf.Timestamp
-	190, // 193: waystation.v1.GetFiguresResponse.points:type_name -> waystation.v1.FigurePoint
-	301, // 194: waystation.v1.GetFiguresResponse.now:type_name -> google.protobuf.Timestamp
-	301, // 195: waystation.v1.GetFiguresResponse.next_since:type_name -> google.protobuf.Timestamp
-	301, // 196: waystation.v1.FigurePoint.at:type_name -> google.protobuf.Timestamp
-	191, // 197: waystation.v1.FigurePoint.receipt_ms:type_name -> waystation.v1.Percentiles
-	191, // 198: waystation.v1.FigurePoint.wait_ms:type_name -> waystation.v1.Percentiles
-	217, // 199: waystation.v1.DescribeClusterResponse.nodes:type_name -> waystation.v1.Node
-	220, // 200: waystation.v1.DescribeClusterResponse.partitions:type_name -> waystation.v1.Partition
-	212, // 201: waystation.v1.DescribeClusterResponse.operations:type_name -> waystation.v1.Operation
-	211, // 202: waystation.v1.DescribeClusterResponse.events:type_name -> waystation.v1.Event
-	194, // 203: waystation.v1.DescribeClusterResponse.zones:type_name -> waystation.v1.Zone
-	196, // 204: waystation.v1.DescribeClusterResponse.zone_survival:type_name -> waystation.v1.ZoneSurvival
-	201, // 205: waystation.v1.DescribeClusterResponse.doubling:type_name -> waystation.v1.Doubling
-	195, // 206: waystation.v1.Zone.round_trips:type_name -> waystation.v1.RoundTrip
-	202, // 207: waystation.v1.Doubling.nodes:type_name -> waystation.v1.SplitProgress
-	205, // 208: waystation.v1.DoublePartitionsResponse.disks:type_name -> waystation.v1.SplitSpace
-	301, // 209: waystation.v1.Event.at:type_name -> google.protobuf.Timestamp
-	301, // 210: waystation.v1.Operation.at:type_name -> google.protobuf.Timestamp
-	219, // 211: waystation.v1.Node.addresses:type_name -> waystation.v1.Addresses
-	218, // 212: waystation.v1.Node.disk:type_name -> waystation.v1.NodeDisk
-	223, // 213: waystation.v1.VerifyClusterResponse.groups:type_name -> waystation.v1.VerifiedGroup
-	224, // 214: waystation.v1.VerifiedGroup.replicas:type_name -> waystation.v1.VerifiedReplica
-	229, // 215: waystation.v1.ExportGroupResponse.head:type_name -> waystation.v1.GroupHead
-	301, // 216: waystation.v1.RecordBackupRequest.started_at:type_name -> google.protobuf.Timestamp
-	232, // 217: waystation.v1.ListWorkersResponse.workers:type_name -> waystation.v1.Worker
-	297, // 218: waystation.v1.Worker.metadata:type_name -> waystation.v1.Worker.MetadataEntry
-	301, // 219: waystation.v1.Worker.since:type_name -> google.protobuf.Timestamp
-	301, // 220: waystation.v1.Worker.last_heard:type_name -> google.protobuf.Timestamp
-	235, // 221: waystation.v1.ListSlowPacketsResponse.packets:type_name -> waystation.v1.SlowPacket
-	301, // 222: waystation.v1.SlowPacket.settled_at:type_name -> google.protobuf.Timestamp
-	300, // 223: waystation.v1.Limits.burst:type_name -> google.protobuf.Duration
-	238, // 224: waystation.v1.Key.grant:type_name -> waystation.v1.Grant
-	236, // 225: waystation.v1.Key.limits:type_name -> waystation.v1.Limits
-	301, // 226: waystation.v1.Key.created_at:type_name -> google.protobuf.Timestamp
-	301, // 227: waystation.v1.Key.expires_at:type_name -> google.protobuf.Timestamp
-	301, // 228: waystation.v1.Key.revoked_at:type_name -> google.protobuf.Timestamp
-	301, // 229: waystation.v1.Key.last_used_at:type_name -> google.protobuf.Timestamp
-	301, // 230: waystation.v1.Key.previous_until:type_name -> google.protobuf.Timestamp
-	238, // 231: waystation.v1.CreateKeyRequest.grant:type_name -> waystation.v1.Grant
-	236, // 232: waystation.v1.CreateKeyRequest.limits:type_name -> waystation.v1.Limits
-	300, // 233: waystation.v1.CreateKeyRequest.expires:type_name -> google.protobuf.Duration
-	239, // 234: waystation.v1.CreateKeyResponse.key:type_name -> waystation.v1.Key
-	236, // 235: waystation.v1.UpdateKeyRequest.limits:type_name -> waystation.v1.Limits
-	300, // 236: waystation.v1.UpdateKeyRequest.expires:type_name -> google.protobuf.Duration
-	239, // 237: waystation.v1.UpdateKeyResponse.key:type_name -> waystation.v1.Key
-	300, // 238: waystation.v1.RotateKeyRequest.overlap:type_name -> google.protobuf.Duration
-	300, // 239: waystation.v1.RotateKeyRequest.expires:type_name -> google.protobuf.Duration
-	239, // 240: waystation.v1.RotateKeyResponse.key:type_name -> waystation.v1.Key
-	239, // 241: waystation.v1.RevokeKeyResponse.key:type_name -> waystation.v1.Key
-	238, // 242: waystation.v1.PutKeyRequest.grant:type_name -> waystation.v1.Grant
-	236, // 243: waystation.v1.PutKeyRequest.limits:type_name -> waystation.v1.Limits
-	300, // 244: waystation.v1.PutKeyRequest.overlap:type_name -> google.protobuf.Duration
-	239, // 245: waystation.v1.PutKeyResponse.key:type_name -> waystation.v1.Key
-	239, // 246: waystation.v1.PutKeyResponse.previous:type_name -> waystation.v1.Key
-	250, // 247: waystation.v1.Issuer.settings:type_name -> waystation.v1.IssuerSettings
-	252, // 248: waystation.v1.Issuer.outages:type_name -> waystation.v1.IssuerOutage
-	301, // 249: waystation.v1.IssuerOutage.since:type_name -> google.protobuf.Timestamp
-	250, // 250: waystation.v1.PutIssuerRequest.settings:type_name -> waystation.v1.IssuerSettings
-	251, // 251: waystation.v1.PutIssuerResponse.issuer:type_name -> waystation.v1.Issuer
-	251, // 252: waystation.v1.PutIssuerResponse.previous:type_name -> waystation.v1.Issuer
-	251, // 253: waystation.v1.ListIssuersResponse.issuers:type_name -> waystation.v1.Issuer
-	260, // 254: waystation.v1.SignInOption.endpoints:type_name -> waystation.v1.IssuerEndpoints
-	259, // 255: waystation.v1.ListSignInsResponse.options:type_name -> waystation.v1.SignInOption
-	267, // 256: waystation.v1.Trust.claims:type_name -> waystation.v1.ClaimMatch
-	266, // 257: waystation.v1.Rule.trust:type_name -> waystation.v1.Trust
-	238, // 258: waystation.v1.Rule.grant:type_name -> waystation.v1.Grant
-	301, // 259: waystation.v1.Rule.created_at:type_name -> google.protobuf.Timestamp
-	266, // 260: waystation.v1.PutRuleRequest.trust:type_name -> waystation.v1.Trust
-	238, // 261: waystation.v1.PutRuleRequest.grant:type_name -> waystation.v1.Grant
-	268, // 262: waystation.v1.PutRuleResponse.rule:type_name -> waystation.v1.Rule
-	268, // 263: waystation.v1.PutRuleResponse.previous:type_name -> waystation.v1.Rule
-	268, // 264: waystation.v1.ListRulesResponse.rules:type_name -> waystation.v1.Rule
-	239, // 265: waystation.v1.ListKeysResponse.keys:type_name -> waystation.v1.Key
-	301, // 266: waystation.v1.ConsoleSession.expires_at:type_name -> google.protobuf.Timestamp
-	301, // 267: waystation.v1.ConsoleSession.now:type_name -> google.protobuf.Timestamp
-	301, // 268: waystation.v1.ListAuditRequest.since:type_name -> google.protobuf.Timestamp
-	301, // 269: waystation.v1.ListAuditRequest.until:type_name -> google.protobuf.Timestamp
-	282, // 270: waystation.v1.ListAuditResponse.records:type_name -> waystation.v1.AuditRecord
-	301, // 271: waystation.v1.AuditRecord.at:type_name -> google.protobuf.Timestamp
-	301, // 272: waystation.v1.AuditRecord.first_at:type_name -> google.protobuf.Timestamp
-	3,   // 273: waystation.v1.CallSpec.needs:type_name -> waystation.v1.CallSpec.Permission
-	4,   // 274: waystation.v1.CallSpec.traits:type_name -> waystation.v1.CallSpec.Trait
-	284, // 275: waystation.v1.CallSpec.route:type_name -> waystation.v1.HttpRoute
-	5,   // 276: waystation.v1.HttpRoute.body:type_name -> waystation.v1.HttpRoute.Body
-	299, // 277: waystation.v1.HttpRoute.events:type_name -> waystation.v1.HttpRoute.Event
-	6,   // 278: waystation.v1.HttpRoute.answer:type_name -> waystation.v1.HttpRoute.Answer
-	298, // 279: waystation.v1.HttpRoute.headers:type_name -> waystation.v1.HttpRoute.Header
-	7,   // 280: waystation.v1.JsonField.shown:type_name -> waystation.v1.JsonField.Shown
-	8,   // 281: waystation.v1.JsonField.format:type_name -> waystation.v1.JsonField.Format
-	7,   // 282: waystation.v1.JsonKey.shown:type_name -> waystation.v1.JsonField.Shown
-	300, // 283: waystation.v1.GroupSettings.KindResultTtlEntry.value:type_name -> google.protobuf.Duration
-	302, // 284: waystation.v1.other_call:extendee -> google.protobuf.ServiceOptions
-	303, // 285: waystation.v1.call:extendee -> google.protobuf.MethodOptions
-	304, // 286: waystation.v1.json_key:extendee -> google.protobuf.MessageOptions
-	304, // 287: waystation.v1.json_ignores_null:extendee -> google.protobuf.MessageOptions
-	305, // 288: waystation.v1.json:extendee -> google.protobuf.FieldOptions
-	305, // 289: waystation.v1.setting:extendee -> google.protobuf.FieldOptions
-	283, // 290: waystation.v1.other_call:type_name -> waystation.v1.CallSpec
-	283, // 291: waystation.v1.call:type_name -> waystation.v1.CallSpec
-	286, // 292: waystation.v1.json_key:type_name -> waystation.v1.JsonKey
-	285, // 293: waystation.v1.json:type_name -> waystation.v1.JsonField
-	287, // 294: waystation.v1.setting:type_name -> waystation.v1.Setting
-	13,  // 295: waystation.v1.Waystation.Publish:input_type -> waystation.v1.PublishRequest
-	15,  // 296: waystation.v1.Waystation.PublishStream:input_type -> waystation.v1.PublishStreamRequest
-	21,  // 297: waystation.v1.Waystation.Work:input_type -> waystation.v1.WorkRequest
-	29,  // 298: waystation.v1.Waystation.Pull:input_type -> waystation.v1.PullRequest
-	31,  // 299: waystation.v1.Waystation.Settle:input_type -> waystation.v1.SettleRequest
-	33,  // 300: waystation.v1.Waystation.Renew:input_type -> waystation.v1.RenewRequest
-	35,  // 301: waystation.v1.Waystation.Call:input_type -> waystation.v1.CallRequest
-	37,  // 302: waystation.v1.Waystation.GetResult:input_type -> waystation.v1.GetResultRequest
-	40,  // 303: waystation.v1.Waystation.WriteOutput:input_type -> waystation.v1.WriteOutputRequest
-	42,  // 304: waystation.v1.Waystation.ReadOutput:input_type -> waystation.v1.ReadOutputRequest
-	47,  // 305: waystation.v1.Waystation.LookupPacket:input_type -> waystation.v1.LookupPacketRequest
-	61,  // 306: waystation.v1.Waystation.ReadPackets:input_type -> waystation.v1.ReadPacketsRequest
-	52,  // 307: waystation.v1.Waystation.ReadLane:input_type -> waystation.v1.ReadLaneRequest
-	55,  // 308: waystation.v1.Waystation.SearchRepositories:input_type -> waystation.v1.SearchRepositoriesRequest
-	58,  // 309: waystation.v1.Waystation.SearchPackets:input_type -> waystation.v1.SearchPacketsRequest
-	63,  // 310: waystation.v1.Waystation.OpenProducer:input_type -> waystation.v1.OpenProducerRequest
-	65,  // 311: waystation.v1.Waystation.GetRepository:input_type -> waystation.v1.GetRepositoryRequest
-	67,  // 312: waystation.v1.Waystation.ResolveRepository:input_type -> waystation.v1.ResolveRepositoryRequest
-	69,  // 313: waystation.v1.Waystation.UnparkRepository:input_type -> waystation.v1.UnparkRepositoryRequest
-	75,  // 314: waystation.v1.Waystation.ListDeadLetters:input_type -> waystation.v1.ListDeadLettersRequest
-	77,  // 315: waystation.v1.Waystation.CountDeadLetters:input_type -> waystation.v1.CountDeadLettersRequest
-	83,  // 316: waystation.v1.Waystation.RedriveDeadLetters:input_type -> waystation.v1.RedriveDeadLettersRequest
-	85,  // 317: waystation.v1.Waystation.DiscardDeadLetters:input_type -> waystation.v1.DiscardDeadLettersRequest
-	97,  // 318: waystation.v1.Waystation.CreateGroup:input_type -> waystation.v1.CreateGroupRequest
-	99,  // 319: waystation.v1.Waystation.UpdateGroup:input_type -> waystation.v1.UpdateGroupRequest
-	102, // 320: waystation.v1.Waystation.DeleteGroup:input_type -> waystation.v1.DeleteGroupRequest
-	104, // 321: waystation.v1.Waystation.ListGroups:input_type -> waystation.v1.ListGroupsRequest
-	106, // 322: waystation.v1.Waystation.ResolveGroup:input_type -> waystation.v1.ResolveGroupRequest
-	93,  // 323: waystation.v1.Waystation.GetGroupHistory:input_type -> waystation.v1.GetGroupHistoryRequest
-	110, // 324: waystation.v1.Waystation.GetGroupActivity:input_type -> waystation.v1.GetGroupActivityRequest
-	130, // 325: waystation.v1.Waystation.GetPosition:input_type -> waystation.v1.GetPositionRequest
-	108, // 326: waystation.v1.Waystation.PurgeGroup:input_type -> waystation.v1.PurgeGroupRequest
-	118, // 327: waystation.v1.Waystation.ListTenants:input_type -> waystation.v1.ListTenantsRequest
-	120, // 328: waystation.v1.Waystation.GetTenant:input_type -> waystation.v1.GetTenantRequest
-	122, // 329: waystation.v1.Waystation.PauseTenant:input_type -> waystation.v1.PauseTenantRequest
-	124, // 330: waystation.v1.Waystation.ResumeTenant:input_type -> waystation.v1.ResumeTenantRequest
-	126, // 331: waystation.v1.Waystation.ResetTenant:input_type -> waystation.v1.ResetTenantRequest
-	128, // 332: waystation.v1.Waystation.PurgeTenant:input_type -> waystation.v1.PurgeTenantRequest
-	132, // 333: waystation.v1.Waystation.RetryNow:input_type -> waystation.v1.RetryNowRequest
-	134, // 334: waystation.v1.Waystation.PromoteRepository:input_type -> waystation.v1.PromoteRepositoryRequest
-	136, // 335: waystation.v1.Waystation.SeekGroup:input_type -> waystation.v1.SeekGroupRequest
-	138, // 336: waystation.v1.Waystation.ListRepositories:input_type -> waystation.v1.ListRepositoriesRequest
-	141, // 337: waystation.v1.Waystation.ListStuckRepositories:input_type -> waystation.v1.ListStuckRepositoriesRequest
-	144, // 338: waystation.v1.Waystation.CancelPacket:input_type -> waystation.v1.CancelPacketRequest
-	146, // 339: waystation.v1.Waystation.ErasePacket:input_type -> waystation.v1.ErasePacketRequest
-	150, // 340: waystation.v1.Waystation.CreateNamespace:input_type -> waystation.v1.CreateNamespaceRequest
-	152, // 341: waystation.v1.Waystation.UpdateNamespace:input_type -> waystation.v1.UpdateNamespaceRequest
-	154, // 342: waystation.v1.Waystation.DeleteNamespace:input_type -> waystation.v1.DeleteNamespaceRequest
-	156, // 343: waystation.v1.Waystation.GetNamespace:input_type -> waystation.v1.GetNamespaceRequest
-	158, // 344: waystation.v1.Waystation.ListNamespaces:input_type -> waystation.v1.ListNamespacesRequest
-	162, // 345: waystation.v1.Waystation.CreateSchedule:input_type -> waystation.v1.CreateScheduleRequest
-	164, // 346: waystation.v1.Waystation.UpdateSchedule:input_type -> waystation.v1.UpdateScheduleRequest
-	166, // 347: waystation.v1.Waystation.DeleteSchedule:input_type -> waystation.v1.DeleteScheduleRequest
-	168, // 348: waystation.v1.Waystation.ListSchedules:input_type -> waystation.v1.ListSchedulesRequest
-	173, // 349: waystation.v1.Waystation.CreateSharedLimit:input_type -> waystation.v1.CreateSharedLimitRequest
-	175, // 350: waystation.v1.Waystation.UpdateSharedLimit:input_type -> waystation.v1.UpdateSharedLimitRequest
-	177, // 351: waystation.v1.Waystation.DeleteSharedLimit:input_type -> waystation.v1.DeleteSharedLimitRequest
-	179, // 352: waystation.v1.Waystation.ListSharedLimits:input_type -> waystation.v1.ListSharedLimitsRequest
-	181, // 353: waystation.v1.Waystation.CheckSettings:input_type -> waystation.v1.CheckSettingsRequest
-	183, // 354: waystation.v1.Waystation.UpgradeCluster:input_type -> waystation.v1.UpgradeClusterRequest
-	230, // 355: waystation.v1.Waystation.ListWorkers:input_type -> waystation.v1.ListWorkersRequest
-	233, // 356: waystation.v1.Waystation.ListSlowPackets:input_type -> waystation.v1.ListSlowPacketsRequest
-	185, // 357: waystation.v1.Waystation.ListFindings:input_type -> waystation.v1.ListFindingsRequest
-	188, // 358: waystation.v1.Waystation.GetFigures:input_type -> waystation.v1.GetFiguresRequest
-	192, // 359: waystation.v1.Waystation.DescribeCluster:input_type -> waystation.v1.DescribeClusterRequest
-	213, // 360: waystation.v1.Waystation.DrainNode:input_type -> waystation.v1.DrainNodeRequest
-	215, // 361: waystation.v1.Waystation.RemoveNode:input_type -> waystation.v1.RemoveNodeRequest
-	197, // 362: waystation.v1.Waystation.PreferZones:input_type -> waystation.v1.PreferZonesRequest
-	199, // 363: waystation.v1.Waystation.DrainZone:input_type -> waystation.v1.DrainZoneRequest
-	203, // 364: waystation.v1.Waystation.DoublePartitions:input_type -> waystation.v1.DoublePartitionsRequest
-	206, // 365: waystation.v1.Waystation.StopDoubling:input_type -> waystation.v1.StopDoublingRequest
-	208, // 366: waystation.v1.Waystation.SetAutoDoubling:input_type -> waystation.v1.SetAutoDoublingRequest
-	221, // 367: waystation.v1.Waystation.VerifyCluster:input_type -> waystation.v1.VerifyClusterRequest
-	225, // 368: waystation.v1.Waystation.ExportGroup:input_type -> waystation.v1.ExportGroupRequest
-	227, // 369: waystation.v1.Waystation.RecordBackup:input_type -> waystation.v1.RecordBackupRequest
-	240, // 370: waystation.v1.Waystation.CreateKey:input_type -> waystation.v1.CreateKeyRequest
-	242, // 371: waystation.v1.Waystation.UpdateKey:input_type -> waystation.v1.UpdateKeyRequest
-	244, // 372: waystation.v1.Waystation.RotateKey:input_type -> waystation.v1.RotateKeyRequest
-	246, // 373: waystation.v1.Waystation.RevokeKey:input_type -> waystation.v1.RevokeKeyRequest
-	275, // 374: waystation.v1.Waystation.ListKeys:input_type -> waystation.v1.ListKeysRequest
-	248, // 375: waystation.v1.Waystation.PutKey:input_type -> waystation.v1.PutKeyRequest
-	253, // 376: waystation.v1.Waystation.PutIssuer:input_type -> waystation.v1.PutIssuerRequest
-	255, // 377: waystation.v1.Waystation.DeleteIssuer:input_type -> waystation.v1.DeleteIssuerRequest
-	257, // 378: waystation.v1.Waystation.ListIssuers:input_type -> waystation.v1.ListIssuersRequest
-	261, // 379: waystation.v1.Waystation.ListSignIns:input_type -> waystation.v1.ListSignInsRequest
-	269, // 380: waystation.v1.Waystation.PutRule:input_type -> waystation.v1.PutRuleRequest
-	271, // 381: waystation.v1.Waystation.DeleteRule:input_type -> waystation.v1.DeleteRuleRequest
-	273, // 382: waystation.v1.Waystation.ListRules:input_type -> waystation.v1.ListRulesRequest
-	278, // 383: waystation.v1.Waystation.RequireKeys:input_type -> waystation.v1.RequireKeysRequest
-	280, // 384: waystation.v1.Waystation.ListAudit:input_type -> waystation.v1.ListAuditRequest
-	14,  // 385: waystation.v1.Waystation.Publish:output_type -> waystation.v1.PublishResponse
-	16,  // 386: waystation.v1.Waystation.PublishStream:output_type -> waystation.v1.PublishStreamResponse
-	23,  // 387: waystation.v1.Waystation.Work:output_type -> waystation.v1.WorkResponse
-	30,  // 388: waystation.v1.Waystation.Pull:output_type -> waystation.v1.PullResponse
-	32,  // 389: waystation.v1.Waystation.Settle:output_type -> waystation.v1.SettleResponse
-	34,  // 390: waystation.v1.Waystation.Renew:output_type -> waystation.v1.RenewResponse
-	36,  // 391: waystation.v1.Waystation.Call:output_type -> waystation.v1.CallResponse
-	38,  // 392: waystation.v1.Waystation.GetResult:output_type -> waystation.v1.GetResultResponse
-	41,  // 393: waystation.v1.Waystation.WriteOutput:output_type -> waystation.v1.WriteOutputResponse
-	43,  // 394: waystation.v1.Waystation.ReadOutput:output_type -> waystation.v1.ReadOutputResponse
-	48,  // 395: waystation.v1.Waystation.LookupPacket:output_type -> waystation.v1.LookupPacketResponse
-	62,  // 396: waystation.v1.Waystation.ReadPackets:output_type -> waystation.v1.ReadPacketsResponse
-	53,  // 397: waystation.v1.Waystation.ReadLane:output_type -> waystation.v1.ReadLaneResponse
-	56,  // 398: waystation.v1.Waystation.SearchRepositories:output_type -> waystation.v1.SearchRepositoriesResponse
-	59,  // 399: waystation.v1.Waystation.SearchPackets:output_type -> waystation.v1.SearchPacketsResponse
-	64,  // 400: waystation.v1.Waystation.OpenProducer:output_type -> waystation.v1.OpenProducerResponse
-	66,  // 401: waystation.v1.Waystation.GetRepository:output_type -> waystation.v1.GetRepositoryResponse
-	68,  // 402: waystation.v1.Waystation.ResolveRepository:output_type -> waystation.v1.ResolveRepositoryResponse
-	70,  // 403: waystation.v1.Waystation.UnparkRepository:output_type -> waystation.v1.UnparkRepositoryResponse
-	76,  // 404: waystation.v1.Waystation.ListDeadLetters:output_type -> waystation.v1.ListDeadLettersResponse
-	78,  // 405: waystation.v1.Waystation.CountDeadLetters:output_type -> waystation.v1.CountDeadLettersResponse
-	84,  // 406: waystation.v1.Waystation.RedriveDeadLetters:output_type -> waystation.v1.RedriveDeadLettersResponse
-	86,  // 407: waystation.v1.Waystation.DiscardDeadLetters:output_type -> waystation.v1.DiscardDeadLettersResponse
-	98,  // 408: waystation.v1.Waystation.CreateGroup:output_type -> waystation.v1.CreateGroupResponse
-	100, // 409: waystation.v1.Waystation.UpdateGroup:output_type -> waystation.v1.UpdateGroupResponse
-	103, // 410: waystation.v1.Waystation.DeleteGroup:output_type -> waystation.v1.DeleteGroupResponse
-	105, // 411: waystation.v1.Waystation.ListGroups:output_type -> waystation.v1.ListGroupsResponse
-	107, // 412: waystation.v1.Waystation.ResolveGroup:output_type -> waystation.v1.ResolveGroupResponse
-	94,  // 413: waystation.v1.Waystation.GetGroupHistory:output_type -> waystation.v1.GetGroupHistoryResponse
-	111, // 414: waystation.v1.Waystation.GetGroupActivity:output_type -> waystation.v1.GetGroupActivityResponse
-	131, // 415: waystation.v1.Waystation.GetPosition:output_type -> waystation.v1.GetPositionResponse
-	109, // 416: waystation.v1.Waystation.PurgeGroup:output_type -> waystation.v1.PurgeGroupResponse
-	119, // 417: waystation.v1.Waystation.ListTenants:output_type -> waystation.v1.ListTenantsResponse
-	121, // 418: waystation.v1.Waystation.GetTenant:output_type -> waystation.v1.GetTenantResponse
-	123, // 419: waystation.v1.Waystation.PauseTenant:output_type -> waystation.v1.PauseTenantResponse
-	125, // 420: waystation.v1.Waystation.ResumeTenant:output_type -> waystation.v1.ResumeTenantResponse
-	127, // 421: waystation.v1.Waystation.ResetTenant:output_type -> waystation.v1.ResetTenantResponse
-	129, // 422: waystation.v1.Waystation.PurgeTenant:output_type -> waystation.v1.PurgeTenantResponse
-	133, // 423: waystation.v1.Waystation.RetryNow:output_type -> waystation.v1.RetryNowResponse
-	135, // 424: waystation.v1.Waystation.PromoteRepository:output_type -> waystation.v1.PromoteRepositoryResponse
-	137, // 425: waystation.v1.Waystation.SeekGroup:output_type -> waystation.v1.SeekGroupResponse
-	139, // 426: waystation.v1.Waystation.ListRepositories:output_type -> waystation.v1.ListRepositoriesResponse
-	142, // 427: waystation.v1.Waystation.ListStuckRepositories:output_type -> waystation.v1.ListStuckRepositoriesResponse
-	145, // 428: waystation.v1.Waystation.CancelPacket:output_type -> waystation.v1.CancelPacketResponse
-	147, // 429: waystation.v1.Waystation.ErasePacket:output_type -> waystation.v1.ErasePacketResponse
-	151, // 430: waystation.v1.Waystation.CreateNamespace:output_type -> waystation.v1.CreateNamespaceResponse
-	153, // 431: waystation.v1.Waystation.UpdateNamespace:output_type -> waystation.v1.UpdateNamespaceResponse
-	155, // 432: waystation.v1.Waystation.DeleteNamespace:output_type -> waystation.v1.DeleteNamespaceResponse
-	157, // 433: waystation.v1.Waystation.GetNamespace:output_type -> waystation.v1.GetNamespaceResponse
-	159, // 434: waystation.v1.Waystation.ListNamespaces:output_type -> waystation.v1.ListNamespacesResponse
-	163, // 435: waystation.v1.Waystation.CreateSchedule:output_type -> waystation.v1.CreateScheduleResponse
-	165, // 436: waystation.v1.Waystation.UpdateSchedule:output_type -> waystation.v1.UpdateScheduleResponse
-	167, // 437: waystation.v1.Waystation.DeleteSchedule:output_type -> waystation.v1.DeleteScheduleResponse
-	169, // 438: waystation.v1.Waystation.ListSchedules:output_type -> waystation.v1.ListSchedulesResponse
-	174, // 439: waystation.v1.Waystation.CreateSharedLimit:output_type -> waystation.v1.CreateSharedLimitResponse
-	176, // 440: waystation.v1.Waystation.UpdateSharedLimit:output_type -> waystation.v1.UpdateSharedLimitResponse
-	178, // 441: waystation.v1.Waystation.DeleteSharedLimit:output_type -> waystation.v1.DeleteSharedLimitResponse
-	180, // 442: waystation.v1.Waystation.ListSharedLimits:output_type -> waystation.v1.ListSharedLimitsResponse
-	182, // 443: waystation.v1.Waystation.CheckSettings:output_type -> waystation.v1.CheckSettingsResponse
-	184, // 444: waystation.v1.Waystation.UpgradeCluster:output_type -> waystation.v1.UpgradeClusterResponse
-	231, // 445: waystation.v1.Waystation.ListWorkers:output_type -> waystation.v1.ListWorkersResponse
-	234, // 446: waystation.v1.Waystation.ListSlowPackets:output_type -> waystation.v1.ListSlowPacketsResponse
-	186, // 447: waystation.v1.Waystation.ListFindings:output_type -> waystation.v1.ListFindingsResponse
-	189, // 448: waystation.v1.Waystation.GetFigures:output_type -> waystation.v1.GetFiguresResponse
-	193, // 449: waystation.v1.Waystation.DescribeCluster:output_type -> waystation.v1.DescribeClusterResponse
-	214, // 450: waystation.v1.Waystation.DrainNode:output_type -> waystation.v1.DrainNodeResponse
-	216, // 451: waystation.v1.Waystation.RemoveNode:output_type -> waystation.v1.RemoveNodeResponse
-	198, // 452: waystation.v1.Waystation.PreferZones:output_type -> waystation.v1.PreferZonesResponse
-	200, // 453: waystation.v1.Waystation.DrainZone:output_type -> waystation.v1.DrainZoneResponse
-	204, // 454: waystation.v1.Waystation.DoublePartitions:output_type -> waystation.v1.DoublePartitionsResponse
-	207, // 455: waystation.v1.Waystation.StopDoubling:output_type -> waystation.v1.StopDoublingResponse
-	209, // 456: waystation.v1.Waystation.SetAutoDoubling:output_type -> waystation.v1.SetAutoDoublingResponse
-	222, // 457: waystation.v1.Waystation.VerifyCluster:output_type -> waystation.v1.VerifyClusterResponse
-	226, // 458: waystation.v1.Waystation.ExportGroup:output_type -> waystation.v1.ExportGroupResponse
-	228, // 459: waystation.v1.Waystation.RecordBackup:output_type -> waystation.v1.RecordBackupResponse
-	241, // 460: waystation.v1.Waystation.CreateKey:output_type -> waystation.v1.CreateKeyResponse
-	243, // 461: waystation.v1.Waystation.UpdateKey:output_type -> waystation.v1.UpdateKeyResponse
-	245, // 462: waystation.v1.Waystation.RotateKey:output_type -> waystation.v1.RotateKeyResponse
-	247, // 463: waystation.v1.Waystation.RevokeKey:output_type -> waystation.v1.RevokeKeyResponse
-	276, // 464: waystation.v1.Waystation.ListKeys:output_type -> waystation.v1.ListKeysResponse
-	249, // 465: waystation.v1.Waystation.PutKey:output_type -> waystation.v1.PutKeyResponse
-	254, // 466: waystation.v1.Waystation.PutIssuer:output_type -> waystation.v1.PutIssuerResponse
-	256, // 467: waystation.v1.Waystation.DeleteIssuer:output_type -> waystation.v1.DeleteIssuerResponse
-	258, // 468: waystation.v1.Waystation.ListIssuers:output_type -> waystation.v1.ListIssuersResponse
-	262, // 469: waystation.v1.Waystation.ListSignIns:output_type -> waystation.v1.ListSignInsResponse
-	270, // 470: waystation.v1.Waystation.PutRule:output_type -> waystation.v1.PutRuleResponse
-	272, // 471: waystation.v1.Waystation.DeleteRule:output_type -> waystation.v1.DeleteRuleResponse
-	274, // 472: waystation.v1.Waystation.ListRules:output_type -> waystation.v1.ListRulesResponse
-	279, // 473: waystation.v1.Waystation.RequireKeys:output_type -> waystation.v1.RequireKeysResponse
-	281, // 474: waystation.v1.Waystation.ListAudit:output_type -> waystation.v1.ListAuditResponse
-	385, // [385:475] is the sub-list for method output_type
-	295, // [295:385] is the sub-list for method input_type
-	290, // [290:295] is the sub-list for extension type_name
-	284, // [284:290] is the sub-list for extension extendee
-	0,   // [0:284] is the sub-list for field type_name
+	318, // 4: waystation.v1.CodePacket.time_to_live:type_name -> google.protobuf.Duration
+	318, // 5: waystation.v1.CodePacket.deliver_after:type_name -> google.protobuf.Duration
+	319, // 6: waystation.v1.CodePacket.created_at:type_name -> google.protobuf.Timestamp
+	318, // 7: waystation.v1.CodePacket.id_window:type_name -> google.protobuf.Duration
+	318, // 8: waystation.v1.CodePacket.timer_in:type_name -> google.protobuf.Duration
+	319, // 9: waystation.v1.CodePacket.timer_at:type_name -> google.protobuf.Timestamp
+	10,  // 10: waystation.v1.PublishRequest.packet:type_name -> waystation.v1.CodePacket
+	11,  // 11: waystation.v1.PublishResponse.receipt:type_name -> waystation.v1.Receipt
+	10,  // 12: waystation.v1.PublishStreamRequest.packets:type_name -> waystation.v1.CodePacket
+	20,  // 13: waystation.v1.PublishStreamResponse.results:type_name -> waystation.v1.PublishResult
+	17,  // 14: waystation.v1.PublishStreamResponse.routes:type_name -> waystation.v1.Routes
+	255, // 15: waystation.v1.PublishStreamResponse.rate_limit:type_name -> waystation.v1.RateLimit
+	18,  // 16: waystation.v1.Routes.nodes:type_name -> waystation.v1.RouteNode
+	19,  // 17: waystation.v1.Routes.partitions:type_name -> waystation.v1.RoutePartition
+	11,  // 18: waystation.v1.PublishResult.receipt:type_name -> waystation.v1.Receipt
+	12,  // 19: waystation.v1.PublishResult.error:type_name -> waystation.v1.Error
+	22,  // 20: waystation.v1.WorkRequest.open:type_name -> waystation.v1.WorkOpen
+	25,  // 21: waystation.v1.WorkRequest.settlements:type_name -> waystation.v1.Settlement
+	27,  // 22: waystation.v1.WorkRequest.renewals:type_name -> waystation.v1.LeaseRef
+	27,  // 23: waystation.v1.WorkRequest.returns:type_name -> waystation.v1.LeaseRef
+	307, // 24: waystation.v1.WorkOpen.metadata:type_name -> waystation.v1.WorkOpen.MetadataEntry
+	24,  // 25: waystation.v1.WorkResponse.deliveries:type_name -> waystation.v1.Delivery
+	26,  // 26: waystation.v1.WorkResponse.settlements:type_name -> waystation.v1.SettlementResult
+	28,  // 27: waystation.v1.WorkResponse.renewals:type_name -> waystation.v1.RenewResult
+	10,  // 28: waystation.v1.Delivery.packet:type_name -> waystation.v1.CodePacket
+	319, // 29: waystation.v1.Delivery.lease_expires_at:type_name -> google.protobuf.Timestamp
+	319, // 30: waystation.v1.Delivery.accepted_at:type_name -> google.protobuf.Timestamp
+	308, // 31: waystation.v1.Delivery.superseded_metadata:type_name -> waystation.v1.Delivery.SupersededMetadataEntry
+	2,   // 32: waystation.v1.Settlement.outcome:type_name -> waystation.v1.Outcome
+	10,  // 33: waystation.v1.Settlement.next:type_name -> waystation.v1.CodePacket
+	12,  // 34: waystation.v1.SettlementResult.error:type_name -> waystation.v1.Error
+	319, // 35: waystation.v1.RenewResult.lease_expires_at:type_name -> google.protobuf.Timestamp
+	12,  // 36: waystation.v1.RenewResult.error:type_name -> waystation.v1.Error
+	24,  // 37: waystation.v1.PullResponse.deliveries:type_name -> waystation.v1.Delivery
+	25,  // 38: waystation.v1.SettleRequest.settlements:type_name -> waystation.v1.Settlement
+	26,  // 39: waystation.v1.SettleResponse.results:type_name -> waystation.v1.SettlementResult
+	27,  // 40: waystation.v1.RenewRequest.leases:type_name -> waystation.v1.LeaseRef
+	28,  // 41: waystation.v1.RenewResponse.results:type_name -> waystation.v1.RenewResult
+	10,  // 42: waystation.v1.CallRequest.packet:type_name -> waystation.v1.CodePacket
+	11,  // 43: waystation.v1.CallResponse.receipt:type_name -> waystation.v1.Receipt
+	39,  // 44: waystation.v1.CallResponse.result:type_name -> waystation.v1.PacketResult
+	39,  // 45: waystation.v1.GetResultResponse.result:type_name -> waystation.v1.PacketResult
+	319, // 46: waystation.v1.PacketResult.expires_at:type_name -> google.protobuf.Timestamp
+	39,  // 47: waystation.v1.ReadOutputResponse.outcome:type_name -> waystation.v1.PacketResult
+	52,  // 48: waystation.v1.LookupPacketResponse.packet:type_name -> waystation.v1.StoredPacket
+	53,  // 49: waystation.v1.LookupPacketResponse.groups:type_name -> waystation.v1.PacketState
+	51,  // 50: waystation.v1.LookupPacketResponse.preview:type_name -> waystation.v1.ContentPreview
+	10,  // 51: waystation.v1.StoredPacket.packet:type_name -> waystation.v1.CodePacket
+	319, // 52: waystation.v1.StoredPacket.accepted_at:type_name -> google.protobuf.Timestamp
+	85,  // 53: waystation.v1.PacketState.failures:type_name -> waystation.v1.Failure
+	56,  // 54: waystation.v1.ReadLaneResponse.packets:type_name -> waystation.v1.LanePacket
+	319, // 55: waystation.v1.ReadLaneResponse.now:type_name -> google.protobuf.Timestamp
+	0,   // 56: waystation.v1.LanePacket.priority:type_name -> waystation.v1.Priority
+	319, // 57: waystation.v1.LanePacket.accepted_at:type_name -> google.protobuf.Timestamp
+	319, // 58: waystation.v1.LanePacket.until:type_name -> google.protobuf.Timestamp
+	59,  // 59: waystation.v1.SearchRepositoriesResponse.repos:type_name -> waystation.v1.RepositoryMatch
+	62,  // 60: waystation.v1.SearchPacketsResponse.packets:type_name -> waystation.v1.PacketMatch
+	319, // 61: waystation.v1.PacketMatch.accepted_at:type_name -> google.protobuf.Timestamp
+	52,  // 62: waystation.v1.ReadPacketsResponse.packets:type_name -> waystation.v1.StoredPacket
+	74,  // 63: waystation.v1.GetRepositoryResponse.groups:type_name -> waystation.v1.GroupCursor
+	69,  // 64: waystation.v1.GetRepositoryResponse.sends:type_name -> waystation.v1.WaitingSends
+	319, // 65: waystation.v1.WaitingSends.refused_since:type_name -> google.protobuf.Timestamp
+	77,  // 66: waystation.v1.GroupCursor.cursors:type_name -> waystation.v1.Cursors
+	319, // 67: waystation.v1.GroupCursor.leased_until:type_name -> google.protobuf.Timestamp
+	319, // 68: waystation.v1.GroupCursor.ready_at:type_name -> google.protobuf.Timestamp
+	76,  // 69: waystation.v1.GroupCursor.status:type_name -> waystation.v1.LaneStatus
+	75,  // 70: waystation.v1.GroupCursor.unordered:type_name -> waystation.v1.UnorderedPackets
+	76,  // 71: waystation.v1.UnorderedPackets.status:type_name -> waystation.v1.LaneStatus
+	319, // 72: waystation.v1.LaneStatus.since:type_name -> google.protobuf.Timestamp
+	319, // 73: waystation.v1.LaneStatus.until:type_name -> google.protobuf.Timestamp
+	319, // 74: waystation.v1.ListDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
+	319, // 75: waystation.v1.ListDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
+	84,  // 76: waystation.v1.ListDeadLettersResponse.dead:type_name -> waystation.v1.DeadLetter
+	319, // 77: waystation.v1.CountDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
+	319, // 78: waystation.v1.CountDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
+	82,  // 79: waystation.v1.CountDeadLettersResponse.error_groups:type_name -> waystation.v1.ErrorGroup
+	319, // 80: waystation.v1.CountDeadLettersResponse.until:type_name -> google.protobuf.Timestamp
+	319, // 81: waystation.v1.ErrorGroup.first_at:type_name -> google.protobuf.Timestamp
+	319, // 82: waystation.v1.ErrorGroup.last_at:type_name -> google.protobuf.Timestamp
+	319, // 83: waystation.v1.DeadLetter.at:type_name -> google.protobuf.Timestamp
+	85,  // 84: waystation.v1.DeadLetter.failures:type_name -> waystation.v1.Failure
+	10,  // 85: waystation.v1.DeadLetter.packet:type_name -> waystation.v1.CodePacket
+	319, // 86: waystation.v1.Failure.at:type_name -> google.protobuf.Timestamp
+	319, // 87: waystation.v1.RedriveDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
+	319, // 88: waystation.v1.RedriveDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
+	83,  // 89: waystation.v1.RedriveDeadLettersRequest.letters:type_name -> waystation.v1.DeadLetterRef
+	319, // 90: waystation.v1.DiscardDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
+	319, // 91: waystation.v1.DiscardDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
+	83,  // 92: waystation.v1.DiscardDeadLettersRequest.letters:type_name -> waystation.v1.DeadLetterRef
+	318, // 93: waystation.v1.GroupSettings.backoff_base:type_name -> google.protobuf.Duration
+	318, // 94: waystation.v1.GroupSettings.backoff_max:type_name -> google.protobuf.Duration
+	318, // 95: waystation.v1.GroupSettings.lease:type_name -> google.protobuf.Duration
+	318, // 96: waystation.v1.GroupSettings.time_to_live:type_name -> google.protobuf.Duration
+	318, // 97: waystation.v1.GroupSettings.result_ttl:type_name -> google.protobuf.Duration
+	309, // 98: waystation.v1.GroupSettings.kind_result_ttl:type_name -> waystation.v1.GroupSettings.KindResultTtlEntry
+	318, // 99: waystation.v1.GroupSettings.debounce:type_name -> google.protobuf.Duration
+	318, // 100: waystation.v1.GroupSettings.debounce_max:type_name -> google.protobuf.Duration
+	318, // 101: waystation.v1.GroupSettings.rate_period:type_name -> google.protobuf.Duration
+	318, // 102: waystation.v1.GroupSettings.budget_period:type_name -> google.protobuf.Duration
+	310, // 103: waystation.v1.GroupSettings.tenant_weight:type_name -> waystation.v1.GroupSettings.TenantWeightEntry
+	311, // 104: waystation.v1.GroupSettings.tenant_max_in_flight:type_name -> waystation.v1.GroupSettings.TenantMaxInFlightEntry
+	312, // 105: waystation.v1.GroupSettings.tenant_rate_limit:type_name -> waystation.v1.GroupSettings.TenantRateLimitEntry
+	313, // 106: waystation.v1.GroupSettings.tenant_budget:type_name -> waystation.v1.GroupSettings.TenantBudgetEntry
+	314, // 107: waystation.v1.GroupSettings.labels:type_name -> waystation.v1.GroupSettings.LabelsEntry
+	318, // 108: waystation.v1.GroupSettings.state_ttl:type_name -> google.protobuf.Duration
+	90,  // 109: waystation.v1.Group.settings:type_name -> waystation.v1.GroupSettings
+	92,  // 110: waystation.v1.Group.counts:type_name -> waystation.v1.GroupCounts
+	93,  // 111: waystation.v1.Group.flow:type_name -> waystation.v1.GroupFlow
+	319, // 112: waystation.v1.GroupCounts.oldest_accepted_at:type_name -> google.protobuf.Timestamp
+	319, // 113: waystation.v1.GroupCounts.held_until:type_name -> google.protobuf.Timestamp
+	318, // 114: waystation.v1.GroupCounts.limit_period:type_name -> google.protobuf.Duration
+	318, // 115: waystation.v1.GroupFlow.catch_up:type_name -> google.protobuf.Duration
+	94,  // 116: waystation.v1.GroupFlow.rates:type_name -> waystation.v1.GroupRates
+	95,  // 117: waystation.v1.GroupFlow.variants:type_name -> waystation.v1.VariantFlow
+	94,  // 118: waystation.v1.VariantFlow.rates:type_name -> waystation.v1.GroupRates
+	91,  // 119: waystation.v1.GetGroupHistoryResponse.group:type_name -> waystation.v1.Group
+	98,  // 120: waystation.v1.GetGroupHistoryResponse.minutes:type_name -> waystation.v1.GroupMinute
+	99,  // 121: waystation.v1.GetGroupHistoryResponse.forecast:type_name -> waystation.v1.ForecastMinute
+	319, // 122: waystation.v1.GroupMinute.at:type_name -> google.protobuf.Timestamp
+	319, // 123: waystation.v1.ForecastMinute.at:type_name -> google.protobuf.Timestamp
+	90,  // 124: waystation.v1.CreateGroupRequest.settings:type_name -> waystation.v1.GroupSettings
+	91,  // 125: waystation.v1.CreateGroupResponse.group:type_name -> waystation.v1.Group
+	90,  // 126: waystation.v1.UpdateGroupRequest.settings:type_name -> waystation.v1.GroupSettings
+	91,  // 127: waystation.v1.UpdateGroupResponse.group:type_name -> waystation.v1.Group
+	104, // 128: waystation.v1.UpdateGroupResponse.resumed:type_name -> waystation.v1.Resumed
+	319, // 129: waystation.v1.Resumed.held_until:type_name -> google.protobuf.Timestamp
+	91,  // 130: waystation.v1.ListGroupsResponse.groups:type_name -> waystation.v1.Group
+	91,  // 131: waystation.v1.ResolveGroupResponse.group:type_name -> waystation.v1.Group
+	115, // 132: waystation.v1.GetGroupActivityResponse.running:type_name -> waystation.v1.RunningPacket
+	116, // 133: waystation.v1.GetGroupActivityResponse.tenants:type_name -> waystation.v1.TenantActivity
+	319, // 134: waystation.v1.RunningPacket.since:type_name -> google.protobuf.Timestamp
+	319, // 135: waystation.v1.Tenant.oldest_accepted_at:type_name -> google.protobuf.Timestamp
+	120, // 136: waystation.v1.Tenant.limits:type_name -> waystation.v1.LimitUse
+	76,  // 137: waystation.v1.Tenant.status:type_name -> waystation.v1.LaneStatus
+	119, // 138: waystation.v1.Tenant.last_failure:type_name -> waystation.v1.TenantFailure
+	118, // 139: waystation.v1.Tenant.waiting_repos:type_name -> waystation.v1.WaitingRepository
+	319, // 140: waystation.v1.WaitingRepository.accepted_at:type_name -> google.protobuf.Timestamp
+	319, // 141: waystation.v1.TenantFailure.at:type_name -> google.protobuf.Timestamp
+	318, // 142: waystation.v1.LimitUse.period:type_name -> google.protobuf.Duration
+	319, // 143: waystation.v1.LimitUse.frees_at:type_name -> google.protobuf.Timestamp
+	117, // 144: waystation.v1.ListTenantsResponse.tenants:type_name -> waystation.v1.Tenant
+	117, // 145: waystation.v1.GetTenantResponse.tenant:type_name -> waystation.v1.Tenant
+	318, // 146: waystation.v1.GetPositionResponse.wait:type_name -> google.protobuf.Duration
+	76,  // 147: waystation.v1.GetPositionResponse.limit:type_name -> waystation.v1.LaneStatus
+	319, // 148: waystation.v1.SeekGroupRequest.to:type_name -> google.protobuf.Timestamp
+	318, // 149: waystation.v1.SeekGroupRequest.ago:type_name -> google.protobuf.Duration
+	319, // 150: waystation.v1.SeekGroupResponse.to:type_name -> google.protobuf.Timestamp
+	318, // 151: waystation.v1.SeekGroupResponse.keep:type_name -> google.protobuf.Duration
+	143, // 152: waystation.v1.ListRepositoriesResponse.repos:type_name -> waystation.v1.RepositorySummary
+	319, // 153: waystation.v1.RepositorySummary.oldest_accepted_at:type_name -> google.protobuf.Timestamp
+	146, // 154: waystation.v1.ListStuckRepositoriesResponse.repos:type_name -> waystation.v1.StuckRepository
+	319, // 155: waystation.v1.StuckRepository.since:type_name -> google.protobuf.Timestamp
+	76,  // 156: waystation.v1.StuckRepository.status:type_name -> waystation.v1.LaneStatus
+	319, // 157: waystation.v1.GetStateResponse.changed_at:type_name -> google.protobuf.Timestamp
+	153, // 158: waystation.v1.ListStatesResponse.states:type_name -> waystation.v1.StateInfo
+	319, // 159: waystation.v1.StateInfo.changed_at:type_name -> google.protobuf.Timestamp
+	158, // 160: waystation.v1.DeleteStateResponse.erasure:type_name -> waystation.v1.Erasure
+	161, // 161: waystation.v1.ListTimersResponse.timers:type_name -> waystation.v1.TimerInfo
+	319, // 162: waystation.v1.TimerInfo.due_at:type_name -> google.protobuf.Timestamp
+	158, // 163: waystation.v1.CancelTimerResponse.erasure:type_name -> waystation.v1.Erasure
+	318, // 164: waystation.v1.NamespaceSettings.retention:type_name -> google.protobuf.Duration
+	318, // 165: waystation.v1.NamespaceSettings.dedup_window:type_name -> google.protobuf.Duration
+	318, // 166: waystation.v1.NamespaceSettings.keep:type_name -> google.protobuf.Duration
+	254, // 167: waystation.v1.NamespaceSettings.limits:type_name -> waystation.v1.Limits
+	166, // 168: waystation.v1.Namespace.settings:type_name -> waystation.v1.NamespaceSettings
+	166, // 169: waystation.v1.CreateNamespaceRequest.settings:type_name -> waystation.v1.NamespaceSettings
+	167, // 170: waystation.v1.CreateNamespaceResponse.namespace:type_name -> waystation.v1.Namespace
+	166, // 171: waystation.v1.UpdateNamespaceRequest.settings:type_name -> waystation.v1.NamespaceSettings
+	167, // 172: waystation.v1.UpdateNamespaceResponse.namespace:type_name -> waystation.v1.Namespace
+	167, // 173: waystation.v1.GetNamespaceResponse.namespace:type_name -> waystation.v1.Namespace
+	166, // 174: waystation.v1.GetNamespaceResponse.effective:type_name -> waystation.v1.NamespaceSettings
+	167, // 175: waystation.v1.ListNamespacesResponse.namespaces:type_name -> waystation.v1.Namespace
+	10,  // 176: waystation.v1.ScheduleDefinition.packet:type_name -> waystation.v1.CodePacket
+	178, // 177: waystation.v1.Schedule.definition:type_name -> waystation.v1.ScheduleDefinition
+	319, // 178: waystation.v1.Schedule.last_at:type_name -> google.protobuf.Timestamp
+	319, // 179: waystation.v1.Schedule.next_at:type_name -> google.protobuf.Timestamp
+	178, // 180: waystation.v1.CreateScheduleRequest.definition:type_name -> waystation.v1.ScheduleDefinition
+	179, // 181: waystation.v1.CreateScheduleResponse.schedule:type_name -> waystation.v1.Schedule
+	178, // 182: waystation.v1.UpdateScheduleRequest.definition:type_name -> waystation.v1.ScheduleDefinition
+	179, // 183: waystation.v1.UpdateScheduleResponse.schedule:type_name -> waystation.v1.Schedule
+	179, // 184: waystation.v1.ListSchedulesResponse.schedules:type_name -> waystation.v1.Schedule
+	188, // 185: waystation.v1.SharedLimit.settings:type_name -> waystation.v1.SharedLimitSettings
+	190, // 186: waystation.v1.SharedLimit.use:type_name -> waystation.v1.SharedLimitUse
+	120, // 187: waystation.v1.SharedLimitUse.limits:type_name -> waystation.v1.LimitUse
+	188, // 188: waystation.v1.CreateSharedLimitRequest.settings:type_name -> waystation.v1.SharedLimitSettings
+	189, // 189: waystation.v1.CreateSharedLimitResponse.limit:type_name -> waystation.v1.SharedLimit
+	188, // 190: waystation.v1.UpdateSharedLimitRequest.settings:type_name -> waystation.v1.SharedLimitSettings
+	189, // 191: waystation.v1.UpdateSharedLimitResponse.limit:type_name -> waystation.v1.SharedLimit
+	189, // 192: waystation.v1.ListSharedLimitsResponse.limits:type_name -> waystation.v1.SharedLimit
+	90,  // 193: waystation.v1.CheckSettingsRequest.group:type_name -> waystation.v1.GroupSettings
+	166, // 194: waystation.v1.CheckSettingsRequest.namespace:type_name -> waystation.v1.NamespaceSettings
+	178, // 195: waystation.v1.CheckSettingsRequest.schedule:type_name -> waystation.v1.ScheduleDefinition
+	188, // 196: waystation.v1.CheckSettingsRequest.shared_limit:type_name -> waystation.v1.SharedLimitSettings
+	90,  // 197: waystation.v1.CheckSettingsResponse.group:type_name -> waystation.v1.GroupSettings
+	166, // 198: waystation.v1.CheckSettingsResponse.namespace:type_name -> waystation.v1.NamespaceSettings
+	178, // 199: waystation.v1.CheckSettingsResponse.schedule:type_name -> waystation.v1.ScheduleDefinition
+	188, // 200: waystation.v1.CheckSettingsResponse.shared_limit:type_name -> waystation.v1.SharedLimitSettings
+	205, // 201: waystation.v1.ListFindingsResponse.findings:type_name -> waystation.v1.Finding
+	319, // 202: waystation.v1.ListFindingsResponse.checked_at:type_name -> google.protobuf.Timestamp
+	319, // 203: waystation.v1.Finding.since:type_name -> google.protobuf.Timestamp
+	319, // 204: waystation.v1.GetFiguresRequest.since:type_name -> google.protobuf.Timestamp
+	208, // 205: waystation.v1.GetFiguresResponse.points:type_name -> waystation.v1.FigurePoint
+	319, // 206: waystation.v1.GetFiguresResponse.now:type_name -> google.protobuf.Timestamp
+	319, // 207: waystation.v1.GetFiguresResponse.next_since:type_name -> google.protobuf.Timestamp
+	319, // 208: waystation.v1.FigurePoint.at:type_name -> google.protobuf.Timestamp
+	209, // 209: waystation.v1.FigurePoint.receipt_ms:type_name -> waystation.v1.Percentiles
+	209, // 210: waystation.v1.FigurePoint.wait_ms:type_name -> waystation.v1.Percentiles
+	235, // 211: waystation.v1.DescribeClusterResponse.nodes:type_name -> waystation.v1.Node
+	238, // 212: waystation.v1.DescribeClusterResponse.partitions:type_name -> waystation.v1.Partition
+	230, // 213: waystation.v1.DescribeClusterResponse.operations:type_name -> waystation.v1.Operation
+	229, // 214: waystation.v1.DescribeClusterResponse.events:type_name -> waystation.v1.Event
+	212, // 215: waystation.v1.DescribeClusterResponse.zones:type_name -> waystation.v1.Zone
+	214, // 216: waystation.v1.DescribeClusterResponse.zone_survival:type_name -> waystation.v1.ZoneSurvival
+	219, // 217: waystation.v1.DescribeClusterResponse.doubling:type_name -> waystation.v1.Doubling
+	213, // 218: waystation.v1.Zone.round_trips:type_name -> waystation.v1.RoundTrip
+	220, // 219: waystation.v1.Doubling.nodes:type_name -> waystation.v1.SplitProgress
+	223, // 220: waystation.v1.DoublePartitionsResponse.disks:type_name -> waystation.v1.SplitSpace
+	319, // 221: waystation.v1.Event.at:type_name -> google.protobuf.Timestamp
+	319, // 222: waystation.v1.Operation.at:type_name -> google.protobuf.Timestamp
+	237, // 223: waystation.v1.Node.addresses:type_name -> waystation.v1.Addresses
+	236, // 224: waystation.v1.Node.disk:type_name -> waystation.v1.NodeDisk
+	241, // 225: waystation.v1.VerifyClusterResponse.groups:type_name -> waystation.v1.VerifiedGroup
+	242, // 226: waystation.v1.VerifiedGroup.replicas:type_name -> waystation.v1.VerifiedReplica
+	247, // 227: waystation.v1.ExportGroupResponse.head:type_name -> waystation.v1.GroupHead
+	319, // 228: waystation.v1.RecordBackupRequest.started_at:type_name -> google.protobuf.Timestamp
+	250, // 229: waystation.v1.ListWorkersResponse.workers:type_name -> waystation.v1.Worker
+	315, // 230: waystation.v1.Worker.metadata:type_name -> waystation.v1.Worker.MetadataEntry
+	319, // 231: waystation.v1.Worker.since:type_name -> google.protobuf.Timestamp
+	319, // 232: waystation.v1.Worker.last_heard:type_name -> google.protobuf.Timestamp
+	253, // 233: waystation.v1.ListSlowPacketsResponse.packets:type_name -> waystation.v1.SlowPacket
+	319, // 234: waystation.v1.SlowPacket.settled_at:type_name -> google.protobuf.Timestamp
+	318, // 235: waystation.v1.Limits.burst:type_name -> google.protobuf.Duration
+	256, // 236: waystation.v1.Key.grant:type_name -> waystation.v1.Grant
+	254, // 237: waystation.v1.Key.limits:type_name -> waystation.v1.Limits
+	319, // 238: waystation.v1.Key.created_at:type_name -> google.protobuf.Timestamp
+	319, // 239: waystation.v1.Key.expires_at:type_name -> google.protobuf.Timestamp
+	319, // 240: waystation.v1.Key.revoked_at:type_name -> google.protobuf.Timestamp
+	319, // 241: waystation.v1.Key.last_used_at:type_name -> google.protobuf.Timestamp
+	319, // 242: waystation.v1.Key.previous_until:type_name -> google.protobuf.Timestamp
+	256, // 243: waystation.v1.CreateKeyRequest.grant:type_name -> waystation.v1.Grant
+	254, // 244: waystation.v1.CreateKeyRequest.limits:type_name -> waystation.v1.Limits
+	318, // 245: waystation.v1.CreateKeyRequest.expires:type_name -> google.protobuf.Duration
+	257, // 246: waystation.v1.CreateKeyResponse.key:type_name -> waystation.v1.Key
+	254, // 247: waystation.v1.UpdateKeyRequest.limits:type_name -> waystation.v1.Limits
+	318, // 248: waystation.v1.UpdateKeyRequest.expires:type_name -> google.protobuf.Duration
+	257, // 249: waystation.v1.UpdateKeyResponse.key:type_name -> waystation.v1.Key
+	318, // 250: waystation.v1.RotateKeyRequest.overlap:type_name -> google.protobuf.Duration
+	318, // 251: waystation.v1.RotateKeyRequest.expires:type_name -> google.protobuf.Duration
+	257, // 252: waystation.v1.RotateKeyResponse.key:type_name -> waystation.v1.Key
+	257, // 253: waystation.v1.RevokeKeyResponse.key:type_name -> waystation.v1.Key
+	256, // 254: waystation.v1.PutKeyRequest.grant:type_name -> waystation.v1.Grant
+	254, // 255: waystation.v1.PutKeyRequest.limits:type_name -> waystation.v1.Limits
+	318, // 256: waystation.v1.PutKeyRequest.overlap:type_name -> google.protobuf.Duration
+	257, // 257: waystation.v1.PutKeyResponse.key:type_name -> waystation.v1.Key
+	257, // 258: waystation.v1.PutKeyResponse.previous:type_name -> waystation.v1.Key
+	268, // 259: waystation.v1.Issuer.settings:type_name -> waystation.v1.IssuerSettings
+	270, // 260: waystation.v1.Issuer.outages:type_name -> waystation.v1.IssuerOutage
+	319, // 261: waystation.v1.IssuerOutage.since:type_name -> google.protobuf.Timestamp
+	268, // 262: waystation.v1.PutIssuerRequest.settings:type_name -> waystation.v1.IssuerSettings
+	269, // 263: waystation.v1.PutIssuerResponse.issuer:type_name -> waystation.v1.Issuer
+	269, // 264: waystation.v1.PutIssuerResponse.previous:type_name -> waystation.v1.Issuer
+	269, // 265: waystation.v1.ListIssuersResponse.issuers:type_name -> waystation.v1.Issuer
+	278, // 266: waystation.v1.SignInOption.endpoints:type_name -> waystation.v1.IssuerEndpoints
+	277, // 267: waystation.v1.ListSignInsResponse.options:type_name -> waystation.v1.SignInOption
+	285, // 268: waystation.v1.Trust.claims:type_name -> waystation.v1.ClaimMatch
+	284, // 269: waystation.v1.Rule.trust:type_name -> waystation.v1.Trust
+	256, // 270: waystation.v1.Rule.grant:type_name -> waystation.v1.Grant
+	319, // 271: waystation.v1.Rule.created_at:type_name -> google.protobuf.Timestamp
+	284, // 272: waystation.v1.PutRuleRequest.trust:type_name -> waystation.v1.Trust
+	256, // 273: waystation.v1.PutRuleRequest.grant:type_name -> waystation.v1.Grant
+	286, // 274: waystation.v1.PutRuleResponse.rule:type_name -> waystation.v1.Rule
+	286, // 275: waystation.v1.PutRuleResponse.previous:type_name -> waystation.v1.Rule
+	286, // 276: waystation.v1.ListRulesResponse.rules:type_name -> waystation.v1.Rule
+	257, // 277: waystation.v1.ListKeysResponse.keys:type_name -> waystation.v1.Key
+	319, // 278: waystation.v1.ConsoleSession.expires_at:type_name -> google.protobuf.Timestamp
+	319, // 279: waystation.v1.ConsoleSession.now:type_name -> google.protobuf.Timestamp
+	319, // 280: waystation.v1.ListAuditRequest.since:type_name -> google.protobuf.Timestamp
+	319, // 281: waystation.v1.ListAuditRequest.until:type_name -> google.protobuf.Timestamp
+	300, // 282: waystation.v1.ListAuditResponse.records:type_name -> waystation.v1.AuditRecord
+	319, // 283: waystation.v1.AuditRecord.at:type_name -> google.protobuf.Timestamp
+	319, // 284: waystation.v1.AuditRecord.first_at:type_name -> google.protobuf.Timestamp
+	3,   // 285: waystation.v1.CallSpec.needs:type_name -> waystation.v1.CallSpec.Permission
+	4,   // 286: waystation.v1.CallSpec.traits:type_name -> waystation.v1.CallSpec.Trait
+	302, // 287: waystation.v1.CallSpec.route:type_name -> waystation.v1.HttpRoute
+	5,   // 288: waystation.v1.HttpRoute.body:type_name -> waystation.v1.HttpRoute.Body
+	317, // 289: waystation.v1.HttpRoute.events:type_name -> waystation.v1.HttpRoute.Event
+	6,   // 290: waystation.v1.HttpRoute.answer:type_name -> waystation.v1.HttpRoute.Answer
+	316, // 291: waystation.v1.HttpRoute.headers:type_name -> waystation.v1.HttpRoute.Header
+	7,   // 292: waystation.v1.JsonField.shown:type_name -> waystation.v1.JsonField.Shown
+	8,   // 293: waystation.v1.JsonField.format:type_name -> waystation.v1.JsonField.Format
+	7,   // 294: waystation.v1.JsonKey.shown:type_name -> waystation.v1.JsonField.Shown
+	318, // 295: waystation.v1.GroupSettings.KindResultTtlEntry.value:type_name -> google.protobuf.Duration
+	320, // 296: waystation.v1.other_call:extendee -> google.protobuf.ServiceOptions
+	321, // 297: waystation.v1.call:extendee -> google.protobuf.MethodOptions
+	322, // 298: waystation.v1.json_key:extendee -> google.protobuf.MessageOptions
+	322, // 299: waystation.v1.json_ignores_null:extendee -> google.protobuf.MessageOptions
+	323, // 300: waystation.v1.json:extendee -> google.protobuf.FieldOptions
+	323, // 301: waystation.v1.setting:extendee -> google.protobuf.FieldOptions
+	301, // 302: waystation.v1.other_call:type_name -> waystation.v1.CallSpec
+	301, // 303: waystation.v1.call:type_name -> waystation.v1.CallSpec
+	304, // 304: waystation.v1.json_key:type_name -> waystation.v1.JsonKey
+	303, // 305: waystation.v1.json:type_name -> waystation.v1.JsonField
+	305, // 306: waystation.v1.setting:type_name -> waystation.v1.Setting
+	13,  // 307: waystation.v1.Waystation.Publish:input_type -> waystation.v1.PublishRequest
+	15,  // 308: waystation.v1.Waystation.PublishStream:input_type -> waystation.v1.PublishStreamRequest
+	21,  // 309: waystation.v1.Waystation.Work:input_type -> waystation.v1.WorkRequest
+	29,  // 310: waystation.v1.Waystation.Pull:input_type -> waystation.v1.PullRequest
+	31,  // 311: waystation.v1.Waystation.Settle:input_type -> waystation.v1.SettleRequest
+	33,  // 312: waystation.v1.Waystation.Renew:input_type -> waystation.v1.RenewRequest
+	35,  // 313: waystation.v1.Waystation.Call:input_type -> waystation.v1.CallRequest
+	37,  // 314: waystation.v1.Waystation.GetResult:input_type -> waystation.v1.GetResultRequest
+	40,  // 315: waystation.v1.Waystation.WriteOutput:input_type -> waystation.v1.WriteOutputRequest
+	42,  // 316: waystation.v1.Waystation.SaveCheckpoint:input_type -> waystation.v1.SaveCheckpointRequest
+	44,  // 317: waystation.v1.Waystation.ReadOutput:input_type -> waystation.v1.ReadOutputRequest
+	49,  // 318: waystation.v1.Waystation.LookupPacket:input_type -> waystation.v1.LookupPacketRequest
+	63,  // 319: waystation.v1.Waystation.ReadPackets:input_type -> waystation.v1.ReadPacketsRequest
+	54,  // 320: waystation.v1.Waystation.ReadLane:input_type -> waystation.v1.ReadLaneRequest
+	57,  // 321: waystation.v1.Waystation.SearchRepositories:input_type -> waystation.v1.SearchRepositoriesRequest
+	60,  // 322: waystation.v1.Waystation.SearchPackets:input_type -> waystation.v1.SearchPacketsRequest
+	65,  // 323: waystation.v1.Waystation.OpenProducer:input_type -> waystation.v1.OpenProducerRequest
+	67,  // 324: waystation.v1.Waystation.GetRepository:input_type -> waystation.v1.GetRepositoryRequest
+	70,  // 325: waystation.v1.Waystation.ResolveRepository:input_type -> waystation.v1.ResolveRepositoryRequest
+	72,  // 326: waystation.v1.Waystation.UnparkRepository:input_type -> waystation.v1.UnparkRepositoryRequest
+	78,  // 327: waystation.v1.Waystation.ListDeadLetters:input_type -> waystation.v1.ListDeadLettersRequest
+	80,  // 328: waystation.v1.Waystation.CountDeadLetters:input_type -> waystation.v1.CountDeadLettersRequest
+	86,  // 329: waystation.v1.Waystation.RedriveDeadLetters:input_type -> waystation.v1.RedriveDeadLettersRequest
+	88,  // 330: waystation.v1.Waystation.DiscardDeadLetters:input_type -> waystation.v1.DiscardDeadLettersRequest
+	100, // 331: waystation.v1.Waystation.CreateGroup:input_type -> waystation.v1.CreateGroupRequest
+	102, // 332: waystation.v1.Waystation.UpdateGroup:input_type -> waystation.v1.UpdateGroupRequest
+	105, // 333: waystation.v1.Waystation.DeleteGroup:input_type -> waystation.v1.DeleteGroupRequest
+	107, // 334: waystation.v1.Waystation.ListGroups:input_type -> waystation.v1.ListGroupsRequest
+	109, // 335: waystation.v1.Waystation.ResolveGroup:input_type -> waystation.v1.ResolveGroupRequest
+	96,  // 336: waystation.v1.Waystation.GetGroupHistory:input_type -> waystation.v1.GetGroupHistoryRequest
+	113, // 337: waystation.v1.Waystation.GetGroupActivity:input_type -> waystation.v1.GetGroupActivityRequest
+	133, // 338: waystation.v1.Waystation.GetPosition:input_type -> waystation.v1.GetPositionRequest
+	111, // 339: waystation.v1.Waystation.PurgeGroup:input_type -> waystation.v1.PurgeGroupRequest
+	121, // 340: waystation.v1.Waystation.ListTenants:input_type -> waystation.v1.ListTenantsRequest
+	123, // 341: waystation.v1.Waystation.GetTenant:input_type -> waystation.v1.GetTenantRequest
+	125, // 342: waystation.v1.Waystation.PauseTenant:input_type -> waystation.v1.PauseTenantRequest
+	127, // 343: waystation.v1.Waystation.ResumeTenant:input_type -> waystation.v1.ResumeTenantRequest
+	129, // 344: waystation.v1.Waystation.ResetTenant:input_type -> waystation.v1.ResetTenantRequest
+	131, // 345: waystation.v1.Waystation.PurgeTenant:input_type -> waystation.v1.PurgeTenantRequest
+	135, // 346: waystation.v1.Waystation.RetryNow:input_type -> waystation.v1.RetryNowRequest
+	137, // 347: waystation.v1.Waystation.PromoteRepository:input_type -> waystation.v1.PromoteRepositoryRequest
+	139, // 348: waystation.v1.Waystation.SeekGroup:input_type -> waystation.v1.SeekGroupRequest
+	149, // 349: waystation.v1.Waystation.GetState:input_type -> waystation.v1.GetStateRequest
+	151, // 350: waystation.v1.Waystation.ListStates:input_type -> waystation.v1.ListStatesRequest
+	154, // 351: waystation.v1.Waystation.SetState:input_type -> waystation.v1.SetStateRequest
+	156, // 352: waystation.v1.Waystation.DeleteState:input_type -> waystation.v1.DeleteStateRequest
+	159, // 353: waystation.v1.Waystation.ListTimers:input_type -> waystation.v1.ListTimersRequest
+	162, // 354: waystation.v1.Waystation.CancelTimer:input_type -> waystation.v1.CancelTimerRequest
+	141, // 355: waystation.v1.Waystation.ListRepositories:input_type -> waystation.v1.ListRepositoriesRequest
+	144, // 356: waystation.v1.Waystation.ListStuckRepositories:input_type -> waystation.v1.ListStuckRepositoriesRequest
+	147, // 357: waystation.v1.Waystation.CancelPacket:input_type -> waystation.v1.CancelPacketRequest
+	164, // 358: waystation.v1.Waystation.ErasePacket:input_type -> waystation.v1.ErasePacketRequest
+	168, // 359: waystation.v1.Waystation.CreateNamespace:input_type -> waystation.v1.CreateNamespaceRequest
+	170, // 360: waystation.v1.Waystation.UpdateNamespace:input_type -> waystation.v1.UpdateNamespaceRequest
+	172, // 361: waystation.v1.Waystation.DeleteNamespace:input_type -> waystation.v1.DeleteNamespaceRequest
+	174, // 362: waystation.v1.Waystation.GetNamespace:input_type -> waystation.v1.GetNamespaceRequest
+	176, // 363: waystation.v1.Waystation.ListNamespaces:input_type -> waystation.v1.ListNamespacesRequest
+	180, // 364: waystation.v1.Waystation.CreateSchedule:input_type -> waystation.v1.CreateScheduleRequest
+	182, // 365: waystation.v1.Waystation.UpdateSchedule:input_type -> waystation.v1.UpdateScheduleRequest
+	184, // 366: waystation.v1.Waystation.DeleteSchedule:input_type -> waystation.v1.DeleteScheduleRequest
+	186, // 367: waystation.v1.Waystation.ListSchedules:input_type -> waystation.v1.ListSchedulesRequest
+	191, // 368: waystation.v1.Waystation.CreateSharedLimit:input_type -> waystation.v1.CreateSharedLimitRequest
+	193, // 369: waystation.v1.Waystation.UpdateSharedLimit:input_type -> waystation.v1.UpdateSharedLimitRequest
+	195, // 370: waystation.v1.Waystation.DeleteSharedLimit:input_type -> waystation.v1.DeleteSharedLimitRequest
+	197, // 371: waystation.v1.Waystation.ListSharedLimits:input_type -> waystation.v1.ListSharedLimitsRequest
+	199, // 372: waystation.v1.Waystation.CheckSettings:input_type -> waystation.v1.CheckSettingsRequest
+	201, // 373: waystation.v1.Waystation.UpgradeCluster:input_type -> waystation.v1.UpgradeClusterRequest
+	248, // 374: waystation.v1.Waystation.ListWorkers:input_type -> waystation.v1.ListWorkersRequest
+	251, // 375: waystation.v1.Waystation.ListSlowPackets:input_type -> waystation.v1.ListSlowPacketsRequest
+	203, // 376: waystation.v1.Waystation.ListFindings:input_type -> waystation.v1.ListFindingsRequest
+	206, // 377: waystation.v1.Waystation.GetFigures:input_type -> waystation.v1.GetFiguresRequest
+	210, // 378: waystation.v1.Waystation.DescribeCluster:input_type -> waystation.v1.DescribeClusterRequest
+	231, // 379: waystation.v1.Waystation.DrainNode:input_type -> waystation.v1.DrainNodeRequest
+	233, // 380: waystation.v1.Waystation.RemoveNode:input_type -> waystation.v1.RemoveNodeRequest
+	215, // 381: waystation.v1.Waystation.PreferZones:input_type -> waystation.v1.PreferZonesRequest
+	217, // 382: waystation.v1.Waystation.DrainZone:input_type -> waystation.v1.DrainZoneRequest
+	221, // 383: waystation.v1.Waystation.DoublePartitions:input_type -> waystation.v1.DoublePartitionsRequest
+	224, // 384: waystation.v1.Waystation.StopDoubling:input_type -> waystation.v1.StopDoublingRequest
+	226, // 385: waystation.v1.Waystation.SetAutoDoubling:input_type -> waystation.v1.SetAutoDoublingRequest
+	239, // 386: waystation.v1.Waystation.VerifyCluster:input_type -> waystation.v1.VerifyClusterRequest
+	243, // 387: waystation.v1.Waystation.ExportGroup:input_type -> waystation.v1.ExportGroupRequest
+	245, // 388: waystation.v1.Waystation.RecordBackup:input_type -> waystation.v1.RecordBackupRequest
+	258, // 389: waystation.v1.Waystation.CreateKey:input_type -> waystation.v1.CreateKeyRequest
+	260, // 390: waystation.v1.Waystation.UpdateKey:input_type -> waystation.v1.UpdateKeyRequest
+	262, // 391: waystation.v1.Waystation.RotateKey:input_type -> waystation.v1.RotateKeyRequest
+	264, // 392: waystation.v1.Waystation.RevokeKey:input_type -> waystation.v1.RevokeKeyRequest
+	293, // 393: waystation.v1.Waystation.ListKeys:input_type -> waystation.v1.ListKeysRequest
+	266, // 394: waystation.v1.Waystation.PutKey:input_type -> waystation.v1.PutKeyRequest
+	271, // 395: waystation.v1.Waystation.PutIssuer:input_type -> waystation.v1.PutIssuerRequest
+	273, // 396: waystation.v1.Waystation.DeleteIssuer:input_type -> waystation.v1.DeleteIssuerRequest
+	275, // 397: waystation.v1.Waystation.ListIssuers:input_type -> waystation.v1.ListIssuersRequest
+	279, // 398: waystation.v1.Waystation.ListSignIns:input_type -> waystation.v1.ListSignInsRequest
+	287, // 399: waystation.v1.Waystation.PutRule:input_type -> waystation.v1.PutRuleRequest
+	289, // 400: waystation.v1.Waystation.DeleteRule:input_type -> waystation.v1.DeleteRuleRequest
+	291, // 401: waystation.v1.Waystation.ListRules:input_type -> waystation.v1.ListRulesRequest
+	296, // 402: waystation.v1.Waystation.RequireKeys:input_type -> waystation.v1.RequireKeysRequest
+	298, // 403: waystation.v1.Waystation.ListAudit:input_type -> waystation.v1.ListAuditRequest
+	14,  // 404: waystation.v1.Waystation.Publish:output_type -> waystation.v1.PublishResponse
+	16,  // 405: waystation.v1.Waystation.PublishStream:output_type -> waystation.v1.PublishStreamResponse
+	23,  // 406: waystation.v1.Waystation.Work:output_type -> waystation.v1.WorkResponse
+	30,  // 407: waystation.v1.Waystation.Pull:output_type -> waystation.v1.PullResponse
+	32,  // 408: waystation.v1.Waystation.Settle:output_type -> waystation.v1.SettleResponse
+	34,  // 409: waystation.v1.Waystation.Renew:output_type -> waystation.v1.RenewResponse
+	36,  // 410: waystation.v1.Waystation.Call:output_type -> waystation.v1.CallResponse
+	38,  // 411: waystation.v1.Waystation.GetResult:output_type -> waystation.v1.GetResultResponse
+	41,  // 412: waystation.v1.Waystation.WriteOutput:output_type -> waystation.v1.WriteOutputResponse
+	43,  // 413: waystation.v1.Waystation.SaveCheckpoint:output_type -> waystation.v1.SaveCheckpointResponse
+	45,  // 414: waystation.v1.Waystation.ReadOutput:output_type -> waystation.v1.ReadOutputResponse
+	50,  // 415: waystation.v1.Waystation.LookupPacket:output_type -> waystation.v1.LookupPacketResponse
+	64,  // 416: waystation.v1.Waystation.ReadPackets:output_type -> waystation.v1.ReadPacketsResponse
+	55,  // 417: waystation.v1.Waystation.ReadLane:output_type -> waystation.v1.ReadLaneResponse
+	58,  // 418: waystation.v1.Waystation.SearchRepositories:output_type -> waystation.v1.SearchRepositoriesResponse
+	61,  // 419: waystation.v1.Waystation.SearchPackets:output_type -> waystation.v1.SearchPacketsResponse
+	66,  // 420: waystation.v1.Waystation.OpenProducer:output_type -> waystation.v1.OpenProducerResponse
+	68,  // 421: waystation.v1.Waystation.GetRepository:output_type -> waystation.v1.GetRepositoryResponse
+	71,  // 422: waystation.v1.Waystation.ResolveRepository:output_type -> waystation.v1.ResolveRepositoryResponse
+	73,  // 423: waystation.v1.Waystation.UnparkRepository:output_type -> waystation.v1.UnparkRepositoryResponse
+	79,  // 424: waystation.v1.Waystation.ListDeadLetters:output_type -> waystation.v1.ListDeadLettersResponse
+	81,  // 425: waystation.v1.Waystation.CountDeadLetters:output_type -> waystation.v1.CountDeadLettersResponse
+	87,  // 426: waystation.v1.Waystation.RedriveDeadLetters:output_type -> waystation.v1.RedriveDeadLettersResponse
+	89,  // 427: waystation.v1.Waystation.DiscardDeadLetters:output_type -> waystation.v1.DiscardDeadLettersResponse
+	101, // 428: waystation.v1.Waystation.CreateGroup:output_type -> waystation.v1.CreateGroupResponse
+	103, // 429: waystation.v1.Waystation.UpdateGroup:output_type -> waystation.v1.UpdateGroupResponse
+	106, // 430: waystation.v1.Waystation.DeleteGroup:output_type -> waystation.v1.DeleteGroupResponse
+	108, // 431: waystation.v1.Waystation.ListGroups:output_type -> waystation.v1.ListGroupsResponse
+	110, // 432: waystation.v1.Waystation.ResolveGroup:output_type -> waystation.v1.ResolveGroupResponse
+	97,  // 433: waystation.v1.Waystation.GetGroupHistory:output_type -> waystation.v1.GetGroupHistoryResponse
+	114, // 434: waystation.v1.Waystation.GetGroupActivity:output_type -> waystation.v1.GetGroupActivityResponse
+	134, // 435: waystation.v1.Waystation.GetPosition:output_type -> waystation.v1.GetPositionResponse
+	112, // 436: waystation.v1.Waystation.PurgeGroup:output_type -> waystation.v1.PurgeGroupResponse
+	122, // 437: waystation.v1.Waystation.ListTenants:output_type -> waystation.v1.ListTenantsResponse
+	124, // 438: waystation.v1.Waystation.GetTenant:output_type -> waystation.v1.GetTenantResponse
+	126, // 439: waystation.v1.Waystation.PauseTenant:output_type -> waystation.v1.PauseTenantResponse
+	128, // 440: waystation.v1.Waystation.ResumeTenant:output_type -> waystation.v1.ResumeTenantResponse
+	130, // 441: waystation.v1.Waystation.ResetTenant:output_type -> waystation.v1.ResetTenantResponse
+	132, // 442: waystation.v1.Waystation.PurgeTenant:output_type -> waystation.v1.PurgeTenantResponse
+	136, // 443: waystation.v1.Waystation.RetryNow:output_type -> waystation.v1.RetryNowResponse
+	138, // 444: waystation.v1.Waystation.PromoteRepository:output_type -> waystation.v1.PromoteRepositoryResponse
+	140, // 445: waystation.v1.Waystation.SeekGroup:output_type -> waystation.v1.SeekGroupResponse
+	150, // 446: waystation.v1.Waystation.GetState:output_type -> waystation.v1.GetStateResponse
+	152, // 447: waystation.v1.Waystation.ListStates:output_type -> waystation.v1.ListStatesResponse
+	155, // 448: waystation.v1.Waystation.SetState:output_type -> waystation.v1.SetStateResponse
+	157, // 449: waystation.v1.Waystation.DeleteState:output_type -> waystation.v1.DeleteStateResponse
+	160, // 450: waystation.v1.Waystation.ListTimers:output_type -> waystation.v1.ListTimersResponse
+	163, // 451: waystation.v1.Waystation.CancelTimer:output_type -> waystation.v1.CancelTimerResponse
+	142, // 452: waystation.v1.Waystation.ListRepositories:output_type -> waystation.v1.ListRepositoriesResponse
+	145, // 453: waystation.v1.Waystation.ListStuckRepositories:output_type -> waystation.v1.ListStuckRepositoriesResponse
+	148, // 454: waystation.v1.Waystation.CancelPacket:output_type -> waystation.v1.CancelPacketResponse
+	165, // 455: waystation.v1.Waystation.ErasePacket:output_type -> waystation.v1.ErasePacketResponse
+	169, // 456: waystation.v1.Waystation.CreateNamespace:output_type -> waystation.v1.CreateNamespaceResponse
+	171, // 457: waystation.v1.Waystation.UpdateNamespace:output_type -> waystation.v1.UpdateNamespaceResponse
+	173, // 458: waystation.v1.Waystation.DeleteNamespace:output_type -> waystation.v1.DeleteNamespaceResponse
+	175, // 459: waystation.v1.Waystation.GetNamespace:output_type -> waystation.v1.GetNamespaceResponse
+	177, // 460: waystation.v1.Waystation.ListNamespaces:output_type -> waystation.v1.ListNamespacesResponse
+	181, // 461: waystation.v1.Waystation.CreateSchedule:output_type -> waystation.v1.CreateScheduleResponse
+	183, // 462: waystation.v1.Waystation.UpdateSchedule:output_type -> waystation.v1.UpdateScheduleResponse
+	185, // 463: waystation.v1.Waystation.DeleteSchedule:output_type -> waystation.v1.DeleteScheduleResponse
+	187, // 464: waystation.v1.Waystation.ListSchedules:output_type -> waystation.v1.ListSchedulesResponse
+	192, // 465: waystation.v1.Waystation.CreateSharedLimit:output_type -> waystation.v1.CreateSharedLimitResponse
+	194, // 466: waystation.v1.Waystation.UpdateSharedLimit:output_type -> waystation.v1.UpdateSharedLimitResponse
+	196, // 467: waystation.v1.Waystation.DeleteSharedLimit:output_type -> waystation.v1.DeleteSharedLimitResponse
+	198, // 468: waystation.v1.Waystation.ListSharedLimits:output_type -> waystation.v1.ListSharedLimitsResponse
+	200, // 469: waystation.v1.Waystation.CheckSettings:output_type -> waystation.v1.CheckSettingsResponse
+	202, // 470: waystation.v1.Waystation.UpgradeCluster:output_type -> waystation.v1.UpgradeClusterResponse
+	249, // 471: waystation.v1.Waystation.ListWorkers:output_type -> waystation.v1.ListWorkersResponse
+	252, // 472: waystation.v1.Waystation.ListSlowPackets:output_type -> waystation.v1.ListSlowPacketsResponse
+	204, // 473: waystation.v1.Waystation.ListFindings:output_type -> waystation.v1.ListFindingsResponse
+	207, // 474: waystation.v1.Waystation.GetFigures:output_type -> waystation.v1.GetFiguresResponse
+	211, // 475: waystation.v1.Waystation.DescribeCluster:output_type -> waystation.v1.DescribeClusterResponse
+	232, // 476: waystation.v1.Waystation.DrainNode:output_type -> waystation.v1.DrainNodeResponse
+	234, // 477: waystation.v1.Waystation.RemoveNode:output_type -> waystation.v1.RemoveNodeResponse
+	216, // 478: waystation.v1.Waystation.PreferZones:output_type -> waystation.v1.PreferZonesResponse
+	218, // 479: waystation.v1.Waystation.DrainZone:output_type -> waystation.v1.DrainZoneResponse
+	222, // 480: waystation.v1.Waystation.DoublePartitions:output_type -> waystation.v1.DoublePartitionsResponse
+	225, // 481: waystation.v1.Waystation.StopDoubling:output_type -> waystation.v1.StopDoublingResponse
+	227, // 482: waystation.v1.Waystation.SetAutoDoubling:output_type -> waystation.v1.SetAutoDoublingResponse
+	240, // 483: waystation.v1.Waystation.VerifyCluster:output_type -> waystation.v1.VerifyClusterResponse
+	244, // 484: waystation.v1.Waystation.ExportGroup:output_type -> waystation.v1.ExportGroupResponse
+	246, // 485: waystation.v1.Waystation.RecordBackup:output_type -> waystation.v1.RecordBackupResponse
+	259, // 486: waystation.v1.Waystation.CreateKey:output_type -> waystation.v1.CreateKeyResponse
+	261, // 487: waystation.v1.Waystation.UpdateKey:output_type -> waystation.v1.UpdateKeyResponse
+	263, // 488: waystation.v1.Waystation.RotateKey:output_type -> waystation.v1.RotateKeyResponse
+	265, // 489: waystation.v1.Waystation.RevokeKey:output_type -> waystation.v1.RevokeKeyResponse
+	294, // 490: waystation.v1.Waystation.ListKeys:output_type -> waystation.v1.ListKeysResponse
+	267, // 491: waystation.v1.Waystation.PutKey:output_type -> waystation.v1.PutKeyResponse
+	272, // 492: waystation.v1.Waystation.PutIssuer:output_type -> waystation.v1.PutIssuerResponse
+	274, // 493: waystation.v1.Waystation.DeleteIssuer:output_type -> waystation.v1.DeleteIssuerResponse
+	276, // 494: waystation.v1.Waystation.ListIssuers:output_type -> waystation.v1.ListIssuersResponse
+	280, // 495: waystation.v1.Waystation.ListSignIns:output_type -> waystation.v1.ListSignInsResponse
+	288, // 496: waystation.v1.Waystation.PutRule:output_type -> waystation.v1.PutRuleResponse
+	290, // 497: waystation.v1.Waystation.DeleteRule:output_type -> waystation.v1.DeleteRuleResponse
+	292, // 498: waystation.v1.Waystation.ListRules:output_type -> waystation.v1.ListRulesResponse
+	297, // 499: waystation.v1.Waystation.RequireKeys:output_type -> waystation.v1.RequireKeysResponse
+	299, // 500: waystation.v1.Waystation.ListAudit:output_type -> waystation.v1.ListAuditResponse
+	404, // [404:501] is the sub-list for method output_type
+	307, // [307:404] is the sub-list for method input_type
+	302, // [302:307] is the sub-list for extension type_name
+	296, // [296:302] is the sub-list for extension extendee
+	0,   // [0:296] is the sub-list for field type_name
 }
 
 func init() { file_waystation_v1_waystation_proto_init() }
@@ -24776,35 +26224,36 @@ func file_waystation_v1_waystation_proto_init() {
 		return
 	}
 	file_waystation_v1_waystation_proto_msgTypes[1].OneofWrappers = []any{}
+	file_waystation_v1_waystation_proto_msgTypes[15].OneofWrappers = []any{}
 	file_waystation_v1_waystation_proto_msgTypes[16].OneofWrappers = []any{}
 	file_waystation_v1_waystation_proto_msgTypes[18].OneofWrappers = []any{}
 	file_waystation_v1_waystation_proto_msgTypes[30].OneofWrappers = []any{}
-	file_waystation_v1_waystation_proto_msgTypes[78].OneofWrappers = []any{}
 	file_waystation_v1_waystation_proto_msgTypes[81].OneofWrappers = []any{}
-	file_waystation_v1_waystation_proto_msgTypes[86].OneofWrappers = []any{}
-	file_waystation_v1_waystation_proto_msgTypes[96].OneofWrappers = []any{}
-	file_waystation_v1_waystation_proto_msgTypes[139].OneofWrappers = []any{}
-	file_waystation_v1_waystation_proto_msgTypes[161].OneofWrappers = []any{}
-	file_waystation_v1_waystation_proto_msgTypes[172].OneofWrappers = []any{
+	file_waystation_v1_waystation_proto_msgTypes[84].OneofWrappers = []any{}
+	file_waystation_v1_waystation_proto_msgTypes[89].OneofWrappers = []any{}
+	file_waystation_v1_waystation_proto_msgTypes[99].OneofWrappers = []any{}
+	file_waystation_v1_waystation_proto_msgTypes[157].OneofWrappers = []any{}
+	file_waystation_v1_waystation_proto_msgTypes[179].OneofWrappers = []any{}
+	file_waystation_v1_waystation_proto_msgTypes[190].OneofWrappers = []any{
 		(*CheckSettingsRequest_Group)(nil),
 		(*CheckSettingsRequest_Namespace)(nil),
 		(*CheckSettingsRequest_Schedule)(nil),
 		(*CheckSettingsRequest_SharedLimit)(nil),
 	}
-	file_waystation_v1_waystation_proto_msgTypes[181].OneofWrappers = []any{}
-	file_waystation_v1_waystation_proto_msgTypes[192].OneofWrappers = []any{}
-	file_waystation_v1_waystation_proto_msgTypes[196].OneofWrappers = []any{}
-	file_waystation_v1_waystation_proto_msgTypes[208].OneofWrappers = []any{}
+	file_waystation_v1_waystation_proto_msgTypes[199].OneofWrappers = []any{}
+	file_waystation_v1_waystation_proto_msgTypes[210].OneofWrappers = []any{}
+	file_waystation_v1_waystation_proto_msgTypes[214].OneofWrappers = []any{}
 	file_waystation_v1_waystation_proto_msgTypes[226].OneofWrappers = []any{}
-	file_waystation_v1_waystation_proto_msgTypes[227].OneofWrappers = []any{}
-	file_waystation_v1_waystation_proto_msgTypes[278].OneofWrappers = []any{}
+	file_waystation_v1_waystation_proto_msgTypes[244].OneofWrappers = []any{}
+	file_waystation_v1_waystation_proto_msgTypes[245].OneofWrappers = []any{}
+	file_waystation_v1_waystation_proto_msgTypes[296].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_waystation_v1_waystation_proto_rawDesc), len(file_waystation_v1_waystation_proto_rawDesc)),
 			NumEnums:      9,
-			NumMessages:   291,
+			NumMessages:   309,
 			NumExtensions: 6,
 			NumServices:   1,
 		},

@@ -31,6 +31,7 @@ const (
 	Waystation_Call_FullMethodName                  = "/waystation.v1.Waystation/Call"
 	Waystation_GetResult_FullMethodName             = "/waystation.v1.Waystation/GetResult"
 	Waystation_WriteOutput_FullMethodName           = "/waystation.v1.Waystation/WriteOutput"
+	Waystation_SaveCheckpoint_FullMethodName        = "/waystation.v1.Waystation/SaveCheckpoint"
 	Waystation_ReadOutput_FullMethodName            = "/waystation.v1.Waystation/ReadOutput"
 	Waystation_LookupPacket_FullMethodName          = "/waystation.v1.Waystation/LookupPacket"
 	Waystation_ReadPackets_FullMethodName           = "/waystation.v1.Waystation/ReadPackets"
@@ -63,6 +64,12 @@ const (
 	Waystation_RetryNow_FullMethodName              = "/waystation.v1.Waystation/RetryNow"
 	Waystation_PromoteRepository_FullMethodName     = "/waystation.v1.Waystation/PromoteRepository"
 	Waystation_SeekGroup_FullMethodName             = "/waystation.v1.Waystation/SeekGroup"
+	Waystation_GetState_FullMethodName              = "/waystation.v1.Waystation/GetState"
+	Waystation_ListStates_FullMethodName            = "/waystation.v1.Waystation/ListStates"
+	Waystation_SetState_FullMethodName              = "/waystation.v1.Waystation/SetState"
+	Waystation_DeleteState_FullMethodName           = "/waystation.v1.Waystation/DeleteState"
+	Waystation_ListTimers_FullMethodName            = "/waystation.v1.Waystation/ListTimers"
+	Waystation_CancelTimer_FullMethodName           = "/waystation.v1.Waystation/CancelTimer"
 	Waystation_ListRepositories_FullMethodName      = "/waystation.v1.Waystation/ListRepositories"
 	Waystation_ListStuckRepositories_FullMethodName = "/waystation.v1.Waystation/ListStuckRepositories"
 	Waystation_CancelPacket_FullMethodName          = "/waystation.v1.Waystation/CancelPacket"
@@ -156,6 +163,9 @@ type WaystationClient interface {
 	GetResult(ctx context.Context, in *GetResultRequest, opts ...grpc.CallOption) (*GetResultResponse, error)
 	// WriteOutput appends to the live output of a leased packet, and returns once the appended bytes are durable.
 	WriteOutput(ctx context.Context, in *WriteOutputRequest, opts ...grpc.CallOption) (*WriteOutputResponse, error)
+	// SaveCheckpoint stores the progress of a leased packet, and returns once it is durable. The packet's next attempt gets
+	// it as Delivery.checkpoint. It is deleted when the packet ends.
+	SaveCheckpoint(ctx context.Context, in *SaveCheckpointRequest, opts ...grpc.CallOption) (*SaveCheckpointResponse, error)
 	// ReadOutput returns the unread live output of a packet's latest attempt, or waits for more output. Repeat the call
 	// until the response has the outcome.
 	ReadOutput(ctx context.Context, in *ReadOutputRequest, opts ...grpc.CallOption) (*ReadOutputResponse, error)
@@ -239,6 +249,19 @@ type WaystationClient interface {
 	// SeekGroup makes a group continue with the stored packets that were accepted at or after a time.
 	// It returns once every partition has stored the request; the work follows.
 	SeekGroup(ctx context.Context, in *SeekGroupRequest, opts ...grpc.CallOption) (*SeekGroupResponse, error)
+	// GetState returns a repository's state in a stateful group. NOT_FOUND means that it has none.
+	GetState(ctx context.Context, in *GetStateRequest, opts ...grpc.CallOption) (*GetStateResponse, error)
+	// ListStates lists the repositories that have a state in a group, by name. It returns no states.
+	ListStates(ctx context.Context, in *ListStatesRequest, opts ...grpc.CallOption) (*ListStatesResponse, error)
+	// SetState replaces a repository's state. A worker that holds the repository loses its lease, and no attempt is charged.
+	SetState(ctx context.Context, in *SetStateRequest, opts ...grpc.CallOption) (*SetStateResponse, error)
+	// DeleteState deletes a repository's state, and ends its lease as SetState does. It may be repeated.
+	DeleteState(ctx context.Context, in *DeleteStateRequest, opts ...grpc.CallOption) (*DeleteStateResponse, error)
+	// ListTimers lists the timers that have not fired, by repository and name. It returns no contents.
+	ListTimers(ctx context.Context, in *ListTimersRequest, opts ...grpc.CallOption) (*ListTimersResponse, error)
+	// CancelTimer cancels a timer. If the timer has fired, its packet is withdrawn from the groups that have not started it.
+	// It may be repeated. A key needs the permission to publish to the repository, or admin for an erase.
+	CancelTimer(ctx context.Context, in *CancelTimerRequest, opts ...grpc.CallOption) (*CancelTimerResponse, error)
 	// ListRepositories returns the repositories with the largest backlog, the oldest waiting packet,
 	// or the most packets in the last minute.
 	ListRepositories(ctx context.Context, in *ListRepositoriesRequest, opts ...grpc.CallOption) (*ListRepositoriesResponse, error)
@@ -459,6 +482,16 @@ func (c *waystationClient) WriteOutput(ctx context.Context, in *WriteOutputReque
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(WriteOutputResponse)
 	err := c.cc.Invoke(ctx, Waystation_WriteOutput_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *waystationClient) SaveCheckpoint(ctx context.Context, in *SaveCheckpointRequest, opts ...grpc.CallOption) (*SaveCheckpointResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(SaveCheckpointResponse)
+	err := c.cc.Invoke(ctx, Waystation_SaveCheckpoint_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -779,6 +812,66 @@ func (c *waystationClient) SeekGroup(ctx context.Context, in *SeekGroupRequest, 
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(SeekGroupResponse)
 	err := c.cc.Invoke(ctx, Waystation_SeekGroup_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *waystationClient) GetState(ctx context.Context, in *GetStateRequest, opts ...grpc.CallOption) (*GetStateResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(GetStateResponse)
+	err := c.cc.Invoke(ctx, Waystation_GetState_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *waystationClient) ListStates(ctx context.Context, in *ListStatesRequest, opts ...grpc.CallOption) (*ListStatesResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ListStatesResponse)
+	err := c.cc.Invoke(ctx, Waystation_ListStates_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *waystationClient) SetState(ctx context.Context, in *SetStateRequest, opts ...grpc.CallOption) (*SetStateResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(SetStateResponse)
+	err := c.cc.Invoke(ctx, Waystation_SetState_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *waystationClient) DeleteState(ctx context.Context, in *DeleteStateRequest, opts ...grpc.CallOption) (*DeleteStateResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(DeleteStateResponse)
+	err := c.cc.Invoke(ctx, Waystation_DeleteState_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *waystationClient) ListTimers(ctx context.Context, in *ListTimersRequest, opts ...grpc.CallOption) (*ListTimersResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ListTimersResponse)
+	err := c.cc.Invoke(ctx, Waystation_ListTimers_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *waystationClient) CancelTimer(ctx context.Context, in *CancelTimerRequest, opts ...grpc.CallOption) (*CancelTimerResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(CancelTimerResponse)
+	err := c.cc.Invoke(ctx, Waystation_CancelTimer_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -1326,6 +1419,9 @@ type WaystationServer interface {
 	GetResult(context.Context, *GetResultRequest) (*GetResultResponse, error)
 	// WriteOutput appends to the live output of a leased packet, and returns once the appended bytes are durable.
 	WriteOutput(context.Context, *WriteOutputRequest) (*WriteOutputResponse, error)
+	// SaveCheckpoint stores the progress of a leased packet, and returns once it is durable. The packet's next attempt gets
+	// it as Delivery.checkpoint. It is deleted when the packet ends.
+	SaveCheckpoint(context.Context, *SaveCheckpointRequest) (*SaveCheckpointResponse, error)
 	// ReadOutput returns the unread live output of a packet's latest attempt, or waits for more output. Repeat the call
 	// until the response has the outcome.
 	ReadOutput(context.Context, *ReadOutputRequest) (*ReadOutputResponse, error)
@@ -1409,6 +1505,19 @@ type WaystationServer interface {
 	// SeekGroup makes a group continue with the stored packets that were accepted at or after a time.
 	// It returns once every partition has stored the request; the work follows.
 	SeekGroup(context.Context, *SeekGroupRequest) (*SeekGroupResponse, error)
+	// GetState returns a repository's state in a stateful group. NOT_FOUND means that it has none.
+	GetState(context.Context, *GetStateRequest) (*GetStateResponse, error)
+	// ListStates lists the repositories that have a state in a group, by name. It returns no states.
+	ListStates(context.Context, *ListStatesRequest) (*ListStatesResponse, error)
+	// SetState replaces a repository's state. A worker that holds the repository loses its lease, and no attempt is charged.
+	SetState(context.Context, *SetStateRequest) (*SetStateResponse, error)
+	// DeleteState deletes a repository's state, and ends its lease as SetState does. It may be repeated.
+	DeleteState(context.Context, *DeleteStateRequest) (*DeleteStateResponse, error)
+	// ListTimers lists the timers that have not fired, by repository and name. It returns no contents.
+	ListTimers(context.Context, *ListTimersRequest) (*ListTimersResponse, error)
+	// CancelTimer cancels a timer. If the timer has fired, its packet is withdrawn from the groups that have not started it.
+	// It may be repeated. A key needs the permission to publish to the repository, or admin for an erase.
+	CancelTimer(context.Context, *CancelTimerRequest) (*CancelTimerResponse, error)
 	// ListRepositories returns the repositories with the largest backlog, the oldest waiting packet,
 	// or the most packets in the last minute.
 	ListRepositories(context.Context, *ListRepositoriesRequest) (*ListRepositoriesResponse, error)
@@ -1566,6 +1675,9 @@ func (UnimplementedWaystationServer) GetResult(context.Context, *GetResultReques
 func (UnimplementedWaystationServer) WriteOutput(context.Context, *WriteOutputRequest) (*WriteOutputResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method WriteOutput not implemented")
 }
+func (UnimplementedWaystationServer) SaveCheckpoint(context.Context, *SaveCheckpointRequest) (*SaveCheckpointResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method SaveCheckpoint not implemented")
+}
 func (UnimplementedWaystationServer) ReadOutput(context.Context, *ReadOutputRequest) (*ReadOutputResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ReadOutput not implemented")
 }
@@ -1661,6 +1773,24 @@ func (UnimplementedWaystationServer) PromoteRepository(context.Context, *Promote
 }
 func (UnimplementedWaystationServer) SeekGroup(context.Context, *SeekGroupRequest) (*SeekGroupResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method SeekGroup not implemented")
+}
+func (UnimplementedWaystationServer) GetState(context.Context, *GetStateRequest) (*GetStateResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method GetState not implemented")
+}
+func (UnimplementedWaystationServer) ListStates(context.Context, *ListStatesRequest) (*ListStatesResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ListStates not implemented")
+}
+func (UnimplementedWaystationServer) SetState(context.Context, *SetStateRequest) (*SetStateResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method SetState not implemented")
+}
+func (UnimplementedWaystationServer) DeleteState(context.Context, *DeleteStateRequest) (*DeleteStateResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method DeleteState not implemented")
+}
+func (UnimplementedWaystationServer) ListTimers(context.Context, *ListTimersRequest) (*ListTimersResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ListTimers not implemented")
+}
+func (UnimplementedWaystationServer) CancelTimer(context.Context, *CancelTimerRequest) (*CancelTimerResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method CancelTimer not implemented")
 }
 func (UnimplementedWaystationServer) ListRepositories(context.Context, *ListRepositoriesRequest) (*ListRepositoriesResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ListRepositories not implemented")
@@ -1966,6 +2096,24 @@ func _Waystation_WriteOutput_Handler(srv interface{}, ctx context.Context, dec f
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(WaystationServer).WriteOutput(ctx, req.(*WriteOutputRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Waystation_SaveCheckpoint_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(SaveCheckpointRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(WaystationServer).SaveCheckpoint(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Waystation_SaveCheckpoint_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(WaystationServer).SaveCheckpoint(ctx, req.(*SaveCheckpointRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -2542,6 +2690,114 @@ func _Waystation_SeekGroup_Handler(srv interface{}, ctx context.Context, dec fun
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(WaystationServer).SeekGroup(ctx, req.(*SeekGroupRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Waystation_GetState_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(GetStateRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(WaystationServer).GetState(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Waystation_GetState_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(WaystationServer).GetState(ctx, req.(*GetStateRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Waystation_ListStates_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ListStatesRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(WaystationServer).ListStates(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Waystation_ListStates_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(WaystationServer).ListStates(ctx, req.(*ListStatesRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Waystation_SetState_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(SetStateRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(WaystationServer).SetState(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Waystation_SetState_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(WaystationServer).SetState(ctx, req.(*SetStateRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Waystation_DeleteState_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(DeleteStateRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(WaystationServer).DeleteState(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Waystation_DeleteState_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(WaystationServer).DeleteState(ctx, req.(*DeleteStateRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Waystation_ListTimers_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ListTimersRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(WaystationServer).ListTimers(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Waystation_ListTimers_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(WaystationServer).ListTimers(ctx, req.(*ListTimersRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Waystation_CancelTimer_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(CancelTimerRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(WaystationServer).CancelTimer(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Waystation_CancelTimer_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(WaystationServer).CancelTimer(ctx, req.(*CancelTimerRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -3457,6 +3713,10 @@ var Waystation_ServiceDesc = grpc.ServiceDesc{
 			Handler:    _Waystation_WriteOutput_Handler,
 		},
 		{
+			MethodName: "SaveCheckpoint",
+			Handler:    _Waystation_SaveCheckpoint_Handler,
+		},
+		{
 			MethodName: "ReadOutput",
 			Handler:    _Waystation_ReadOutput_Handler,
 		},
@@ -3583,6 +3843,30 @@ var Waystation_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "SeekGroup",
 			Handler:    _Waystation_SeekGroup_Handler,
+		},
+		{
+			MethodName: "GetState",
+			Handler:    _Waystation_GetState_Handler,
+		},
+		{
+			MethodName: "ListStates",
+			Handler:    _Waystation_ListStates_Handler,
+		},
+		{
+			MethodName: "SetState",
+			Handler:    _Waystation_SetState_Handler,
+		},
+		{
+			MethodName: "DeleteState",
+			Handler:    _Waystation_DeleteState_Handler,
+		},
+		{
+			MethodName: "ListTimers",
+			Handler:    _Waystation_ListTimers_Handler,
+		},
+		{
+			MethodName: "CancelTimer",
+			Handler:    _Waystation_CancelTimer_Handler,
 		},
 		{
 			MethodName: "ListRepositories",

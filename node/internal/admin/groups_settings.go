@@ -30,6 +30,9 @@ func applyGroupSettings(c *repository.GroupConfig, s *waystationv1.GroupSettings
 	x.patterns("repos", s.GetRepos(), api.RepoPatterns, creating, &c.Filter.Repos)
 	x.patterns("kinds", s.GetKinds(), api.KindPatterns, creating, &c.Filter.Kinds)
 	x.checkVariantMatch()
+	if !creating && s.Stateful != nil && s.GetStateful() != c.Stateful {
+		x.refuse("stateful", "cannot be changed: create another group")
+	}
 	was := c.OwnLimits()
 	var more [2][]repository.Limit
 	*c, more = shortestFirst(c)
@@ -43,6 +46,7 @@ func applyGroupSettings(c *repository.GroupConfig, s *waystationv1.GroupSettings
 	x.tenantLimits(c)
 	x.variant(c)
 	x.checkConsistency(c)
+	x.checkStateful(c)
 	if x.err == nil && c.BackoffMaxMs < c.BackoffBaseMs {
 		x.refuse("backoff_max", "must be at least backoff_base, which is %v", time.Duration(c.BackoffBaseMs)*time.Millisecond)
 	}
@@ -61,6 +65,18 @@ func (u *settingsUpdate) checkConsistency(c *repository.GroupConfig) {
 	if (s.TimeToLive != nil || s.BackoffBase != nil) && c.TimeToLiveMs > 0 && c.BackoffBaseMs > c.TimeToLiveMs {
 		u.refuse("time_to_live", "is %v, and a packet that failed waits for backoff_base %v: it would expire before it is tried again",
 			time.Duration(c.TimeToLiveMs)*time.Millisecond, time.Duration(c.BackoffBaseMs)*time.Millisecond)
+	}
+}
+
+// checkStateful refuses the settings under which a state would not be the result of the done packets, each once and in order.
+func (u *settingsUpdate) checkStateful(c *repository.GroupConfig) {
+	switch {
+	case !c.Stateful && c.StateTTLMs != 0:
+		u.refuse("state_ttl", "needs a stateful group: create one with --stateful")
+	case c.Stateful && c.LateDone:
+		u.refuse("late_done", "is not allowed in a stateful group, because a late worker would store an outdated state: use a longer lease instead")
+	case c.Stateful && c.NewestBy != "":
+		u.refuse("newest_by", "is not allowed in a stateful group, whose state would miss the superseded packets: use a timer with a name to debounce")
 	}
 }
 

@@ -101,6 +101,7 @@ type Queries interface {
 	Result(ctx context.Context, q query.ResultQuery) (*waystationv1.PacketResult, error)
 	ReadOutput(ctx context.Context, q query.OutputQuery) (*waystationv1.ReadOutputResponse, error)
 	WriteOutput(ctx context.Context, w query.OutputWrite) (*waystationv1.WriteOutputResponse, error)
+	SaveCheckpoint(ctx context.Context, w query.OutputWrite) error
 	RedriveOrDiscard(ctx context.Context, o query.DeadLetterCommand) (query.DeadLetterProgress, error)
 	// LogTimeMs returns the log time, by which dead letters are dated, in Unix milliseconds.
 	LogTimeMs() int64

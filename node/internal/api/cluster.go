@@ -6,6 +6,8 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/waystation/waystation/actors/refuse"
+	"github.com/waystation/waystation/internal/protocol/wire"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
@@ -15,6 +17,9 @@ import (
 func (c *Calls) OpenProducer(ctx context.Context, q *waystationv1.OpenProducerRequest) (*waystationv1.OpenProducerResponse, error) {
 	if err := c.checkNotDraining(); err != nil {
 		return nil, err
+	}
+	if wire.IsSendProducer(q.GetProducer()) {
+		return nil, refuse.Invalid("producer", refusedSendProducer.Message)
 	}
 	return c.cluster.OpenProducer(ctx, q)
 }

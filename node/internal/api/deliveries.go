@@ -77,5 +77,6 @@ func deliveryView(d *delivery.Delivery) wire.DeliveryView {
 		LeaseExpiresMs: d.ExpiresMs, AcceptedMs: d.AcceptedMs, Redelivered: d.Redelivered, RedriveOf: uint64(d.RedriveOf),
 		Suspect: d.Suspect, FirstSequence: uint64(d.FirstSeq), Extra: d.Extra, StartsFirst: d.StartsFirst,
 		Superseded: d.Superseded, SupersededMetadata: d.SupersededMetadata, Tenant: d.Tenant,
+		State: d.State, StateFollows: d.StateFollows, Checkpoint: d.Checkpoint, MaxDepth: d.MaxDepth,
 	}
 }

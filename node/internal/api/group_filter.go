@@ -107,12 +107,10 @@ func joinPatterns(included, excluded []string) (list []string) {
 	return list
 }
 
-// checkTaken refuses a call whose packet the group's filter excludes: no result could ever arrive.
+// checkTaken refuses a call whose packet the group's filter excludes: no result could ever arrive. It also refuses a timer, which
+// has no sequence by which the call could await its result.
 func (c *Calls) checkTaken(s *waystationv1.GroupSettings, frame []byte) error {
 	filter := repository.Filter{Repos: s.GetRepos(), Kinds: s.GetKinds()}
-	if filter.IsZero() {
-		return nil
-	}
 	packets, err := c.limits.WalkFrame(frame, make([]wire.Packet, 0, 1))
 	if err != nil || len(packets) != 1 {
 		return nil //nolint:nilerr // publishing reports the fault
@@ -120,6 +118,8 @@ func (c *Calls) checkTaken(s *waystationv1.GroupSettings, frame []byte) error {
 	repo, kind := string(packets[0].Repo), string(packets[0].Kind)
 	composed, _ := reponame.Canonical(repo) // publishing reports a name that is not allowed
 	switch {
+	case packets[0].HasTimer:
+		return refuse.Invalid("timer", "is not allowed in a call: publish the timer with an id, and ask for its result once it has fired; nothing was published")
 	case !filter.TakesRepo(repo) && !filter.TakesRepo(composed):
 		return refuse.Invalid("group", fmt.Sprintf("does not take the repository %.80q, only %.200s; nothing was published", repo, setting.PatternsText(filter.Repos)))
 	case !filter.TakesKind(kind):

@@ -5,6 +5,7 @@ import (
 
 	"github.com/waystation/waystation/actors/query"
 	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/internal/protocol/wire"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 	"github.com/waystation/waystation/node/internal/access"
 )
@@ -21,6 +22,23 @@ func (c *Calls) WriteOutput(ctx context.Context, q *waystationv1.WriteOutputRequ
 	return c.delivery.WriteOutput(ctx, query.OutputWrite{
 		Group: q.GetGroup(), Repo: repo, Seq: repository.Seq(q.GetSequence()), Token: repository.Token(q.GetLeaseToken()),
 		Offset: q.GetOffset(), Data: q.GetData(),
+	})
+}
+
+// SaveCheckpoint stores the progress of a leased packet. It still works while the node drains.
+func (c *Calls) SaveCheckpoint(ctx context.Context, q *waystationv1.SaveCheckpointRequest) (*waystationv1.SaveCheckpointResponse, error) {
+	if err := access.FromContext(ctx).CheckGroup(q.GetGroup()); err != nil {
+		return nil, err
+	}
+	repo, err := c.resolve(ctx, q.GetRepoId())
+	if err == nil {
+		err = c.enableLevel(ctx, wire.LevelState, "a checkpoint")
+	}
+	if err != nil {
+		return nil, err
+	}
+	return &waystationv1.SaveCheckpointResponse{}, c.delivery.SaveCheckpoint(ctx, query.OutputWrite{
+		Group: q.GetGroup(), Repo: repo, Seq: repository.Seq(q.GetSequence()), Token: repository.Token(q.GetLeaseToken()), Data: q.GetData(),
 	})
 }
 

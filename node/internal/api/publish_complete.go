@@ -28,12 +28,14 @@ type Levels interface {
 // Like checkFrame, it answers and removes refused packets, and returns false if no packet remains.
 func (c *Calls) completeFrame(ctx context.Context, f *actors.Frame, sink actors.Sink) bool {
 	for i := range f.Packets {
-		if p := &f.Packets[i]; needsCompletion(p) || needsForgetting(p) || isInWideQueue(p) || p.FromWorker {
+		if p := &f.Packets[i]; needsCompletion(p) || needsForgetting(p) || isInWideQueue(p) || p.FromWorker || p.HasTimer || wire.IsSendProducer(p.Producer) {
 			return c.completePackets(ctx, f, sink)
 		}
 	}
 	return true
 }
+
+var refusedSendProducer = refuse.Invalid("position.producer", "starts with ~send:, which marks the sends of other repositories: choose another name, or leave the position out")
 
 // needsCompletion reports whether p needs a derived id or repository name, or a reset depth. It is false for a malformed packet.
 func needsCompletion(p *wire.Packet) bool {
@@ -61,7 +63,19 @@ func (c *Calls) completePackets(ctx context.Context, f *actors.Frame, sink actor
 	enableWide := sync.OnceValue(func() error {
 		return c.enableLevel(ctx, fifoqueue.Level, "a message of a FIFO queue with DeduplicationScope=queue")
 	})
+	enableTimers := sync.OnceValue(func() error { return c.enableLevel(ctx, wire.LevelState, "a timer") })
 	return FilterFrame(f, sink, func(p *wire.Packet) *refuse.Refusal {
+		if wire.IsSendProducer(p.Producer) {
+			if c.forPeers {
+				return nil // its source has completed it
+			}
+			return refusedSendProducer
+		}
+		if p.HasTimer {
+			if err := enableTimers(); err != nil {
+				return ErrorOf(err)
+			}
+		}
 		if isInWideQueue(p) {
 			if err := enableWide(); err != nil {
 				return ErrorOf(err)

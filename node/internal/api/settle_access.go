@@ -7,7 +7,9 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/waystation/waystation/actors"
 	"github.com/waystation/waystation/actors/delivery"
+	"github.com/waystation/waystation/internal/protocol/wire"
 	"github.com/waystation/waystation/node/internal/access"
 )
 
@@ -15,7 +17,7 @@ import (
 // briefly. It returns the admitted settlements in order, and a reply for each refused settlement. Each reply has the settlement's index.
 func (c *Calls) admitSettlements(ctx context.Context, list []delivery.Settlement, order settleOrder) (admitted []delivery.Settlement, refused []delivery.SettleReply) {
 	first := 0
-	for len(order) == 0 && first < len(list) && len(list[first].Next) == 0 {
+	for len(order) == 0 && first < len(list) && len(list[first].Next)+len(list[first].CancelTimers) == 0 {
 		first++
 	}
 	if first == len(list) {
@@ -36,12 +38,17 @@ func (c *Calls) admitSettlements(ctx context.Context, list []delivery.Settlement
 
 // admitNext applies the permission checks and rate limits of publishing to the follow-up packets in a settlement.
 func (c *Calls) admitNext(ctx context.Context, x *delivery.Settlement, deadline time.Time) error {
-	if len(x.Next) == 0 {
+	if len(x.Next)+len(x.CancelTimers) == 0 {
 		return nil
 	}
 	caller := access.FromContext(ctx)
-	if err := caller.CheckNext(x.Repo); err != nil {
+	if err := checkTargets(caller, x); err != nil {
 		return err
+	}
+	if x.NeedsStateLevel() {
+		if err := c.enableLevel(ctx, wire.LevelState, "a settlement with timers, sends or more than 16 next packets"); err != nil {
+			return err
+		}
 	}
 	if levels, ok := c.cluster.(Levels); ok {
 		if err := levels.CheckNextSupport(); err != nil {
@@ -56,6 +63,22 @@ func (c *Calls) admitNext(ctx context.Context, x *delivery.Settlement, deadline 
 		bytes += proto.Size(p)
 	}
 	return c.awaitRate(ctx, caller, len(x.Next), bytes, bytes, time.Until(deadline), nil)
+}
+
+// checkTargets checks that the caller may publish to each repository in which a settlement publishes a packet, or cancels a timer.
+func checkTargets(caller *access.Caller, x *delivery.Settlement) error {
+	own := len(x.CancelTimers) > 0
+	for _, p := range x.Next {
+		if !actors.IsSend(x.Repo, p) {
+			own = true
+		} else if err := caller.CheckNext(p.GetRepoId()); err != nil {
+			return err
+		}
+	}
+	if own {
+		return caller.CheckNext(x.Repo)
+	}
+	return nil
 }
 
 // settleAdmitted applies the settlements that the caller may make, and refuses the others. The replies are in the order of the list.

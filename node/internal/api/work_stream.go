@@ -142,7 +142,7 @@ func (w *workStream) open(first *waystationv1.WorkRequest) error {
 		Group: o.GetGroup(), Worker: o.GetWorker(), Name: o.GetName(), LeaseMs: o.GetLeaseMs(), MaxBatch: o.GetMaxBatch(), Credit: credit,
 		Variant: o.GetVariant(), Weight: o.GetWeight(), Version: o.GetVersion(), MustExist: o.GetExistingGroup() || caller.Key() != nil,
 		LargeLeases: o.GetLargeLeases(), ExtraPackets: o.GetExtraPackets() && o.GetLargeMessages(), // sizeProbe counts packets by their credit
-		GrowingLeases: o.GetGrowingLeases(), HidesStarts: w.hidesStarts, OnRevoked: w.onRevoked, Concurrency: o.GetConcurrency(), Packed: codec.CallerAcceptsPacked(w.stream.Context()),
+		GrowingLeases: o.GetGrowingLeases(), CarriesState: o.GetCarriesState(), HidesStarts: w.hidesStarts, OnRevoked: w.onRevoked, Concurrency: o.GetConcurrency(), Packed: codec.CallerAcceptsPacked(w.stream.Context()),
 		Handouts: &w.handouts,
 		Description: &delivery.WorkerDescription{
 			Name: o.GetName(), Version: o.GetVersion(), Weight: o.GetWeight(), Metadata: o.GetMetadata(), HeartbeatMs: o.GetHeartbeatMs(), Drain: w.drain,

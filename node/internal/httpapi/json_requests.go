@@ -72,7 +72,7 @@ func (r *jsonReader) settle(req *waystationv1.SettleRequest, faults map[int]*ref
 }
 
 func (r *jsonReader) settlement(s *waystationv1.Settlement, l *wire.Limits) {
-	result := bytesField{textKey: "result_text"}
+	result, state := bytesField{textKey: "result_text"}, bytesField{textKey: "state_text"}
 	r.object(func(key string) {
 		switch key {
 		case "repo_id":
@@ -105,6 +105,14 @@ func (r *jsonReader) settlement(s *waystationv1.Settlement, l *wire.Limits) {
 			s.HoldTenant = r.bool()
 		case "count":
 			s.Count = r.uint32()
+		case "state", "state_text":
+			if r.bytesField(&state, key, &s.State); state.seenKey != "" && s.State == nil {
+				s.State = []byte{}
+			}
+		case "cancel_timers":
+			r.array(wire.MaxNextPackets, func() { s.CancelTimers = append(s.CancelTimers, r.text()) })
+		case "with_following":
+			s.WithFollowing = r.bool()
 		case "next":
 			r.array(wire.MaxNextPackets, func() {
 				p := &waystationv1.CodePacket{}

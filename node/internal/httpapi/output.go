@@ -29,6 +29,23 @@ func (h *Handler) writeOutput(w http.ResponseWriter, r *http.Request, p requestP
 	return err
 }
 
+// saveCheckpoint reads its request like a write of output.
+func (h *Handler) saveCheckpoint(w http.ResponseWriter, r *http.Request, p requestParams) error {
+	var x waystationv1.WriteOutputRequest
+	if err := h.readJSONRequest(w, r, func(in *jsonReader) { in.outputWrite(&x) }); err != nil {
+		return err
+	}
+	if x.Offset != 0 {
+		return refuse.Invalid("offset", "is not a field of a checkpoint, which is replaced as a whole: leave it out")
+	}
+	q := &waystationv1.SaveCheckpointRequest{Group: p.name, RepoId: x.RepoId, Sequence: x.Sequence, LeaseToken: x.LeaseToken, Data: x.Data}
+	response, err := h.calls.SaveCheckpoint(r.Context(), q)
+	if err == nil {
+		h.writeResponse(w, q, response)
+	}
+	return err
+}
+
 func (r *jsonReader) outputWrite(q *waystationv1.WriteOutputRequest) {
 	data := bytesField{textKey: "text"}
 	r.object(func(key string) {

@@ -65,6 +65,12 @@ func (r *jsonReader) packet(p *wire.PacketFields, l *wire.Limits) {
 			p.IDWindow = r.duration()
 		case "forget_idle":
 			p.ForgetIdle = r.bool()
+		case "timer":
+			p.Timer = r.text()
+		case "timer_in":
+			p.TimerIn = r.duration()
+		case "timer_at":
+			p.TimerAt = r.time()
 		case "depth":
 			r.uint32() // the depth is accepted but ignored, so that a delivered packet can be published again unchanged
 		case "content_crc32c":
@@ -180,6 +186,14 @@ func parsePacketHeader(name, value string, p *wire.PacketFields) (err error) {
 		p.IDWindow, err = durationHeader("id_window", value)
 	case "Forget-Idle":
 		p.ForgetIdle, err = parseBool("forget_idle", value)
+	case "Timer":
+		p.Timer = value
+	case "Timer-In":
+		p.TimerIn, err = durationHeader("timer_in", value)
+	case "Timer-At":
+		if p.TimerAt, err = time.Parse(time.RFC3339Nano, value); err != nil {
+			return refuse.Invalid("timer_at", fmt.Sprintf("%.40q: want a time such as 2027-03-01T08:00:00Z", value))
+		}
 	case "Content-Crc32c":
 		var crc uint64
 		crc, err = parseUint("content_crc32c", value, 32)

@@ -56,7 +56,7 @@ func (m *pathEndpoints) allowHeader() string {
 func (h *Handler) ownHandlers() map[string]httpHandler {
 	return map[string]httpHandler{
 		"Publish": h.publish, "PublishMany": h.publishMany, "PublishWebhook": h.webhook, "Call": h.call,
-		"Pull": h.pull, "Settle": h.settle, "Renew": h.renew, "WriteOutput": h.writeOutput, "ReadOutput": h.followOutput,
+		"Pull": h.pull, "Settle": h.settle, "Renew": h.renew, "WriteOutput": h.writeOutput, "SaveCheckpoint": h.saveCheckpoint, "ReadOutput": h.followOutput,
 		"Work": h.work, "SendToStream": h.sendToStream, "CloseStream": h.closeStream, "ServeMCP": h.servePlugged,
 		"LookupPacket": h.readStored, "ReadPackets": h.readStored, "CancelPacket": h.cancel, "ErasePacket": h.erase,
 		"GetGroup": h.group, "GetSchedule": h.schedule, "GetSharedLimit": h.sharedLimit,

@@ -73,6 +73,7 @@ func parseDeliveries(raw [][]byte, keepPacked bool) ([]delivery.Delivery, error)
 			ExpiresMs: v.LeaseExpiresMs, AcceptedMs: v.AcceptedMs, Redelivered: v.Redelivered, RedriveOf: repository.Seq(v.RedriveOf),
 			Suspect: v.Suspect, FirstSeq: repository.Seq(v.FirstSequence), Extra: v.Extra, StartsFirst: v.StartsFirst, Packet: v.Packet,
 			Superseded: v.Superseded, SupersededMetadata: v.SupersededMetadata, Tenant: v.Tenant,
+			State: v.State, StateFollows: v.StateFollows, Checkpoint: v.Checkpoint, MaxDepth: v.MaxDepth,
 		}
 	}
 	return list, nil

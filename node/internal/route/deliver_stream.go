@@ -75,7 +75,7 @@ func (v *Service) Deliver(stream peerv1.Peer_DeliverServer) error {
 	d.session, err = v.r.openLocal(ctx, delivery.SessionConfig{
 		Group: o.GetGroup(), Worker: o.GetWorker(), Name: o.GetName(), LeaseMs: o.GetLeaseMs(), MaxBatch: o.GetMaxBatch(), Anonymous: o.GetAnonymous(), OnDemand: true,
 		KnownGroup: true, Variant: o.GetVariant(), Weight: o.GetWeight(), Version: o.GetVersion(), Handouts: d.handouts,
-		LargeLeases: o.GetLargeLeases(), ExtraPackets: o.GetExtraPackets(), GrowingLeases: o.GetGrowingLeases(), HidesStarts: o.GetHidesStarts(), OnRevoked: d.onRevoked, Packed: codec.CallerAcceptsPacked(stream.Context()),
+		LargeLeases: o.GetLargeLeases(), ExtraPackets: o.GetExtraPackets(), GrowingLeases: o.GetGrowingLeases(), CarriesState: o.GetCarriesState(), HidesStarts: o.GetHidesStarts(), OnRevoked: d.onRevoked, Packed: codec.CallerAcceptsPacked(stream.Context()),
 	})
 	if err != nil {
 		return statusOf(err)

@@ -22,6 +22,17 @@ func (r *Router) WriteOutput(ctx context.Context, w query.OutputWrite) (*waystat
 	return resp, orOutputLevel(err)
 }
 
+// SaveCheckpoint implements api.Queries.
+func (r *Router) SaveCheckpoint(ctx context.Context, w query.OutputWrite) error {
+	local, err := r.CallLeaderOf(ctx, w.Repo, waystationv1.Waystation_SaveCheckpoint_FullMethodName, &waystationv1.SaveCheckpointRequest{
+		Group: w.Group, RepoId: w.Repo, Sequence: uint64(w.Seq), LeaseToken: uint64(w.Token), Data: w.Data,
+	}, &waystationv1.SaveCheckpointResponse{})
+	if local {
+		return r.delivery.SaveCheckpoint(ctx, w)
+	}
+	return err
+}
+
 // ReadOutput waits for a packet's live output at its partition's leader. If the leader changes, the wait continues at the new leader.
 func (r *Router) ReadOutput(ctx context.Context, q query.OutputQuery) (x *waystationv1.ReadOutputResponse, err error) {
 	if time.Duration(q.WaitMs)*time.Millisecond > time.Minute {

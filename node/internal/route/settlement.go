@@ -191,8 +191,8 @@ func isUndecided(r *refuse.Refusal) bool {
 func (s *routedSession) finishSettlement(x *pendingSettlement, refusal *refuse.Refusal) {
 	delete(s.settlements, x.id)
 	stale := refusal != nil && refusal.Code == refuse.CodeStaleLease
-	nextRefused := refusal != nil && !stale && len(x.settlement.Next) > 0 // if the next packets are refused, the worker still holds the original packet
-	if isUndecided(refusal) || nextRefused {
+	effectsRefused := refusal != nil && !stale && x.settlement.HasEffects()
+	if isUndecided(refusal) || effectsRefused {
 		s.ledger.abortSettlement(x.key())
 		return
 	}

@@ -201,7 +201,7 @@ func (x *subSession) runStream() (opened bool, err error) {
 	err = st.SendMsg(&peerv1.DeliverRequest{Open: &peerv1.DeliverOpen{
 		Group: c.Group, Worker: c.Worker, Name: c.Name, LeaseMs: c.LeaseMs, MaxBatch: c.MaxBatch, Anonymous: c.Anonymous,
 		Variant: c.Variant, Weight: c.Weight, Version: c.Version, LargeLeases: c.LargeLeases, ExtraPackets: c.ExtraPackets,
-		GrowingLeases: c.GrowingLeases, HidesStarts: c.HidesStarts, Outlet: c.Handouts.Outlet(), RoomBytes: uint64(x.s.r.cfg.DeliveryBytes), Confirms: true,
+		GrowingLeases: c.GrowingLeases, CarriesState: c.CarriesState, HidesStarts: c.HidesStarts, Outlet: c.Handouts.Outlet(), RoomBytes: uint64(x.s.r.cfg.DeliveryBytes), Confirms: true,
 	}})
 	if err != nil && !errors.Is(err, io.EOF) {
 		return false, err

@@ -9,6 +9,7 @@ import (
 	"github.com/waystation/waystation/actors"
 	"github.com/waystation/waystation/actors/census"
 	"github.com/waystation/waystation/actors/delivery"
+	"github.com/waystation/waystation/actors/due"
 	"github.com/waystation/waystation/actors/query"
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/cluster"
@@ -206,6 +207,9 @@ func (n *node) startRouter(b *member.Membership, in *instance) (err error) {
 	}
 	n.spellings = naming.New(n.router.Spelling, n.cfg.Limits.RepoIDBytes)
 	n.admin.Attach(n.delivery, n.queries, n.router, n.spellings)
+	if n.due, err = due.New(due.Config{Offer: n.spellings.Relay(n.router).Offer, NowMs: n.clock.NowMs, Logger: n.logger}, in.registry); err != nil {
+		return err
+	}
 	return in.registry.Register(n.admin.ForecastCollector())
 }
 
@@ -220,7 +224,7 @@ func notProposed(err error) bool {
 		errors.Is(err, cluster.ErrStopped) || errors.Is(err, cluster.ErrNoGroup)
 }
 
-// partitionListener passes the partitions' events to the delivery service, and wakes reconcileLoop
+// partitionListener passes the partitions' events to the delivery service and the runner of timers and sends, and wakes reconcileLoop
 // when this node starts to lead a partition.
 type partitionListener struct {
 	*delivery.Service
@@ -232,6 +236,13 @@ func (l *partitionListener) LeaderStarted(p *actors.Partition, term uint64) {
 	// Log time must not fall behind the time that earlier leaders used.
 	l.node.clock.Raise(repository.Read(p, (*repository.View).LogTime))
 	l.Service.LeaderStarted(p, term)
+	l.node.due.Lead(p)
 	l.node.admin.Schedules.Notify()
 	cadence.Wake(l.node.changed)
+}
+
+// LeaderStopped implements actors.PartitionListener.
+func (l *partitionListener) LeaderStopped(p *actors.Partition, term uint64) {
+	l.node.due.Follow(p)
+	l.Service.LeaderStopped(p, term)
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/waystation/waystation/actors"
 	"github.com/waystation/waystation/actors/census"
 	"github.com/waystation/waystation/actors/delivery"
+	"github.com/waystation/waystation/actors/due"
 	"github.com/waystation/waystation/actors/query"
 	"github.com/waystation/waystation/cluster"
 	"github.com/waystation/waystation/cluster/identity"
@@ -44,6 +45,7 @@ type node struct {
 	engine        *cluster.Engine
 	relay         *actors.Relay
 	delivery      *delivery.Service
+	due           *due.Runner
 	queries       *query.Handler
 	spellings     *naming.Names
 	router        *route.Router
@@ -259,6 +261,9 @@ func (n *node) stop(ctx context.Context) error {
 	}
 	if n.census != nil {
 		n.census.Stop()
+	}
+	if n.due != nil {
+		n.due.Stop()
 	}
 	if n.router != nil {
 		errs = append(errs, n.router.Stop(ctx))

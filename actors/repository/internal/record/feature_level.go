@@ -36,7 +36,7 @@ const (
 	LevelQueues = 17
 	// LevelProgress has all changes of release 0.5.0. They correct rules that stranded work or miscounted it.
 	LevelProgress = 18
-	// LevelWithdrawn has all changes of release 0.6.0, such as the purge of one tenant by a mark.
+	// LevelWithdrawn has all changes of release 0.6.0, such as state, timers and sends, and the purge of one tenant by a mark.
 	LevelWithdrawn = 19
 
 	// LevelNewest is the level of a new cluster. A release adds at most one level.

@@ -23,6 +23,7 @@ type Group struct {
 	Walk       *Walk    // nil: the group never had a mark
 	Account    *Account // nil: the group never had a limit or a hold
 	Promoted   Promotions
+	Held       uint64 // the HeldBytes of its states and checkpoints
 }
 
 // groupVersionWithWalk is the version of a group's record that starts with its marks.
@@ -34,8 +35,14 @@ const groupAccountTag = 3
 // groupPromotedTag marks a group's promotions, which are stored before its account.
 const groupPromotedTag = 4
 
+// groupHeldTag marks Group.Held, which is stored first.
+const groupHeldTag = 5
+
 // Append appends the encoding to b.
 func (g *Group) Append(b []byte) []byte {
+	if g.Held > 0 {
+		b = AppendUvarints(append(b, groupHeldTag), g.Held)
+	}
 	if len(g.Promoted) > 0 {
 		b = g.Promoted.append(append(b, groupPromotedTag))
 	}
@@ -67,6 +74,9 @@ func (g *Group) Append(b []byte) []byte {
 // Decode reads what Append wrote.
 func (g *Group) Decode(b []byte) error {
 	d := decode.New(b)
+	if d.Tag(groupHeldTag) {
+		g.Held = d.Uvarint()
+	}
 	if d.Tag(groupPromotedTag) {
 		g.Promoted = readPromotions(&d)
 	}

@@ -37,6 +37,7 @@ type GroupConfig struct {
 	Fairness
 	MoreLimits
 	Queue
+	Handlers
 }
 
 // DefaultGroupConfig returns the documented default settings of a group.
@@ -57,7 +58,8 @@ func (c *GroupConfig) Append(b []byte) []byte {
 	}
 	b = append(b, byte(c.Start), byte(c.OrderPolicy))
 	b = c.appendFilterAndPause(c.appendStart(c.appendDispatch(c.appendTTLs(b))))
-	return c.appendVariant(c.appendQueue(c.appendTenantLimits(c.appendMoreLimits(c.appendFairness(c.appendQuota(c.appendNewest(b)))))))
+	b = c.appendQueue(c.appendTenantLimits(c.appendMoreLimits(c.appendFairness(c.appendQuota(c.appendNewest(b))))))
+	return c.appendVariant(c.appendHandlers(b))
 }
 
 // Decode reads what Append wrote.
@@ -78,6 +80,7 @@ func (c *GroupConfig) Decode(b []byte) error {
 	c.decodeMoreLimits(&d)
 	c.decodeTenantLimits(&d)
 	c.decodeQueue(&d)
+	c.decodeHandlers(&d)
 	if err := cmp.Or(c.decodeVariant(&d), d.Err()); err != nil {
 		return fmt.Errorf("decode group settings: %w", err)
 	}

@@ -292,8 +292,34 @@ func (k *Keys) OutputPage(g GroupID, repo string, s Seq, page uint32) []byte {
 }
 
 // Expiry returns the key of an expiry check that housekeeping runs at the given log time. If the group and the
-// sequence are 0, the check covers an unordered repository. The highest sequence stands for a Tally. Any other
-// check covers the packet's live output.
+// sequence are 0, the check covers an unordered repository. The highest sequence stands for a Tally, and the one below
+// it for a state. Any other check covers the packet's live output, or without a group the record of its timer.
 func (k *Keys) Expiry(at int64, g GroupID, repo string, s Seq) []byte {
 	return k.keepKeyBuf(AppendU64(AppendRepo(AppendU32(k.timeKey(TableExpiry, at), uint32(g)), repo), uint64(s)))
+}
+
+// Value returns the key of a packet's checkpoint, or of the repository's state if the sequence is 0.
+func (k *Keys) Value(g GroupID, repo string, s Seq) []byte {
+	return k.keepKeyBuf(AppendU64(k.laneKey(TableValue, g, repo), uint64(s)))
+}
+
+// Timer returns the key of a Timer. With an empty name, it is the prefix of a repository's timers.
+func (k *Keys) Timer(repo string, name []byte) []byte {
+	return k.keepKeyBuf(append(AppendRepo(k.Table(TableTimer), repo), name...))
+}
+
+// Send returns the key of a packet that waits in a SendQueue.
+func (k *Keys) Send(source string, target []byte, number uint64) []byte {
+	return k.keepKeyBuf(AppendU64(AppendRepo(AppendRepo(k.Table(TableSend), source), target), number))
+}
+
+// SendQueue returns the key of a SendQueue. With an empty target, it is the key of the source's SendTotals, and the prefix of its queues.
+func (k *Keys) SendQueue(source string, target []byte) []byte {
+	return k.keepKeyBuf(append(AppendRepo(k.Table(TableSendQueue), source), target...))
+}
+
+// Pending returns a key of TableTimerDue or TableSendDue. The name is that of the timer, or of the queue's target.
+func (k *Keys) Pending(table byte, due Due, repo string, name []byte) []byte {
+	key := AppendU32(AppendU64(k.timeKey(table, due.AtMs), due.Index), due.Number)
+	return k.keepKeyBuf(append(AppendRepo(key, repo), name...))
 }

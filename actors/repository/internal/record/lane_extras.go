@@ -26,6 +26,9 @@ type LaneExtras struct {
 
 	Naming *TenantNaming // requires LevelWithdrawn
 	Missed Seq           // no packet up to here has ever been leased; 0 if the first lease was granted below LevelWithdrawn
+
+	Checkpoints *Checkpoints // requires LevelWithdrawn
+	DoneMs      int64        // the log time at which a packet was last done; only in a stateful group
 }
 
 // Wait identifies a waiting packet. SinceMs is when that packet, or the oldest packet that it has superseded, began to wait.
@@ -42,6 +45,8 @@ const leaseEndSection, expiredLeasesSection, packetTimesSection = 0x49, 0x4a, 0x
 const leaseOutletSection, leaseRenewedSection, leaseLeftSection = 0x58, 0x59, 0x5a
 
 const tenantNamingSection, missedSection = 0x60, 0x61
+
+const checkpointsSection, doneSection = 0x68, 0x69
 
 func (x *LaneExtras) appendExtras(b []byte) []byte {
 	b = AppendUvarints(AppendUvarints(AppendUvarints(b, x.Gaps[:]...), x.GapFloors[:]...), uint64(x.Valued), uint64(x.OutputThrough))
@@ -81,6 +86,12 @@ func (x *LaneExtras) appendExtras(b []byte) []byte {
 	}
 	if x.Missed != 0 {
 		b = AppendUvarints(append(b, missedSection), uint64(x.Missed))
+	}
+	if x.Checkpoints != nil {
+		b = AppendSeqs(append(b, checkpointsSection), x.Checkpoints.Seqs)
+	}
+	if x.DoneMs != 0 {
+		b = AppendUvarints(append(b, doneSection), uint64(x.DoneMs))
 	}
 	c := x.Charge
 	if c == nil {
@@ -138,6 +149,12 @@ func (x *LaneExtras) decodeExtras(d *decode.Decoder) {
 	}
 	if d.Tag(missedSection) {
 		x.Missed = Seq(d.Uvarint())
+	}
+	if d.Tag(checkpointsSection) {
+		x.Checkpoints = &Checkpoints{ReadSeqs(d)}
+	}
+	if d.Tag(doneSection) {
+		x.DoneMs = int64(d.Uvarint())
 	}
 	tenant, windows := "", WindowSet{}
 	if d.Tag(chargedTenantSection) {

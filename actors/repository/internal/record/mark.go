@@ -19,6 +19,8 @@ type Mark struct {
 	Index uint64
 	// Scope limits a purge to one tenant. A command sets only Scope.Tenant, which requires LevelWithdrawn.
 	Scope TenantScope
+	// ResetsState makes a seek delete the group's states and checkpoints. Only a command has it, and it requires LevelWithdrawn.
+	ResetsState bool
 }
 
 // MarkKind is the kind of a Mark.

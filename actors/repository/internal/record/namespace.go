@@ -48,13 +48,14 @@ func (ns *Namespace) appendBuckets(b []byte) []byte {
 	return b
 }
 
-// These tag the last parts of a namespace's record. They require LevelQueues, and loweredSection requires LevelProgress.
-const timedBucketsSection, idleNamesSection, loweredSection = 1, 2, 3
+// These tag the last parts of a namespace's record. They require LevelQueues, loweredSection requires LevelProgress, and
+// heldSection LevelWithdrawn.
+const timedBucketsSection, idleNamesSection, loweredSection, heldSection = 1, 2, 3, 4
 
 // appendOptional appends the parts that most records omit.
 func (ns *Namespace) appendOptional(b []byte) []byte {
 	s, timed := &ns.Usage.Spare, ns.Cfg.ID == namespace.Default && len(ns.Buckets) > 0
-	if *s != (SpareBytes{}) || timed || ns.Idle.Any || ns.Lowered.AtMs != 0 {
+	if *s != (SpareBytes{}) || timed || ns.Idle.Any || ns.Lowered.AtMs != 0 || ns.Usage.Held != 0 {
 		b = AppendBytes(AppendUvarints(b, s.Count, s.Unfound), s.Searched)
 	}
 	if timed {
@@ -65,6 +66,9 @@ func (ns *Namespace) appendOptional(b []byte) []byte {
 	}
 	if x := &ns.Lowered; x.AtMs != 0 {
 		b = AppendUvarints(append(b, loweredSection), uint64(x.AtMs), x.Packets, x.Bytes)
+	}
+	if ns.Usage.Held != 0 {
+		b = AppendUvarints(append(b, heldSection), ns.Usage.Held, ns.Usage.Sends)
 	}
 	return b
 }
@@ -110,6 +114,9 @@ func (ns *Namespace) decodeOptional(d *decode.Decoder) {
 	if d.Tag(loweredSection) {
 		ns.Lowered = LoweredLimits{AtMs: int64(d.Uvarint()), Packets: d.Uvarint(), Bytes: d.Uvarint()}
 	}
+	if d.Tag(heldSection) {
+		ns.Usage.Held, ns.Usage.Sends = d.Uvarint(), d.Uvarint()
+	}
 }
 
 // LoweredLimits holds the least that a namespace has stored since its disk limit or a backlog limit was lowered.
@@ -141,6 +148,8 @@ type DiskUsage struct {
 	Dead      uint64
 	Elsewhere uint64 // the bytes that the other partitions last reported as stored, excluding spare bytes
 	Spare     SpareBytes
+	// Held is the size of the states, checkpoints, timers and waiting sends: see HeldBytes. Sends is the number of the latter.
+	Held, Sends uint64
 }
 
 // SpareBytes holds an upper bound (Count) on a namespace's evictable bytes: those of packets that no group waits for.

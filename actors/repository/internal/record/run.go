@@ -17,6 +17,10 @@ const (
 	PacketHasDelay     = 1 << 5
 	PacketSameProducer = 1 << 6 // producer and epoch are those of the previous packet
 	PacketNeedsRepo    = 1 << 7 // only in entries: see PublishPacket.RequireRepo
+	// PacketIsTimer replaces the priority in an entry. The real priority and the timer then follow the flags.
+	PacketIsTimer = PacketPriorityMask
+	// PacketStartsLease occurs only in runs. Such a packet is never leased behind another one: see timer.go in package repository.
+	PacketStartsLease = 1 << 6
 )
 
 // Run describes the packets that one publish command added to one repository and priority. It holds

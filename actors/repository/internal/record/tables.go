@@ -48,13 +48,19 @@ const (
 	TableBorrower         = 0x29
 	TableOutput           = 0x2a
 	TableOutputPage       = 0x2b
-	TableExpiry           = 0x2c // the times of the expiry checks for live outputs, tallies and unordered repositories
+	TableExpiry           = 0x2c // the times of the expiry checks for live outputs, tallies, states, fired timers and unordered repositories
 	TableDetached         = 0x2d
 	TableDetachedRange    = 0x2e
 	TableFinished         = 0x2f
 	TableTally            = 0x30
 	TableDue              = 0x31 // when delayed packets begin to supersede others
-	TableCount            = 0x32 // above every table
+	TableValue            = 0x32 // states and checkpoints
+	TableTimer            = 0x33
+	TableTimerDue         = 0x34
+	TableSend             = 0x35
+	TableSendQueue        = 0x36
+	TableSendDue          = 0x37
+	TableCount            = 0x38 // above every table
 )
 
 // The records of TableMeta.

@@ -21,7 +21,7 @@ type Namespace struct {
 }
 
 // StoredBytes returns how many bytes of this partition count towards Limits.DiskBytes.
-func (ns *Namespace) StoredBytes() uint64 { return ns.Counts.Bytes + ns.Usage.Dead }
+func (ns *Namespace) StoredBytes() uint64 { return ns.Counts.Bytes + ns.Usage.Dead + ns.Usage.Held }
 
 func (ns *Namespace) hasDiskLimit() bool { return ns.Limits.DiskBytes != 0 && !ns.IsDropped() }
 

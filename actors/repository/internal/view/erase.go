@@ -178,6 +178,8 @@ type PublishPacket struct {
 	// RequireRepo makes Apply refuse the packet if its repository does not exist yet. Set it only
 	// if [View.RestrictsNames] returns true.
 	RequireRepo bool
+	// Timer, if not nil, makes Apply store the packet as a timer. It requires LevelWithdrawn, and excludes DeliverAfterMs.
+	Timer *wire.Timer
 }
 
 // EraseID is one step in erasing the remaining data of a packet id. [View.PlanEraseID] returns the steps.

@@ -147,12 +147,14 @@ func (m *View) DepthsOf(id namespace.ID, visit func(g *record.GroupConfig, waiti
 // NamespaceUsage is a namespace's use of its Limits.DiskBytes, as one partition knows it.
 type NamespaceUsage struct {
 	Limit     uint64 // 0: none
-	Stored    uint64 // by this partition: retained packets, dead letters and redriven packets
+	Stored    uint64 // by this partition: retained packets, dead letters, redriven packets and Held
 	Elsewhere uint64 // by the other partitions, as last set with AddNamespaceUsage
 	// Spare is an upper bound on the part of Stored that can be evicted, because no group waits for those packets.
 	Spare uint64
 	// OldestKeptMs is when the oldest kept packet was settled; 0: none is kept.
 	OldestKeptMs int64
+	// Held is the size of the states, checkpoints, timers and waiting sends.
+	Held uint64
 }
 
 // NamespaceUsage returns a namespace's usage, or zeros if the partition does not know the namespace.
@@ -162,7 +164,7 @@ func (m *View) NamespaceUsage(id namespace.ID) NamespaceUsage {
 	if ns == nil {
 		return NamespaceUsage{}
 	}
-	return NamespaceUsage{ns.Limits.DiskBytes, ns.StoredBytes(), ns.Usage.Elsewhere, ns.Spare(), m.state.OldestKeptMs[id]}
+	return NamespaceUsage{ns.Limits.DiskBytes, ns.StoredBytes(), ns.Usage.Elsewhere, ns.Spare(), m.state.OldestKeptMs[id], ns.Usage.Held}
 }
 
 // ExceedsDiskLimit reports whether Apply would certainly refuse a sender's new packet of this size for its namespace's disk limit.

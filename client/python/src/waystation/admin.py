@@ -52,8 +52,8 @@ class LookupPacketResponse(TypedDict):
     id_by_content: NotRequired[bool]
     """IDByContent makes the cluster derive packet_id from the content, its encoding, the kind and the metadata."""
     depth: NotRequired[int]
-    """Depth is set by the cluster. It is 0 for a packet that a sender published. For a packet from
-    Settlement.next, it is the settled packet's depth plus 1."""
+    """Depth is set by the cluster. It is 0 for a timer, and for a packet that a sender published. For any other
+    packet from Settlement.next, it is the settled packet's depth plus 1."""
     id_window: NotRequired[float]
     """IDWindow, from a second to 7 days, makes packet_id last for exactly this long after the packet's
     acceptance. It replaces the dedup window, and the id does not last longer while the packet waits."""
@@ -61,6 +61,15 @@ class LookupPacketResponse(TypedDict):
     """If forget_idle is true in a repository's first packet, the cluster forgets the repository once it has no
     packets, and its ids and results have expired. The repository's sequences still grow, but need not start
     at 1 and may have gaps."""
+    timer: NotRequired[str]
+    """Timer names the packet's timer: at most 128 bytes, and not starting with ~. A later timer of that name in
+    the same repository replaces it. It needs timer_in or timer_at."""
+    timer_in: NotRequired[float]
+    """TimerIn makes the packet a timer: it enters its repository this long after its acceptance, at most 366
+    days. Until then it has no sequence, and delays nothing. Its content has at most 1 MiB. Timers need
+    feature level 19."""
+    timer_at: NotRequired[datetime]
+    """TimerAt replaces timer_in with a time on the cluster's clock. A time in the past means at once."""
     accepted_at: NotRequired[datetime]
     groups: list[PacketState]
     unordered_repo_id: NotRequired[str]
@@ -171,8 +180,8 @@ class StoredPacket(TypedDict):
     id_by_content: NotRequired[bool]
     """IDByContent makes the cluster derive packet_id from the content, its encoding, the kind and the metadata."""
     depth: NotRequired[int]
-    """Depth is set by the cluster. It is 0 for a packet that a sender published. For a packet from
-    Settlement.next, it is the settled packet's depth plus 1."""
+    """Depth is set by the cluster. It is 0 for a timer, and for a packet that a sender published. For any other
+    packet from Settlement.next, it is the settled packet's depth plus 1."""
     id_window: NotRequired[float]
     """IDWindow, from a second to 7 days, makes packet_id last for exactly this long after the packet's
     acceptance. It replaces the dedup window, and the id does not last longer while the packet waits."""
@@ -180,6 +189,15 @@ class StoredPacket(TypedDict):
     """If forget_idle is true in a repository's first packet, the cluster forgets the repository once it has no
     packets, and its ids and results have expired. The repository's sequences still grow, but need not start
     at 1 and may have gaps."""
+    timer: NotRequired[str]
+    """Timer names the packet's timer: at most 128 bytes, and not starting with ~. A later timer of that name in
+    the same repository replaces it. It needs timer_in or timer_at."""
+    timer_in: NotRequired[float]
+    """TimerIn makes the packet a timer: it enters its repository this long after its acceptance, at most 366
+    days. Until then it has no sequence, and delays nothing. Its content has at most 1 MiB. Timers need
+    feature level 19."""
+    timer_at: NotRequired[datetime]
+    """TimerAt replaces timer_in with a time on the cluster's clock. A time in the past means at once."""
     accepted_at: datetime
 
 
@@ -301,6 +319,8 @@ class GetRepositoryResponse(TypedDict):
     packet_id: NotRequired[str]
     """PacketId is the id from which an unordered packet's long name was made. It needs id_only and the
     permission to read. It is empty if the id is forgotten."""
+    sends: NotRequired[WaitingSends]
+    """Sends is set if packets wait at this repository for other repositories."""
 
 
 class GroupCursor(TypedDict):
@@ -370,6 +390,16 @@ class UnorderedPackets(TypedDict):
     packet, or else the oldest dead letter."""
     status: NotRequired[LaneStatus]
     """Status explains the state of that packet."""
+
+
+WaitingSends = TypedDict("WaitingSends", {
+    "packets": "int",
+    "bytes": "int",
+    "full": "bool",
+    "refused_by": "NotRequired[str]",
+    "refusal": "NotRequired[str]",
+    "refused_since": "NotRequired[datetime]",
+})
 
 
 class ResolveRepositoryResponse(TypedDict):
@@ -595,6 +625,15 @@ class CreateGroupResponse(TypedDict):
     labels: NotRequired[dict[str, str]]
     """Labels are notes about the group, which the cluster stores and does not interpret: at most 128 pairs and
     64 KiB. The value "" removes a label. Labels that are not in the map stay unchanged."""
+    stateful: NotRequired[bool]
+    """Stateful gives each repository of the group a state, which its handlers read and replace. It cannot
+    change, and excludes late_done and newest_by."""
+    state_ttl: NotRequired[float]
+    """StateTTL deletes a repository's state once no packet was done for this long, and no packet or timer
+    waits. 0 means never. A shorter time reaches the existing states within a day."""
+    max_depth: NotRequired[int]
+    """MaxDepth is the depth at which the group's handlers can no longer publish next packets. 0 means 16, and
+    4,294,967,295 means no limit."""
     counts: NotRequired[GroupCounts]
     """Counts is set by ListGroups, if requested."""
     flow: NotRequired[GroupFlow]
@@ -818,6 +857,15 @@ class UpdateGroupResponse(TypedDict):
     labels: NotRequired[dict[str, str]]
     """Labels are notes about the group, which the cluster stores and does not interpret: at most 128 pairs and
     64 KiB. The value "" removes a label. Labels that are not in the map stay unchanged."""
+    stateful: NotRequired[bool]
+    """Stateful gives each repository of the group a state, which its handlers read and replace. It cannot
+    change, and excludes late_done and newest_by."""
+    state_ttl: NotRequired[float]
+    """StateTTL deletes a repository's state once no packet was done for this long, and no packet or timer
+    waits. 0 means never. A shorter time reaches the existing states within a day."""
+    max_depth: NotRequired[int]
+    """MaxDepth is the depth at which the group's handlers can no longer publish next packets. 0 means 16, and
+    4,294,967,295 means no limit."""
     counts: NotRequired[GroupCounts]
     """Counts is set by ListGroups, if requested."""
     flow: NotRequired[GroupFlow]
@@ -972,6 +1020,15 @@ class Group(TypedDict):
     labels: NotRequired[dict[str, str]]
     """Labels are notes about the group, which the cluster stores and does not interpret: at most 128 pairs and
     64 KiB. The value "" removes a label. Labels that are not in the map stay unchanged."""
+    stateful: NotRequired[bool]
+    """Stateful gives each repository of the group a state, which its handlers read and replace. It cannot
+    change, and excludes late_done and newest_by."""
+    state_ttl: NotRequired[float]
+    """StateTTL deletes a repository's state once no packet was done for this long, and no packet or timer
+    waits. 0 means never. A shorter time reaches the existing states within a day."""
+    max_depth: NotRequired[int]
+    """MaxDepth is the depth at which the group's handlers can no longer publish next packets. 0 means 16, and
+    4,294,967,295 means no limit."""
     counts: NotRequired[GroupCounts]
     """Counts is set by ListGroups, if requested."""
     flow: NotRequired[GroupFlow]
@@ -1095,6 +1152,15 @@ class ResolveGroupResponse(TypedDict):
     labels: NotRequired[dict[str, str]]
     """Labels are notes about the group, which the cluster stores and does not interpret: at most 128 pairs and
     64 KiB. The value "" removes a label. Labels that are not in the map stay unchanged."""
+    stateful: NotRequired[bool]
+    """Stateful gives each repository of the group a state, which its handlers read and replace. It cannot
+    change, and excludes late_done and newest_by."""
+    state_ttl: NotRequired[float]
+    """StateTTL deletes a repository's state once no packet was done for this long, and no packet or timer
+    waits. 0 means never. A shorter time reaches the existing states within a day."""
+    max_depth: NotRequired[int]
+    """MaxDepth is the depth at which the group's handlers can no longer publish next packets. 0 means 16, and
+    4,294,967,295 means no limit."""
     counts: NotRequired[GroupCounts]
     """Counts is set by ListGroups, if requested."""
     flow: NotRequired[GroupFlow]
@@ -1334,6 +1400,72 @@ class SeekGroupResponse(TypedDict):
     """Warning is set if packets since that time may no longer be stored."""
 
 
+class GetStateResponse(TypedDict):
+    """An object of the API."""
+    state: bytes
+    changed_at: NotRequired[datetime]
+    """ChangedAt is when the state was last stored, by the cluster's clock."""
+
+
+class ListStatesResponse(TypedDict):
+    """An object of the API."""
+    states: list[StateInfo]
+    cursor: str
+    """Cursor selects the next page. It is empty after the last page."""
+
+
+StateInfo = TypedDict("StateInfo", {
+    "repo_id": "str",
+    "bytes": "int",
+    "changed_at": "NotRequired[datetime]",
+})
+
+
+class SetStateResponse(TypedDict):
+    """An object of the API."""
+
+
+class DeleteStateResponse(TypedDict):
+    """An object of the API."""
+    deleted: bool
+    """Deleted is false if the repository had no state."""
+    erasure: NotRequired[Erasure]
+    """Erasure is set if the request asked for an erase."""
+
+
+class Erasure(TypedDict):
+    """Erasure is the progress of an erase. Its fields are as in ErasePacketResponse."""
+    erased: bool
+    confirmed: list[str]
+    pending: list[str]
+    reasons: list[str]
+    unsearched: list[str]
+
+
+class ListTimersResponse(TypedDict):
+    """An object of the API."""
+    timers: list[TimerInfo]
+    cursor: str
+    """Cursor selects the next page. It is empty after the last page."""
+
+
+TimerInfo = TypedDict("TimerInfo", {
+    "repo_id": "str",
+    "name": "str",
+    "due_at": "NotRequired[datetime]",
+    "kind": "NotRequired[str]",
+    "bytes": "int",
+})
+
+
+class CancelTimerResponse(TypedDict):
+    """An object of the API."""
+    cancelled: bool
+    """Cancelled is false if there was no such timer, or a worker has started its packet."""
+    erasure: NotRequired[Erasure]
+    """Erasure is set if the request asked for an erase."""
+
+
 class ListRepositoriesResponse(TypedDict):
     """An object of the API."""
     repos: list[RepositorySummary]
@@ -1531,6 +1663,7 @@ GetNamespaceResponse = TypedDict("GetNamespaceResponse", {
     "packets": "int",
     "bytes": "int",
     "dead_bytes": "int",
+    "held_bytes": "NotRequired[int]",
     "groups": "int",
     "unanswered": "list[int]",
 })
@@ -1662,8 +1795,8 @@ class CodePacketInput(TypedDict):
     id_by_content: NotRequired[bool]
     """IDByContent makes the cluster derive packet_id from the content, its encoding, the kind and the metadata."""
     depth: NotRequired[int]
-    """Depth is set by the cluster. It is 0 for a packet that a sender published. For a packet from
-    Settlement.next, it is the settled packet's depth plus 1."""
+    """Depth is set by the cluster. It is 0 for a timer, and for a packet that a sender published. For any other
+    packet from Settlement.next, it is the settled packet's depth plus 1."""
     id_window: NotRequired[float | timedelta | str]
     """IDWindow, from a second to 7 days, makes packet_id last for exactly this long after the packet's
     acceptance. It replaces the dedup window, and the id does not last longer while the packet waits."""
@@ -1671,6 +1804,15 @@ class CodePacketInput(TypedDict):
     """If forget_idle is true in a repository's first packet, the cluster forgets the repository once it has no
     packets, and its ids and results have expired. The repository's sequences still grow, but need not start
     at 1 and may have gaps."""
+    timer: NotRequired[str]
+    """Timer names the packet's timer: at most 128 bytes, and not starting with ~. A later timer of that name in
+    the same repository replaces it. It needs timer_in or timer_at."""
+    timer_in: NotRequired[float | timedelta | str]
+    """TimerIn makes the packet a timer: it enters its repository this long after its acceptance, at most 366
+    days. Until then it has no sequence, and delays nothing. Its content has at most 1 MiB. Timers need
+    feature level 19."""
+    timer_at: NotRequired[datetime | str]
+    """TimerAt replaces timer_in with a time on the cluster's clock. A time in the past means at once."""
     text: NotRequired[str]
     """Text replaces content with plain text."""
     json: NotRequired[object]
@@ -2903,6 +3045,9 @@ class Admin:
         on_expiry: str | None = None,
         late_done: bool | None = None,
         labels: Mapping[str, str] | None = None,
+        stateful: bool | None = None,
+        state_ttl: float | timedelta | str | None = None,
+        max_depth: int | None = None,
     ) -> CreateGroupResponse:
         """CreateGroup creates a consumer group. Its cost does not depend on the number of repositories.
 
@@ -2988,8 +3133,14 @@ class Admin:
         labels: Labels are notes about the group, which the cluster stores and does not interpret: at
             most 128 pairs and 64 KiB. The value "" removes a label. Labels that are not in the map stay
             unchanged.
+        stateful: Stateful gives each repository of the group a state, which its handlers read and
+            replace. It cannot change, and excludes late_done and newest_by.
+        state_ttl: StateTTL deletes a repository's state once no packet was done for this long, and no
+            packet or timer waits. 0 means never. A shorter time reaches the existing states within a day.
+        max_depth: MaxDepth is the depth at which the group's handlers can no longer publish next
+            packets. 0 means 16, and 4,294,967,295 means no limit.
         """
-        request = Request("POST", "/v1/groups", (), {}, {"name": name, "start": start, "max_attempts": max_attempts, "backoff_base": backoff_base, "backoff_max": backoff_max, "lease": lease, "max_batch": max_batch, "order_policy": order_policy, "time_to_live": time_to_live, "strategy": strategy, "rate_limit": rate_limit, "worker_rate": worker_rate, "worker_rate_min": worker_rate_min, "result_ttl": result_ttl, "kind_result_ttl": kind_result_ttl, "variant": variant, "variant_share": variant_share, "variant_match": variant_match, "variant_max_failures": variant_max_failures, "repos": repos, "kinds": kinds, "paused": paused, "newest_by": newest_by, "debounce": debounce, "debounce_max": debounce_max, "stop_superseded": stop_superseded, "rate_period": rate_period, "budget": budget, "budget_period": budget_period, "max_in_flight": max_in_flight, "fair_by": fair_by, "tenant_weight": tenant_weight, "tenant_max_in_flight": tenant_max_in_flight, "tenant_rate_limit": tenant_rate_limit, "tenant_budget": tenant_budget, "more_rate_limits": more_rate_limits, "more_budgets": more_budgets, "limit": limit, "on_expiry": on_expiry, "late_done": late_done, "labels": labels}, "CreateGroupRequest", "CreateGroupResponse", False, False)
+        request = Request("POST", "/v1/groups", (), {}, {"name": name, "start": start, "max_attempts": max_attempts, "backoff_base": backoff_base, "backoff_max": backoff_max, "lease": lease, "max_batch": max_batch, "order_policy": order_policy, "time_to_live": time_to_live, "strategy": strategy, "rate_limit": rate_limit, "worker_rate": worker_rate, "worker_rate_min": worker_rate_min, "result_ttl": result_ttl, "kind_result_ttl": kind_result_ttl, "variant": variant, "variant_share": variant_share, "variant_match": variant_match, "variant_max_failures": variant_max_failures, "repos": repos, "kinds": kinds, "paused": paused, "newest_by": newest_by, "debounce": debounce, "debounce_max": debounce_max, "stop_superseded": stop_superseded, "rate_period": rate_period, "budget": budget, "budget_period": budget_period, "max_in_flight": max_in_flight, "fair_by": fair_by, "tenant_weight": tenant_weight, "tenant_max_in_flight": tenant_max_in_flight, "tenant_rate_limit": tenant_rate_limit, "tenant_budget": tenant_budget, "more_rate_limits": more_rate_limits, "more_budgets": more_budgets, "limit": limit, "on_expiry": on_expiry, "late_done": late_done, "labels": labels, "stateful": stateful, "state_ttl": state_ttl, "max_depth": max_depth}, "CreateGroupRequest", "CreateGroupResponse", False, False)
         return cast(CreateGroupResponse, self._send(request))
 
     def update_group(
@@ -3036,6 +3187,9 @@ class Admin:
         on_expiry: str | None = None,
         late_done: bool | None = None,
         labels: Mapping[str, str] | None = None,
+        stateful: bool | None = None,
+        state_ttl: float | timedelta | str | None = None,
+        max_depth: int | None = None,
     ) -> UpdateGroupResponse:
         """UpdateGroup changes the settings that are present in the request. It returns once every partition has
         applied them.
@@ -3122,8 +3276,14 @@ class Admin:
         labels: Labels are notes about the group, which the cluster stores and does not interpret: at
             most 128 pairs and 64 KiB. The value "" removes a label. Labels that are not in the map stay
             unchanged.
+        stateful: Stateful gives each repository of the group a state, which its handlers read and
+            replace. It cannot change, and excludes late_done and newest_by.
+        state_ttl: StateTTL deletes a repository's state once no packet was done for this long, and no
+            packet or timer waits. 0 means never. A shorter time reaches the existing states within a day.
+        max_depth: MaxDepth is the depth at which the group's handlers can no longer publish next
+            packets. 0 means 16, and 4,294,967,295 means no limit.
         """
-        request = Request("POST", "/v1/groups/{}", (group,), {}, {"start": start, "max_attempts": max_attempts, "backoff_base": backoff_base, "backoff_max": backoff_max, "lease": lease, "max_batch": max_batch, "order_policy": order_policy, "time_to_live": time_to_live, "strategy": strategy, "rate_limit": rate_limit, "worker_rate": worker_rate, "worker_rate_min": worker_rate_min, "result_ttl": result_ttl, "kind_result_ttl": kind_result_ttl, "variant": variant, "variant_share": variant_share, "variant_match": variant_match, "variant_max_failures": variant_max_failures, "repos": repos, "kinds": kinds, "paused": paused, "newest_by": newest_by, "debounce": debounce, "debounce_max": debounce_max, "stop_superseded": stop_superseded, "rate_period": rate_period, "budget": budget, "budget_period": budget_period, "max_in_flight": max_in_flight, "fair_by": fair_by, "tenant_weight": tenant_weight, "tenant_max_in_flight": tenant_max_in_flight, "tenant_rate_limit": tenant_rate_limit, "tenant_budget": tenant_budget, "more_rate_limits": more_rate_limits, "more_budgets": more_budgets, "limit": limit, "on_expiry": on_expiry, "late_done": late_done, "labels": labels}, "UpdateGroupRequest", "UpdateGroupResponse", False, False)
+        request = Request("POST", "/v1/groups/{}", (group,), {}, {"start": start, "max_attempts": max_attempts, "backoff_base": backoff_base, "backoff_max": backoff_max, "lease": lease, "max_batch": max_batch, "order_policy": order_policy, "time_to_live": time_to_live, "strategy": strategy, "rate_limit": rate_limit, "worker_rate": worker_rate, "worker_rate_min": worker_rate_min, "result_ttl": result_ttl, "kind_result_ttl": kind_result_ttl, "variant": variant, "variant_share": variant_share, "variant_match": variant_match, "variant_max_failures": variant_max_failures, "repos": repos, "kinds": kinds, "paused": paused, "newest_by": newest_by, "debounce": debounce, "debounce_max": debounce_max, "stop_superseded": stop_superseded, "rate_period": rate_period, "budget": budget, "budget_period": budget_period, "max_in_flight": max_in_flight, "fair_by": fair_by, "tenant_weight": tenant_weight, "tenant_max_in_flight": tenant_max_in_flight, "tenant_rate_limit": tenant_rate_limit, "tenant_budget": tenant_budget, "more_rate_limits": more_rate_limits, "more_budgets": more_budgets, "limit": limit, "on_expiry": on_expiry, "late_done": late_done, "labels": labels, "stateful": stateful, "state_ttl": state_ttl, "max_depth": max_depth}, "UpdateGroupRequest", "UpdateGroupResponse", False, False)
         return cast(UpdateGroupResponse, self._send(request))
 
     def pause_group(
@@ -3358,15 +3518,110 @@ class Admin:
         self,
         group: str,
         *,
+        state: str | None = None,
         to: str | None = None,
     ) -> SeekGroupResponse:
         """SeekGroup makes a group continue with the stored packets that were accepted at or after a time. It
         returns once every partition has stored the request; the work follows.
 
+        state: State is keep or reset. A stateful group requires it. With reset, the states of all its
+            repositories are deleted.
         to: To is now, earliest, a time in RFC 3339, or a time before now such as -2h.
         """
-        request = Request("POST", "/v1/groups/{}/seek", (group,), {}, {"to": to}, "SeekGroupRequest", "SeekGroupResponse", False, False)
+        request = Request("POST", "/v1/groups/{}/seek", (group,), {}, {"state": state, "to": to}, "SeekGroupRequest", "SeekGroupResponse", False, False)
         return cast(SeekGroupResponse, self._send(request))
+
+    def get_state(
+        self,
+        group: str,
+        *,
+        repo: str | None = None,
+    ) -> GetStateResponse:
+        """GetState returns a repository's state in a stateful group. NOT_FOUND means that it has none.
+        """
+        request = Request("GET", "/v1/groups/{}/state", (group,), {"repo": repo}, None, "GetStateRequest", "GetStateResponse", True, False)
+        return cast(GetStateResponse, self._send(request))
+
+    def list_states(
+        self,
+        group: str,
+        *,
+        prefix: str | None = None,
+        limit: int | None = None,
+        cursor: str | None = None,
+    ) -> ListStatesResponse:
+        """ListStates lists the repositories that have a state in a group, by name. It returns no states.
+
+        prefix: If `prefix` is set, only repositories whose names begin with it are listed.
+        limit: Limit is the page size: at most 1,000; 0 means 100.
+        """
+        request = Request("GET", "/v1/groups/{}/states", (group,), {"prefix": prefix, "limit": limit, "cursor": cursor}, None, "ListStatesRequest", "ListStatesResponse", True, False)
+        return cast(ListStatesResponse, self._send(request))
+
+    def set_state(
+        self,
+        group: str,
+        *,
+        repo_id: str | None = None,
+        state: bytes | str | None = None,
+    ) -> SetStateResponse:
+        """SetState replaces a repository's state. A worker that holds the repository loses its lease, and no
+        attempt is charged.
+
+        state: State has 1 byte to 256 KiB.
+        """
+        request = Request("POST", "/v1/groups/{}/state", (group,), {}, {"repo_id": repo_id, "state": state}, "SetStateRequest", "SetStateResponse", False, False)
+        return cast(SetStateResponse, self._send(request))
+
+    def delete_state(
+        self,
+        group: str,
+        *,
+        repo: str | None = None,
+        erase: bool | None = None,
+        wait_ms: int | timedelta | None = None,
+    ) -> DeleteStateResponse:
+        """DeleteState deletes a repository's state, and ends its lease as SetState does. It may be repeated.
+
+        erase: Erase also removes all versions of the state from the disks of all replicas.
+        wait_ms: WaitMs is as in ErasePacketRequest.
+        """
+        request = Request("DELETE", "/v1/groups/{}/state", (group,), {"repo": repo, "erase": erase, "wait_ms": wait_ms}, None, "DeleteStateRequest", "DeleteStateResponse", False, True)
+        return cast(DeleteStateResponse, self._send(request))
+
+    def list_timers(
+        self,
+        *,
+        repo: str | None = None,
+        limit: int | None = None,
+        cursor: str | None = None,
+    ) -> ListTimersResponse:
+        """ListTimers lists the timers that have not fired, by repository and name. It returns no contents.
+
+        repo: RepoID, if set, limits the list to one repository, with its unordered packets.
+        limit: Limit is the page size: at most 1,000; 0 means 100.
+        """
+        request = Request("GET", "/v1/timers", (), {"repo": repo, "limit": limit, "cursor": cursor}, None, "ListTimersRequest", "ListTimersResponse", True, False)
+        return cast(ListTimersResponse, self._send(request))
+
+    def cancel_timer(
+        self,
+        *,
+        repo: str | None = None,
+        name: str | None = None,
+        erase: bool | None = None,
+        wait_ms: int | timedelta | None = None,
+    ) -> CancelTimerResponse:
+        """CancelTimer cancels a timer. If the timer has fired, its packet is withdrawn from the groups that
+        have not started it. It may be repeated. A key needs the permission to publish to the repository, or
+        admin for an erase.
+
+        erase: Erase also removes the timer's packet from the disks of all replicas, unless the timer has
+            fired. Use ErasePacket then.
+        wait_ms: WaitMs is as in ErasePacketRequest.
+        """
+        request = Request("DELETE", "/v1/timers", (), {"repo": repo, "name": name, "erase": erase, "wait_ms": wait_ms}, None, "CancelTimerRequest", "CancelTimerResponse", True, True)
+        return cast(CancelTimerResponse, self._send(request))
 
     def list_repositories(
         self,
@@ -4420,6 +4675,9 @@ class AsyncAdmin:
         on_expiry: str | None = None,
         late_done: bool | None = None,
         labels: Mapping[str, str] | None = None,
+        stateful: bool | None = None,
+        state_ttl: float | timedelta | str | None = None,
+        max_depth: int | None = None,
     ) -> CreateGroupResponse:
         """CreateGroup creates a consumer group. Its cost does not depend on the number of repositories.
 
@@ -4505,8 +4763,14 @@ class AsyncAdmin:
         labels: Labels are notes about the group, which the cluster stores and does not interpret: at
             most 128 pairs and 64 KiB. The value "" removes a label. Labels that are not in the map stay
             unchanged.
+        stateful: Stateful gives each repository of the group a state, which its handlers read and
+            replace. It cannot change, and excludes late_done and newest_by.
+        state_ttl: StateTTL deletes a repository's state once no packet was done for this long, and no
+            packet or timer waits. 0 means never. A shorter time reaches the existing states within a day.
+        max_depth: MaxDepth is the depth at which the group's handlers can no longer publish next
+            packets. 0 means 16, and 4,294,967,295 means no limit.
         """
-        request = Request("POST", "/v1/groups", (), {}, {"name": name, "start": start, "max_attempts": max_attempts, "backoff_base": backoff_base, "backoff_max": backoff_max, "lease": lease, "max_batch": max_batch, "order_policy": order_policy, "time_to_live": time_to_live, "strategy": strategy, "rate_limit": rate_limit, "worker_rate": worker_rate, "worker_rate_min": worker_rate_min, "result_ttl": result_ttl, "kind_result_ttl": kind_result_ttl, "variant": variant, "variant_share": variant_share, "variant_match": variant_match, "variant_max_failures": variant_max_failures, "repos": repos, "kinds": kinds, "paused": paused, "newest_by": newest_by, "debounce": debounce, "debounce_max": debounce_max, "stop_superseded": stop_superseded, "rate_period": rate_period, "budget": budget, "budget_period": budget_period, "max_in_flight": max_in_flight, "fair_by": fair_by, "tenant_weight": tenant_weight, "tenant_max_in_flight": tenant_max_in_flight, "tenant_rate_limit": tenant_rate_limit, "tenant_budget": tenant_budget, "more_rate_limits": more_rate_limits, "more_budgets": more_budgets, "limit": limit, "on_expiry": on_expiry, "late_done": late_done, "labels": labels}, "CreateGroupRequest", "CreateGroupResponse", False, False)
+        request = Request("POST", "/v1/groups", (), {}, {"name": name, "start": start, "max_attempts": max_attempts, "backoff_base": backoff_base, "backoff_max": backoff_max, "lease": lease, "max_batch": max_batch, "order_policy": order_policy, "time_to_live": time_to_live, "strategy": strategy, "rate_limit": rate_limit, "worker_rate": worker_rate, "worker_rate_min": worker_rate_min, "result_ttl": result_ttl, "kind_result_ttl": kind_result_ttl, "variant": variant, "variant_share": variant_share, "variant_match": variant_match, "variant_max_failures": variant_max_failures, "repos": repos, "kinds": kinds, "paused": paused, "newest_by": newest_by, "debounce": debounce, "debounce_max": debounce_max, "stop_superseded": stop_superseded, "rate_period": rate_period, "budget": budget, "budget_period": budget_period, "max_in_flight": max_in_flight, "fair_by": fair_by, "tenant_weight": tenant_weight, "tenant_max_in_flight": tenant_max_in_flight, "tenant_rate_limit": tenant_rate_limit, "tenant_budget": tenant_budget, "more_rate_limits": more_rate_limits, "more_budgets": more_budgets, "limit": limit, "on_expiry": on_expiry, "late_done": late_done, "labels": labels, "stateful": stateful, "state_ttl": state_ttl, "max_depth": max_depth}, "CreateGroupRequest", "CreateGroupResponse", False, False)
         return cast(CreateGroupResponse, await self._send(request))
 
     async def update_group(
@@ -4553,6 +4817,9 @@ class AsyncAdmin:
         on_expiry: str | None = None,
         late_done: bool | None = None,
         labels: Mapping[str, str] | None = None,
+        stateful: bool | None = None,
+        state_ttl: float | timedelta | str | None = None,
+        max_depth: int | None = None,
     ) -> UpdateGroupResponse:
         """UpdateGroup changes the settings that are present in the request. It returns once every partition has
         applied them.
@@ -4639,8 +4906,14 @@ class AsyncAdmin:
         labels: Labels are notes about the group, which the cluster stores and does not interpret: at
             most 128 pairs and 64 KiB. The value "" removes a label. Labels that are not in the map stay
             unchanged.
+        stateful: Stateful gives each repository of the group a state, which its handlers read and
+            replace. It cannot change, and excludes late_done and newest_by.
+        state_ttl: StateTTL deletes a repository's state once no packet was done for this long, and no
+            packet or timer waits. 0 means never. A shorter time reaches the existing states within a day.
+        max_depth: MaxDepth is the depth at which the group's handlers can no longer publish next
+            packets. 0 means 16, and 4,294,967,295 means no limit.
         """
-        request = Request("POST", "/v1/groups/{}", (group,), {}, {"start": start, "max_attempts": max_attempts, "backoff_base": backoff_base, "backoff_max": backoff_max, "lease": lease, "max_batch": max_batch, "order_policy": order_policy, "time_to_live": time_to_live, "strategy": strategy, "rate_limit": rate_limit, "worker_rate": worker_rate, "worker_rate_min": worker_rate_min, "result_ttl": result_ttl, "kind_result_ttl": kind_result_ttl, "variant": variant, "variant_share": variant_share, "variant_match": variant_match, "variant_max_failures": variant_max_failures, "repos": repos, "kinds": kinds, "paused": paused, "newest_by": newest_by, "debounce": debounce, "debounce_max": debounce_max, "stop_superseded": stop_superseded, "rate_period": rate_period, "budget": budget, "budget_period": budget_period, "max_in_flight": max_in_flight, "fair_by": fair_by, "tenant_weight": tenant_weight, "tenant_max_in_flight": tenant_max_in_flight, "tenant_rate_limit": tenant_rate_limit, "tenant_budget": tenant_budget, "more_rate_limits": more_rate_limits, "more_budgets": more_budgets, "limit": limit, "on_expiry": on_expiry, "late_done": late_done, "labels": labels}, "UpdateGroupRequest", "UpdateGroupResponse", False, False)
+        request = Request("POST", "/v1/groups/{}", (group,), {}, {"start": start, "max_attempts": max_attempts, "backoff_base": backoff_base, "backoff_max": backoff_max, "lease": lease, "max_batch": max_batch, "order_policy": order_policy, "time_to_live": time_to_live, "strategy": strategy, "rate_limit": rate_limit, "worker_rate": worker_rate, "worker_rate_min": worker_rate_min, "result_ttl": result_ttl, "kind_result_ttl": kind_result_ttl, "variant": variant, "variant_share": variant_share, "variant_match": variant_match, "variant_max_failures": variant_max_failures, "repos": repos, "kinds": kinds, "paused": paused, "newest_by": newest_by, "debounce": debounce, "debounce_max": debounce_max, "stop_superseded": stop_superseded, "rate_period": rate_period, "budget": budget, "budget_period": budget_period, "max_in_flight": max_in_flight, "fair_by": fair_by, "tenant_weight": tenant_weight, "tenant_max_in_flight": tenant_max_in_flight, "tenant_rate_limit": tenant_rate_limit, "tenant_budget": tenant_budget, "more_rate_limits": more_rate_limits, "more_budgets": more_budgets, "limit": limit, "on_expiry": on_expiry, "late_done": late_done, "labels": labels, "stateful": stateful, "state_ttl": state_ttl, "max_depth": max_depth}, "UpdateGroupRequest", "UpdateGroupResponse", False, False)
         return cast(UpdateGroupResponse, await self._send(request))
 
     async def pause_group(
@@ -4875,15 +5148,110 @@ class AsyncAdmin:
         self,
         group: str,
         *,
+        state: str | None = None,
         to: str | None = None,
     ) -> SeekGroupResponse:
         """SeekGroup makes a group continue with the stored packets that were accepted at or after a time. It
         returns once every partition has stored the request; the work follows.
 
+        state: State is keep or reset. A stateful group requires it. With reset, the states of all its
+            repositories are deleted.
         to: To is now, earliest, a time in RFC 3339, or a time before now such as -2h.
         """
-        request = Request("POST", "/v1/groups/{}/seek", (group,), {}, {"to": to}, "SeekGroupRequest", "SeekGroupResponse", False, False)
+        request = Request("POST", "/v1/groups/{}/seek", (group,), {}, {"state": state, "to": to}, "SeekGroupRequest", "SeekGroupResponse", False, False)
         return cast(SeekGroupResponse, await self._send(request))
+
+    async def get_state(
+        self,
+        group: str,
+        *,
+        repo: str | None = None,
+    ) -> GetStateResponse:
+        """GetState returns a repository's state in a stateful group. NOT_FOUND means that it has none.
+        """
+        request = Request("GET", "/v1/groups/{}/state", (group,), {"repo": repo}, None, "GetStateRequest", "GetStateResponse", True, False)
+        return cast(GetStateResponse, await self._send(request))
+
+    async def list_states(
+        self,
+        group: str,
+        *,
+        prefix: str | None = None,
+        limit: int | None = None,
+        cursor: str | None = None,
+    ) -> ListStatesResponse:
+        """ListStates lists the repositories that have a state in a group, by name. It returns no states.
+
+        prefix: If `prefix` is set, only repositories whose names begin with it are listed.
+        limit: Limit is the page size: at most 1,000; 0 means 100.
+        """
+        request = Request("GET", "/v1/groups/{}/states", (group,), {"prefix": prefix, "limit": limit, "cursor": cursor}, None, "ListStatesRequest", "ListStatesResponse", True, False)
+        return cast(ListStatesResponse, await self._send(request))
+
+    async def set_state(
+        self,
+        group: str,
+        *,
+        repo_id: str | None = None,
+        state: bytes | str | None = None,
+    ) -> SetStateResponse:
+        """SetState replaces a repository's state. A worker that holds the repository loses its lease, and no
+        attempt is charged.
+
+        state: State has 1 byte to 256 KiB.
+        """
+        request = Request("POST", "/v1/groups/{}/state", (group,), {}, {"repo_id": repo_id, "state": state}, "SetStateRequest", "SetStateResponse", False, False)
+        return cast(SetStateResponse, await self._send(request))
+
+    async def delete_state(
+        self,
+        group: str,
+        *,
+        repo: str | None = None,
+        erase: bool | None = None,
+        wait_ms: int | timedelta | None = None,
+    ) -> DeleteStateResponse:
+        """DeleteState deletes a repository's state, and ends its lease as SetState does. It may be repeated.
+
+        erase: Erase also removes all versions of the state from the disks of all replicas.
+        wait_ms: WaitMs is as in ErasePacketRequest.
+        """
+        request = Request("DELETE", "/v1/groups/{}/state", (group,), {"repo": repo, "erase": erase, "wait_ms": wait_ms}, None, "DeleteStateRequest", "DeleteStateResponse", False, True)
+        return cast(DeleteStateResponse, await self._send(request))
+
+    async def list_timers(
+        self,
+        *,
+        repo: str | None = None,
+        limit: int | None = None,
+        cursor: str | None = None,
+    ) -> ListTimersResponse:
+        """ListTimers lists the timers that have not fired, by repository and name. It returns no contents.
+
+        repo: RepoID, if set, limits the list to one repository, with its unordered packets.
+        limit: Limit is the page size: at most 1,000; 0 means 100.
+        """
+        request = Request("GET", "/v1/timers", (), {"repo": repo, "limit": limit, "cursor": cursor}, None, "ListTimersRequest", "ListTimersResponse", True, False)
+        return cast(ListTimersResponse, await self._send(request))
+
+    async def cancel_timer(
+        self,
+        *,
+        repo: str | None = None,
+        name: str | None = None,
+        erase: bool | None = None,
+        wait_ms: int | timedelta | None = None,
+    ) -> CancelTimerResponse:
+        """CancelTimer cancels a timer. If the timer has fired, its packet is withdrawn from the groups that
+        have not started it. It may be repeated. A key needs the permission to publish to the repository, or
+        admin for an erase.
+
+        erase: Erase also removes the timer's packet from the disks of all replicas, unless the timer has
+            fired. Use ErasePacket then.
+        wait_ms: WaitMs is as in ErasePacketRequest.
+        """
+        request = Request("DELETE", "/v1/timers", (), {"repo": repo, "name": name, "erase": erase, "wait_ms": wait_ms}, None, "CancelTimerRequest", "CancelTimerResponse", True, True)
+        return cast(CancelTimerResponse, await self._send(request))
 
     async def list_repositories(
         self,
@@ -5638,24 +6006,25 @@ class AsyncAdmin:
 
 
 _SHAPES: Shapes = {
-    "LookupPacketResponse": {"sequence": "int64", "content": "bytes", "metadata": "{}", "position": "Position", "time_to_live": "duration", "deliver_after": "duration", "created_at": "time", "id_window": "duration", "accepted_at": "time", "groups": "PacketState", "preview": "ContentPreview"},
+    "LookupPacketResponse": {"sequence": "int64", "content": "bytes", "metadata": "{}", "position": "Position", "time_to_live": "duration", "deliver_after": "duration", "created_at": "time", "id_window": "duration", "timer_in": "duration", "timer_at": "time", "accepted_at": "time", "groups": "PacketState", "preview": "ContentPreview"},
     "Position": {"epoch": "int64", "sequence": "int64"},
     "PacketState": {"result": "bytes", "superseded_by": "int64", "failures": "Failure"},
     "Failure": {"at": "time"},
     "ContentPreview": {"data": "bytes"},
     "ReadPacketsResponse": {"packets": "StoredPacket", "head": "int64"},
-    "StoredPacket": {"sequence": "int64", "content": "bytes", "metadata": "{}", "position": "Position", "time_to_live": "duration", "deliver_after": "duration", "created_at": "time", "id_window": "duration", "accepted_at": "time"},
+    "StoredPacket": {"sequence": "int64", "content": "bytes", "metadata": "{}", "position": "Position", "time_to_live": "duration", "deliver_after": "duration", "created_at": "time", "id_window": "duration", "timer_in": "duration", "timer_at": "time", "accepted_at": "time"},
     "ReadLaneResponse": {"packets": "LanePacket", "head": "int64", "next": "int64", "now": "time", "earlier": "int64", "later": "int64"},
     "LanePacket": {"sequence": "int64", "accepted_at": "time", "until": "time", "successor": "int64", "first_sequence": "int64"},
     "SearchRepositoriesResponse": {"repos": "RepositoryMatch"},
     "RepositoryMatch": {"head": "int64", "backlog": "int64", "sequence": "int64"},
     "SearchPacketsResponse": {"packets": "PacketMatch", "through": "int64", "head": "int64"},
     "PacketMatch": {"sequence": "int64", "accepted_at": "time"},
-    "GetRepositoryResponse": {"head": "int64", "backlog": "int64", "backlog_bytes": "int64", "groups": "GroupCursor"},
+    "GetRepositoryResponse": {"head": "int64", "backlog": "int64", "backlog_bytes": "int64", "groups": "GroupCursor", "sends": "WaitingSends"},
     "GroupCursor": {"cursors": "Cursors", "leased_until": "time", "lease_token": "int64", "ready_at": "time", "waiting": "int64", "blocked_by": "int64", "dead_letters": "int64", "status": "LaneStatus", "unordered": "UnorderedPackets"},
     "Cursors": {"high": "int64", "normal": "int64", "low": "int64"},
     "LaneStatus": {"since": "time", "until": "time"},
     "UnorderedPackets": {"waiting": "int64", "running": "int64", "dead_letters": "int64", "status": "LaneStatus"},
+    "WaitingSends": {"packets": "int64", "bytes": "int64", "refused_since": "time"},
     "ListDeadLettersResponse": {"dead": "DeadLetter"},
     "DeadLetter": {"sequence": "int64", "at": "time", "redrive_of": "int64", "first_sequence": "int64", "failures": "Failure"},
     "CountDeadLettersResponse": {"count": "int64", "error_groups": "ErrorGroup", "until": "time", "examined": "int64"},
@@ -5663,15 +6032,15 @@ _SHAPES: Shapes = {
     "RedriveDeadLettersResponse": {"redriven": "int64"},
     "DeadLetterRefInput": {"sequence": "int64"},
     "DiscardDeadLettersResponse": {"discarded": "int64"},
-    "CreateGroupResponse": {"backoff_base": "duration", "backoff_max": "duration", "lease": "duration", "time_to_live": "duration", "result_ttl": "duration", "kind_result_ttl": "{}duration", "debounce": "duration", "debounce_max": "duration", "rate_period": "duration", "budget_period": "duration", "tenant_weight": "{}", "tenant_max_in_flight": "{}", "tenant_rate_limit": "{}", "tenant_budget": "{}", "labels": "{}", "counts": "GroupCounts", "flow": "GroupFlow"},
+    "CreateGroupResponse": {"backoff_base": "duration", "backoff_max": "duration", "lease": "duration", "time_to_live": "duration", "result_ttl": "duration", "kind_result_ttl": "{}duration", "debounce": "duration", "debounce_max": "duration", "rate_period": "duration", "budget_period": "duration", "tenant_weight": "{}", "tenant_max_in_flight": "{}", "tenant_rate_limit": "{}", "tenant_budget": "{}", "labels": "{}", "state_ttl": "duration", "counts": "GroupCounts", "flow": "GroupFlow"},
     "GroupCounts": {"waiting": "int64", "in_flight": "int64", "delayed": "int64", "dead": "int64", "oldest_accepted_at": "time", "held_until": "time", "debounced": "int64", "backing_off": "int64", "limit_period": "duration"},
     "GroupFlow": {"catch_up": "duration", "rates": "GroupRates", "rate_used": "int64", "budget_used": "int64", "variants": "VariantFlow"},
     "VariantFlow": {"rates": "VariantFlowGroupRates"},
-    "UpdateGroupResponse": {"backoff_base": "duration", "backoff_max": "duration", "lease": "duration", "time_to_live": "duration", "result_ttl": "duration", "kind_result_ttl": "{}duration", "debounce": "duration", "debounce_max": "duration", "rate_period": "duration", "budget_period": "duration", "tenant_weight": "{}", "tenant_max_in_flight": "{}", "tenant_rate_limit": "{}", "tenant_budget": "{}", "labels": "{}", "counts": "GroupCounts", "flow": "GroupFlow", "resumed": "Resumed"},
+    "UpdateGroupResponse": {"backoff_base": "duration", "backoff_max": "duration", "lease": "duration", "time_to_live": "duration", "result_ttl": "duration", "kind_result_ttl": "{}duration", "debounce": "duration", "debounce_max": "duration", "rate_period": "duration", "budget_period": "duration", "tenant_weight": "{}", "tenant_max_in_flight": "{}", "tenant_rate_limit": "{}", "tenant_budget": "{}", "labels": "{}", "state_ttl": "duration", "counts": "GroupCounts", "flow": "GroupFlow", "resumed": "Resumed"},
     "Resumed": {"held_until": "time"},
     "ListGroupsResponse": {"groups": "Group"},
-    "Group": {"backoff_base": "duration", "backoff_max": "duration", "lease": "duration", "time_to_live": "duration", "result_ttl": "duration", "kind_result_ttl": "{}duration", "debounce": "duration", "debounce_max": "duration", "rate_period": "duration", "budget_period": "duration", "tenant_weight": "{}", "tenant_max_in_flight": "{}", "tenant_rate_limit": "{}", "tenant_budget": "{}", "labels": "{}", "counts": "GroupCounts", "flow": "GroupFlow"},
-    "ResolveGroupResponse": {"backoff_base": "duration", "backoff_max": "duration", "lease": "duration", "time_to_live": "duration", "result_ttl": "duration", "kind_result_ttl": "{}duration", "debounce": "duration", "debounce_max": "duration", "rate_period": "duration", "budget_period": "duration", "tenant_weight": "{}", "tenant_max_in_flight": "{}", "tenant_rate_limit": "{}", "tenant_budget": "{}", "labels": "{}", "counts": "GroupCounts", "flow": "GroupFlow"},
+    "Group": {"backoff_base": "duration", "backoff_max": "duration", "lease": "duration", "time_to_live": "duration", "result_ttl": "duration", "kind_result_ttl": "{}duration", "debounce": "duration", "debounce_max": "duration", "rate_period": "duration", "budget_period": "duration", "tenant_weight": "{}", "tenant_max_in_flight": "{}", "tenant_rate_limit": "{}", "tenant_budget": "{}", "labels": "{}", "state_ttl": "duration", "counts": "GroupCounts", "flow": "GroupFlow"},
+    "ResolveGroupResponse": {"backoff_base": "duration", "backoff_max": "duration", "lease": "duration", "time_to_live": "duration", "result_ttl": "duration", "kind_result_ttl": "{}duration", "debounce": "duration", "debounce_max": "duration", "rate_period": "duration", "budget_period": "duration", "tenant_weight": "{}", "tenant_max_in_flight": "{}", "tenant_rate_limit": "{}", "tenant_budget": "{}", "labels": "{}", "state_ttl": "duration", "counts": "GroupCounts", "flow": "GroupFlow"},
     "GetGroupHistoryResponse": {"group": "Group", "minutes": "GroupMinute", "forecast": "ForecastMinute"},
     "GroupMinute": {"at": "time"},
     "ForecastMinute": {"at": "time"},
@@ -5689,6 +6058,13 @@ _SHAPES: Shapes = {
     "PurgeTenantResponse": {"packets": "int64"},
     "RetryNowResponse": {"backoffs": "int64", "delays": "int64", "debounces": "int64"},
     "SeekGroupResponse": {"to": "time", "keep": "duration"},
+    "GetStateResponse": {"state": "bytes", "changed_at": "time"},
+    "ListStatesResponse": {"states": "StateInfo"},
+    "StateInfo": {"changed_at": "time"},
+    "DeleteStateResponse": {"erasure": "Erasure"},
+    "ListTimersResponse": {"timers": "TimerInfo"},
+    "TimerInfo": {"due_at": "time"},
+    "CancelTimerResponse": {"erasure": "Erasure"},
     "ListRepositoriesResponse": {"repos": "RepositorySummary"},
     "RepositorySummary": {"backlog": "int64", "backlog_bytes": "int64", "oldest_accepted_at": "time", "last_minute": "int64"},
     "ListStuckRepositoriesResponse": {"repos": "StuckRepository"},
@@ -5699,13 +6075,13 @@ _SHAPES: Shapes = {
     "Limits": {"packets_per_second": "int64", "bytes_per_second": "int64", "burst": "duration", "connections": "int64", "requests": "int64", "groups": "int64"},
     "LimitsInput": {"packets_per_second": "int64", "burst": "duration", "connections": "int64", "requests": "int64", "groups": "int64"},
     "UpdateNamespaceResponse": {"retention": "duration", "dedup_window": "duration", "max_packet_bytes": "int64", "backlog_packets": "int64", "backlog_bytes": "int64", "disk_bytes": "int64", "keep": "duration", "limits": "Limits"},
-    "GetNamespaceResponse": {"retention": "duration", "dedup_window": "duration", "max_packet_bytes": "int64", "backlog_packets": "int64", "backlog_bytes": "int64", "disk_bytes": "int64", "keep": "duration", "limits": "Limits", "effective": "NamespaceSettings", "packets": "int64", "bytes": "int64", "dead_bytes": "int64"},
+    "GetNamespaceResponse": {"retention": "duration", "dedup_window": "duration", "max_packet_bytes": "int64", "backlog_packets": "int64", "backlog_bytes": "int64", "disk_bytes": "int64", "keep": "duration", "limits": "Limits", "effective": "NamespaceSettings", "packets": "int64", "bytes": "int64", "dead_bytes": "int64", "held_bytes": "int64"},
     "NamespaceSettings": {"retention": "duration", "dedup_window": "duration", "max_packet_bytes": "int64", "backlog_packets": "int64", "backlog_bytes": "int64", "disk_bytes": "int64", "keep": "duration", "limits": "Limits"},
     "ListNamespacesResponse": {"namespaces": "Namespace"},
     "Namespace": {"retention": "duration", "dedup_window": "duration", "max_packet_bytes": "int64", "backlog_packets": "int64", "backlog_bytes": "int64", "disk_bytes": "int64", "keep": "duration", "limits": "Limits"},
     "CreateScheduleResponse": {"packet": "ScheduleDefinitionCodePacket", "last_at": "time", "next_at": "time"},
     "ScheduleDefinitionCodePacket": {"content": "bytes", "metadata": "{}", "time_to_live": "duration"},
-    "CodePacketInput": {"content": "bytes", "metadata": "{}", "position": "PositionInput", "time_to_live": "duration", "deliver_after": "duration", "created_at": "time", "id_window": "duration", "json": "json"},
+    "CodePacketInput": {"content": "bytes", "metadata": "{}", "position": "PositionInput", "time_to_live": "duration", "deliver_after": "duration", "created_at": "time", "id_window": "duration", "timer_in": "duration", "timer_at": "time", "json": "json"},
     "PositionInput": {"epoch": "int64", "sequence": "int64"},
     "UpdateScheduleResponse": {"packet": "ScheduleDefinitionCodePacket", "last_at": "time", "next_at": "time"},
     "ListSchedulesResponse": {"schedules": "Schedule"},
@@ -5758,10 +6134,13 @@ _SHAPES: Shapes = {
     "CountDeadLettersRequest": {"since": "time", "until": "time"},
     "RedriveDeadLettersRequest": {"sequence": "int64", "until": "time", "since": "time", "letters": "DeadLetterRefInput"},
     "DiscardDeadLettersRequest": {"sequence": "int64", "until": "time", "since": "time", "letters": "DeadLetterRefInput"},
-    "CreateGroupRequest": {"backoff_base": "duration", "backoff_max": "duration", "lease": "duration", "time_to_live": "duration", "result_ttl": "duration", "kind_result_ttl": "{}duration", "debounce": "duration", "debounce_max": "duration", "rate_period": "duration", "budget_period": "duration", "tenant_weight": "{}", "tenant_max_in_flight": "{}", "tenant_rate_limit": "{}", "tenant_budget": "{}", "labels": "{}"},
-    "UpdateGroupRequest": {"backoff_base": "duration", "backoff_max": "duration", "lease": "duration", "time_to_live": "duration", "result_ttl": "duration", "kind_result_ttl": "{}duration", "debounce": "duration", "debounce_max": "duration", "rate_period": "duration", "budget_period": "duration", "tenant_weight": "{}", "tenant_max_in_flight": "{}", "tenant_rate_limit": "{}", "tenant_budget": "{}", "labels": "{}"},
+    "CreateGroupRequest": {"backoff_base": "duration", "backoff_max": "duration", "lease": "duration", "time_to_live": "duration", "result_ttl": "duration", "kind_result_ttl": "{}duration", "debounce": "duration", "debounce_max": "duration", "rate_period": "duration", "budget_period": "duration", "tenant_weight": "{}", "tenant_max_in_flight": "{}", "tenant_rate_limit": "{}", "tenant_budget": "{}", "labels": "{}", "state_ttl": "duration"},
+    "UpdateGroupRequest": {"backoff_base": "duration", "backoff_max": "duration", "lease": "duration", "time_to_live": "duration", "result_ttl": "duration", "kind_result_ttl": "{}duration", "debounce": "duration", "debounce_max": "duration", "rate_period": "duration", "budget_period": "duration", "tenant_weight": "{}", "tenant_max_in_flight": "{}", "tenant_rate_limit": "{}", "tenant_budget": "{}", "labels": "{}", "state_ttl": "duration"},
     "GetPositionRequest": {"sequence": "int64"},
     "RetryNowRequest": {"sequence": "int64"},
+    "SetStateRequest": {"state": "bytes"},
+    "DeleteStateRequest": {"wait_ms": "ms"},
+    "CancelTimerRequest": {"wait_ms": "ms"},
     "ErasePacketRequest": {"wait_ms": "ms"},
     "CreateNamespaceRequest": {"retention": "duration", "dedup_window": "duration", "backlog_packets": "int64", "keep": "duration", "limits": "LimitsInput"},
     "UpdateNamespaceRequest": {"retention": "duration", "dedup_window": "duration", "backlog_packets": "int64", "keep": "duration", "limits": "LimitsInput"},

@@ -49,8 +49,8 @@ export interface LookupPacketResponse {
    */
   idByContent?: boolean;
   /**
-   * Depth is set by the cluster. It is 0 for a packet that a sender published. For a packet from
-   * Settlement.next, it is the settled packet's depth plus 1.
+   * Depth is set by the cluster. It is 0 for a timer, and for a packet that a sender published. For any
+   * other packet from Settlement.next, it is the settled packet's depth plus 1.
    */
   depth?: number;
   /**
@@ -64,6 +64,19 @@ export interface LookupPacketResponse {
    * at 1 and may have gaps.
    */
   forgetIdle?: boolean;
+  /**
+   * Timer names the packet's timer: at most 128 bytes, and not starting with ~. A later timer of that name
+   * in the same repository replaces it. It needs timer_in or timer_at.
+   */
+  timer?: string;
+  /**
+   * TimerIn makes the packet a timer: it enters its repository this long after its acceptance, at most 366
+   * days. Until then it has no sequence, and delays nothing. Its content has at most 1 MiB. Timers need
+   * feature level 19.
+   */
+  timerInMs?: number;
+  /** TimerAt replaces timer_in with a time on the cluster's clock. A time in the past means at once. */
+  timerAt?: Date;
   acceptedAt?: Date;
   groups: PacketState[];
   /**
@@ -193,8 +206,8 @@ export interface StoredPacket {
    */
   idByContent?: boolean;
   /**
-   * Depth is set by the cluster. It is 0 for a packet that a sender published. For a packet from
-   * Settlement.next, it is the settled packet's depth plus 1.
+   * Depth is set by the cluster. It is 0 for a timer, and for a packet that a sender published. For any
+   * other packet from Settlement.next, it is the settled packet's depth plus 1.
    */
   depth?: number;
   /**
@@ -208,6 +221,19 @@ export interface StoredPacket {
    * at 1 and may have gaps.
    */
   forgetIdle?: boolean;
+  /**
+   * Timer names the packet's timer: at most 128 bytes, and not starting with ~. A later timer of that name
+   * in the same repository replaces it. It needs timer_in or timer_at.
+   */
+  timer?: string;
+  /**
+   * TimerIn makes the packet a timer: it enters its repository this long after its acceptance, at most 366
+   * days. Until then it has no sequence, and delays nothing. Its content has at most 1 MiB. Timers need
+   * feature level 19.
+   */
+  timerInMs?: number;
+  /** TimerAt replaces timer_in with a time on the cluster's clock. A time in the past means at once. */
+  timerAt?: Date;
   acceptedAt: Date;
 }
 
@@ -379,6 +405,8 @@ export interface GetRepositoryResponse {
    * permission to read. It is empty if the id is forgotten.
    */
   packetId?: string;
+  /** Sends is set if packets wait at this repository for other repositories. */
+  sends?: WaitingSends;
 }
 
 /** GroupCursor is a group's progress in one repository. */
@@ -460,6 +488,24 @@ export interface UnorderedPackets {
   oldestRepoId?: string;
   /** Status explains the state of that packet. */
   status?: LaneStatus;
+}
+
+/**
+ * WaitingSends describes the packets that a repository's handlers have sent, and that have not reached their
+ * targets yet.
+ */
+export interface WaitingSends {
+  packets: number;
+  bytes: number;
+  /**
+   * Full is true if they have reached the limits of a backlog. The repository's packets are not delivered
+   * until some have left.
+   */
+  full: boolean;
+  /** RefusedBy is the target that has refused its sends for the longest time, if any. Refusal is its reason. */
+  refusedBy?: string;
+  refusal?: string;
+  refusedSince?: Date;
 }
 
 export interface ResolveRepositoryResponse {
@@ -740,6 +786,21 @@ export interface CreateGroupResponse {
    * 64 KiB. The value "" removes a label. Labels that are not in the map stay unchanged.
    */
   labels?: Record<string, string>;
+  /**
+   * Stateful gives each repository of the group a state, which its handlers read and replace. It cannot
+   * change, and excludes late_done and newest_by.
+   */
+  stateful?: boolean;
+  /**
+   * StateTTL deletes a repository's state once no packet was done for this long, and no packet or timer
+   * waits. 0 means never. A shorter time reaches the existing states within a day.
+   */
+  stateTtlMs?: number;
+  /**
+   * MaxDepth is the depth at which the group's handlers can no longer publish next packets. 0 means 16, and
+   * 4,294,967,295 means no limit.
+   */
+  maxDepth?: number;
   /** Counts is set by ListGroups, if requested. */
   counts?: GroupCounts;
   /** Flow is set by GetGroupHistory. ListGroups sets it only if a page was requested. */
@@ -1050,6 +1111,21 @@ export interface UpdateGroupResponse {
    * 64 KiB. The value "" removes a label. Labels that are not in the map stay unchanged.
    */
   labels?: Record<string, string>;
+  /**
+   * Stateful gives each repository of the group a state, which its handlers read and replace. It cannot
+   * change, and excludes late_done and newest_by.
+   */
+  stateful?: boolean;
+  /**
+   * StateTTL deletes a repository's state once no packet was done for this long, and no packet or timer
+   * waits. 0 means never. A shorter time reaches the existing states within a day.
+   */
+  stateTtlMs?: number;
+  /**
+   * MaxDepth is the depth at which the group's handlers can no longer publish next packets. 0 means 16, and
+   * 4,294,967,295 means no limit.
+   */
+  maxDepth?: number;
   /** Counts is set by ListGroups, if requested. */
   counts?: GroupCounts;
   /** Flow is set by GetGroupHistory. ListGroups sets it only if a page was requested. */
@@ -1262,6 +1338,21 @@ export interface Group {
    * 64 KiB. The value "" removes a label. Labels that are not in the map stay unchanged.
    */
   labels?: Record<string, string>;
+  /**
+   * Stateful gives each repository of the group a state, which its handlers read and replace. It cannot
+   * change, and excludes late_done and newest_by.
+   */
+  stateful?: boolean;
+  /**
+   * StateTTL deletes a repository's state once no packet was done for this long, and no packet or timer
+   * waits. 0 means never. A shorter time reaches the existing states within a day.
+   */
+  stateTtlMs?: number;
+  /**
+   * MaxDepth is the depth at which the group's handlers can no longer publish next packets. 0 means 16, and
+   * 4,294,967,295 means no limit.
+   */
+  maxDepth?: number;
   /** Counts is set by ListGroups, if requested. */
   counts?: GroupCounts;
   /** Flow is set by GetGroupHistory. ListGroups sets it only if a page was requested. */
@@ -1441,6 +1532,21 @@ export interface ResolveGroupResponse {
    * 64 KiB. The value "" removes a label. Labels that are not in the map stay unchanged.
    */
   labels?: Record<string, string>;
+  /**
+   * Stateful gives each repository of the group a state, which its handlers read and replace. It cannot
+   * change, and excludes late_done and newest_by.
+   */
+  stateful?: boolean;
+  /**
+   * StateTTL deletes a repository's state once no packet was done for this long, and no packet or timer
+   * waits. 0 means never. A shorter time reaches the existing states within a day.
+   */
+  stateTtlMs?: number;
+  /**
+   * MaxDepth is the depth at which the group's handlers can no longer publish next packets. 0 means 16, and
+   * 4,294,967,295 means no limit.
+   */
+  maxDepth?: number;
   /** Counts is set by ListGroups, if requested. */
   counts?: GroupCounts;
   /** Flow is set by GetGroupHistory. ListGroups sets it only if a page was requested. */
@@ -1692,6 +1798,68 @@ export interface SeekGroupResponse {
   warning?: string;
 }
 
+export interface GetStateResponse {
+  state: Uint8Array;
+  /** ChangedAt is when the state was last stored, by the cluster's clock. */
+  changedAt?: Date;
+}
+
+export interface ListStatesResponse {
+  states: StateInfo[];
+  /** Cursor selects the next page. It is empty after the last page. */
+  cursor: string;
+}
+
+/** StateInfo describes a repository's state in one group. */
+export interface StateInfo {
+  repoId: string;
+  bytes: number;
+  changedAt?: Date;
+}
+
+export type SetStateResponse = Record<string, never>;
+
+export interface DeleteStateResponse {
+  /** Deleted is false if the repository had no state. */
+  deleted: boolean;
+  /** Erasure is set if the request asked for an erase. */
+  erasure?: Erasure;
+}
+
+/** Erasure is the progress of an erase. Its fields are as in ErasePacketResponse. */
+export interface Erasure {
+  erased: boolean;
+  confirmed: string[];
+  pending: string[];
+  reasons: string[];
+  unsearched: string[];
+}
+
+export interface ListTimersResponse {
+  timers: TimerInfo[];
+  /** Cursor selects the next page. It is empty after the last page. */
+  cursor: string;
+}
+
+/** TimerInfo describes a timer that has not fired. */
+export interface TimerInfo {
+  repoId: string;
+  /** Name starts with ~ if the timer was set without one. */
+  name: string;
+  /** DueAt is when the timer fires, by the cluster's clock. */
+  dueAt?: Date;
+  kind?: string;
+  /** Bytes is the size of the packet, with its metadata. */
+  bytes: number;
+}
+
+export interface CancelTimerResponse {
+  /** Cancelled is false if there was no such timer, or a worker has started its packet. */
+  cancelled: boolean;
+  /** Erasure is set if the request asked for an erase. */
+  erasure?: Erasure;
+}
+
 export interface ListRepositoriesResponse {
   repos: RepositorySummary[];
   /** Cursor selects the next page. It is empty after the last page. */
@@ -1920,6 +2088,8 @@ export interface GetNamespaceResponse {
    * them.
    */
   deadBytes: number;
+  /** HeldBytes is the size of the states, checkpoints, timers and waiting sends. Bytes includes it. */
+  heldBytes?: number;
   groups: number;
   /** Unanswered lists the partitions that are missing from packets and bytes. */
   unanswered: number[];
@@ -2063,8 +2233,8 @@ export interface CodePacketInput {
    */
   idByContent?: boolean | undefined;
   /**
-   * Depth is set by the cluster. It is 0 for a packet that a sender published. For a packet from
-   * Settlement.next, it is the settled packet's depth plus 1.
+   * Depth is set by the cluster. It is 0 for a timer, and for a packet that a sender published. For any
+   * other packet from Settlement.next, it is the settled packet's depth plus 1.
    */
   depth?: number | undefined;
   /**
@@ -2078,6 +2248,19 @@ export interface CodePacketInput {
    * at 1 and may have gaps.
    */
   forgetIdle?: boolean | undefined;
+  /**
+   * Timer names the packet's timer: at most 128 bytes, and not starting with ~. A later timer of that name
+   * in the same repository replaces it. It needs timer_in or timer_at.
+   */
+  timer?: string | undefined;
+  /**
+   * TimerIn makes the packet a timer: it enters its repository this long after its acceptance, at most 366
+   * days. Until then it has no sequence, and delays nothing. Its content has at most 1 MiB. Timers need
+   * feature level 19.
+   */
+  timerInMs?: number | undefined;
+  /** TimerAt replaces timer_in with a time on the cluster's clock. A time in the past means at once. */
+  timerAt?: Date | undefined;
   /** Text replaces content with plain text. */
   text?: string | undefined;
   /** JSON replaces content with a value that is sent as JSON. */
@@ -3422,6 +3605,21 @@ export interface CreateGroupRequest {
    * 64 KiB. The value "" removes a label. Labels that are not in the map stay unchanged.
    */
   labels?: Record<string, string> | undefined;
+  /**
+   * Stateful gives each repository of the group a state, which its handlers read and replace. It cannot
+   * change, and excludes late_done and newest_by.
+   */
+  stateful?: boolean | undefined;
+  /**
+   * StateTTL deletes a repository's state once no packet was done for this long, and no packet or timer
+   * waits. 0 means never. A shorter time reaches the existing states within a day.
+   */
+  stateTtlMs?: number | undefined;
+  /**
+   * MaxDepth is the depth at which the group's handlers can no longer publish next packets. 0 means 16, and
+   * 4,294,967,295 means no limit.
+   */
+  maxDepth?: number | undefined;
 }
 
 export interface UpdateGroupRequest {
@@ -3589,6 +3787,21 @@ export interface UpdateGroupRequest {
    * 64 KiB. The value "" removes a label. Labels that are not in the map stay unchanged.
    */
   labels?: Record<string, string> | undefined;
+  /**
+   * Stateful gives each repository of the group a state, which its handlers read and replace. It cannot
+   * change, and excludes late_done and newest_by.
+   */
+  stateful?: boolean | undefined;
+  /**
+   * StateTTL deletes a repository's state once no packet was done for this long, and no packet or timer
+   * waits. 0 means never. A shorter time reaches the existing states within a day.
+   */
+  stateTtlMs?: number | undefined;
+  /**
+   * MaxDepth is the depth at which the group's handlers can no longer publish next packets. 0 means 16, and
+   * 4,294,967,295 means no limit.
+   */
+  maxDepth?: number | undefined;
 }
 
 export interface ListGroupsRequest {
@@ -3662,8 +3875,59 @@ export interface PromoteRepositoryRequest {
 }
 
 export interface SeekGroupRequest {
+  /**
+   * State is keep or reset. A stateful group requires it. With reset, the states of all its repositories are
+   * deleted.
+   */
+  state?: string | undefined;
   /** To is now, earliest, a time in RFC 3339, or a time before now such as -2h. */
   to?: string | undefined;
+}
+
+export interface GetStateRequest {
+  repo?: string | undefined;
+}
+
+export interface ListStatesRequest {
+  /** If `prefix` is set, only repositories whose names begin with it are listed. */
+  prefix?: string | undefined;
+  /** Limit is the page size: at most 1,000; 0 means 100. */
+  limit?: number | undefined;
+  cursor?: string | undefined;
+}
+
+export interface SetStateRequest {
+  repoId?: string | undefined;
+  /** State has 1 byte to 256 KiB. */
+  state?: Uint8Array | string | undefined;
+}
+
+export interface DeleteStateRequest {
+  repo?: string | undefined;
+  /** Erase also removes all versions of the state from the disks of all replicas. */
+  erase?: boolean | undefined;
+  /** WaitMs is as in ErasePacketRequest. */
+  waitMs?: number | undefined;
+}
+
+export interface ListTimersRequest {
+  /** RepoID, if set, limits the list to one repository, with its unordered packets. */
+  repo?: string | undefined;
+  /** Limit is the page size: at most 1,000; 0 means 100. */
+  limit?: number | undefined;
+  cursor?: string | undefined;
+}
+
+export interface CancelTimerRequest {
+  repo?: string | undefined;
+  name?: string | undefined;
+  /**
+   * Erase also removes the timer's packet from the disks of all replicas, unless the timer has fired. Use
+   * ErasePacket then.
+   */
+  erase?: boolean | undefined;
+  /** WaitMs is as in ErasePacketRequest. */
+  waitMs?: number | undefined;
 }
 
 export interface ListRepositoriesRequest {
@@ -4051,24 +4315,25 @@ export interface ListAuditRequest {
 }
 
 const shapes: Shapes = {
-  LookupPacketResponse: [["repoId", "repo_id", ""], ["sequence", "sequence", "int64"], ["packetId", "packet_id", ""], ["priority", "priority", ""], ["content", "content", "bytes"], ["contentEncoding", "content_encoding", ""], ["contentCrc32c", "content_crc32c", ""], ["metadata", "metadata", "{}"], ["kind", "kind", ""], ["position", "position", "Position"], ["timeToLiveMs", "time_to_live", "duration"], ["deliverAfterMs", "deliver_after", "duration"], ["createdAt", "created_at", "time"], ["traceparent", "traceparent", ""], ["cost", "cost", ""], ["unordered", "unordered", ""], ["idByContent", "id_by_content", ""], ["depth", "depth", ""], ["idWindowMs", "id_window", "duration"], ["forgetIdle", "forget_idle", ""], ["acceptedAt", "accepted_at", "time"], ["groups", "groups", "PacketState"], ["unorderedRepoId", "unordered_repo_id", ""], ["preview", "preview", "ContentPreview"]],
+  LookupPacketResponse: [["repoId", "repo_id", ""], ["sequence", "sequence", "int64"], ["packetId", "packet_id", ""], ["priority", "priority", ""], ["content", "content", "bytes"], ["contentEncoding", "content_encoding", ""], ["contentCrc32c", "content_crc32c", ""], ["metadata", "metadata", "{}"], ["kind", "kind", ""], ["position", "position", "Position"], ["timeToLiveMs", "time_to_live", "duration"], ["deliverAfterMs", "deliver_after", "duration"], ["createdAt", "created_at", "time"], ["traceparent", "traceparent", ""], ["cost", "cost", ""], ["unordered", "unordered", ""], ["idByContent", "id_by_content", ""], ["depth", "depth", ""], ["idWindowMs", "id_window", "duration"], ["forgetIdle", "forget_idle", ""], ["timer", "timer", ""], ["timerInMs", "timer_in", "duration"], ["timerAt", "timer_at", "time"], ["acceptedAt", "accepted_at", "time"], ["groups", "groups", "PacketState"], ["unorderedRepoId", "unordered_repo_id", ""], ["preview", "preview", "ContentPreview"]],
   Position: [["producer", "producer", ""], ["epoch", "epoch", "int64"], ["sequence", "sequence", "int64"]],
   PacketState: [["group", "group", ""], ["state", "state", ""], ["attempts", "attempts", ""], ["reason", "reason", ""], ["lastError", "last_error", ""], ["result", "result", "bytes"], ["supersededBy", "superseded_by", "int64"], ["failures", "failures", "Failure"], ["resultBytes", "result_bytes", ""]],
   Failure: [["at", "at", "time"], ["error", "error", ""], ["silent", "silent", ""], ["worker", "worker", ""], ["workerVersion", "worker_version", ""]],
   ContentPreview: [["data", "data", "bytes"], ["truncated", "truncated", ""], ["storedBytes", "stored_bytes", ""], ["error", "error", ""]],
   ReadPacketsResponse: [["packets", "packets", "StoredPacket"], ["head", "head", "int64"]],
-  StoredPacket: [["repoId", "repo_id", ""], ["sequence", "sequence", "int64"], ["packetId", "packet_id", ""], ["priority", "priority", ""], ["content", "content", "bytes"], ["contentEncoding", "content_encoding", ""], ["contentCrc32c", "content_crc32c", ""], ["metadata", "metadata", "{}"], ["kind", "kind", ""], ["position", "position", "Position"], ["timeToLiveMs", "time_to_live", "duration"], ["deliverAfterMs", "deliver_after", "duration"], ["createdAt", "created_at", "time"], ["traceparent", "traceparent", ""], ["cost", "cost", ""], ["unordered", "unordered", ""], ["idByContent", "id_by_content", ""], ["depth", "depth", ""], ["idWindowMs", "id_window", "duration"], ["forgetIdle", "forget_idle", ""], ["acceptedAt", "accepted_at", "time"]],
+  StoredPacket: [["repoId", "repo_id", ""], ["sequence", "sequence", "int64"], ["packetId", "packet_id", ""], ["priority", "priority", ""], ["content", "content", "bytes"], ["contentEncoding", "content_encoding", ""], ["contentCrc32c", "content_crc32c", ""], ["metadata", "metadata", "{}"], ["kind", "kind", ""], ["position", "position", "Position"], ["timeToLiveMs", "time_to_live", "duration"], ["deliverAfterMs", "deliver_after", "duration"], ["createdAt", "created_at", "time"], ["traceparent", "traceparent", ""], ["cost", "cost", ""], ["unordered", "unordered", ""], ["idByContent", "id_by_content", ""], ["depth", "depth", ""], ["idWindowMs", "id_window", "duration"], ["forgetIdle", "forget_idle", ""], ["timer", "timer", ""], ["timerInMs", "timer_in", "duration"], ["timerAt", "timer_at", "time"], ["acceptedAt", "accepted_at", "time"]],
   ReadLaneResponse: [["packets", "packets", "LanePacket"], ["head", "head", "int64"], ["next", "next", "int64"], ["now", "now", "time"], ["earlier", "earlier", "int64"], ["later", "later", "int64"]],
   LanePacket: [["sequence", "sequence", "int64"], ["state", "state", ""], ["reason", "reason", ""], ["stored", "stored", ""], ["priority", "priority", ""], ["bytes", "bytes", ""], ["acceptedAt", "accepted_at", "time"], ["packetId", "packet_id", ""], ["kind", "kind", ""], ["until", "until", "time"], ["worker", "worker", ""], ["attempts", "attempts", ""], ["lastError", "last_error", ""], ["blocks", "blocks", ""], ["successor", "successor", "int64"], ["firstSequence", "first_sequence", "int64"]],
   SearchRepositoriesResponse: [["repos", "repos", "RepositoryMatch"], ["cursor", "cursor", ""], ["unanswered", "unanswered", ""]],
   RepositoryMatch: [["repoId", "repo_id", ""], ["head", "head", "int64"], ["backlog", "backlog", "int64"], ["sequence", "sequence", "int64"]],
   SearchPacketsResponse: [["packets", "packets", "PacketMatch"], ["cursor", "cursor", ""], ["through", "through", "int64"], ["head", "head", "int64"], ["searched", "searched", ""], ["incomplete", "incomplete", ""]],
   PacketMatch: [["sequence", "sequence", "int64"], ["packetId", "packet_id", ""], ["acceptedAt", "accepted_at", "time"], ["field", "field", ""], ["before", "before", ""], ["match", "match", ""], ["after", "after", ""], ["unorderedRepoId", "unordered_repo_id", ""]],
-  GetRepositoryResponse: [["repoId", "repo_id", ""], ["head", "head", "int64"], ["backlog", "backlog", "int64"], ["backlogBytes", "backlog_bytes", "int64"], ["partition", "partition", ""], ["parked", "parked", ""], ["full", "full", ""], ["groups", "groups", "GroupCursor"], ["incomplete", "incomplete", ""], ["packetId", "packet_id", ""]],
+  GetRepositoryResponse: [["repoId", "repo_id", ""], ["head", "head", "int64"], ["backlog", "backlog", "int64"], ["backlogBytes", "backlog_bytes", "int64"], ["partition", "partition", ""], ["parked", "parked", ""], ["full", "full", ""], ["groups", "groups", "GroupCursor"], ["incomplete", "incomplete", ""], ["packetId", "packet_id", ""], ["sends", "sends", "WaitingSends"]],
   GroupCursor: [["group", "group", ""], ["cursors", "cursors", "Cursors"], ["leasedUntil", "leased_until", "time"], ["attempts", "attempts", ""], ["leaseToken", "lease_token", "int64"], ["readyAt", "ready_at", "time"], ["waiting", "waiting", "int64"], ["worker", "worker", ""], ["rate", "rate", ""], ["blockedBy", "blocked_by", "int64"], ["deadLetters", "dead_letters", "int64"], ["waitingCapped", "waiting_capped", ""], ["deadLettersCapped", "dead_letters_capped", ""], ["lastError", "last_error", ""], ["status", "status", "LaneStatus"], ["unordered", "unordered", "UnorderedPackets"]],
   Cursors: [["high", "high", "int64"], ["normal", "normal", "int64"], ["low", "low", "int64"]],
   LaneStatus: [["reason", "reason", ""], ["text", "text", ""], ["since", "since", "time"], ["until", "until", "time"], ["remedy", "remedy", ""]],
   UnorderedPackets: [["waiting", "waiting", "int64"], ["running", "running", "int64"], ["deadLetters", "dead_letters", "int64"], ["oldestRepoId", "oldest_repo_id", ""], ["status", "status", "LaneStatus"]],
+  WaitingSends: [["packets", "packets", "int64"], ["bytes", "bytes", "int64"], ["full", "full", ""], ["refusedBy", "refused_by", ""], ["refusal", "refusal", ""], ["refusedSince", "refused_since", "time"]],
   ResolveRepositoryResponse: [["repoId", "repo_id", ""]],
   UnparkRepositoryResponse: [["unparked", "unparked", ""]],
   ListDeadLettersResponse: [["dead", "dead", "DeadLetter"], ["cursor", "cursor", ""], ["lines", "lines", ""], ["missing", "missing", ""]],
@@ -4078,18 +4343,18 @@ const shapes: Shapes = {
   RedriveDeadLettersResponse: [["redriven", "redriven", "int64"], ["scope", "scope", ""], ["cursor", "cursor", ""]],
   DeadLetterRefInput: [["repoId", "repo_id", ""], ["sequence", "sequence", "int64"]],
   DiscardDeadLettersResponse: [["discarded", "discarded", "int64"], ["scope", "scope", ""], ["cursor", "cursor", ""]],
-  CreateGroupResponse: [["name", "name", ""], ["version", "version", ""], ["start", "start", ""], ["maxAttempts", "max_attempts", ""], ["backoffBaseMs", "backoff_base", "duration"], ["backoffMaxMs", "backoff_max", "duration"], ["leaseMs", "lease", "duration"], ["maxBatch", "max_batch", ""], ["orderPolicy", "order_policy", ""], ["strategy", "strategy", ""], ["timeToLiveMs", "time_to_live", "duration"], ["rateLimit", "rate_limit", ""], ["workerRate", "worker_rate", ""], ["workerRateMin", "worker_rate_min", ""], ["resultTtlMs", "result_ttl", "duration"], ["kindResultTtlMs", "kind_result_ttl", "{}duration"], ["variant", "variant", ""], ["variantShare", "variant_share", ""], ["variantMatch", "variant_match", ""], ["variantMaxFailures", "variant_max_failures", ""], ["variantStopped", "variant_stopped", ""], ["repos", "repos", ""], ["kinds", "kinds", ""], ["paused", "paused", ""], ["newestBy", "newest_by", ""], ["debounceMs", "debounce", "duration"], ["debounceMaxMs", "debounce_max", "duration"], ["stopSuperseded", "stop_superseded", ""], ["ratePeriodMs", "rate_period", "duration"], ["budget", "budget", ""], ["budgetPeriodMs", "budget_period", "duration"], ["maxInFlight", "max_in_flight", ""], ["fairBy", "fair_by", ""], ["tenantWeight", "tenant_weight", "{}"], ["tenantMaxInFlight", "tenant_max_in_flight", "{}"], ["tenantRateLimit", "tenant_rate_limit", "{}"], ["tenantBudget", "tenant_budget", "{}"], ["moreRateLimits", "more_rate_limits", ""], ["moreBudgets", "more_budgets", ""], ["limit", "limit", ""], ["onExpiry", "on_expiry", ""], ["lateDone", "late_done", ""], ["labels", "labels", "{}"], ["counts", "counts", "GroupCounts"], ["flow", "flow", "GroupFlow"]],
+  CreateGroupResponse: [["name", "name", ""], ["version", "version", ""], ["start", "start", ""], ["maxAttempts", "max_attempts", ""], ["backoffBaseMs", "backoff_base", "duration"], ["backoffMaxMs", "backoff_max", "duration"], ["leaseMs", "lease", "duration"], ["maxBatch", "max_batch", ""], ["orderPolicy", "order_policy", ""], ["strategy", "strategy", ""], ["timeToLiveMs", "time_to_live", "duration"], ["rateLimit", "rate_limit", ""], ["workerRate", "worker_rate", ""], ["workerRateMin", "worker_rate_min", ""], ["resultTtlMs", "result_ttl", "duration"], ["kindResultTtlMs", "kind_result_ttl", "{}duration"], ["variant", "variant", ""], ["variantShare", "variant_share", ""], ["variantMatch", "variant_match", ""], ["variantMaxFailures", "variant_max_failures", ""], ["variantStopped", "variant_stopped", ""], ["repos", "repos", ""], ["kinds", "kinds", ""], ["paused", "paused", ""], ["newestBy", "newest_by", ""], ["debounceMs", "debounce", "duration"], ["debounceMaxMs", "debounce_max", "duration"], ["stopSuperseded", "stop_superseded", ""], ["ratePeriodMs", "rate_period", "duration"], ["budget", "budget", ""], ["budgetPeriodMs", "budget_period", "duration"], ["maxInFlight", "max_in_flight", ""], ["fairBy", "fair_by", ""], ["tenantWeight", "tenant_weight", "{}"], ["tenantMaxInFlight", "tenant_max_in_flight", "{}"], ["tenantRateLimit", "tenant_rate_limit", "{}"], ["tenantBudget", "tenant_budget", "{}"], ["moreRateLimits", "more_rate_limits", ""], ["moreBudgets", "more_budgets", ""], ["limit", "limit", ""], ["onExpiry", "on_expiry", ""], ["lateDone", "late_done", ""], ["labels", "labels", "{}"], ["stateful", "stateful", ""], ["stateTtlMs", "state_ttl", "duration"], ["maxDepth", "max_depth", ""], ["counts", "counts", "GroupCounts"], ["flow", "flow", "GroupFlow"]],
   GroupCounts: [["waiting", "waiting", "int64"], ["inFlight", "in_flight", "int64"], ["delayed", "delayed", "int64"], ["dead", "dead", "int64"], ["oldestAcceptedAt", "oldest_accepted_at", "time"], ["workers", "workers", ""], ["openBreakers", "open_breakers", ""], ["counting", "counting", ""], ["limitedBy", "limited_by", ""], ["heldUntil", "held_until", "time"], ["debounced", "debounced", "int64"], ["backingOff", "backing_off", "int64"], ["limitPeriodMs", "limit_period", "duration"]],
   GroupFlow: [["state", "state", ""], ["catchUpMs", "catch_up", "duration"], ["rates", "rates", "GroupRates"], ["rateUsed", "rate_used", "int64"], ["budgetUsed", "budget_used", "int64"], ["variants", "variants", "VariantFlow"], ["forecast", "forecast", ""]],
   GroupRates: [["arrived", "arrived", ""], ["done", "done", ""], ["failed", "failed", ""], ["growth", "growth", ""], ["packetSeconds", "packet_seconds", ""]],
   VariantFlow: [["name", "name", ""], ["workers", "workers", ""], ["rates", "rates", "VariantFlowGroupRates"]],
   VariantFlowGroupRates: [["done", "done", ""], ["failed", "failed", ""], ["packetSeconds", "packet_seconds", ""]],
-  UpdateGroupResponse: [["name", "name", ""], ["version", "version", ""], ["start", "start", ""], ["maxAttempts", "max_attempts", ""], ["backoffBaseMs", "backoff_base", "duration"], ["backoffMaxMs", "backoff_max", "duration"], ["leaseMs", "lease", "duration"], ["maxBatch", "max_batch", ""], ["orderPolicy", "order_policy", ""], ["strategy", "strategy", ""], ["timeToLiveMs", "time_to_live", "duration"], ["rateLimit", "rate_limit", ""], ["workerRate", "worker_rate", ""], ["workerRateMin", "worker_rate_min", ""], ["resultTtlMs", "result_ttl", "duration"], ["kindResultTtlMs", "kind_result_ttl", "{}duration"], ["variant", "variant", ""], ["variantShare", "variant_share", ""], ["variantMatch", "variant_match", ""], ["variantMaxFailures", "variant_max_failures", ""], ["variantStopped", "variant_stopped", ""], ["repos", "repos", ""], ["kinds", "kinds", ""], ["paused", "paused", ""], ["newestBy", "newest_by", ""], ["debounceMs", "debounce", "duration"], ["debounceMaxMs", "debounce_max", "duration"], ["stopSuperseded", "stop_superseded", ""], ["ratePeriodMs", "rate_period", "duration"], ["budget", "budget", ""], ["budgetPeriodMs", "budget_period", "duration"], ["maxInFlight", "max_in_flight", ""], ["fairBy", "fair_by", ""], ["tenantWeight", "tenant_weight", "{}"], ["tenantMaxInFlight", "tenant_max_in_flight", "{}"], ["tenantRateLimit", "tenant_rate_limit", "{}"], ["tenantBudget", "tenant_budget", "{}"], ["moreRateLimits", "more_rate_limits", ""], ["moreBudgets", "more_budgets", ""], ["limit", "limit", ""], ["onExpiry", "on_expiry", ""], ["lateDone", "late_done", ""], ["labels", "labels", "{}"], ["counts", "counts", "GroupCounts"], ["flow", "flow", "GroupFlow"], ["resumed", "resumed", "Resumed"]],
+  UpdateGroupResponse: [["name", "name", ""], ["version", "version", ""], ["start", "start", ""], ["maxAttempts", "max_attempts", ""], ["backoffBaseMs", "backoff_base", "duration"], ["backoffMaxMs", "backoff_max", "duration"], ["leaseMs", "lease", "duration"], ["maxBatch", "max_batch", ""], ["orderPolicy", "order_policy", ""], ["strategy", "strategy", ""], ["timeToLiveMs", "time_to_live", "duration"], ["rateLimit", "rate_limit", ""], ["workerRate", "worker_rate", ""], ["workerRateMin", "worker_rate_min", ""], ["resultTtlMs", "result_ttl", "duration"], ["kindResultTtlMs", "kind_result_ttl", "{}duration"], ["variant", "variant", ""], ["variantShare", "variant_share", ""], ["variantMatch", "variant_match", ""], ["variantMaxFailures", "variant_max_failures", ""], ["variantStopped", "variant_stopped", ""], ["repos", "repos", ""], ["kinds", "kinds", ""], ["paused", "paused", ""], ["newestBy", "newest_by", ""], ["debounceMs", "debounce", "duration"], ["debounceMaxMs", "debounce_max", "duration"], ["stopSuperseded", "stop_superseded", ""], ["ratePeriodMs", "rate_period", "duration"], ["budget", "budget", ""], ["budgetPeriodMs", "budget_period", "duration"], ["maxInFlight", "max_in_flight", ""], ["fairBy", "fair_by", ""], ["tenantWeight", "tenant_weight", "{}"], ["tenantMaxInFlight", "tenant_max_in_flight", "{}"], ["tenantRateLimit", "tenant_rate_limit", "{}"], ["tenantBudget", "tenant_budget", "{}"], ["moreRateLimits", "more_rate_limits", ""], ["moreBudgets", "more_budgets", ""], ["limit", "limit", ""], ["onExpiry", "on_expiry", ""], ["lateDone", "late_done", ""], ["labels", "labels", "{}"], ["stateful", "stateful", ""], ["stateTtlMs", "state_ttl", "duration"], ["maxDepth", "max_depth", ""], ["counts", "counts", "GroupCounts"], ["flow", "flow", "GroupFlow"], ["resumed", "resumed", "Resumed"]],
   Resumed: [["pauseEnded", "pause_ended", ""], ["holdEnded", "hold_ended", ""], ["heldUntil", "held_until", "time"], ["incomplete", "incomplete", ""]],
   DeleteGroupResponse: [["deleted", "deleted", ""]],
   ListGroupsResponse: [["groups", "groups", "Group"], ["total", "total", ""], ["unanswered", "unanswered", ""]],
-  Group: [["name", "name", ""], ["version", "version", ""], ["start", "start", ""], ["maxAttempts", "max_attempts", ""], ["backoffBaseMs", "backoff_base", "duration"], ["backoffMaxMs", "backoff_max", "duration"], ["leaseMs", "lease", "duration"], ["maxBatch", "max_batch", ""], ["orderPolicy", "order_policy", ""], ["strategy", "strategy", ""], ["timeToLiveMs", "time_to_live", "duration"], ["rateLimit", "rate_limit", ""], ["workerRate", "worker_rate", ""], ["workerRateMin", "worker_rate_min", ""], ["resultTtlMs", "result_ttl", "duration"], ["kindResultTtlMs", "kind_result_ttl", "{}duration"], ["variant", "variant", ""], ["variantShare", "variant_share", ""], ["variantMatch", "variant_match", ""], ["variantMaxFailures", "variant_max_failures", ""], ["variantStopped", "variant_stopped", ""], ["repos", "repos", ""], ["kinds", "kinds", ""], ["paused", "paused", ""], ["newestBy", "newest_by", ""], ["debounceMs", "debounce", "duration"], ["debounceMaxMs", "debounce_max", "duration"], ["stopSuperseded", "stop_superseded", ""], ["ratePeriodMs", "rate_period", "duration"], ["budget", "budget", ""], ["budgetPeriodMs", "budget_period", "duration"], ["maxInFlight", "max_in_flight", ""], ["fairBy", "fair_by", ""], ["tenantWeight", "tenant_weight", "{}"], ["tenantMaxInFlight", "tenant_max_in_flight", "{}"], ["tenantRateLimit", "tenant_rate_limit", "{}"], ["tenantBudget", "tenant_budget", "{}"], ["moreRateLimits", "more_rate_limits", ""], ["moreBudgets", "more_budgets", ""], ["limit", "limit", ""], ["onExpiry", "on_expiry", ""], ["lateDone", "late_done", ""], ["labels", "labels", "{}"], ["counts", "counts", "GroupCounts"], ["flow", "flow", "GroupFlow"]],
-  ResolveGroupResponse: [["name", "name", ""], ["version", "version", ""], ["start", "start", ""], ["maxAttempts", "max_attempts", ""], ["backoffBaseMs", "backoff_base", "duration"], ["backoffMaxMs", "backoff_max", "duration"], ["leaseMs", "lease", "duration"], ["maxBatch", "max_batch", ""], ["orderPolicy", "order_policy", ""], ["strategy", "strategy", ""], ["timeToLiveMs", "time_to_live", "duration"], ["rateLimit", "rate_limit", ""], ["workerRate", "worker_rate", ""], ["workerRateMin", "worker_rate_min", ""], ["resultTtlMs", "result_ttl", "duration"], ["kindResultTtlMs", "kind_result_ttl", "{}duration"], ["variant", "variant", ""], ["variantShare", "variant_share", ""], ["variantMatch", "variant_match", ""], ["variantMaxFailures", "variant_max_failures", ""], ["variantStopped", "variant_stopped", ""], ["repos", "repos", ""], ["kinds", "kinds", ""], ["paused", "paused", ""], ["newestBy", "newest_by", ""], ["debounceMs", "debounce", "duration"], ["debounceMaxMs", "debounce_max", "duration"], ["stopSuperseded", "stop_superseded", ""], ["ratePeriodMs", "rate_period", "duration"], ["budget", "budget", ""], ["budgetPeriodMs", "budget_period", "duration"], ["maxInFlight", "max_in_flight", ""], ["fairBy", "fair_by", ""], ["tenantWeight", "tenant_weight", "{}"], ["tenantMaxInFlight", "tenant_max_in_flight", "{}"], ["tenantRateLimit", "tenant_rate_limit", "{}"], ["tenantBudget", "tenant_budget", "{}"], ["moreRateLimits", "more_rate_limits", ""], ["moreBudgets", "more_budgets", ""], ["limit", "limit", ""], ["onExpiry", "on_expiry", ""], ["lateDone", "late_done", ""], ["labels", "labels", "{}"], ["counts", "counts", "GroupCounts"], ["flow", "flow", "GroupFlow"]],
+  Group: [["name", "name", ""], ["version", "version", ""], ["start", "start", ""], ["maxAttempts", "max_attempts", ""], ["backoffBaseMs", "backoff_base", "duration"], ["backoffMaxMs", "backoff_max", "duration"], ["leaseMs", "lease", "duration"], ["maxBatch", "max_batch", ""], ["orderPolicy", "order_policy", ""], ["strategy", "strategy", ""], ["timeToLiveMs", "time_to_live", "duration"], ["rateLimit", "rate_limit", ""], ["workerRate", "worker_rate", ""], ["workerRateMin", "worker_rate_min", ""], ["resultTtlMs", "result_ttl", "duration"], ["kindResultTtlMs", "kind_result_ttl", "{}duration"], ["variant", "variant", ""], ["variantShare", "variant_share", ""], ["variantMatch", "variant_match", ""], ["variantMaxFailures", "variant_max_failures", ""], ["variantStopped", "variant_stopped", ""], ["repos", "repos", ""], ["kinds", "kinds", ""], ["paused", "paused", ""], ["newestBy", "newest_by", ""], ["debounceMs", "debounce", "duration"], ["debounceMaxMs", "debounce_max", "duration"], ["stopSuperseded", "stop_superseded", ""], ["ratePeriodMs", "rate_period", "duration"], ["budget", "budget", ""], ["budgetPeriodMs", "budget_period", "duration"], ["maxInFlight", "max_in_flight", ""], ["fairBy", "fair_by", ""], ["tenantWeight", "tenant_weight", "{}"], ["tenantMaxInFlight", "tenant_max_in_flight", "{}"], ["tenantRateLimit", "tenant_rate_limit", "{}"], ["tenantBudget", "tenant_budget", "{}"], ["moreRateLimits", "more_rate_limits", ""], ["moreBudgets", "more_budgets", ""], ["limit", "limit", ""], ["onExpiry", "on_expiry", ""], ["lateDone", "late_done", ""], ["labels", "labels", "{}"], ["stateful", "stateful", ""], ["stateTtlMs", "state_ttl", "duration"], ["maxDepth", "max_depth", ""], ["counts", "counts", "GroupCounts"], ["flow", "flow", "GroupFlow"]],
+  ResolveGroupResponse: [["name", "name", ""], ["version", "version", ""], ["start", "start", ""], ["maxAttempts", "max_attempts", ""], ["backoffBaseMs", "backoff_base", "duration"], ["backoffMaxMs", "backoff_max", "duration"], ["leaseMs", "lease", "duration"], ["maxBatch", "max_batch", ""], ["orderPolicy", "order_policy", ""], ["strategy", "strategy", ""], ["timeToLiveMs", "time_to_live", "duration"], ["rateLimit", "rate_limit", ""], ["workerRate", "worker_rate", ""], ["workerRateMin", "worker_rate_min", ""], ["resultTtlMs", "result_ttl", "duration"], ["kindResultTtlMs", "kind_result_ttl", "{}duration"], ["variant", "variant", ""], ["variantShare", "variant_share", ""], ["variantMatch", "variant_match", ""], ["variantMaxFailures", "variant_max_failures", ""], ["variantStopped", "variant_stopped", ""], ["repos", "repos", ""], ["kinds", "kinds", ""], ["paused", "paused", ""], ["newestBy", "newest_by", ""], ["debounceMs", "debounce", "duration"], ["debounceMaxMs", "debounce_max", "duration"], ["stopSuperseded", "stop_superseded", ""], ["ratePeriodMs", "rate_period", "duration"], ["budget", "budget", ""], ["budgetPeriodMs", "budget_period", "duration"], ["maxInFlight", "max_in_flight", ""], ["fairBy", "fair_by", ""], ["tenantWeight", "tenant_weight", "{}"], ["tenantMaxInFlight", "tenant_max_in_flight", "{}"], ["tenantRateLimit", "tenant_rate_limit", "{}"], ["tenantBudget", "tenant_budget", "{}"], ["moreRateLimits", "more_rate_limits", ""], ["moreBudgets", "more_budgets", ""], ["limit", "limit", ""], ["onExpiry", "on_expiry", ""], ["lateDone", "late_done", ""], ["labels", "labels", "{}"], ["stateful", "stateful", ""], ["stateTtlMs", "state_ttl", "duration"], ["maxDepth", "max_depth", ""], ["counts", "counts", "GroupCounts"], ["flow", "flow", "GroupFlow"]],
   GetGroupHistoryResponse: [["group", "group", "Group"], ["minutes", "minutes", "GroupMinute"], ["forecast", "forecast", "ForecastMinute"], ["unanswered", "unanswered", ""]],
   GroupMinute: [["at", "at", "time"], ["arrived", "arrived", ""], ["done", "done", ""], ["failed", "failed", ""], ["unsettled", "unsettled", ""], ["demand", "demand", ""]],
   ForecastMinute: [["at", "at", "time"], ["demand", "demand", ""]],
@@ -4111,6 +4376,15 @@ const shapes: Shapes = {
   RetryNowResponse: [["backoffs", "backoffs", "int64"], ["delays", "delays", "int64"], ["debounces", "debounces", "int64"]],
   PromoteRepositoryResponse: [["promoted", "promoted", ""], ["unorderedRepoId", "unordered_repo_id", ""]],
   SeekGroupResponse: [["group", "group", ""], ["to", "to", "time"], ["keepMs", "keep", "duration"], ["warning", "warning", ""]],
+  GetStateResponse: [["state", "state", "bytes"], ["changedAt", "changed_at", "time"]],
+  ListStatesResponse: [["states", "states", "StateInfo"], ["cursor", "cursor", ""]],
+  StateInfo: [["repoId", "repo_id", ""], ["bytes", "bytes", ""], ["changedAt", "changed_at", "time"]],
+  SetStateResponse: [],
+  DeleteStateResponse: [["deleted", "deleted", ""], ["erasure", "erasure", "Erasure"]],
+  Erasure: [["erased", "erased", ""], ["confirmed", "confirmed", ""], ["pending", "pending", ""], ["reasons", "reasons", ""], ["unsearched", "unsearched", ""]],
+  ListTimersResponse: [["timers", "timers", "TimerInfo"], ["cursor", "cursor", ""]],
+  TimerInfo: [["repoId", "repo_id", ""], ["name", "name", ""], ["dueAt", "due_at", "time"], ["kind", "kind", ""], ["bytes", "bytes", ""]],
+  CancelTimerResponse: [["cancelled", "cancelled", ""], ["erasure", "erasure", "Erasure"]],
   ListRepositoriesResponse: [["repos", "repos", "RepositorySummary"], ["cursor", "cursor", ""], ["unanswered", "unanswered", ""]],
   RepositorySummary: [["repoId", "repo_id", ""], ["backlog", "backlog", "int64"], ["backlogBytes", "backlog_bytes", "int64"], ["oldestAcceptedAt", "oldest_accepted_at", "time"], ["lastMinute", "last_minute", "int64"]],
   ListStuckRepositoriesResponse: [["repos", "repos", "StuckRepository"], ["more", "more", ""], ["unanswered", "unanswered", ""]],
@@ -4122,13 +4396,13 @@ const shapes: Shapes = {
   LimitsInput: [["tier", "tier", ""], ["packetsPerSecond", "packets_per_second", "int64"], ["bytesPerSecond", "bytes_per_second", ""], ["burstMs", "burst", "duration"], ["connections", "connections", "int64"], ["requests", "requests", "int64"], ["groups", "groups", "int64"]],
   UpdateNamespaceResponse: [["name", "name", ""], ["version", "version", ""], ["retentionMs", "retention", "duration"], ["dedupWindowMs", "dedup_window", "duration"], ["maxPacketBytes", "max_packet_bytes", "int64"], ["backlogPackets", "backlog_packets", "int64"], ["backlogBytes", "backlog_bytes", "int64"], ["diskBytes", "disk_bytes", "int64"], ["keepMs", "keep", "duration"], ["limits", "limits", "Limits"]],
   DeleteNamespaceResponse: [["deleted", "deleted", ""]],
-  GetNamespaceResponse: [["name", "name", ""], ["version", "version", ""], ["retentionMs", "retention", "duration"], ["dedupWindowMs", "dedup_window", "duration"], ["maxPacketBytes", "max_packet_bytes", "int64"], ["backlogPackets", "backlog_packets", "int64"], ["backlogBytes", "backlog_bytes", "int64"], ["diskBytes", "disk_bytes", "int64"], ["keepMs", "keep", "duration"], ["limits", "limits", "Limits"], ["effective", "effective", "NamespaceSettings"], ["packets", "packets", "int64"], ["bytes", "bytes", "int64"], ["deadBytes", "dead_bytes", "int64"], ["groups", "groups", ""], ["unanswered", "unanswered", ""]],
+  GetNamespaceResponse: [["name", "name", ""], ["version", "version", ""], ["retentionMs", "retention", "duration"], ["dedupWindowMs", "dedup_window", "duration"], ["maxPacketBytes", "max_packet_bytes", "int64"], ["backlogPackets", "backlog_packets", "int64"], ["backlogBytes", "backlog_bytes", "int64"], ["diskBytes", "disk_bytes", "int64"], ["keepMs", "keep", "duration"], ["limits", "limits", "Limits"], ["effective", "effective", "NamespaceSettings"], ["packets", "packets", "int64"], ["bytes", "bytes", "int64"], ["deadBytes", "dead_bytes", "int64"], ["heldBytes", "held_bytes", "int64"], ["groups", "groups", ""], ["unanswered", "unanswered", ""]],
   NamespaceSettings: [["retentionMs", "retention", "duration"], ["dedupWindowMs", "dedup_window", "duration"], ["maxPacketBytes", "max_packet_bytes", "int64"], ["backlogPackets", "backlog_packets", "int64"], ["backlogBytes", "backlog_bytes", "int64"], ["diskBytes", "disk_bytes", "int64"], ["keepMs", "keep", "duration"], ["limits", "limits", "Limits"]],
   ListNamespacesResponse: [["namespaces", "namespaces", "Namespace"], ["cursor", "cursor", ""]],
   Namespace: [["name", "name", ""], ["version", "version", ""], ["retentionMs", "retention", "duration"], ["dedupWindowMs", "dedup_window", "duration"], ["maxPacketBytes", "max_packet_bytes", "int64"], ["backlogPackets", "backlog_packets", "int64"], ["backlogBytes", "backlog_bytes", "int64"], ["diskBytes", "disk_bytes", "int64"], ["keepMs", "keep", "duration"], ["limits", "limits", "Limits"]],
   CreateScheduleResponse: [["name", "name", ""], ["version", "version", ""], ["cron", "cron", ""], ["timeZone", "time_zone", ""], ["packet", "packet", "ScheduleDefinitionCodePacket"], ["lastAt", "last_at", "time"], ["nextAt", "next_at", "time"]],
   ScheduleDefinitionCodePacket: [["repoId", "repo_id", ""], ["priority", "priority", ""], ["content", "content", "bytes"], ["contentEncoding", "content_encoding", ""], ["metadata", "metadata", "{}"], ["kind", "kind", ""], ["timeToLiveMs", "time_to_live", "duration"], ["traceparent", "traceparent", ""], ["cost", "cost", ""]],
-  CodePacketInput: [["repoId", "repo_id", ""], ["content", "content", "bytes"], ["metadata", "metadata", "{}"], ["packetId", "packet_id", ""], ["position", "position", "PositionInput"], ["priority", "priority", ""], ["contentEncoding", "content_encoding", ""], ["kind", "kind", ""], ["timeToLiveMs", "time_to_live", "duration"], ["deliverAfterMs", "deliver_after", "duration"], ["createdAt", "created_at", "time"], ["traceparent", "traceparent", ""], ["contentCrc32c", "content_crc32c", ""], ["cost", "cost", ""], ["unordered", "unordered", ""], ["idByContent", "id_by_content", ""], ["depth", "depth", ""], ["idWindowMs", "id_window", "duration"], ["forgetIdle", "forget_idle", ""], ["text", "text", ""], ["json", "json", "json"]],
+  CodePacketInput: [["repoId", "repo_id", ""], ["content", "content", "bytes"], ["metadata", "metadata", "{}"], ["packetId", "packet_id", ""], ["position", "position", "PositionInput"], ["priority", "priority", ""], ["contentEncoding", "content_encoding", ""], ["kind", "kind", ""], ["timeToLiveMs", "time_to_live", "duration"], ["deliverAfterMs", "deliver_after", "duration"], ["createdAt", "created_at", "time"], ["traceparent", "traceparent", ""], ["contentCrc32c", "content_crc32c", ""], ["cost", "cost", ""], ["unordered", "unordered", ""], ["idByContent", "id_by_content", ""], ["depth", "depth", ""], ["idWindowMs", "id_window", "duration"], ["forgetIdle", "forget_idle", ""], ["timer", "timer", ""], ["timerInMs", "timer_in", "duration"], ["timerAt", "timer_at", "time"], ["text", "text", ""], ["json", "json", "json"]],
   PositionInput: [["producer", "producer", ""], ["epoch", "epoch", "int64"], ["sequence", "sequence", "int64"]],
   UpdateScheduleResponse: [["name", "name", ""], ["version", "version", ""], ["cron", "cron", ""], ["timeZone", "time_zone", ""], ["packet", "packet", "ScheduleDefinitionCodePacket"], ["lastAt", "last_at", "time"], ["nextAt", "next_at", "time"]],
   DeleteScheduleResponse: [["deleted", "deleted", ""]],
@@ -4204,8 +4478,8 @@ const shapes: Shapes = {
   CountDeadLettersRequest: [["repo", "repo", ""], ["reason", "reason", ""], ["errorGroup", "error_group", ""], ["errorText", "error_text", ""], ["since", "since", "time"], ["until", "until", "time"], ["cursor", "cursor", ""]],
   RedriveDeadLettersRequest: [["repoId", "repo_id", ""], ["sequence", "sequence", "int64"], ["reason", "reason", ""], ["rate", "rate", ""], ["limit", "limit", ""], ["cursor", "cursor", ""], ["until", "until", "time"], ["since", "since", "time"], ["errorGroup", "error_group", ""], ["errorText", "error_text", ""], ["letters", "letters", "DeadLetterRefInput"]],
   DiscardDeadLettersRequest: [["repoId", "repo_id", ""], ["sequence", "sequence", "int64"], ["reason", "reason", ""], ["limit", "limit", ""], ["cursor", "cursor", ""], ["until", "until", "time"], ["since", "since", "time"], ["errorGroup", "error_group", ""], ["errorText", "error_text", ""], ["letters", "letters", "DeadLetterRefInput"], ["rate", "rate", ""]],
-  CreateGroupRequest: [["name", "name", ""], ["start", "start", ""], ["maxAttempts", "max_attempts", ""], ["backoffBaseMs", "backoff_base", "duration"], ["backoffMaxMs", "backoff_max", "duration"], ["leaseMs", "lease", "duration"], ["maxBatch", "max_batch", ""], ["orderPolicy", "order_policy", ""], ["timeToLiveMs", "time_to_live", "duration"], ["strategy", "strategy", ""], ["rateLimit", "rate_limit", ""], ["workerRate", "worker_rate", ""], ["workerRateMin", "worker_rate_min", ""], ["resultTtlMs", "result_ttl", "duration"], ["kindResultTtlMs", "kind_result_ttl", "{}duration"], ["variant", "variant", ""], ["variantShare", "variant_share", ""], ["variantMatch", "variant_match", ""], ["variantMaxFailures", "variant_max_failures", ""], ["repos", "repos", ""], ["kinds", "kinds", ""], ["paused", "paused", ""], ["newestBy", "newest_by", ""], ["debounceMs", "debounce", "duration"], ["debounceMaxMs", "debounce_max", "duration"], ["stopSuperseded", "stop_superseded", ""], ["ratePeriodMs", "rate_period", "duration"], ["budget", "budget", ""], ["budgetPeriodMs", "budget_period", "duration"], ["maxInFlight", "max_in_flight", ""], ["fairBy", "fair_by", ""], ["tenantWeight", "tenant_weight", "{}"], ["tenantMaxInFlight", "tenant_max_in_flight", "{}"], ["tenantRateLimit", "tenant_rate_limit", "{}"], ["tenantBudget", "tenant_budget", "{}"], ["moreRateLimits", "more_rate_limits", ""], ["moreBudgets", "more_budgets", ""], ["limit", "limit", ""], ["onExpiry", "on_expiry", ""], ["lateDone", "late_done", ""], ["labels", "labels", "{}"]],
-  UpdateGroupRequest: [["start", "start", ""], ["maxAttempts", "max_attempts", ""], ["backoffBaseMs", "backoff_base", "duration"], ["backoffMaxMs", "backoff_max", "duration"], ["leaseMs", "lease", "duration"], ["maxBatch", "max_batch", ""], ["orderPolicy", "order_policy", ""], ["timeToLiveMs", "time_to_live", "duration"], ["strategy", "strategy", ""], ["rateLimit", "rate_limit", ""], ["workerRate", "worker_rate", ""], ["workerRateMin", "worker_rate_min", ""], ["resultTtlMs", "result_ttl", "duration"], ["kindResultTtlMs", "kind_result_ttl", "{}duration"], ["variant", "variant", ""], ["variantShare", "variant_share", ""], ["variantMatch", "variant_match", ""], ["variantMaxFailures", "variant_max_failures", ""], ["repos", "repos", ""], ["kinds", "kinds", ""], ["paused", "paused", ""], ["newestBy", "newest_by", ""], ["debounceMs", "debounce", "duration"], ["debounceMaxMs", "debounce_max", "duration"], ["stopSuperseded", "stop_superseded", ""], ["ratePeriodMs", "rate_period", "duration"], ["budget", "budget", ""], ["budgetPeriodMs", "budget_period", "duration"], ["maxInFlight", "max_in_flight", ""], ["fairBy", "fair_by", ""], ["tenantWeight", "tenant_weight", "{}"], ["tenantMaxInFlight", "tenant_max_in_flight", "{}"], ["tenantRateLimit", "tenant_rate_limit", "{}"], ["tenantBudget", "tenant_budget", "{}"], ["moreRateLimits", "more_rate_limits", ""], ["moreBudgets", "more_budgets", ""], ["limit", "limit", ""], ["onExpiry", "on_expiry", ""], ["lateDone", "late_done", ""], ["labels", "labels", "{}"]],
+  CreateGroupRequest: [["name", "name", ""], ["start", "start", ""], ["maxAttempts", "max_attempts", ""], ["backoffBaseMs", "backoff_base", "duration"], ["backoffMaxMs", "backoff_max", "duration"], ["leaseMs", "lease", "duration"], ["maxBatch", "max_batch", ""], ["orderPolicy", "order_policy", ""], ["timeToLiveMs", "time_to_live", "duration"], ["strategy", "strategy", ""], ["rateLimit", "rate_limit", ""], ["workerRate", "worker_rate", ""], ["workerRateMin", "worker_rate_min", ""], ["resultTtlMs", "result_ttl", "duration"], ["kindResultTtlMs", "kind_result_ttl", "{}duration"], ["variant", "variant", ""], ["variantShare", "variant_share", ""], ["variantMatch", "variant_match", ""], ["variantMaxFailures", "variant_max_failures", ""], ["repos", "repos", ""], ["kinds", "kinds", ""], ["paused", "paused", ""], ["newestBy", "newest_by", ""], ["debounceMs", "debounce", "duration"], ["debounceMaxMs", "debounce_max", "duration"], ["stopSuperseded", "stop_superseded", ""], ["ratePeriodMs", "rate_period", "duration"], ["budget", "budget", ""], ["budgetPeriodMs", "budget_period", "duration"], ["maxInFlight", "max_in_flight", ""], ["fairBy", "fair_by", ""], ["tenantWeight", "tenant_weight", "{}"], ["tenantMaxInFlight", "tenant_max_in_flight", "{}"], ["tenantRateLimit", "tenant_rate_limit", "{}"], ["tenantBudget", "tenant_budget", "{}"], ["moreRateLimits", "more_rate_limits", ""], ["moreBudgets", "more_budgets", ""], ["limit", "limit", ""], ["onExpiry", "on_expiry", ""], ["lateDone", "late_done", ""], ["labels", "labels", "{}"], ["stateful", "stateful", ""], ["stateTtlMs", "state_ttl", "duration"], ["maxDepth", "max_depth", ""]],
+  UpdateGroupRequest: [["start", "start", ""], ["maxAttempts", "max_attempts", ""], ["backoffBaseMs", "backoff_base", "duration"], ["backoffMaxMs", "backoff_max", "duration"], ["leaseMs", "lease", "duration"], ["maxBatch", "max_batch", ""], ["orderPolicy", "order_policy", ""], ["timeToLiveMs", "time_to_live", "duration"], ["strategy", "strategy", ""], ["rateLimit", "rate_limit", ""], ["workerRate", "worker_rate", ""], ["workerRateMin", "worker_rate_min", ""], ["resultTtlMs", "result_ttl", "duration"], ["kindResultTtlMs", "kind_result_ttl", "{}duration"], ["variant", "variant", ""], ["variantShare", "variant_share", ""], ["variantMatch", "variant_match", ""], ["variantMaxFailures", "variant_max_failures", ""], ["repos", "repos", ""], ["kinds", "kinds", ""], ["paused", "paused", ""], ["newestBy", "newest_by", ""], ["debounceMs", "debounce", "duration"], ["debounceMaxMs", "debounce_max", "duration"], ["stopSuperseded", "stop_superseded", ""], ["ratePeriodMs", "rate_period", "duration"], ["budget", "budget", ""], ["budgetPeriodMs", "budget_period", "duration"], ["maxInFlight", "max_in_flight", ""], ["fairBy", "fair_by", ""], ["tenantWeight", "tenant_weight", "{}"], ["tenantMaxInFlight", "tenant_max_in_flight", "{}"], ["tenantRateLimit", "tenant_rate_limit", "{}"], ["tenantBudget", "tenant_budget", "{}"], ["moreRateLimits", "more_rate_limits", ""], ["moreBudgets", "more_budgets", ""], ["limit", "limit", ""], ["onExpiry", "on_expiry", ""], ["lateDone", "late_done", ""], ["labels", "labels", "{}"], ["stateful", "stateful", ""], ["stateTtlMs", "state_ttl", "duration"], ["maxDepth", "max_depth", ""]],
   ListGroupsRequest: [["counts", "counts", ""], ["by", "by", ""], ["contains", "contains", ""], ["limit", "limit", ""], ["offset", "offset", ""]],
   GetPositionRequest: [["repoId", "repo_id", ""], ["sequence", "sequence", "int64"]],
   PurgeGroupRequest: [["mark", "mark", ""]],
@@ -4217,7 +4491,13 @@ const shapes: Shapes = {
   PurgeTenantRequest: [["tenant", "tenant", ""], ["mark", "mark", ""]],
   RetryNowRequest: [["repoId", "repo_id", ""], ["sequence", "sequence", "int64"], ["all", "all", ""], ["backoffOnly", "backoff_only", ""]],
   PromoteRepositoryRequest: [["repoId", "repo_id", ""]],
-  SeekGroupRequest: [["to", "to", ""]],
+  SeekGroupRequest: [["state", "state", ""], ["to", "to", ""]],
+  GetStateRequest: [["repo", "repo", ""]],
+  ListStatesRequest: [["prefix", "prefix", ""], ["limit", "limit", ""], ["cursor", "cursor", ""]],
+  SetStateRequest: [["repoId", "repo_id", ""], ["state", "state", "bytes"]],
+  DeleteStateRequest: [["repo", "repo", ""], ["erase", "erase", ""], ["waitMs", "wait_ms", ""]],
+  ListTimersRequest: [["repo", "repo", ""], ["limit", "limit", ""], ["cursor", "cursor", ""]],
+  CancelTimerRequest: [["repo", "repo", ""], ["name", "name", ""], ["erase", "erase", ""], ["waitMs", "wait_ms", ""]],
   ListRepositoriesRequest: [["by", "by", ""], ["group", "group", ""], ["prefix", "prefix", ""], ["limit", "limit", ""], ["cursor", "cursor", ""]],
   ListStuckRepositoriesRequest: [["limit", "limit", ""]],
   CancelPacketRequest: [["group", "group", ""], ["chain", "chain", ""]],
@@ -4520,6 +4800,49 @@ export class Admin {
   seekGroup(group: string, request: SeekGroupRequest = {}, options?: AdminOptions): Promise<SeekGroupResponse> {
     const route = { method: "POST", path: "/v1/groups/{group}/seek", fixed: "", query: [], request: "SeekGroupRequest", answer: "SeekGroupResponse", idempotent: false, lasts: false };
     return invoke(this.#send, shapes, route, [group], request, options) as Promise<SeekGroupResponse>;
+  }
+
+  /** GetState returns a repository's state in a stateful group. NOT_FOUND means that it has none. */
+  getState(group: string, request: GetStateRequest = {}, options?: AdminOptions): Promise<GetStateResponse> {
+    const route = { method: "GET", path: "/v1/groups/{group}/state", fixed: "", query: ["repo"], request: "GetStateRequest", answer: "GetStateResponse", idempotent: true, lasts: false };
+    return invoke(this.#send, shapes, route, [group], request, options) as Promise<GetStateResponse>;
+  }
+
+  /** ListStates lists the repositories that have a state in a group, by name. It returns no states. */
+  listStates(group: string, request: ListStatesRequest = {}, options?: AdminOptions): Promise<ListStatesResponse> {
+    const route = { method: "GET", path: "/v1/groups/{group}/states", fixed: "", query: ["prefix", "limit", "cursor"], request: "ListStatesRequest", answer: "ListStatesResponse", idempotent: true, lasts: false };
+    return invoke(this.#send, shapes, route, [group], request, options) as Promise<ListStatesResponse>;
+  }
+
+  /**
+   * SetState replaces a repository's state. A worker that holds the repository loses its lease, and no
+   * attempt is charged.
+   */
+  setState(group: string, request: SetStateRequest = {}, options?: AdminOptions): Promise<SetStateResponse> {
+    const route = { method: "POST", path: "/v1/groups/{group}/state", fixed: "", query: [], request: "SetStateRequest", answer: "SetStateResponse", idempotent: false, lasts: false };
+    return invoke(this.#send, shapes, route, [group], request, options) as Promise<SetStateResponse>;
+  }
+
+  /** DeleteState deletes a repository's state, and ends its lease as SetState does. It may be repeated. */
+  deleteState(group: string, request: DeleteStateRequest = {}, options?: AdminOptions): Promise<DeleteStateResponse> {
+    const route = { method: "DELETE", path: "/v1/groups/{group}/state", fixed: "", query: ["repo", "erase", "wait_ms"], request: "DeleteStateRequest", answer: "DeleteStateResponse", idempotent: false, lasts: true };
+    return invoke(this.#send, shapes, route, [group], request, options) as Promise<DeleteStateResponse>;
+  }
+
+  /** ListTimers lists the timers that have not fired, by repository and name. It returns no contents. */
+  listTimers(request: ListTimersRequest = {}, options?: AdminOptions): Promise<ListTimersResponse> {
+    const route = { method: "GET", path: "/v1/timers", fixed: "", query: ["repo", "limit", "cursor"], request: "ListTimersRequest", answer: "ListTimersResponse", idempotent: true, lasts: false };
+    return invoke(this.#send, shapes, route, [], request, options) as Promise<ListTimersResponse>;
+  }
+
+  /**
+   * CancelTimer cancels a timer. If the timer has fired, its packet is withdrawn from the groups that have
+   * not started it. It may be repeated. A key needs the permission to publish to the repository, or admin for
+   * an erase.
+   */
+  cancelTimer(request: CancelTimerRequest = {}, options?: AdminOptions): Promise<CancelTimerResponse> {
+    const route = { method: "DELETE", path: "/v1/timers", fixed: "", query: ["repo", "name", "erase", "wait_ms"], request: "CancelTimerRequest", answer: "CancelTimerResponse", idempotent: true, lasts: true };
+    return invoke(this.#send, shapes, route, [], request, options) as Promise<CancelTimerResponse>;
   }
 
   /**

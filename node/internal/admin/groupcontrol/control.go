@@ -123,7 +123,7 @@ func (c *Control) purge(ctx context.Context, id repository.GroupID, mark string)
 		return nil, err
 	}
 	remedy := "the purge may take effect in some partitions: repeat the purge with the same mark"
-	if err := c.mark(ctx, id, repository.MarkPurge, then, remedy); err != nil {
+	if err := c.mark(ctx, id, repository.MarkPurge, false, then, remedy); err != nil {
 		return nil, err
 	}
 	return resp, nil
@@ -140,6 +140,10 @@ func (c *Control) SeekGroup(ctx context.Context, q *waystationv1.SeekGroupReques
 		return nil, err
 	}
 	id, err := c.cfg.Group(ctx, q.GetGroup())
+	if err != nil {
+		return nil, err
+	}
+	resets, err := resetsState(q.GetState(), c.cfg.Settings(id).Stateful)
 	if err != nil {
 		return nil, err
 	}
@@ -161,11 +165,22 @@ func (c *Control) SeekGroup(ctx context.Context, q *waystationv1.SeekGroupReques
 		now.positions[i] = position{timeMs: atMs}
 	}
 	remedy := fmt.Sprintf("the seek may take effect in some partitions: seek again to %s, which delivers their packets since then once more", at.Format(time.RFC3339Nano))
-	if err := c.mark(ctx, id, repository.MarkSeek, now, remedy); err != nil {
+	if err := c.mark(ctx, id, repository.MarkSeek, resets, now, remedy); err != nil {
 		return nil, err
 	}
 	keep := time.Duration(now.keepMs) * time.Millisecond
 	return &waystationv1.SeekGroupResponse{To: timestamppb.New(at), Keep: durationpb.New(keep), Warning: keepWarning(ctx, atMs, nowMs, keep)}, nil
+}
+
+// resetsState reads a seek's choice. A stateful group has no default, because either choice can spoil its states.
+func resetsState(choice string, stateful bool) (bool, error) {
+	switch {
+	case choice == "" && stateful:
+		return false, refuse.Invalid("state", "is missing, and the group is stateful: give keep to apply the packets to the present states, or reset to delete all states first")
+	case choice != "" && choice != "keep" && choice != "reset":
+		return false, refuse.Invalid("state", fmt.Sprintf("%.40q is unknown: want keep or reset", choice))
+	}
+	return choice == "reset" && stateful, nil
 }
 
 func checkSeek(q *waystationv1.SeekGroupRequest) error {
@@ -245,11 +260,11 @@ func (c *Control) askLeaders(ctx context.Context, id repository.GroupID) ([]answ
 
 // mark makes every partition apply a mark at its position. All attempts carry the same request number, so a partition
 // applies the mark once, even if its answer is lost. Its children remember the number too.
-func (c *Control) mark(ctx context.Context, id repository.GroupID, kind repository.MarkKind, counted *count, remedy string) error {
+func (c *Control) mark(ctx context.Context, id repository.GroupID, kind repository.MarkKind, resetsState bool, counted *count, remedy string) error {
 	request := rand.Uint64() | 1 // never 0
 	_, err := inAllPartitions(ctx, c, "did not confirm", remedy, func(ctx context.Context, p repository.PartitionID) (*peerv1.MarkGroupResponse, error) {
 		at := counted.positionOf(p, c.cfg.Layout().Initial)
-		req := &peerv1.MarkGroupRequest{Partition: uint32(p), Group: uint32(id), Request: request, Kind: uint32(kind), AtMs: at.timeMs, Index: at.index}
+		req := &peerv1.MarkGroupRequest{Partition: uint32(p), Group: uint32(id), Request: request, Kind: uint32(kind), AtMs: at.timeMs, Index: at.index, ResetsState: resetsState}
 		return callLeader(ctx, c, req, peerv1.Peer_MarkGroup_FullMethodName, func(ctx context.Context, q *peerv1.MarkGroupRequest) (*peerv1.MarkGroupResponse, error) {
 			return &peerv1.MarkGroupResponse{}, c.leader.mark(ctx, q)
 		})

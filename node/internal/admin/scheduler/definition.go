@@ -89,6 +89,8 @@ func checkPacket(p *waystationv1.CodePacket) (*waystationv1.CodePacket, error) {
 		return nil, refuse.Invalid("id_by_content", "is not allowed in a schedule, which sets the id: leave it out")
 	case p.GetIdWindow() != nil:
 		return nil, refuse.Invalid("id_window", "is not allowed in a schedule, which sets the id: leave it out")
+	case p.GetTimer() != "" || p.GetTimerIn() != nil || p.GetTimerAt() != nil:
+		return nil, refuse.Invalid("timer", "is not allowed in a schedule: choose a later time instead")
 	case p.GetForgetIdle():
 		return nil, refuse.Invalid("forget_idle", "is not allowed in a schedule, whose packets stay in one repository: leave it out")
 	case p.GetDeliverAfter().AsDuration() != 0:

@@ -159,3 +159,11 @@ func qualifyOptionalGroup(ctx context.Context, repo, group *string) (err error) 
 
 // LogTimeMs implements api.Queries.
 func (d Delivery) LogTimeMs() int64 { return d.queries.LogTimeMs() }
+
+// SaveCheckpoint implements api.Queries.
+func (d Delivery) SaveCheckpoint(ctx context.Context, w query.OutputWrite) error {
+	if err := qualifyLane(ctx, &w.Repo, &w.Group); err != nil {
+		return err
+	}
+	return d.queries.SaveCheckpoint(ctx, w)
+}

@@ -197,6 +197,7 @@ type MarkGroupRequest struct {
 	Kind          uint32                 `protobuf:"varint,4,opt,name=kind,proto3" json:"kind,omitempty"`
 	AtMs          int64                  `protobuf:"varint,5,opt,name=at_ms,json=atMs,proto3" json:"at_ms,omitempty"`
 	Index         uint64                 `protobuf:"varint,6,opt,name=index,proto3" json:"index,omitempty"`
+	ResetsState   bool                   `protobuf:"varint,7,opt,name=resets_state,json=resetsState,proto3" json:"resets_state,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -271,6 +272,13 @@ func (x *MarkGroupRequest) GetIndex() uint64 {
 		return x.Index
 	}
 	return 0
+}
+
+func (x *MarkGroupRequest) GetResetsState() bool {
+	if x != nil {
+		return x.ResetsState
+	}
+	return false
 }
 
 type MarkGroupResponse struct {
@@ -845,14 +853,15 @@ const file_waystation_peer_v1_group_control_proto_rawDesc = "" +
 	"\x04held\x18\x06 \x01(\bR\x04held\x12\"\n" +
 	"\rheld_until_ms\x18\a \x01(\x03R\vheldUntilMs\x126\n" +
 	"\n" +
-	"shared_use\x18\b \x03(\v2\x17.waystation.v1.LimitUseR\tsharedUse\"\x9f\x01\n" +
+	"shared_use\x18\b \x03(\v2\x17.waystation.v1.LimitUseR\tsharedUse\"\xc2\x01\n" +
 	"\x10MarkGroupRequest\x12\x1c\n" +
 	"\tpartition\x18\x01 \x01(\rR\tpartition\x12\x14\n" +
 	"\x05group\x18\x02 \x01(\rR\x05group\x12\x18\n" +
 	"\arequest\x18\x03 \x01(\x06R\arequest\x12\x12\n" +
 	"\x04kind\x18\x04 \x01(\rR\x04kind\x12\x13\n" +
 	"\x05at_ms\x18\x05 \x01(\x03R\x04atMs\x12\x14\n" +
-	"\x05index\x18\x06 \x01(\x04R\x05index\"\x13\n" +
+	"\x05index\x18\x06 \x01(\x04R\x05index\x12!\n" +
+	"\fresets_state\x18\a \x01(\bR\vresetsState\"\x13\n" +
 	"\x11MarkGroupResponse\"\xd9\x01\n" +
 	"\x0fExpediteRequest\x12\x1c\n" +
 	"\tpartition\x18\x01 \x01(\rR\tpartition\x12\x14\n" +

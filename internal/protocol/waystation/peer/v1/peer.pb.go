@@ -2047,6 +2047,8 @@ type DeliverOpen struct {
 	HidesStarts bool `protobuf:"varint,46,opt,name=hides_starts,json=hidesStarts,proto3" json:"hides_starts,omitempty"`
 	// Outlet distinguishes this pull or stream from others of the same worker. It is 0 for an anonymous worker.
 	Outlet uint32 `protobuf:"varint,47,opt,name=outlet,proto3" json:"outlet,omitempty"`
+	// CarriesState is as in waystation.v1.WorkOpen.
+	CarriesState bool `protobuf:"varint,60,opt,name=carries_state,json=carriesState,proto3" json:"carries_state,omitempty"`
 	// RoomBytes is the room for deliveries. Each uses its unpacked size, and none is sent while no room is left. 0 means no limit.
 	RoomBytes uint64 `protobuf:"varint,48,opt,name=room_bytes,json=roomBytes,proto3" json:"room_bytes,omitempty"`
 	// Confirms promises DeliverRequest.confirmed. A lease that expires with an unconfirmed delivery counts no attempt.
@@ -2181,6 +2183,13 @@ func (x *DeliverOpen) GetOutlet() uint32 {
 		return x.Outlet
 	}
 	return 0
+}
+
+func (x *DeliverOpen) GetCarriesState() bool {
+	if x != nil {
+		return x.CarriesState
+	}
+	return false
 }
 
 func (x *DeliverOpen) GetRoomBytes() uint64 {
@@ -3482,7 +3491,7 @@ const file_waystation_peer_v1_peer_proto_rawDesc = "" +
 	"\n" +
 	"room_bytes\x18\t \x01(\x04R\troomBytes\x12\x1c\n" +
 	"\tconfirmed\x18\n" +
-	" \x01(\x04R\tconfirmed\"\xd6\x03\n" +
+	" \x01(\x04R\tconfirmed\"\xfb\x03\n" +
 	"\vDeliverOpen\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x16\n" +
 	"\x06worker\x18\x02 \x01(\tR\x06worker\x12\x19\n" +
@@ -3497,7 +3506,8 @@ const file_waystation_peer_v1_peer_proto_rawDesc = "" +
 	"\rextra_packets\x18$ \x01(\bR\fextraPackets\x12%\n" +
 	"\x0egrowing_leases\x18- \x01(\bR\rgrowingLeases\x12!\n" +
 	"\fhides_starts\x18. \x01(\bR\vhidesStarts\x12\x16\n" +
-	"\x06outlet\x18/ \x01(\rR\x06outlet\x12\x1d\n" +
+	"\x06outlet\x18/ \x01(\rR\x06outlet\x12#\n" +
+	"\rcarries_state\x18< \x01(\bR\fcarriesState\x12\x1d\n" +
 	"\n" +
 	"room_bytes\x180 \x01(\x04R\troomBytes\x12\x1a\n" +
 	"\bconfirms\x181 \x01(\bR\bconfirms\"^\n" +

@@ -1,0 +1,61 @@
+package delivery
+
+import (
+	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/internal/protocol/wire"
+)
+
+// A packet of a stateful group carries the stored state only if that is certainly the state before this packet. For all other packets the
+// worker continues with what it has made of the state itself, or else releases them. A worker that cannot do that gets one packet in each lease.
+//
+// The stored state is not certain for a packet that is delivered again: its earlier settlement may be applied at any moment. The worker
+// would then run the packet twice, and pass the wrong state on to the next one. That cannot happen with a lease's last packet.
+
+// handoutValues holds the state and the checkpoint of a packet that is about to be handed out.
+type handoutValues struct {
+	readsState, readsCheckpoint, stateFollows bool
+	state, checkpoint                         []byte
+}
+
+// assumedStateBytes stands for a state's size before the state is read. It keeps the largest states of one Take within a few times its limit.
+const assumedStateBytes = 16 << 10
+
+func (v *handoutValues) assumedBytes() int {
+	if v.readsState {
+		return assumedStateBytes
+	}
+	return 0
+}
+
+// planValues decides what a packet is delivered with. The caller holds l.mu.
+func (l *openLease) planValues(at int) handoutValues {
+	v := handoutValues{readsCheckpoint: l.hasCheckpoints || l.redelivered}
+	if l.s.g.cfg.Load().Stateful && !wire.IsUnorderedRepo(l.repo) {
+		first, last := l.batch.Place(at)
+		v.readsState = first && (last || !l.redelivered)
+		v.stateFollows = !v.readsState
+	}
+	return v
+}
+
+// readValues reads what planValues has chosen. After an error the packet is not delivered.
+func (x *handout) readValues() {
+	v, l := &x.values, x.l
+	if x.err != nil || !v.readsState && !v.readsCheckpoint {
+		return
+	}
+	x.err = l.leader.partition.View(func(m *repository.View) (err error) {
+		if v.readsState {
+			if v.state, _, err = m.State(l.s.g.id, l.repo); v.state == nil {
+				v.state = []byte{}
+			}
+		}
+		if v.readsCheckpoint && err == nil {
+			v.checkpoint, err = m.Checkpoint(l.s.g.id, l.repo, x.item.Seq)
+		}
+		return err
+	})
+}
+
+// takesSinglePackets reports whether each of the worker's leases must have one packet. The caller holds s.mu.
+func (s *session) takesSinglePackets() bool { return !s.carriesState && s.g.cfg.Load().Stateful }
