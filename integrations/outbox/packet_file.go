@@ -61,6 +61,9 @@ func encode(p Packet) ([]byte, error) {
 	if most := limits.RepoID - wire.UnorderedSuffixLen; p.Unordered && len(p.RepoID) > most {
 		return nil, fmt.Errorf("repo_id: has %d bytes, at most %d are allowed for an unordered packet", len(p.RepoID), most)
 	}
+	if p.TimerIn != 0 || !p.TimerAt.IsZero() || p.Timer != "" {
+		return nil, errors.New("timer: cannot wait in an outbox, where it could miss its time or its cancel: send it directly")
+	}
 	fields := fieldsOf(p)
 	data := append(make([]byte, 0, headerBytes+wire.SizePacket(fields)), packetMagic...)
 	data = wire.AppendPacket(data[:headerBytes], fields)

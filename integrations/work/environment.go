@@ -22,8 +22,9 @@ func (r *commandRunner) environment(d *client.Delivery) ([]string, error) {
 	}
 	env := make([]string, 0, 64)
 	for _, v := range os.Environ() {
-		// A command gets neither the metadata of an outer worker's packet, nor this worker's key.
-		if !strings.HasPrefix(v, metaVariablePrefix) && !strings.HasPrefix(v, supersededVariablePrefix) && !command.IsSecretVariable(v) {
+		// A command gets neither the metadata and state of an outer worker's packet, nor this worker's key.
+		outer := strings.HasPrefix(v, metaVariablePrefix) || strings.HasPrefix(v, supersededVariablePrefix) || strings.HasPrefix(v, stateFileVariable+"=")
+		if !outer && !command.IsSecretVariable(v) {
 			env = append(env, v)
 		}
 	}

@@ -43,6 +43,14 @@ func (r *commandRunner) handle(lease context.Context, d *client.Delivery) error 
 	if err != nil {
 		return client.Dead(err)
 	}
+	var state stateFile
+	if d.Stateful() {
+		if state, err = newStateFile(d); err != nil {
+			return client.Uncharged(fmt.Errorf("write %s: %w: set TMPDIR to a writable folder", stateFileVariable, err))
+		}
+		defer state.remove()
+		env = append(env, stateFileVariable+"="+state.path)
+	}
 	reportPath, stdout, stderr := newReportPath(), r.newOutput(d, r.streams.Out), &stderrBuffer{}
 	cmd, err := r.run(lease, d, append(env, "WAYSTATION_REPORT="+reportPath), stdout.writer, stderr)
 	report, reportErr := takeReport(reportPath)
@@ -53,6 +61,8 @@ func (r *commandRunner) handle(lease context.Context, d *client.Delivery) error 
 		d.SetCost(*report.cost)
 	}
 	switch {
+	case err == nil && d.Stateful():
+		return errors.Join(state.attachTo(d), stdout.attachTo(d, r.streams.Err))
 	case err == nil:
 		return stdout.attachTo(d, r.streams.Err)
 	case errors.Is(err, errTimedOut):

@@ -65,6 +65,7 @@ func (c *Config) newRequest(ctx context.Context, url string, d *client.Delivery,
 		h.Set("Webhook-Timestamp", timestampHeader(now))
 		h.Set("Webhook-Signature", signatureHeader(c.Keys, id, now, d.Content))
 	}
+	setStateHeader(h, d)
 	c.addMetadataHeaders(r, d)
 	return r, nil
 }

@@ -24,13 +24,14 @@ const closeWait = 2 * time.Second
 // reply holds a response's body. A long body is truncated to the largest allowed result plus one byte, so the excess can be detected.
 type reply struct {
 	provider.Answer
-	body []byte
+	header http.Header
+	body   []byte
 }
 
 // readBody reads as much of the response as is needed to settle the packet. It reads an event stream completely,
 // because any event may report an error. The abort function must cancel the request.
 func (f *Forwarder) readBody(resp *http.Response, d *client.Delivery, abort func()) (*reply, *provider.Failure) {
-	r := new(reply)
+	r := &reply{header: resp.Header}
 	switch {
 	case resp.StatusCode/100 != 2:
 		return r, provider.ReadError(resp, f.cfg.Retry.Has)

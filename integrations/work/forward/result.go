@@ -21,8 +21,8 @@ func (f *Forwarder) finish(d *client.Delivery, r *reply) error {
 	if d.SetResult(r.body[:min(len(r.body), limit)]); len(r.body) > limit && limit > 0 {
 		f.cfg.Warn(d, fmt.Sprintf("the result is truncated to %d bytes: --max-result keeps up to %d, or with 0 no result", limit, maxResultBytes))
 	}
-	if f.cfg.Next == nil {
-		return nil
+	if err := f.cfg.takeState(r.header, d); err != nil || f.cfg.Next == nil {
+		return err
 	}
 	return f.cfg.Next(d, r.body[:min(len(r.body), maxResultBytes)], tooLarge)
 }
