@@ -20,7 +20,7 @@ const fullPacketText = `packet{repo_id:"r" content:"123456789" metadata{key:"k" 
 	id_window{seconds:6} forget_idle:true}`
 
 func fullPacket() *Packet {
-	return &Packet{"r", []byte("123456789"), map[string]string{"k": "v"}, "id", PriorityLow, EncodingGzip, "kind", 9 * time.Second, 8 * time.Second, unix(7), "trace", 8, false, false, 6 * time.Second, true, "c/2", "c/1"}
+	return &Packet{"r", []byte("123456789"), map[string]string{"k": "v"}, "id", PriorityLow, EncodingGzip, "kind", 9 * time.Second, 8 * time.Second, 0, time.Time{}, "", unix(7), "trace", 8, false, false, 6 * time.Second, true, "c/2", "c/1"}
 }
 
 // plainPacket is fullPacket without the fields for which a client first asks for the cluster's feature level.

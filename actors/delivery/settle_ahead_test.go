@@ -164,7 +164,7 @@ func TestNextLeaderKnowsWhatWasReturnedAhead(t *testing.T) {
 // The client libraries settle in order without waiting for answers. If their next packets are refused, they fail the packet.
 func TestStreamDoesNotOvertakeARefusedSettlement(t *testing.T) {
 	withAnyOrder(t, false, func(t *testing.T, w *testWorker, b []Delivery) {
-		w.settle(withNext(done(&b[0]), &waystationv1.CodePacket{RepoId: "other"})).want(refuse.CodeInvalidArgument)
+		w.settle(withNext(done(&b[0]), &waystationv1.CodePacket{Unordered: true})).want(refuse.CodeInvalidArgument)
 		second := w.settle(done(&b[1]))
 		actorstest.Pass(2 * time.Second)
 		w.settle(retry(&b[0], "no")).want("OK")

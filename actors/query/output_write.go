@@ -78,7 +78,9 @@ func (h *Handler) WriteOutput(ctx context.Context, w OutputWrite) (*waystationv1
 	if err := addPacketFields(ctx, p, cmd); err != nil {
 		return nil, err
 	}
-	if p, err = h.awaitTurn(ctx, p, len(w.Data)); err != nil {
+	p, leave, err := h.awaitTurn(ctx, p, len(w.Data))
+	defer leave()
+	if err != nil {
 		return nil, err
 	}
 	add := func(e *repository.EntryBuilder) {
@@ -94,9 +96,11 @@ func (h *Handler) WriteOutput(ctx context.Context, w OutputWrite) (*waystationv1
 // repository.LevelWithdrawn.
 func (h *Handler) SaveCheckpoint(ctx context.Context, w OutputWrite) error {
 	g, p, err := h.prepareWrite(&w)
-	if err == nil {
-		p, err = h.awaitTurn(ctx, p, len(w.Data))
+	if err != nil {
+		return err
 	}
+	p, leave, err := h.awaitTurn(ctx, p, len(w.Data))
+	defer leave()
 	if err != nil {
 		return err
 	}
@@ -130,16 +134,17 @@ func (h *Handler) prepareWrite(w *OutputWrite) (repository.GroupID, Partition, e
 }
 
 // awaitTurn waits until a partition has room for a write of so many bytes. The caller must propose exactly one command to the result.
-func (h *Handler) awaitTurn(ctx context.Context, p Partition, bytes int) (Partition, error) {
+// It must call leave when it stops waiting for that command, also after an error.
+func (h *Handler) awaitTurn(ctx context.Context, p Partition, bytes int) (_ Partition, leave func(), _ error) {
 	queue, size := h.outputQueues.LoadOrCreate(p.ID(), newOutputQueue), int64(outputWriteOverhead+bytes)
-	defer queue.queued.Add(-size)
+	leave = func() { queue.queued.Add(-size) }
 	if queue.queued.Add(size) > maxQueuedOutputBytes {
-		return nil, refusedOutputBusy
+		return nil, leave, refusedOutputBusy
 	}
 	if err := queue.proposed.Acquire(ctx, size); err != nil {
-		return nil, err
+		return nil, leave, err
 	}
-	return releasing{p, func() { queue.proposed.Release(size) }}, nil
+	return releasing{p, func() { queue.proposed.Release(size) }}, leave, nil
 }
 
 // isErased reports whether the write's packet may have been erased, so that its data must stay out of the log.

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"google.golang.org/protobuf/encoding/protojson"
+	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
@@ -85,6 +86,17 @@ func TestOldContradictionsStayUntilTouched(t *testing.T) {
 	}
 }
 
+func TestStatefulSettings(t *testing.T) {
+	c := repository.DefaultGroupConfig("g")
+	testkit.Equal(t, "without state", refusedField(applyGroupSettings(new(c), settingsOf(t, `"state_ttl":"9s"`), true)), "state_ttl")
+	testkit.NoError(t, applyGroupSettings(&c, settingsOf(t, `"stateful":true,"state_ttl":"9s"`), true))
+	got := testkit.Must(groupToProto(meta.ConsumerGroup{Settings: c.Append(nil)})).GetSettings()
+	testkit.Prints(t, "settings", "true 9s", got.GetStateful(), got.GetStateTtl().AsDuration())
+	for change, want := range map[string]string{`"stateful":false`: "stateful", `"late_done":true`: "late_done", `"newest_by":"kind"`: "newest_by"} {
+		testkit.Equal(t, change, refusedField(applyGroupSettings(new(c), settingsOf(t, change), false)), want)
+	}
+}
+
 func TestEveryGroupSettingComesBack(t *testing.T) {
 	want := settingsOf(t, `"start":"2020-01-02T03:04:05.006Z","max_attempts":2,"backoff_base":"3s","backoff_max":"4s","lease":"5s","max_batch":6,
 		"order_policy":"park","time_to_live":"8s","strategy":"sticky","rate_limit":100,"worker_rate":16,"worker_rate_min":15,"result_ttl":"20s",
@@ -93,6 +105,7 @@ func TestEveryGroupSettingComesBack(t *testing.T) {
 		"rate_period":"2s","budget":55,"budget_period":"56s","max_in_flight":57,"fair_by":"owner","tenant_weight":{"a":61,"b":62},
 		"tenant_max_in_flight":{"*":"2"},"tenant_rate_limit":{"*":"3/m,4/h","a":"0"},"tenant_budget":{"b":"5/s"},"more_rate_limits":"200/m,300/d","more_budgets":"66/h","limit":"l",
 		"on_expiry":"delete","late_done":true,"labels":{"a":"b"}`)
+	want.Stateful, want.StateTtl, want.MaxDepth = new(false), durationpb.New(0), new(uint32(70)) // TestStatefulSettings has the other values
 	fields := want.ProtoReflect().Descriptor().Fields()
 	for i := range fields.Len() {
 		testkit.Equal(t, "the test sets "+fields.Get(i).TextName(), want.ProtoReflect().Has(fields.Get(i)), true)

@@ -47,6 +47,7 @@ func withLeaders(t *testing.T, test func(t *testing.T, l *leaders)) {
 			Group:        func(context.Context, string) (repository.GroupID, error) { return l.group, nil },
 			RequireLevel: func(context.Context, uint32, string) error { l.raised = true; return l.levelErr },
 			FeatureLevel: func() uint32 { return repository.LevelManaged },
+			Settings:     func(repository.GroupID) repository.GroupConfig { return repository.GroupConfig{} },
 		})
 		test(t, l)
 	})
