@@ -107,18 +107,20 @@ func TestWorkMessagesKeepEveryField(t *testing.T) {
 		w := s.worker(WithWorkerName("n"), WithLease(time.Second), WithMaxBatch(2), WithConcurrency(3), WithWorkerVersion("v"), WithWorkerWeight(4), WithVariant("x"), metadata)
 		q := w.received().(*waystationv1.WorkRequest)
 		q.Open.Worker = q.GetOpen().GetWorker()[:2]
-		w.compare(q, `open{group:"g" worker:"n-" name:"n" lease_ms:1000 max_batch:2 credit:3 version:"v" weight:4 variant:"x" metadata{key:"k" value:"v"} heartbeat_ms:10000 large_messages:true existing_group:true concurrency:3 reports_started:true ranges:true}`)
+		w.compare(q, `open{group:"g" worker:"n-" name:"n" lease_ms:1000 max_batch:2 credit:3 version:"v" weight:4 variant:"x" metadata{key:"k" value:"v"} heartbeat_ms:10000 large_messages:true existing_group:true concurrency:3 reports_started:true ranges:true carries_state:true}`)
 		w.send(`deliveries{`, strings.Replace(fullPacketText, "{", "{depth:9 ", 1), `superseded:10 superseded_metadata{key:"base" value:"a"}
 			sequence:1 attempt:2 lease_token:3 lease_ms:60000 lease_expires_at{seconds:2000000000 nanos:5}
-			redelivered:true accepted_at{seconds:4} redrive_of:5 suspect:true first_sequence:6 extra:true starts_first:true tenant:"acme"}`)
+			redelivered:true accepted_at{seconds:4} redrive_of:5 suspect:true first_sequence:6 extra:true starts_first:true tenant:"acme"
+			checkpoint:"half" max_depth:11}`)
 		h := w.starts("r")
 		w.send(answerOf("unknown", 1), renewalOf(strings.Repeat("u", 150))) // must not overwrite the content
 		testkit.Equal(t, "delivery", *h.Delivery, Delivery{
 			"r", "id", 1, PriorityLow, 2, 3, p.Content, EncodingGzip, fullPacket().Metadata, "kind", "trace",
 			unix(7), unix(4), unix(13), unix(2e9).Add(5), true, 5, "acme", true, 6, 8, 9, "c/2", "c/1", 6 * time.Second, true, 10,
 			map[string]string{"base": "a"},
+			[]byte("half"),
 			reply{},
-			h.worker, nil, 0xe3069283, true, time.Minute, 0, true, true, "",
+			h.worker, nil, 0xe3069283, true, time.Minute, 0, true, nil, false, 11, true, "",
 		})
 		elapse(2 * time.Second)
 		w.says(`renewals{repo_id:"r" lease_token:3}`) // the age of a redelivered lease is unknown
