@@ -31,6 +31,7 @@ from ._packet import (
 from ._publisher import INTERRUPTED_TIMEOUT, Publisher, report_unsent
 from ._runtime import PerProcess
 from ._settings import TLS, Settings, StrPath
+from ._timer import is_timer
 from ._transport import Transport, path_of
 from ._window import Admission, Pending
 from .admin import _SHAPES
@@ -124,22 +125,25 @@ class BaseClient:
     def _prepare(self, repo: str, content: Content | None, options: Mapping[str, Any]) -> Pending:
         if self._closed:
             raise ClosedError("the client is closed")
-        content, id, unordered = content_of(content, options), "", False
+        content, id, unordered, timer = content_of(content, options), "", False, False
         if options:
-            id, unordered = options.get("id") or "", bool(options.get("unordered"))
+            id, unordered, timer = options.get("id") or "", bool(options.get("unordered")), is_timer(options)
             if unordered and not id and not options.get("id_by_content"):
                 id = random_name()  # the node needs an id to recognize a resent unordered packet
                 options = {**options, "id": id}
         if self._tracing is None:
             data = encode_packet(repo, content, options, self._compression)
-            return Pending(self._publishers.get().window, repo, id, data, unordered)
-        send = self._tracing.send(repo, content := to_bytes(content), options)
-        try:
-            data = encode_packet(repo, content, send.options, self._compression)
-        except InvalidArgumentError as error:
-            send.fail(error)
-            raise
-        return send.pending(self._publishers.get().window, repo, id, data, unordered)
+            packet = Pending(self._publishers.get().window, repo, id, data, unordered)
+        else:
+            send = self._tracing.send(repo, content := to_bytes(content), options)
+            try:
+                data = encode_packet(repo, content, send.options, self._compression)
+            except InvalidArgumentError as error:
+                send.fail(error)
+                raise
+            packet = send.pending(self._publishers.get().window, repo, id, data, unordered)
+        packet._timer = timer
+        return packet
 
     def _prepare_batch(self, repo: str, packets: Iterable[BatchPacket]) -> tuple[list[Pending], WaystationError | None]:
         """Prepare packets until one is invalid. Return the prepared packets, and the error if there was one."""
@@ -198,6 +202,8 @@ class BaseClient:
         self, repo: str, content: Content, group: str, timeout: float | None, options: Mapping[str, Any]
     ) -> _results.Result:
         packet = build_packet(repo, content, options, self._compression)
+        if is_timer(options):
+            raise InvalidArgumentError("is not allowed in a call, which needs a sequence: use publish", field="timer")
         if not packet.packet_id and not packet.id_by_content:
             packet.packet_id = random_name()
         began = time.monotonic()

@@ -26,6 +26,7 @@ class Cluster:
 
     def __init__(self, given: Sequence[str]) -> None:
         self.id = ""
+        self.supports_timers = False  # true once a node has confirmed it
         self._given = given
         self._stated: dict[str, str] = {}  # the id that each address has stated last
         self._reported: set[str] = set()  # the other clusters that a warning has named
@@ -54,7 +55,7 @@ class Cluster:
         present = await asyncio.gather(*(self._answers(address, transport) for address in addresses))
         if not any(present) and not transport.closed and (chosen := self._commonest()) not in ("", self.id):
             log.warning("changed from cluster %s to cluster %s, because no node of the former answers", self.id, chosen)
-            self.id = chosen
+            self.id, self.supports_timers = chosen, False
 
     async def _answers(self, address: str, transport: Prober) -> bool:
         """Report whether a node of the cluster answers, even if it is not ready.

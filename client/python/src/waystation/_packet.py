@@ -4,14 +4,17 @@ from __future__ import annotations
 
 import functools
 import json
+import math
 import os
 from collections.abc import Iterable, Iterator, Mapping
+from datetime import datetime
 from typing import Any, Literal, NamedTuple, TypedDict, TypeVar
 
 from . import _proto
 from ._compression import MAX_DECODED, compressor
 from ._duration import Duration, to_seconds
 from ._errors import InvalidArgumentError, check_type, wrong_type
+from ._timer import check_timer, is_timer
 
 Content = bytes | bytearray | memoryview | str
 
@@ -22,7 +25,7 @@ _MAX_OVERHEAD = 60 << 10  # a node allows 64 KiB besides the content, and the po
 _MAX_DURATION = 315_576_000_000  # the most seconds that a google.protobuf.Duration can hold
 _COMPRESS_FROM = 1024
 _PRIORITIES = {"normal": 0, "high": 1, "low": 2}
-_PLAIN_OPTIONS = {"id": "packet_id"} | {
+_PLAIN_OPTIONS = {"id": "packet_id", "timer": "timer"} | {
     name: name for name in ("kind", "cost", "unordered", "id_by_content", "forget_idle", "traceparent", "from_worker")
 }
 _WANTED = {"cost": "an int"} | dict.fromkeys(("unordered", "id_by_content", "forget_idle"), "True or False")
@@ -42,6 +45,13 @@ class PacketOptions(TypedDict, total=False):
     time_to_live: Duration | None
     """The packet becomes a dead letter if it still waits after this time."""
     deliver_after: Duration | None
+    """The packet waits for this long, and the repository's later packets wait behind it."""
+    timer_in: Duration | None
+    """The packet is a timer: it enters its repository only after this time, and delays nothing until then."""
+    timer_at: datetime | None
+    """Like `timer_in`, with a time that is at most 366 days ahead. Without a time zone, it is local."""
+    timer: str | None
+    """The timer's name. A later timer of that name in the same repository replaces it."""
     cost: int | None
     """The packet's estimated share of a group's budget."""
     unordered: bool | None
@@ -62,6 +72,7 @@ class Receipt(NamedTuple):
     """For an unordered packet, this is the name with its suffix."""
     id: str
     sequence: int
+    """It is 0 for a timer, which gets its sequence when it fires."""
     duplicate: bool = False
     """The packet was already stored. The client's own resends can also set this."""
     content_differs: bool = False
@@ -137,6 +148,8 @@ def build_packet(repo: str, content: Content, options: Mapping[str, Any], compre
         raise wrong_type(name, value, _WANTED.get(name, "a str")) from None
     except ValueError as error:
         raise InvalidArgumentError(str(error), field=name) from None
+    if options.get("timer") or is_timer(options):
+        check_timer(packet)
     return packet
 
 
@@ -158,10 +171,16 @@ def encode_packet(repo: str, content: Content, options: Mapping[str, Any], compr
 @functools.lru_cache(1 << 14)
 def _repo_field(repo: str) -> bytes:
     """Validate a repository name. Return its encoded field, followed by the protobuf tag of the content field."""
+    name = encode_repo(repo)
+    return b"\x0a" + _proto.varint(len(name)) + name + b"\x12"
+
+
+def encode_repo(repo: str) -> bytes:
+    check_type("repo", repo, str, "a str")
     name = to_bytes(repo, "repo")
     if not 0 < len(name) <= _MAX_REPO:
         raise InvalidArgumentError(f"{len(name)} bytes: a name has 1 to {_MAX_REPO}", field="repo")
-    return b"\x0a" + _proto.varint(len(name)) + name + b"\x12"
+    return name
 
 
 def _set_option(packet: Any, name: str, value: Any) -> None:
@@ -175,7 +194,13 @@ def _set_option(packet: Any, name: str, value: Any) -> None:
         if value not in _PRIORITIES:
             raise ValueError(f"{value!r} is not a priority: use 'normal', 'high' or 'low'")
         packet.priority = _PRIORITIES[value]
+    elif name == "timer_at":
+        if not isinstance(value, datetime) or value.timestamp() < 1:
+            raise TypeError(f"{value!r} is not a datetime after 1970: for a duration, pass timer_in")
+        packet.timer_at.FromDatetime(value.astimezone())
     elif not isinstance(value := to_seconds(value), int | float) or not 0 <= value <= _MAX_DURATION:
         raise ValueError(f"{value!r} is not a duration: pass seconds or a timedelta, 0 or more")
+    elif name == "timer_in":  # rounded up, so that the timer is not early; the node would read 0 as "no timer"
+        packet.timer_in.FromMilliseconds(max(math.ceil(round(value * 1000, 3)), 1))
     elif value:
         getattr(packet, name).FromMilliseconds(max(round(value * 1000), 1))

@@ -41,6 +41,7 @@ from ._id_warning import IdWarning
 from ._lane import Ended, Lane, Refusal
 from ._packet import Receipt, random_name
 from ._router import Router
+from ._timer import check_support
 from ._transport import Transport
 from ._window import Failure, Pending, Window
 
@@ -124,7 +125,7 @@ class Publisher:
 
     def _claim(self, bundle: Bundle) -> BundleFrame | None:
         """Build one request for the whole bundle. Return None if its packets must be queued one by one instead."""
-        if self.window.closed or any(p._unordered or p._traced for p in bundle.prepared.values()):
+        if self.window.closed or any(p._unordered or p._traced or p._timer for p in bundle.prepared.values()):
             return None
         self._take_new()
         known = self._lanes
@@ -338,6 +339,8 @@ class Publisher:
 
     async def _exchange(self, address: str, frame: Frame) -> tuple[Sequence[Any], bool]:
         """Send a frame. Return a PublishResult or a Refusal for each packet, and whether there is a Refusal."""
+        if not self._transport.cluster.supports_timers and (refusals := await self._refuse_timers(address, frame)):
+            return refusals, True
         headers = ROUTES_HEADERS if self._router.wants_routes(address) else _HEADERS
         request = frame.encode()
         try:
@@ -368,6 +371,19 @@ class Publisher:
             if receipt.content_differs and not receipt.withdrawn.startswith("erased"):  # erasing removes the checksum
                 self._id_warning.log(packet.repo_id, receipt.packet_id or packet.packet_id)
                 return
+
+    async def _refuse_timers(self, address: str, frame: Frame) -> list[Refusal]:
+        """If a frame has a timer that the cluster may not support, return a refusal for each of its packets."""
+        packets: list[Any] = [packet for _, entries in frame.parts for packet in entries]
+        if not any(packet._timer for packet in packets):
+            return []
+        try:
+            check_support(await self._transport.call_at(address, "GET", "/v1/cluster", None, _REQUEST_TIMEOUT))
+        except WaystationError as error:
+            again = Refusal(UnavailableError(f"check the cluster's feature level: {error.message}"))
+            return [Refusal(error) if packet._timer and not error.retriable else again for packet in packets]
+        self._transport.cluster.supports_timers = True
+        return []
 
     async def _post(self, address: str, body: bytes, headers: dict[str, str]) -> bytes:
         transport = self._transport

@@ -39,13 +39,14 @@ class Pending(Entry):
     It is lighter than a concurrent.futures.Future, whose lock and condition would cost more than the rest of a publish.
     """
 
-    __slots__ = ("_callbacks", "_outcome", "_seen", "_unordered", "_window", "id", "repo")
+    __slots__ = ("_callbacks", "_outcome", "_seen", "_timer", "_unordered", "_window", "id", "repo")
     _traced = False  # if true, the first callback ends the packet's tracing span
 
     def __init__(self, window: Window, repo: str, id: str, data: bytes, unordered: bool) -> None:
         self.repo, self.id = repo, id
         self._window, self._data, self._unordered = window, data, unordered
         self._sequence = self._doubts = 0
+        self._timer = False
         self._withdrawn = self._seen = False  # _seen: the program knows the outcome, so `flush` need not report it
         self._batch, self._lane = (), None
         self._outcome: Any = None  # the node's PublishResult, or a WaystationError

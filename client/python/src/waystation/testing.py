@@ -1,4 +1,4 @@
-"""A real node for tests. With pytest, the fixture `waystation_node` provides one."""
+"""Helpers for tests: a real node, which is also pytest's fixture `waystation_node`, and a simulated group."""
 
 from __future__ import annotations
 
@@ -14,8 +14,9 @@ from typing import Any, Self
 
 from ._async_client import AsyncClient
 from ._client import Client
+from ._simulated import SimulatedGroup
 
-__all__ = ["TemporaryNode"]
+__all__ = ["SimulatedGroup", "TemporaryNode"]
 
 _START_TIMEOUT = 60.0
 _STOP_TIMEOUT = 15.0

@@ -84,8 +84,8 @@ class Batch(Single):
 
     def argument(self, packets: list[Packet]) -> Any:
         for packet in packets:
-            if packet._next or packet._done:  # clear the state left by an earlier handler call
-                packet._next, packet._done = (), None
+            if packet._next or packet._done or packet._state or packet._cancelled_timers:  # from an earlier call
+                packet._discard_effects()
         return packets.copy()
 
     def returned(self, packets: list[Packet], value: object) -> Verdicts:
@@ -120,10 +120,13 @@ class Batch(Single):
         return self.fail(packets, error)
 
     def fail(self, packets: list[Packet], error: BaseException) -> Verdicts:
-        done = self.marked(packets[:-1])
+        done = self._marks(packets[:-1])
         return [*done, _reported(packets[len(done)], error)]
 
     def marked(self, packets: list[Packet]) -> Verdicts:
+        return [] if packets[0]._state else self._marks(packets)  # a state is complete only when the handler returns
+
+    def _marks(self, packets: list[Packet]) -> Verdicts:
         done = []
         for packet in packets:
             if packet._done is None:

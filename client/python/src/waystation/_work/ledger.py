@@ -18,11 +18,12 @@ from collections.abc import Callable
 from .._errors import WaystationError
 from .outcomes import DONE, PLAIN_DONE, UNSTARTED, Retry, Verdict, failure
 from .pacing import RoundTrip
-from .packet import Packet
+from .packet import Packet, share_state
 from .response import Grant
 
 _MAX_ENDED_GRANTS = 1 << 16
 _MIN_RESEND_DELAY = 0.005
+_EFFECTS = ("next", "cancel_timers", "state", "with_following")
 _MAX_TIME_TO_ASK = 5.0  # how long a handler may continue after its worker could not renew the lease in time
 
 
@@ -46,6 +47,8 @@ class Lane:
     waiting_since = 0.0
     handled = 0  # the number of packets that handlers have finished
     handler_time = 0.0
+    state = b""  # the repository's state after the packets that were done under `state_token`
+    state_token = 0
 
     def __init__(self, repo: str) -> None:
         self.repo = repo
@@ -59,6 +62,17 @@ class Lane:
         if until > self.valid_until:
             self.unconfirmed_for = max(self.unconfirmed_for - (until - self.valid_until), 0.0)
             self.valid_until = until
+
+    def knows_state(self) -> bool:
+        """Report whether the next packet's state is known. It is not if earlier packets ran in a lane that is gone."""
+        packet = self.queue[0]
+        return packet._state is None or packet._sent_state is not None or packet.lease_token == self.state_token
+
+    def share_state(self) -> None:
+        """Give the state to the running packets of a stateful group."""
+        if (first := self.running[0])._sent_state is not None:
+            self.state, self.state_token = first._sent_state, first.lease_token
+        share_state(self.running, self.state)
 
 
 class Settlement:
@@ -183,9 +197,9 @@ class Ledger:
         lane, fields = settlement.lane, settlement.verdict.fields
         if not error.retriable and settlement.token == lane.token:
             self._end(lane)
-        if error.code in ("INVALID_ARGUMENT", "PERMISSION_DENIED") and fields.get("next"):
-            # The node refused the follow-up packets. Fail the attempt, so that a later dead letter shows why.
-            settlement.verdict = failure(Retry(f"publish next packets: {error}"), fields["cost"])
+        if error.code in ("INVALID_ARGUMENT", "PERMISSION_DENIED") and any(map(fields.get, _EFFECTS)):
+            # The node refused an effect, such as a next packet. Fail the attempt, so that a dead letter shows why.
+            settlement.verdict = failure(Retry(f"publish next packets: {error}"), fields.get("cost"))
         elif not error.retriable:
             return True
         settlement.sent = False

@@ -29,6 +29,8 @@ class WorkMethods(BaseClient):
 
         The handler returns None, or a list with each packet's result. It may mark packets with `done`. If it raises an
         exception, the first unmarked packet fails. The later packets are delivered again without counting an attempt.
+
+        In a stateful group, the packets share the state. After a failure none is done, and the first is retried alone.
         """
         Worker(self, group, batch_form(handler, options), options).run()
 

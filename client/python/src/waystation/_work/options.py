@@ -102,6 +102,7 @@ class StreamOptions:
     lease: float | None = None
     max_batch: int = 0
     large_leases: bool = False  # whether a busy repository's lease may exceed `max_batch`, and grow
+    carries_state: bool = False  # whether a stateful group may put several packets into one lease
     concurrency: int = 0  # the number of packets that run at once, or 0 if unknown
     stall: float = 3600.0  # how long the node renews the leases of a busy worker
     existing_group: bool = False

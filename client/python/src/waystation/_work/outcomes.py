@@ -7,8 +7,10 @@ import traceback
 from datetime import timedelta
 from typing import Any, NamedTuple
 
+from .. import _proto
 from .._duration import Duration, to_seconds
 from .._errors import WaystationError, wrong_type
+from .._timer import has_time
 from .packet import Packet
 
 DONE, RETRY, DEAD, RELEASE = 1, 2, 3, 4
@@ -17,7 +19,7 @@ OUTCOME_NAMES = {DONE: "done", RETRY: "retry", DEAD: "dead", RELEASE: "release"}
 _MAX_RESULT = 1 << 20
 _MAX_ERROR = 4 << 10
 _MAX_DELAY = 86_400.0
-_MAX_DEPTH = 16
+_DEFAULT_MAX_DEPTH = 16
 
 
 class Retry(Exception):
@@ -103,7 +105,8 @@ UNSTARTED = Verdict(RELEASE, {}, tried=False)  # releases a packet without charg
 def success(packet: Packet, value: object) -> Verdict:
     """Return the verdict for a handler that returned `value`. If the result cannot be stored, the packet becomes a
     dead letter, because another attempt would repeat the work and fail again."""
-    if value is None and packet._cost is None and not packet._next:
+    state = packet._state and packet._state.changed
+    if value is None and packet._cost is None and state is None and not packet._next and not packet._cancelled_timers:
         return PLAIN_DONE
     if isinstance(value, Verdict):  # the mark of a child process
         return value
@@ -115,11 +118,19 @@ def success(packet: Packet, value: object) -> Verdict:
     if len(result) > _MAX_RESULT:
         remedy = "store it elsewhere, and return a reference"
         return failure(Dead(f"the result has {len(result)} bytes, at most {_MAX_RESULT}: {remedy}"), cost)
-    if packet._next and packet.depth >= _MAX_DEPTH:
-        remedy = "check that the chain does not feed itself"
+    if packet._next and _is_too_deep(packet):
+        remedy = "check that the chain does not feed itself, or raise the limit with `group set --max-depth`"
         return failure(Dead(f"a packet of depth {packet.depth} cannot have next packets: {remedy}"), cost)
-    fields = {"result": result, "cost": cost, "next": packet._next}
-    return Verdict(DONE, fields, len(result) + sum(map(len, packet._next)))
+    fields = {"result": result, "cost": cost, "next": packet._next, "state": state}
+    fields["cancel_timers"] = timers = packet._cancelled_timers
+    return Verdict(DONE, fields, sum(map(len, (result, state or b"", *packet._next, *timers))))
+
+
+def _is_too_deep(packet: Packet) -> bool:
+    """Report whether a next packet would exceed the group's limit on depth. A timer starts again at depth 0."""
+    if packet.depth < (packet._delivery.max_depth or _DEFAULT_MAX_DEPTH):
+        return False
+    return not all(has_time(_proto.CodePacket.FromString(data)) for data in packet._next)
 
 
 def failure(error: BaseException, cost: int | None) -> Verdict:

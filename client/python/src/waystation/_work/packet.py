@@ -1,9 +1,11 @@
 from __future__ import annotations
 
+import asyncio
 import concurrent.futures
 import json
 import re
 import threading
+import unicodedata
 from collections.abc import Callable
 from datetime import UTC, datetime
 from typing import Any, Protocol, Unpack
@@ -12,12 +14,14 @@ from .. import _proto
 from .._compression import decompress
 from .._duration import Duration, to_seconds
 from .._errors import InvalidArgumentError
-from .._packet import Content, PacketOptions, build_packet, content_of, to_bytes
+from .._packet import Content, PacketOptions, build_packet, content_of, encode_repo, to_bytes
+from .._timer import is_timer
 from .checksum import crc32c
 from .durations import MAX_LEASE, check_seconds
 
-_MAX_NEXT_PACKETS = 16
-_MAX_NEXT_BYTES = 1 << 20
+MAX_STATE = 256 << 10  # also the limit of a checkpoint
+_MAX_NEXT_PACKETS = 1000  # also the most timers that one settlement cancels
+_MAX_NEXT_BYTES = 4 << 20
 _UNORDERED_SUFFIX = re.compile(r"(?<=.)~unordered-[0-9a-f]{32}\Z", re.DOTALL)
 _PRIORITIES = {1: "high", 2: "low"}
 
@@ -55,6 +59,32 @@ class Origin(Protocol):
 
     def extend_lease(self, packet: Packet, seconds: float) -> None: ...
 
+    def save_checkpoint(self, packet: Packet, data: bytes) -> None:
+        """Block until the checkpoint is durable."""
+
+    def require_timers(self, packet: Packet) -> None:
+        """Raise Retry unless the cluster supports timers. It may block until a node has confirmed that once."""
+
+
+class State:
+    """A repository's state during one handler call. All packets of that repository in the call share it."""
+
+    __slots__ = ("before", "changed")
+
+    def __init__(self, before: bytes) -> None:
+        self.before = before
+        self.changed: bytes | None = None
+
+
+def share_state(packets: list[Packet], before: bytes) -> None:
+    state = State(before)
+    for packet in packets:
+        packet._state = state
+
+
+def parse_state(state: bytes, default: Any) -> Any:
+    return json.loads(state) if state else default
+
 
 class Source:
     """The response that has delivered a packet."""
@@ -90,6 +120,10 @@ class Packet:
     _metadata: dict[str, str] | None = None
     _cost: int | None = None
     _next: tuple[bytes, ...] = ()
+    _cancelled_timers: tuple[str, ...] = ()
+    _state: State | None = None  # None unless the packet is ordered and its group is stateful
+    _sent_state: bytes | None = None  # the state from the node; None if it follows from the lease's earlier packets
+    _checkpoint: bytes | None = None  # what this attempt has saved
     _next_traceparent = ""  # the default traceparent for packets published with `then`; set by tracing
     _done: tuple[object] | None = None  # the result that was passed to `done`
     _send_mark: Callable[[Packet], None] | None = None  # set in a child process, whose parent settles the packet
@@ -167,7 +201,7 @@ class Packet:
 
     @property
     def depth(self) -> int:
-        """0 for a packet from a sender. For one that a handler published with `then`, its parent's depth plus 1."""
+        """0 for a timer or a sender's packet. For one that was published with `then`, its parent's depth plus 1."""
         return int(self._message.depth)
 
     @property
@@ -231,29 +265,110 @@ class Packet:
         self._cost = int(cost)
         self._report_mark()
 
-    def then(self, content: Content | None = None, **options: Unpack[PacketOptions]) -> None:
-        """Publish a packet to the same repository, if and only if this one is settled as done."""
+    @property
+    def state(self) -> bytes:
+        """The repository's state in a stateful group, or what `set_state` was last given. Empty if there is none."""
+        if (state := self._state) is None:
+            return b""
+        return state.before if state.changed is None else state.changed
+
+    def state_json(self, default: Any = None) -> Any:
+        """Parse the state as JSON, or return `default` if there is none. To store a change, call `set_state`."""
+        return parse_state(self.state, default)
+
+    def set_state(self, state: Content | None = None, *, json: object = None) -> None:
+        """Replace the repository's state, if and only if this packet is settled as done. None or b"" deletes it.
+
+        A state above 256 KiB makes the packet a dead letter. The packets of a `work_batch` call share the state.
+        """
+        if self._state is None:
+            cause = "the packet is unordered, or its group is not stateful"
+            raise InvalidArgumentError(f"{cause}: create a group with `group create --stateful`", field="state")
+        if json is not None:
+            state = content_of(state, {"json": json}, "state")
+        self._state.changed = b"" if state is None else to_bytes(state, "state")
+
+    @property
+    def checkpoint(self) -> bytes:
+        """What an attempt at this packet has last saved with `save_checkpoint`. Empty if there is none."""
+        return bytes(self._delivery.checkpoint) if self._checkpoint is None else self._checkpoint
+
+    def save_checkpoint(self, data: Content) -> None:
+        """Store up to 256 KiB of progress for this packet's next attempt, and block until it is durable.
+
+        It works in any group. Raises StaleLeaseError if the lease has ended.
+        """
+        if len(encoded := to_bytes(data, "checkpoint")) > MAX_STATE:
+            cause = f"{len(encoded)} bytes, at most {MAX_STATE}"
+            raise InvalidArgumentError(f"{cause}: store the data elsewhere, and keep a reference", field="checkpoint")
+        self._source.origin.save_checkpoint(self, encoded)
+        self._checkpoint = encoded
+
+    async def save_checkpoint_async(self, data: Content) -> None:
+        """Like `save_checkpoint`, without blocking the event loop."""
+        await asyncio.to_thread(self.save_checkpoint, data)
+
+    def then(self, content: Content | None = None, *, repo: str | None = None, **options: Unpack[PacketOptions]) -> None:
+        """Publish a packet or set a timer, if and only if this packet is settled as done.
+
+        `repo` is any repository of the namespace, and by default this packet's. Unless the packet has a state, a
+        client's first timer blocks while the client asks whether the cluster supports timers.
+        """
         if options.get("unordered"):
-            raise InvalidArgumentError("a next packet stays in its repository: use publish", field="unordered")
+            raise InvalidArgumentError("is not allowed for a next packet: use publish", field="unordered")
+        target = "" if repo is None else unicodedata.normalize("NFC", encode_repo(repo).decode())
+        if target in (self.repo, self.base_repo):
+            target = ""
         if self._next_traceparent and not options.get("traceparent"):
             options["traceparent"] = self._next_traceparent
         following = (
             *self._next,
             build_packet(
-                "", content_of(content, options), options, self._source.origin.compression
+                target, content_of(content, options), options, self._source.origin.compression
             ).SerializeToString(),
         )
         size = sum(map(len, following))
         if len(following) > _MAX_NEXT_PACKETS or size > _MAX_NEXT_BYTES:
             cause = f"{len(following)} packets of {size} bytes, at most {_MAX_NEXT_PACKETS} and {_MAX_NEXT_BYTES}"
             raise InvalidArgumentError(f"{cause}: store large content elsewhere, and send a reference", field="next")
+        if is_timer(options):
+            self._require_timers()
         self._next = following
         self._report_mark()
 
+    def cancel_timer(self, name: str) -> None:
+        """Cancel a timer of this repository, if and only if this packet is settled as done. The timer need not exist.
+
+        The group never gets the timer's packet afterwards, even if the timer has already fired.
+        """
+        if not isinstance(name, str) or not to_bytes(name, "timer"):
+            raise InvalidArgumentError(f"{name!r} is not the name of a timer", field="timer")
+        if len(self._cancelled_timers) == _MAX_NEXT_PACKETS:
+            cause = f"a packet cancels at most {_MAX_NEXT_PACKETS} timers"
+            raise InvalidArgumentError(f"{cause}: cancel the others with a next packet", field="timer")
+        self._require_timers()
+        self._cancelled_timers += (name,)
+        # The node cancels first and then sets, so it would keep a timer that this call has set.
+        messages = zip(self._next, map(_proto.CodePacket.FromString, self._next), strict=True)
+        self._next = tuple(data for data, message in messages if message.repo_id or message.timer != name)
+        self._report_mark()
+
+    def _require_timers(self) -> None:
+        if self._state is None:  # a cluster with a stateful group has timers too
+            self._source.origin.require_timers(self)
+
     def done(self, result: object = None, *, json: object = None) -> None:
-        """Mark this packet of a batch as done. It stays done if the handler later raises, unless it is the last one."""
+        """Mark this packet of a batch as done. It stays done if the handler later raises, unless it is the last one.
+
+        In a stateful group, a batch is done only as a whole. A mark then shows that the packet is not at fault.
+        """
         self._done = (result if json is None else content_of(result, {"json": json}, "result"),)
         self._report_mark()
+
+    def _discard_effects(self) -> None:
+        self._next, self._cancelled_timers, self._done = (), (), None
+        if self._state is not None:
+            self._state.changed = None
 
     def _report_mark(self) -> None:
         if self._done and self._send_mark:

@@ -2,9 +2,10 @@
 
 A thread of the parent passes each call through a pipe, and waits for the verdicts. Only the parent has a stream.
 
-    to the child:   ("call", a WorkResponse), ("cancel", index of a packet), ("exit", None)
+    to the child:   ("call", a WorkResponse), ("cancel", index of a packet), ("answer", exception or None), ("exit", None)
     to the parent:  ("ready", None), ("output", (index, bytes)), ("extend", (index, seconds)),
-                    ("mark", (index, verdict)), ("verdicts", verdicts), ("broken", traceback)
+                    ("mark", (index, verdict)), ("verdicts", verdicts), ("broken", traceback),
+                    and two questions that get an answer: ("checkpoint", (index, bytes)), ("timers", (index, None))
 """
 
 from __future__ import annotations
@@ -23,10 +24,10 @@ from time import monotonic
 from typing import Any
 
 from .. import _proto
-from .._errors import InvalidArgumentError
+from .._errors import InvalidArgumentError, StaleLeaseError, WaystationError
 from .calls import Across, Single
-from .outcomes import Verdicts, success
-from .packet import Output, Packet
+from .outcomes import Retry, Verdicts, success
+from .packet import Output, Packet, share_state
 from .response import Response
 from .scheduler import Scheduler
 from .signals import leave_to_parent
@@ -121,9 +122,8 @@ class ProcessSlot(ThreadSlot):
     def _call(self, packets: list[Packet]) -> Verdicts:
         form = self.scheduler.form
         form.argument(packets)  # clears the marks of an earlier call
-        call = _proto.WorkResponse(deliveries=[packet._delivery for packet in packets])
         try:
-            self._pipe.send(("call", call.SerializeToString()))
+            self._pipe.send(("call", _encode_call(packets)))
         except OSError:  # the child died while idle, so the packets are not at fault
             return self._retire(None)
         self._working, uncancelled = True, dict(enumerate(packets))
@@ -137,6 +137,8 @@ class ProcessSlot(ThreadSlot):
                 packets[detail[0]].output.write(detail[1])
             elif kind == "extend":
                 packets[detail[0]].extend_lease(detail[1])
+            elif kind in ("checkpoint", "timers"):
+                self._answer(kind, packets[detail[0]], detail[1])
             elif kind == "mark":
                 packets[detail[0]]._done = (detail[1],)
             elif kind == "unread":  # the child died before it read the call
@@ -161,6 +163,18 @@ class ProcessSlot(ThreadSlot):
                     self._pipe.send(("cancel", index))
         return []
 
+    def _answer(self, question: str, packet: Packet, data: bytes) -> None:
+        answer: Exception | None = None
+        try:
+            if question == "checkpoint":
+                packet.save_checkpoint(data)
+            else:
+                self.scheduler.origin.require_timers(packet)
+        except (WaystationError, Retry) as error:
+            answer = error
+        with contextlib.suppress(OSError):
+            self._pipe.send(("answer", answer))
+
     def _retire(self, error: Exception | None) -> Verdicts:
         scheduler, packets = self.scheduler, self.packets
         verdicts = scheduler.form.fail(packets, error) if error and packets else None
@@ -168,6 +182,18 @@ class ProcessSlot(ThreadSlot):
             if not self.retired:
                 scheduler.abandon(self, verdicts, monotonic())
         return []
+
+
+def _encode_call(packets: list[Packet]) -> bytes:
+    """Encode a WorkResponse in which each repository's first packet has the state, and all have their checkpoints."""
+    call, previous = _proto.WorkResponse(deliveries=[packet._delivery for packet in packets]), None
+    for packet, delivery in zip(packets, call.deliveries, strict=True):
+        if packet._state and packet._state is not previous:
+            delivery.state, previous = packet._state.before, packet._state
+        if packet._checkpoint is not None:
+            delivery.checkpoint = packet._checkpoint
+    data: bytes = call.SerializeToString()
+    return data
 
 
 def _descendants(pid: int) -> list[int]:
@@ -199,6 +225,8 @@ class _Parent:
         self.packets: list[Packet] = []
         self._pipe = pipe
         self._sending = threading.Lock()
+        self._asking = threading.Lock()
+        self._answers: queue.SimpleQueue[Exception | None] = queue.SimpleQueue()
 
     def open_output(self, packet: Packet) -> Output:
         return _PipedOutput(self, packet)
@@ -206,17 +234,34 @@ class _Parent:
     def extend_lease(self, packet: Packet, seconds: float) -> None:
         self.send("extend", seconds, packet)
 
+    def save_checkpoint(self, packet: Packet, data: bytes) -> None:
+        self._ask("checkpoint", data, packet)
+
+    def require_timers(self, packet: Packet) -> None:
+        self._ask("timers", None, packet)
+
+    def _ask(self, question: str, detail: object, packet: Packet) -> None:
+        with self._asking:
+            if not self.send(question, detail, packet):
+                raise StaleLeaseError("the packet's handler has already returned")
+            if error := self._answers.get():
+                raise error
+
     def send_mark(self, packet: Packet) -> None:
         """Report a `done` mark at once, because this process may be killed before the handler returns."""
         self.send("mark", success(packet, packet._done and packet._done[0]), packet)
 
-    def send(self, kind: str, detail: object, about: Packet | None = None) -> None:
+    def send(self, kind: str, detail: object, about: Packet | None = None) -> bool:
+        """Send a message, unless it is about a packet whose call has ended. Report whether it was sent."""
         with self._sending:
             if about is None:
                 self.packets = []
                 self._pipe.send((kind, detail))
             elif about in self.packets:
                 self._pipe.send((kind, (self.packets.index(about), detail)))
+            else:
+                return False
+        return True
 
     def listen(self) -> None:
         """Read the parent's messages. If the parent dies, exit too, because the parent's leases will expire."""
@@ -228,7 +273,14 @@ class _Parent:
                     for packet in self.packets[detail : detail + 1]:
                         packet._cancel()
                     continue
-                self.packets = [packet for grant in Response(detail or b"", self).grants for packet in grant.packets]
+                if kind == "answer":
+                    self._answers.put(detail)
+                    continue
+                grants = Response(detail or b"", self).grants
+                for grant in grants:
+                    if (stored := grant.packets[0]._sent_state) is not None:
+                        share_state(grant.packets, stored)
+                self.packets = [packet for grant in grants for packet in grant.packets]
                 self.calls.put(self.packets)
         _kill_all(_descendants(os.getpid()))
         os._exit(1)

@@ -8,15 +8,16 @@ from typing import Any, NamedTuple
 
 from .. import _proto
 from .checksum import all_match
-from .packet import Origin, Packet, Source
+from .packet import Origin, Packet, Source, State
 
 _MAX_CHECKED_TOGETHER = 16 << 10  # larger contents are verified separately, as they would slow the combined check
+_TO_FOLLOW = State(b"")  # marks a packet as stateful until its handler call gets the real state
 _Columns = _proto.columns(
     "WorkResponse",
     *("ready", "draining", "returnable", "returned", "ranges", "renewals"),
     *(f"settlements.{name}" for name in ("repo_id", "sequence", "count", "error", "dead")),
     *(f"deliveries.{name}" for name in ("sequence", "lease_token", "lease_ms")),
-    *(f"deliveries.{name}" for name in ("suspect", "redelivered", "starts_first")),
+    *(f"deliveries.{name}" for name in ("suspect", "redelivered", "starts_first", "state", "state_follows")),
     *(f"deliveries.packet.{name}" for name in ("repo_id", "content", "content_crc32c", "content_encoding")),
     "deliveries.lease_expires_at.seconds",
     "deliveries.lease_expires_at.nanos",
@@ -65,6 +66,8 @@ class Response:
             raise _proto.DecodeError("a delivery lacks its repository, sequence or lease token")
         contents, source = self._contents(columns.packet, len(repos)), itertools.repeat(self._source)
         packets = list(map(Packet, source, itertools.count(), repos, sequences, tokens, contents))
+        if columns.state or columns.state_follows:
+            self._add_states(packets)
         runs, leases = _runs(zip(repos, tokens, strict=True)), columns.lease_ms
         expiry = self._expiries(columns)
         if len(leases) == len(packets) and not (columns.suspect or columns.redelivered or columns.starts_first):
@@ -74,6 +77,14 @@ class Response:
             Grant(packets[run], d.lease_ms, expiry(run.start), d.suspect, d.redelivered, d.starts_first)
             for run, d in firsts
         ]
+
+    def _add_states(self, packets: list[Packet]) -> None:
+        for packet, delivery in zip(packets, self._source.message.deliveries, strict=True):
+            if delivery.HasField("state"):
+                packet._sent_state = stored = delivery.state
+                packet._state = State(stored)
+            elif delivery.state_follows:
+                packet._state = _TO_FOLLOW
 
     def _contents(self, columns: Any, count: int) -> list[bytes | None]:
         """Return the verified contents. An element is None if `Packet._unpack` must process that content later."""

@@ -240,6 +240,8 @@ class Scheduler(Session):
         queue = lane.queue
         count = self._per_lane
         lane.running = [queue.popleft()] if count == 1 else [queue.popleft() for _ in range(min(count, len(queue)))]
+        if lane.running[0]._state:
+            lane.share_state()
         self.running += 1
         return lane.running
 
@@ -263,7 +265,7 @@ class Scheduler(Session):
         if lane.queue and disturbed and now - lane.waiting_since < _MAX_SLOT_WAIT:
             return []
         self._isolated, lane.suspect = None, False
-        return self._start(lane) if lane.queue and self.may_start(lane.queue[0], now) else []
+        return self._start(lane) if lane.queue and lane.knows_state() and self.may_start(lane.queue[0], now) else []
 
     def offer(self, now: float) -> None:
         if self.runnable and not self.draining:

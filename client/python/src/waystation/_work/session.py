@@ -22,6 +22,7 @@ from .options import HEARTBEAT, StreamOptions
 from .outcomes import DONE, OUTCOME_NAMES, PLAIN_DONE, RELEASE, RELEASED, UNSTARTED, Settled, Verdict
 from .packet import Origin, Packet
 from .response import Grant, Response
+from .state import join
 
 log = logging.getLogger("waystation")
 
@@ -214,13 +215,18 @@ class Session:
             lane.runnable = False
             if lane.queue and not lane.running and now < lane.valid_until:
                 lane.starts_first = False
-                return lane
+                if lane.knows_state():
+                    return lane
+                self.ledger.release(lane)  # the next lease starts with the stored state
+                self.notify_sender()
         return None
 
     def finish(self, lane: Lane, verdicts: list[Verdict]) -> None:
         """Settle the first running packets, one for each verdict. Queue the others again if the lease is open."""
         packets, lane.running = lane.running, []
         self.running -= 1
+        if packets[0]._state and verdicts:
+            verdicts = self._carry_state(lane, packets[0].lease_token, join(verdicts))
         if verdicts.count(PLAIN_DONE) == len(packets):
             self.ledger.settle_done(lane, packets)
             return
@@ -241,6 +247,15 @@ class Session:
                 lane.known.difference_update(packet.sequence for packet in rest)
         if not lane.unanswered:
             self.ledger.drop_if_unused(lane)
+
+    def _carry_state(self, lane: Lane, token: int, verdicts: list[Verdict]) -> list[Verdict]:
+        """Keep a call's state for the lease's next packet. Return the verdicts to settle."""
+        last = verdicts[-1]
+        if last.outcome != DONE and (lane.lost or token != lane.token):
+            return [last]  # a stale failure is not sent, so the earlier packets would join whatever follows them
+        if (state := last.fields.get("state")) is not None:
+            lane.state = state
+        return verdicts
 
     def notify_sender(self) -> None:
         if self.sender_idle:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import base64
 import concurrent.futures
 import logging
 import time
@@ -12,12 +13,20 @@ from typing import TYPE_CHECKING
 
 from .. import _proto, _runtime
 from .._backoff import RECONNECT_LIMIT, backoff
-from .._errors import NotFoundError, OutcomeUnknownError, UnavailableError, WaystationError, error_from_proto
+from .._errors import (
+    NotFoundError,
+    OutcomeUnknownError,
+    StaleLeaseError,
+    UnavailableError,
+    WaystationError,
+    error_from_proto,
+)
+from .._timer import check_support
 from .._transport import Stream, Transport, path_of
 from .._wire_compression import ACCEPT_GZIP_FRAMES, expand_frame
 from .extension import Extensions
 from .group import check_filter, create_missing
-from .outcomes import Settled
+from .outcomes import Retry, Settled
 from .output import NodeOutput
 from .packet import Output, Packet
 from .pulse import PULSES
@@ -37,6 +46,7 @@ _SILENCE_LIMIT = 12.0  # a healthy node sends a frame at least every 5 s
 _CLOSE_TIMEOUT = 2.0
 _SETTLE_TIMEOUT = 5.0  # the minimum time that a drain waits for answers after the last handler has returned
 _WARNING_INTERVAL = 30.0
+_REQUEST_TIMEOUT = 10.0  # for the requests that a handler waits for; longer than a leader election takes
 
 
 class FrameParser:
@@ -97,6 +107,34 @@ class WorkStream:
 
     def extend_lease(self, packet: Packet, seconds: float) -> None:
         _runtime.submit(self._extensions.extend(self._client._transport, packet, seconds))
+
+    def save_checkpoint(self, packet: Packet, data: bytes) -> None:
+        _runtime.run(self._save_checkpoint(packet, data))
+
+    async def _save_checkpoint(self, packet: Packet, data: bytes) -> None:
+        path = path_of("/v1/groups/{}/checkpoint", self._session.group)
+        lease = {"repo_id": packet.repo, "sequence": str(packet.sequence), "lease_token": str(packet.lease_token)}
+        body = {**lease, "data": base64.b64encode(data).decode()}
+        while not packet._cancelled:
+            try:
+                await self._client._transport.call("POST", path, body, timeout=_REQUEST_TIMEOUT)
+                return
+            except WaystationError as error:
+                if not error.retriable:
+                    raise
+                await asyncio.sleep(error.retry_after)
+        raise StaleLeaseError("the checkpoint was not saved, because the packet is cancelled: end the handler")
+
+    def require_timers(self, packet: Packet) -> None:
+        async def ask() -> None:
+            check_support(await self._client._transport.call("GET", "/v1/cluster", timeout=_REQUEST_TIMEOUT))
+
+        if not self._client._cluster.supports_timers:
+            try:
+                _runtime.run(ask())
+            except WaystationError as error:
+                raise Retry(error, uncharged=True) from None
+            self._client._cluster.supports_timers = True
 
     async def _run(self) -> None:
         """Run the timers. They need a separate task, because a silent node can block the other tasks for seconds."""

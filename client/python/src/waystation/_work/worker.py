@@ -199,6 +199,7 @@ def _stream_options(group: str, form: Single, options: WorkOptions) -> StreamOpt
     elif not max_batch and (credit := options.get("credit")):
         max_batch = max(credit // concurrency, 1)  # divide the credit, so that each handler can get a repository
     declared: dict[str, Any] = {name: to_seconds(value) for name in _DECLARED if (value := options.get(name))}
+    declared["carries_state"] = True
     stall = to_seconds(options.get("time_limit", 3600.0) or math.inf)
     return StreamOptions(
         group, max_batch=max_batch, large_leases=large, concurrency=concurrency * form.size, stall=stall, **declared

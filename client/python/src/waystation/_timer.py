@@ -1,0 +1,45 @@
+"""The checks of a packet that is a timer: of its fields, and of the cluster's support."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+from ._errors import InvalidArgumentError, UnavailableError, WaystationError
+
+LEVEL = 19  # the cluster's feature level that adds timers
+_MAX_NAME = 128
+_MAX_CONTENT = 1 << 20
+
+
+def is_timer(options: Mapping[str, Any]) -> bool:
+    return options.get("timer_in") is not None or options.get("timer_at") is not None
+
+
+def has_time(packet: Any) -> bool:
+    """Report whether a CodePacket is a timer."""
+    return bool(packet.HasField("timer_in") or packet.HasField("timer_at"))
+
+
+def check_timer(packet: Any) -> None:
+    """Check a CodePacket's timer, so that a handler learns of a mistake before it returns. The node checks the time."""
+    if packet.HasField("timer_in") == packet.HasField("timer_at"):
+        raise InvalidArgumentError("needs one time: pass either timer_in or timer_at", field="timer")
+    if len(packet.timer.encode()) > _MAX_NAME or packet.timer.startswith("~"):
+        raise InvalidArgumentError(f"a name has at most {_MAX_NAME} bytes, and does not start with ~", field="timer")
+    if packet.HasField("deliver_after"):
+        raise InvalidArgumentError("is not allowed for a timer: choose a later time instead", field="deliver_after")
+    if packet.unordered and packet.timer:
+        raise InvalidArgumentError("an unordered packet replaces no timer: leave out the name", field="timer")
+    if (size := len(packet.content)) > _MAX_CONTENT:
+        cause = f"has {size} bytes, and a timer may have {_MAX_CONTENT}"
+        raise InvalidArgumentError(f"{cause}: send a reference to the data instead", field="content")
+
+
+def check_support(cluster: Mapping[str, Any]) -> None:
+    """Check the answer of /v1/cluster. An older node would ignore a timer's fields, and deliver its packet at once."""
+    if not cluster.get("cluster_id"):
+        raise UnavailableError("the node has not joined its cluster yet")
+    if max(cluster.get("feature_level", 0), cluster.get("supported_feature_level", 0)) < LEVEL:
+        cause = f"a timer needs the cluster's feature level {LEVEL}"
+        raise WaystationError(f"{cause}: update all nodes", code="UNIMPLEMENTED")
