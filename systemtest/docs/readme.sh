@@ -86,11 +86,12 @@ go run ./node work --group emails --exit-when-empty -- true
 
 go build -o bin/waystation ./node # the guides use the installed program
 PATH=$tree/bin:$PATH
-expect saga-groups 'kinds +saga' 'kinds +release, undo'
-expect steps
-expect saga
-expect release '"state": *"done"' '"state": *"dead"' 'does not build' '^undo acme/api v2$'
-[ "$(grep -c '^release acme/api v1$' steps.log)" = 1 ] || fail "a step ran twice"
+expect stubs
+waystation group create indexer --repos acme/stubs
+echo 'for the stubs' | waystation send --repo acme/stubs
+block stubs 2 > indexer.py
+PYTHONPATH=stubs /usr/bin/python3 -u indexer.py > indexer.log 2>&1 &
+timeout 60 sh -c 'until grep "for the stubs" indexer.log; do sleep 0.2; done' || fail "the gRPC worker got no packet: $(cat indexer.log)"
 expect fence 'acme/fence written' 'acme/fence refused: too late'
 expect github '"packet_id": *"72d3162e' 'a genuine ping of octocat/hello'
 

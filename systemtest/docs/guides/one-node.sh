@@ -86,6 +86,9 @@ await grep 'reviewed: fix the parser' summary
 await sh -c 'waystation slow --group reviewers | grep acme/api'
 expect slow-packets 'COMMIT +WAIT +PROCESS +SETTLE'
 
+new_namespace state
+expect state-commands '^\["tea"\]' 'orders/17 +survey'
+
 new_namespace dead
 waystation send --repo acme/api change.diff
 waystation work --group ci --max 1 -- sh -c 'echo unknown schema >&2; exit 65'

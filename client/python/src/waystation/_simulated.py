@@ -23,6 +23,7 @@ from ._work.state import join
 
 _MAX_AHEAD = timedelta(days=366)
 _BACKOFF = timedelta(seconds=1)
+_LONG_AGO = datetime.min.replace(tzinfo=UTC)
 
 
 @dataclass
@@ -30,7 +31,7 @@ class _Repository:
     state: bytes = b""
     entered: list[Any] = field(default_factory=list)  # the Delivery message of each packet, by sequence
     waiting: deque[Any] = field(default_factory=deque)
-    retry_at: datetime = datetime.min.replace(tzinfo=UTC)
+    retry_at: datetime = _LONG_AGO
     timers: dict[str, tuple[datetime, Any]] = field(default_factory=dict)
     ids: set[str] = field(default_factory=set)
 
@@ -119,7 +120,9 @@ class SimulatedGroup:
             return None
         due: datetime = max(self.now + message.timer_in.ToTimedelta(), message.timer_at.ToDatetime(UTC))
         if due - self.now > _MAX_AHEAD:
-            raise InvalidArgumentError("may be 366 days ahead: set an earlier timer, which sets the next", field="timer")
+            raise InvalidArgumentError(
+                "may be 366 days ahead: set an earlier timer, which sets the next", field="timer"
+            )
         return due
 
     def _accept(self, message: Any, due: datetime | None) -> None:

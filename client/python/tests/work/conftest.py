@@ -138,3 +138,11 @@ def queue(request, tmp_path):
     queue = Queue(User([request.getfixturevalue("waystation_node").address]) if own else Team(), tmp_path)
     yield queue
     queue.close()
+
+
+@pytest.fixture
+def stateful(queue):
+    """Provide a Queue whose group is stateful."""
+    queue.client.admin.delete_group("g")
+    queue.client.admin.create_group("g", stateful=True, backoff_base=0.01, backoff_max=0.01)
+    return queue

@@ -105,8 +105,8 @@ UNSTARTED = Verdict(RELEASE, {}, tried=False)  # releases a packet without charg
 def success(packet: Packet, value: object) -> Verdict:
     """Return the verdict for a handler that returned `value`. If the result cannot be stored, the packet becomes a
     dead letter, because another attempt would repeat the work and fail again."""
-    state = packet._state and packet._state.changed
-    if value is None and packet._cost is None and state is None and not packet._next and not packet._cancelled_timers:
+    state, timers = packet._state.changed if packet._state else None, packet._cancelled_timers
+    if value is None and packet._cost is None and state is None and not packet._next and not timers:
         return PLAIN_DONE
     if isinstance(value, Verdict):  # the mark of a child process
         return value
@@ -121,8 +121,7 @@ def success(packet: Packet, value: object) -> Verdict:
     if packet._next and _is_too_deep(packet):
         remedy = "check that the chain does not feed itself, or raise the limit with `group set --max-depth`"
         return failure(Dead(f"a packet of depth {packet.depth} cannot have next packets: {remedy}"), cost)
-    fields = {"result": result, "cost": cost, "next": packet._next, "state": state}
-    fields["cancel_timers"] = timers = packet._cancelled_timers
+    fields = {"result": result, "cost": cost, "next": packet._next, "state": state, "cancel_timers": timers}
     return Verdict(DONE, fields, sum(map(len, (result, state or b"", *packet._next, *timers))))
 
 

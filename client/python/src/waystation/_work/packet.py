@@ -308,7 +308,9 @@ class Packet:
         """Like `save_checkpoint`, without blocking the event loop."""
         await asyncio.to_thread(self.save_checkpoint, data)
 
-    def then(self, content: Content | None = None, *, repo: str | None = None, **options: Unpack[PacketOptions]) -> None:
+    def then(
+        self, content: Content | None = None, *, repo: str | None = None, **options: Unpack[PacketOptions]
+    ) -> None:
         """Publish a packet or set a timer, if and only if this packet is settled as done.
 
         `repo` is any repository of the namespace, and by default this packet's. Unless the packet has a state, a

@@ -2,7 +2,7 @@
 
 A thread of the parent passes each call through a pipe, and waits for the verdicts. Only the parent has a stream.
 
-    to the child:   ("call", a WorkResponse), ("cancel", index of a packet), ("answer", exception or None), ("exit", None)
+    to the child:   ("call", a WorkResponse), ("cancel", index of a packet), ("answer", error or None), ("exit", None)
     to the parent:  ("ready", None), ("output", (index, bytes)), ("extend", (index, seconds)),
                     ("mark", (index, verdict)), ("verdicts", verdicts), ("broken", traceback),
                     and two questions that get an answer: ("checkpoint", (index, bytes)), ("timers", (index, None))

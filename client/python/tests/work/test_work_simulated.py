@@ -1,0 +1,68 @@
+"""Tests of the test helper SimulatedGroup."""
+
+from datetime import UTC, datetime, timedelta
+
+import pytest
+
+from waystation import Dead, InvalidArgumentError, Retry
+from waystation.testing import SimulatedGroup
+
+START = datetime(2030, 1, 1, tzinfo=UTC)
+
+
+def test_timers_fire_at_their_times():
+    seen = []
+
+    async def handler(packet):
+        seen.append((packet.text, (packet.accepted_at - START).total_seconds()))
+        if packet.text == "tick":
+            packet.then("tick", timer="tick", timer_in=40)
+
+    group = SimulatedGroup(handler, now=START)
+    group.publish("a", "tick")
+    group.publish("b", "replaced", timer="t", timer_in=10)
+    for _ in range(2):
+        group.publish("b", "at", timer="t", timer_at=START + timedelta(seconds=50), id="once")
+    group.advance(80)
+    assert seen == [("tick", 0), ("tick", 40), ("at", 50), ("tick", 80)]
+    assert group.timers("a") == {"tick": START + timedelta(seconds=120)}
+    with pytest.raises(InvalidArgumentError, match="366 days"):
+        group.publish("a", "", timer_in=timedelta(days=367))
+
+
+def test_a_fired_timer_is_withdrawn():
+    seen = []
+    group = SimulatedGroup(lambda packet: (seen.append(packet.text), packet.cancel_timer("t"))[0])
+    group.publish("r", "cancel", deliver_after=20)
+    group.publish("r", "timeout", timer="t", timer_in=10)
+    group.advance(19)
+    assert seen == []
+    group.advance(60)
+    assert seen == ["cancel"]
+
+
+def test_a_failure_has_no_effects():
+    def handler(packet):
+        packet.set_state(packet.state + packet.content[:1])
+        packet.then("", repo="other", timer_in=3600)
+        if packet.text == "bug" and packet.attempt == 1:
+            raise KeyError
+        if packet.text in ("retry", "dead"):
+            raise Retry("later", after=10) if packet.text == "retry" else Dead("never")
+
+    group = SimulatedGroup(handler)
+    with pytest.raises(KeyError):
+        group.publish("r", "bug")
+    for text in "retry", "dead", "ok":
+        group.publish("r", text)
+    group.advance(19)
+    assert (group.state("r"), group.dead) == (b"b", [])
+    group.advance(1)
+    assert [(packet.attempt, error) for packet, error in group.dead] == [(3, "later"), (1, "never")]
+    assert (group.state("r"), len(group.timers("other"))) == (b"bo", 2)
+
+
+def test_a_chain_ends_at_the_limit():
+    group = SimulatedGroup(lambda packet: packet.then("", repo=packet.repo + "+"), max_depth=3)
+    group.publish("r", "")
+    assert [(packet.repo, packet.depth) for packet, _ in group.dead] == [("r+++", 3)]
