@@ -86,8 +86,8 @@ func gapRefusal(expected uint64) *refuse.Refusal {
 	}
 }
 
-// codeRefusal maps Apply's code for a packet to a refusal. It returns nil for OK and Duplicate.
-func codeRefusal(code repository.Code, expected uint64) *refuse.Refusal {
+// CodeRefusal maps Apply's code for a packet to a refusal. It returns nil for OK and Duplicate.
+func CodeRefusal(code repository.Code, expected uint64) *refuse.Refusal {
 	switch code {
 	case repository.OK, repository.Duplicate:
 		return nil
@@ -121,7 +121,7 @@ func outcomeRefusal(o *intake.Outcome) *refuse.Refusal {
 	case intake.Unknown:
 		return refuse.Unknown
 	}
-	return codeRefusal(o.Result.Code, o.Result.Expected)
+	return CodeRefusal(o.Result.Code, o.Result.Expected)
 }
 
 // checkDelay refuses a delay so long that retention would drop the packet before its delivery.

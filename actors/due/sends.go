@@ -30,7 +30,7 @@ func (r *Runner) publishSends(ctx context.Context, p *actors.Partition) (nextMs 
 	refusals, outcomes, accepted := r.offer(ctx, list), make([]repository.Sent, len(list)), 0
 	for i := range list {
 		n := len(list[i].Packets)
-		outcomes[i], refusals = outcomeOf(&list[i], refusals[:n]), refusals[n:]
+		outcomes[i], refusals = OutcomeOf(&list[i], refusals[:n]), refusals[n:]
 		if accepted += outcomes[i].Accepted; outcomes[i].Accepted < n {
 			r.refused.Inc()
 		}
@@ -51,8 +51,8 @@ func (r *Runner) publishSends(ctx context.Context, p *actors.Partition) (nextMs 
 	return 0, err
 }
 
-// outcomeOf sums up the answers to the packets of one queue. A nil refusal is a receipt.
-func outcomeOf(q *repository.DueSends, refusals []*refuse.Refusal) (x repository.Sent) {
+// OutcomeOf sums up the answers to the packets of one queue. A nil refusal is a receipt. It is a pure function, which the simulator runs too.
+func OutcomeOf(q *repository.DueSends, refusals []*refuse.Refusal) (x repository.Sent) {
 	for _, why := range refusals {
 		if why == nil || wasAccepted(why) {
 			x.Accepted++
@@ -77,10 +77,10 @@ func (r *Runner) offer(ctx context.Context, list []repository.DueSends) []*refus
 	frames := map[namespace.ID]*actors.Frame{}
 	for i := range list {
 		id := namespace.Of(list[i].Source)
-		if frames[id] == nil {
-			frames[id] = &actors.Frame{Namespace: id}
-		}
 		for _, raw := range list[i].Packets {
+			if frames[id] == nil {
+				frames[id] = &actors.Frame{Namespace: id}
+			}
 			var packet wire.Packet
 			_ = packet.Parse(raw) // an error is also stored in the packet, which the relay then refuses
 			f := frames[id]
@@ -88,7 +88,9 @@ func (r *Runner) offer(ctx context.Context, list []repository.DueSends) []*refus
 			sink.refusals = append(sink.refusals, refusedUnanswered)
 		}
 	}
-	sink.missing = len(sink.refusals)
+	if sink.missing = len(sink.refusals); sink.missing == 0 {
+		return nil
+	}
 	for _, f := range frames {
 		r.cfg.Offer(f, sink)
 	}

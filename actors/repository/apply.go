@@ -81,6 +81,10 @@ func (m *Machine) applyEntry(term uint64, data []byte) error {
 }
 
 func (m *Machine) applyCommand(kind byte, body []byte, off int) error {
+	if kind == cmdNext || kind == cmdNewState || kind == cmdCancelTimers || kind == cmdSend {
+		return m.applyEffect(kind, body, off)
+	}
+	m.settled = settledRange{} // only the commands directly after a settlement belong to it
 	switch kind {
 	case cmdPublish:
 		return m.applyPublish(body, off, bySender)
@@ -88,8 +92,6 @@ func (m *Machine) applyCommand(kind byte, body []byte, off int) error {
 		return m.applyGrant(kind, body)
 	case cmdSettle, cmdSettleCosted, cmdSettleAhead:
 		return m.applySettle(kind, body)
-	case cmdNext, cmdNewState, cmdCancelTimers, cmdSend:
-		return m.applyEffect(kind, body, off)
 	case cmdSetState:
 		return m.applySetState(body)
 	case cmdCheckpoint:

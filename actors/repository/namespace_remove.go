@@ -100,7 +100,10 @@ func (m *Machine) remainsUntil(ns *state.Namespace, table byte) (until int64, se
 	hadPackets := ns.Counts.Accepted != [Priorities]uint64{}
 	switch table {
 	case record.TableIdleProducer:
-		return ns.Removal.AtMs, ns.Removal.Found&record.FoundProducers != 0
+		if until = ns.Removal.AtMs; m.state.LevelWithdrawn() {
+			until += minSendMemoryMs // the producer of sends may be stored with a later time
+		}
+		return until, ns.Removal.Found&record.FoundProducers != 0
 	case record.TableDeadline: // only postponed deadlines remain, and expiry postpones by a minute at most
 		return ns.Removal.AtMs + minute, hadPackets
 	case record.TableRecheck:

@@ -30,7 +30,7 @@ func (x *settledRange) has(seq Seq) bool {
 	return !repeated
 }
 
-// addEffects adds the commands that follow a settle command. Only the last state is written, because it replaces the others.
+// addEffects adds the commands that follow a settle command. Only the last state of a done packet is written, because it replaces the others.
 func (e *EntryBuilder) addEffects(s *Settle) {
 	var lastState *SettleResult
 	for i := range s.Results {
@@ -44,7 +44,7 @@ func (e *EntryBuilder) addEffects(s *Settle) {
 		if len(x.Sends) > 0 {
 			e.addSends(x)
 		}
-		if x.State != nil {
+		if x.State != nil && x.Seq <= s.Through {
 			lastState = x
 		}
 	}

@@ -229,7 +229,7 @@ func (b *repoPublish) applyPacket(p *commandPacket) (PublishResult, error) {
 		return PublishResult{Code: code}, err
 	}
 	if p.isTimer {
-		return b.setTimer(p)
+		return b.setTimer(p, &known)
 	}
 	if !b.anyAccepted {
 		if err := m.storeLateStartLanes(r); err != nil {

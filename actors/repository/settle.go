@@ -53,7 +53,7 @@ func (m *Machine) applySettle(kind byte, body []byte) error {
 		s.Unstarted = uint32(flags >> settleUnstartedShift)
 	}
 	s.Ahead, s.Late = ahead, flags&settleIsLate != 0 && len(ahead) == 1
-	m.settled, m.settledIn, m.settledRepo, m.heldTenant = settledRange{}, m.state.Group(s.Group), s.Repo, nil
+	m.settledIn, m.settledRepo, m.heldTenant = m.state.Group(s.Group), s.Repo, nil
 	out, err := m.settleLane(&s)
 	if err != nil {
 		return err

@@ -35,8 +35,9 @@ func (m *Machine) nextDue(atMs int64) record.Due {
 	return record.Due{AtMs: atMs, Index: m.index, Number: m.dueNumber}
 }
 
-// setTimer stores a packet that has passed all checks as a timer. Its receipt has the sequence 0.
-func (b *repoPublish) setTimer(p *commandPacket) (PublishResult, error) {
+// setTimer stores a packet that has passed all checks as a timer. Its receipt has the sequence 0. The last argument is the previous
+// record of its id, or zero.
+func (b *repoPublish) setTimer(p *commandPacket, known *record.ID) (PublishResult, error) {
 	m, r := b.m, b.r
 	if !m.state.LevelWithdrawn() {
 		return PublishResult{Code: Void}, nil
@@ -51,7 +52,7 @@ func (b *repoPublish) setTimer(p *commandPacket) (PublishResult, error) {
 	}
 	res, err := b.storeTimer(p.timer.Name, &t)
 	if res.Code == OK && err == nil && len(p.id) > 0 {
-		err = m.rememberPacketID(r, p, 0, &record.ID{})
+		err = m.rememberPacketID(r, p, 0, known)
 	}
 	if p.flags&record.PacketHasPosition != 0 {
 		m.advancePosition(r, p, &b.producer, 0)

@@ -25,7 +25,7 @@ type SendQueue struct {
 	record.SendQueue
 }
 
-// DueSends holds the first packets of a SendQueue, ready to be published.
+// DueSends holds the first packets of a SendQueue, ready to be published. In a deleted namespace it holds none.
 type DueSends struct {
 	SendQueue
 	Packets [][]byte // encoded CodePackets, with their positions
@@ -119,6 +119,9 @@ func (m *View) DueSends(nowMs int64, round Round) (list []DueSends, nextMs int64
 		source := string(q.Source)
 		err = m.mustGet(m.state.Keys.SendQueue(source, q.Target), q.Decode)
 		end := min(cmp.Or(q.NewEpochAt, q.Next), q.First+q.Window)
+		if m.state.Namespace(namespace.Of(source)) == nil { // its removal may have deleted the packets already
+			end = q.First
+		}
 		for n := q.First; more && err == nil && n < end; n++ {
 			key := m.state.Keys.Send(source, q.Target, n)
 			err = m.mustGet(key, func(v []byte) error {
