@@ -174,7 +174,7 @@ func goldenRecords() []goldenRecord {
 		{"value/redriven-delayed", delayed.Append(nil)},
 		{"value/lane-renewed", renewedLane.Append(nil)},
 		{"value/lane-renewed-twice", renewedTwice.Append(nil)},
-	}, slices.Concat(costlyRecords(g), eraseRecords(), combinedRecords(), finishedRecords(), forgettingRecords(), tenantRecords(), sharedLimitRecords(), sealRecords(), renewalRecords(), leaseOutletRecords(), retentionRecords(), delayedRecords(), tenantHoldRecords(), tenantPurgeRecords())...)
+	}, slices.Concat(costlyRecords(g), eraseRecords(), combinedRecords(), finishedRecords(), forgettingRecords(), tenantRecords(), sharedLimitRecords(), sealRecords(), renewalRecords(), leaseOutletRecords(), retentionRecords(), delayedRecords(), tenantHoldRecords(), tenantPurgeRecords(), effectRecords())...)
 }
 
 // Durable formats do not change by accident. An older build's data must stay readable, or the
@@ -230,6 +230,10 @@ func TestRecordsRoundTrip(t *testing.T) {
 		"value/borrower":                func() encoded { return &record.Borrower{} },
 		"value/borrower-shared":         func() encoded { return &record.Borrower{} },
 		"value/tally":                   func() encoded { return &record.Tally{} },
+		"value/timer":                   func() encoded { return &record.Timer{} },
+		"value/timer-fired":             func() encoded { return &record.Timer{} },
+		"value/send-queue":              func() encoded { return &record.SendQueue{} },
+		"value/send-totals":             func() encoded { return &record.SendTotals{} },
 		"value/output":                  func() encoded { return &record.Output{} },
 	}
 	done := 0

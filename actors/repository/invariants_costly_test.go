@@ -243,9 +243,13 @@ func (c *stateRecount) checkFinished() {
 		}
 		// A postponed deadline may remain for a minute, and so may the checks of an erase that came after the name was forgotten.
 		allowed := []byte{record.TableID, record.TableResult, record.TableDeadline, record.TableCancelled, record.TableRecheck}
+		// States, timers and sends are independent of their repository's other records.
+		independent := func(k string) bool {
+			return k[2] >= record.TableValue || k[2] == record.TableExpiry && (record.LastSeqOf([]byte(k)) == stateCheck || record.LastSeqOf([]byte(k)) != 0 && k[11:15] == "\x00\x00\x00\x00")
+		}
 		name := key[record.IDHashOffset:]
 		for k := range c.rep.state.all() {
-			if k != key && strings.Contains(k, name) && !slices.Contains(allowed, k[2]) && (name[0] == 0xff || !strings.Contains(k[3:], "\xff\x00\xff\x00\xff")) {
+			if k != key && strings.Contains(k, name) && !slices.Contains(allowed, k[2]) && !independent(k) && (name[0] == 0xff || !strings.Contains(k[3:], "\xff\x00\xff\x00\xff")) {
 				c.t.Fatalf("%q is finished, and has the record %x", name, k)
 			}
 		}

@@ -8,6 +8,7 @@ import (
 	"github.com/waystation/waystation/actors/repository/internal/state"
 	"github.com/waystation/waystation/internal/decode"
 	"github.com/waystation/waystation/internal/protocol/namespace"
+	"github.com/waystation/waystation/internal/protocol/wire"
 )
 
 // stateRecount recomputes a partition's counters and indexes from its records alone.
@@ -67,7 +68,7 @@ func checkState(t testing.TB, rep *testReplica) {
 				return true
 			}))
 			if p := r.Producers.Inline; p != nil {
-				if c.producer(p); len(p.Ranges) > maxInlineRanges {
+				if c.producer(r.Producers.InlineName, p); len(p.Ranges) > maxInlineRanges {
 					c.t.Fatalf("%q has an own producer of %d runs", name, len(p.Ranges))
 				}
 			}
@@ -82,10 +83,15 @@ func checkState(t testing.TB, rep *testReplica) {
 	c.checkUnordered()
 	c.checkIndexes()
 	c.checkKept()
+	c.checkHeld()
 }
 
-func (c *stateRecount) producer(p *record.Producer) {
-	if p.SeenMs > c.m.state.LogTimeMs || p.SeenMs == 0 {
+func (c *stateRecount) producer(name string, p *record.Producer) {
+	latest := c.m.state.LogTimeMs
+	if wire.IsSendProducer(name) {
+		latest += minSendMemoryMs
+	}
+	if p.SeenMs > latest || p.SeenMs == 0 {
 		c.t.Fatalf("producer seen at %d, now %d", p.SeenMs, c.m.state.LogTimeMs)
 	}
 }
@@ -220,7 +226,7 @@ func (c *stateRecount) record(table byte, k, v []byte) {
 			break
 		}
 		c.note(table, indexTarget{name: repo, rest: string(k)})
-		c.producer(p)
+		c.producer(string(k), p)
 		if s := &c.repos[repo].Producers; !s.HasOthers || s.Inline != nil && s.InlineName == string(k) {
 			c.t.Fatalf("%q has a record of producer %q, and says %+v", repo, k, s)
 		}

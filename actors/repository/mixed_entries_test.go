@@ -40,6 +40,7 @@ type mixedRun struct {
 	forgets   bool // every packet has forget_idle, and some have an id_window
 
 	purgesTenants bool // half of the marks purge a tenant, and no packet has a delay
+	effects       bool // the commands of mixed_effects_test.go are used too
 }
 
 func TestMixedEntries(t *testing.T) {
@@ -98,6 +99,9 @@ func (x *mixedRun) setGroup(id namespace.ID, g GroupID) func(*EntryBuilder) {
 	if x.isCostly() {
 		x.addCostlySettings(&c)
 	}
+	if x.effects {
+		x.addStateSettings(&c)
+	}
 	return func(e *EntryBuilder) { e.AddSetGroup(&c) }
 }
 
@@ -139,6 +143,11 @@ func (x *mixedRun) command() func(*EntryBuilder) {
 	slot := x.rng.IntN(len(x.groups))
 	id, g := namespace.ID(slot/mixedGroups), x.groups[slot]
 	repo := x.anyRepo(id)
+	if x.effects && g != 0 {
+		if command := x.effectCommand(g, repo); command != nil {
+			return command
+		}
+	}
 	if x.isCostly() && g != 0 {
 		if command := x.costlyCommand(g, repo); command != nil {
 			return command
@@ -163,6 +172,7 @@ func (x *mixedRun) command() func(*EntryBuilder) {
 		if x.purgesTenants && x.rng.IntN(2) == 0 {
 			mark.Kind, mark.Scope.Tenant = MarkPurge, []string{"x", "y", "r0"}[x.rng.IntN(3)]
 		}
+		mark.ResetsState = x.effects && mark.Kind == MarkSeek && x.rng.IntN(2) == 0
 		return func(e *EntryBuilder) { e.AddMark(&mark) }
 	case k < 28:
 		action, limit := DeadAction(x.oneOf(1, 1, 2)), x.limit()
@@ -236,6 +246,9 @@ func (x *mixedRun) runEntry() {
 		if x.isCostly() {
 			x.addCostlySettlement(&s)
 		}
+		if x.effects {
+			x.addEffects(&s)
+		}
 		x.leases = append(x.leases, s)
 	}
 }
@@ -277,6 +290,9 @@ func (x *mixedRun) checkCensus(rep *testReplica) {
 func (x *mixedRun) endAll() {
 	for _, s := range x.leases {
 		x.do(settleOf(s))
+	}
+	if x.effects {
+		x.endEffects()
 	}
 	// Several rounds are needed. A lane stays blocked until its dead letter expires, and only then do its other
 	// packets become dead letters. Their skip records may be kept for as long as a webhook's id.

@@ -1,0 +1,569 @@
+package repository
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/waystation/waystation/internal/protocol/namespace"
+	"github.com/waystation/waystation/internal/testkit"
+)
+
+// effectsModel states the rules of states, checkpoints, timers and sends with lists and maps. It covers all partitions, because sends
+// cross them. A run starts with one partition, splits twice, and ends with the deletion of its namespace.
+type effectsModel struct {
+	t      *testing.T
+	rng    *rand.Rand
+	now    int64
+	n      int
+	parts  []*testCluster
+	repos  []*effectsRepo
+	groups [2]GroupID // the first is stateful
+	// late has commands that were proposed before. Any of them may be proposed again, as by a former leader.
+	late  []lateCommand
+	tries []*sendTry
+	acted map[string]int
+}
+
+const (
+	effectsNamespace = namespace.ID(7)
+	effectsBacklog   = 4
+)
+
+type effectsRepo struct {
+	name     string
+	part     *testCluster
+	head     Seq
+	contents map[Seq]string
+	alone    map[Seq]bool // the packets of named timers, which start a lease
+	lanes    [2]effectsLane
+	timers   map[string]effectsTimer // one without a name is listed under "~" and its content
+	sends    map[*effectsRepo]*effectsPair
+}
+
+type effectsLane struct {
+	waiting     []Seq
+	token, last Token // of the open lease, and of the latest
+	leased      int   // how many of the waiting packets the lease covers
+	state       string
+	checkpoints map[Seq]string
+}
+
+type effectsTimer struct {
+	content string
+	atMs    int64
+	fired   Seq
+}
+
+// A step changes the model as its command must change the partition. It returns the command, and adds the expected results to want.
+type effectsStep func(want *effectsResults) func(*EntryBuilder)
+
+type lateCommand struct {
+	repo *effectsRepo
+	step effectsStep
+}
+
+type effectsResults struct {
+	Grants  []string
+	Changes []ChangeOutcome
+	Fired   int
+}
+
+func TestEffectsAgainstModel(t *testing.T) {
+	acted := map[string]int{}
+	for i := range uint64(cmp.Or(*modelSeeds, 6)) {
+		seed := *modelFirst + i
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			m := newEffectsModel(t, seed, acted)
+			for round := range uint64(3) {
+				s := prepareSplit(m.parts[0], seed*3+round)
+				for step := 0; step < 250 && !t.Failed(); step++ {
+					if m.step(); step%50 == 49 {
+						s.catchUp()
+					}
+				}
+				if round < 2 {
+					m.split(s)
+				}
+			}
+			if seed%2 == 0 {
+				m.drainSends()
+			}
+			m.deleteNamespace()
+		})
+	}
+	for _, what := range []string{
+		"fired", "fire ignored", "withdrawn", "withdrawn from one group", "own timer set again", "lease cut", "stale settlement", "checkpoint", "stale checkpoint",
+		"state reset", "lease revoked", "send arrived", "send repeated", "send refused", "send to a full source", "source full", "stale sent",
+	} {
+		if acted[what] == 0 && *modelSeeds == 0 {
+			t.Errorf("no run had a case of %q", what)
+		}
+	}
+}
+
+func newEffectsModel(t *testing.T, seed uint64, acted map[string]int) *effectsModel {
+	c := newCluster(t)
+	m := &effectsModel{t: t, rng: rand.New(rand.NewPCG(seed, 4)), now: c.now, parts: []*testCluster{c}, acted: acted}
+	for i := range 4 {
+		r := &effectsRepo{
+			name: effectsNamespace.Qualify(fmt.Sprintf("r\x00%d", i)), part: c, contents: map[Seq]string{}, alone: map[Seq]bool{},
+			timers: map[string]effectsTimer{}, sends: map[*effectsRepo]*effectsPair{},
+		}
+		m.repos = append(m.repos, r)
+	}
+	c.do(together(settings(func(c *Config) { c.FeatureLevel, c.ProducerIdleMs = LevelNewest, 10*minute }), setNamespaceOf(effectsNamespace, 1, Limits{BacklogPackets: effectsBacklog})))
+	m.replaceGroup(0)
+	m.replaceGroup(1)
+	return m
+}
+
+func (m *effectsModel) count(what string, happened bool) {
+	if happened {
+		m.acted[what]++
+	}
+}
+
+func (m *effectsModel) unique() string { m.n++; return fmt.Sprint("c", m.n) }
+
+func (m *effectsModel) anyRepo() *effectsRepo { return m.repos[m.rng.IntN(len(m.repos))] }
+
+func (m *effectsModel) anyName() string { return fmt.Sprint("t", m.rng.IntN(2)) }
+
+func (m *effectsModel) anyValue() string { return []string{"", m.unique(), m.unique()}[m.rng.IntN(3)] }
+
+func (m *effectsModel) advance(ms int64) {
+	m.now += ms
+	for _, c := range m.parts {
+		c.now = m.now
+	}
+}
+
+func (m *effectsModel) step() {
+	r := m.anyRepo()
+	switch k := m.rng.IntN(100); {
+	case k < 8:
+		m.advance([]int64{1, 1, 50, 50, second, second, 11 * minute}[m.rng.IntN(7)])
+		r.part.do(together(housekeepOf(5), removeOf(5)))
+	case k < 11:
+		r.part.replicas[m.rng.IntN(2)].restart()
+	case k < 12:
+		m.replaceGroup(m.rng.IntN(2))
+	case k < 14:
+		m.seek(m.rng.IntN(2))
+	case k < 22:
+		if content := m.unique(); r.part.publishOne(r.name, packet(content)).Code == OK {
+			r.accept(content)
+		}
+	case k < 45:
+		m.stepSends(r.part)
+	default:
+		m.runEntry(r.part)
+	}
+	m.check(r.part)
+}
+
+// runEntry applies several commands for the repositories of a partition.
+func (m *effectsModel) runEntry(c *testCluster) {
+	var want, got effectsResults
+	var commands []func(*EntryBuilder)
+	for r, n := m.anyRepo(), 1+m.rng.IntN(6); len(commands) < n; {
+		if r.part != c || m.rng.IntN(4) == 0 {
+			r = m.anyRepo()
+		} else {
+			commands = append(commands, m.anyStep(r)(&want))
+		}
+	}
+	res := c.do(together(commands...))
+	got.Changes, got.Fired = append(got.Changes, res.Changes...), res.Fired
+	for _, x := range res.Grants {
+		var seqs []Seq
+		for _, p := range x.Packets {
+			seqs = append(seqs, p.Seq)
+		}
+		got.Grants = append(got.Grants, fmt.Sprint(x.Code, seqs))
+	}
+	m.equal(c, "results", got, want)
+}
+
+func (m *effectsModel) equal(c *testCluster, what string, got, want any) {
+	m.t.Helper()
+	if fmt.Sprint(got) != fmt.Sprint(want) {
+		m.t.Fatalf("entry %d: %s:\n got %+v\nwant %+v", c.index(), what, got, want)
+	}
+}
+
+func (m *effectsModel) anyStep(r *effectsRepo) (step effectsStep) {
+	g := m.rng.IntN(2)
+	switch k, l := m.rng.IntN(100), &r.lanes[g]; {
+	case k < 8:
+		p := m.anyTimer()
+		return func(*effectsResults) func(*EntryBuilder) { m.setTimer(r, p, 0); return publishOf(r.name, p) }
+	case k < 12:
+		return m.cancelStep(r, m.anyName())
+	case k < 14:
+		return m.setStateStep(r, g, m.anyValue())
+	case k < 24 && len(m.late) > 0:
+		if x := m.late[len(m.late)-1-m.rng.IntN(min(len(m.late), 12))]; x.repo.part == r.part {
+			return x.step
+		}
+		return m.grantStep(r, g)
+	case k < 40:
+		list := slices.DeleteFunc(r.part.dueTimers(int64(m.rng.IntN(2)*hour)), func(t PendingTimer) bool { return string(t.Repo) != r.name })
+		if len(list) == 0 {
+			return m.grantStep(r, g)
+		}
+		step = m.fireStep(r, list[m.rng.IntN(len(list))])
+	case l.token == 0:
+		return m.grantStep(r, g)
+	case k < 55:
+		step = m.checkpointStep(r, g, l.waiting[m.rng.IntN(len(l.waiting))], m.anyValue())
+	default:
+		step = m.settleStep(r, g)
+	}
+	m.late = append(m.late, lateCommand{r, step})
+	return step
+}
+
+func (r *effectsRepo) accept(content string) Seq {
+	r.head++
+	r.contents[r.head] = content
+	for g := range r.lanes {
+		r.lanes[g].waiting = append(r.lanes[g].waiting, r.head)
+	}
+	return r.head
+}
+
+// end takes a packet out of a lane.
+func (l *effectsLane) end(seq Seq) {
+	if at := slices.Index(l.waiting, seq); at >= 0 {
+		if l.waiting = slices.Delete(l.waiting, at, at+1); at < l.leased {
+			l.leased--
+		}
+		delete(l.checkpoints, seq)
+	}
+}
+
+func (l *effectsLane) covers(seq Seq) bool { return slices.Contains(l.waiting[:l.leased], seq) }
+
+func (l *effectsLane) endLease() { l.token, l.leased = 0, 0 }
+
+func (m *effectsModel) grantStep(r *effectsRepo, g int) effectsStep {
+	return func(want *effectsResults) func(*EntryBuilder) {
+		l, most, token, code := &r.lanes[g], 1+m.rng.IntN(4), Token(r.part.index()+1), OK
+		var seqs []Seq
+		switch {
+		case l.token != 0:
+			code = Leased
+		case l.last == token || r.sendsAreFull():
+			m.count("source full", l.last != token)
+			code = NotReady
+		case len(l.waiting) == 0:
+			code = Empty
+		default:
+			seqs = l.waiting[:min(most, len(l.waiting))]
+			if at := slices.IndexFunc(seqs[1:], func(seq Seq) bool { return r.alone[seq] }); at >= 0 {
+				m.count("lease cut", true)
+				seqs = seqs[:at+1]
+			}
+			l.token, l.last, l.leased = token, token, len(seqs)
+		}
+		want.Grants = append(want.Grants, fmt.Sprint(code, seqs))
+		return grantOf(m.groups[g], r.name, uint32(most))
+	}
+}
+
+// settleStep settles some packets of the open lease. All its packets have effects, also those that it does not settle.
+func (m *effectsModel) settleStep(r *effectsRepo, g int) effectsStep {
+	l := &r.lanes[g]
+	s, done := Settle{Group: m.groups[g], Repo: []byte(r.name), Token: l.token}, max(m.rng.IntN(l.leased+1), m.rng.IntN(l.leased+1))
+	if done > 0 {
+		s.Through = l.waiting[done-1]
+	}
+	if k := m.rng.IntN(4); done < l.leased && k == 0 {
+		s.Kind, s.Failed = SettleDead, l.waiting[done]
+	} else if done == 0 || k == 1 {
+		s.Kind = SettleRelease
+	}
+	for _, seq := range l.waiting[:l.leased] {
+		s.Results = append(s.Results, m.handle(r, seq))
+	}
+	return func(*effectsResults) func(*EntryBuilder) {
+		if stale := l.token != s.Token || s.Group != m.groups[g]; stale {
+			m.count("stale settlement", true)
+			return settleOf(s)
+		}
+		results := slices.DeleteFunc(slices.Clone(s.Results), func(x SettleResult) bool { return x.Seq > s.Through || !l.covers(x.Seq) })
+		var settled []Seq
+		for _, x := range results {
+			l.end(x.Seq)
+			settled = append(settled, x.Seq)
+		}
+		if l.end(s.Failed); l.leased == 0 || s.Kind != SettleDone {
+			l.endLease()
+		}
+		for i := range results {
+			m.takeEffect(r, g, &results[i], settled)
+		}
+		return settleOf(s)
+	}
+}
+
+// handle returns the effects of a handler.
+func (m *effectsModel) handle(r *effectsRepo, seq Seq) SettleResult {
+	x := SettleResult{Seq: seq}
+	if m.rng.IntN(3) > 0 {
+		x.State = []byte(m.anyValue())
+	}
+	if m.rng.IntN(4) == 0 {
+		x.CancelTimers = []string{m.anyName()}
+	}
+	if m.rng.IntN(3) == 0 {
+		x.Next = []PublishPacket{*m.anyTimer()}
+	}
+	for range m.rng.IntN(4) * m.rng.IntN(2) {
+		if target := m.anyRepo(); target != r {
+			x.Sends = append(x.Sends, Send{Target: []byte(target.name), Packet: valued("", m.unique(), "").Raw})
+		}
+	}
+	return x
+}
+
+func (m *effectsModel) takeEffect(r *effectsRepo, g int, x *SettleResult, settled []Seq) {
+	if x.State != nil && g == 0 {
+		r.lanes[g].state = string(x.State)
+	}
+	for _, name := range x.CancelTimers {
+		m.cancelTimer(r, name, settled...)
+	}
+	for i := range x.Next {
+		m.setTimer(r, &x.Next[i], settled...)
+	}
+	for _, s := range x.Sends {
+		pair := m.pair(r.name, string(s.Target))
+		pair.all = append(pair.all, string(s.Packet))
+	}
+}
+
+func (m *effectsModel) checkpointStep(r *effectsRepo, g int, seq Seq, data string) effectsStep {
+	l := &r.lanes[g]
+	x := Checkpoint{Group: m.groups[g], Repo: []byte(r.name), Token: l.token, Seq: seq, Data: []byte(data)}
+	return func(want *effectsResults) func(*EntryBuilder) {
+		code := Stale
+		if l.token == x.Token && x.Group == m.groups[g] && l.covers(seq) {
+			code, l.checkpoints[seq] = OK, data
+		}
+		m.count("checkpoint", code == OK)
+		m.count("stale checkpoint", code == Stale)
+		want.Changes = append(want.Changes, ChangeOutcome{Code: code})
+		return checkpointOf(x)
+	}
+}
+
+func (m *effectsModel) setStateStep(r *effectsRepo, g int, data string) effectsStep {
+	return func(want *effectsResults) func(*EntryBuilder) {
+		out := ChangeOutcome{Code: UnknownGroup}
+		if l := &r.lanes[g]; g == 0 {
+			m.count("lease revoked", l.token != 0)
+			out, l.state = ChangeOutcome{Existed: l.state != ""}, data
+			l.endLease()
+		}
+		want.Changes = append(want.Changes, out)
+		return setStateOf(m.groups[g], r.name, data)
+	}
+}
+
+func (m *effectsModel) anyTimer() *PublishPacket {
+	p := asTimer(packet(m.unique()), []string{"", "t0", "t0", "t1"}[m.rng.IntN(4)], []int64{0, 0, 1, 50, second}[m.rng.IntN(5)])
+	if p.Timer.InMs == 0 {
+		p.Timer.AtMs = m.now + int64(m.rng.IntN(3)-1)
+	}
+	return p
+}
+
+// setTimer replaces a timer. The last arguments are the packets whose settlement does that.
+func (m *effectsModel) setTimer(r *effectsRepo, p *PublishPacket, settled ...Seq) {
+	name, atMs := cmp.Or(string(p.Timer.Name), "~"+string(p.Raw)), max(p.Timer.AtMs, m.now)
+	if p.Timer.InMs != 0 {
+		atMs = m.now + p.Timer.InMs + 1
+	}
+	m.cancelTimer(r, name, settled...)
+	r.timers[name] = effectsTimer{content: string(p.Raw), atMs: atMs}
+}
+
+// cancelTimer reports whether it has removed a pending timer, or a packet that no lease covers.
+func (m *effectsModel) cancelTimer(r *effectsRepo, name string, settled ...Seq) bool {
+	t, found := r.timers[name]
+	if delete(r.timers, name); t.fired == 0 || slices.Contains(settled, t.fired) {
+		m.count("own timer set again", t.fired != 0)
+		return found
+	}
+	started, removed := false, false
+	for g := range r.lanes {
+		if l := &r.lanes[g]; l.covers(t.fired) {
+			started = true
+		} else if slices.Contains(l.waiting, t.fired) {
+			removed = true
+			l.end(t.fired)
+		}
+	}
+	m.count("withdrawn", removed && !started)
+	m.count("withdrawn from one group", removed && started)
+	return removed && !started
+}
+
+func (m *effectsModel) cancelStep(r *effectsRepo, name string) effectsStep {
+	return func(want *effectsResults) func(*EntryBuilder) {
+		want.Changes = append(want.Changes, ChangeOutcome{Existed: m.cancelTimer(r, name)})
+		return cancelTimerOf(r.name, name)
+	}
+}
+
+// modelName returns the key of a timer in effectsRepo.timers.
+func modelName(t *PendingTimer) string {
+	if t.Name[0] == '~' {
+		return "~" + string(t.Packet.Raw)
+	}
+	return string(t.Name)
+}
+
+func (m *effectsModel) fireStep(r *effectsRepo, x PendingTimer) effectsStep {
+	return func(want *effectsResults) func(*EntryBuilder) {
+		name := modelName(&x)
+		t := r.timers[name]
+		if t.content != string(x.Packet.Raw) || t.fired != 0 || t.atMs > m.now {
+			m.count("fire ignored", true)
+			return fireOf(x)
+		}
+		m.count("fired", true)
+		t.fired, want.Fired = r.accept(t.content), want.Fired+1
+		r.timers[name], r.alone[t.fired] = t, !strings.HasPrefix(name, "~")
+		return fireOf(x)
+	}
+}
+
+// replaceGroup deletes a group, and creates its successor.
+func (m *effectsModel) replaceGroup(g int) {
+	old, id := m.groups[g], max(m.groups[0], m.groups[1])+1
+	for _, c := range m.parts {
+		c.do(together(dropOf(old), setGroupIn(effectsNamespace, id, func(c *GroupConfig) { c.Start, c.Stateful, c.OrderPolicy = StartLatest, g == 0, OrderSkip }), backfillOf(id, 99)))
+		c.removeAll(50)
+	}
+	m.groups[g] = id
+	for _, r := range m.repos {
+		r.lanes[g] = effectsLane{checkpoints: map[Seq]string{}}
+	}
+}
+
+// seek skips a group's waiting packets, or resets its states and returns to the oldest stored packets.
+func (m *effectsModel) seek(g int) {
+	m.advance(1)
+	m.n++
+	mark := Mark{Group: m.groups[g], Request: uint64(m.n), Kind: MarkSeek, AtMs: m.now, ResetsState: m.rng.IntN(3) > 0}
+	back := mark.ResetsState && m.rng.IntN(2) == 0
+	for _, r := range m.repos {
+		l := effectsLane{state: r.lanes[g].state, checkpoints: map[Seq]string{}}
+		if mark.ResetsState {
+			m.count("state reset", l.state != "")
+			l.state = ""
+		}
+		if back {
+			mark.AtMs, l.waiting = 1, r.part.retainedSeqs(r.name)
+		}
+		r.lanes[g] = l
+	}
+	for _, c := range m.parts {
+		c.markAndWalk(mark)
+	}
+	for _, r := range m.repos { // a timer's record may have expired while no group waited for its packet
+		maps.DeleteFunc(r.timers, func(name string, t effectsTimer) bool {
+			_, found, _ := r.part.replicas[0].state.Get(r.part.first().state.Keys.Timer(r.name, []byte(name)))
+			return back && t.fired != 0 && !found
+		})
+	}
+}
+
+// check compares a partition with the model.
+func (m *effectsModel) check(c *testCluster) {
+	checkState(m.t, c.replicas[m.rng.IntN(2)])
+	var pending, due, gotPending, gotDue []string
+	for _, r := range m.repos {
+		if r.part != c {
+			continue
+		}
+		m.checkLanes(r)
+		m.checkSends(r)
+		for name, t := range r.timers {
+			if line := fmt.Sprint(r.name, name, t.content, t.atMs); t.fired == 0 && t.atMs <= m.now {
+				pending, due = append(pending, line), append(due, line)
+			} else if t.fired == 0 {
+				pending = append(pending, line)
+			}
+		}
+	}
+	describe := func(t *PendingTimer) string {
+		return fmt.Sprint(string(t.Repo), modelName(t), string(t.Packet.Raw), t.Due.AtMs)
+	}
+	testkit.NoError(m.t, c.first().Timers(effectsNamespace, "", "", func(t *PendingTimer) bool { gotPending = append(gotPending, describe(t)); return true }))
+	for _, t := range c.dueTimers(0) {
+		gotDue = append(gotDue, describe(&t))
+	}
+	for _, list := range [][]string{pending, due, gotPending, gotDue} {
+		slices.Sort(list)
+	}
+	m.equal(c, "pending and due timers", answer(gotPending, gotDue), answer(pending, due))
+}
+
+func (m *effectsModel) checkLanes(r *effectsRepo) {
+	c := r.part
+	for _, p := range testkit.Must(c.first().Packets([]byte(r.name), 0, 999, nil)) {
+		m.equal(c, "content", c.payload(c.replicas[0], p.Ref), r.contents[p.Seq])
+	}
+	for g, id := range m.groups {
+		l := &r.lanes[g]
+		data, _, err := c.first().State(id, r.name)
+		lane := testkit.Must(counted(c.first(), id, []byte(r.name)))
+		m.equal(c, "state, waiting packets and lease of "+r.name, answer(string(data), err, lane.Count.Waiting, c.lane(id, r.name).Token), answer(l.state, nil, len(l.waiting), l.token))
+		for _, seq := range l.waiting { // checkState finds those of other packets
+			m.equal(c, "checkpoint", string(testkit.Must(c.first().Checkpoint(id, r.name, seq))), l.checkpoints[seq])
+		}
+	}
+}
+
+// split replaces the first partition by its children.
+func (m *effectsModel) split(s *splitRun) {
+	s.catchUp()
+	var children [2]*testCluster
+	for half, child := range s.check() {
+		children[half] = &testCluster{t: m.t, log: slices.Clone(s.log), now: m.now, replicas: []*testReplica{child, s.replicaOf(child.state)}}
+	}
+	for _, r := range m.repos {
+		if r.part == s.testCluster {
+			r.part = children[s.halves.halfOf([]byte(r.name))]
+		}
+	}
+	m.parts = slices.Concat(m.parts[1:], children[:])
+}
+
+// deleteNamespace deletes the namespace in small steps, while the leaders still work on its timers and sends.
+func (m *effectsModel) deleteNamespace() {
+	for _, c := range m.parts {
+		for c.do(dropNamespaceOf(effectsNamespace)); c.dueIn(0).Remove; c.now += 500 {
+			commands := []func(*EntryBuilder){removeOf(uint32(1 + m.rng.IntN(8)))}
+			if list := c.dueTimers(0); len(list) > 0 && m.rng.IntN(8) == 0 {
+				commands = append(commands, fireOf(list[0]))
+			}
+			for _, q := range c.dueSends(0) {
+				commands = append(commands, sentOf(q, Sent{Accepted: len(q.Packets)}))
+			}
+			c.do(together(commands...))
+			checkState(m.t, c.replicas[0])
+		}
+		c.spillAll(c.replicas[0])
+		c.checkNothingLeftOf(effectsNamespace)
+	}
+}

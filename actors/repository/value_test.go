@@ -1,0 +1,126 @@
+package repository
+
+import (
+	"testing"
+
+	"github.com/waystation/waystation/actors/repository/internal/record"
+	"github.com/waystation/waystation/internal/protocol/wire"
+	"github.com/waystation/waystation/internal/testkit"
+)
+
+func effectRecords() []goldenRecord {
+	keys, due := record.Keys{Partition: 3}, record.Due{AtMs: 1_700_000_060_123, Index: 77, Number: 2}
+	g := record.Group{Cfg: DefaultGroupConfig("g"), Held: 300}
+	g.Cfg.Handlers = record.Handlers{Stateful: true, StateTTLMs: day, MaxDepth: 100}
+	l := record.Lane{LaneExtras: record.LaneExtras{Checkpoints: &record.Checkpoints{Seqs: []Seq{5, 7}}, DoneMs: 1_700_000_000_123}}
+	ns := record.Namespace{Cfg: NamespaceConfig{ID: 7, Version: 1}, Counts: &record.PacketCounts{}, Usage: record.DiskUsage{Held: 300, Sends: 2}}
+	run := record.Run{Index: 77, Base: 40, End: 41, Packets: []record.RunPacket{{Seq: 5, Offset: 40, Length: 1, CRC: 9, Flags: record.PacketStartsLease}}}
+	queue := record.SendQueue{Due: due, First: 5, Next: 9, Epoch: 70, Base: 2, NewEpochAt: 8, SinceMs: 1_700_000_000_123, Tries: 3, Refusal: "full", Window: 4}
+	repo, target, name := "acme/api", []byte("acme/web"), []byte("timeout")
+	timer := packet("x")
+	timer.Timer = &wire.Timer{Name: name, InMs: 300, AtMs: 1_700_000_060_123}
+	effects := SettleResult{Seq: 5, State: []byte("s"), CancelTimers: []string{"a", "b"}, Next: []PublishPacket{*timer}, Sends: []Send{{Target: target, Packet: []byte("p")}}}
+	clone := func(b []byte) []byte { return append([]byte(nil), b...) }
+	return []goldenRecord{
+		{"key/value", clone(keys.Value(3, repo, 7))},
+		{"key/state-check", clone(keys.Expiry(due.AtMs, 3, repo, stateCheck))},
+		{"key/timer", clone(keys.Timer(repo, name))},
+		{"key/timer-due", clone(keys.Pending(record.TableTimerDue, due, repo, name))},
+		{"key/send", clone(keys.Send(repo, target, 5))},
+		{"key/send-queue", clone(keys.SendQueue(repo, target))},
+		{"key/send-due", clone(keys.Pending(record.TableSendDue, due, repo, target))},
+		{"value/value", (&record.Value{Created: 77, SetMs: 1_700_000_000_123, Data: []byte("s")}).Append(nil)},
+		{"value/timer", (&record.Timer{Due: due, Priority: PriorityLow, RawCRC: 7, ContentCRC: 8, TTLMs: 5000, ID: []byte("i"), Payload: []byte("x")}).Append(nil)},
+		{"value/timer-fired", (&record.Timer{Due: due, Fired: 300}).Append(nil)},
+		{"value/send-queue", queue.Append(nil)},
+		{"value/send-totals", (&record.SendTotals{Packets: 4, Bytes: 300}).Append(nil)},
+		{"value/group-stateful", g.Append(nil)},
+		{"value/lane-with-checkpoints", l.Append(nil)},
+		{"value/namespace-held", ns.Append(nil)},
+		{"value/run-of-timer", run.Append(nil)},
+		{"packet/send-position", wire.WithSendPosition(nil, repo, 70, 3)},
+		{"entry/publish-timer", entry(1, publishOf(repo, timer))},
+		{"entry/settle-effects", entry(1, settleOf(Settle{Group: 3, Repo: []byte(repo), Token: 500, Through: 5, Results: []SettleResult{effects}}))},
+		{"entry/set-state", entry(1, func(e *EntryBuilder) {
+			e.AddSetState(&StateChange{Group: 3, Repo: []byte(repo), Data: []byte("s"), Tag: 9})
+			e.AddSetState(&StateChange{Group: 3, Repo: []byte(repo), Erase: true, Tag: 10})
+		})},
+		{"entry/checkpoint", entry(1, checkpointOf(Checkpoint{Group: 3, Repo: []byte(repo), Token: 500, Seq: 5, Data: []byte("c"), Tag: 9}))},
+		{"entry/cancel-timer", entry(1, func(e *EntryBuilder) {
+			e.AddCancelTimer(&TimerCancel{Repo: []byte(repo), Name: name, Erase: true, Tag: 9})
+		})},
+		{"entry/fire", entry(1, fireOf(PendingTimer{Repo: []byte(repo), Name: name, Due: due, Packet: *packet("x")}))},
+		{"entry/sent", entry(1, sentOf(DueSends{SendQueue: SendQueue{Source: []byte(repo), Target: target, SendQueue: queue}, Held: []uint64{100, 200, 400}}, Sent{2, "full", true}))},
+		{"entry/seek-with-reset", entry(1, markOf(Mark{Group: 3, Request: 9, Kind: MarkSeek, AtMs: 1_700_000_000_123, ResetsState: true}))},
+	}
+}
+
+func statefulFor(ttlMs uint64) func(*GroupConfig) {
+	return func(g *GroupConfig) { g.Stateful, g.StateTTLMs = true, ttlMs }
+}
+
+func TestStateExpiresOnlyWhenIdle(t *testing.T) {
+	c := newCostlyCluster(t, statefulFor(hour))
+	repos := []string{"idle", "done", "waiting", "timer", "set again"}
+	kept := func(afterMs int64) (list []string) {
+		c.now += afterMs
+		c.do(housekeepOf(99))
+		for _, repo := range repos {
+			if data, _, _ := c.first().State(1, repo); data != nil {
+				list = append(list, repo)
+			}
+		}
+		return list
+	}
+	for _, repo := range repos {
+		c.do(setStateOf(1, repo, "s"))
+	}
+	c.do(together(publishOf("done", packet("x")), publishOf("waiting", packet("x")), publishOf("timer", asTimer(packet("x"), "t", day))))
+	testkit.Equal(t, "just before their time", kept(hour-1), repos)
+	c.complete(1, "done", 1)
+	c.do(together(setStateOf(1, "set again", ""), setStateOf(1, "set again", "s")))
+	testkit.Equal(t, "after an hour", kept(1), repos[1:])
+	testkit.Equal(t, "an hour after the last use", kept(hour-1), repos[2:4])
+	c.complete(1, "waiting", 1)
+	c.do(cancelTimerOf("timer", "t"))
+	testkit.Equal(t, "without work ahead", kept(hour), nil)
+	testkit.Equal(t, "records", c.records(record.TableValue, record.TableExpiry), []int{0, 0})
+}
+
+func TestTimerPassesItsIDToItsPacket(t *testing.T) {
+	c := newCostlyCluster(t, nil)
+	timer := asTimer(packet("x"), "", 30*day)
+	timer.ID = []byte("id")
+	testkit.Equal(t, "first", c.publishOne("r", timer), PublishResult{Code: OK})
+	testkit.Equal(t, "resent", c.publishOne("r", timer), PublishResult{Code: Duplicate})
+	c.now += 30 * day
+	c.do(housekeepOf(99))
+	testkit.Equal(t, "resent after the dedup window", c.publishOne("r", timer), PublishResult{Code: Duplicate})
+	c.now++
+	testkit.Equal(t, "fired", c.do(fireOf(c.dueTimers(0)[0])).Fired, 1)
+	testkit.Equal(t, "resent after it has fired", c.publishOne("r", timer), PublishResult{Code: Duplicate, Seq: 1})
+
+	timer.ID, timer.Timer.InMs = []byte("soon"), 0
+	c.publishOne("r", timer)
+	testkit.Equal(t, "fired within the dedup window", c.do(fireOf(c.dueTimers(0)[0])).Fired, 1)
+	testkit.Equal(t, "resent then", c.publishOne("r", timer), PublishResult{Code: Duplicate, Seq: 2})
+}
+
+func TestSendsStartANewEpochIfTheirTargetHasForgottenThem(t *testing.T) {
+	c := newCostlyCluster(t, nil)
+	c.publishRun("r", 1)
+	c.mustGrant(1, "r", 1)
+	c.settleLease("r", Settle{Results: []SettleResult{{Seq: 1, Sends: []Send{{[]byte("to"), valued("", "1", "").Raw}, {[]byte("to"), valued("", "2", "").Raw}}}}})
+	try := func(outcome Sent) Code {
+		q := c.dueSends(0)[0]
+		code := c.publishOne("to", sendAsPublished(q.Packets[0])).Code
+		c.do(sentOf(q, outcome))
+		return code
+	}
+	testkit.Equal(t, "the first", try(Sent{Accepted: 1, Refusal: "full"}), OK)
+	c.now += 8 * day
+	testkit.Equal(t, "the second, a week later", try(Sent{Refusal: "unknown", Forgotten: true}), UnknownProducer)
+	c.now += second
+	testkit.Equal(t, "its next try", try(Sent{Accepted: 1}), OK)
+	testkit.Equal(t, "records", c.records(record.TableSend, record.TableSendQueue, record.TableSendDue), []int{0, 0, 0})
+}
