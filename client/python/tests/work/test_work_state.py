@@ -18,6 +18,7 @@ pytestmark = pytest.mark.usefixtures("waystation_node")
 
 def append(packet):
     """Append the packet's first letter to the state, and return the state from before."""
+    assert packet.stateful
     before = packet.state
     packet.set_state(before + packet.content[:1])
     return before
@@ -137,6 +138,7 @@ def test_a_checkpoint_needs_the_lease(queue):
     queue.send("r", "a")
     queue.start(packets.append)
     queue.result("r")
+    assert (packets[0].stateful, packets[0].state) == (False, b"")
     with pytest.raises(StaleLeaseError):
         packets[0].save_checkpoint("late")
     with pytest.raises(InvalidArgumentError, match="at most 262144"):

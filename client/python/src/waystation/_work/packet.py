@@ -266,6 +266,11 @@ class Packet:
         self._report_mark()
 
     @property
+    def stateful(self) -> bool:
+        """Whether the packet comes with its repository's state: its group is stateful, and it is not unordered."""
+        return self._state is not None
+
+    @property
     def state(self) -> bytes:
         """The repository's state in a stateful group, or what `set_state` was last given. Empty if there is none."""
         if (state := self._state) is None:
