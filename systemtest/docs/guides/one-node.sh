@@ -87,7 +87,7 @@ await sh -c 'waystation slow --group reviewers | grep acme/api'
 expect slow-packets 'COMMIT +WAIT +PROCESS +SETTLE'
 
 new_namespace state
-expect state-commands '^\["tea"\]' 'orders/17 +survey'
+expect state-commands '^\["tea"\]' 'carts/17 +reminder'
 
 new_namespace dead
 waystation send --repo acme/api change.diff
