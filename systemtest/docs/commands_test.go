@@ -62,6 +62,7 @@ func TestExitCodes(t *testing.T) {
 func TestVariablesOfWork(t *testing.T) {
 	n := startNode(t, t.TempDir())
 	n.run("send --repo acme/api --id push-7 --kind diff --meta branch=main")
+	n.run("group create ci --stateful")
 	out := n.run("work --group ci --max 1 -- env")
 	var documented []string
 	for _, row := range table(t, "docs/guides/workers.md", "| variable | example |") {
