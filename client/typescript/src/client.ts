@@ -19,7 +19,7 @@ import { throwIfAborted, watchdog } from "./timing.js";
 import { configureTracing, type TracingOptions } from "./tracing/tracing.js";
 import { randomName } from "./wire/bytes.js";
 import { type JsonContent, splitJson, takeJson } from "./wire/json.js";
-import { PACKET_OPTIONS, type Content, type PacketOptions } from "./wire/packet.js";
+import { isTimer, PACKET_OPTIONS, type Content, type PacketOptions } from "./wire/packet.js";
 import type { Receipt } from "./wire/publish.js";
 import type { AcrossOptions, WorkOptions } from "./work/options.js";
 import type { AcrossHandler, BatchHandler, BatchPacket, DeliveredPacket, Handler } from "./work/packet.js";
@@ -207,6 +207,7 @@ export class Client {
   async call(repo: string, body: Content | JsonPacket, given?: PacketOptions & GroupOptions): Promise<Result> {
     const [content, options] = splitJson(body, given!);
     checkGroupCall(options, PUBLISH_TO_GROUP_OPTIONS);
+    if (isTimer(options)) throw invalid("timer", "is not allowed in a call, which needs the sequence at once: use publish");
     const packet = this.#encode(repo, content, options.id || options.idByContent ? options : { ...options, id: randomName() });
     const deadline = performance.now() + (options.timeoutMs ?? this.#connection.timeoutMs);
     const earlier = packet.unordered ? undefined : this.#publisher.flushRepo(packet.repo, deadline, options.signal);

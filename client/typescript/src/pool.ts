@@ -5,8 +5,8 @@ import { invalid, messageOf } from "./errors.js";
 import { throwIfAborted } from "./timing.js";
 import { afterRenewals } from "./work/call.js";
 import { Retry } from "./work/outcomes.js";
-import { AWAITS_RENEWAL, type BatchPacket, type Limited, OPEN, type Openable, type Packet, RESTART_LIMIT, type Warn } from "./work/packet.js";
-import { type Child, childProgram, Member, startProcess, startThread } from "./work/pool/member.js";
+import { AWAITS_RENEWAL, type Limited, OPEN, type Openable, type Packet, RESTART_LIMIT, type Warn } from "./work/packet.js";
+import { type Child, childProgram, Member, type PooledPacket, startProcess, startThread } from "./work/pool/member.js";
 
 export interface PoolOptions {
   /** The name under which the module exports the handler. Default: its default export. */
@@ -39,7 +39,7 @@ function pooled(start: typeof startThread, module: string | URL, options: PoolOp
   const url = path.startsWith("file:") ? path : pathToFileURL(path).href;
   const program = childProgram();
   const pool = new Pool(url, () => start(program, [url, options.export ?? "default"]));
-  return Object.assign((input: Packet | Packet[]) => pool.call(input as BatchPacket | BatchPacket[]), { [OPEN]: pool.open.bind(pool) });
+  return Object.assign((input: Packet | Packet[]) => pool.call(input as PooledPacket | PooledPacket[]), { [OPEN]: pool.open.bind(pool) });
 }
 
 /** A pool of threads or processes. It has no size limit of its own: a handler call starts a new one if none is idle. */
@@ -61,9 +61,9 @@ class Pool {
     return { ready: Promise.all(loading).then(() => undefined), close: () => this.close() };
   }
 
-  async call(input: BatchPacket | BatchPacket[]): Promise<unknown> {
+  async call(input: PooledPacket | PooledPacket[]): Promise<unknown> {
     if (this.users === 0) throw invalid("handler", "pass the value of threads or processes to work itself, without a wrapper");
-    const packets: (BatchPacket & Limited)[] = [input].flat();
+    const packets: (PooledPacket & Limited)[] = [input].flat();
     this.idle = this.idle.filter(({ alive }) => alive);
     const member = this.idle.pop() ?? (await this.replace(packets));
     try {

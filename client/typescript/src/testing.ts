@@ -1,4 +1,4 @@
-// "waystation/testing": a real node for the tests of a program. It needs Node.js.
+// "waystation/testing": a real node and a simulated group, for the tests of a program. It needs Node.js.
 import { spawn, type ChildProcess } from "node:child_process";
 import { mkdtempSync, rmSync } from "node:fs";
 import { Socket } from "node:net";
@@ -6,6 +6,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { checkOptions } from "./check.js";
 import { Client, type ClientOptions } from "./node.js";
+
+export { SimulatedGroup, type SimulatedGroupOptions } from "./work/simulated.js";
 
 export interface TemporaryNodeOptions {
   /** The node's program. Default: `WAYSTATION_BIN`, or else `waystation` on the `PATH`. */

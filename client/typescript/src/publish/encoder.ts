@@ -2,7 +2,7 @@ import { MAX_DECODED, type Compression } from "../compression.js";
 import { invalid } from "../errors.js";
 import type { Send, Tracing } from "../tracing/tracing.js";
 import { randomName, toBytes } from "../wire/bytes.js";
-import { checkContent, checkRepo, writePacket, type Content, type PacketOptions } from "../wire/packet.js";
+import { checkContent, checkRepo, isTimer, writePacket, type Content, type PacketOptions } from "../wire/packet.js";
 import { Writer } from "../wire/writer.js";
 
 /** Small packets share a buffer of this size, because allocating a buffer is slower than encoding a packet. */
@@ -16,6 +16,7 @@ export interface Encoded {
   bytes: Uint8Array | Promise<Uint8Array>;
   size: number;
   unordered: boolean;
+  timer: boolean;
   /** The packet's tracing span. It must be ended when the packet is stored or fails. */
   send: Send | undefined;
 }
@@ -37,7 +38,8 @@ export class Encoder {
     if (NOT_ASCII.test(repo)) repo = repo.normalize("NFC");
     try {
       const bytes = this.compressAndWrite(repo, content, send?.options ?? options);
-      return { repo, bytes, size: bytes instanceof Promise ? content.length : bytes.length, unordered: Boolean(options.unordered), send };
+      const size = bytes instanceof Promise ? content.length : bytes.length;
+      return { repo, bytes, size, unordered: Boolean(options.unordered), timer: isTimer(options), send };
     } catch (error) {
       send?.failed(error);
       throw error;

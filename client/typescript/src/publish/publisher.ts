@@ -14,6 +14,7 @@
 // or has failed. An idle publisher has no timer and no request.
 import { errorOf, type WaystationError } from "../errors.js";
 import type { CallOptions, Connection } from "../net/connection.js";
+import { TimerSupport } from "../net/level.js";
 import { backoffMs, onAbort, unref, watchdog } from "../timing.js";
 import type { Receipt } from "../wire/publish.js";
 import type { Refusal } from "../wire/refusal.js";
@@ -66,6 +67,7 @@ class RepoLane extends Lane<Pending> implements Routed {
 export class Publisher {
   private readonly producer: Producer;
   private readonly sender: Sender;
+  private readonly timers: TimerSupport;
   /** The send queue (lane) of each repository. An empty queue is kept, because it stores the repository's next packet number. */
   private readonly lanes = new Map<string, RepoLane>();
   private evictAt = MAX_LANES;
@@ -82,11 +84,14 @@ export class Publisher {
   constructor(private readonly connection: Connection, private readonly window: Window, producer: string | undefined) {
     this.producer = new Producer(connection, producer);
     this.sender = new Sender(connection, this.producer.field);
+    this.timers = new TimerSupport(connection);
   }
 
   /** Queues a packet. Later, either `resolve` or `reject` is called once. The signal must not have aborted yet. */
   push(packet: Encoded, options: CallOptions, resolve: Pending["resolve"], reject: Pending["reject"], index = 0): Pending {
-    const { repo, bytes, size, send } = packet;
+    const { repo, size, send } = packet;
+    const checking = packet.timer ? this.timers.require({ signal: this.requests.signal, timeoutMs: Infinity }) : undefined;
+    const bytes = checking ? Promise.all([packet.bytes, checking]).then(([encoded]) => encoded) : packet.bytes;
     // Each unordered packet is a repository of its own.
     const lane = packet.unordered ? new RepoLane("", 0) : this.laneOf(repo);
     const deadline = performance.now() + (options.timeoutMs ?? this.connection.timeoutMs);
@@ -135,8 +140,9 @@ export class Publisher {
     for (const entry of this.waiting()) this.withdraw(entry, unsentError(entry, "before the client was closed", "CLOSED"));
   }
 
-  private awaitBytes(entry: Pending, compressed: Promise<Uint8Array>): void {
-    compressed.then(
+  /** Holds a packet, and so the later packets of its repository, until it is compressed and may be sent. */
+  private awaitBytes(entry: Pending, encoded: Promise<Uint8Array>): void {
+    encoded.then(
       (bytes) => {
         entry.bytes = bytes;
         if (!entry.lane.busy) this.advance(entry.lane);

@@ -25,8 +25,17 @@ export interface PacketOptions {
   contentEncoding?: ContentEncoding | undefined;
   /** The packet becomes a dead letter if it is still waiting after this time, counted from when the cluster accepted it. */
   timeToLiveMs?: number | undefined;
-  /** The packet is not delivered until this long after the cluster accepted it. */
+  /** The packet is not delivered until this long after the cluster accepted it. The repository's later packets wait behind it. */
   deliverAfterMs?: number | undefined;
+  /**
+   * Makes the packet a timer: it enters its repository this long after the cluster accepted it, at most 366 days. Until then it has no
+   * sequence, and delays nothing. Its content has at most 1 MiB.
+   */
+  timerInMs?: number | undefined;
+  /** Replaces `timerInMs` with a time on the cluster's clock. A time in the past means at once. */
+  timerAt?: Date | undefined;
+  /** The timer's name, of at most 128 bytes. A later timer of that name in the same repository replaces it. */
+  timer?: string | undefined;
   /** The sender's timestamp. The node only stores it. */
   createdAt?: Date | undefined;
   /** A W3C Trace Context header value. */
@@ -46,7 +55,7 @@ export interface PacketOptions {
 }
 
 export const PACKET_OPTIONS: readonly (keyof PacketOptions)[] = [
-  "id", "kind", "metadata", "priority", "contentEncoding", "timeToLiveMs", "deliverAfterMs",
+  "id", "kind", "metadata", "priority", "contentEncoding", "timeToLiveMs", "deliverAfterMs", "timer", "timerInMs", "timerAt",
   "createdAt", "traceparent", "cost", "unordered", "idByContent", "idWindowMs", "forgetIdle", "checksum",
 ];
 
@@ -69,6 +78,9 @@ export interface WirePacket {
   cost: number;
   unordered: boolean;
   depth: number;
+  timer: string;
+  timerInMs: number;
+  timerAtMs: number;
 }
 
 const PRIORITIES: readonly Priority[] = ["normal", "high", "low"];
@@ -78,6 +90,8 @@ const MAX_REPO = 512;
 const UNORDERED_SUFFIX = 43;
 const MAX_DURATION_MS = 9e12; // the node counts nanoseconds in 63 bits
 const MAX_ID_WINDOW_MS = 7 * 24 * 3600 * 1000;
+const MAX_TIMER_CONTENT = 1 << 20;
+export const MAX_TIMER_MS = 366 * 24 * 3600 * 1000;
 const NO_BYTES = new Uint8Array();
 
 /** Throws an InvalidArgumentError unless `repo` is a valid repository name. */
@@ -92,8 +106,8 @@ export function checkContent(content: Content): void {
 }
 
 /**
- * Writes the fields of a packet, except the producer's number for it. The caller must validate `repo`, which is empty for packets
- * from `Packet.next`. An invalid field throws an InvalidArgumentError, and leaves a part of the packet in the writer.
+ * Writes the fields of a packet, except the producer's number for it. The caller must validate `repo`, which is empty for a next packet
+ * of the same repository. An invalid field throws an InvalidArgumentError, and leaves a part of the packet in the writer.
  */
 export function writePacket(writer: Writer, repo: string, content: Content, options: PacketOptions): void {
   checkContent(content);
@@ -105,6 +119,26 @@ export function writePacket(writer: Writer, repo: string, content: Content, opti
   if (size > MAX_CONTENT) throw invalid("content", `${size} bytes, at most ${MAX_CONTENT}`);
   if (options.checksum) writer.fixed32(13, crc32c(writer.buffer, writer.length - size, writer.length));
   writeOptions(writer, options);
+  if (isTimer(options)) writeTimer(writer, options, size);
+}
+
+export function isTimer(o: PacketOptions): boolean {
+  return o.timerInMs !== undefined || o.timerAt !== undefined || o.timer !== undefined;
+}
+
+function writeTimer(writer: Writer, o: PacketOptions, contentBytes: number): void {
+  const name = checkText("timer", o.timer ?? "", 128);
+  if (name.startsWith("~")) throw invalid("timer", "starts with ~, which marks the timers without a name: choose another name");
+  if ((o.timerInMs === undefined) === (o.timerAt === undefined)) throw invalid("timer", "needs one time: set either timerInMs or timerAt");
+  if (o.deliverAfterMs) throw invalid("deliverAfterMs", "is not allowed for a timer: choose a later time instead");
+  if (name && o.unordered) throw invalid("timer", "cannot replace an unordered packet, which has a repository of its own: leave out the name, or unordered");
+  if (contentBytes > MAX_TIMER_CONTENT) {
+    throw invalid("content", `has ${contentBytes} bytes, and a timer may have ${MAX_TIMER_CONTENT}: send a reference to the data instead`);
+  }
+  writer.string(25, name);
+  // A time of 0 would mean that the packet is no timer.
+  if (o.timerAt !== undefined) writer.time(27, checkDate("timerAt", o.timerAt) || 1);
+  else writer.time(26, Math.ceil(checkNumber("timerInMs", o.timerInMs, 0, MAX_TIMER_MS)) || 1);
 }
 
 /** Returns the size of a field's value. `fieldSize` also includes the one-byte tag and the length prefix. */
@@ -122,7 +156,7 @@ function writeOptions(writer: Writer, o: PacketOptions): void {
   if (o.kind !== undefined) writer.string(8, checkText("kind", o.kind, 64));
   if (o.timeToLiveMs !== undefined) writer.time(9, wholeMs("timeToLiveMs", o.timeToLiveMs));
   if (o.deliverAfterMs !== undefined) writer.time(10, wholeMs("deliverAfterMs", o.deliverAfterMs));
-  if (o.createdAt !== undefined) writer.time(11, checkDate(o.createdAt));
+  if (o.createdAt !== undefined) writer.time(11, checkDate("createdAt", o.createdAt));
   if (o.traceparent !== undefined) writer.string(12, checkText("traceparent", o.traceparent, 128));
   if (o.cost !== undefined) writer.uint(16, checkInteger("cost", o.cost, 0, 0xffffffff));
   writer.bool(17, checkFlag("unordered", o.unordered)).bool(18, checkFlag("idByContent", o.idByContent));
@@ -158,9 +192,9 @@ function wholeMs(field: string, ms: number): number {
   return Math.ceil(checkNumber(field, ms, 0, MAX_DURATION_MS));
 }
 
-function checkDate(date: Date): number {
+function checkDate(field: string, date: Date): number {
   const ms = Number(date);
-  if (!(ms >= 0 && ms < Date.UTC(10000))) throw invalid("createdAt", "must be a Date in the years 1970 to 9999");
+  if (!(ms >= 0 && ms < Date.UTC(10000))) throw invalid(field, "must be a Date in the years 1970 to 9999");
   return Math.floor(ms);
 }
 
@@ -169,7 +203,7 @@ export function readPacket(reader: Reader, repoGuess = ""): WirePacket {
   const p: WirePacket = {
     repo: "", content: NO_BYTES, metadata: {}, id: "", priority: "normal", contentEncoding: "identity", kind: "",
     timeToLiveMs: 0, deliverAfterMs: 0, createdAtMs: 0, traceparent: "", crc32c: undefined, sentAs: "",
-    cost: 0, unordered: false, depth: 0,
+    cost: 0, unordered: false, depth: 0, timer: "", timerInMs: 0, timerAtMs: 0,
   };
   for (let field; (field = reader.next()); ) {
     switch (field) {
@@ -189,6 +223,9 @@ export function readPacket(reader: Reader, repoGuess = ""): WirePacket {
       case 16: p.cost = reader.uint(); break;
       case 17: p.unordered = reader.bool(); break;
       case 19: p.depth = reader.uint(); break;
+      case 25: p.timer = reader.string(); break;
+      case 26: p.timerInMs = reader.time(); break;
+      case 27: p.timerAtMs = reader.time(); break;
       default: reader.skip();
     }
   }

@@ -1,5 +1,6 @@
 import { sleep } from "../timing.js";
 import type { Delivery } from "./delivery.js";
+import type { State } from "./state.js";
 
 const RECHECK_MS = 10;
 
@@ -19,6 +20,8 @@ export class Call {
   watched = false;
   /** Whether packets of other repositories share the time limit, so that reaching it does not show a fault of this packet. */
   sharesLimit = false;
+  /** The repository's state, in a stateful group. */
+  state: State | undefined;
   /** Is called if the worker stops waiting for the handler. */
   onAbandon: (() => void) | undefined;
   /** Created on first use, because creating an AbortController is slower than all other work for a packet. */

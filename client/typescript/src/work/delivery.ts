@@ -1,30 +1,36 @@
-import { checkInteger, checkOptions } from "../check.js";
-import { errorOf, invalid, WaystationError } from "../errors.js";
+import { checkInteger } from "../check.js";
+import type { Compression } from "../compression.js";
+import { errorOf, messageOf, WaystationError } from "../errors.js";
 import { crc32c } from "../wire/crc32c.js";
-import { type JsonContent, splitJson, type WithJson } from "../wire/json.js";
-import { type Content, type ContentEncoding, PACKET_OPTIONS, type Priority, readPacket, type WirePacket, writePacket } from "../wire/packet.js";
+import { type JsonContent, splitJson } from "../wire/json.js";
+import { type Content, type ContentEncoding, type Priority, readPacket, type WirePacket } from "../wire/packet.js";
 import { decodeText, malformed, Reader } from "../wire/reader.js";
-import { Writer } from "../wire/writer.js";
-import type { WorkContext } from "./options.js";
+import { Effects } from "./effects.js";
+import type { WorkConfig } from "./options.js";
 import { Retry } from "./outcomes.js";
-import { OutputWriter } from "./output.js";
-import { AWAITS_RENEWAL, type BatchPacket, type CallState, EXTEND_LEASE, type Extendable, type Limited, type NextOptions, type Output, RESTART_LIMIT, TRACE, type Traced } from "./packet.js";
+import { AWAITS_RENEWAL, type BatchPacket, type CallState, type DeliveredPacket, EXTEND_LEASE, type Extendable, type Limited, type NextOptions, type Output, RESTART_LIMIT, TRACE, type Traced } from "./packet.js";
+import { encodeCheckpoint, parseState, readState, writeState } from "./state.js";
 
-const NEXT_OPTIONS = new Set<string>(PACKET_OPTIONS.filter((name) => name !== "unordered"));
-const MAX_NEXT_PACKETS = 16;
-const MAX_NEXT_BYTES = 1 << 20;
 const NO_CODEC_RETRY_MS = 10_000;
 const UNORDERED_SUFFIX = /(?<=.)~unordered-[0-9a-f]{32}$/s;
 const NO_BYTES: Uint8Array = new Uint8Array();
 const NO_PAIRS = Object.freeze({});
 
+type FlushableOutput = Output & { flush(): Promise<void> | undefined };
+
 /** What a delivery needs from its worker. */
-export interface DeliveryContext extends WorkContext {
+export interface DeliveryContext {
+  compression: Compression;
+  config: Pick<WorkConfig, "verifyChecksums" | "onWarning">;
+  openOutput(packet: Delivery, call: () => CallState): FlushableOutput;
   extendLease(packet: Delivery, ms: number): void;
+  saveCheckpoint(packet: Delivery, data: Uint8Array, signal: AbortSignal): Promise<void>;
+  /** Rejects if the cluster does not know timers. It returns a promise only if it must ask. */
+  requireTimers(): Promise<void> | undefined;
 }
 
 /** A decoded `Delivery` message, plus the values that the handler sets for the settlement. Handlers see it as a `Packet`. */
-export class Delivery implements BatchPacket, Extendable, Limited, WithJson {
+export class Delivery implements BatchPacket, Extendable, Limited, DeliveredPacket {
   readonly repo: string;
   /** The verified, decompressed content. It is empty until `prepare` has run. */
   content = NO_BYTES;
@@ -36,6 +42,7 @@ export class Delivery implements BatchPacket, Extendable, Limited, WithJson {
   tenant = "";
   superseded = 0;
   supersededMetadata: Record<string, string> = NO_PAIRS;
+  checkpoint = NO_BYTES;
 
   leaseMs = 0;
   redelivered = false;
@@ -43,11 +50,17 @@ export class Delivery implements BatchPacket, Extendable, Limited, WithJson {
   extra = false;
   /** Whether the lease goes before those that the worker has read ahead. */
   startsFirst = false;
+  /** The repository's state, if the node sent it with this packet. */
+  storedState: Uint8Array | undefined;
+  /** Whether the state is what the lease's earlier packets have made of it. */
+  stateFollows = false;
+  /** The group's limit on depth, or 0 for the default. */
+  maxDepth = 0;
 
   finished = false;
   result: unknown = undefined;
   reportedCost: number | undefined;
-  nextPackets: Uint8Array[] | undefined;
+  effects: Effects | undefined;
 
   // These fields are private, so that printing or serialising a packet does not reveal the client's key or follow a reference cycle.
   readonly #context: DeliveryContext;
@@ -62,7 +75,9 @@ export class Delivery implements BatchPacket, Extendable, Limited, WithJson {
   #compressed = false;
   #decoded: WirePacket | undefined;
   #call: CallState | undefined;
-  #output: OutputWriter | undefined;
+  #output: FlushableOutput | undefined;
+  /** Resolves when the last checkpoint is stored or has failed. */
+  #saving: Promise<unknown> | undefined;
   #firstSequence = 0;
   #prepared = false;
 
@@ -92,6 +107,10 @@ export class Delivery implements BatchPacket, Extendable, Limited, WithJson {
           break;
         case 15: this.startsFirst = reader.bool(); break;
         case 16: this.tenant = reader.string(); break;
+        case 17: this.storedState = reader.bytes(); break;
+        case 18: this.stateFollows = reader.bool(); break;
+        case 19: this.checkpoint = new Uint8Array(reader.bytes()); break;
+        case 20: this.maxDepth = reader.uint(); break;
         default: reader.skip();
       }
     }
@@ -148,13 +167,15 @@ export class Delivery implements BatchPacket, Extendable, Limited, WithJson {
   get acceptedAt(): Date { return new Date(this.#find(8)?.time() ?? 0); }
   get cost(): number { return this.#wire.cost || 1; }
   get depth(): number { return this.#wire.depth; }
+  get stateful(): boolean { return this.#call?.state !== undefined; }
+  get state(): Uint8Array { return readState(this.#call?.state); }
   get signal(): AbortSignal {
     this.#call!.watched = true;
     return this.#call!.signal;
   }
 
   get output(): Output {
-    return (this.#output ??= new OutputWriter(this.#context, this, () => this.#call!));
+    return (this.#output ??= this.#context.openOutput(this, () => this.#call!));
   }
 
   json(): unknown {
@@ -167,17 +188,31 @@ export class Delivery implements BatchPacket, Extendable, Limited, WithJson {
 
   next(body: Content | JsonContent, given: NextOptions = {}): void {
     const [content, options] = splitJson(body, given);
-    checkOptions(options, NEXT_OPTIONS);
-    const writer = new Writer();
     const inherited = (this as Traced)[TRACE]?.next;
-    writePacket(writer, "", content, inherited && !options.traceparent ? { ...options, traceparent: inherited } : options);
-    const all = [...(this.nextPackets ?? []), writer.finish()];
-    const bytes = all.reduce((sum, packet) => sum + packet.length, 0);
-    if (all.length > MAX_NEXT_PACKETS || bytes > MAX_NEXT_BYTES) {
-      const limits = `at most ${MAX_NEXT_PACKETS} and ${MAX_NEXT_BYTES}`;
-      throw invalid("next", `${all.length} packets of ${bytes} bytes, ${limits}: store large content elsewhere, and send a reference`);
-    }
-    this.nextPackets = all;
+    if (this.#call?.ended) return;
+    (this.effects ??= new Effects(this)).add(content, inherited && !options.traceparent ? { ...options, traceparent: inherited } : options);
+  }
+
+  cancelTimer(name: string): void {
+    if (!this.#call?.ended) (this.effects ??= new Effects(this)).cancelTimer(name);
+  }
+
+  stateJson<T>(fallback?: T): T {
+    return parseState(this.#call?.state?.current, fallback) as T;
+  }
+
+  setState(state: Content | JsonContent): void {
+    if (!this.#call?.ended) writeState(this.#call?.state, state);
+  }
+
+  async saveCheckpoint(value: Content | JsonContent): Promise<void> {
+    const data = encodeCheckpoint(value);
+    const { signal } = this.#call!;
+    // Checkpoints are sent one at a time, so that an earlier one cannot overwrite a later one.
+    const saved = Promise.resolve(this.#saving).then(() => this.#context.saveCheckpoint(this, data, signal));
+    this.#saving = saved.catch(() => undefined);
+    await saved;
+    this.checkpoint = data;
   }
 
   done(result?: unknown): void {
@@ -238,14 +273,25 @@ export class Delivery implements BatchPacket, Extendable, Limited, WithJson {
     }
   }
 
-  /** Discards the handler's result and follow-up packets. The reported cost stays, because it also applies to a failed attempt. */
+  /** Discards the handler's result, state and other effects. The reported cost stays, because it also applies to a failed attempt. */
   discardReply(): void {
     this.finished = false;
-    this.result = this.nextPackets = undefined;
+    this.result = this.effects = undefined;
+    if (this.#call?.state !== undefined) this.#call.state.changed = undefined;
   }
 
   /** If live output is still being sent, returns a promise that resolves when the output is stored or dropped. */
   flushOutput(): Promise<void> | undefined {
     return this.#output?.flush();
+  }
+
+  /** If the handler has used timers and the cluster must be asked about them, returns a promise that resolves after the answer. */
+  checkTimers(): Promise<void> | undefined {
+    const { effects } = this;
+    if (!effects?.usesTimers || !this.finished || this.stateful) return undefined; // a cluster with state knows timers
+    return this.#context.requireTimers()?.catch((error: unknown) => {
+      this.#context.config.onWarning(`packet ${this.key} cannot use timers`, error);
+      effects.unsupported = new Retry({ message: messageOf(error), uncharged: true });
+    });
   }
 }

@@ -2,11 +2,12 @@ import { Breaker } from "./breaker.js";
 import { Call } from "./call.js";
 import type { Delivery } from "./delivery.js";
 import type { Lane, Ledger } from "./ledger.js";
-import { type LeaseRef, Outcome } from "./messages.js";
+import { type LeaseRef, Outcome, type Settlement } from "./messages.js";
 import type { WorkConfig } from "./options.js";
 import { isDead, isHold, isRetry, isTenantHold, LeaseLost, TimeLimitExceeded } from "./outcomes.js";
 import { ReadAhead } from "./readahead.js";
 import { doneSettlement, failedSettlement, releaseSettlement } from "./settlement.js";
+import { State } from "./state.js";
 
 /** Calls the user's handler. The return value is the first packet's result, unless the runner itself marks packets as done. */
 export type Runner = (call: Call) => unknown;
@@ -130,9 +131,11 @@ export class Dispatcher {
     return lane;
   }
 
-  /** Reports whether to give back a lease's remaining packets: the group is paused, or an oversized lease is going too slowly. */
+  /** Reports whether to give back a lease's remaining packets: the group is paused, the state is unknown, or an oversized lease is too slow. */
   private mustRelease(lane: Lane): boolean {
     if (lane.heldToken === lane.token) return true;
+    const next = lane.queue[0]!;
+    if (next.stateFollows && lane.stateBefore(next) === undefined) return true;
     return this.config.largeLeases && lane.handled >= this.config.maxBatch && lane.handlerMs > MAX_WAIT_MS;
   }
 
@@ -150,6 +153,8 @@ export class Dispatcher {
   private start(lane: Lane): void {
     const packets = this.config.callSize === 1 ? [lane.queue.shift()] : lane.queue.splice(0, this.config.callSize);
     const call = new Call(packets as Call["packets"], () => this.readClocks() < lane.validUntil, this.now, this.breaker?.generation ?? 0);
+    const state = lane.stateBefore(call.packets[0]);
+    if (state !== undefined) call.state = new State(state);
     for (const packet of call.packets) packet.join(call);
     lane.call = call;
     this.running++;
@@ -183,17 +188,15 @@ export class Dispatcher {
     if (!failed && !call.packets[0].finished) call.packets[0].done(value);
     call.ended = true;
     if (failed && isHold(value)) this.onHold(value.afterMs);
-    let outputs: Promise<void>[] | undefined;
+    let pending: Promise<void>[] | undefined;
     for (const packet of call.packets) {
-      const flushed = packet.flushOutput();
-      if (flushed !== undefined) (outputs ??= []).push(flushed);
+      const flushed = packet.flushOutput(); // the node refuses output after the settlement
+      const checked = packet.checkTimers();
+      if (flushed !== undefined) (pending ??= []).push(flushed);
+      if (checked !== undefined) (pending ??= []).push(checked);
     }
-    if (outputs === undefined) {
-      this.finish(lane, call, failed, value);
-    } else {
-      // Send the live output first, because the node refuses output after the settlement.
-      void Promise.all(outputs).then(() => this.finish(lane, call, failed, value));
-    }
+    if (pending === undefined) this.finish(lane, call, failed, value);
+    else void Promise.all(pending).then(() => this.finish(lane, call, failed, value));
   }
 
   private finish(lane: Lane, call: Call, failed: boolean, error: unknown): void {
@@ -203,6 +206,7 @@ export class Dispatcher {
     let settled = 0;
     let succeeded = true;
     let holdTenantMs = 0;
+    let list: Settlement[] = [];
     lane.call = undefined;
     if (!failed) this.breaker?.onSuccess(call.breakerGeneration, packets[0].tenant);
     else if (interrupted || isHold(error) || isTenantHold(error)) this.breaker?.onIgnored(call.breakerGeneration);
@@ -210,13 +214,20 @@ export class Dispatcher {
     for (const packet of packets) {
       // If the handler throws after marking all packets as done, the last packet fails.
       const fails = failed && (!packet.finished || settled === packets.length - 1);
-      if (fails && interrupted && !(call.reason instanceof LeaseLost)) this.ledger.settle(lane, packet, releaseSettlement(packet, true));
+      if (fails && interrupted && !(call.reason instanceof LeaseLost)) list.push(releaseSettlement(packet, true));
       if (fails ? interrupted : !packet.finished) break;
       const settlement = fails ? failedSettlement(packet, error, holdTenantMs) : doneSettlement(packet);
-      this.ledger.settle(lane, packet, settlement);
+      list.push(settlement);
       settled++;
       if (fails && !isDead(error) && !isRetry(error)) this.config.onWarning(`packet ${packet.key} has failed`, error);
       if (!(succeeded = settlement.outcome === Outcome.Done)) break;
+    }
+    if (call.state === undefined) {
+      for (let i = 0; i < list.length; i++) this.ledger.settle(lane, packets[i]!, list[i]!);
+    } else {
+      // The state of a failed call must not be stored, so none of its packets is done, even if no failure is sent.
+      if (failed && list.at(-1)?.outcome === Outcome.Done) [list, settled] = [[], 0];
+      this.ledger.settleTogether(lane, call, list);
     }
     if (!lane.isStale(packets[0])) {
       if (settled < packets.length && !lane.failed) lane.queue.unshift(...packets.slice(settled));

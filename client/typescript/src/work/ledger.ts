@@ -1,7 +1,7 @@
 import type { WaystationError } from "../errors.js";
 import type { Call } from "./call.js";
 import type { Delivery } from "./delivery.js";
-import { type LeaseRef, Outcome, type Settlement } from "./messages.js";
+import { hasEffects, type LeaseRef, Outcome, type Settlement } from "./messages.js";
 import { LeaseLost } from "./outcomes.js";
 
 /** The worker's state for one repository. */
@@ -46,7 +46,18 @@ export class Lane implements LeaseRef {
   handled = 0;
   handlerMs = 0;
 
+  /** The repository's state under a lease, after its done packets up to `sequence`. The node sends it only with a lease's first packet. */
+  carried: { token: number; sequence: number; state: Uint8Array } | undefined;
+
   constructor(readonly repo: string) {}
+
+  /**
+   * Returns the state before a packet. It is unknown if the lease's earlier packets ran in a lane that was dropped since, or in
+   * another process with the same worker id.
+   */
+  stateBefore(packet: Delivery): Uint8Array | undefined {
+    return packet.stateFollows && this.carried?.token === packet.leaseToken ? this.carried.state : packet.storedState;
+  }
 
   canStart(now: number): boolean {
     return this.call === undefined && this.queue.length > 0 && now < this.validUntil;
@@ -68,9 +79,10 @@ export class Lane implements LeaseRef {
     return this.lost || delivery.leaseToken !== this.token;
   }
 
-  /** Reports whether this packet of the newest lease is queued, running or being settled. */
+  /** Reports whether this packet of the newest lease is queued, running, being settled, or already part of the state. */
   contains(sequence: number): boolean {
     if (sequence > this.highestSequence) return false;
+    if (this.carried?.token === this.token && sequence <= this.carried.sequence) return true;
     for (const queued of this.queue) if (queued.sequence === sequence) return true;
     for (const s of this.settlements) if (s.sequence === sequence && s.token === this.token) return true;
     return this.call?.packets.some((p) => p.sequence === sequence && p.leaseToken === this.token) ?? false;
@@ -155,6 +167,25 @@ export class Ledger {
     lane.settlements.push(settlement);
     this.unanswered++;
     this.unsent.add(lane);
+  }
+
+  /**
+   * Records the settlements of a call in a stateful group, which take effect together. `list` has one for each of the call's first
+   * packets, and only the last may be a failure. Otherwise the last carries the state.
+   */
+  settleTogether(lane: Lane, call: Call, list: Settlement[]): void {
+    const last = list.at(-1);
+    if (last === undefined) return;
+    if (last.outcome === Outcome.Done) {
+      last.state = call.state!.changed;
+      lane.carried = { token: last.token, sequence: last.sequence, state: call.state!.current };
+    } else if (lane.isStale(call.packets[0])) {
+      return; // the failure is not sent, so the earlier packets would be joined to whatever follows them instead
+    }
+    list.forEach((settlement, i) => {
+      settlement.withFollowing = settlement !== last;
+      this.settle(lane, call.packets[i]!, settlement);
+    });
   }
 
   /** Processes the answer to a settlement, and returns the settlement if the answer is final. */
@@ -308,12 +339,13 @@ export class Ledger {
   }
 }
 
-/** Fails the attempt if the node permanently refuses a settlement's follow-up packets. A later dead letter then shows the cause. */
+/** Fails the attempt if the node permanently refuses a settlement's effects, such as its next packets. A later dead letter then shows the cause. */
 function failIfNextRefused(settlement: Settlement, error: WaystationError): boolean {
-  if (settlement.next === undefined) return false;
+  if (!hasEffects(settlement)) return false;
   if (error.code !== "INVALID_ARGUMENT" && error.code !== "PERMISSION_DENIED") return false;
   settlement.outcome = Outcome.Retry;
   settlement.error = `publish next packets: ${error.message}`;
-  settlement.next = settlement.result = undefined;
+  settlement.next = settlement.result = settlement.cancelTimers = settlement.state = undefined;
+  settlement.withFollowing = false;
   return true;
 }

@@ -28,9 +28,19 @@ export interface Settlement extends LeaseRef {
   cost: number | undefined;
   /** The encoded packets that this settlement publishes. */
   next: Uint8Array[] | undefined;
+  cancelTimers: string[] | undefined;
+  /** The repository's new state. An empty one deletes the state, and undefined keeps it. */
+  state: Uint8Array | undefined;
+  /** Whether the settlement takes effect only together with that of the lease's following packet. */
+  withFollowing: boolean;
   /** Whether the settlement was sent on the current stream. */
   sent: boolean;
   sentAt: number;
+}
+
+/** Reports whether a settlement does more than to finish its own packet. */
+export function hasEffects(s: Settlement): boolean {
+  return s.next !== undefined || s.cancelTimers !== undefined || s.state !== undefined || s.withFollowing;
 }
 
 export interface SettlementResult {
@@ -76,7 +86,7 @@ export class WorkRequestWriter {
     w.string(6, config.version ?? "").uint(7, config.weight ?? 0).map(8, config.metadata ?? {});
     w.uint(30, heartbeatMs).string(31, config.variant ?? "").string(32, config.name ?? "").bool(33, true).bool(34, true);
     w.bool(35, config.largeLeases).bool(36, config.extraPackets).uint(37, Math.min(config.concurrency * config.callSize, 0xffffffff));
-    w.uint(38, config.timeLimitMs).bool(45, config.largeLeases).bool(46, true).bool(47, true).end(start);
+    w.uint(38, config.timeLimitMs).bool(45, config.largeLeases).bool(46, true).bool(47, true).bool(48, true).end(start);
   }
 
   /** A count above 1 also settles the packets that follow. */
@@ -90,6 +100,9 @@ export class WorkRequestWriter {
     if (s.started !== undefined) w.presentUint(12, Number(s.started));
     if (s.cost !== undefined) w.presentUint(9, s.cost);
     if (s.next !== undefined) for (const packet of s.next) w.header(11, packet.length).raw(packet); // `header` writes the field even for an empty packet
+    if (s.state !== undefined) w.header(15, s.state.length).raw(s.state);
+    if (s.cancelTimers !== undefined) for (const name of s.cancelTimers) w.string(16, name);
+    w.bool(17, s.withFollowing);
     w.end(start);
   }
 

@@ -1,4 +1,5 @@
 import { errorOf, messageOf, WaystationError } from "../errors.js";
+import { TimerSupport } from "../net/level.js";
 import { backoffMs } from "../timing.js";
 import type { DeliveryContext } from "./delivery.js";
 import { Dispatcher, type DispatcherHost, type Runner } from "./dispatcher.js";
@@ -8,8 +9,10 @@ import { Ledger } from "./ledger.js";
 import { Outcome, readWorkResponse, type RenewResult, type SettlementResult, WorkRequestWriter } from "./messages.js";
 import type { WorkConfig, WorkContext } from "./options.js";
 import { DrainTimedOut, LeaseLost } from "./outcomes.js";
+import { OutputWriter } from "./output.js";
 import { NodeClock } from "./readahead.js";
 import { rangeLength } from "./settlement.js";
+import { saveCheckpoint } from "./state.js";
 import { WorkStream } from "./stream.js";
 
 /** The period of the worker's only timer. */
@@ -30,6 +33,8 @@ const MAX_RECONNECT_MS = 400;
 const MAX_REQUEST_BYTES = 1 << 20;
 /** A request is also full when it settles this many packets. */
 const MAX_REQUEST_PACKETS = 1 << 14;
+/** How long a settlement with timers waits to learn whether the cluster supports them. */
+const LEVEL_WAIT_MS = 10_000;
 
 const OUTCOME_NAMES = { [Outcome.Done]: "done", [Outcome.Retry]: "retry", [Outcome.Dead]: "dead" } as const;
 
@@ -46,7 +51,7 @@ const afterIO = (globalThis as { setImmediate?: (task: () => void) => unknown })
  * handler has blocked the event loop, timers fire before the socket is read.
  */
 export class Worker implements DispatcherHost {
-  private readonly context: DeliveryContext;
+  private readonly context: WorkContext & DeliveryContext;
   private readonly config: WorkConfig;
   private readonly drainStart = new AbortController();
   private readonly ledger = new Ledger((repo, reason) => {
@@ -77,7 +82,14 @@ export class Worker implements DispatcherHost {
   private waiter: { condition: () => boolean; resolve: () => void } | undefined;
 
   constructor(context: WorkContext, runner: Runner) {
-    this.context = { ...context, extendLease: (packet, ms) => queueExtension(context, this.ledger, packet, ms) };
+    const timers = new TimerSupport(context.connection);
+    this.context = {
+      ...context,
+      openOutput: (packet, call) => new OutputWriter(context, packet, call),
+      extendLease: (packet, ms) => queueExtension(context, this.ledger, packet, ms),
+      saveCheckpoint: (packet, data, signal) => saveCheckpoint(context, packet, data, signal),
+      requireTimers: () => timers.require({ timeoutMs: LEVEL_WAIT_MS }),
+    };
     this.config = context.config;
     this.dispatcher = new Dispatcher(this.config, this.ledger, runner, this);
   }

@@ -125,7 +125,7 @@ describe("work", () => {
     await g.client.work(g.name, (packet) => {
       seen.push(`${packet.text} ${packet.kind} ${packet.depth}`);
       if (packet.depth > 0) return;
-      assert.throws(() => packet.next(new Uint8Array(1 << 20)), { field: "next" });
+      assert.throws(() => packet.next(new Uint8Array(4 << 20)), { field: "next" });
       packet.next(`of attempt ${packet.attempt}`, { kind: "summary" });
       if (packet.attempt === 1) throw new Retry();
     }, g.until(3));

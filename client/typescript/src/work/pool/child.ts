@@ -5,11 +5,12 @@ import { isOpenTelemetry } from "../../tracing/api.js";
 import { contextOf, parseTraceparent } from "../../tracing/traceparent.js";
 import { splitJson } from "../../wire/json.js";
 import { isolate } from "../context.js";
-import { type BatchPacket, type DeliveredPacket, EXTEND_LEASE, type Extendable, type PacketData } from "../packet.js";
+import { type BatchPacket, type DeliveredPacket, EXTEND_LEASE, type Extendable } from "../packet.js";
 import { encodeResult, refuseGenerator } from "../settlement.js";
+import { encodeCheckpoint, parseState, readState, State, writeState } from "../state.js";
 import { descendants, killAll } from "./descendants.js";
 import { importModule, ownUrl } from "./native.js";
-import { type Command, packError, type Report, type SentValue, unpackError } from "./protocol.js";
+import { type Command, packError, type Report, type SentError, type SentPacket, type SentValue, unpackError } from "./protocol.js";
 import { inheritTsx } from "./tsx.js";
 
 type Input = BatchPacket | BatchPacket[];
@@ -18,6 +19,9 @@ type Input = BatchPacket | BatchPacket[];
 type ModuleHandler = (input: Input, span: string | undefined) => unknown;
 
 let controllers: AbortController[] = [];
+/** The checkpoints that wait for the worker's answer, by id. */
+const saving = new Map<number, (error: SentError | undefined) => void>();
+let lastId = 0;
 
 function report(message: Report): void {
   if (parentPort === null) process.send?.(message);
@@ -36,7 +40,8 @@ async function load(url: string, name: string): Promise<ModuleHandler> {
   return (input, span) => (api && span ? api.context.with(contextOf(api, parseTraceparent(span)), () => handler(input)) : handler(input));
 }
 
-function remotePacket(data: PacketData, index: number, controller: AbortController): BatchPacket & DeliveredPacket & Extendable {
+function remotePacket(sent: SentPacket, state: State | undefined, index: number, controller: AbortController): BatchPacket & DeliveredPacket & Extendable {
+  const { data } = sent;
   const send = (message: Report): void => {
     if (controllers[index] === controller) report(message); // messages from a call that has ended are dropped
   };
@@ -64,6 +69,30 @@ function remotePacket(data: PacketData, index: number, controller: AbortControll
       const [content, options] = splitJson(body, given); // before the message is cloned, which would lose a method toJSON
       send({ type: "next", index, content, options });
     },
+    cancelTimer(timer) {
+      send({ type: "cancel", index, timer });
+    },
+    stateful: state !== undefined,
+    get state() {
+      return readState(state);
+    },
+    stateJson: <T>(fallback?: T) => parseState(state?.current, fallback) as T,
+    setState(value) {
+      send({ type: "state", index, state: writeState(state, value) });
+    },
+    get checkpoint() {
+      return sent.checkpoint;
+    },
+    async saveCheckpoint(value) {
+      const bytes = encodeCheckpoint(value);
+      if (controllers[index] !== controller) throw new Error("save a checkpoint: the handler has returned: await saveCheckpoint");
+      const id = ++lastId;
+      send({ type: "checkpoint", index, id, data: bytes });
+      const error = await new Promise<SentError | undefined>((resolve) => saving.set(id, resolve));
+      saving.delete(id);
+      if (error !== undefined) throw unpackError(error);
+      sent.checkpoint = bytes;
+    },
     done(result) {
       send({ type: "done", index, result: encodeResult(result) });
     },
@@ -78,9 +107,11 @@ function packValue(value: unknown): SentValue {
   }
 }
 
-async function call(handler: ModuleHandler, data: PacketData[], batch: boolean, span: string | undefined): Promise<void> {
+async function call(handler: ModuleHandler, sent: SentPacket[], batch: boolean, span: string | undefined): Promise<void> {
   controllers = [];
-  const packets = data.map((fields, index) => remotePacket(fields, index, (controllers[index] = new AbortController())));
+  const states = new Map<string, State>();
+  for (const { data, state } of sent) if (state !== undefined) states.set(data.repo, new State(state));
+  const packets = sent.map((one, index) => remotePacket(one, states.get(one.data.repo), index, (controllers[index] = new AbortController())));
   try {
     const value = await handler(batch ? packets : (packets[0] ?? []), span);
     refuseGenerator(value);
@@ -106,6 +137,7 @@ async function main([url = "", name = ""]: string[]): Promise<void> {
   const handler = await load(url, name);
   (parentPort ?? process).on("message", isolate((command: Command) => {
     if (command.type === "call") void call(handler, command.packets, command.batch, command.span);
+    else if (command.type === "saved") saving.get(command.id)?.(command.error);
     else controllers[command.index]?.abort(unpackError(command.reason));
   }));
   report({ type: "returned", value: { result: undefined } });

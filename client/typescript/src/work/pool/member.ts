@@ -4,10 +4,10 @@ import { fileURLToPath } from "node:url";
 import { Worker } from "node:worker_threads";
 import { invalid } from "../../errors.js";
 import { extendLease } from "../extension.js";
-import { type BatchPacket, type PacketData, TRACE, type Traced } from "../packet.js";
+import { type BatchPacket, type PacketData, TRACE, type Traced, type WithState } from "../packet.js";
 import { descendants, killAll } from "./descendants.js";
 import { ownUrl } from "./native.js";
-import { type Command, packError, type Report, type SentValue, unpackError } from "./protocol.js";
+import { type Command, packError, type Report, type SentError, type SentPacket, type SentValue, unpackError } from "./protocol.js";
 
 /** How long a handler may take to return after its lease is lost. */
 const GRACE_MS = 5000;
@@ -47,11 +47,13 @@ export function startProcess(program: string, argv: string[]): Child {
   return { kind: "process", events: child, send: (command) => void child.send(command), kill };
 }
 
+export type PooledPacket = BatchPacket & WithState;
+
 interface Pending {
-  packets: BatchPacket[];
+  packets: PooledPacket[];
   resolve: (value: unknown) => void;
   reject: (error: unknown) => void;
-  /** Set if the handler reported an invalid cost, output or next packet. The call fails with this error when the handler returns. */
+  /** Set if the handler reported an invalid cost, output, timer or next packet. The call fails with this error when the handler returns. */
   fault?: unknown;
 }
 
@@ -77,7 +79,7 @@ export class Member {
     });
   }
 
-  async call(packets: (BatchPacket & Traced)[], batch: boolean): Promise<unknown> {
+  async call(packets: (PooledPacket & Traced)[], batch: boolean): Promise<unknown> {
     let grace: NodeJS.Timeout | undefined;
     const onAbort = (): void => {
       for (const [index, { signal }] of packets.entries()) {
@@ -92,7 +94,7 @@ export class Member {
     try {
       for (const signal of signals) signal.addEventListener("abort", onAbort);
       const trace = packets[0]?.[TRACE];
-      this.child.send({ type: "call", packets: packets.map(dataOf), batch, span: trace?.span });
+      this.child.send({ type: "call", packets: packets.map(packPacket), batch, span: trace?.span });
       return await this.expect(packets);
     } finally {
       clearTimeout(grace);
@@ -108,7 +110,7 @@ export class Member {
     this.pending = undefined;
   }
 
-  private expect(packets: BatchPacket[]): Promise<unknown> {
+  private expect(packets: PooledPacket[]): Promise<unknown> {
     return new Promise((resolve, reject) => (this.pending = { packets, resolve, reject }));
   }
 
@@ -130,16 +132,29 @@ export class Member {
       else if (report.type === "extend") extendLease(packet, report.ms);
       else if (report.type === "output") packet.output.write(report.data);
       else if (report.type === "next") packet.next(report.content, report.options);
+      else if (report.type === "cancel") packet.cancelTimer(report.timer);
+      else if (report.type === "state") packet.setState(report.state);
+      else if (report.type === "checkpoint") void this.saveCheckpoint(packet, report.id, report.data);
       else if (pending.fault === undefined) packet.done(report.result);
     } catch (error) {
       pending.fault ??= error;
     }
+  }
+
+  private async saveCheckpoint(packet: PooledPacket, id: number, data: Uint8Array): Promise<void> {
+    const error: SentError | undefined = await packet.saveCheckpoint(data).then(() => undefined, packError);
+    if (this.alive) this.child.send({ type: "saved", id, error });
   }
 }
 
 function unpackValue(value: SentValue): unknown {
   if (!("error" in value)) return value.result;
   return Object.assign(unpackError(value.error), value.ofResult && { ofResult: true });
+}
+
+function packPacket(packet: PooledPacket, index: number, all: PooledPacket[]): SentPacket {
+  const hasState = packet.stateful && all[index - 1]?.repo !== packet.repo;
+  return { data: dataOf(packet), state: hasState ? packet.state : undefined, checkpoint: packet.checkpoint };
 }
 
 /** Returns a packet's plain fields. The content is copied, because cloning a view would clone the whole underlying buffer. */

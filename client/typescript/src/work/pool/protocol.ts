@@ -1,9 +1,17 @@
 import { Dead, describe, HoldGroup, HoldTenant, isDead, isHold, isRetry, isTenantHold, LeaseLost, Retry } from "../outcomes.js";
 import type { NextOptions, PacketData } from "../packet.js";
 
+/** A packet's plain fields. Of the packets that share a state, only the first has it. */
+export interface SentPacket {
+  data: PacketData;
+  state: Uint8Array | undefined;
+  checkpoint: Uint8Array;
+}
+
 /** A message from the worker to one of its threads or processes. `index` selects a packet of the current call. */
 export type Command =
-  | { type: "call"; packets: PacketData[]; batch: boolean; span: string | undefined } // `span` is the traceparent of the call
+  | { type: "call"; packets: SentPacket[]; batch: boolean; span: string | undefined } // `span` is the traceparent of the call
+  | { type: "saved"; id: number; error: SentError | undefined } // the answer to "checkpoint"
   | { type: "abort"; index: number; reason: SentError };
 
 /** A message from a thread or process. It sends "returned" or "threw" once when it has loaded the module, and once for each call. */
@@ -14,6 +22,9 @@ export type Report =
   | { type: "extend"; index: number; ms: number }
   | { type: "output"; index: number; data: Uint8Array | string }
   | { type: "next"; index: number; content: Uint8Array | string; options: NextOptions | undefined }
+  | { type: "cancel"; index: number; timer: string }
+  | { type: "state"; index: number; state: Uint8Array }
+  | { type: "checkpoint"; index: number; id: number; data: Uint8Array }
   | { type: "done"; index: number; result: Uint8Array | undefined };
 
 /** A handler's return value. `ofResult` marks the error of a value that could not be encoded. */

@@ -1,0 +1,55 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { SimulatedGroup } from "../../src/testing.js";
+import { append, order, resume } from "./programs/stateful.js";
+
+const WEEK = 7 * 24 * 3_600_000;
+const metadata = { ledger: "ledger" };
+
+test("a simulated timer fires at its time, unless a handler has cancelled it", async () => {
+  const group = new SimulatedGroup(order, { now: new Date(1000) });
+  for (const repo of ["paid", "late"]) await group.publish(repo, String(WEEK), { kind: "placed", metadata });
+  assert.deepEqual(group.timers("paid"), { payment: new Date(1000 + WEEK) });
+  await group.advance(WEEK - 1);
+  await group.publish("paid", "", { kind: "paid", metadata });
+  assert.deepEqual(group.stateJson("late"), ["placed"]);
+  await group.advance(1);
+  assert.deepEqual(group.stateJson("paid"), ["placed", "paid"]);
+  assert.deepEqual(group.packets("ledger").map(({ text, depth }) => [text, depth]), [["paid at depth 0", 1], ["timeout at depth 0", 1]]);
+  assert.deepEqual(group.packets("late")[1]!.acceptedAt, group.now);
+});
+
+test("a simulated timer that has fired behind a packet can be cancelled", async () => {
+  const group = new SimulatedGroup(order);
+  await group.publish("a", "", { kind: "paid", metadata, deliverAfterMs: 20 });
+  await group.publish("a", "", { kind: "timeout", metadata, timer: "payment", timerInMs: 10 });
+  await group.advance(WEEK);
+  assert.deepEqual(group.stateJson("a"), ["paid"]);
+});
+
+test("simulated failures change no state, and a duplicate does not run", async () => {
+  const group = new SimulatedGroup(append);
+  for (const kind of ["flaky", "dead", "large", "plain", "plain"]) await group.publish("a", kind, { kind, id: kind });
+  assert.equal(group.stateJson("a"), undefined);
+  await group.advance(1000);
+  assert.deepEqual(group.stateJson("a"), ["flaky", "plain"]);
+  assert.deepEqual(group.dead.map(({ packet }) => packet.kind), ["dead", "large"]);
+});
+
+test("a simulated retry gets the checkpoint", async () => {
+  const seen: string[] = [];
+  const group = new SimulatedGroup(async (packet) => seen.push(await resume(packet)));
+  await group.publish("a", "", { unordered: true });
+  await group.advance(1000);
+  assert.deepEqual(seen, ['{"page":2}']);
+});
+
+test("a simulated chain ends at the group's depth", async () => {
+  const group = new SimulatedGroup((packet) => packet.next(""), { maxDepth: 3 });
+  await group.publish("a", "");
+  assert.match(group.dead[0]!.error, /depth 3/);
+});
+
+test("an unexpected error of a simulated handler reaches the test", async () => {
+  await assert.rejects(new SimulatedGroup((packet) => packet.json() as unknown).publish("a", "{"), SyntaxError);
+});
