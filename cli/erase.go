@@ -97,13 +97,7 @@ func showErasure(ctx context.Context, cmd *command.Invocation, p packetName, x *
 		fmt.Fprintln(cmd.Out, "backups, exports, mirrors and workers keep their copies: if the packet contained a password, change that password")
 	default:
 		fmt.Fprintf(cmd.Out, "packet %s of %s can no longer be read, but is not gone from all disks yet\nconfirmed: %s\n", packet, command.Printable(p.shown), confirmed)
-		for i, node := range x.GetPending() {
-			reason := ""
-			if i < len(x.GetReasons()) {
-				reason = x.GetReasons()[i]
-			}
-			fmt.Fprintf(cmd.Out, "pending: %s (%s)\n", command.Printable(node), command.OrDash(reason))
-		}
+		printPendingNodes(cmd, x.GetPending(), x.GetReasons())
 		fmt.Fprintf(cmd.Out, "to get the confirmation, repeat: waystation erase %s %s%s\n", command.ShellWord(cmp.Or(importedRepo(p.id, x), repo)), again, command.NamespaceArg(ctx))
 	}
 	if others := x.GetOthers(); len(others) > 0 && !cmd.JSON() {

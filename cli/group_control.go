@@ -1,12 +1,16 @@
 package cli
 
 import (
+	"bufio"
 	"context"
 	"errors"
 	"fmt"
+	"os"
+	"strings"
 	"time"
 
 	"github.com/waystation/waystation/internal/command"
+	"github.com/waystation/waystation/internal/host"
 	"github.com/waystation/waystation/internal/protocol/apijson"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
@@ -112,17 +116,23 @@ func countedPackets(x *waystationv1.PurgeGroupResponse) string {
 
 func runGroupSeek(ctx context.Context, cmd *command.Invocation) error {
 	to := cmd.String("to", "", "continue with the stored packets that were accepted since `TIME`: -2h, -7d, 2026-12-01T08:00:00Z, now or earliest (required)")
+	state := cmd.String("state", "", "`CHOICE` for a stateful group: keep its states, or reset them, which deletes them all; a terminal asks for it")
 	if err := parseGroupArgs(cmd, "--to TIME"); err != nil {
 		return err
 	}
 	if *to == "" {
 		return command.Usagef("group seek: --to is required, as in --to -2h")
 	}
-	req := &waystationv1.SeekGroupRequest{Group: cmd.Arg(0)}
+	req := &waystationv1.SeekGroupRequest{Group: cmd.Arg(0), State: *state}
 	if err := apijson.ParseSeekTime(*to, req); err != nil {
 		return command.Usagef("group seek: --to %q: %v", *to, err)
 	}
 	resp, err := cmd.Node.SeekGroup(ctx, req)
+	if err != nil && *state == "" && isStateful(ctx, cmd, req.GetGroup()) { // the seek was refused
+		if req.State, err = askAboutState(ctx, cmd, req.GetGroup()); err == nil {
+			resp, err = cmd.Node.SeekGroup(ctx, req)
+		}
+	}
 	switch {
 	case err != nil:
 		return err
@@ -137,4 +147,31 @@ func runGroupSeek(ctx context.Context, cmd *command.Invocation) error {
 		fmt.Fprintf(cmd.Err, "waystation: %s\n", command.Printable(resp.GetWarning()))
 	}
 	return nil
+}
+
+func isStateful(ctx context.Context, cmd *command.Invocation, group string) bool {
+	resp, _ := cmd.Node.ResolveGroup(ctx, &waystationv1.ResolveGroupRequest{Name: group}) // the caller reports the error of its own call
+	return resp.GetGroup().GetSettings().GetStateful()
+}
+
+// askAboutState asks at a terminal whether a seek keeps or resets a group's states. Without an answer, it returns a usage error.
+func askAboutState(ctx context.Context, cmd *command.Invocation, group string) (string, error) {
+	if in, ok := cmd.In.(*os.File); ok && host.IsTerminal(in) {
+		fmt.Fprintf(cmd.Err, "Group %s is stateful. Apply the packets to its present states (keep), or delete all states first (reset)? ", command.Printable(group))
+		answer := make(chan string, 1)
+		go func() { // a signal does not interrupt the read
+			line, _ := bufio.NewReader(in).ReadString('\n')
+			answer <- strings.ToLower(strings.TrimSpace(line))
+		}()
+		select {
+		case choice := <-answer:
+			if choice == "keep" || choice == "reset" {
+				return choice, nil
+			}
+		case <-ctx.Done():
+			return "", ctx.Err()
+		}
+	}
+	return "", command.Usagef("group seek: group %s is stateful, so nothing was changed: add --state keep to apply the packets to the present states, "+
+		"or --state reset to delete all states first", command.Printable(group))
 }

@@ -127,9 +127,15 @@ func namespaceValue(s setting.Setting, x *waystationv1.NamespaceSettings) string
 
 func storedInNamespace(resp *waystationv1.GetNamespaceResponse) string {
 	text := fmt.Sprintf("%s, %s", command.CountOf(resp.GetPackets(), "packet"), command.RoundedSize(resp.GetBytes()))
-	if dead := resp.GetDeadBytes(); dead > 0 {
-		text = fmt.Sprintf("%s in all: %s of %s, and %s of dead letters and redriven packets",
-			command.RoundedSize(resp.GetBytes()), command.CountOf(resp.GetPackets(), "packet"), command.RoundedSize(resp.GetBytes()-dead), command.RoundedSize(dead))
+	dead, held := resp.GetDeadBytes(), resp.GetHeldBytes()
+	if dead+held > 0 {
+		text = fmt.Sprintf("%s in all: %s of %s", command.RoundedSize(resp.GetBytes()), command.CountOf(resp.GetPackets(), "packet"), command.RoundedSize(resp.GetBytes()-dead-held))
+	}
+	if dead > 0 {
+		text += fmt.Sprintf(", and %s of dead letters and redriven packets", command.RoundedSize(dead))
+	}
+	if held > 0 {
+		text += fmt.Sprintf(", and %s of states, checkpoints, timers and waiting sends", command.RoundedSize(held))
 	}
 	if n := len(resp.GetUnanswered()); n > 0 && resp.GetBytes()+resp.GetPackets() == 0 {
 		text = fmt.Sprintf("an unknown number of packets, because %s did not answer", command.CountOf(uint64(n), "partition"))

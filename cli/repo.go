@@ -54,6 +54,7 @@ func printRepo(ctx context.Context, w io.Writer, resp *waystationv1.GetRepositor
 	if resp.GetFull() {
 		fmt.Fprintf(w, "full\tpackets are refused until workers have caught up\n")
 	}
+	printSends(w, resp.GetSends())
 	if len(resp.GetGroups()) == 0 {
 		fmt.Fprintf(w, "groups\tnone: packets wait for the first worker. Try `work --group G%s -- CMD`\n", command.NamespaceArg(ctx))
 	} else if ordered {
@@ -68,6 +69,20 @@ func printRepo(ctx context.Context, w io.Writer, resp *waystationv1.GetRepositor
 			fmt.Fprintln(w, gap+command.HintsInNamespace(ctx, line))
 			gap = ""
 		}
+	}
+}
+
+func printSends(w io.Writer, x *waystationv1.WaitingSends) {
+	if x == nil {
+		return
+	}
+	full := ""
+	if x.GetFull() {
+		full = "; full, so no packet is delivered until some have left"
+	}
+	fmt.Fprintf(w, "waiting sends\t%s, %d bytes%s\n", command.CountOf(x.GetPackets(), "packet"), x.GetBytes(), full)
+	if x.GetRefusedBy() != "" {
+		fmt.Fprintf(w, "refused by\t%s since %s: %s\n", command.Printable(x.GetRefusedBy()), command.LocalTime(x.GetRefusedSince()), command.Printable(x.GetRefusal()))
 	}
 }
 

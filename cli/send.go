@@ -47,13 +47,14 @@ func fileInputs(packet client.Packet, s command.Streams, names []string) iter.Se
 
 func runSend(ctx context.Context, cmd *command.Invocation) error {
 	o := sendFlags(cmd.FlagSet)
+	readTimer := timerFlags(cmd.FlagSet)
 	timeout := timeoutFlag(cmd.FlagSet)
 	outboxDir := cmd.String("outbox", "", "store the packets in the folder `DIR` and return; a background process sends them in order and once, as soon as a node answers")
 	if err := cmd.ParseFlags("--repo REPO [flags] [FILE…|-]"); err != nil {
 		return err
 	}
 	packet, err := o.packet(cmd.FlagSet)
-	if err = cmp.Or(err, textAsInput(cmd, cmd.Args())); err != nil {
+	if err = cmp.Or(err, readTimer(&packet), textAsInput(cmd, cmd.Args())); err != nil {
 		return err
 	}
 	names := cmd.Args()
@@ -131,7 +132,7 @@ func sendFlags(fs *pflag.FlagSet) *sendOptions {
 	fs.StringArrayVar(&o.meta, "meta", nil, "packet metadata as `KEY=VALUE`; repeatable")
 	fs.StringVar(&o.encoding, "encoding", "identity", "`FORMAT` in which the content is already compressed: identity, gzip or zstd")
 	fs.DurationVar(&o.ttl, "ttl", 0, "time to live: the packet becomes a dead letter after `DURATION`")
-	fs.DurationVar(&o.delay, "deliver-after", 0, "delay the delivery by `DURATION`; also spelt --delay")
+	fs.DurationVar(&o.delay, "deliver-after", 0, "delay the delivery by `DURATION`; also spelt --delay. The repository's later packets wait behind this one, but not behind a timer (send --in)")
 	fs.DurationVar(&o.delay, "delay", 0, "")
 	fs.Lookup("delay").Hidden = true
 	fs.Uint32Var(&o.cost, "cost", 0, "expected cost `N` of each packet, which counts against a group's --budget (default 1)")

@@ -155,6 +155,9 @@ func (s *sender) print(a sendResult) error {
 		shown = r.RepoID
 	}
 	line := fmt.Sprintf("%s %d", command.Printable(shown), r.Sequence)
+	if r.Sequence == 0 && r.Withdrawn == "" { // a timer gets its sequence when it fires
+		line = command.Printable(shown) + " timer"
+	}
 	if r.PacketID != "" {
 		line += " " + command.Printable(r.PacketID)
 	}

@@ -154,6 +154,8 @@ type RepositoryInfo struct {
 	Parked bool
 	// Full reports that new packets are refused until workers have caught up.
 	Full bool
+	// Sends describes the packets that wait at this repository for other repositories.
+	Sends WaitingSends
 }
 
 // Repository returns a repository's newest sequence, its backlog and each group's progress.
@@ -165,6 +167,7 @@ func (c *Client) Repository(ctx context.Context, repo string) (*RepositoryInfo, 
 	info := &RepositoryInfo{
 		RepoID: resp.GetRepoId(), Head: resp.GetHead(), Backlog: resp.GetBacklog(),
 		BacklogBytes: resp.GetBacklogBytes(), Partition: resp.GetPartition(), Parked: resp.GetParked(), Full: resp.GetFull(),
+		Sends: waitingSendsFrom(resp.GetSends()),
 	}
 	for _, g := range resp.GetGroups() {
 		info.Groups = append(info.Groups, GroupCursor{

@@ -13,6 +13,7 @@ const (
 	Moving         Reason = "moving"
 	NoRoom         Reason = "no_room"
 	Paused         Reason = "paused"
+	SendsFull      Reason = "sends_full"
 	Backoff        Reason = "backoff"
 	Delayed        Reason = "delayed"
 	Debounced      Reason = "debounced"
@@ -85,7 +86,7 @@ type Facts struct {
 // NeedsWorkers reports whether the status depends on Workers. Set Lane and NowMs first.
 func (f *Facts) NeedsWorkers() bool {
 	l := &f.Lane
-	return l.Token != 0 || l.Next.Seq != 0 && !f.Group.Paused && l.Blocked == 0 && !l.Parking && max(l.Next.RetryMs, l.Next.DeliverAtMs, l.Next.DebounceMs) <= f.NowMs
+	return l.Token != 0 || l.Next.Seq != 0 && !f.Group.Paused && l.Blocked == 0 && !l.Parking && !l.SendsFull && max(l.Next.RetryMs, l.Next.DeliverAtMs, l.Next.DebounceMs) <= f.NowMs
 }
 
 // Worker describes one worker of the group.

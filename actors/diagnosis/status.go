@@ -69,6 +69,11 @@ func (f *Facts) primaryStatus() Status {
 			Reason: Paused, Text: fmt.Sprintf("the group is paused, so no worker gets packet %d; packets can still expire during the pause", next.Seq),
 			Remedy: strings.TrimSpace(formatCommand("group resume", f.Group.Name, "")),
 		}
+	case l.SendsFull:
+		return Status{
+			Reason: SendsFull, Remedy: "findings",
+			Text: fmt.Sprintf("packet %d waits until the targets accept some of this repository's waiting sends, which have reached the limits of a backlog", next.Seq),
+		}
 	case f.Limit.Paused || f.isHeld() && f.Limit.UntilMs >= max(next.RetryMs, next.DeliverAtMs, next.DebounceMs):
 		s := f.heldStatus()
 		if next.RetryMs != 0 {

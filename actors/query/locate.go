@@ -68,7 +68,9 @@ func (h *Handler) locateID(ctx context.Context, p Partition, w *repository.Withd
 	known := false
 	err := p.View(func(m *repository.View) (err error) {
 		var f repository.Fingerprint
-		w.Seq, f, known, err = m.FindID(w.Repo, w.ID, h.cfg.NowMs())
+		if w.Seq, f, known, err = m.FindID(w.Repo, w.ID, h.cfg.NowMs()); err == nil && w.Seq == 0 {
+			err = refuseTimerID(m, string(w.Repo), id, known)
+		}
 		w.ContentCRC = f.Content
 		return err
 	})

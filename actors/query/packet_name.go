@@ -52,7 +52,7 @@ func (h *Handler) resolveName(ctx context.Context, p Partition, repo, name strin
 	var ref repository.Ref
 	err = p.View(func(m *repository.View) error {
 		err := find(m)
-		if r, ok := err.(*refuse.Refusal); !ok || r.Code != refuse.CodeNotFound || number == 0 { //nolint:errorlint // sequenceOfID does not wrap it
+		if r, ok := err.(*refuse.Refusal); !ok || r.Code != refuse.CodeNotFound || r.Field == timerField || number == 0 { //nolint:errorlint // sequenceOfID does not wrap it
 			return err
 		}
 		seq = number

@@ -1,6 +1,7 @@
 package query
 
 import (
+	"cmp"
 	"context"
 	"runtime"
 	"time"
@@ -41,6 +42,7 @@ func (h *Handler) RepositoryIn(ctx context.Context, repo, group string) (*waysta
 	step := func(m *repository.View) error {
 		err := readHead(info, m, repo) // in each step, so that no cursor is beyond the head
 		if read == 0 {
+			err = cmp.Or(err, readSends(info, m, repo))
 			wanted, _ := m.GroupByID(only)
 			all := only == 0 || info.Full || len(wanted.Filter.Kinds) > 0
 			for _, g := range groupsOf(m, repo) {
@@ -94,7 +96,7 @@ func readHead(info *waystationv1.GetRepositoryResponse, m *repository.View, repo
 		return err
 	}
 	if !ok {
-		return refusedNoRepository
+		return refuseUnknownRepository(m, repo)
 	}
 	// The byte limit is rarely reached exactly, so the backlog counts as full when an average
 	// packet does not fit.
@@ -108,6 +110,17 @@ func readHead(info *waystationv1.GetRepositoryResponse, m *repository.View, repo
 		return err
 	}
 	return nil
+}
+
+func readSends(info *waystationv1.GetRepositoryResponse, m *repository.View, repo string) error {
+	x, err := m.WaitingSends(repo)
+	if q := &x.Refused; x.Packets > 0 {
+		info.Sends = &waystationv1.WaitingSends{
+			Packets: x.Packets, Bytes: x.Bytes, Full: x.Full,
+			RefusedBy: string(namespace.Plain(q.Target)), Refusal: q.Refusal, RefusedSince: wire.TimestampOf(q.SinceMs),
+		}
+	}
+	return err
 }
 
 // finishCounts counts the lanes' packets and dead letters. The lanes take turns, so that a long one

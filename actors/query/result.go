@@ -304,6 +304,9 @@ func resultWithoutData(at *repository.PacketStatus) (*waystationv1.PacketResult,
 // sequenceOfID looks up a packet id that is within the dedup window, or whose packet waits.
 func sequenceOfID(m *repository.View, repo, id string, now int64) (repository.Seq, error) {
 	seq, _, ok, err := m.FindID(nocopy.Bytes(repo), nocopy.Bytes(id), now)
+	if err == nil && seq == 0 {
+		err = refuseTimerID(m, repo, id, ok)
+	}
 	if err == nil && !ok {
 		err = &refuse.Refusal{Code: refuse.CodeNotFound, Field: "packet_id", Message: "no packet of this repository had this id within the dedup window"}
 	}

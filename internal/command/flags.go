@@ -21,7 +21,7 @@ var valueHints = map[string]string{
 // nonEmptyFlags are the flags that refuse an empty value. Scripts pass one when a variable is
 // unset, and the command would then do something unintended: use another cluster, select all
 // repositories, or send a packet without an id.
-var nonEmptyFlags = []string{"addr", "checkout-cache", "checkout-from", "id", "key-name", "mark", "order-policy", "outbox", "reason", "repo", "start", "strategy", "text", "then-kind", "tier", "time-zone", "to-namespace", "webhook"}
+var nonEmptyFlags = []string{"addr", "checkout-cache", "checkout-from", "id", "key-name", "mark", "order-policy", "outbox", "reason", "repo", "start", "strategy", "text", "then-kind", "tier", "time-zone", "timer", "to-namespace", "webhook"}
 
 // parseFlags parses args into fs. It returns pflag.ErrHelp for --help.
 func parseFlags(fs *pflag.FlagSet, args []string) error {
@@ -41,7 +41,8 @@ func parseFlags(fs *pflag.FlagSet, args []string) error {
 		return fs.Set(f.Name, config.NormalizeFlagValue(f, value))
 	})
 	if unknown, ok := errors.AsType[*pflag.NotExistError](err); ok && unknown.GetSpecifiedName() == "delay" {
-		return Usagef("%s: --delay: there is no such flag: the sender delays a packet, with `send --deliver-after`", fs.Name())
+		return Usagef("%s: --delay: there is no such flag: the sender delays a packet, with `send --deliver-after`, which also holds back the repository's later packets. "+
+			"A timer, set with `send --in`, holds back nothing", fs.Name())
 	}
 	if err != nil {
 		err = config.FlagError(fs, args, err)

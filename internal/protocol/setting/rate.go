@@ -1,6 +1,7 @@
 package setting
 
 import (
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -34,8 +35,16 @@ func (s Setting) Rate(m proto.Message) string {
 	return strings.TrimSuffix(apijson.Rate(s.In(m).Uint(), s.Period(m))+","+m.ProtoReflect().Get(apijson.MoreOf(s.Field)).String(), ",")
 }
 
+// wordUnlimited stands for the highest value of a setting for which that value means no limit.
+const wordUnlimited = "unlimited"
+
+func (s Setting) canBeUnlimited() bool { return s.Name() == "max_depth" }
+
 // ParseCount parses the value of a Count setting. A per-second setting also accepts a rate, such as 600/min.
 func (s Setting) ParseCount(text string) (uint64, error) {
+	if s.canBeUnlimited() && strings.EqualFold(text, wordUnlimited) {
+		return math.MaxUint32, nil
+	}
 	if s.IsPerSecond() {
 		return apijson.ParseWholePerSecond(text)
 	}

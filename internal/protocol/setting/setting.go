@@ -6,6 +6,7 @@ package setting
 import (
 	"cmp"
 	"errors"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -169,6 +170,8 @@ func (s Setting) Format(v protoreflect.Value) string {
 		return v.String()
 	case s.Type == Switch || s.amount(v) == 0:
 		return ""
+	case s.canBeUnlimited() && v.Uint() == math.MaxUint32:
+		return wordUnlimited
 	case s.Type == Duration:
 		return days.Format(AsDuration(v).AsDuration())
 	case s.Type == Size:

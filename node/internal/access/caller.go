@@ -243,9 +243,7 @@ func (c *Caller) Finish(ctx context.Context, failure *Failure) {
 		c.stopHolding()
 	}
 	c.releaseRequest()
-	if c.rule.Is(Changes) {
-		c.recordChange(failure)
-	}
+	c.recordChange(failure)
 	if failure == nil || !c.refused.Load() {
 		return
 	}

@@ -35,6 +35,13 @@ func Note[M proto.Message](ctx context.Context, request M) M {
 	return request
 }
 
+// AuditAsChange records a request in the audit, although other requests of its call are not recorded.
+func (c *Caller) AuditAsChange(request proto.Message) {
+	if c != nil {
+		c.change.request = request
+	}
+}
+
 // NoteOutcome adds a change's result to its audit record, unless the result is empty. A call with a result is
 // recorded even if it fails. The result must have no contents or secrets.
 func NoteOutcome(ctx context.Context, result proto.Message) {
@@ -52,7 +59,7 @@ type declaration interface {
 // recordChange writes the call's audit record, unless the call has certainly changed nothing.
 func (c *Caller) recordChange(failure *Failure) {
 	if purge, ok := c.change.request.(*waystationv1.PurgeGroupRequest); c.change.request == nil || ok && purge.GetMark() == "" {
-		return // refused before its request was read, or only a count
+		return // no change, refused before its request was read, or only a count
 	}
 	if q, ok := c.change.request.(declaration); ok && q.GetDryRun() {
 		return
@@ -76,7 +83,7 @@ func (c *Caller) recordChange(failure *Failure) {
 	c.gate.cfg.Audit.Change(ns.ID, r)
 }
 
-// withoutSecrets returns a request without secrets, and without the content of a schedule's packet.
+// withoutSecrets returns a request without secrets, and without a state or the content of a schedule's packet.
 func withoutSecrets(request proto.Message) proto.Message {
 	switch request = proto.Clone(request); q := request.(type) {
 	case *waystationv1.CreateKeyRequest:
@@ -85,6 +92,8 @@ func withoutSecrets(request proto.Message) proto.Message {
 		q.WebhookSecret = ""
 	case *waystationv1.PutKeyRequest:
 		q.Secret, q.SecretHash, q.AccessKeyId = "", "", ""
+	case *waystationv1.SetStateRequest:
+		q.State = nil
 	case *waystationv1.PutIssuerRequest:
 		if s := q.GetSettings(); s != nil {
 			s.ClientSecret, s.TerminalClientSecret, s.Ca, s.Keys = "", "", "", "" // the last two would fill the record

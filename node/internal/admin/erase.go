@@ -12,6 +12,7 @@ import (
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/cluster/meta"
 	"github.com/waystation/waystation/internal/cadence"
+	"github.com/waystation/waystation/internal/protocol/namespace"
 	"github.com/waystation/waystation/internal/protocol/partition"
 	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
 	"github.com/waystation/waystation/internal/protocol/wire"
@@ -33,17 +34,17 @@ type erasedIn struct {
 // ErasePacket erases a packet in its partition, and then asks all nodes whether their files are free
 // of it. A repetition gets the first erase's index from the partition, so it starts no new scrub.
 func (a *Admin) ErasePacket(ctx context.Context, q *waystationv1.ErasePacketRequest) (*waystationv1.ErasePacketResponse, error) {
-	if q.GetWaitMs() > maxEraseWaitMs {
-		return nil, refuse.Invalid("wait_ms", fmt.Sprintf("must be at most %d: repeat the call to wait longer", maxEraseWaitMs))
+	deadline, err := eraseDeadline(q.GetWaitMs())
+	if err != nil {
+		return nil, err
 	}
-	deadline := time.Now().Add(time.Duration(q.GetWaitMs()) * time.Millisecond)
 	list, err := a.eraseEverywhere(ctx, q)
 	if err != nil {
 		return nil, adviseForgotten(err)
 	}
 	var resp *waystationv1.ErasePacketResponse
 	for _, x := range list {
-		resp = confirmedByBoth(a.awaitScrubs(ctx, x, deadline), resp)
+		resp = confirmedByBoth(a.awaitScrubs(ctx, x.resolvedRepo, x.GetIndex(), deadline), resp)
 	}
 	for _, x := range list {
 		if resp.MoreMayExist = resp.GetMoreMayExist() || x.GetMoreMayExist(); x.repo == q.GetRepoId() {
@@ -55,11 +56,40 @@ func (a *Admin) ErasePacket(ctx context.Context, q *waystationv1.ErasePacketRequ
 	return resp, ctx.Err()
 }
 
+func eraseDeadline(waitMs uint32) (time.Time, error) {
+	if waitMs > maxEraseWaitMs {
+		return time.Time{}, refuse.Invalid("wait_ms", fmt.Sprintf("must be at most %d: repeat the call to wait longer", maxEraseWaitMs))
+	}
+	return time.Now().Add(time.Duration(waitMs) * time.Millisecond), nil
+}
+
+// removalRequest is a request that removes a state or a timer, and may ask for an erase.
+type removalRequest interface {
+	GetErase() bool
+	GetWaitMs() uint32
+}
+
+func erasureDeadline(q removalRequest) (time.Time, error) {
+	if q.GetWaitMs() != 0 && !q.GetErase() {
+		return time.Time{}, refuse.Invalid("wait_ms", "is only for an erase: add erase=true, or leave it out")
+	}
+	return eraseDeadline(q.GetWaitMs())
+}
+
+// awaitErasure collects the confirmations for the erase of a state or a timer in the repository with the given stored name.
+func (a *Admin) awaitErasure(ctx context.Context, repo string, change *peerv1.Change, deadline time.Time) *waystationv1.Erasure {
+	if change.GetIndex() == 0 { // at the partition's feature level, nothing can have been stored
+		return &waystationv1.Erasure{Erased: true}
+	}
+	x := a.awaitScrubs(ctx, namespace.Plain(repo), change.GetIndex(), deadline)
+	return &waystationv1.Erasure{Erased: x.GetErased(), Confirmed: x.GetConfirmed(), Pending: x.GetPending(), Reasons: x.GetReasons(), Unsearched: x.GetUnsearched()}
+}
+
 // awaitScrubs collects the nodes' confirmations. It follows the repository through splits: a child inherits its parent's last erase.
-func (a *Admin) awaitScrubs(ctx context.Context, x erasedIn, deadline time.Time) *waystationv1.ErasePacketResponse {
+func (a *Admin) awaitScrubs(ctx context.Context, repo string, index uint64, deadline time.Time) *waystationv1.ErasePacketResponse {
 	for {
 		left := max(time.Until(deadline), 0)
-		resp := a.erasure.Collect(ctx, uint16(a.router.PartitionOf(ctx, x.resolvedRepo)), x.GetIndex(), min(left, collectTimeout))
+		resp := a.erasure.Collect(ctx, uint16(a.router.PartitionOf(ctx, repo)), index, min(left, collectTimeout))
 		if resp.GetErased() || left <= collectTimeout || !cadence.Sleep(ctx, askInterval) {
 			return resp
 		}

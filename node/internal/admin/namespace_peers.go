@@ -74,7 +74,8 @@ func (s *PeerService) CountNamespace(_ context.Context, q *peerv1.CountNamespace
 		x := &peerv1.NamespaceCount{Partition: uint32(p.ID())}
 		err := p.View(func(m *repository.View) error {
 			x.Packets, x.Bytes = m.NamespaceRetained(id)
-			x.DeadBytes = m.NamespaceStoredBytes(id) - x.GetBytes()
+			usage := m.NamespaceUsage(id)
+			x.DeadBytes, x.HeldBytes = usage.Stored-usage.Held-x.GetBytes(), usage.Held
 			return nil
 		})
 		if err == nil {
@@ -99,8 +100,8 @@ func (r *Namespaces) countStored(ctx context.Context, id namespace.ID, out *ways
 		}
 		for _, x := range resp.GetPartitions() {
 			if counted.AddOnce(x.GetPartition()) {
-				out.Packets, out.Bytes = out.Packets+x.GetPackets(), out.Bytes+x.GetBytes()+x.GetDeadBytes()
-				out.DeadBytes += x.GetDeadBytes()
+				out.Packets, out.Bytes = out.Packets+x.GetPackets(), out.Bytes+x.GetBytes()+x.GetDeadBytes()+x.GetHeldBytes()
+				out.DeadBytes, out.HeldBytes = out.DeadBytes+x.GetDeadBytes(), out.HeldBytes+x.GetHeldBytes()
 			}
 		}
 	}

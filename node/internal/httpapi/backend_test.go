@@ -288,6 +288,11 @@ func (b *scriptBackend) WriteOutput(ctx context.Context, w query.OutputWrite) (*
 	return filled[*waystationv1.WriteOutputResponse](ctx, b, "WriteOutput", w)
 }
 
+func (b *scriptBackend) SaveCheckpoint(ctx context.Context, w query.OutputWrite) error {
+	_, err := filled[*waystationv1.SaveCheckpointResponse](ctx, b, "SaveCheckpoint", w)
+	return err
+}
+
 func (b *scriptBackend) OpenProducer(ctx context.Context, q *waystationv1.OpenProducerRequest) (*waystationv1.OpenProducerResponse, error) {
 	epoch, err := filled[uint64](ctx, b, "OpenProducer", q.GetProducer())
 	return &waystationv1.OpenProducerResponse{Producer: q.GetProducer(), Epoch: epoch}, err

@@ -113,6 +113,8 @@ func (r *jsonReader) value(k *apijson.Key, f protoreflect.FieldDescriptor, empty
 		return protoreflect.ValueOfString(padFraction(r.digits()))
 	case f.Kind() == protoreflect.StringKind:
 		return protoreflect.ValueOfString(r.text())
+	case f.Kind() == protoreflect.BytesKind:
+		return protoreflect.ValueOfBytes(r.base64Bytes(""))
 	case f.Kind() == protoreflect.BoolKind:
 		return protoreflect.ValueOfBool(r.bool())
 	case f.Kind() == protoreflect.Uint32Kind:

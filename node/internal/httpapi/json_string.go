@@ -129,10 +129,13 @@ func (r *jsonReader) bytesField(x *bytesField, key string, dst *[]byte) {
 
 // base64Bytes reads base64 in the standard or the URL alphabet, with or without padding and line
 // breaks. Much plain text looks like base64, so it refuses any input that no encoder would write.
-// inText is the key for text, which the errors suggest.
+// inText is the key for text, which the errors suggest. It is empty if there is none.
 func (r *jsonReader) base64Bytes(inText string) []byte {
+	if inText != "" {
+		inText = "; text goes into the field " + inText
+	}
 	if r.peek() != '"' {
-		r.fail("want a string of base64; text goes into the field %s", inText)
+		r.fail("want a string of base64%s", inText)
 		return nil
 	}
 	s, escaped := r.rawString(true) // "$(base64 FILE)" has a line break after every 76 characters
@@ -150,7 +153,7 @@ func (r *jsonReader) base64Bytes(inText string) []byte {
 	out := make([]byte, encoding.DecodedLen(len(s)))
 	n, err := encoding.Strict().Decode(out, s)
 	if err != nil {
-		r.fail("is not valid base64: %v; text goes into the field %s", err, inText)
+		r.fail("is not valid base64: %v%s", err, inText)
 		return nil
 	}
 	return out[:n]

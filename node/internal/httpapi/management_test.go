@@ -14,6 +14,7 @@ type deliveryCalls interface {
 	ReadPackets(context.Context, *waystationv1.ReadPacketsRequest) (*waystationv1.ReadPacketsResponse, error)
 	ReadOutput(context.Context, *waystationv1.ReadOutputRequest) (*waystationv1.ReadOutputResponse, error)
 	WriteOutput(context.Context, *waystationv1.WriteOutputRequest) (*waystationv1.WriteOutputResponse, error)
+	SaveCheckpoint(context.Context, *waystationv1.SaveCheckpointRequest) (*waystationv1.SaveCheckpointResponse, error)
 }
 
 // management returns b as an API server. b's methods Pull, Settle and so on have other signatures, so an embedded interface hides them.
@@ -67,6 +68,30 @@ func (b *scriptBackend) CancelPacket(ctx context.Context, q *waystationv1.Cancel
 
 func (b *scriptBackend) ErasePacket(ctx context.Context, q *waystationv1.ErasePacketRequest) (*waystationv1.ErasePacketResponse, error) {
 	return filled[*waystationv1.ErasePacketResponse](ctx, b, "ErasePacket", q)
+}
+
+func (b *scriptBackend) GetState(ctx context.Context, q *waystationv1.GetStateRequest) (*waystationv1.GetStateResponse, error) {
+	return filled[*waystationv1.GetStateResponse](ctx, b, "GetState", q)
+}
+
+func (b *scriptBackend) ListStates(ctx context.Context, q *waystationv1.ListStatesRequest) (*waystationv1.ListStatesResponse, error) {
+	return filled[*waystationv1.ListStatesResponse](ctx, b, "ListStates", q)
+}
+
+func (b *scriptBackend) SetState(ctx context.Context, q *waystationv1.SetStateRequest) (*waystationv1.SetStateResponse, error) {
+	return filled[*waystationv1.SetStateResponse](ctx, b, "SetState", q)
+}
+
+func (b *scriptBackend) DeleteState(ctx context.Context, q *waystationv1.DeleteStateRequest) (*waystationv1.DeleteStateResponse, error) {
+	return filled[*waystationv1.DeleteStateResponse](ctx, b, "DeleteState", q)
+}
+
+func (b *scriptBackend) ListTimers(ctx context.Context, q *waystationv1.ListTimersRequest) (*waystationv1.ListTimersResponse, error) {
+	return filled[*waystationv1.ListTimersResponse](ctx, b, "ListTimers", q)
+}
+
+func (b *scriptBackend) CancelTimer(ctx context.Context, q *waystationv1.CancelTimerRequest) (*waystationv1.CancelTimerResponse, error) {
+	return filled[*waystationv1.CancelTimerResponse](ctx, b, "CancelTimer", q)
 }
 
 func (b *scriptBackend) CreateSchedule(ctx context.Context, q *waystationv1.CreateScheduleRequest) (*waystationv1.CreateScheduleResponse, error) {

@@ -64,6 +64,7 @@ func (r *Router) CallLeader(ctx context.Context, p repository.PartitionID, metho
 var commandMethods = []string{
 	peerv1.Peer_Cancel_FullMethodName, peerv1.Peer_MarkGroup_FullMethodName, peerv1.Peer_Expedite_FullMethodName,
 	peerv1.Peer_ChangeTenant_FullMethodName, peerv1.Peer_PurgeLanes_FullMethodName,
+	peerv1.Peer_ChangeState_FullMethodName, peerv1.Peer_RemoveTimer_FullMethodName,
 	waystationv1.Waystation_RedriveDeadLetters_FullMethodName, waystationv1.Waystation_DiscardDeadLetters_FullMethodName,
 }
 

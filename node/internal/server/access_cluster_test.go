@@ -85,7 +85,9 @@ func (c *keyedCluster) require() {
 // forwardEveryKind makes the calls that go to a partition's leader on all nodes, so that two of three
 // are forwarded. Each key is used as soon as it exists.
 func (c *keyedCluster) forwardEveryKind() {
-	const repo = `{"repo_id":"r"}`
+	const repo, state = `{"repo_id":"r"}`, `{"group":"st","repo_id":"s"}`
+	c.acme.must("CreateGroup", `{"name":"st","settings":{"stateful":true,"repos":["s"]}}`, nil)
+	c.acme.must("SetState", `{"group":"st","repo_id":"s","state":"eA=="}`, nil)
 	for i, calls := range []struct {
 		grant string
 		list  [][2]string
@@ -97,17 +99,22 @@ func (c *keyedCluster) forwardEveryKind() {
 			{"ListDeadLetters", `{"group":"ci"}`},
 			{"GetResult", `{"repo_id":"r","group":"ci","sequence":1}`},
 			{"GetRepository", repo},
+			{"GetState", state},
+			{"ListStates", `{"group":"st"}`},
 		}},
 		{`"grant":{"allow":["publish","read"],"repos":["r"]}`, [][2]string{
 			{"Call", `{"packet":{"repo_id":"r"},"group":"ci","wait_ms":300}`},
 			{"ListDeadLetters", `{"group":"ci","repo_id":"r"}`},
 			{"GetPosition", `{"group":"ci","repo_id":"r"}`},
+			{"ListTimers", ""},
+			{"CancelTimer", `{"repo_id":"r","name":"t"}`},
 		}},
 		{grantMonitor, [][2]string{{"GetRepository", repo}, {"ListRepositories", ""}, {"ListGroups", `{"counts":true}`}, {"ListWorkers", ""}}},
 		{grantAdmin, [][2]string{
 			{"CancelPacket", `{"repo_id":"r","sequence":2}`},
 			{"ErasePacket", `{"repo_id":"r","sequence":3}`},
 			{"UnparkRepository", repo},
+			{"DeleteState", state},
 			{"RedriveDeadLetters", `{"group":"ci"}`},
 			{"DiscardDeadLetters", `{"group":"ci"}`},
 			{"PurgeGroup", `{"group":"ci"}`},
@@ -238,6 +245,10 @@ func TestPeerPortChecksTheForwardedKeyID(t *testing.T) {
 		{"0", "Settle", `{"group":"ci"}`, noKey},
 		{"0", "waystation.peer.v1.Peer.Cancel", "", noKey},
 		{"0", "waystation.peer.v1.Peer.CountGroup", "", noKey},
+		{"0", "waystation.peer.v1.Peer.ReadState", "", noKey},
+		{"0", "waystation.peer.v1.Peer.ChangeState", "", noKey},
+		{"0", "waystation.peer.v1.Peer.RemoveTimer", "", noKey},
+		{"0", "waystation.peer.v1.Peer.ListHeld", "", noKey},
 		{"2", "waystation.peer.v1.Peer.MarkGroup", "", "no longer exists"},
 		{"2", "waystation.peer.v1.Peer.Export", "", "no longer exists"},
 		{"2", "ReadPackets", read, "no longer exists"},

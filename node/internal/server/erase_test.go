@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"crypto/rand"
+	"encoding/base64"
 	"fmt"
 	"io/fs"
 	"net/http"
@@ -296,4 +297,27 @@ type eraseAnswer struct {
 	Sequence            uint64 `json:",string"`
 	Erased              bool
 	Pending, Unsearched []string
+}
+
+func TestErasedStatesAndTimersLeaveNoByteOnAnyNode(t *testing.T) {
+	t.Parallel()
+	c := &eraseCluster{t: t, nodes: startCluster(t)}
+	old, state, timer := newSecret(), newSecret(), newSecret()
+	c.nodes[0].must("POST /v1/groups", `{"name":"g","stateful":true}`, nil)
+	for _, secret := range []string{old, state} {
+		c.nodes[0].must("POST /v1/groups/g/state", fmt.Sprintf(`{"repo_id":"r","state":%q}`, base64.StdEncoding.EncodeToString([]byte(secret))), nil)
+	}
+	erase := func(n *node, route string, secrets ...string) {
+		t.Helper()
+		c.awaitSecrets("log", secrets...)
+		var x struct{ Erasure struct{ Confirmed []string } }
+		await(t, "the confirmations", func() bool {
+			n.must("DELETE "+route+"&erase=true&wait_ms=20000", "", &x)
+			return len(x.Erasure.Confirmed) == 3
+		})
+		c.wantGone(c.nodes[:], secrets...)
+	}
+	erase(c.nodes[1], "/v1/groups/g/state?repo=r", old, state)
+	c.nodes[0].must("POST /v1/repos/r/packets", timer, nil, "Waystation-Timer", "t", "Waystation-Timer-In", "1h")
+	erase(c.nodes[2], "/v1/timers?repo=r&name=t", timer)
 }

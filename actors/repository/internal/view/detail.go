@@ -22,6 +22,8 @@ type LaneDetail struct {
 	Missed record.Seq
 	// Promoted is true while the lane goes before all others.
 	Promoted bool
+	// SendsFull is true if the lane gets no lease until some of the repository's waiting sends have left.
+	SendsFull bool
 	// DeadLetter is the dead letter that blocks the lane, or else the lane's first one. Its Seq is 0 if
 	// there is none.
 	DeadLetter state.DeadLetter
@@ -53,6 +55,9 @@ func (m *View) LaneDetail(id record.GroupID, repo []byte, now int64) (x LaneDeta
 		return x, err
 	}
 	if x.Next, err = m.nextPacket(g, r, l, now); err != nil {
+		return x, err
+	}
+	if x.SendsFull, err = m.state.SendsAreFull(r.ID); err != nil {
 		return x, err
 	}
 	if l.Token != 0 {

@@ -151,6 +151,8 @@ func (c groupCheck) reportIfBehind(all []*peerv1.InspectedLane) {
 	f := c.reportLane(groupBehind, cmp.Or(limited, lanes[oldest]), more+".")
 	if f.Tenant = ""; limited != nil {
 		f.Remedy = "Raise the limit if the service that the workers call allows it, or send less."
+	} else if waitingFor(lanes[oldest:oldest+1], diagnosis.SendsFull) != nil {
+		f.Remedy = "Let the targets of the repository's sends catch up."
 	}
 }
 

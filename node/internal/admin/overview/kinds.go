@@ -44,6 +44,7 @@ const (
 	nodeInsecure      Kind = "node_insecure"
 	namespaceFull     Kind = "namespace_full"
 	backlogFull       Kind = "backlog_full"
+	sendsRefused      Kind = "sends_refused"
 	repositoryStopped Kind = "repository_stopped"
 	repositoryBlocked Kind = "repository_blocked"
 	repositoryParked  Kind = "repository_parked"
@@ -108,6 +109,7 @@ var kinds = []kindInfo{
 	{serviceFailing, warning, "The service that the workers call is failing", "Repair that service, or wait for its provider. The packets are not at fault, and are retried automatically."},
 	{groupHeld, notice, "A group is held, because its service is failing", "Repair the service that the workers call, or wait for its provider. The group resumes by itself once a trial packet succeeds. After a repair, resume it to skip the wait."},
 	{tenantHeld, notice, "One tenant's requests fail, so it is held", "Fix what the error names for this tenant, such as its key, its quota or its requests. It resumes by itself once a trial packet succeeds. If its packets are invalid, purge the tenant."},
+	{sendsRefused, warning, "A repository's sends are refused", "Let the target's workers catch up, or remove the other cause that the refusal names. No send is lost: they are repeated automatically, in order."},
 	{repositoryBlocked, warning, "A dead letter blocks a repository", "Fix the cause and redrive the dead letter, which delivers the packet again. Or discard it to skip the packet."},
 	{repositoryParked, warning, "A repository's packets are parked", "Fix the cause, and redrive the repository's dead letters. They keep their order."},
 	{repositoryFailing, warning, "A packet keeps failing", "Fix the worker; the packet is retried automatically. If the packet itself is faulty, cancel it."},

@@ -206,6 +206,7 @@ type NamespaceCount struct {
 	Packets       uint64                 `protobuf:"varint,2,opt,name=packets,proto3" json:"packets,omitempty"`
 	Bytes         uint64                 `protobuf:"varint,3,opt,name=bytes,proto3" json:"bytes,omitempty"`
 	DeadBytes     uint64                 `protobuf:"varint,4,opt,name=dead_bytes,json=deadBytes,proto3" json:"dead_bytes,omitempty"`
+	HeldBytes     uint64                 `protobuf:"varint,5,opt,name=held_bytes,json=heldBytes,proto3" json:"held_bytes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -264,6 +265,13 @@ func (x *NamespaceCount) GetBytes() uint64 {
 func (x *NamespaceCount) GetDeadBytes() uint64 {
 	if x != nil {
 		return x.DeadBytes
+	}
+	return 0
+}
+
+func (x *NamespaceCount) GetHeldBytes() uint64 {
+	if x != nil {
+		return x.HeldBytes
 	}
 	return 0
 }
@@ -362,13 +370,15 @@ const file_waystation_peer_v1_namespace_admin_proto_rawDesc = "" +
 	"\n" +
 	"partitions\x18\x01 \x03(\v2\".waystation.peer.v1.NamespaceCountR\n" +
 	"partitions\x12%\n" +
-	"\x0ecluster_limits\x18\x02 \x01(\fR\rclusterLimits\"}\n" +
+	"\x0ecluster_limits\x18\x02 \x01(\fR\rclusterLimits\"\x9c\x01\n" +
 	"\x0eNamespaceCount\x12\x1c\n" +
 	"\tpartition\x18\x01 \x01(\rR\tpartition\x12\x18\n" +
 	"\apackets\x18\x02 \x01(\x04R\apackets\x12\x14\n" +
 	"\x05bytes\x18\x03 \x01(\x04R\x05bytes\x12\x1d\n" +
 	"\n" +
-	"dead_bytes\x18\x04 \x01(\x04R\tdeadBytes\"4\n" +
+	"dead_bytes\x18\x04 \x01(\x04R\tdeadBytes\x12\x1d\n" +
+	"\n" +
+	"held_bytes\x18\x05 \x01(\x04R\theldBytes\"4\n" +
 	"\x14AwaitDeletionRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\rR\tnamespace\"\x17\n" +
 	"\x15AwaitDeletionResponseBNZLgithub.com/waystation/waystation/internal/protocol/waystation/peer/v1;peerv1b\x06proto3"

@@ -58,7 +58,7 @@ var File_waystation_peer_v1_service_proto protoreflect.FileDescriptor
 
 const file_waystation_peer_v1_service_proto_rawDesc = "" +
 	"\n" +
-	" waystation/peer/v1/service.proto\x12\x12waystation.peer.v1\x1a google/protobuf/descriptor.proto\x1a\x1fwaystation/peer/v1/access.proto\x1a\x1fwaystation/peer/v1/backup.proto\x1a\x1fwaystation/peer/v1/cancel.proto\x1a\x1fwaystation/peer/v1/demand.proto\x1a\x1dwaystation/peer/v1/flow.proto\x1a&waystation/peer/v1/group_control.proto\x1a waystation/peer/v1/listing.proto\x1a\x1dwaystation/peer/v1/loan.proto\x1a(waystation/peer/v1/namespace_admin.proto\x1a!waystation/peer/v1/overview.proto\x1a\x1dwaystation/peer/v1/peer.proto\x1a!waystation/peer/v1/schedule.proto\x1a\x1ewaystation/peer/v1/scrub.proto\x1a\x1fwaystation/peer/v1/search.proto\x1a\x1dwaystation/peer/v1/slow.proto\x1a\x1ewaystation/peer/v1/split.proto\x1a\x1fwaystation/peer/v1/stream.proto\x1a\"waystation/peer/v1/take_back.proto\x1a\x1fwaystation/peer/v1/tenant.proto\x1a\x1ewaystation/peer/v1/usage.proto2\x87)\n" +
+	" waystation/peer/v1/service.proto\x12\x12waystation.peer.v1\x1a google/protobuf/descriptor.proto\x1a\x1fwaystation/peer/v1/access.proto\x1a\x1fwaystation/peer/v1/backup.proto\x1a\x1fwaystation/peer/v1/cancel.proto\x1a\x1fwaystation/peer/v1/demand.proto\x1a\x1dwaystation/peer/v1/flow.proto\x1a&waystation/peer/v1/group_control.proto\x1a waystation/peer/v1/listing.proto\x1a\x1dwaystation/peer/v1/loan.proto\x1a(waystation/peer/v1/namespace_admin.proto\x1a!waystation/peer/v1/overview.proto\x1a\x1dwaystation/peer/v1/peer.proto\x1a!waystation/peer/v1/schedule.proto\x1a\x1ewaystation/peer/v1/scrub.proto\x1a\x1fwaystation/peer/v1/search.proto\x1a\x1dwaystation/peer/v1/slow.proto\x1a\x1ewaystation/peer/v1/split.proto\x1a\x1ewaystation/peer/v1/state.proto\x1a\x1fwaystation/peer/v1/stream.proto\x1a\"waystation/peer/v1/take_back.proto\x1a\x1fwaystation/peer/v1/tenant.proto\x1a\x1ewaystation/peer/v1/usage.proto2\xb5,\n" +
 	"\x04Peer\x12I\n" +
 	"\x04Info\x12\x1f.waystation.peer.v1.InfoRequest\x1a .waystation.peer.v1.InfoResponse\x12R\n" +
 	"\aPromise\x12\".waystation.peer.v1.PromiseRequest\x1a#.waystation.peer.v1.PromiseResponse\x12I\n" +
@@ -121,7 +121,12 @@ const file_waystation_peer_v1_service_proto_rawDesc = "" +
 	"\fConfirmScrub\x12'.waystation.peer.v1.ConfirmScrubRequest\x1a(.waystation.peer.v1.ConfirmScrubResponse\"\n" +
 	"\xe2\xf9\x18\x06Scrubs\x12d\n" +
 	"\rDescribeSplit\x12(.waystation.peer.v1.DescribeSplitRequest\x1a).waystation.peer.v1.DescribeSplitResponse\x12a\n" +
-	"\fMeasureSplit\x12'.waystation.peer.v1.MeasureSplitRequest\x1a(.waystation.peer.v1.MeasureSplitResponse\x12g\n" +
+	"\fMeasureSplit\x12'.waystation.peer.v1.MeasureSplitRequest\x1a(.waystation.peer.v1.MeasureSplitResponse\x12f\n" +
+	"\tReadState\x12$.waystation.peer.v1.ReadStateRequest\x1a%.waystation.peer.v1.ReadStateResponse\"\f\xea\xf9\x18\bGetState\x12l\n" +
+	"\vChangeState\x12&.waystation.peer.v1.ChangeStateRequest\x1a'.waystation.peer.v1.ChangeStateResponse\"\f\xea\xf9\x18\bSetState\x12o\n" +
+	"\vRemoveTimer\x12&.waystation.peer.v1.RemoveTimerRequest\x1a'.waystation.peer.v1.RemoveTimerResponse\"\x0f\xea\xf9\x18\vCancelTimer\x12e\n" +
+	"\bListHeld\x12#.waystation.peer.v1.ListHeldRequest\x1a$.waystation.peer.v1.ListHeldResponse\"\x0e\xea\xf9\x18\n" +
+	"ListStates\x12g\n" +
 	"\tLastTimes\x12$.waystation.peer.v1.LastTimesRequest\x1a%.waystation.peer.v1.LastTimesResponse\"\r\xe2\xf9\x18\tSchedules\x12h\n" +
 	"\n" +
 	"NoteBackup\x12%.waystation.peer.v1.NoteBackupRequest\x1a&.waystation.peer.v1.NoteBackupResponse\"\v\xe2\xf9\x18\aBackups:C\n" +
@@ -180,60 +185,68 @@ var file_waystation_peer_v1_service_proto_goTypes = []any{
 	(*ConfirmScrubRequest)(nil),        // 48: waystation.peer.v1.ConfirmScrubRequest
 	(*DescribeSplitRequest)(nil),       // 49: waystation.peer.v1.DescribeSplitRequest
 	(*MeasureSplitRequest)(nil),        // 50: waystation.peer.v1.MeasureSplitRequest
-	(*LastTimesRequest)(nil),           // 51: waystation.peer.v1.LastTimesRequest
-	(*NoteBackupRequest)(nil),          // 52: waystation.peer.v1.NoteBackupRequest
-	(*InfoResponse)(nil),               // 53: waystation.peer.v1.InfoResponse
-	(*PromiseResponse)(nil),            // 54: waystation.peer.v1.PromiseResponse
-	(*JoinResponse)(nil),               // 55: waystation.peer.v1.JoinResponse
-	(*ProposeResponse)(nil),            // 56: waystation.peer.v1.ProposeResponse
-	(*SpreadResponse)(nil),             // 57: waystation.peer.v1.SpreadResponse
-	(*ReportResponse)(nil),             // 58: waystation.peer.v1.ReportResponse
-	(*WatchLeadersResponse)(nil),       // 59: waystation.peer.v1.WatchLeadersResponse
-	(*MarkFolderResponse)(nil),         // 60: waystation.peer.v1.MarkFolderResponse
-	(*WorkersResponse)(nil),            // 61: waystation.peer.v1.WorkersResponse
-	(*SlowPacketsResponse)(nil),        // 62: waystation.peer.v1.SlowPacketsResponse
-	(*DeliverResponse)(nil),            // 63: waystation.peer.v1.DeliverResponse
-	(*TakeBackResponse)(nil),           // 64: waystation.peer.v1.TakeBackResponse
-	(*SpellingResponse)(nil),           // 65: waystation.peer.v1.SpellingResponse
-	(*SendToStreamResponse)(nil),       // 66: waystation.peer.v1.SendToStreamResponse
-	(*CancelToolCallResponse)(nil),     // 67: waystation.peer.v1.CancelToolCallResponse
-	(*BorrowResponse)(nil),             // 68: waystation.peer.v1.BorrowResponse
-	(*NotifyBorrowerResponse)(nil),     // 69: waystation.peer.v1.NotifyBorrowerResponse
-	(*TenantUseResponse)(nil),          // 70: waystation.peer.v1.TenantUseResponse
-	(*CopyTenantHoldResponse)(nil),     // 71: waystation.peer.v1.CopyTenantHoldResponse
-	(*VerifyResponse)(nil),             // 72: waystation.peer.v1.VerifyResponse
-	(*AdvanceResponse)(nil),            // 73: waystation.peer.v1.AdvanceResponse
-	(*ExportResponse)(nil),             // 74: waystation.peer.v1.ExportResponse
-	(*AwaitAccessResponse)(nil),        // 75: waystation.peer.v1.AwaitAccessResponse
-	(*ShareUsageResponse)(nil),         // 76: waystation.peer.v1.ShareUsageResponse
-	(*LastOperationResponse)(nil),      // 77: waystation.peer.v1.LastOperationResponse
-	(*CountNamespaceResponse)(nil),     // 78: waystation.peer.v1.CountNamespaceResponse
-	(*AwaitDeletionResponse)(nil),      // 79: waystation.peer.v1.AwaitDeletionResponse
-	(*StoredBytesResponse)(nil),        // 80: waystation.peer.v1.StoredBytesResponse
-	(*CountGroupResponse)(nil),         // 81: waystation.peer.v1.CountGroupResponse
-	(*MarkGroupResponse)(nil),          // 82: waystation.peer.v1.MarkGroupResponse
-	(*ActivityResponse)(nil),           // 83: waystation.peer.v1.ActivityResponse
-	(*AheadResponse)(nil),              // 84: waystation.peer.v1.AheadResponse
-	(*ExpediteResponse)(nil),           // 85: waystation.peer.v1.ExpediteResponse
-	(*CountTenantsResponse)(nil),       // 86: waystation.peer.v1.CountTenantsResponse
-	(*ChangeTenantResponse)(nil),       // 87: waystation.peer.v1.ChangeTenantResponse
-	(*EndOutageResponse)(nil),          // 88: waystation.peer.v1.EndOutageResponse
-	(*PurgeLanesResponse)(nil),         // 89: waystation.peer.v1.PurgeLanesResponse
-	(*CountGroupsResponse)(nil),        // 90: waystation.peer.v1.CountGroupsResponse
-	(*RankReposResponse)(nil),          // 91: waystation.peer.v1.RankReposResponse
-	(*SearchReposResponse)(nil),        // 92: waystation.peer.v1.SearchReposResponse
-	(*CountUnorderedResponse)(nil),     // 93: waystation.peer.v1.CountUnorderedResponse
-	(*CountDemandResponse)(nil),        // 94: waystation.peer.v1.CountDemandResponse
-	(*SampleFlowsResponse)(nil),        // 95: waystation.peer.v1.SampleFlowsResponse
-	(*CopyFlowsResponse)(nil),          // 96: waystation.peer.v1.CopyFlowsResponse
-	(*InspectResponse)(nil),            // 97: waystation.peer.v1.InspectResponse
-	(*ReadSamplesResponse)(nil),        // 98: waystation.peer.v1.ReadSamplesResponse
-	(*CancelResponse)(nil),             // 99: waystation.peer.v1.CancelResponse
-	(*ConfirmScrubResponse)(nil),       // 100: waystation.peer.v1.ConfirmScrubResponse
-	(*DescribeSplitResponse)(nil),      // 101: waystation.peer.v1.DescribeSplitResponse
-	(*MeasureSplitResponse)(nil),       // 102: waystation.peer.v1.MeasureSplitResponse
-	(*LastTimesResponse)(nil),          // 103: waystation.peer.v1.LastTimesResponse
-	(*NoteBackupResponse)(nil),         // 104: waystation.peer.v1.NoteBackupResponse
+	(*ReadStateRequest)(nil),           // 51: waystation.peer.v1.ReadStateRequest
+	(*ChangeStateRequest)(nil),         // 52: waystation.peer.v1.ChangeStateRequest
+	(*RemoveTimerRequest)(nil),         // 53: waystation.peer.v1.RemoveTimerRequest
+	(*ListHeldRequest)(nil),            // 54: waystation.peer.v1.ListHeldRequest
+	(*LastTimesRequest)(nil),           // 55: waystation.peer.v1.LastTimesRequest
+	(*NoteBackupRequest)(nil),          // 56: waystation.peer.v1.NoteBackupRequest
+	(*InfoResponse)(nil),               // 57: waystation.peer.v1.InfoResponse
+	(*PromiseResponse)(nil),            // 58: waystation.peer.v1.PromiseResponse
+	(*JoinResponse)(nil),               // 59: waystation.peer.v1.JoinResponse
+	(*ProposeResponse)(nil),            // 60: waystation.peer.v1.ProposeResponse
+	(*SpreadResponse)(nil),             // 61: waystation.peer.v1.SpreadResponse
+	(*ReportResponse)(nil),             // 62: waystation.peer.v1.ReportResponse
+	(*WatchLeadersResponse)(nil),       // 63: waystation.peer.v1.WatchLeadersResponse
+	(*MarkFolderResponse)(nil),         // 64: waystation.peer.v1.MarkFolderResponse
+	(*WorkersResponse)(nil),            // 65: waystation.peer.v1.WorkersResponse
+	(*SlowPacketsResponse)(nil),        // 66: waystation.peer.v1.SlowPacketsResponse
+	(*DeliverResponse)(nil),            // 67: waystation.peer.v1.DeliverResponse
+	(*TakeBackResponse)(nil),           // 68: waystation.peer.v1.TakeBackResponse
+	(*SpellingResponse)(nil),           // 69: waystation.peer.v1.SpellingResponse
+	(*SendToStreamResponse)(nil),       // 70: waystation.peer.v1.SendToStreamResponse
+	(*CancelToolCallResponse)(nil),     // 71: waystation.peer.v1.CancelToolCallResponse
+	(*BorrowResponse)(nil),             // 72: waystation.peer.v1.BorrowResponse
+	(*NotifyBorrowerResponse)(nil),     // 73: waystation.peer.v1.NotifyBorrowerResponse
+	(*TenantUseResponse)(nil),          // 74: waystation.peer.v1.TenantUseResponse
+	(*CopyTenantHoldResponse)(nil),     // 75: waystation.peer.v1.CopyTenantHoldResponse
+	(*VerifyResponse)(nil),             // 76: waystation.peer.v1.VerifyResponse
+	(*AdvanceResponse)(nil),            // 77: waystation.peer.v1.AdvanceResponse
+	(*ExportResponse)(nil),             // 78: waystation.peer.v1.ExportResponse
+	(*AwaitAccessResponse)(nil),        // 79: waystation.peer.v1.AwaitAccessResponse
+	(*ShareUsageResponse)(nil),         // 80: waystation.peer.v1.ShareUsageResponse
+	(*LastOperationResponse)(nil),      // 81: waystation.peer.v1.LastOperationResponse
+	(*CountNamespaceResponse)(nil),     // 82: waystation.peer.v1.CountNamespaceResponse
+	(*AwaitDeletionResponse)(nil),      // 83: waystation.peer.v1.AwaitDeletionResponse
+	(*StoredBytesResponse)(nil),        // 84: waystation.peer.v1.StoredBytesResponse
+	(*CountGroupResponse)(nil),         // 85: waystation.peer.v1.CountGroupResponse
+	(*MarkGroupResponse)(nil),          // 86: waystation.peer.v1.MarkGroupResponse
+	(*ActivityResponse)(nil),           // 87: waystation.peer.v1.ActivityResponse
+	(*AheadResponse)(nil),              // 88: waystation.peer.v1.AheadResponse
+	(*ExpediteResponse)(nil),           // 89: waystation.peer.v1.ExpediteResponse
+	(*CountTenantsResponse)(nil),       // 90: waystation.peer.v1.CountTenantsResponse
+	(*ChangeTenantResponse)(nil),       // 91: waystation.peer.v1.ChangeTenantResponse
+	(*EndOutageResponse)(nil),          // 92: waystation.peer.v1.EndOutageResponse
+	(*PurgeLanesResponse)(nil),         // 93: waystation.peer.v1.PurgeLanesResponse
+	(*CountGroupsResponse)(nil),        // 94: waystation.peer.v1.CountGroupsResponse
+	(*RankReposResponse)(nil),          // 95: waystation.peer.v1.RankReposResponse
+	(*SearchReposResponse)(nil),        // 96: waystation.peer.v1.SearchReposResponse
+	(*CountUnorderedResponse)(nil),     // 97: waystation.peer.v1.CountUnorderedResponse
+	(*CountDemandResponse)(nil),        // 98: waystation.peer.v1.CountDemandResponse
+	(*SampleFlowsResponse)(nil),        // 99: waystation.peer.v1.SampleFlowsResponse
+	(*CopyFlowsResponse)(nil),          // 100: waystation.peer.v1.CopyFlowsResponse
+	(*InspectResponse)(nil),            // 101: waystation.peer.v1.InspectResponse
+	(*ReadSamplesResponse)(nil),        // 102: waystation.peer.v1.ReadSamplesResponse
+	(*CancelResponse)(nil),             // 103: waystation.peer.v1.CancelResponse
+	(*ConfirmScrubResponse)(nil),       // 104: waystation.peer.v1.ConfirmScrubResponse
+	(*DescribeSplitResponse)(nil),      // 105: waystation.peer.v1.DescribeSplitResponse
+	(*MeasureSplitResponse)(nil),       // 106: waystation.peer.v1.MeasureSplitResponse
+	(*ReadStateResponse)(nil),          // 107: waystation.peer.v1.ReadStateResponse
+	(*ChangeStateResponse)(nil),        // 108: waystation.peer.v1.ChangeStateResponse
+	(*RemoveTimerResponse)(nil),        // 109: waystation.peer.v1.RemoveTimerResponse
+	(*ListHeldResponse)(nil),           // 110: waystation.peer.v1.ListHeldResponse
+	(*LastTimesResponse)(nil),          // 111: waystation.peer.v1.LastTimesResponse
+	(*NoteBackupResponse)(nil),         // 112: waystation.peer.v1.NoteBackupResponse
 }
 var file_waystation_peer_v1_service_proto_depIdxs = []int32{
 	0,   // 0: waystation.peer.v1.wire_service:extendee -> google.protobuf.MethodOptions
@@ -288,62 +301,70 @@ var file_waystation_peer_v1_service_proto_depIdxs = []int32{
 	48,  // 49: waystation.peer.v1.Peer.ConfirmScrub:input_type -> waystation.peer.v1.ConfirmScrubRequest
 	49,  // 50: waystation.peer.v1.Peer.DescribeSplit:input_type -> waystation.peer.v1.DescribeSplitRequest
 	50,  // 51: waystation.peer.v1.Peer.MeasureSplit:input_type -> waystation.peer.v1.MeasureSplitRequest
-	51,  // 52: waystation.peer.v1.Peer.LastTimes:input_type -> waystation.peer.v1.LastTimesRequest
-	52,  // 53: waystation.peer.v1.Peer.NoteBackup:input_type -> waystation.peer.v1.NoteBackupRequest
-	53,  // 54: waystation.peer.v1.Peer.Info:output_type -> waystation.peer.v1.InfoResponse
-	54,  // 55: waystation.peer.v1.Peer.Promise:output_type -> waystation.peer.v1.PromiseResponse
-	55,  // 56: waystation.peer.v1.Peer.Join:output_type -> waystation.peer.v1.JoinResponse
-	56,  // 57: waystation.peer.v1.Peer.Propose:output_type -> waystation.peer.v1.ProposeResponse
-	57,  // 58: waystation.peer.v1.Peer.Spread:output_type -> waystation.peer.v1.SpreadResponse
-	58,  // 59: waystation.peer.v1.Peer.Report:output_type -> waystation.peer.v1.ReportResponse
-	59,  // 60: waystation.peer.v1.Peer.WatchLeaders:output_type -> waystation.peer.v1.WatchLeadersResponse
-	60,  // 61: waystation.peer.v1.Peer.MarkFolder:output_type -> waystation.peer.v1.MarkFolderResponse
-	61,  // 62: waystation.peer.v1.Peer.Workers:output_type -> waystation.peer.v1.WorkersResponse
-	62,  // 63: waystation.peer.v1.Peer.SlowPackets:output_type -> waystation.peer.v1.SlowPacketsResponse
-	63,  // 64: waystation.peer.v1.Peer.Deliver:output_type -> waystation.peer.v1.DeliverResponse
-	64,  // 65: waystation.peer.v1.Peer.TakeBack:output_type -> waystation.peer.v1.TakeBackResponse
-	65,  // 66: waystation.peer.v1.Peer.Spelling:output_type -> waystation.peer.v1.SpellingResponse
-	66,  // 67: waystation.peer.v1.Peer.SendToStream:output_type -> waystation.peer.v1.SendToStreamResponse
-	67,  // 68: waystation.peer.v1.Peer.CancelToolCall:output_type -> waystation.peer.v1.CancelToolCallResponse
-	68,  // 69: waystation.peer.v1.Peer.Borrow:output_type -> waystation.peer.v1.BorrowResponse
-	69,  // 70: waystation.peer.v1.Peer.NotifyBorrower:output_type -> waystation.peer.v1.NotifyBorrowerResponse
-	70,  // 71: waystation.peer.v1.Peer.TenantUse:output_type -> waystation.peer.v1.TenantUseResponse
-	71,  // 72: waystation.peer.v1.Peer.CopyTenantHold:output_type -> waystation.peer.v1.CopyTenantHoldResponse
-	72,  // 73: waystation.peer.v1.Peer.Verify:output_type -> waystation.peer.v1.VerifyResponse
-	73,  // 74: waystation.peer.v1.Peer.Advance:output_type -> waystation.peer.v1.AdvanceResponse
-	74,  // 75: waystation.peer.v1.Peer.Export:output_type -> waystation.peer.v1.ExportResponse
-	75,  // 76: waystation.peer.v1.Peer.AwaitAccess:output_type -> waystation.peer.v1.AwaitAccessResponse
-	76,  // 77: waystation.peer.v1.Peer.ShareUsage:output_type -> waystation.peer.v1.ShareUsageResponse
-	77,  // 78: waystation.peer.v1.Peer.LastOperation:output_type -> waystation.peer.v1.LastOperationResponse
-	78,  // 79: waystation.peer.v1.Peer.CountNamespace:output_type -> waystation.peer.v1.CountNamespaceResponse
-	79,  // 80: waystation.peer.v1.Peer.AwaitDeletion:output_type -> waystation.peer.v1.AwaitDeletionResponse
-	80,  // 81: waystation.peer.v1.Peer.StoredBytes:output_type -> waystation.peer.v1.StoredBytesResponse
-	81,  // 82: waystation.peer.v1.Peer.CountGroup:output_type -> waystation.peer.v1.CountGroupResponse
-	82,  // 83: waystation.peer.v1.Peer.MarkGroup:output_type -> waystation.peer.v1.MarkGroupResponse
-	83,  // 84: waystation.peer.v1.Peer.Activity:output_type -> waystation.peer.v1.ActivityResponse
-	84,  // 85: waystation.peer.v1.Peer.Ahead:output_type -> waystation.peer.v1.AheadResponse
-	85,  // 86: waystation.peer.v1.Peer.Expedite:output_type -> waystation.peer.v1.ExpediteResponse
-	86,  // 87: waystation.peer.v1.Peer.CountTenants:output_type -> waystation.peer.v1.CountTenantsResponse
-	87,  // 88: waystation.peer.v1.Peer.ChangeTenant:output_type -> waystation.peer.v1.ChangeTenantResponse
-	88,  // 89: waystation.peer.v1.Peer.EndOutage:output_type -> waystation.peer.v1.EndOutageResponse
-	89,  // 90: waystation.peer.v1.Peer.PurgeLanes:output_type -> waystation.peer.v1.PurgeLanesResponse
-	90,  // 91: waystation.peer.v1.Peer.CountGroups:output_type -> waystation.peer.v1.CountGroupsResponse
-	91,  // 92: waystation.peer.v1.Peer.RankRepos:output_type -> waystation.peer.v1.RankReposResponse
-	92,  // 93: waystation.peer.v1.Peer.SearchRepos:output_type -> waystation.peer.v1.SearchReposResponse
-	93,  // 94: waystation.peer.v1.Peer.CountUnordered:output_type -> waystation.peer.v1.CountUnorderedResponse
-	94,  // 95: waystation.peer.v1.Peer.CountDemand:output_type -> waystation.peer.v1.CountDemandResponse
-	95,  // 96: waystation.peer.v1.Peer.SampleFlows:output_type -> waystation.peer.v1.SampleFlowsResponse
-	96,  // 97: waystation.peer.v1.Peer.CopyFlows:output_type -> waystation.peer.v1.CopyFlowsResponse
-	97,  // 98: waystation.peer.v1.Peer.Inspect:output_type -> waystation.peer.v1.InspectResponse
-	98,  // 99: waystation.peer.v1.Peer.ReadSamples:output_type -> waystation.peer.v1.ReadSamplesResponse
-	99,  // 100: waystation.peer.v1.Peer.Cancel:output_type -> waystation.peer.v1.CancelResponse
-	100, // 101: waystation.peer.v1.Peer.ConfirmScrub:output_type -> waystation.peer.v1.ConfirmScrubResponse
-	101, // 102: waystation.peer.v1.Peer.DescribeSplit:output_type -> waystation.peer.v1.DescribeSplitResponse
-	102, // 103: waystation.peer.v1.Peer.MeasureSplit:output_type -> waystation.peer.v1.MeasureSplitResponse
-	103, // 104: waystation.peer.v1.Peer.LastTimes:output_type -> waystation.peer.v1.LastTimesResponse
-	104, // 105: waystation.peer.v1.Peer.NoteBackup:output_type -> waystation.peer.v1.NoteBackupResponse
-	54,  // [54:106] is the sub-list for method output_type
-	2,   // [2:54] is the sub-list for method input_type
+	51,  // 52: waystation.peer.v1.Peer.ReadState:input_type -> waystation.peer.v1.ReadStateRequest
+	52,  // 53: waystation.peer.v1.Peer.ChangeState:input_type -> waystation.peer.v1.ChangeStateRequest
+	53,  // 54: waystation.peer.v1.Peer.RemoveTimer:input_type -> waystation.peer.v1.RemoveTimerRequest
+	54,  // 55: waystation.peer.v1.Peer.ListHeld:input_type -> waystation.peer.v1.ListHeldRequest
+	55,  // 56: waystation.peer.v1.Peer.LastTimes:input_type -> waystation.peer.v1.LastTimesRequest
+	56,  // 57: waystation.peer.v1.Peer.NoteBackup:input_type -> waystation.peer.v1.NoteBackupRequest
+	57,  // 58: waystation.peer.v1.Peer.Info:output_type -> waystation.peer.v1.InfoResponse
+	58,  // 59: waystation.peer.v1.Peer.Promise:output_type -> waystation.peer.v1.PromiseResponse
+	59,  // 60: waystation.peer.v1.Peer.Join:output_type -> waystation.peer.v1.JoinResponse
+	60,  // 61: waystation.peer.v1.Peer.Propose:output_type -> waystation.peer.v1.ProposeResponse
+	61,  // 62: waystation.peer.v1.Peer.Spread:output_type -> waystation.peer.v1.SpreadResponse
+	62,  // 63: waystation.peer.v1.Peer.Report:output_type -> waystation.peer.v1.ReportResponse
+	63,  // 64: waystation.peer.v1.Peer.WatchLeaders:output_type -> waystation.peer.v1.WatchLeadersResponse
+	64,  // 65: waystation.peer.v1.Peer.MarkFolder:output_type -> waystation.peer.v1.MarkFolderResponse
+	65,  // 66: waystation.peer.v1.Peer.Workers:output_type -> waystation.peer.v1.WorkersResponse
+	66,  // 67: waystation.peer.v1.Peer.SlowPackets:output_type -> waystation.peer.v1.SlowPacketsResponse
+	67,  // 68: waystation.peer.v1.Peer.Deliver:output_type -> waystation.peer.v1.DeliverResponse
+	68,  // 69: waystation.peer.v1.Peer.TakeBack:output_type -> waystation.peer.v1.TakeBackResponse
+	69,  // 70: waystation.peer.v1.Peer.Spelling:output_type -> waystation.peer.v1.SpellingResponse
+	70,  // 71: waystation.peer.v1.Peer.SendToStream:output_type -> waystation.peer.v1.SendToStreamResponse
+	71,  // 72: waystation.peer.v1.Peer.CancelToolCall:output_type -> waystation.peer.v1.CancelToolCallResponse
+	72,  // 73: waystation.peer.v1.Peer.Borrow:output_type -> waystation.peer.v1.BorrowResponse
+	73,  // 74: waystation.peer.v1.Peer.NotifyBorrower:output_type -> waystation.peer.v1.NotifyBorrowerResponse
+	74,  // 75: waystation.peer.v1.Peer.TenantUse:output_type -> waystation.peer.v1.TenantUseResponse
+	75,  // 76: waystation.peer.v1.Peer.CopyTenantHold:output_type -> waystation.peer.v1.CopyTenantHoldResponse
+	76,  // 77: waystation.peer.v1.Peer.Verify:output_type -> waystation.peer.v1.VerifyResponse
+	77,  // 78: waystation.peer.v1.Peer.Advance:output_type -> waystation.peer.v1.AdvanceResponse
+	78,  // 79: waystation.peer.v1.Peer.Export:output_type -> waystation.peer.v1.ExportResponse
+	79,  // 80: waystation.peer.v1.Peer.AwaitAccess:output_type -> waystation.peer.v1.AwaitAccessResponse
+	80,  // 81: waystation.peer.v1.Peer.ShareUsage:output_type -> waystation.peer.v1.ShareUsageResponse
+	81,  // 82: waystation.peer.v1.Peer.LastOperation:output_type -> waystation.peer.v1.LastOperationResponse
+	82,  // 83: waystation.peer.v1.Peer.CountNamespace:output_type -> waystation.peer.v1.CountNamespaceResponse
+	83,  // 84: waystation.peer.v1.Peer.AwaitDeletion:output_type -> waystation.peer.v1.AwaitDeletionResponse
+	84,  // 85: waystation.peer.v1.Peer.StoredBytes:output_type -> waystation.peer.v1.StoredBytesResponse
+	85,  // 86: waystation.peer.v1.Peer.CountGroup:output_type -> waystation.peer.v1.CountGroupResponse
+	86,  // 87: waystation.peer.v1.Peer.MarkGroup:output_type -> waystation.peer.v1.MarkGroupResponse
+	87,  // 88: waystation.peer.v1.Peer.Activity:output_type -> waystation.peer.v1.ActivityResponse
+	88,  // 89: waystation.peer.v1.Peer.Ahead:output_type -> waystation.peer.v1.AheadResponse
+	89,  // 90: waystation.peer.v1.Peer.Expedite:output_type -> waystation.peer.v1.ExpediteResponse
+	90,  // 91: waystation.peer.v1.Peer.CountTenants:output_type -> waystation.peer.v1.CountTenantsResponse
+	91,  // 92: waystation.peer.v1.Peer.ChangeTenant:output_type -> waystation.peer.v1.ChangeTenantResponse
+	92,  // 93: waystation.peer.v1.Peer.EndOutage:output_type -> waystation.peer.v1.EndOutageResponse
+	93,  // 94: waystation.peer.v1.Peer.PurgeLanes:output_type -> waystation.peer.v1.PurgeLanesResponse
+	94,  // 95: waystation.peer.v1.Peer.CountGroups:output_type -> waystation.peer.v1.CountGroupsResponse
+	95,  // 96: waystation.peer.v1.Peer.RankRepos:output_type -> waystation.peer.v1.RankReposResponse
+	96,  // 97: waystation.peer.v1.Peer.SearchRepos:output_type -> waystation.peer.v1.SearchReposResponse
+	97,  // 98: waystation.peer.v1.Peer.CountUnordered:output_type -> waystation.peer.v1.CountUnorderedResponse
+	98,  // 99: waystation.peer.v1.Peer.CountDemand:output_type -> waystation.peer.v1.CountDemandResponse
+	99,  // 100: waystation.peer.v1.Peer.SampleFlows:output_type -> waystation.peer.v1.SampleFlowsResponse
+	100, // 101: waystation.peer.v1.Peer.CopyFlows:output_type -> waystation.peer.v1.CopyFlowsResponse
+	101, // 102: waystation.peer.v1.Peer.Inspect:output_type -> waystation.peer.v1.InspectResponse
+	102, // 103: waystation.peer.v1.Peer.ReadSamples:output_type -> waystation.peer.v1.ReadSamplesResponse
+	103, // 104: waystation.peer.v1.Peer.Cancel:output_type -> waystation.peer.v1.CancelResponse
+	104, // 105: waystation.peer.v1.Peer.ConfirmScrub:output_type -> waystation.peer.v1.ConfirmScrubResponse
+	105, // 106: waystation.peer.v1.Peer.DescribeSplit:output_type -> waystation.peer.v1.DescribeSplitResponse
+	106, // 107: waystation.peer.v1.Peer.MeasureSplit:output_type -> waystation.peer.v1.MeasureSplitResponse
+	107, // 108: waystation.peer.v1.Peer.ReadState:output_type -> waystation.peer.v1.ReadStateResponse
+	108, // 109: waystation.peer.v1.Peer.ChangeState:output_type -> waystation.peer.v1.ChangeStateResponse
+	109, // 110: waystation.peer.v1.Peer.RemoveTimer:output_type -> waystation.peer.v1.RemoveTimerResponse
+	110, // 111: waystation.peer.v1.Peer.ListHeld:output_type -> waystation.peer.v1.ListHeldResponse
+	111, // 112: waystation.peer.v1.Peer.LastTimes:output_type -> waystation.peer.v1.LastTimesResponse
+	112, // 113: waystation.peer.v1.Peer.NoteBackup:output_type -> waystation.peer.v1.NoteBackupResponse
+	58,  // [58:114] is the sub-list for method output_type
+	2,   // [2:58] is the sub-list for method input_type
 	2,   // [2:2] is the sub-list for extension type_name
 	0,   // [0:2] is the sub-list for extension extendee
 	0,   // [0:0] is the sub-list for field type_name
@@ -370,6 +391,7 @@ func file_waystation_peer_v1_service_proto_init() {
 	file_waystation_peer_v1_search_proto_init()
 	file_waystation_peer_v1_slow_proto_init()
 	file_waystation_peer_v1_split_proto_init()
+	file_waystation_peer_v1_state_proto_init()
 	file_waystation_peer_v1_stream_proto_init()
 	file_waystation_peer_v1_take_back_proto_init()
 	file_waystation_peer_v1_tenant_proto_init()

@@ -69,6 +69,10 @@ const (
 	Peer_ConfirmScrub_FullMethodName   = "/waystation.peer.v1.Peer/ConfirmScrub"
 	Peer_DescribeSplit_FullMethodName  = "/waystation.peer.v1.Peer/DescribeSplit"
 	Peer_MeasureSplit_FullMethodName   = "/waystation.peer.v1.Peer/MeasureSplit"
+	Peer_ReadState_FullMethodName      = "/waystation.peer.v1.Peer/ReadState"
+	Peer_ChangeState_FullMethodName    = "/waystation.peer.v1.Peer/ChangeState"
+	Peer_RemoveTimer_FullMethodName    = "/waystation.peer.v1.Peer/RemoveTimer"
+	Peer_ListHeld_FullMethodName       = "/waystation.peer.v1.Peer/ListHeld"
 	Peer_LastTimes_FullMethodName      = "/waystation.peer.v1.Peer/LastTimes"
 	Peer_NoteBackup_FullMethodName     = "/waystation.peer.v1.Peer/NoteBackup"
 )
@@ -197,6 +201,14 @@ type PeerClient interface {
 	DescribeSplit(ctx context.Context, in *DescribeSplitRequest, opts ...grpc.CallOption) (*DescribeSplitResponse, error)
 	// MeasureSplit reports what the callee would need for a doubling of the partitions.
 	MeasureSplit(ctx context.Context, in *MeasureSplitRequest, opts ...grpc.CallOption) (*MeasureSplitResponse, error)
+	// ReadState returns a repository's state.
+	ReadState(ctx context.Context, in *ReadStateRequest, opts ...grpc.CallOption) (*ReadStateResponse, error)
+	// ChangeState replaces or deletes a repository's state.
+	ChangeState(ctx context.Context, in *ChangeStateRequest, opts ...grpc.CallOption) (*ChangeStateResponse, error)
+	// RemoveTimer cancels a timer.
+	RemoveTimer(ctx context.Context, in *RemoveTimerRequest, opts ...grpc.CallOption) (*RemoveTimerResponse, error)
+	// ListHeld lists states or timers. ListTimers needs the same permission as ListStates.
+	ListHeld(ctx context.Context, in *ListHeldRequest, opts ...grpc.CallOption) (*ListHeldResponse, error)
 	// LastTimes returns the last published times of schedules in one partition. The response is empty
 	// unless the callee leads that partition.
 	LastTimes(ctx context.Context, in *LastTimesRequest, opts ...grpc.CallOption) (*LastTimesResponse, error)
@@ -742,6 +754,46 @@ func (c *peerClient) MeasureSplit(ctx context.Context, in *MeasureSplitRequest, 
 	return out, nil
 }
 
+func (c *peerClient) ReadState(ctx context.Context, in *ReadStateRequest, opts ...grpc.CallOption) (*ReadStateResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ReadStateResponse)
+	err := c.cc.Invoke(ctx, Peer_ReadState_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *peerClient) ChangeState(ctx context.Context, in *ChangeStateRequest, opts ...grpc.CallOption) (*ChangeStateResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ChangeStateResponse)
+	err := c.cc.Invoke(ctx, Peer_ChangeState_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *peerClient) RemoveTimer(ctx context.Context, in *RemoveTimerRequest, opts ...grpc.CallOption) (*RemoveTimerResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(RemoveTimerResponse)
+	err := c.cc.Invoke(ctx, Peer_RemoveTimer_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *peerClient) ListHeld(ctx context.Context, in *ListHeldRequest, opts ...grpc.CallOption) (*ListHeldResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ListHeldResponse)
+	err := c.cc.Invoke(ctx, Peer_ListHeld_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *peerClient) LastTimes(ctx context.Context, in *LastTimesRequest, opts ...grpc.CallOption) (*LastTimesResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(LastTimesResponse)
@@ -886,6 +938,14 @@ type PeerServer interface {
 	DescribeSplit(context.Context, *DescribeSplitRequest) (*DescribeSplitResponse, error)
 	// MeasureSplit reports what the callee would need for a doubling of the partitions.
 	MeasureSplit(context.Context, *MeasureSplitRequest) (*MeasureSplitResponse, error)
+	// ReadState returns a repository's state.
+	ReadState(context.Context, *ReadStateRequest) (*ReadStateResponse, error)
+	// ChangeState replaces or deletes a repository's state.
+	ChangeState(context.Context, *ChangeStateRequest) (*ChangeStateResponse, error)
+	// RemoveTimer cancels a timer.
+	RemoveTimer(context.Context, *RemoveTimerRequest) (*RemoveTimerResponse, error)
+	// ListHeld lists states or timers. ListTimers needs the same permission as ListStates.
+	ListHeld(context.Context, *ListHeldRequest) (*ListHeldResponse, error)
 	// LastTimes returns the last published times of schedules in one partition. The response is empty
 	// unless the callee leads that partition.
 	LastTimes(context.Context, *LastTimesRequest) (*LastTimesResponse, error)
@@ -1050,6 +1110,18 @@ func (UnimplementedPeerServer) DescribeSplit(context.Context, *DescribeSplitRequ
 }
 func (UnimplementedPeerServer) MeasureSplit(context.Context, *MeasureSplitRequest) (*MeasureSplitResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method MeasureSplit not implemented")
+}
+func (UnimplementedPeerServer) ReadState(context.Context, *ReadStateRequest) (*ReadStateResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ReadState not implemented")
+}
+func (UnimplementedPeerServer) ChangeState(context.Context, *ChangeStateRequest) (*ChangeStateResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ChangeState not implemented")
+}
+func (UnimplementedPeerServer) RemoveTimer(context.Context, *RemoveTimerRequest) (*RemoveTimerResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method RemoveTimer not implemented")
+}
+func (UnimplementedPeerServer) ListHeld(context.Context, *ListHeldRequest) (*ListHeldResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ListHeld not implemented")
 }
 func (UnimplementedPeerServer) LastTimes(context.Context, *LastTimesRequest) (*LastTimesResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method LastTimes not implemented")
@@ -1946,6 +2018,78 @@ func _Peer_MeasureSplit_Handler(srv interface{}, ctx context.Context, dec func(i
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Peer_ReadState_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ReadStateRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(PeerServer).ReadState(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Peer_ReadState_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(PeerServer).ReadState(ctx, req.(*ReadStateRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Peer_ChangeState_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ChangeStateRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(PeerServer).ChangeState(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Peer_ChangeState_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(PeerServer).ChangeState(ctx, req.(*ChangeStateRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Peer_RemoveTimer_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(RemoveTimerRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(PeerServer).RemoveTimer(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Peer_RemoveTimer_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(PeerServer).RemoveTimer(ctx, req.(*RemoveTimerRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Peer_ListHeld_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ListHeldRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(PeerServer).ListHeld(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Peer_ListHeld_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(PeerServer).ListHeld(ctx, req.(*ListHeldRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _Peer_LastTimes_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(LastTimesRequest)
 	if err := dec(in); err != nil {
@@ -2172,6 +2316,22 @@ var Peer_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "MeasureSplit",
 			Handler:    _Peer_MeasureSplit_Handler,
+		},
+		{
+			MethodName: "ReadState",
+			Handler:    _Peer_ReadState_Handler,
+		},
+		{
+			MethodName: "ChangeState",
+			Handler:    _Peer_ChangeState_Handler,
+		},
+		{
+			MethodName: "RemoveTimer",
+			Handler:    _Peer_RemoveTimer_Handler,
+		},
+		{
+			MethodName: "ListHeld",
+			Handler:    _Peer_ListHeld_Handler,
 		},
 		{
 			MethodName: "LastTimes",

@@ -1,0 +1,118 @@
+package query
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/waystation/waystation/actors/refuse"
+	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/internal/protocol/namespace"
+	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
+	"github.com/waystation/waystation/internal/protocol/wire"
+	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
+)
+
+// RemoveTimer cancels a timer, and returns once this node has applied that. It works at any feature level.
+func (h *Handler) RemoveTimer(ctx context.Context, q *peerv1.RemoveTimerRequest) (*peerv1.RemoveTimerResponse, error) {
+	p := h.partitionOf(string(q.GetRepo()))
+	hasTimers := func(m *repository.View) bool { return m.Config().FeatureLevel >= repository.LevelWithdrawn }
+	if !repository.Read(p, hasTimers) {
+		if err := awaitBarrier(ctx, p); err != nil || !repository.Read(p, hasTimers) {
+			return &peerv1.RemoveTimerResponse{}, err
+		}
+	}
+	cmd := &repository.TimerCancel{Repo: q.GetRepo(), Name: []byte(q.GetName()), Erase: q.GetErase(), Tag: h.commandTag.Add(1)}
+	out, err := runCommand(ctx, p, func(e *repository.EntryBuilder) { e.AddCancelTimer(cmd) }, cmd.Tag, findChange)
+	if err == nil && out.Code != repository.OK { // the namespace has just been created or deleted
+		err = refuse.Loading
+	}
+	return &peerv1.RemoveTimerResponse{Change: &peerv1.Change{Existed: out.Existed, Index: out.Erased}}, err
+}
+
+func (x *heldPage) listTimers(ctx context.Context, m *repository.View) error {
+	only := x.q.GetRepo()
+	err := x.addTimers(ctx, m, only, func(repo string) bool { return only == "" || repo == only })
+	if err != nil || only == "" || !x.hasRoom(ctx) {
+		return err
+	}
+	unordered := only + wire.UnorderedMarker
+	return x.addTimers(ctx, m, unordered, func(repo string) bool { return strings.HasPrefix(repo, unordered) })
+}
+
+// addTimers adds the timers of a range of repositories, as far as they lie behind the request's position.
+func (x *heldPage) addTimers(ctx context.Context, m *repository.View, first string, inRange func(repo string) bool) error {
+	from, name := first, ""
+	if x.q.GetAfterRepo() >= first {
+		from, name = x.q.GetAfterRepo(), x.q.GetAfterName()+"\x00"
+	}
+	return m.Timers(x.ns, from, name, func(t *repository.PendingTimer) bool {
+		repo := string(namespace.Plain(t.Repo))
+		if !inRange(repo) {
+			return false
+		}
+		if x.visible.TakesRepo(repo) {
+			x.out.Timers = append(x.out.Timers, &waystationv1.TimerInfo{
+				RepoId: repo, Name: string(t.Name), DueAt: wire.TimestampOf(t.Due.AtMs),
+				Kind: string(wire.KindOf(wire.OtherFields(t.Packet.Raw))), Bytes: uint32(wire.UnpackedSize(t.Packet.Raw)),
+			})
+		}
+		return x.hasRoom(ctx)
+	})
+}
+
+// timerField marks a refusal for the id of a timer. The id is known, so callers must not try it as another packet's id or sequence.
+const timerField = "timer"
+
+// maxSearchedTimers bounds the search for an id among a repository's named timers, during which Apply waits.
+const maxSearchedTimers = 32
+
+// refuseTimerID returns the refusal for an id without a sequence, or nil if no timer has the id. known is true if the id is within the
+// dedup window. A timer may wait for much longer.
+func refuseTimerID(m *repository.View, repo, id string, known bool) error {
+	var message string
+	if known {
+		message = "the id belongs to a timer that has not fired, or was cancelled or replaced, so it has no packet: see `timer list`"
+	}
+	for _, from := range []string{wire.UnnamedTimerPrefix + "id:" + id, ""} {
+		left := maxSearchedTimers
+		err := visitTimers(m, repo, from, func(t *repository.PendingTimer) bool {
+			if string(t.Packet.ID) == id {
+				left, message = 0, fmt.Sprintf("the id belongs to the timer %q, which has no packet until it fires at %s: ask again then, or remove it with `timer cancel`",
+					t.Name, time.UnixMilli(t.Due.AtMs).UTC().Format(time.RFC3339))
+			}
+			left--
+			return left > 0
+		})
+		if err != nil {
+			return err
+		}
+	}
+	if message == "" {
+		return nil
+	}
+	return &refuse.Refusal{Code: refuse.CodeNotFound, Field: timerField, Message: message}
+}
+
+// visitTimers visits a repository's pending timers from the given name on, until visit returns false.
+func visitTimers(m *repository.View, repo, from string, visit func(*repository.PendingTimer) bool) error {
+	ns, plain := namespace.Split(repo)
+	if m.NamespaceUsage(ns).Held == 0 {
+		return nil
+	}
+	return m.Timers(ns, plain, from, func(t *repository.PendingTimer) bool { return string(t.Repo) == repo && visit(t) })
+}
+
+var refusedOnlyTimers = &refuse.Refusal{
+	Code: refuse.CodeNotFound, Field: "repo_id", Message: "this repository has no packets yet, only timers that have not fired: see `timer list`",
+}
+
+// refuseUnknownRepository returns the refusal for a repository that has never had a packet.
+func refuseUnknownRepository(m *repository.View, repo string) error {
+	refusal := refusedNoRepository
+	if err := visitTimers(m, repo, "", func(*repository.PendingTimer) bool { refusal = refusedOnlyTimers; return false }); err != nil {
+		return err
+	}
+	return refusal
+}

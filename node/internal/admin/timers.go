@@ -1,0 +1,80 @@
+package admin
+
+import (
+	"context"
+
+	"github.com/waystation/waystation/internal/protocol/namespace"
+	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
+	"github.com/waystation/waystation/internal/protocol/wire"
+	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
+	"github.com/waystation/waystation/node/internal/access"
+	"github.com/waystation/waystation/node/internal/api"
+)
+
+// ListTimers returns a page of the timers that have not fired.
+func (a *Admin) ListTimers(ctx context.Context, q *waystationv1.ListTimersRequest) (*waystationv1.ListTimersResponse, error) {
+	req := &peerv1.ListHeldRequest{}
+	if caller, plain := access.FromContext(ctx), q.GetRepoId(); plain != "" {
+		if !caller.Has(access.Monitor) && !caller.Reaches(plain) {
+			return nil, caller.RefuseRepo(plain)
+		}
+		repo, _, err := a.locateRepository(ctx, plain)
+		if err != nil {
+			return nil, err
+		}
+		req.Repo = namespace.Plain(repo)
+	}
+	if err := checkSupport(a.Meta.View(), wire.LevelState, "listing timers"); err != nil {
+		return nil, err
+	}
+	list, cursor, err := listHeld(ctx, a, q, req,
+		(*peerv1.ListHeldResponse).GetTimers, func(x *waystationv1.TimerInfo) heldPosition { return heldPosition{x.GetRepoId(), x.GetName()} })
+	return &waystationv1.ListTimersResponse{Timers: list, Cursor: cursor}, err
+}
+
+// CancelTimer cancels a timer. For an erase, it then asks all nodes whether their files are free of it.
+func (a *Admin) CancelTimer(ctx context.Context, q *waystationv1.CancelTimerRequest) (*waystationv1.CancelTimerResponse, error) {
+	if err := a.checkTimerCancel(ctx, q); err != nil {
+		return nil, err
+	}
+	deadline, err := erasureDeadline(q)
+	if err != nil {
+		return nil, err
+	}
+	repo, p, err := a.locateRepository(ctx, q.GetRepoId())
+	if err != nil {
+		return nil, err
+	}
+	req := &peerv1.RemoveTimerRequest{Repo: []byte(repo), Name: q.GetName(), Erase: q.GetErase()}
+	x, err := askLeader(ctx, a, p, peerv1.Peer_RemoveTimer_FullMethodName, req, a.queries.RemoveTimer)
+	if err != nil {
+		return nil, err
+	}
+	resp := &waystationv1.CancelTimerResponse{Cancelled: x.GetChange().GetExisted()}
+	if q.GetErase() {
+		resp.Erasure = a.awaitErasure(ctx, repo, x.GetChange(), deadline)
+	}
+	return resp, ctx.Err()
+}
+
+// checkTimerCancel checks a request and its caller. Senders cancel timers all the time, so only an erase is audited.
+func (a *Admin) checkTimerCancel(ctx context.Context, q *waystationv1.CancelTimerRequest) error {
+	switch caller := access.FromContext(ctx); {
+	case !caller.Reaches(q.GetRepoId()):
+		return caller.RefuseRepo(q.GetRepoId())
+	case q.GetErase() && !caller.Has(access.Admin):
+		return caller.Deny("erase", "needs the permission admin, which %s lacks", caller.Key().Title())
+	case q.GetErase():
+		caller.AuditAsChange(q)
+	}
+	if err := wire.CheckTimerName("name", q.GetName()); err != nil {
+		return api.ErrorOf(err)
+	}
+	return checkSupport(a.Meta.View(), wire.LevelState, "cancelling a timer")
+}
+
+// RemoveTimer implements peerv1.PeerServer.
+func (s *PeerService) RemoveTimer(ctx context.Context, q *peerv1.RemoveTimerRequest) (*peerv1.RemoveTimerResponse, error) {
+	resp, err := s.admin.queries.RemoveTimer(ctx, q)
+	return resp, api.GRPCError(err)
+}
