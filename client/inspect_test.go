@@ -58,11 +58,12 @@ func TestUnaryCallsKeepEveryField(t *testing.T) {
 		check(func() []any { return testkit.Values(s.Repository(ctx, "r")) }, "GetRepository", `repo_id:"r"`,
 			`repo_id:"r" head:1 backlog:2 backlog_bytes:3 partition:4 parked:true full:true groups{dead_letters_capped:true} groups{group:"g" cursors{high:1 normal:2 low:3}
 			leased_until{seconds:4} attempts:5 lease_token:6 ready_at{seconds:7} waiting:8 blocked_by:9 worker:"w" rate:10
-			status{reason:"a" text:"b" since{seconds:1} until{seconds:2} remedy:"c"} dead_letters:11 waiting_capped:true last_error:"e"}`,
+			status{reason:"a" text:"b" since{seconds:1} until{seconds:2} remedy:"c"} dead_letters:11 waiting_capped:true last_error:"e"}
+			sends{packets:5 bytes:6 full:true refused_by:"t" refusal:"why" refused_since{seconds:7}}`,
 			&RepositoryInfo{"r", 1, 2, 3, []GroupCursor{
 				{DeadLettersCapped: true},
 				{"g", 1, 2, 3, unix(4), 5, 6, unix(7), 8, 9, "w", 10, LaneStatus{"a", "b", unix(1), unix(2), "c"}, 11, true, false, "e"},
-			}, 4, true, true})
+			}, 4, true, true, WaitingSends{5, 6, true, "t", "why", unix(7)}})
 		check(func() []any { return testkit.Values(s.Unpark(ctx, "r")) }, "UnparkRepository", `repo_id:"r"`, `unparked:true`, true)
 		check(func() []any { return testkit.Values(s.DrainNode(ctx, "n")) }, "DrainNode", `node:"n"`, ``)
 		check(func() []any { return testkit.Values(s.RemoveNode(ctx, "n")) }, "RemoveNode", `node:"n"`, ``)
