@@ -116,7 +116,7 @@ func countedPackets(x *waystationv1.PurgeGroupResponse) string {
 
 func runGroupSeek(ctx context.Context, cmd *command.Invocation) error {
 	to := cmd.String("to", "", "continue with the stored packets that were accepted since `TIME`: -2h, -7d, 2026-12-01T08:00:00Z, now or earliest (required)")
-	state := cmd.String("state", "", "`CHOICE` for a stateful group: keep its states, or reset them, which deletes them all; a terminal asks for it")
+	state := cmd.String("state", "", "`MODE` for a stateful group: keep its states, or reset them, which deletes them all; a terminal asks for it")
 	if err := parseGroupArgs(cmd, "--to TIME"); err != nil {
 		return err
 	}

@@ -14,7 +14,7 @@ var (
 	// This pattern matches suggested commands in backquotes. It also matches double-quoted text, to skip backquotes in a user's text.
 	hints = sync.OnceValue(func() *regexp.Regexp {
 		return regexp.MustCompile(`"(?:[^"\\]|\\.)*"|\x60(?:waystation )?` +
-			`(?:agent|call|cancel|dead|erase|git (?:install|backfill)|group|key (?:create|list|revoke|rotate|set)|limit|mcp|mirror|promote|repos?|result|retry|schedule|search|send|slow|tail|tenant|work|workers)` +
+			`(?:agent|call|cancel|dead|erase|git (?:install|backfill)|group|key (?:create|list|revoke|rotate|set)|limit|mcp|mirror|promote|repos?|result|retry|schedule|search|send|slow|state|tail|tenant|timer|work|workers)` +
 			`(?: (?:` + wordPart + `| )*)?\x60`)
 	})
 )
