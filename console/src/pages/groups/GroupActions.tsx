@@ -2,7 +2,7 @@ import { useState } from "preact/hooks";
 import { call } from "../../api/call";
 import { useOnce } from "../../api/usePoll";
 import { ActionButton, ActionDialog } from "../../components/Action";
-import { CheckField, TextField } from "../../components/Fields";
+import { CheckField, SelectField, TextField } from "../../components/Fields";
 import { Loaded, Notice } from "../../components/States";
 import { Text } from "../../components/Text";
 import { plural, sentence } from "../../lib/format";
@@ -11,7 +11,7 @@ import { groupsRoute } from "../../routes/groups";
 import { navigate } from "../../routes/location";
 import { can } from "../../services/session";
 
-export function GroupActions({ group, paused, held }: { group: string; paused: boolean; held: boolean }) {
+export function GroupActions({ group, paused, held, stateful }: { group: string; paused: boolean; held: boolean; stateful: boolean }) {
   return (
     <>
       <ActionButton allowed={held && !paused && can("ResumeGroup")} look="primary" dialog={() => <PauseDialog group={group} resume hold />}>
@@ -27,7 +27,7 @@ export function GroupActions({ group, paused, held }: { group: string; paused: b
       <ActionButton allowed={can("RetryNow")} dialog={() => <RetryAllDialog group={group} />}>
         Retry now
       </ActionButton>
-      <ActionButton allowed={can("SeekGroup")} dialog={() => <SeekDialog group={group} />}>
+      <ActionButton allowed={can("SeekGroup")} dialog={() => <SeekDialog group={group} stateful={stateful} />}>
         Seek
       </ActionButton>
       <ActionButton allowed={can("PurgeGroup")} dialog={() => <PurgeDialog group={group} />}>
@@ -95,7 +95,14 @@ function RetryAllDialog({ group }: { group: string }) {
   );
 }
 
-function SeekDialog({ group }: { group: string }) {
+const stateChoices = [
+  ["", "Choose"],
+  ["keep", "Keep the states"],
+  ["reset", "Delete the states"],
+] as const;
+
+function SeekDialog({ group, stateful }: { group: string; stateful: boolean }) {
+  const [state, setState] = useState<"" | "keep" | "reset">("");
   const [typed, setTyped] = useState("");
   const to = typed.trim();
   return (
@@ -103,9 +110,9 @@ function SeekDialog({ group }: { group: string }) {
       title={<Text>{`Seek ${group}`}</Text>}
       confirm="Seek"
       danger
-      disabled={!to}
-      command={{ verb: "group seek", args: [group], flags: { to: to || "TIME" } }}
-      run={() => call("SeekGroup", { path: { group }, body: { to } })}
+      disabled={!to || (stateful && !state)}
+      command={{ verb: "group seek", args: [group], flags: { to: to || "TIME", ...(stateful && { state: state || "CHOICE" }) } }}
+      run={() => call("SeekGroup", { path: { group }, body: { to, state: state || undefined } })}
       done={(answer) => {
         const since = to === "earliest" ? "all stored packets" : `the packets since ${dateTime(Date.parse(answer.to))}`;
         const outcome = `The group continues with ${since}.`;
@@ -117,6 +124,15 @@ function SeekDialog({ group }: { group: string }) {
         their leases.
       </p>
       <TextField label="Continue at" hint="-2h, -7d, 2026-12-01T08:00:00Z, now or earliest" value={typed} onChange={setTyped} />
+      {stateful && (
+        <SelectField
+          label="State"
+          hint="Packets that run again change a kept state a second time."
+          options={stateChoices}
+          value={state}
+          onChange={setState}
+        />
+      )}
     </ActionDialog>
   );
 }

@@ -47,7 +47,9 @@ export function GroupPage({ group: name, tab: wanted, cursor }: Params<typeof gr
           </>
         )
       }
-      actions={group && <GroupActions group={name} paused={group.paused === true} held={isHeld(group)} />}
+      actions={
+        group && <GroupActions group={name} paused={group.paused === true} held={isHeld(group)} stateful={group.stateful === true} />
+      }
     >
       {group && (
         <Tabs

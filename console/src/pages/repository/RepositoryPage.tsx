@@ -22,6 +22,8 @@ import { tenantOf } from "../tenants/tenants";
 import { mostUrgent } from "./causes";
 import { LaneView } from "./Lane";
 import { RestartDialog, SendDialog } from "./PacketActions";
+import { StateCard } from "./State";
+import { Timers, WaitingSends } from "./Timers";
 import { Unordered } from "./Unordered";
 import "./repository.css";
 
@@ -35,6 +37,8 @@ export function RepositoryPage(params: Params<typeof repositoryRoute>) {
     [group],
   );
   const tenant = tenantOf(repo.replace(unorderedSuffix, ""), settings.data?.fair_by);
+  // A viewer who may not read the group's settings asks for the state anyway.
+  const mayHaveState = settings.data?.stateful === true || !can("GetGroup", { group });
   // If the URL names no group, choose the group that has the most urgent problem with this repository.
   const chosen = group ? undefined : mostUrgent(about?.groups ?? [], nodeNow())?.group;
   useLayoutEffect(() => {
@@ -89,6 +93,13 @@ export function RepositoryPage(params: Params<typeof repositoryRoute>) {
           )
         }
       </Loaded>
+      {about?.sends && <WaitingSends sends={about.sends} />}
+      {!unorderedSuffix.test(repo) && (
+        <>
+          {group && mayHaveState && <StateCard repo={repo} group={group} stateful={settings.data?.stateful === true} />}
+          {can("ListTimers", { repo }) && <Timers repo={repo} />}
+        </>
+      )}
     </Page>
   );
 }
