@@ -36,7 +36,7 @@ help: ## List the targets
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sort | awk -F':.*## ' '{printf "  %-16s %s\n", $$1, $$2}'
 
 # `build` has no compiler flags, so that it reuses the packages that `go run` and `go install` have compiled.
-.PHONY: build run test race model user vet lint fuzz bench planted chaos powerloss ci everything
+.PHONY: build run test race model user bank vet lint fuzz bench planted chaos powerloss ci everything
 build: ## Build bin/waystation
 	go build -o bin/waystation .
 
@@ -69,6 +69,9 @@ model: ## Check the replicated core against its model; SEEDS=200, FIRST=0 is the
 
 user: ## Test in-memory clusters with random users; SEEDS=100, FIRST=1 is the first seed
 	go test -C systemtest/whole -count=1 -run '^TestRandomUser$$' -timeout 24h -heavy -seeds $(or $(SEEDS),100) -first $(or $(FIRST),1) $(if $(V),-v)
+
+bank: ## Run transfers between ACCOUNTS=1000 accounts through faults, for DURATION=1h of simulated time; SEEDS=2, FIRST=1 is the first seed
+	go test -C systemtest/whole -count=1 -run '^TestBank$$' -timeout 24h -bank.accounts $(or $(ACCOUNTS),1000) -bank.rate 50 -bank.duration $(or $(DURATION),1h) -seeds $(or $(SEEDS),2) -first $(or $(FIRST),1) $(if $(V),-v)
 
 vet: ## Run go vet
 	go vet ./...

@@ -6,5 +6,5 @@
 // checks the guarantees while many clients act concurrently. control_test.go and push_test.go check the
 // guarantees for a user who acts alone, and sqsledger_test.go those for clients of SQS. bookkeeper_test.go
 // checks progress, attempts and charges. specialists_test.go lists the checks of limits, keys, stale nodes and
-// dead-letter queues. machine_test.go runs the nodes, and network_test.go connects them.
+// dead-letter queues. bank_test.go checks state, timers and sends. machine_test.go runs the nodes, and network_test.go connects them.
 package whole
