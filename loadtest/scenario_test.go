@@ -57,6 +57,32 @@ func TestNamespaces(t *testing.T) {
 	}
 }
 
+func TestCounter(t *testing.T) {
+	t.Parallel()
+	s := scenario(t, "--scenario counter --repos 5 --rate 200 --drain 2m")
+	if s.Figures["counts_checked"] <= 5 || s.Figures["counts_wrong"] != 0 {
+		t.Errorf("got %v", s.Figures)
+	}
+}
+
+func TestTimers(t *testing.T) {
+	t.Parallel()
+	for _, name := range []string{"timers", "timer-burst"} {
+		s := scenario(t, "--scenario "+name+":timers=300,at=1s,within=500ms --repos 50 --rate 50 --duration 2s --drain 2m")
+		if s.Figures["timers_fired"] != 300 || s.Figures["late_p99_ms"] <= 0 {
+			t.Errorf("%s: got %v", name, s.Figures)
+		}
+	}
+}
+
+func TestWaiting(t *testing.T) {
+	t.Parallel()
+	s := scenario(t, "--scenario waiting:timers=500,states=100,idle=20ms --repos 50 --rate 50 --drain 2m")
+	if s.Figures["states"] != 100 || s.Figures["restart_s"] <= 0 {
+		t.Errorf("got %v", s.Figures)
+	}
+}
+
 func TestTenants(t *testing.T) {
 	t.Parallel()
 	s := scenario(t, "--scenario tenants:every=1s,capacity=400,wrong-keys=0 --nodes 1 --repos 50 --rate 100 --duration 2s --drain 2m")

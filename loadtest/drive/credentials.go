@@ -81,7 +81,11 @@ func (r *testRun) inspector() *client.Client { return cmp.Or(r.adminClient, r.pu
 // createGroup creates the load's consumer group. Workers with a key do not create theirs, and a scenario may
 // publish before its workers start. On a --target, other groups would finish the first packets, which deletes them.
 func (r *testRun) createGroup(ctx context.Context) error {
-	err := r.admin.createGroup(ctx, r.namespace, r.names.group, nil)
+	var settings *waystationv1.GroupSettings
+	if r.o.Scenario.Durable.Stateful {
+		settings = &waystationv1.GroupSettings{Stateful: new(true)}
+	}
+	err := r.admin.createGroup(ctx, r.namespace, r.names.group, settings)
 	if status.Code(err) == codes.PermissionDenied {
 		return fmt.Errorf("%w; the load test creates and deletes its own group: use a key with admin, or --phases publish", err)
 	}

@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/waystation/waystation/loadtest/options"
 	"github.com/waystation/waystation/loadtest/report"
 	"github.com/waystation/waystation/loadtest/workload"
 )
@@ -23,7 +24,7 @@ func (r *testRun) execute(ctx context.Context) error {
 		})
 	}
 	ownLoad, hasOwnLoad := r.scenario.(loadReplacer)
-	if hasOwnLoad || r.o.Work && (r.credentials.Key != nil || r.cfg.Fleet == nil) {
+	if hasOwnLoad || r.o.Scenario.Name == options.Counter || r.o.Work && (r.credentials.Key != nil || r.cfg.Fleet == nil) {
 		if err := r.createGroup(ctx); err != nil {
 			return err
 		}

@@ -50,6 +50,12 @@ func newScenario(ctx context.Context, r *testRun) (scenario, error) {
 		return newWeekendScenario(r), nil
 	case options.Doubling:
 		return newDoublingScenario(r), nil
+	case options.Counter:
+		return newCounterScenario(r), nil
+	case options.Timers, options.TimerBurst:
+		return prepareTimers(ctx, r)
+	case options.Waiting:
+		return measureWaiting(ctx, r)
 	}
 	return nil, nil
 }

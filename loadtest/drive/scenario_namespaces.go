@@ -72,14 +72,19 @@ func (s *namespacesScenario) evaluate(out *report.Scenario, _ *verify.Totals) {
 	out.Set("creation_s", s.creation.Seconds())
 	out.Set("restart_s", s.restart.Seconds())
 	out.Linef("%d namespaces with a group each: created in %.1f s; a node restarts in %.2f s", s.count, s.creation.Seconds(), s.restart.Seconds())
+	reportIdle(out, "the namespaces", namespacesGoalMiB*max(1, float64(s.count)/10_000), s.without, s.created, s.restarted)
+}
+
+// reportIdle reports the idle nodes' use without some things, after their creation, and after a restart.
+func reportIdle(out *report.Scenario, things string, goalMiB float64, without, created, restarted idleUse) {
 	for _, x := range []struct {
 		key, when string
 		idleUse
-	}{{"without", "without them", s.without}, {"created", "after their creation", s.created}, {"restarted", "after a restart", s.restarted}} {
+	}{{"without", "without them", without}, {"created", "after their creation", created}, {"restarted", "after a restart", restarted}} {
 		out.Set(x.key+"_rss_mib", x.mib)
 		out.Set(x.key+"_cpu_percent", x.cpuPercent)
-		more := x.mib - s.without.mib
+		more := x.mib - without.mib
 		out.Linef("idle %s: %.0f MiB resident (%+.0f), %.1f %% of a core", x.when, x.mib, more, x.cpuPercent)
-		out.Goalf(more <= namespacesGoalMiB*max(1, float64(s.count)/10_000), "the namespaces take %.0f MiB %s", more, x.when)
+		out.Goalf(more <= goalMiB, "%s take %.0f MiB %s", things, more, x.when)
 	}
 }

@@ -70,6 +70,18 @@ Scenarios, with the defaults of their parameters:
       must agree afterwards, and no attempt may be charged. With kills=false,
       each receipt must arrive within 2s. The temporary folder needs at least
       6 times the backlog and 3.3 GB.
+  --scenario counter[:state=true]
+      Counts each repository's packets in its state, and checks every count.
+      Compare the throughput with that of state=false.
+  --scenario timers[:timers=10000,at=5s,within=20s]
+      Sets timers that are due during the load, evenly within a period. Each
+      must fire once and never early, and 99% must reach a handler within 0.1s.
+  --scenario timer-burst[:timers=100000,at=20s,within=1s]
+      The same with other goals: all timers must reach a handler within 10s,
+      and the p99 of the load's receipts may rise at most fivefold.
+  --scenario waiting[:timers=10000000,states=1000000,idle=20s]
+      Stores timers and states, and restarts a node. They may add 200 MB to an
+      idle node's memory. The load then runs beside them.
 
 Several sites, with the leaders and the senders in the first:
   go run ./loadtest --sites a,b,c --rtt 20ms,80ms,80ms --prefer a --rate 2000

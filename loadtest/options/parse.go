@@ -89,7 +89,7 @@ func newFlagSet(o *Options, phases *string) *flag.FlagSet {
 	fs.DurationVar(&o.Drain, "drain", o.Drain, "`DURATION` Maximum wait, after the load, for the remaining packets to be settled.")
 	fs.DurationVar(&o.Lease, "lease", o.Lease, "`DURATION` Length of the workers' leases.")
 	fs.IntVar(&o.Batch, "batch", o.Batch, "`N` Maximum number of packets delivered under one lease. Default: 0, which adapts up to 32.")
-	fs.Func("scenario", "`SPEC` Run a scenario: workers-die, isolation, backlog, burst, crowd, namespaces, soak, tenants, weekend or doubling. See above.", parsedInto(&o.Scenario, ParseScenario))
+	fs.Func("scenario", "`SPEC` Run a scenario: "+scenarioNames+". See above.", parsedInto(&o.Scenario, ParseScenario))
 	fs.Float64Var(&o.Resend, "resend", o.Resend, "`FRACTION` Share of packets that are sent twice, from 0 to 1.")
 	fs.Func("ids", "`KIND` How resends are deduplicated: position or id. Default: position.", func(s string) error { o.IDs = IDs(s); return nil })
 	fs.IntVar(&o.PrefillIDs, "prefill-ids", o.PrefillIDs, "`N` Store N packet ids in the node before the load, as if they had arrived in the last 50 minutes.")

@@ -36,6 +36,13 @@ const (
 	Tenants ScenarioName = "tenants"
 	// Doubling fills a large backlog, and then adds nodes and doubles the partitions twice under load.
 	Doubling ScenarioName = "doubling"
+	// Counter counts each repository's packets in its state.
+	Counter ScenarioName = "counter"
+	// Timers lets timers fire at a steady rate during the load, and TimerBurst many at once.
+	Timers     ScenarioName = "timers"
+	TimerBurst ScenarioName = "timer-burst"
+	// Waiting measures an idle node with millions of timers and states, and then runs the load beside them.
+	Waiting ScenarioName = "waiting"
 )
 
 // Scenario is the value of --scenario; the zero value means none. A scenario changes the defaults
@@ -66,7 +73,12 @@ type Scenario struct {
 	Tenants TenantsParams
 	// Doubling holds the parameters of that scenario.
 	Doubling DoublingParams
+	// Durable holds the parameters of Counter, Timers, TimerBurst and Waiting.
+	Durable DurableParams
 }
+
+// scenarioNames lists the scenarios for the user.
+const scenarioNames = "workers-die, isolation, backlog, burst, crowd, namespaces, soak, tenants, weekend, doubling, counter, timers, timer-burst or waiting"
 
 // scenarios holds each scenario's default parameters and default flags. weekend.go has further defaults for the
 // weekend scenario.
@@ -77,6 +89,10 @@ var scenarios = map[ScenarioName]struct{ params, flags string }{
 	BurstScenario: {"hot=0,memory=512", "rate=8000 duration=60s window=131072 burst=10x:at=10s,for=10s"},
 	Crowd:         {"connections=10000,kind=grpc", "rate=1000"},
 	Namespaces:    {"count=10000,idle=20s", "rate=1000"},
+	Counter:       {"state=true", ""},
+	Timers:        {"timers=10000,at=5s,within=20s", "rate=4000 duration=25s"},
+	TimerBurst:    {"timers=100000,at=20s,within=1s", "rate=4000 duration=35s"},
+	Waiting:       {"timers=10000000,states=1000000,idle=20s", "rate=1000"},
 	Soak:          {"", "rate=2000 duration=1h resend=0.05"},
 	// This scenario compares alternating phases. Its goal allows a difference of 10 %. It takes 12 minutes until the noise is below that.
 	Tenants: {"every=3s,capacity=0,wrong-keys=10000", "nodes=3 secure=keys rate=1000 duration=12m"},
@@ -93,7 +109,7 @@ func ParseScenario(s string) (Scenario, error) {
 	sc := Scenario{Name: ScenarioName(name)}
 	defaults, known := scenarios[sc.Name]
 	if !known {
-		return sc, fmt.Errorf("scenario %q: must be %s, %s, %s, %s, %s, %s, %s, %s, %s or %s", name, WorkersDie, Isolation, Backlog, BurstScenario, Crowd, Namespaces, Soak, Tenants, Weekend, Doubling)
+		return sc, fmt.Errorf("scenario %q: must be %s", name, scenarioNames)
 	}
 	if sc.Name == Weekend {
 		sc.Weekend = WeekendParams{Backlog: 2e9, Allowance: defaultAllowance, Steps: []Step{Return, Replace, Work, Free}}
@@ -115,6 +131,7 @@ func (s *Scenario) set(param string) (err error) {
 			"connections": &s.Connections, "kind": &s.Kind, "count": &s.Namespaces, "idle": &s.Idle,
 			"capacity": &s.Tenants.Capacity, "wrong-keys": &s.Tenants.WrongKeys,
 			"backlog": &s.Doubling.Backlog, "kills": &s.Doubling.Kills,
+			"state": &s.Durable.Stateful, "timers": &s.Durable.Timers, "states": &s.Durable.States, "at": &s.Durable.At, "within": &s.Durable.Within,
 		}[key]
 	}
 	switch field := field.(type) {
@@ -215,6 +232,8 @@ func (o *Options) validateScenario(need rule) {
 		o.validateTenants(need)
 	case Doubling:
 		o.validateDoubling(need)
+	case Timers, TimerBurst, Waiting:
+		o.validateDurable(need)
 	}
 }
 
