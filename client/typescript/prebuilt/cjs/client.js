@@ -156,6 +156,8 @@ class Client {
     async call(repo, body, given) {
         const [content, options] = (0, json_js_1.splitJson)(body, given);
         checkGroupCall(options, PUBLISH_TO_GROUP_OPTIONS);
+        if ((0, packet_js_1.isTimer)(options))
+            throw (0, errors_js_1.invalid)("timer", "is not allowed in a call, which needs the sequence at once: use publish");
         const packet = this.#encode(repo, content, options.id || options.idByContent ? options : { ...options, id: (0, bytes_js_1.randomName)() });
         const deadline = performance.now() + (options.timeoutMs ?? this.#connection.timeoutMs);
         const earlier = packet.unordered ? undefined : this.#publisher.flushRepo(packet.repo, deadline, options.signal);

@@ -1,4 +1,5 @@
 import { Client, type ClientOptions } from "./node.js";
+export { SimulatedGroup, type SimulatedGroupOptions } from "./work/simulated.js";
 export interface TemporaryNodeOptions {
     /** The node's program. Default: `WAYSTATION_BIN`, or else `waystation` on the `PATH`. */
     binary?: string | undefined;

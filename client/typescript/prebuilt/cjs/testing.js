@@ -1,7 +1,8 @@
 "use strict";
 Object.defineProperty(exports, "__esModule", { value: true });
+exports.SimulatedGroup = void 0;
 exports.temporaryNode = temporaryNode;
-// "waystation/testing": a real node for the tests of a program. It needs Node.js.
+// "waystation/testing": a real node and a simulated group, for the tests of a program. It needs Node.js.
 const node_child_process_1 = require("node:child_process");
 const node_fs_1 = require("node:fs");
 const node_net_1 = require("node:net");
@@ -9,6 +10,8 @@ const node_os_1 = require("node:os");
 const node_path_1 = require("node:path");
 const check_js_1 = require("./check.js");
 const node_js_1 = require("./node.js");
+var simulated_js_1 = require("./work/simulated.js");
+Object.defineProperty(exports, "SimulatedGroup", { enumerable: true, get: function () { return simulated_js_1.SimulatedGroup; } });
 const NODE_OPTIONS = new Set(["binary", "args"]);
 const START_TIMEOUT_MS = 60_000;
 const running = new Set();

@@ -17,7 +17,7 @@ import { throwIfAborted, watchdog } from "./timing.js";
 import { configureTracing } from "./tracing/tracing.js";
 import { randomName } from "./wire/bytes.js";
 import { splitJson, takeJson } from "./wire/json.js";
-import { PACKET_OPTIONS } from "./wire/packet.js";
+import { isTimer, PACKET_OPTIONS } from "./wire/packet.js";
 import { Workers } from "./work/work.js";
 const CLIENT_OPTIONS = new Set(["key", "keyFile", "token", "namespace", "tls", "compression", "wireCompression", "zstd", "timeoutMs", "producer", "window", "windowBytes", "tracing", "tracerProvider"]);
 const CALL_OPTIONS = new Set(["signal", "timeoutMs"]);
@@ -153,6 +153,8 @@ export class Client {
     async call(repo, body, given) {
         const [content, options] = splitJson(body, given);
         checkGroupCall(options, PUBLISH_TO_GROUP_OPTIONS);
+        if (isTimer(options))
+            throw invalid("timer", "is not allowed in a call, which needs the sequence at once: use publish");
         const packet = this.#encode(repo, content, options.id || options.idByContent ? options : { ...options, id: randomName() });
         const deadline = performance.now() + (options.timeoutMs ?? this.#connection.timeoutMs);
         const earlier = packet.unordered ? undefined : this.#publisher.flushRepo(packet.repo, deadline, options.signal);

@@ -1,4 +1,4 @@
-// "waystation/testing": a real node for the tests of a program. It needs Node.js.
+// "waystation/testing": a real node and a simulated group, for the tests of a program. It needs Node.js.
 import { spawn } from "node:child_process";
 import { mkdtempSync, rmSync } from "node:fs";
 import { Socket } from "node:net";
@@ -6,6 +6,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { checkOptions } from "./check.js";
 import { Client } from "./node.js";
+export { SimulatedGroup } from "./work/simulated.js";
 const NODE_OPTIONS = new Set(["binary", "args"]);
 const START_TIMEOUT_MS = 60_000;
 const running = new Set();

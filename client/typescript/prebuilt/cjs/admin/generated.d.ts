@@ -46,8 +46,8 @@ export interface LookupPacketResponse {
      */
     idByContent?: boolean;
     /**
-     * Depth is set by the cluster. It is 0 for a packet that a sender published. For a packet from
-     * Settlement.next, it is the settled packet's depth plus 1.
+     * Depth is set by the cluster. It is 0 for a timer, and for a packet that a sender published. For any
+     * other packet from Settlement.next, it is the settled packet's depth plus 1.
      */
     depth?: number;
     /**
@@ -61,6 +61,19 @@ export interface LookupPacketResponse {
      * at 1 and may have gaps.
      */
     forgetIdle?: boolean;
+    /**
+     * Timer names the packet's timer: at most 128 bytes, and not starting with ~. A later timer of that name
+     * in the same repository replaces it. It needs timer_in or timer_at.
+     */
+    timer?: string;
+    /**
+     * TimerIn makes the packet a timer: it enters its repository this long after its acceptance, at most 366
+     * days. Until then it has no sequence, and delays nothing. Its content has at most 1 MiB. Timers need
+     * feature level 19.
+     */
+    timerInMs?: number;
+    /** TimerAt replaces timer_in with a time on the cluster's clock. A time in the past means at once. */
+    timerAt?: Date;
     acceptedAt?: Date;
     groups: PacketState[];
     /**
@@ -184,8 +197,8 @@ export interface StoredPacket {
      */
     idByContent?: boolean;
     /**
-     * Depth is set by the cluster. It is 0 for a packet that a sender published. For a packet from
-     * Settlement.next, it is the settled packet's depth plus 1.
+     * Depth is set by the cluster. It is 0 for a timer, and for a packet that a sender published. For any
+     * other packet from Settlement.next, it is the settled packet's depth plus 1.
      */
     depth?: number;
     /**
@@ -199,6 +212,19 @@ export interface StoredPacket {
      * at 1 and may have gaps.
      */
     forgetIdle?: boolean;
+    /**
+     * Timer names the packet's timer: at most 128 bytes, and not starting with ~. A later timer of that name
+     * in the same repository replaces it. It needs timer_in or timer_at.
+     */
+    timer?: string;
+    /**
+     * TimerIn makes the packet a timer: it enters its repository this long after its acceptance, at most 366
+     * days. Until then it has no sequence, and delays nothing. Its content has at most 1 MiB. Timers need
+     * feature level 19.
+     */
+    timerInMs?: number;
+    /** TimerAt replaces timer_in with a time on the cluster's clock. A time in the past means at once. */
+    timerAt?: Date;
     acceptedAt: Date;
 }
 export interface ReadLaneResponse {
@@ -363,6 +389,8 @@ export interface GetRepositoryResponse {
      * permission to read. It is empty if the id is forgotten.
      */
     packetId?: string;
+    /** Sends is set if packets wait at this repository for other repositories. */
+    sends?: WaitingSends;
 }
 /** GroupCursor is a group's progress in one repository. */
 export interface GroupCursor {
@@ -440,6 +468,23 @@ export interface UnorderedPackets {
     oldestRepoId?: string;
     /** Status explains the state of that packet. */
     status?: LaneStatus;
+}
+/**
+ * WaitingSends describes the packets that a repository's handlers have sent, and that have not reached their
+ * targets yet.
+ */
+export interface WaitingSends {
+    packets: number;
+    bytes: number;
+    /**
+     * Full is true if they have reached the limits of a backlog. The repository's packets are not delivered
+     * until some have left.
+     */
+    full: boolean;
+    /** RefusedBy is the target that has refused its sends for the longest time, if any. Refusal is its reason. */
+    refusedBy?: string;
+    refusal?: string;
+    refusedSince?: Date;
 }
 export interface ResolveRepositoryResponse {
     repoId: string;
@@ -710,6 +755,21 @@ export interface CreateGroupResponse {
      * 64 KiB. The value "" removes a label. Labels that are not in the map stay unchanged.
      */
     labels?: Record<string, string>;
+    /**
+     * Stateful gives each repository of the group a state, which its handlers read and replace. It cannot
+     * change, and excludes late_done and newest_by.
+     */
+    stateful?: boolean;
+    /**
+     * StateTTL deletes a repository's state once no packet was done for this long, and no packet or timer
+     * waits. 0 means never. A shorter time reaches the existing states within a day.
+     */
+    stateTtlMs?: number;
+    /**
+     * MaxDepth is the depth at which the group's handlers can no longer publish next packets. 0 means 16, and
+     * 4,294,967,295 means no limit.
+     */
+    maxDepth?: number;
     /** Counts is set by ListGroups, if requested. */
     counts?: GroupCounts;
     /** Flow is set by GetGroupHistory. ListGroups sets it only if a page was requested. */
@@ -1014,6 +1074,21 @@ export interface UpdateGroupResponse {
      * 64 KiB. The value "" removes a label. Labels that are not in the map stay unchanged.
      */
     labels?: Record<string, string>;
+    /**
+     * Stateful gives each repository of the group a state, which its handlers read and replace. It cannot
+     * change, and excludes late_done and newest_by.
+     */
+    stateful?: boolean;
+    /**
+     * StateTTL deletes a repository's state once no packet was done for this long, and no packet or timer
+     * waits. 0 means never. A shorter time reaches the existing states within a day.
+     */
+    stateTtlMs?: number;
+    /**
+     * MaxDepth is the depth at which the group's handlers can no longer publish next packets. 0 means 16, and
+     * 4,294,967,295 means no limit.
+     */
+    maxDepth?: number;
     /** Counts is set by ListGroups, if requested. */
     counts?: GroupCounts;
     /** Flow is set by GetGroupHistory. ListGroups sets it only if a page was requested. */
@@ -1222,6 +1297,21 @@ export interface Group {
      * 64 KiB. The value "" removes a label. Labels that are not in the map stay unchanged.
      */
     labels?: Record<string, string>;
+    /**
+     * Stateful gives each repository of the group a state, which its handlers read and replace. It cannot
+     * change, and excludes late_done and newest_by.
+     */
+    stateful?: boolean;
+    /**
+     * StateTTL deletes a repository's state once no packet was done for this long, and no packet or timer
+     * waits. 0 means never. A shorter time reaches the existing states within a day.
+     */
+    stateTtlMs?: number;
+    /**
+     * MaxDepth is the depth at which the group's handlers can no longer publish next packets. 0 means 16, and
+     * 4,294,967,295 means no limit.
+     */
+    maxDepth?: number;
     /** Counts is set by ListGroups, if requested. */
     counts?: GroupCounts;
     /** Flow is set by GetGroupHistory. ListGroups sets it only if a page was requested. */
@@ -1400,6 +1490,21 @@ export interface ResolveGroupResponse {
      * 64 KiB. The value "" removes a label. Labels that are not in the map stay unchanged.
      */
     labels?: Record<string, string>;
+    /**
+     * Stateful gives each repository of the group a state, which its handlers read and replace. It cannot
+     * change, and excludes late_done and newest_by.
+     */
+    stateful?: boolean;
+    /**
+     * StateTTL deletes a repository's state once no packet was done for this long, and no packet or timer
+     * waits. 0 means never. A shorter time reaches the existing states within a day.
+     */
+    stateTtlMs?: number;
+    /**
+     * MaxDepth is the depth at which the group's handlers can no longer publish next packets. 0 means 16, and
+     * 4,294,967,295 means no limit.
+     */
+    maxDepth?: number;
     /** Counts is set by ListGroups, if requested. */
     counts?: GroupCounts;
     /** Flow is set by GetGroupHistory. ListGroups sets it only if a page was requested. */
@@ -1629,6 +1734,59 @@ export interface SeekGroupResponse {
     /** Warning is set if packets since that time may no longer be stored. */
     warning?: string;
 }
+export interface GetStateResponse {
+    state: Uint8Array;
+    /** ChangedAt is when the state was last stored, by the cluster's clock. */
+    changedAt?: Date;
+}
+export interface ListStatesResponse {
+    states: StateInfo[];
+    /** Cursor selects the next page. It is empty after the last page. */
+    cursor: string;
+}
+/** StateInfo describes a repository's state in one group. */
+export interface StateInfo {
+    repoId: string;
+    bytes: number;
+    changedAt?: Date;
+}
+export type SetStateResponse = Record<string, never>;
+export interface DeleteStateResponse {
+    /** Deleted is false if the repository had no state. */
+    deleted: boolean;
+    /** Erasure is set if the request asked for an erase. */
+    erasure?: Erasure;
+}
+/** Erasure is the progress of an erase. Its fields are as in ErasePacketResponse. */
+export interface Erasure {
+    erased: boolean;
+    confirmed: string[];
+    pending: string[];
+    reasons: string[];
+    unsearched: string[];
+}
+export interface ListTimersResponse {
+    timers: TimerInfo[];
+    /** Cursor selects the next page. It is empty after the last page. */
+    cursor: string;
+}
+/** TimerInfo describes a timer that has not fired. */
+export interface TimerInfo {
+    repoId: string;
+    /** Name starts with ~ if the timer was set without one. */
+    name: string;
+    /** DueAt is when the timer fires, by the cluster's clock. */
+    dueAt?: Date;
+    kind?: string;
+    /** Bytes is the size of the packet, with its metadata. */
+    bytes: number;
+}
+export interface CancelTimerResponse {
+    /** Cancelled is false if there was no such timer, or a worker has started its packet. */
+    cancelled: boolean;
+    /** Erasure is set if the request asked for an erase. */
+    erasure?: Erasure;
+}
 export interface ListRepositoriesResponse {
     repos: RepositorySummary[];
     /** Cursor selects the next page. It is empty after the last page. */
@@ -1846,6 +2004,8 @@ export interface GetNamespaceResponse {
      * them.
      */
     deadBytes: number;
+    /** HeldBytes is the size of the states, checkpoints, timers and waiting sends. Bytes includes it. */
+    heldBytes?: number;
     groups: number;
     /** Unanswered lists the partitions that are missing from packets and bytes. */
     unanswered: number[];
@@ -1983,8 +2143,8 @@ export interface CodePacketInput {
      */
     idByContent?: boolean | undefined;
     /**
-     * Depth is set by the cluster. It is 0 for a packet that a sender published. For a packet from
-     * Settlement.next, it is the settled packet's depth plus 1.
+     * Depth is set by the cluster. It is 0 for a timer, and for a packet that a sender published. For any
+     * other packet from Settlement.next, it is the settled packet's depth plus 1.
      */
     depth?: number | undefined;
     /**
@@ -1998,6 +2158,19 @@ export interface CodePacketInput {
      * at 1 and may have gaps.
      */
     forgetIdle?: boolean | undefined;
+    /**
+     * Timer names the packet's timer: at most 128 bytes, and not starting with ~. A later timer of that name
+     * in the same repository replaces it. It needs timer_in or timer_at.
+     */
+    timer?: string | undefined;
+    /**
+     * TimerIn makes the packet a timer: it enters its repository this long after its acceptance, at most 366
+     * days. Until then it has no sequence, and delays nothing. Its content has at most 1 MiB. Timers need
+     * feature level 19.
+     */
+    timerInMs?: number | undefined;
+    /** TimerAt replaces timer_in with a time on the cluster's clock. A time in the past means at once. */
+    timerAt?: Date | undefined;
     /** Text replaces content with plain text. */
     text?: string | undefined;
     /** JSON replaces content with a value that is sent as JSON. */
@@ -3266,6 +3439,21 @@ export interface CreateGroupRequest {
      * 64 KiB. The value "" removes a label. Labels that are not in the map stay unchanged.
      */
     labels?: Record<string, string> | undefined;
+    /**
+     * Stateful gives each repository of the group a state, which its handlers read and replace. It cannot
+     * change, and excludes late_done and newest_by.
+     */
+    stateful?: boolean | undefined;
+    /**
+     * StateTTL deletes a repository's state once no packet was done for this long, and no packet or timer
+     * waits. 0 means never. A shorter time reaches the existing states within a day.
+     */
+    stateTtlMs?: number | undefined;
+    /**
+     * MaxDepth is the depth at which the group's handlers can no longer publish next packets. 0 means 16, and
+     * 4,294,967,295 means no limit.
+     */
+    maxDepth?: number | undefined;
 }
 export interface UpdateGroupRequest {
     /**
@@ -3432,6 +3620,21 @@ export interface UpdateGroupRequest {
      * 64 KiB. The value "" removes a label. Labels that are not in the map stay unchanged.
      */
     labels?: Record<string, string> | undefined;
+    /**
+     * Stateful gives each repository of the group a state, which its handlers read and replace. It cannot
+     * change, and excludes late_done and newest_by.
+     */
+    stateful?: boolean | undefined;
+    /**
+     * StateTTL deletes a repository's state once no packet was done for this long, and no packet or timer
+     * waits. 0 means never. A shorter time reaches the existing states within a day.
+     */
+    stateTtlMs?: number | undefined;
+    /**
+     * MaxDepth is the depth at which the group's handlers can no longer publish next packets. 0 means 16, and
+     * 4,294,967,295 means no limit.
+     */
+    maxDepth?: number | undefined;
 }
 export interface ListGroupsRequest {
     /** Counts also requests each group's counts, for which all partitions are asked. */
@@ -3493,8 +3696,53 @@ export interface PromoteRepositoryRequest {
     repoId?: string | undefined;
 }
 export interface SeekGroupRequest {
+    /**
+     * State is keep or reset. A stateful group requires it. With reset, the states of all its repositories are
+     * deleted.
+     */
+    state?: string | undefined;
     /** To is now, earliest, a time in RFC 3339, or a time before now such as -2h. */
     to?: string | undefined;
+}
+export interface GetStateRequest {
+    repo?: string | undefined;
+}
+export interface ListStatesRequest {
+    /** If `prefix` is set, only repositories whose names begin with it are listed. */
+    prefix?: string | undefined;
+    /** Limit is the page size: at most 1,000; 0 means 100. */
+    limit?: number | undefined;
+    cursor?: string | undefined;
+}
+export interface SetStateRequest {
+    repoId?: string | undefined;
+    /** State has 1 byte to 256 KiB. */
+    state?: Uint8Array | string | undefined;
+}
+export interface DeleteStateRequest {
+    repo?: string | undefined;
+    /** Erase also removes all versions of the state from the disks of all replicas. */
+    erase?: boolean | undefined;
+    /** WaitMs is as in ErasePacketRequest. */
+    waitMs?: number | undefined;
+}
+export interface ListTimersRequest {
+    /** RepoID, if set, limits the list to one repository, with its unordered packets. */
+    repo?: string | undefined;
+    /** Limit is the page size: at most 1,000; 0 means 100. */
+    limit?: number | undefined;
+    cursor?: string | undefined;
+}
+export interface CancelTimerRequest {
+    repo?: string | undefined;
+    name?: string | undefined;
+    /**
+     * Erase also removes the timer's packet from the disks of all replicas, unless the timer has fired. Use
+     * ErasePacket then.
+     */
+    erase?: boolean | undefined;
+    /** WaitMs is as in ErasePacketRequest. */
+    waitMs?: number | undefined;
 }
 export interface ListRepositoriesRequest {
     /** By is the order: backlog (the default), age or rate. */
@@ -3980,6 +4228,25 @@ export declare class Admin {
      * returns once every partition has stored the request; the work follows.
      */
     seekGroup(group: string, request?: SeekGroupRequest, options?: AdminOptions): Promise<SeekGroupResponse>;
+    /** GetState returns a repository's state in a stateful group. NOT_FOUND means that it has none. */
+    getState(group: string, request?: GetStateRequest, options?: AdminOptions): Promise<GetStateResponse>;
+    /** ListStates lists the repositories that have a state in a group, by name. It returns no states. */
+    listStates(group: string, request?: ListStatesRequest, options?: AdminOptions): Promise<ListStatesResponse>;
+    /**
+     * SetState replaces a repository's state. A worker that holds the repository loses its lease, and no
+     * attempt is charged.
+     */
+    setState(group: string, request?: SetStateRequest, options?: AdminOptions): Promise<SetStateResponse>;
+    /** DeleteState deletes a repository's state, and ends its lease as SetState does. It may be repeated. */
+    deleteState(group: string, request?: DeleteStateRequest, options?: AdminOptions): Promise<DeleteStateResponse>;
+    /** ListTimers lists the timers that have not fired, by repository and name. It returns no contents. */
+    listTimers(request?: ListTimersRequest, options?: AdminOptions): Promise<ListTimersResponse>;
+    /**
+     * CancelTimer cancels a timer. If the timer has fired, its packet is withdrawn from the groups that have
+     * not started it. It may be repeated. A key needs the permission to publish to the repository, or admin for
+     * an erase.
+     */
+    cancelTimer(request?: CancelTimerRequest, options?: AdminOptions): Promise<CancelTimerResponse>;
     /**
      * ListRepositories returns the repositories with the largest backlog, the oldest waiting packet, or the
      * most packets in the last minute.

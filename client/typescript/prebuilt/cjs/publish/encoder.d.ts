@@ -7,6 +7,7 @@ export interface Encoded {
     bytes: Uint8Array | Promise<Uint8Array>;
     size: number;
     unordered: boolean;
+    timer: boolean;
     /** The packet's tracing span. It must be ended when the packet is stored or fails. */
     send: Send | undefined;
 }

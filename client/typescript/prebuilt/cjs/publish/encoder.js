@@ -32,7 +32,8 @@ class Encoder {
             repo = repo.normalize("NFC");
         try {
             const bytes = this.compressAndWrite(repo, content, send?.options ?? options);
-            return { repo, bytes, size: bytes instanceof Promise ? content.length : bytes.length, unordered: Boolean(options.unordered), send };
+            const size = bytes instanceof Promise ? content.length : bytes.length;
+            return { repo, bytes, size, unordered: Boolean(options.unordered), timer: (0, packet_js_1.isTimer)(options), send };
         }
         catch (error) {
             send?.failed(error);

@@ -32,6 +32,7 @@ export declare class Publisher {
     private readonly window;
     private readonly producer;
     private readonly sender;
+    private readonly timers;
     /** The send queue (lane) of each repository. An empty queue is kept, because it stores the repository's next packet number. */
     private readonly lanes;
     private evictAt;
@@ -53,6 +54,7 @@ export declare class Publisher {
     flushRepo(repo: string, deadline: number, signal: AbortSignal | undefined): Promise<void>;
     /** Fails all packets. */
     close(): void;
+    /** Holds a packet, and so the later packets of its repository, until it is compressed and may be sent. */
     private awaitBytes;
     private laneOf;
     /** Forgets idle repositories. Their numbering must then restart in a higher epoch. Only a producer with a random name can pick epochs. */

@@ -18,8 +18,17 @@ export interface PacketOptions {
     contentEncoding?: ContentEncoding | undefined;
     /** The packet becomes a dead letter if it is still waiting after this time, counted from when the cluster accepted it. */
     timeToLiveMs?: number | undefined;
-    /** The packet is not delivered until this long after the cluster accepted it. */
+    /** The packet is not delivered until this long after the cluster accepted it. The repository's later packets wait behind it. */
     deliverAfterMs?: number | undefined;
+    /**
+     * Makes the packet a timer: it enters its repository this long after the cluster accepted it, at most 366 days. Until then it has no
+     * sequence, and delays nothing. Its content has at most 1 MiB.
+     */
+    timerInMs?: number | undefined;
+    /** Replaces `timerInMs` with a time on the cluster's clock. A time in the past means at once. */
+    timerAt?: Date | undefined;
+    /** The timer's name, of at most 128 bytes. A later timer of that name in the same repository replaces it. */
+    timer?: string | undefined;
     /** The sender's timestamp. The node only stores it. */
     createdAt?: Date | undefined;
     /** A W3C Trace Context header value. */
@@ -57,14 +66,19 @@ export interface WirePacket {
     cost: number;
     unordered: boolean;
     depth: number;
+    timer: string;
+    timerInMs: number;
+    timerAtMs: number;
 }
+export declare const MAX_TIMER_MS: number;
 /** Throws an InvalidArgumentError unless `repo` is a valid repository name. */
 export declare function checkRepo(repo: string, unordered?: boolean): void;
 export declare function checkContent(content: Content): void;
 /**
- * Writes the fields of a packet, except the producer's number for it. The caller must validate `repo`, which is empty for packets
- * from `Packet.next`. An invalid field throws an InvalidArgumentError, and leaves a part of the packet in the writer.
+ * Writes the fields of a packet, except the producer's number for it. The caller must validate `repo`, which is empty for a next packet
+ * of the same repository. An invalid field throws an InvalidArgumentError, and leaves a part of the packet in the writer.
  */
 export declare function writePacket(writer: Writer, repo: string, content: Content, options: PacketOptions): void;
+export declare function isTimer(o: PacketOptions): boolean;
 /** Reads a packet. If its repository equals `repoGuess`, that string is reused instead of decoding the name. */
 export declare function readPacket(reader: Reader, repoGuess?: string): WirePacket;

@@ -5,7 +5,7 @@ export interface Receipt {
     /** The packet's repository. For an unordered packet, the name has a suffix. */
     repo: string;
     id: string;
-    /** The packet's number within its repository, from 1. */
+    /** The packet's number within its repository, from 1. It is 0 for a timer. */
     sequence: number;
     /** Whether the packet was already stored, under the same id or by an earlier try of this client. `sequence` refers to the stored packet. */
     duplicate: boolean;

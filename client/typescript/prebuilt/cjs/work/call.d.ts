@@ -1,4 +1,5 @@
 import type { Delivery } from "./delivery.js";
+import type { State } from "./state.js";
 /** Starts a handler that was delayed, as soon as no lease is in doubt. `start` must skip the calls that were aborted meanwhile. */
 export declare function afterRenewals<T>(inDoubt: () => boolean, start: () => T): Promise<Awaited<T>>;
 /** One call of a handler. It covers one packet, or consecutive packets of one repository. */
@@ -16,6 +17,8 @@ export declare class Call {
     watched: boolean;
     /** Whether packets of other repositories share the time limit, so that reaching it does not show a fault of this packet. */
     sharesLimit: boolean;
+    /** The repository's state, in a stateful group. */
+    state: State | undefined;
     /** Is called if the worker stops waiting for the handler. */
     onAbandon: (() => void) | undefined;
     /** Created on first use, because creating an AbortController is slower than all other work for a packet. */

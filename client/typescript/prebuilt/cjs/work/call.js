@@ -25,6 +25,8 @@ class Call {
     watched = false;
     /** Whether packets of other repositories share the time limit, so that reaching it does not show a fault of this packet. */
     sharesLimit = false;
+    /** The repository's state, in a stateful group. */
+    state;
     /** Is called if the worker stops waiting for the handler. */
     onAbandon;
     /** Created on first use, because creating an AbortController is slower than all other work for a packet. */

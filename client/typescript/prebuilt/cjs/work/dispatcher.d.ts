@@ -52,7 +52,7 @@ export declare class Dispatcher {
     /** Returns the time to compare with a lease's end. If the machine was suspended, the leases are shortened first. */
     private readClocks;
     private takeNext;
-    /** Reports whether to give back a lease's remaining packets: the group is paused, or an oversized lease is going too slowly. */
+    /** Reports whether to give back a lease's remaining packets: the group is paused, the state is unknown, or an oversized lease is too slow. */
     private mustRelease;
     /** Gives back the unstarted packets with settlements, so that the drain waits for the answers. */
     private releaseIfDraining;

@@ -7,6 +7,7 @@ const messages_js_1 = require("./messages.js");
 const outcomes_js_1 = require("./outcomes.js");
 const readahead_js_1 = require("./readahead.js");
 const settlement_js_1 = require("./settlement.js");
+const state_js_1 = require("./state.js");
 /** How long a lease waits for a free handler before it is returned. It also limits how long an `isolated` packet waits to run alone. */
 const MAX_WAIT_MS = 1000;
 /** After this many consecutive packets of one repository, the other waiting repositories get their turn. */
@@ -128,9 +129,12 @@ class Dispatcher {
             lane.runnable = false;
         return lane;
     }
-    /** Reports whether to give back a lease's remaining packets: the group is paused, or an oversized lease is going too slowly. */
+    /** Reports whether to give back a lease's remaining packets: the group is paused, the state is unknown, or an oversized lease is too slow. */
     mustRelease(lane) {
         if (lane.heldToken === lane.token)
+            return true;
+        const next = lane.queue[0];
+        if (next.stateFollows && lane.stateBefore(next) === undefined)
             return true;
         return this.config.largeLeases && lane.handled >= this.config.maxBatch && lane.handlerMs > MAX_WAIT_MS;
     }
@@ -150,6 +154,9 @@ class Dispatcher {
     start(lane) {
         const packets = this.config.callSize === 1 ? [lane.queue.shift()] : lane.queue.splice(0, this.config.callSize);
         const call = new call_js_1.Call(packets, () => this.readClocks() < lane.validUntil, this.now, this.breaker?.generation ?? 0);
+        const state = lane.stateBefore(call.packets[0]);
+        if (state !== undefined)
+            call.state = new state_js_1.State(state);
         for (const packet of call.packets)
             packet.join(call);
         lane.call = call;
@@ -185,19 +192,19 @@ class Dispatcher {
         call.ended = true;
         if (failed && (0, outcomes_js_1.isHold)(value))
             this.onHold(value.afterMs);
-        let outputs;
+        let pending;
         for (const packet of call.packets) {
-            const flushed = packet.flushOutput();
+            const flushed = packet.flushOutput(); // the node refuses output after the settlement
+            const checked = packet.checkTimers();
             if (flushed !== undefined)
-                (outputs ??= []).push(flushed);
+                (pending ??= []).push(flushed);
+            if (checked !== undefined)
+                (pending ??= []).push(checked);
         }
-        if (outputs === undefined) {
+        if (pending === undefined)
             this.finish(lane, call, failed, value);
-        }
-        else {
-            // Send the live output first, because the node refuses output after the settlement.
-            void Promise.all(outputs).then(() => this.finish(lane, call, failed, value));
-        }
+        else
+            void Promise.all(pending).then(() => this.finish(lane, call, failed, value));
     }
     finish(lane, call, failed, error) {
         const now = performance.now();
@@ -206,6 +213,7 @@ class Dispatcher {
         let settled = 0;
         let succeeded = true;
         let holdTenantMs = 0;
+        let list = [];
         lane.call = undefined;
         if (!failed)
             this.breaker?.onSuccess(call.breakerGeneration, packets[0].tenant);
@@ -217,16 +225,26 @@ class Dispatcher {
             // If the handler throws after marking all packets as done, the last packet fails.
             const fails = failed && (!packet.finished || settled === packets.length - 1);
             if (fails && interrupted && !(call.reason instanceof outcomes_js_1.LeaseLost))
-                this.ledger.settle(lane, packet, (0, settlement_js_1.releaseSettlement)(packet, true));
+                list.push((0, settlement_js_1.releaseSettlement)(packet, true));
             if (fails ? interrupted : !packet.finished)
                 break;
             const settlement = fails ? (0, settlement_js_1.failedSettlement)(packet, error, holdTenantMs) : (0, settlement_js_1.doneSettlement)(packet);
-            this.ledger.settle(lane, packet, settlement);
+            list.push(settlement);
             settled++;
             if (fails && !(0, outcomes_js_1.isDead)(error) && !(0, outcomes_js_1.isRetry)(error))
                 this.config.onWarning(`packet ${packet.key} has failed`, error);
             if (!(succeeded = settlement.outcome === messages_js_1.Outcome.Done))
                 break;
+        }
+        if (call.state === undefined) {
+            for (let i = 0; i < list.length; i++)
+                this.ledger.settle(lane, packets[i], list[i]);
+        }
+        else {
+            // The state of a failed call must not be stored, so none of its packets is done, even if no failure is sent.
+            if (failed && list.at(-1)?.outcome === messages_js_1.Outcome.Done)
+                [list, settled] = [[], 0];
+            this.ledger.settleTogether(lane, call, list);
         }
         if (!lane.isStale(packets[0])) {
             if (settled < packets.length && !lane.failed)

@@ -42,14 +42,25 @@ export declare class Lane implements LeaseRef {
     /** How many packets of the newest lease are finished, and how long their handlers took in total. */
     handled: number;
     handlerMs: number;
+    /** The repository's state under a lease, after its done packets up to `sequence`. The node sends it only with a lease's first packet. */
+    carried: {
+        token: number;
+        sequence: number;
+        state: Uint8Array;
+    } | undefined;
     constructor(repo: string);
+    /**
+     * Returns the state before a packet. It is unknown if the lease's earlier packets ran in a lane that was dropped since, or in
+     * another process with the same worker id.
+     */
+    stateBefore(packet: Delivery): Uint8Array | undefined;
     canStart(now: number): boolean;
     /** Whether the lease can be returned to the node. All its settlements must be answered first. */
     get canBeReturned(): boolean;
     /** Records that the node has confirmed the lease until a time. */
     extend(until: number): void;
     isStale(delivery: Delivery): boolean;
-    /** Reports whether this packet of the newest lease is queued, running or being settled. */
+    /** Reports whether this packet of the newest lease is queued, running, being settled, or already part of the state. */
     contains(sequence: number): boolean;
 }
 /**
@@ -81,6 +92,11 @@ export declare class Ledger {
     private beginGrant;
     /** Records a packet's settlement. A failure under a stale lease is not sent, because the node has already taken the packet back. */
     settle(lane: Lane, delivery: Delivery, settlement: Settlement): void;
+    /**
+     * Records the settlements of a call in a stateful group, which take effect together. `list` has one for each of the call's first
+     * packets, and only the last may be a failure. Otherwise the last carries the state.
+     */
+    settleTogether(lane: Lane, call: Call, list: Settlement[]): void;
     /** Processes the answer to a settlement, and returns the settlement if the answer is final. */
     onSettled(repo: string, sequence: number, error: WaystationError | undefined, now: number): Settlement | undefined;
     /** Returns the lanes whose renewal is due, and records those renewals as sent. */

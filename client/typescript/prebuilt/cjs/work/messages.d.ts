@@ -26,10 +26,17 @@ export interface Settlement extends LeaseRef {
     cost: number | undefined;
     /** The encoded packets that this settlement publishes. */
     next: Uint8Array[] | undefined;
+    cancelTimers: string[] | undefined;
+    /** The repository's new state. An empty one deletes the state, and undefined keeps it. */
+    state: Uint8Array | undefined;
+    /** Whether the settlement takes effect only together with that of the lease's following packet. */
+    withFollowing: boolean;
     /** Whether the settlement was sent on the current stream. */
     sent: boolean;
     sentAt: number;
 }
+/** Reports whether a settlement does more than to finish its own packet. */
+export declare function hasEffects(s: Settlement): boolean;
 export interface SettlementResult {
     repo: string;
     sequence: number;

@@ -1,12 +1,17 @@
 "use strict";
 Object.defineProperty(exports, "__esModule", { value: true });
 exports.FrameSplitter = exports.MAX_FRAME_BYTES = exports.WorkRequestWriter = exports.PULSE = exports.Outcome = void 0;
+exports.hasEffects = hasEffects;
 exports.readWorkResponse = readWorkResponse;
 const reader_js_1 = require("../wire/reader.js");
 const refusal_js_1 = require("../wire/refusal.js");
 const writer_js_1 = require("../wire/writer.js");
 const delivery_js_1 = require("./delivery.js");
 exports.Outcome = { Done: 1, Retry: 2, Dead: 3, Release: 4 };
+/** Reports whether a settlement does more than to finish its own packet. */
+function hasEffects(s) {
+    return s.next !== undefined || s.cancelTimers !== undefined || s.state !== undefined || s.withFollowing;
+}
 /** An encoded WorkRequest that only tells the node that the worker's process still runs. */
 exports.PULSE = new Uint8Array([0x40, 1]);
 class WorkRequestWriter {
@@ -21,7 +26,7 @@ class WorkRequestWriter {
         w.string(6, config.version ?? "").uint(7, config.weight ?? 0).map(8, config.metadata ?? {});
         w.uint(30, heartbeatMs).string(31, config.variant ?? "").string(32, config.name ?? "").bool(33, true).bool(34, true);
         w.bool(35, config.largeLeases).bool(36, config.extraPackets).uint(37, Math.min(config.concurrency * config.callSize, 0xffffffff));
-        w.uint(38, config.timeLimitMs).bool(45, config.largeLeases).bool(46, true).bool(47, true).end(start);
+        w.uint(38, config.timeLimitMs).bool(45, config.largeLeases).bool(46, true).bool(47, true).bool(48, true).end(start);
     }
     /** A count above 1 also settles the packets that follow. */
     settle(s, count = 1) {
@@ -40,6 +45,12 @@ class WorkRequestWriter {
         if (s.next !== undefined)
             for (const packet of s.next)
                 w.header(11, packet.length).raw(packet); // `header` writes the field even for an empty packet
+        if (s.state !== undefined)
+            w.header(15, s.state.length).raw(s.state);
+        if (s.cancelTimers !== undefined)
+            for (const name of s.cancelTimers)
+                w.string(16, name);
+        w.bool(17, s.withFollowing);
         w.end(start);
     }
     renew(lease) {

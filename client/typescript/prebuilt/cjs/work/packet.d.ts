@@ -1,5 +1,6 @@
 import type { JsonContent, WithJson } from "../wire/json.js";
 import type { Content, PacketOptions, Priority } from "../wire/packet.js";
+import type { State } from "./state.js";
 /** The plain fields of a delivered packet. */
 export interface PacketData {
     readonly repo: string;
@@ -27,7 +28,7 @@ export interface PacketData {
     readonly acceptedAt: Date;
     /** The sender's estimate of the packet's cost, which counts against the group's budget. */
     readonly cost: number;
-    /** 0 for a packet from a sender. For a packet that a handler published with `next`, its parent's depth plus 1. */
+    /** 0 for a timer, and for a packet from a sender. For another packet that a handler published with `next`, its parent's depth plus 1. */
     readonly depth: number;
     /** The packet's tenant. It is empty unless the group has `fairBy`, and "(none)" if the repository names none. */
     readonly tenant: string;
@@ -39,8 +40,11 @@ export interface PacketData {
     /** True if every earlier attempt ended without a settlement. The packet may then have crashed its workers. */
     readonly suspect: boolean;
 }
-/** The options of `Packet.next`. They exclude `unordered`, because the new packet stays in the same repository. */
-export type NextOptions = Omit<PacketOptions, "unordered">;
+/** The options of `Packet.next`. A next packet cannot be unordered. */
+export type NextOptions = Omit<PacketOptions, "unordered"> & {
+    /** Another repository of the namespace. Packets arrive there exactly once, in the order of their settlements. */
+    repo?: string | undefined;
+};
 /** The live output of one attempt. */
 export interface Output {
     /** Appends output without blocking. Output is dropped if it exceeds 1 MiB, the handler has returned, or the lease is lost. */
@@ -58,11 +62,32 @@ export interface Packet extends PacketData {
     readonly output: Output;
     /** Reports the attempt's actual cost to the group's budget. The cost applies even if the handler fails. */
     setCost(cost: number): void;
-    /** Publishes a packet to the same repository when this packet is settled as done. The limit is 16 packets and 1 MiB in total. */
+    /** Publishes a packet or sets a timer when this packet is done, by default in the same repository. The limit is 1,000 packets and 4 MiB. */
     next(content: Content, options?: NextOptions): void;
 }
-/** A packet as `work` passes it to a handler. It adds JSON to `Packet`, which stays as it is because the tests of users implement it. */
-export interface DeliveredPacket extends Packet, WithJson {
+/** The state and the timers of a packet's repository, and the packet's checkpoint. */
+export interface WithState {
+    /** Whether the packet comes with its repository's state: its group is stateful, and it is not unordered. */
+    readonly stateful: boolean;
+    /** A copy of the repository's state: what the done packets have made of it, or what `setState` has set. It is empty if there is none. */
+    readonly state: Uint8Array;
+    /** Parses the state as JSON. Returns `fallback` if there is no state. */
+    stateJson<T>(fallback: T): T;
+    stateJson(): any;
+    /**
+     * Replaces the state when this packet is done. Empty content deletes it. It throws `Dead` above 256 KiB, and an InvalidArgumentError
+     * if the packet is not `stateful`. The packets of a batch share the state, so none of them is done if the handler throws.
+     */
+    setState(state: Content | JsonContent): void;
+    /** What an attempt at this packet has last saved with `saveCheckpoint`. It is empty if there is none. */
+    readonly checkpoint: Uint8Array;
+    /** Stores up to 256 KiB for this packet's next attempt, in any group. It resolves once they are durable, and rejects if the lease has ended. */
+    saveCheckpoint(data: Content | JsonContent): Promise<void>;
+    /** Cancels a timer of the repository when this packet is done. The group then never gets its packet, even if it has already fired. */
+    cancelTimer(name: string): void;
+}
+/** A packet as `work` passes it to a handler. It adds JSON and state to `Packet`, which stays as it is because the tests of users implement it. */
+export interface DeliveredPacket extends Packet, WithJson, WithState {
     next(content: Content | (JsonContent & NextOptions), options?: NextOptions): void;
 }
 /** A packet of `workBatch`. */
@@ -115,4 +140,5 @@ export interface CallState {
     watched: boolean;
     readonly awaitsRenewal: boolean;
     limitFrom: number;
+    readonly state: State | undefined;
 }

@@ -12,7 +12,7 @@ const outcomes_js_1 = require("./outcomes.js");
 const MAX_RESULT_BYTES = 1 << 20;
 const MAX_ERROR_BYTES = 4 << 10;
 const MAX_RETRY_AFTER_MS = 86_400_000;
-const MAX_DEPTH = 16;
+const DEFAULT_MAX_DEPTH = 16;
 const encoder = new TextEncoder();
 function newSettlement(packet, outcome) {
     return {
@@ -29,6 +29,9 @@ function newSettlement(packet, outcome) {
         started: undefined,
         cost: packet.reportedCost,
         next: undefined,
+        cancelTimers: undefined,
+        state: undefined,
+        withFollowing: false,
         sent: false,
         sentAt: 0,
     };
@@ -36,17 +39,22 @@ function newSettlement(packet, outcome) {
 /** Settles a packet as done. If the result cannot be stored, the packet becomes a dead letter, because a retry would fail the same way. */
 function doneSettlement(packet) {
     const settlement = newSettlement(packet, messages_js_1.Outcome.Done);
+    const { effects } = packet;
     try {
         settlement.result = encodeResult(packet.result);
         // Limit chains of follow-up packets. The node limits them too, but its refusal would arrive after the lease's next packet has started.
-        if (packet.nextPackets !== undefined && packet.depth >= MAX_DEPTH) {
-            throw new outcomes_js_1.Dead(`a packet of depth ${packet.depth} cannot have next packets: check that the chain does not feed itself`);
+        if (effects?.deepens && packet.depth >= (packet.maxDepth || DEFAULT_MAX_DEPTH)) {
+            const remedy = "check that the chain does not feed itself, or raise the limit with `group set --max-depth`";
+            throw new outcomes_js_1.Dead(`a packet of depth ${packet.depth} cannot have next packets: ${remedy}`);
         }
+        if (effects?.unsupported)
+            throw effects.unsupported;
     }
     catch (error) {
         return failedSettlement(packet, error);
     }
-    settlement.next = packet.nextPackets;
+    settlement.next = effects?.next.map(({ encoded }) => encoded);
+    settlement.cancelTimers = effects?.cancelledTimers;
     return settlement;
 }
 /** If `holdTenantMs` is positive, a retry also holds the packet's tenant for that time. */
@@ -84,7 +92,7 @@ function rangeLength(list, at, limit) {
     return count;
 }
 function isPlainDone(s) {
-    return s.outcome === messages_js_1.Outcome.Done && s.result === undefined && s.cost === undefined && s.next === undefined;
+    return s.outcome === messages_js_1.Outcome.Done && s.result === undefined && s.cost === undefined && !(0, messages_js_1.hasEffects)(s);
 }
 /** Encodes a handler's result. Bytes are copied, because the handler may reuse its buffer before the settlement is answered. */
 function encodeResult(value) {

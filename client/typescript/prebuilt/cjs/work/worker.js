@@ -2,6 +2,7 @@
 Object.defineProperty(exports, "__esModule", { value: true });
 exports.Worker = void 0;
 const errors_js_1 = require("../errors.js");
+const level_js_1 = require("../net/level.js");
 const timing_js_1 = require("../timing.js");
 const dispatcher_js_1 = require("./dispatcher.js");
 const extension_js_1 = require("./extension.js");
@@ -9,8 +10,10 @@ const group_js_1 = require("./group.js");
 const ledger_js_1 = require("./ledger.js");
 const messages_js_1 = require("./messages.js");
 const outcomes_js_1 = require("./outcomes.js");
+const output_js_1 = require("./output.js");
 const readahead_js_1 = require("./readahead.js");
 const settlement_js_1 = require("./settlement.js");
+const state_js_1 = require("./state.js");
 const stream_js_1 = require("./stream.js");
 /** The period of the worker's only timer. */
 const TICK_MS = 100;
@@ -30,6 +33,8 @@ const MAX_RECONNECT_MS = 400;
 const MAX_REQUEST_BYTES = 1 << 20;
 /** A request is also full when it settles this many packets. */
 const MAX_REQUEST_PACKETS = 1 << 14;
+/** How long a settlement with timers waits to learn whether the cluster supports them. */
+const LEVEL_WAIT_MS = 10_000;
 const OUTCOME_NAMES = { [messages_js_1.Outcome.Done]: "done", [messages_js_1.Outcome.Retry]: "retry", [messages_js_1.Outcome.Dead]: "dead" };
 /** Runs a task after the event loop has processed pending IO. A promise callback cannot be used, because it runs before any IO. */
 const afterIO = globalThis.setImmediate ?? ((task) => setTimeout(task, 0));
@@ -71,7 +76,14 @@ class Worker {
     /** The condition that `run` is waiting for. */
     waiter;
     constructor(context, runner) {
-        this.context = { ...context, extendLease: (packet, ms) => (0, extension_js_1.queueExtension)(context, this.ledger, packet, ms) };
+        const timers = new level_js_1.TimerSupport(context.connection);
+        this.context = {
+            ...context,
+            openOutput: (packet, call) => new output_js_1.OutputWriter(context, packet, call),
+            extendLease: (packet, ms) => (0, extension_js_1.queueExtension)(context, this.ledger, packet, ms),
+            saveCheckpoint: (packet, data, signal) => (0, state_js_1.saveCheckpoint)(context, packet, data, signal),
+            requireTimers: () => timers.require({ timeoutMs: LEVEL_WAIT_MS }),
+        };
         this.config = context.config;
         this.dispatcher = new dispatcher_js_1.Dispatcher(this.config, this.ledger, runner, this);
     }

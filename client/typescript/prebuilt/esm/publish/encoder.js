@@ -1,7 +1,7 @@
 import { MAX_DECODED } from "../compression.js";
 import { invalid } from "../errors.js";
 import { randomName, toBytes } from "../wire/bytes.js";
-import { checkContent, checkRepo, writePacket } from "../wire/packet.js";
+import { checkContent, checkRepo, isTimer, writePacket } from "../wire/packet.js";
 import { Writer } from "../wire/writer.js";
 /** Small packets share a buffer of this size, because allocating a buffer is slower than encoding a packet. */
 const SLAB = 64 << 10;
@@ -29,7 +29,8 @@ export class Encoder {
             repo = repo.normalize("NFC");
         try {
             const bytes = this.compressAndWrite(repo, content, send?.options ?? options);
-            return { repo, bytes, size: bytes instanceof Promise ? content.length : bytes.length, unordered: Boolean(options.unordered), send };
+            const size = bytes instanceof Promise ? content.length : bytes.length;
+            return { repo, bytes, size, unordered: Boolean(options.unordered), timer: isTimer(options), send };
         }
         catch (error) {
             send?.failed(error);

@@ -13,6 +13,7 @@
 // While packets wait, the timer for their deadlines keeps the process alive. So a program does not end normally until each packet is stored
 // or has failed. An idle publisher has no timer and no request.
 import { errorOf } from "../errors.js";
+import { TimerSupport } from "../net/level.js";
 import { backoffMs, onAbort, unref, watchdog } from "../timing.js";
 import { Lane } from "./lane.js";
 import { Producer } from "./producer.js";
@@ -47,6 +48,7 @@ export class Publisher {
     window;
     producer;
     sender;
+    timers;
     /** The send queue (lane) of each repository. An empty queue is kept, because it stores the repository's next packet number. */
     lanes = new Map();
     evictAt = MAX_LANES;
@@ -64,10 +66,13 @@ export class Publisher {
         this.window = window;
         this.producer = new Producer(connection, producer);
         this.sender = new Sender(connection, this.producer.field);
+        this.timers = new TimerSupport(connection);
     }
     /** Queues a packet. Later, either `resolve` or `reject` is called once. The signal must not have aborted yet. */
     push(packet, options, resolve, reject, index = 0) {
-        const { repo, bytes, size, send } = packet;
+        const { repo, size, send } = packet;
+        const checking = packet.timer ? this.timers.require({ signal: this.requests.signal, timeoutMs: Infinity }) : undefined;
+        const bytes = checking ? Promise.all([packet.bytes, checking]).then(([encoded]) => encoded) : packet.bytes;
         // Each unordered packet is a repository of its own.
         const lane = packet.unordered ? new RepoLane("", 0) : this.laneOf(repo);
         const deadline = performance.now() + (options.timeoutMs ?? this.connection.timeoutMs);
@@ -124,8 +129,9 @@ export class Publisher {
         for (const entry of this.waiting())
             this.withdraw(entry, unsentError(entry, "before the client was closed", "CLOSED"));
     }
-    awaitBytes(entry, compressed) {
-        compressed.then((bytes) => {
+    /** Holds a packet, and so the later packets of its repository, until it is compressed and may be sent. */
+    awaitBytes(entry, encoded) {
+        encoded.then((bytes) => {
             entry.bytes = bytes;
             if (!entry.lane.busy)
                 this.advance(entry.lane);

@@ -5,7 +5,7 @@ import { invalid } from "../errors.js";
 import { crc32c } from "./crc32c.js";
 import { varintSize } from "./writer.js";
 export const PACKET_OPTIONS = [
-    "id", "kind", "metadata", "priority", "contentEncoding", "timeToLiveMs", "deliverAfterMs",
+    "id", "kind", "metadata", "priority", "contentEncoding", "timeToLiveMs", "deliverAfterMs", "timer", "timerInMs", "timerAt",
     "createdAt", "traceparent", "cost", "unordered", "idByContent", "idWindowMs", "forgetIdle", "checksum",
 ];
 const PRIORITIES = ["normal", "high", "low"];
@@ -15,6 +15,8 @@ const MAX_REPO = 512;
 const UNORDERED_SUFFIX = 43;
 const MAX_DURATION_MS = 9e12; // the node counts nanoseconds in 63 bits
 const MAX_ID_WINDOW_MS = 7 * 24 * 3600 * 1000;
+const MAX_TIMER_CONTENT = 1 << 20;
+export const MAX_TIMER_MS = 366 * 24 * 3600 * 1000;
 const NO_BYTES = new Uint8Array();
 /** Throws an InvalidArgumentError unless `repo` is a valid repository name. */
 export function checkRepo(repo, unordered = false) {
@@ -27,8 +29,8 @@ export function checkContent(content) {
     }
 }
 /**
- * Writes the fields of a packet, except the producer's number for it. The caller must validate `repo`, which is empty for packets
- * from `Packet.next`. An invalid field throws an InvalidArgumentError, and leaves a part of the packet in the writer.
+ * Writes the fields of a packet, except the producer's number for it. The caller must validate `repo`, which is empty for a next packet
+ * of the same repository. An invalid field throws an InvalidArgumentError, and leaves a part of the packet in the writer.
  */
 export function writePacket(writer, repo, content, options) {
     checkContent(content);
@@ -44,6 +46,31 @@ export function writePacket(writer, repo, content, options) {
     if (options.checksum)
         writer.fixed32(13, crc32c(writer.buffer, writer.length - size, writer.length));
     writeOptions(writer, options);
+    if (isTimer(options))
+        writeTimer(writer, options, size);
+}
+export function isTimer(o) {
+    return o.timerInMs !== undefined || o.timerAt !== undefined || o.timer !== undefined;
+}
+function writeTimer(writer, o, contentBytes) {
+    const name = checkText("timer", o.timer ?? "", 128);
+    if (name.startsWith("~"))
+        throw invalid("timer", "starts with ~, which marks the timers without a name: choose another name");
+    if ((o.timerInMs === undefined) === (o.timerAt === undefined))
+        throw invalid("timer", "needs one time: set either timerInMs or timerAt");
+    if (o.deliverAfterMs)
+        throw invalid("deliverAfterMs", "is not allowed for a timer: choose a later time instead");
+    if (name && o.unordered)
+        throw invalid("timer", "cannot replace an unordered packet, which has a repository of its own: leave out the name, or unordered");
+    if (contentBytes > MAX_TIMER_CONTENT) {
+        throw invalid("content", `has ${contentBytes} bytes, and a timer may have ${MAX_TIMER_CONTENT}: send a reference to the data instead`);
+    }
+    writer.string(25, name);
+    // A time of 0 would mean that the packet is no timer.
+    if (o.timerAt !== undefined)
+        writer.time(27, checkDate("timerAt", o.timerAt) || 1);
+    else
+        writer.time(26, Math.ceil(checkNumber("timerInMs", o.timerInMs, 0, MAX_TIMER_MS)) || 1);
 }
 /** Returns the size of a field's value. `fieldSize` also includes the one-byte tag and the length prefix. */
 function payloadSize(fieldSize) {
@@ -68,7 +95,7 @@ function writeOptions(writer, o) {
     if (o.deliverAfterMs !== undefined)
         writer.time(10, wholeMs("deliverAfterMs", o.deliverAfterMs));
     if (o.createdAt !== undefined)
-        writer.time(11, checkDate(o.createdAt));
+        writer.time(11, checkDate("createdAt", o.createdAt));
     if (o.traceparent !== undefined)
         writer.string(12, checkText("traceparent", o.traceparent, 128));
     if (o.cost !== undefined)
@@ -111,10 +138,10 @@ function indexIn(names, field, name) {
 function wholeMs(field, ms) {
     return Math.ceil(checkNumber(field, ms, 0, MAX_DURATION_MS));
 }
-function checkDate(date) {
+function checkDate(field, date) {
     const ms = Number(date);
     if (!(ms >= 0 && ms < Date.UTC(10000)))
-        throw invalid("createdAt", "must be a Date in the years 1970 to 9999");
+        throw invalid(field, "must be a Date in the years 1970 to 9999");
     return Math.floor(ms);
 }
 /** Reads a packet. If its repository equals `repoGuess`, that string is reused instead of decoding the name. */
@@ -122,7 +149,7 @@ export function readPacket(reader, repoGuess = "") {
     const p = {
         repo: "", content: NO_BYTES, metadata: {}, id: "", priority: "normal", contentEncoding: "identity", kind: "",
         timeToLiveMs: 0, deliverAfterMs: 0, createdAtMs: 0, traceparent: "", crc32c: undefined, sentAs: "",
-        cost: 0, unordered: false, depth: 0,
+        cost: 0, unordered: false, depth: 0, timer: "", timerInMs: 0, timerAtMs: 0,
     };
     for (let field; (field = reader.next());) {
         switch (field) {
@@ -173,6 +200,15 @@ export function readPacket(reader, repoGuess = "") {
                 break;
             case 19:
                 p.depth = reader.uint();
+                break;
+            case 25:
+                p.timer = reader.string();
+                break;
+            case 26:
+                p.timerInMs = reader.time();
+                break;
+            case 27:
+                p.timerAtMs = reader.time();
                 break;
             default: reader.skip();
         }

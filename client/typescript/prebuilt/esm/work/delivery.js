@@ -1,16 +1,13 @@
-import { checkInteger, checkOptions } from "../check.js";
-import { errorOf, invalid, WaystationError } from "../errors.js";
+import { checkInteger } from "../check.js";
+import { errorOf, messageOf, WaystationError } from "../errors.js";
 import { crc32c } from "../wire/crc32c.js";
 import { splitJson } from "../wire/json.js";
-import { PACKET_OPTIONS, readPacket, writePacket } from "../wire/packet.js";
+import { readPacket } from "../wire/packet.js";
 import { decodeText, malformed, Reader } from "../wire/reader.js";
-import { Writer } from "../wire/writer.js";
+import { Effects } from "./effects.js";
 import { Retry } from "./outcomes.js";
-import { OutputWriter } from "./output.js";
 import { AWAITS_RENEWAL, EXTEND_LEASE, RESTART_LIMIT, TRACE } from "./packet.js";
-const NEXT_OPTIONS = new Set(PACKET_OPTIONS.filter((name) => name !== "unordered"));
-const MAX_NEXT_PACKETS = 16;
-const MAX_NEXT_BYTES = 1 << 20;
+import { encodeCheckpoint, parseState, readState, writeState } from "./state.js";
 const NO_CODEC_RETRY_MS = 10_000;
 const UNORDERED_SUFFIX = /(?<=.)~unordered-[0-9a-f]{32}$/s;
 const NO_BYTES = new Uint8Array();
@@ -28,16 +25,23 @@ export class Delivery {
     tenant = "";
     superseded = 0;
     supersededMetadata = NO_PAIRS;
+    checkpoint = NO_BYTES;
     leaseMs = 0;
     redelivered = false;
     /** Whether the node sent this packet beyond the batch size, to clear a backlog. It does not count against the worker's credit. */
     extra = false;
     /** Whether the lease goes before those that the worker has read ahead. */
     startsFirst = false;
+    /** The repository's state, if the node sent it with this packet. */
+    storedState;
+    /** Whether the state is what the lease's earlier packets have made of it. */
+    stateFollows = false;
+    /** The group's limit on depth, or 0 for the default. */
+    maxDepth = 0;
     finished = false;
     result = undefined;
     reportedCost;
-    nextPackets;
+    effects;
     // These fields are private, so that printing or serialising a packet does not reveal the client's key or follow a reference cycle.
     #context;
     // The encoded delivery. Most of its fields are decoded only when they are read, so that waiting packets cause less garbage collection work.
@@ -52,6 +56,8 @@ export class Delivery {
     #decoded;
     #call;
     #output;
+    /** Resolves when the last checkpoint is stored or has failed. */
+    #saving;
     #firstSequence = 0;
     #prepared = false;
     constructor(reader, repoGuess, context) {
@@ -106,6 +112,18 @@ export class Delivery {
                     break;
                 case 16:
                     this.tenant = reader.string();
+                    break;
+                case 17:
+                    this.storedState = reader.bytes();
+                    break;
+                case 18:
+                    this.stateFollows = reader.bool();
+                    break;
+                case 19:
+                    this.checkpoint = new Uint8Array(reader.bytes());
+                    break;
+                case 20:
+                    this.maxDepth = reader.uint();
                     break;
                 default: reader.skip();
             }
@@ -167,12 +185,14 @@ export class Delivery {
     get acceptedAt() { return new Date(this.#find(8)?.time() ?? 0); }
     get cost() { return this.#wire.cost || 1; }
     get depth() { return this.#wire.depth; }
+    get stateful() { return this.#call?.state !== undefined; }
+    get state() { return readState(this.#call?.state); }
     get signal() {
         this.#call.watched = true;
         return this.#call.signal;
     }
     get output() {
-        return (this.#output ??= new OutputWriter(this.#context, this, () => this.#call));
+        return (this.#output ??= this.#context.openOutput(this, () => this.#call));
     }
     json() {
         return JSON.parse(this.text);
@@ -182,17 +202,30 @@ export class Delivery {
     }
     next(body, given = {}) {
         const [content, options] = splitJson(body, given);
-        checkOptions(options, NEXT_OPTIONS);
-        const writer = new Writer();
         const inherited = this[TRACE]?.next;
-        writePacket(writer, "", content, inherited && !options.traceparent ? { ...options, traceparent: inherited } : options);
-        const all = [...(this.nextPackets ?? []), writer.finish()];
-        const bytes = all.reduce((sum, packet) => sum + packet.length, 0);
-        if (all.length > MAX_NEXT_PACKETS || bytes > MAX_NEXT_BYTES) {
-            const limits = `at most ${MAX_NEXT_PACKETS} and ${MAX_NEXT_BYTES}`;
-            throw invalid("next", `${all.length} packets of ${bytes} bytes, ${limits}: store large content elsewhere, and send a reference`);
-        }
-        this.nextPackets = all;
+        if (this.#call?.ended)
+            return;
+        (this.effects ??= new Effects(this)).add(content, inherited && !options.traceparent ? { ...options, traceparent: inherited } : options);
+    }
+    cancelTimer(name) {
+        if (!this.#call?.ended)
+            (this.effects ??= new Effects(this)).cancelTimer(name);
+    }
+    stateJson(fallback) {
+        return parseState(this.#call?.state?.current, fallback);
+    }
+    setState(state) {
+        if (!this.#call?.ended)
+            writeState(this.#call?.state, state);
+    }
+    async saveCheckpoint(value) {
+        const data = encodeCheckpoint(value);
+        const { signal } = this.#call;
+        // Checkpoints are sent one at a time, so that an earlier one cannot overwrite a later one.
+        const saved = Promise.resolve(this.#saving).then(() => this.#context.saveCheckpoint(this, data, signal));
+        this.#saving = saved.catch(() => undefined);
+        await saved;
+        this.checkpoint = data;
     }
     done(result) {
         if (this.#call?.ended)
@@ -249,13 +282,25 @@ export class Delivery {
             throw new Retry({ message: error.message, afterMs: NO_CODEC_RETRY_MS, uncharged: true });
         }
     }
-    /** Discards the handler's result and follow-up packets. The reported cost stays, because it also applies to a failed attempt. */
+    /** Discards the handler's result, state and other effects. The reported cost stays, because it also applies to a failed attempt. */
     discardReply() {
         this.finished = false;
-        this.result = this.nextPackets = undefined;
+        this.result = this.effects = undefined;
+        if (this.#call?.state !== undefined)
+            this.#call.state.changed = undefined;
     }
     /** If live output is still being sent, returns a promise that resolves when the output is stored or dropped. */
     flushOutput() {
         return this.#output?.flush();
+    }
+    /** If the handler has used timers and the cluster must be asked about them, returns a promise that resolves after the answer. */
+    checkTimers() {
+        const { effects } = this;
+        if (!effects?.usesTimers || !this.finished || this.stateful)
+            return undefined; // a cluster with state knows timers
+        return this.#context.requireTimers()?.catch((error) => {
+            this.#context.config.onWarning(`packet ${this.key} cannot use timers`, error);
+            effects.unsupported = new Retry({ message: messageOf(error), uncharged: true });
+        });
     }
 }

@@ -4,6 +4,7 @@ import { Outcome } from "./messages.js";
 import { isDead, isHold, isRetry, isTenantHold, LeaseLost, TimeLimitExceeded } from "./outcomes.js";
 import { ReadAhead } from "./readahead.js";
 import { doneSettlement, failedSettlement, releaseSettlement } from "./settlement.js";
+import { State } from "./state.js";
 /** How long a lease waits for a free handler before it is returned. It also limits how long an `isolated` packet waits to run alone. */
 const MAX_WAIT_MS = 1000;
 /** After this many consecutive packets of one repository, the other waiting repositories get their turn. */
@@ -125,9 +126,12 @@ export class Dispatcher {
             lane.runnable = false;
         return lane;
     }
-    /** Reports whether to give back a lease's remaining packets: the group is paused, or an oversized lease is going too slowly. */
+    /** Reports whether to give back a lease's remaining packets: the group is paused, the state is unknown, or an oversized lease is too slow. */
     mustRelease(lane) {
         if (lane.heldToken === lane.token)
+            return true;
+        const next = lane.queue[0];
+        if (next.stateFollows && lane.stateBefore(next) === undefined)
             return true;
         return this.config.largeLeases && lane.handled >= this.config.maxBatch && lane.handlerMs > MAX_WAIT_MS;
     }
@@ -147,6 +151,9 @@ export class Dispatcher {
     start(lane) {
         const packets = this.config.callSize === 1 ? [lane.queue.shift()] : lane.queue.splice(0, this.config.callSize);
         const call = new Call(packets, () => this.readClocks() < lane.validUntil, this.now, this.breaker?.generation ?? 0);
+        const state = lane.stateBefore(call.packets[0]);
+        if (state !== undefined)
+            call.state = new State(state);
         for (const packet of call.packets)
             packet.join(call);
         lane.call = call;
@@ -182,19 +189,19 @@ export class Dispatcher {
         call.ended = true;
         if (failed && isHold(value))
             this.onHold(value.afterMs);
-        let outputs;
+        let pending;
         for (const packet of call.packets) {
-            const flushed = packet.flushOutput();
+            const flushed = packet.flushOutput(); // the node refuses output after the settlement
+            const checked = packet.checkTimers();
             if (flushed !== undefined)
-                (outputs ??= []).push(flushed);
+                (pending ??= []).push(flushed);
+            if (checked !== undefined)
+                (pending ??= []).push(checked);
         }
-        if (outputs === undefined) {
+        if (pending === undefined)
             this.finish(lane, call, failed, value);
-        }
-        else {
-            // Send the live output first, because the node refuses output after the settlement.
-            void Promise.all(outputs).then(() => this.finish(lane, call, failed, value));
-        }
+        else
+            void Promise.all(pending).then(() => this.finish(lane, call, failed, value));
     }
     finish(lane, call, failed, error) {
         const now = performance.now();
@@ -203,6 +210,7 @@ export class Dispatcher {
         let settled = 0;
         let succeeded = true;
         let holdTenantMs = 0;
+        let list = [];
         lane.call = undefined;
         if (!failed)
             this.breaker?.onSuccess(call.breakerGeneration, packets[0].tenant);
@@ -214,16 +222,26 @@ export class Dispatcher {
             // If the handler throws after marking all packets as done, the last packet fails.
             const fails = failed && (!packet.finished || settled === packets.length - 1);
             if (fails && interrupted && !(call.reason instanceof LeaseLost))
-                this.ledger.settle(lane, packet, releaseSettlement(packet, true));
+                list.push(releaseSettlement(packet, true));
             if (fails ? interrupted : !packet.finished)
                 break;
             const settlement = fails ? failedSettlement(packet, error, holdTenantMs) : doneSettlement(packet);
-            this.ledger.settle(lane, packet, settlement);
+            list.push(settlement);
             settled++;
             if (fails && !isDead(error) && !isRetry(error))
                 this.config.onWarning(`packet ${packet.key} has failed`, error);
             if (!(succeeded = settlement.outcome === Outcome.Done))
                 break;
+        }
+        if (call.state === undefined) {
+            for (let i = 0; i < list.length; i++)
+                this.ledger.settle(lane, packets[i], list[i]);
+        }
+        else {
+            // The state of a failed call must not be stored, so none of its packets is done, even if no failure is sent.
+            if (failed && list.at(-1)?.outcome === Outcome.Done)
+                [list, settled] = [[], 0];
+            this.ledger.settleTogether(lane, call, list);
         }
         if (!lane.isStale(packets[0])) {
             if (settled < packets.length && !lane.failed)

@@ -1,4 +1,4 @@
-import { Outcome } from "./messages.js";
+import { hasEffects, Outcome } from "./messages.js";
 import { LeaseLost } from "./outcomes.js";
 /** The worker's state for one repository. */
 export class Lane {
@@ -39,8 +39,17 @@ export class Lane {
     /** How many packets of the newest lease are finished, and how long their handlers took in total. */
     handled = 0;
     handlerMs = 0;
+    /** The repository's state under a lease, after its done packets up to `sequence`. The node sends it only with a lease's first packet. */
+    carried;
     constructor(repo) {
         this.repo = repo;
+    }
+    /**
+     * Returns the state before a packet. It is unknown if the lease's earlier packets ran in a lane that was dropped since, or in
+     * another process with the same worker id.
+     */
+    stateBefore(packet) {
+        return packet.stateFollows && this.carried?.token === packet.leaseToken ? this.carried.state : packet.storedState;
     }
     canStart(now) {
         return this.call === undefined && this.queue.length > 0 && now < this.validUntil;
@@ -59,10 +68,12 @@ export class Lane {
     isStale(delivery) {
         return this.lost || delivery.leaseToken !== this.token;
     }
-    /** Reports whether this packet of the newest lease is queued, running or being settled. */
+    /** Reports whether this packet of the newest lease is queued, running, being settled, or already part of the state. */
     contains(sequence) {
         if (sequence > this.highestSequence)
             return false;
+        if (this.carried?.token === this.token && sequence <= this.carried.sequence)
+            return true;
         for (const queued of this.queue)
             if (queued.sequence === sequence)
                 return true;
@@ -155,6 +166,26 @@ export class Ledger {
         lane.settlements.push(settlement);
         this.unanswered++;
         this.unsent.add(lane);
+    }
+    /**
+     * Records the settlements of a call in a stateful group, which take effect together. `list` has one for each of the call's first
+     * packets, and only the last may be a failure. Otherwise the last carries the state.
+     */
+    settleTogether(lane, call, list) {
+        const last = list.at(-1);
+        if (last === undefined)
+            return;
+        if (last.outcome === Outcome.Done) {
+            last.state = call.state.changed;
+            lane.carried = { token: last.token, sequence: last.sequence, state: call.state.current };
+        }
+        else if (lane.isStale(call.packets[0])) {
+            return; // the failure is not sent, so the earlier packets would be joined to whatever follows them instead
+        }
+        list.forEach((settlement, i) => {
+            settlement.withFollowing = settlement !== last;
+            this.settle(lane, call.packets[i], settlement);
+        });
     }
     /** Processes the answer to a settlement, and returns the settlement if the answer is final. */
     onSettled(repo, sequence, error, now) {
@@ -314,14 +345,15 @@ export class Ledger {
         this.endedGrants.set(repo, Math.max(token, this.endedGrants.get(repo) ?? 0));
     }
 }
-/** Fails the attempt if the node permanently refuses a settlement's follow-up packets. A later dead letter then shows the cause. */
+/** Fails the attempt if the node permanently refuses a settlement's effects, such as its next packets. A later dead letter then shows the cause. */
 function failIfNextRefused(settlement, error) {
-    if (settlement.next === undefined)
+    if (!hasEffects(settlement))
         return false;
     if (error.code !== "INVALID_ARGUMENT" && error.code !== "PERMISSION_DENIED")
         return false;
     settlement.outcome = Outcome.Retry;
     settlement.error = `publish next packets: ${error.message}`;
-    settlement.next = settlement.result = undefined;
+    settlement.next = settlement.result = settlement.cancelTimers = settlement.state = undefined;
+    settlement.withFollowing = false;
     return true;
 }

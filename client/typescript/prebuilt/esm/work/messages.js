@@ -3,6 +3,10 @@ import { readError } from "../wire/refusal.js";
 import { Writer } from "../wire/writer.js";
 import { Delivery } from "./delivery.js";
 export const Outcome = { Done: 1, Retry: 2, Dead: 3, Release: 4 };
+/** Reports whether a settlement does more than to finish its own packet. */
+export function hasEffects(s) {
+    return s.next !== undefined || s.cancelTimers !== undefined || s.state !== undefined || s.withFollowing;
+}
 /** An encoded WorkRequest that only tells the node that the worker's process still runs. */
 export const PULSE = new Uint8Array([0x40, 1]);
 export class WorkRequestWriter {
@@ -17,7 +21,7 @@ export class WorkRequestWriter {
         w.string(6, config.version ?? "").uint(7, config.weight ?? 0).map(8, config.metadata ?? {});
         w.uint(30, heartbeatMs).string(31, config.variant ?? "").string(32, config.name ?? "").bool(33, true).bool(34, true);
         w.bool(35, config.largeLeases).bool(36, config.extraPackets).uint(37, Math.min(config.concurrency * config.callSize, 0xffffffff));
-        w.uint(38, config.timeLimitMs).bool(45, config.largeLeases).bool(46, true).bool(47, true).end(start);
+        w.uint(38, config.timeLimitMs).bool(45, config.largeLeases).bool(46, true).bool(47, true).bool(48, true).end(start);
     }
     /** A count above 1 also settles the packets that follow. */
     settle(s, count = 1) {
@@ -36,6 +40,12 @@ export class WorkRequestWriter {
         if (s.next !== undefined)
             for (const packet of s.next)
                 w.header(11, packet.length).raw(packet); // `header` writes the field even for an empty packet
+        if (s.state !== undefined)
+            w.header(15, s.state.length).raw(s.state);
+        if (s.cancelTimers !== undefined)
+            for (const name of s.cancelTimers)
+                w.string(16, name);
+        w.bool(17, s.withFollowing);
         w.end(start);
     }
     renew(lease) {

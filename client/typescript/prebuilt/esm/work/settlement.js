@@ -1,9 +1,9 @@
-import { Outcome } from "./messages.js";
+import { hasEffects, Outcome } from "./messages.js";
 import { Dead, describe, isDead, isHold, isRetry, isTenantHold } from "./outcomes.js";
 const MAX_RESULT_BYTES = 1 << 20;
 const MAX_ERROR_BYTES = 4 << 10;
 const MAX_RETRY_AFTER_MS = 86_400_000;
-const MAX_DEPTH = 16;
+const DEFAULT_MAX_DEPTH = 16;
 const encoder = new TextEncoder();
 function newSettlement(packet, outcome) {
     return {
@@ -20,6 +20,9 @@ function newSettlement(packet, outcome) {
         started: undefined,
         cost: packet.reportedCost,
         next: undefined,
+        cancelTimers: undefined,
+        state: undefined,
+        withFollowing: false,
         sent: false,
         sentAt: 0,
     };
@@ -27,17 +30,22 @@ function newSettlement(packet, outcome) {
 /** Settles a packet as done. If the result cannot be stored, the packet becomes a dead letter, because a retry would fail the same way. */
 export function doneSettlement(packet) {
     const settlement = newSettlement(packet, Outcome.Done);
+    const { effects } = packet;
     try {
         settlement.result = encodeResult(packet.result);
         // Limit chains of follow-up packets. The node limits them too, but its refusal would arrive after the lease's next packet has started.
-        if (packet.nextPackets !== undefined && packet.depth >= MAX_DEPTH) {
-            throw new Dead(`a packet of depth ${packet.depth} cannot have next packets: check that the chain does not feed itself`);
+        if (effects?.deepens && packet.depth >= (packet.maxDepth || DEFAULT_MAX_DEPTH)) {
+            const remedy = "check that the chain does not feed itself, or raise the limit with `group set --max-depth`";
+            throw new Dead(`a packet of depth ${packet.depth} cannot have next packets: ${remedy}`);
         }
+        if (effects?.unsupported)
+            throw effects.unsupported;
     }
     catch (error) {
         return failedSettlement(packet, error);
     }
-    settlement.next = packet.nextPackets;
+    settlement.next = effects?.next.map(({ encoded }) => encoded);
+    settlement.cancelTimers = effects?.cancelledTimers;
     return settlement;
 }
 /** If `holdTenantMs` is positive, a retry also holds the packet's tenant for that time. */
@@ -75,7 +83,7 @@ export function rangeLength(list, at, limit) {
     return count;
 }
 function isPlainDone(s) {
-    return s.outcome === Outcome.Done && s.result === undefined && s.cost === undefined && s.next === undefined;
+    return s.outcome === Outcome.Done && s.result === undefined && s.cost === undefined && !hasEffects(s);
 }
 /** Encodes a handler's result. Bytes are copied, because the handler may reuse its buffer before the settlement is answered. */
 export function encodeResult(value) {

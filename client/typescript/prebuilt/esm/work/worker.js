@@ -1,4 +1,5 @@
 import { errorOf, messageOf, WaystationError } from "../errors.js";
+import { TimerSupport } from "../net/level.js";
 import { backoffMs } from "../timing.js";
 import { Dispatcher } from "./dispatcher.js";
 import { queueExtension } from "./extension.js";
@@ -6,8 +7,10 @@ import { checkFilter, createMissingGroup, hasFilter } from "./group.js";
 import { Ledger } from "./ledger.js";
 import { Outcome, readWorkResponse, WorkRequestWriter } from "./messages.js";
 import { DrainTimedOut, LeaseLost } from "./outcomes.js";
+import { OutputWriter } from "./output.js";
 import { NodeClock } from "./readahead.js";
 import { rangeLength } from "./settlement.js";
+import { saveCheckpoint } from "./state.js";
 import { WorkStream } from "./stream.js";
 /** The period of the worker's only timer. */
 const TICK_MS = 100;
@@ -27,6 +30,8 @@ const MAX_RECONNECT_MS = 400;
 const MAX_REQUEST_BYTES = 1 << 20;
 /** A request is also full when it settles this many packets. */
 const MAX_REQUEST_PACKETS = 1 << 14;
+/** How long a settlement with timers waits to learn whether the cluster supports them. */
+const LEVEL_WAIT_MS = 10_000;
 const OUTCOME_NAMES = { [Outcome.Done]: "done", [Outcome.Retry]: "retry", [Outcome.Dead]: "dead" };
 /** Runs a task after the event loop has processed pending IO. A promise callback cannot be used, because it runs before any IO. */
 const afterIO = globalThis.setImmediate ?? ((task) => setTimeout(task, 0));
@@ -68,7 +73,14 @@ export class Worker {
     /** The condition that `run` is waiting for. */
     waiter;
     constructor(context, runner) {
-        this.context = { ...context, extendLease: (packet, ms) => queueExtension(context, this.ledger, packet, ms) };
+        const timers = new TimerSupport(context.connection);
+        this.context = {
+            ...context,
+            openOutput: (packet, call) => new OutputWriter(context, packet, call),
+            extendLease: (packet, ms) => queueExtension(context, this.ledger, packet, ms),
+            saveCheckpoint: (packet, data, signal) => saveCheckpoint(context, packet, data, signal),
+            requireTimers: () => timers.require({ timeoutMs: LEVEL_WAIT_MS }),
+        };
         this.config = context.config;
         this.dispatcher = new Dispatcher(this.config, this.ledger, runner, this);
     }

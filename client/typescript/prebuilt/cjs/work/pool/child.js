@@ -8,11 +8,15 @@ const json_js_1 = require("../../wire/json.js");
 const context_js_1 = require("../context.js");
 const packet_js_1 = require("../packet.js");
 const settlement_js_1 = require("../settlement.js");
+const state_js_1 = require("../state.js");
 const descendants_js_1 = require("./descendants.js");
 const native_js_1 = require("./native.js");
 const protocol_js_1 = require("./protocol.js");
 const tsx_js_1 = require("./tsx.js");
 let controllers = [];
+/** The checkpoints that wait for the worker's answer, by id. */
+const saving = new Map();
+let lastId = 0;
 function report(message) {
     if (node_worker_threads_1.parentPort === null)
         process.send?.(message);
@@ -31,7 +35,8 @@ async function load(url, name) {
     const api = exported("tracing").find(api_js_1.isOpenTelemetry);
     return (input, span) => (api && span ? api.context.with((0, traceparent_js_1.contextOf)(api, (0, traceparent_js_1.parseTraceparent)(span)), () => handler(input)) : handler(input));
 }
-function remotePacket(data, index, controller) {
+function remotePacket(sent, state, index, controller) {
+    const { data } = sent;
     const send = (message) => {
         if (controllers[index] === controller)
             report(message); // messages from a call that has ended are dropped
@@ -60,6 +65,32 @@ function remotePacket(data, index, controller) {
             const [content, options] = (0, json_js_1.splitJson)(body, given); // before the message is cloned, which would lose a method toJSON
             send({ type: "next", index, content, options });
         },
+        cancelTimer(timer) {
+            send({ type: "cancel", index, timer });
+        },
+        stateful: state !== undefined,
+        get state() {
+            return (0, state_js_1.readState)(state);
+        },
+        stateJson: (fallback) => (0, state_js_1.parseState)(state?.current, fallback),
+        setState(value) {
+            send({ type: "state", index, state: (0, state_js_1.writeState)(state, value) });
+        },
+        get checkpoint() {
+            return sent.checkpoint;
+        },
+        async saveCheckpoint(value) {
+            const bytes = (0, state_js_1.encodeCheckpoint)(value);
+            if (controllers[index] !== controller)
+                throw new Error("save a checkpoint: the handler has returned: await saveCheckpoint");
+            const id = ++lastId;
+            send({ type: "checkpoint", index, id, data: bytes });
+            const error = await new Promise((resolve) => saving.set(id, resolve));
+            saving.delete(id);
+            if (error !== undefined)
+                throw (0, protocol_js_1.unpackError)(error);
+            sent.checkpoint = bytes;
+        },
         done(result) {
             send({ type: "done", index, result: (0, settlement_js_1.encodeResult)(result) });
         },
@@ -73,9 +104,13 @@ function packValue(value) {
         return { error: (0, protocol_js_1.packError)(error), ofResult: true };
     }
 }
-async function call(handler, data, batch, span) {
+async function call(handler, sent, batch, span) {
     controllers = [];
-    const packets = data.map((fields, index) => remotePacket(fields, index, (controllers[index] = new AbortController())));
+    const states = new Map();
+    for (const { data, state } of sent)
+        if (state !== undefined)
+            states.set(data.repo, new state_js_1.State(state));
+    const packets = sent.map((one, index) => remotePacket(one, states.get(one.data.repo), index, (controllers[index] = new AbortController())));
     try {
         const value = await handler(batch ? packets : (packets[0] ?? []), span);
         (0, settlement_js_1.refuseGenerator)(value);
@@ -104,6 +139,8 @@ async function main([url = "", name = ""]) {
     (node_worker_threads_1.parentPort ?? process).on("message", (0, context_js_1.isolate)((command) => {
         if (command.type === "call")
             void call(handler, command.packets, command.batch, command.span);
+        else if (command.type === "saved")
+            saving.get(command.id)?.(command.error);
         else
             controllers[command.index]?.abort((0, protocol_js_1.unpackError)(command.reason));
     }));

@@ -1,5 +1,5 @@
 import type { EventEmitter } from "node:events";
-import { type BatchPacket, type Traced } from "../packet.js";
+import { type BatchPacket, type Traced, type WithState } from "../packet.js";
 import { type Command } from "./protocol.js";
 export interface Child {
     kind: string;
@@ -13,6 +13,7 @@ export interface Child {
 export declare function childProgram(): string;
 export declare function startThread(program: string, argv: string[]): Child;
 export declare function startProcess(program: string, argv: string[]): Child;
+export type PooledPacket = BatchPacket & WithState;
 /** One thread or process of a pool. It runs one call at a time. */
 export declare class Member {
     private readonly child;
@@ -21,9 +22,10 @@ export declare class Member {
     alive: boolean;
     private pending;
     constructor(child: Child);
-    call(packets: (BatchPacket & Traced)[], batch: boolean): Promise<unknown>;
+    call(packets: (PooledPacket & Traced)[], batch: boolean): Promise<unknown>;
     /** Ends the thread or process, and fails its call. */
     kill(reason: unknown): void;
     private expect;
     private onReport;
+    private saveCheckpoint;
 }

@@ -1,10 +1,20 @@
 import type { NextOptions, PacketData } from "../packet.js";
+/** A packet's plain fields. Of the packets that share a state, only the first has it. */
+export interface SentPacket {
+    data: PacketData;
+    state: Uint8Array | undefined;
+    checkpoint: Uint8Array;
+}
 /** A message from the worker to one of its threads or processes. `index` selects a packet of the current call. */
 export type Command = {
     type: "call";
-    packets: PacketData[];
+    packets: SentPacket[];
     batch: boolean;
     span: string | undefined;
+} | {
+    type: "saved";
+    id: number;
+    error: SentError | undefined;
 } | {
     type: "abort";
     index: number;
@@ -34,6 +44,19 @@ export type Report = {
     index: number;
     content: Uint8Array | string;
     options: NextOptions | undefined;
+} | {
+    type: "cancel";
+    index: number;
+    timer: string;
+} | {
+    type: "state";
+    index: number;
+    state: Uint8Array;
+} | {
+    type: "checkpoint";
+    index: number;
+    id: number;
+    data: Uint8Array;
 } | {
     type: "done";
     index: number;

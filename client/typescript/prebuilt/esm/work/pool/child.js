@@ -6,11 +6,15 @@ import { splitJson } from "../../wire/json.js";
 import { isolate } from "../context.js";
 import { EXTEND_LEASE } from "../packet.js";
 import { encodeResult, refuseGenerator } from "../settlement.js";
+import { encodeCheckpoint, parseState, readState, State, writeState } from "../state.js";
 import { descendants, killAll } from "./descendants.js";
 import { importModule, ownUrl } from "./native.js";
 import { packError, unpackError } from "./protocol.js";
 import { inheritTsx } from "./tsx.js";
 let controllers = [];
+/** The checkpoints that wait for the worker's answer, by id. */
+const saving = new Map();
+let lastId = 0;
 function report(message) {
     if (parentPort === null)
         process.send?.(message);
@@ -29,7 +33,8 @@ async function load(url, name) {
     const api = exported("tracing").find(isOpenTelemetry);
     return (input, span) => (api && span ? api.context.with(contextOf(api, parseTraceparent(span)), () => handler(input)) : handler(input));
 }
-function remotePacket(data, index, controller) {
+function remotePacket(sent, state, index, controller) {
+    const { data } = sent;
     const send = (message) => {
         if (controllers[index] === controller)
             report(message); // messages from a call that has ended are dropped
@@ -58,6 +63,32 @@ function remotePacket(data, index, controller) {
             const [content, options] = splitJson(body, given); // before the message is cloned, which would lose a method toJSON
             send({ type: "next", index, content, options });
         },
+        cancelTimer(timer) {
+            send({ type: "cancel", index, timer });
+        },
+        stateful: state !== undefined,
+        get state() {
+            return readState(state);
+        },
+        stateJson: (fallback) => parseState(state?.current, fallback),
+        setState(value) {
+            send({ type: "state", index, state: writeState(state, value) });
+        },
+        get checkpoint() {
+            return sent.checkpoint;
+        },
+        async saveCheckpoint(value) {
+            const bytes = encodeCheckpoint(value);
+            if (controllers[index] !== controller)
+                throw new Error("save a checkpoint: the handler has returned: await saveCheckpoint");
+            const id = ++lastId;
+            send({ type: "checkpoint", index, id, data: bytes });
+            const error = await new Promise((resolve) => saving.set(id, resolve));
+            saving.delete(id);
+            if (error !== undefined)
+                throw unpackError(error);
+            sent.checkpoint = bytes;
+        },
         done(result) {
             send({ type: "done", index, result: encodeResult(result) });
         },
@@ -71,9 +102,13 @@ function packValue(value) {
         return { error: packError(error), ofResult: true };
     }
 }
-async function call(handler, data, batch, span) {
+async function call(handler, sent, batch, span) {
     controllers = [];
-    const packets = data.map((fields, index) => remotePacket(fields, index, (controllers[index] = new AbortController())));
+    const states = new Map();
+    for (const { data, state } of sent)
+        if (state !== undefined)
+            states.set(data.repo, new State(state));
+    const packets = sent.map((one, index) => remotePacket(one, states.get(one.data.repo), index, (controllers[index] = new AbortController())));
     try {
         const value = await handler(batch ? packets : (packets[0] ?? []), span);
         refuseGenerator(value);
@@ -102,6 +137,8 @@ async function main([url = "", name = ""]) {
     (parentPort ?? process).on("message", isolate((command) => {
         if (command.type === "call")
             void call(handler, command.packets, command.batch, command.span);
+        else if (command.type === "saved")
+            saving.get(command.id)?.(command.error);
         else
             controllers[command.index]?.abort(unpackError(command.reason));
     }));

@@ -75,7 +75,7 @@ export class Member {
             for (const signal of signals)
                 signal.addEventListener("abort", onAbort);
             const trace = packets[0]?.[TRACE];
-            this.child.send({ type: "call", packets: packets.map(dataOf), batch, span: trace?.span });
+            this.child.send({ type: "call", packets: packets.map(packPacket), batch, span: trace?.span });
             return await this.expect(packets);
         }
         finally {
@@ -122,6 +122,12 @@ export class Member {
                 packet.output.write(report.data);
             else if (report.type === "next")
                 packet.next(report.content, report.options);
+            else if (report.type === "cancel")
+                packet.cancelTimer(report.timer);
+            else if (report.type === "state")
+                packet.setState(report.state);
+            else if (report.type === "checkpoint")
+                void this.saveCheckpoint(packet, report.id, report.data);
             else if (pending.fault === undefined)
                 packet.done(report.result);
         }
@@ -129,11 +135,20 @@ export class Member {
             pending.fault ??= error;
         }
     }
+    async saveCheckpoint(packet, id, data) {
+        const error = await packet.saveCheckpoint(data).then(() => undefined, packError);
+        if (this.alive)
+            this.child.send({ type: "saved", id, error });
+    }
 }
 function unpackValue(value) {
     if (!("error" in value))
         return value.result;
     return Object.assign(unpackError(value.error), value.ofResult && { ofResult: true });
+}
+function packPacket(packet, index, all) {
+    const hasState = packet.stateful && all[index - 1]?.repo !== packet.repo;
+    return { data: dataOf(packet), state: hasState ? packet.state : undefined, checkpoint: packet.checkpoint };
 }
 /** Returns a packet's plain fields. The content is copied, because cloning a view would clone the whole underlying buffer. */
 function dataOf(packet) {

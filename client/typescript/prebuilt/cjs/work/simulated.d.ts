@@ -1,0 +1,41 @@
+import { type JsonContent } from "../wire/json.js";
+import { type Content, type PacketOptions } from "../wire/packet.js";
+import type { DeliveredPacket, Handler } from "./packet.js";
+export interface SimulatedGroupOptions {
+    /** The time at which the simulated clock starts. Default: the real time. */
+    now?: Date | undefined;
+    /** Default: 3. */
+    maxAttempts?: number | undefined;
+    /** Default: 16. */
+    maxDepth?: number | undefined;
+}
+/**
+ * A stateful group with one worker, whose clock moves only in `advance`. It needs no node.
+ *
+ * `publish` and `advance` call the handler for every packet that is due, including sends and fired timers. Await each call before
+ * the next. A `Retry` waits at least a second. Any other error but `Dead` reaches the test, and the packet stays first in its repository.
+ *
+ * Filters, priorities, expiry, limits on rates and permissions are not simulated: use `temporaryNode` for those.
+ */
+export declare class SimulatedGroup {
+    #private;
+    /** The dead letters, each with its error. */
+    readonly dead: {
+        packet: DeliveredPacket;
+        error: string;
+    }[];
+    constructor(handler: Handler<DeliveredPacket>, options?: SimulatedGroupOptions);
+    /** The simulated time. */
+    get now(): Date;
+    /** Publishes a packet or sets a timer, and runs all packets that are due. */
+    publish(repo: string, body: Content | (JsonContent & PacketOptions), given?: PacketOptions): Promise<void>;
+    /** Lets time pass. Timers fire and packets run in the order of their times. */
+    advance(ms: number): Promise<void>;
+    /** Returns a repository's state, which is empty if there is none. */
+    state(repo: string): Uint8Array;
+    stateJson(repo: string, fallback?: unknown): any;
+    /** Returns the names and times of the timers that have not fired. */
+    timers(repo: string): Record<string, Date>;
+    /** Returns all packets that have entered a repository, in order. */
+    packets(repo: string): DeliveredPacket[];
+}

@@ -1,0 +1,221 @@
+"use strict";
+Object.defineProperty(exports, "__esModule", { value: true });
+exports.SimulatedGroup = void 0;
+// A stateful group in memory, for tests. It uses the worker's own packets and settlements, and replaces only the node.
+const check_js_1 = require("../check.js");
+const compression_js_1 = require("../compression.js");
+const errors_js_1 = require("../errors.js");
+const node_platform_js_1 = require("../net/node-platform.js");
+const bytes_js_1 = require("../wire/bytes.js");
+const json_js_1 = require("../wire/json.js");
+const packet_js_1 = require("../wire/packet.js");
+const reader_js_1 = require("../wire/reader.js");
+const writer_js_1 = require("../wire/writer.js");
+const call_js_1 = require("./call.js");
+const delivery_js_1 = require("./delivery.js");
+const messages_js_1 = require("./messages.js");
+const outcomes_js_1 = require("./outcomes.js");
+const settlement_js_1 = require("./settlement.js");
+const state_js_1 = require("./state.js");
+const GROUP_OPTIONS = new Set(["now", "maxAttempts", "maxDepth"]);
+const PUBLISH_OPTIONS = new Set(packet_js_1.PACKET_OPTIONS);
+const BACKOFF_MS = 1000;
+const NO_BYTES = new Uint8Array();
+class Repository {
+    state = NO_BYTES;
+    entered = [];
+    waiting = [];
+    timers = new Map();
+    ids = new Set();
+    cancel(timer) {
+        this.timers.delete(timer);
+        this.waiting = this.waiting.filter(({ fields }) => fields.timer !== timer);
+    }
+    enter(message, now) {
+        const dueAt = now + message.fields.deliverAfterMs;
+        const entered = { ...message, dueAt, sequence: this.entered.length + 1, acceptedAt: now, attempt: 1, checkpoint: NO_BYTES };
+        this.entered.push(entered);
+        this.waiting.push(entered);
+    }
+}
+/**
+ * A stateful group with one worker, whose clock moves only in `advance`. It needs no node.
+ *
+ * `publish` and `advance` call the handler for every packet that is due, including sends and fired timers. Await each call before
+ * the next. A `Retry` waits at least a second. Any other error but `Dead` reaches the test, and the packet stays first in its repository.
+ *
+ * Filters, priorities, expiry, limits on rates and permissions are not simulated: use `temporaryNode` for those.
+ */
+class SimulatedGroup {
+    /** The dead letters, each with its error. */
+    dead = [];
+    #handler;
+    #maxAttempts;
+    #maxDepth;
+    #repos = new Map();
+    /** The repositories that may have packets or timers. */
+    #busy = new Set();
+    #now;
+    constructor(handler, options = {}) {
+        (0, check_js_1.checkOptions)(options, GROUP_OPTIONS);
+        this.#handler = handler;
+        this.#now = (0, check_js_1.checkNumber)("now", Number(options.now ?? Date.now()), 0, Infinity);
+        this.#maxAttempts = (0, check_js_1.checkInteger)("maxAttempts", options.maxAttempts ?? 3, 1);
+        this.#maxDepth = (0, check_js_1.checkInteger)("maxDepth", options.maxDepth ?? 16, 0, 0xffffffff);
+    }
+    /** The simulated time. */
+    get now() {
+        return new Date(this.#now);
+    }
+    /** Publishes a packet or sets a timer, and runs all packets that are due. */
+    async publish(repo, body, given = {}) {
+        const [content, options] = (0, json_js_1.splitJson)(body, given);
+        (0, check_js_1.checkOptions)(options, PUBLISH_OPTIONS);
+        (0, packet_js_1.checkRepo)(repo, options.unordered);
+        const writer = new writer_js_1.Writer();
+        (0, packet_js_1.writePacket)(writer, options.unordered ? `${repo}~unordered-${(0, bytes_js_1.randomName)().padEnd(32, "0")}` : repo, content, options);
+        this.#accept(this.#messageOf(writer.finish(), repo, 0));
+        await this.advance(0);
+    }
+    /** Lets time pass. Timers fire and packets run in the order of their times. */
+    async advance(ms) {
+        const end = this.#now + Math.ceil((0, check_js_1.checkNumber)("ms", ms, 0, Number.MAX_SAFE_INTEGER));
+        for (let event; (event = this.#nextEvent()) && event.message.dueAt <= end;) {
+            const { repo, message, timer } = event;
+            this.#now = Math.max(this.#now, message.dueAt);
+            if (timer === undefined) {
+                await this.#run(repo, repo.waiting[0]);
+            }
+            else {
+                repo.timers.delete(timer);
+                repo.enter(message, this.#now);
+            }
+        }
+        this.#now = end;
+    }
+    /** Returns a repository's state, which is empty if there is none. */
+    state(repo) {
+        return new Uint8Array(this.#repository(repo).state);
+    }
+    // eslint-disable-next-line @typescript-eslint/no-explicit-any -- the type of JSON.parse
+    stateJson(repo, fallback) {
+        return (0, state_js_1.parseState)(this.state(repo), fallback);
+    }
+    /** Returns the names and times of the timers that have not fired. */
+    timers(repo) {
+        return Object.fromEntries([...this.#repository(repo).timers].map(([name, { dueAt }]) => [name, new Date(dueAt)]));
+    }
+    /** Returns all packets that have entered a repository, in order. */
+    packets(repo) {
+        return this.#repository(repo).entered.map((entered) => this.#deliver(entered, undefined));
+    }
+    #repository(name) {
+        const key = name.normalize("NFC");
+        if (!this.#repos.has(key))
+            this.#repos.set(key, new Repository());
+        return this.#repos.get(key);
+    }
+    /** Returns the earliest timer, or first packet of a repository. In a tie, timers fire first. */
+    #nextEvent() {
+        for (const repo of this.#busy)
+            if (repo.timers.size + repo.waiting.length === 0)
+                this.#busy.delete(repo);
+        const busy = [...this.#busy];
+        const timers = busy.flatMap((repo) => [...repo.timers].map(([timer, message]) => ({ repo, message, timer })));
+        const packets = busy.flatMap((repo) => repo.waiting.slice(0, 1).map((message) => ({ repo, message })));
+        return [...timers, ...packets].sort((a, b) => a.message.dueAt - b.message.dueAt)[0];
+    }
+    /** Checks and completes a packet as the node does. `source` is used if the packet names no repository. */
+    #messageOf(packet, source, depth) {
+        const fields = (0, packet_js_1.readPacket)(new reader_js_1.Reader(packet));
+        fields.repo = (fields.repo || source).normalize("NFC");
+        const dueAt = Math.max(this.#now + fields.timerInMs, fields.timerAtMs);
+        if (dueAt - this.#now > packet_js_1.MAX_TIMER_MS)
+            throw (0, errors_js_1.invalid)("timerAt", "may be 366 days ahead: set an earlier timer, whose handler sets the next");
+        // A repeated field replaces the earlier one.
+        return { encoded: new writer_js_1.Writer().raw(packet).string(1, fields.repo).uint(19, hasTime(fields) ? 0 : depth).finish(), fields, dueAt };
+    }
+    #accept(message) {
+        const { id, timer } = message.fields;
+        const repo = this.#repository(message.fields.repo);
+        if (id && repo.ids.has(id))
+            return;
+        repo.ids.add(id);
+        this.#busy.add(repo);
+        if (timer)
+            repo.cancel(timer);
+        if (hasTime(message.fields))
+            repo.timers.set(timer || `~${(0, bytes_js_1.randomName)()}`, message);
+        else
+            repo.enter(message, this.#now);
+    }
+    async #run(repo, entered) {
+        const state = entered.fields.unordered ? undefined : new state_js_1.State(repo.state);
+        const packet = this.#deliver(entered, state);
+        const settlement = await this.#call(packet, entered);
+        if (settlement.outcome === messages_js_1.Outcome.Done) {
+            // A refusal must precede all effects.
+            const next = (settlement.next ?? []).map((encoded) => this.#messageOf(encoded, packet.repo, packet.depth + 1));
+            repo.waiting.shift();
+            repo.state = state?.current ?? NO_BYTES;
+            for (const timer of settlement.cancelTimers ?? [])
+                repo.cancel(timer);
+            for (const message of next)
+                this.#accept(message);
+        }
+        else if (settlement.outcome === messages_js_1.Outcome.Dead || (entered.attempt >= this.#maxAttempts && !settlement.uncharged)) {
+            repo.waiting.shift();
+            this.dead.push({ packet, error: settlement.error });
+        }
+        else {
+            if (!settlement.uncharged)
+                entered.attempt++;
+            entered.dueAt = this.#now + Math.max(settlement.retryAfterMs, BACKOFF_MS);
+        }
+    }
+    async #call(packet, entered) {
+        try {
+            const value = await this.#handler(packet);
+            if (value instanceof Error)
+                throw value;
+            packet.done(value);
+            return (0, settlement_js_1.doneSettlement)(packet);
+        }
+        catch (error) {
+            if ((0, outcomes_js_1.isRetry)(error) || (0, outcomes_js_1.isDead)(error))
+                return (0, settlement_js_1.failedSettlement)(packet, error);
+            entered.attempt++;
+            throw error;
+        }
+        finally {
+            entered.checkpoint = packet.checkpoint;
+        }
+    }
+    #deliver(entered, state) {
+        const w = new writer_js_1.Writer();
+        const start = w.begin(1);
+        w.bytes(1, entered.encoded).uint(2, entered.sequence).uint(3, entered.attempt).uint(4, 1).time(8, entered.acceptedAt);
+        const reader = new reader_js_1.Reader(w.bytes(19, entered.checkpoint).uint(20, this.#maxDepth).end(start).finish());
+        reader.next();
+        const packet = new delivery_js_1.Delivery(reader, "", NO_NODE);
+        const call = new call_js_1.Call([packet], () => true, 0, 0);
+        call.state = state;
+        packet.join(call);
+        void packet.prepare(); // the codecs of Node.js are synchronous
+        return packet;
+    }
+}
+exports.SimulatedGroup = SimulatedGroup;
+function hasTime(packet) {
+    return packet.timerInMs + packet.timerAtMs > 0;
+}
+const ignore = () => undefined;
+/** The origin of simulated packets. It accepts everything, and keeps nothing. */
+const NO_NODE = {
+    compression: new compression_js_1.Compression({}, node_platform_js_1.nodePlatform),
+    config: { onWarning: ignore },
+    openOutput: () => ({ write: ignore, flush: ignore }),
+    extendLease: ignore,
+    saveCheckpoint: () => Promise.resolve(),
+    requireTimers: ignore,
+};

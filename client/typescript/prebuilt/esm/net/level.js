@@ -1,0 +1,37 @@
+import { errorOf } from "../errors.js";
+const TIMER_LEVEL = 19;
+/** Finds out whether all nodes know timers. An older node would ignore a timer's fields, and deliver its packet at once. */
+export class TimerSupport {
+    connection;
+    /** A refusal is not remembered, because the cluster may be updated at any time. */
+    confirmed = false;
+    asking;
+    constructor(connection) {
+        this.connection = connection;
+    }
+    /** Returns undefined if the support is known. Otherwise it asks the cluster. Callers with the same signal share one request. */
+    require(options) {
+        if (this.confirmed)
+            return undefined;
+        if (this.asking !== undefined && this.asking.signal === options.signal)
+            return this.asking.answer;
+        const answer = this.ask(options).finally(() => {
+            if (this.asking?.answer === answer)
+                this.asking = undefined;
+        });
+        this.asking = { signal: options.signal, answer };
+        return answer;
+    }
+    async ask(options) {
+        const { connection } = this;
+        const level = await connection.retry({ ...options, repeatable: true }, async (address) => {
+            const cluster = await connection.jsonAt(address, { method: "GET", path: "/v1/cluster", signal: options.signal });
+            if (!cluster.cluster_id)
+                throw errorOf("UNAVAILABLE", "the node has not joined its cluster yet");
+            return Math.max(cluster.feature_level ?? 0, cluster.supported_feature_level ?? 0);
+        });
+        if (level < TIMER_LEVEL)
+            throw errorOf("UNIMPLEMENTED", `a timer needs the cluster's feature level ${TIMER_LEVEL}: update all nodes`);
+        this.confirmed = true;
+    }
+}
