@@ -68,11 +68,10 @@ func (m *Machine) applyMark(body []byte) error {
 		return nil
 	}
 	m.restartGroupTTL(g)
-	resets := d.Tag(1) && m.state.LevelWithdrawn()
-	if resets {
+	if d.Tag(1) && m.state.LevelWithdrawn() { // a seek revokes all leases, so no worker keeps an old state
 		m.resetGroups = append(m.resetGroups, g)
 	}
-	return m.freeLeasedLanes(g, resets)
+	return m.freeLeasedLanes(g)
 }
 
 // restartGroupTTL restarts the group's time to live at each step of an unfinished seek. A lane is not delivered until the seek has reached

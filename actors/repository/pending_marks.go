@@ -72,9 +72,8 @@ func (m *Machine) loadFreedLane(g *state.Group, name []byte) (r *state.Repo, l *
 }
 
 // freeLeasedLanes revokes the leases that a new seek or purge ends. This cannot wait until the background pass reaches each lane, because
-// workers could renew the leases meanwhile. The work is bounded, because the workers' credit limits the number of leases. A seek that
-// resets the states revokes all leases.
-func (m *Machine) freeLeasedLanes(g *state.Group, all bool) error {
+// workers could renew the leases meanwhile. The work is bounded, because the workers' credit limits the number of leases.
+func (m *Machine) freeLeasedLanes(g *state.Group) error {
 	if err := m.storeTouched(); err != nil { // the scan must see the leases that this entry has granted
 		return err
 	}
@@ -85,11 +84,7 @@ func (m *Machine) freeLeasedLanes(g *state.Group, all bool) error {
 		if !ok {
 			return state.Corrupt(keys[i], "lease key")
 		}
-		var r *state.Repo
-		var l *state.Lane
-		if r, l, err = m.loadFreedLane(g, name); all && err == nil {
-			err = m.revokeLease(g, r, l, RevokedBySeek, 0)
-		}
+		_, _, err = m.loadFreedLane(g, name)
 	}
 	return err
 }

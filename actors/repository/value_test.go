@@ -124,3 +124,13 @@ func TestSendsStartANewEpochIfTheirTargetHasForgottenThem(t *testing.T) {
 	testkit.Equal(t, "its next try", try(Sent{Accepted: 1}), OK)
 	testkit.Equal(t, "records", c.records(record.TableSend, record.TableSendQueue, record.TableSendDue), []int{0, 0, 0})
 }
+
+func TestResetLeavesNoWorkerWithTheOldState(t *testing.T) {
+	c := newCostlyCluster(t, statefulFor(0))
+	c.do(together(setStateOf(1, "r", "old"), publishOf("r", packet("x"))))
+	token := c.mustGrant(1, "r", 1).Token
+	c.do(markOf(Mark{Group: 1, Request: 1, Kind: MarkSeek, AtMs: c.now, ResetsState: true}))
+	res := c.do(settleOf(Settle{Group: 1, Repo: []byte("r"), Token: token, Through: 1, Results: []SettleResult{{Seq: 1, State: []byte("from the old")}}}))
+	data, _, _ := c.first().State(1, "r")
+	testkit.Equal(t, "code and state", answer(res.Settles[0].Code, string(data)), answer(Stale, ""))
+}

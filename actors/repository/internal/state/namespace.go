@@ -14,7 +14,7 @@ type Namespace struct {
 	groupSummary
 	Selection     selection
 	Indexed       indexedNamespace
-	DeletedGroups int // the number of this namespace's groups in Partition.DeletedGroups
+	DeletedGroups int32 // the number of this namespace's groups in Partition.DeletedGroups
 	Dirty         bool
 	queued        bool // true while the namespace is in NamespaceCache.queue
 	referenced    bool // it was used since it entered the queue
