@@ -65,7 +65,7 @@ long-tests: ## Run the crash and random tests of storage, the mover, delivery an
 	go test ./systemtest/sim -long -run '^(TestSeeds|TestFlips|TestRestores)$$'
 
 model: ## Check the replicated core against its model; SEEDS=200, FIRST=0 is the first seed
-	go test ./actors/repository -count=1 -run 'AgainstModel$$|^TestMixedEntries$$|^TestPendingMarksLookComplete$$' -timeout 6h -model.seeds $(or $(SEEDS),200) -model.first $(or $(FIRST),0)
+	go test ./actors/repository -count=1 -run 'AgainstModel$$|^TestMixedEntries$$|^TestEffectsAmongMixedEntries$$|^TestPendingMarksLookComplete$$' -timeout 6h -model.seeds $(or $(SEEDS),200) -model.first $(or $(FIRST),0)
 
 user: ## Test in-memory clusters with random users; SEEDS=100, FIRST=1 is the first seed
 	go test -C systemtest/whole -count=1 -run '^TestRandomUser$$' -timeout 24h -heavy -seeds $(or $(SEEDS),100) -first $(or $(FIRST),1) $(if $(V),-v)
@@ -105,11 +105,11 @@ agent-hook-time: ## Time the installed hook of a coding agent, RUNS=500 times a 
 MINUTES ?= 5
 EVENTS  ?= 8000
 
-sim: ## Simulate clusters on all cores; SEEDS=1000, random unless FIRST=N; MANAGED=1 uses namespaces, seeks and schedules in every seed; COSTLY=1 also newest only, limits and live output; FLIPS=1 adds bit flips; POLICIES=1 adds block, park, redrive and discard; ZONES=1 puts the nodes into distant zones; SPLITS=1 splits partitions in every seed
-	go test ./systemtest/sim -run '^TestSeeds$$' -v -timeout 0 -seeds $(or $(SEEDS),1000) -first $(or $(FIRST),0) -events $(EVENTS) $(if $(MANAGED),-managed) $(if $(COSTLY),-costly) $(if $(FLIPS),-flips) $(if $(POLICIES),-policies) $(if $(ZONES),-zones) $(if $(SPLITS),-splits)
+sim: ## Simulate clusters on all cores; SEEDS=1000, random unless FIRST=N; MANAGED=1 uses namespaces, seeks and schedules in every seed; COSTLY=1 also newest only, limits and live output; STATEFUL=1 also states, timers and sends; FLIPS=1 adds bit flips; POLICIES=1 adds block, park, redrive and discard; ZONES=1 puts the nodes into distant zones; SPLITS=1 splits partitions in every seed
+	go test ./systemtest/sim -run '^TestSeeds$$' -v -timeout 0 -seeds $(or $(SEEDS),1000) -first $(or $(FIRST),0) -events $(EVENTS) $(if $(MANAGED),-managed) $(if $(COSTLY),-costly) $(if $(STATEFUL),-stateful) $(if $(FLIPS),-flips) $(if $(POLICIES),-policies) $(if $(ZONES),-zones) $(if $(SPLITS),-splits)
 
 sim-time: ## Simulate clusters with random seeds for MINUTES=5
-	go test ./systemtest/sim -run '^TestSeeds$$' -v -timeout 0 -for $(MINUTES)m -events $(EVENTS) $(if $(MANAGED),-managed) $(if $(COSTLY),-costly) $(if $(FLIPS),-flips) $(if $(POLICIES),-policies) $(if $(ZONES),-zones) $(if $(SPLITS),-splits)
+	go test ./systemtest/sim -run '^TestSeeds$$' -v -timeout 0 -for $(MINUTES)m -events $(EVENTS) $(if $(MANAGED),-managed) $(if $(COSTLY),-costly) $(if $(STATEFUL),-stateful) $(if $(FLIPS),-flips) $(if $(POLICIES),-policies) $(if $(ZONES),-zones) $(if $(SPLITS),-splits)
 
 sim-placement: ## Place PARTITIONS=1024 on NODES=300 in three zones, lose a zone, and print the rounds, moves and cost
 	go test ./cluster/placement -run '^TestLostZoneAtScale$$' -v -count 1 -nodes $(or $(NODES),300) -partitions $(or $(PARTITIONS),1024)

@@ -104,6 +104,16 @@ const (
 	attemptCounted
 	refundedAfterSplit
 	balancedAfterSplit
+	stateChanged
+	effectsIgnored
+	timerFired
+	fireIgnored
+	timerCancelled
+	timerWithdrawn
+	sendArrived
+	sendCrossed
+	sendRepeated
+	sendRefused
 	actionCount
 )
 
@@ -203,6 +213,17 @@ var actionNames = [actionCount]string{
 	attemptCounted:     "packets granted after a failed attempt",
 	refundedAfterSplit: "charges corrected in a child of their partition",
 	balancedAfterSplit: "limits that balanced exactly with a charge from before a split",
+
+	stateChanged:   "packets that changed a state",
+	effectsIgnored: "settlements with effects under a stale token",
+	timerFired:     "timers fired",
+	fireIgnored:    "fire commands that were early or outdated",
+	timerCancelled: "pending timers cancelled or replaced",
+	timerWithdrawn: "packets of fired timers withdrawn",
+	sendArrived:    "sends that arrived",
+	sendCrossed:    "sends that arrived from another partition",
+	sendRepeated:   "sends that their target had already",
+	sendRefused:    "sends refused by a full target",
 }
 
 // actions counts each action.
@@ -243,7 +264,7 @@ func (a *actions) report(t *testing.T, seeds int) {
 	}
 	for i, n := range a {
 		fmt.Printf("%8d %s\n", n, actionNames[i])
-		if n == 0 && seeds >= seedsForAllActions && !*splitFlag {
+		if n == 0 && seeds >= seedsForAllActions && !*splitFlag && !*statefulFlag && (!*costlyFlag || action(i) < stateChanged) {
 			t.Errorf("%d seeds had no %s", seeds, actionNames[i])
 		}
 	}

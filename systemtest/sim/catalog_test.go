@@ -16,7 +16,8 @@ import (
 // The leaders apply the changes to their partitions (managedleader_test.go), and oraclemanaged_test.go checks each raft entry.
 
 // seedSettings returns the settings for a seed of TestSeeds. About half of the seeds add a simulated operator ("managed"), and a third of
-// those also use limits and superseding ("costly"). Seeds that corrupt the disk get neither, because their checks read the stored state.
+// those also use limits and superseding ("costly"). Another third uses states, timers and sends ("stateful").
+// Seeds that corrupt the disk get neither, because their checks read the stored state.
 // Partitions are split in half of the managed seeds.
 func seedSettings(seed uint64) settings {
 	s := newSettings(seed)
@@ -25,10 +26,14 @@ func seedSettings(seed uint64) settings {
 		return s.managed().zoned().splitting()
 	case *zoneFlag:
 		return s.zoned()
-	case s.Flips > 0 || !*managedFlag && !*costlyFlag && !*splitFlag && rand.New(rand.NewPCG(seed, 12)).IntN(2) != 0:
+	case s.Flips > 0 || !*managedFlag && !*costlyFlag && !*statefulFlag && !*splitFlag && rand.New(rand.NewPCG(seed, 12)).IntN(2) != 0:
 		return s
+	case *statefulFlag:
+		s = s.managed().stateful()
 	case *costlyFlag || rand.New(rand.NewPCG(seed, 16)).IntN(3) == 0:
 		s = s.managed().costly()
+	case rand.New(rand.NewPCG(seed, 50)).IntN(2) == 0:
+		s = s.managed().stateful()
 	default:
 		s = s.managed()
 	}

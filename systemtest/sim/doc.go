@@ -16,6 +16,8 @@
 // See catalog_test.go for these runs, and oraclemanaged_test.go for their checks. A third of the managed runs are also "costly"
 // runs, which use limits, superseding and live output: see costly_test.go and sharedlimit_test.go.
 //
+// Another third are "stateful" runs, with states, timers and sends: see stateful_test.go.
+//
 // Some managed runs are also "splitting" runs, in which partitions are split among all the faults: see split_test.go.
 //
 // Every run has the newest feature level, or starts at the level of a release and rises: see level_test.go.

@@ -97,6 +97,12 @@ func newDriver(w *world) *driver {
 			d.weights[k] /= 2
 		}
 	}
+	if w.settings.Stateful > 0 {
+		d.weights[opStateful] = 8
+		for _, k := range []opKind{opPropose, opApply, opWrite, opSync} { // its entries come on top of the others
+			d.weights[k] *= 2
+		}
+	}
 	if z := rand.New(rand.NewPCG(w.settings.Seed, 21)); w.settings.Zones > 0 {
 		d.weights[opZoneFault], d.weights[opSetZones] = 0.5*math.Exp(-3*z.Float64()), 0.3*math.Exp(-2*z.Float64())
 		d.weights[opTick] *= 4 // tick more often, because messages between zones arrive only after a delay
@@ -309,7 +315,7 @@ func (d *driver) fill(o *op) bool {
 		return true
 	case opPeerExited:
 		return d.fillPeerExited(o)
-	case opManage, opMaintain, opSendUnordered:
+	case opManage, opMaintain, opSendUnordered, opStateful:
 		if w.catalog != nil {
 			return d.fillManaged(o)
 		}

@@ -249,6 +249,9 @@ func (w *world) healRound(round int, do func(op) error) error {
 	if err := w.tickAll(do); err != nil {
 		return err
 	}
+	if err := w.healStateful(do); err != nil {
+		return err
+	}
 	for i, p := range w.producers {
 		p.findLeader()
 		if len(p.stream.requests) == 0 {

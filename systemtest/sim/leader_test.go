@@ -23,9 +23,10 @@ type partitionLeader struct {
 	filterCommands []leaderCommand          // each of these commands is proposed in a separate entry
 	groups         []repository.GroupConfig // the groups that commands will create
 	configured     bool
-	maintaining    bool // a maintenance command is pending
-	sealing        bool // a seal is pending
-	raising        bool // a command to raise the level is pending
+	maintaining    bool       // a maintenance command is pending
+	sealing        bool       // a seal is pending
+	raising        bool       // a command to raise the level is pending
+	sendRound      *sendRound // or nil
 	leaseTable
 	managedLeader
 }
@@ -55,6 +56,7 @@ type leaderCommand struct {
 	dead      *deadLetterCommand  // or nil
 	dropGroup repository.GroupID  // or 0
 	check     func(e *entryCheck) // the oracle's step in a managed run, or nil
+	publishes int                 // how many packets it publishes, outside the batcher
 	add       func(b *repository.EntryBuilder)
 	done      func(res *repository.Results, ok bool)
 }

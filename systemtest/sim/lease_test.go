@@ -77,7 +77,9 @@ func (d *partitionLeader) loadLeases() {
 	k.asking = map[*receive]int{}
 	var open []repository.Lease
 	d.g.w.must(d.g.part.machine.Leases(func(x repository.Lease) bool {
-		open = append(open, x)
+		if x.Group != statefulGroup { // any leader handles those: see handleLease
+			open = append(open, x)
+		}
 		return true
 	}))
 	for _, x := range open {

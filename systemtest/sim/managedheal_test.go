@@ -104,6 +104,9 @@ func (w *world) unfinishedManaged() string {
 			}
 		}
 	}
+	if w.statefulRun != nil {
+		return w.statefulRun.unfinished()
+	}
 	return ""
 }
 

@@ -121,7 +121,7 @@ func (d *partitionLeader) syncCatalog() {
 			submit(func(b *repository.EntryBuilder) { b.AddSetNamespace(&c) }, func(e *entryCheck) { e.setNamespace(c) })
 		}
 	}
-	for _, have := range m.Groups() {
+	for _, have := range otherGroups(m) {
 		if c := w.consumerConfig(have.ID); have.Version < c.Version && w.deletedGroups[c.ID] == 0 {
 			submit(func(b *repository.EntryBuilder) { b.AddSetGroup(&c) }, func(e *entryCheck) { e.setGroup(&c) })
 		}

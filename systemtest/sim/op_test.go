@@ -68,6 +68,7 @@ const (
 	opAskForSplits                  // node a asks meta for more partitions; b: it withdraws the request
 	opSplit                         // node a takes its next steps in a split; n chooses a crash point
 	opRaise                         // node a asks meta for the newest feature level
+	opStateful                      // the leader of group b on node a works on states, timers and sends; n chooses how
 	opKindCount
 )
 
@@ -78,7 +79,7 @@ var opKindNames = [opKindCount]string{
 	"flush", "chores", "read", "verify", "crash", "start", "power", "clock", "transfer", "send", "request", "reply", "break", "restart", "pull", "settle", "renew",
 	"move", "admin", "join", "keep", "draw", "call", "mail", "photo", "carry", "install", "rollback", "flip", "gone", "dead",
 	"die", "meddle", "endgroup", "restore", "fetch", "manage", "loan", "output", "follow", "unordered", "zonefault", "zones",
-	"grow", "split", "raise",
+	"grow", "split", "raise", "stateful",
 }
 
 // op is one event. n seeds any random choice that the op makes.

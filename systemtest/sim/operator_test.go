@@ -63,7 +63,7 @@ func (c *catalog) pauseOrResume(r *rand.Rand) {
 
 // chooseGroup returns a random group of the partition, or 0.
 func (d *partitionLeader) chooseGroup(r *rand.Rand) repository.GroupID {
-	list := d.g.part.machine.Groups()
+	list := otherGroups(d.g.part.machine)
 	if len(list) == 0 {
 		return 0
 	}

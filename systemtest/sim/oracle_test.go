@@ -163,8 +163,12 @@ func (o *oracle) checkApplied(g *raftGroup, e storage.Entry, eff *repository.Eff
 		}
 		return
 	}
-	if len(eff.Results.Publish) != len(x.packets) {
-		w.violate("entry %d of group %d: %d results for %d packets", e.Index, g.id, len(eff.Results.Publish), len(x.packets))
+	packets := len(x.packets)
+	for _, c := range x.commands {
+		packets += c.publishes
+	}
+	if len(eff.Results.Publish) != packets {
+		w.violate("entry %d of group %d: %d results for %d packets", e.Index, g.id, len(eff.Results.Publish), packets)
 	}
 	t.recordLevel(w, e.Index, m.Config().FeatureLevel)
 	if w.catalog != nil {

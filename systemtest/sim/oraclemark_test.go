@@ -143,7 +143,7 @@ func (e *entryCheck) checkPending(k laneKey) {
 // checkGroups completes the marks that have reached their lanes. It then compares each group's lanes
 // and its count of unsettled packets with the model.
 func (e *entryCheck) checkGroups() {
-	if n := len(e.m.Groups()); n != len(e.managed.groups) {
+	if n := len(otherGroups(e.m)); n != len(e.managed.groups) {
 		e.w.violate("partition %d has %d groups instead of %d", e.partition, n, len(e.managed.groups))
 	}
 	for _, id := range slices.Sorted(maps.Keys(e.managed.groups)) {

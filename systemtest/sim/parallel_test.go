@@ -71,7 +71,8 @@ func runSeedsInParallel(t *testing.T) {
 func runChildProcess(ctx context.Context, from, step uint64, good func(*actions)) string {
 	cmd := exec.CommandContext(ctx, os.Args[0], "-test.run=^TestSeeds$", "-test.timeout=0",
 		fmt.Sprint("-from=", from), fmt.Sprint("-step=", step), fmt.Sprint("-events=", *eventFlag), fmt.Sprint("-flips=", *flipFlag), fmt.Sprint("-policies=", *policyFlag),
-		fmt.Sprint("-managed=", *managedFlag), fmt.Sprint("-costly=", *costlyFlag), fmt.Sprint("-zones=", *zoneFlag), fmt.Sprint("-splits=", *splitFlag),
+		fmt.Sprint("-managed=", *managedFlag), fmt.Sprint("-costly=", *costlyFlag), fmt.Sprint("-stateful=", *statefulFlag),
+		fmt.Sprint("-zones=", *zoneFlag), fmt.Sprint("-splits=", *splitFlag),
 		fmt.Sprint("-level=", *levelFlag), fmt.Sprint("-noshrink=", *noShrinkFlag))
 	cmd.Stderr = os.Stderr
 	pipe, err := cmd.StdoutPipe()

@@ -304,6 +304,8 @@ func (l *process) step(o op) bool {
 		return g.leader != nil && l.w.catalog != nil && g.leader.manage(o.n)
 	case opSendUnordered:
 		return g.leader != nil && g.leader.sendUnordered(o.n)
+	case opStateful:
+		return g.leader != nil && g.leader.stepStateful(newRand(o.n))
 	case opMaintain:
 		return g.leader != nil && g.leader.maintain(uint32(o.n))
 	case opSpill:

@@ -23,6 +23,7 @@ var (
 	policyFlag   = flag.Bool("policies", false, "also use order policies, delayed packets, redrives and discards")
 	managedFlag  = flag.Bool("managed", false, "add an operator to every seed, instead of every other")
 	costlyFlag   = flag.Bool("costly", false, "use limits, superseding and live output in every seed, instead of one in six")
+	statefulFlag = flag.Bool("stateful", false, "use states, timers and sends in every seed, instead of one in six")
 	levelFlag    = flag.Int("level", 0, "start every seed at this feature level")
 	splitFlag    = flag.Bool("splits", false, "split partitions in every seed, instead of one in four")
 	zoneFlag     = flag.Bool("zones", false, "put the nodes into zones, with delays, lost zones, preferences and drains")
@@ -138,8 +139,8 @@ func report(t *testing.T, h runHistory) {
 	t.Helper()
 	if h.err != nil {
 		// Print the seed first: shrinking is slow, and the test may time out during it.
-		fmt.Printf("seed %d: %v\nagain: go test ./systemtest/sim -run TestSeeds -v -seed %d -events %d -flips=%t -policies=%t -managed=%t -costly=%t -zones=%t -splits=%t -level=%d\n",
-			h.settings.Seed, h.err, h.settings.Seed, *eventFlag, h.settings.Flips > 0, h.settings.Policies > 0, h.settings.Managed > 0, h.settings.Costly > 0, h.settings.Zones > 0, *splitFlag, *levelFlag)
+		fmt.Printf("seed %d: %v\nagain: go test ./systemtest/sim -run TestSeeds -v -seed %d -events %d -flips=%t -policies=%t -managed=%t -costly=%t -stateful=%t -zones=%t -splits=%t -level=%d\n",
+			h.settings.Seed, h.err, h.settings.Seed, *eventFlag, h.settings.Flips > 0, h.settings.Policies > 0, h.settings.Managed > 0, h.settings.Costly > 0, h.settings.Stateful > 0, h.settings.Zones > 0, *splitFlag, *levelFlag)
 		if *noShrinkFlag {
 			t.FailNow()
 		}
@@ -153,6 +154,9 @@ func TestSameSeedSameHistory(t *testing.T) {
 		s := newSettings(seed)
 		if seed%2 == 0 {
 			s = s.managed()
+		}
+		if seed == 4 {
+			s = s.stateful()
 		}
 		if seed == 6 {
 			s = s.costly()

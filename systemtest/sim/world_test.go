@@ -54,6 +54,7 @@ type settings struct {
 	Managed     int // 1: an operator manages namespaces, groups and packets
 	Costly      int // 1: a managed run also has limits, superseding, live output and next packets
 	Growing     int // 1: most groups of a costly run have no settings that keep leases from growing
+	Stateful    int // 1: a managed run also has states, timers and sends
 	Splits      int // how many partitions a managed run splits
 	Absent      int // the node that is down during the first two splits, or 0
 	// Zones is the number of zones; 0 means none. NearMs and FarMs are round trips between them.
@@ -139,6 +140,7 @@ type world struct {
 	newestGroup       repository.GroupID                        // the highest consumer group id so far
 	deletedGroups     map[repository.GroupID]repository.GroupID // maps each deleted group to its successor
 	catalog           *catalog                                  // nil unless the run is managed
+	statefulRun       *statefulRun                              // nil unless the run is stateful
 	acted             actions
 	maintenanceRounds int
 	hash              uint64
@@ -178,6 +180,9 @@ func newWorld(s settings) *world {
 		w.catalog = newCatalog(w)
 		w.costlyState = costlyState{plans: map[leaseID]*workPlan{}, dueEarly: map[packetKey]bool{}, unordered: map[string]*sentPacket{}, left: map[poolMember]int64{}}
 		w.refundsLost = map[repository.GroupID]bool{}
+	}
+	if s.Stateful > 0 {
+		w.statefulRun = newStatefulRun(w)
 	}
 	w.oracle = newOracle(w)
 	for i := 1; i < n; i++ {
