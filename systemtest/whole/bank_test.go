@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -26,6 +27,9 @@ const (
 	bankGroup = "bank"
 	// bankMostPartitions ends the doublings.
 	bankMostPartitions = 24
+	// bankMostUnanswered limits a payer's orders without a receipt. A small backlog may admit only four in each 30 s, which is the
+	// longest retry delay, and all must be answered within callTimeout.
+	bankMostUnanswered = 16
 	// bankFinishLimit is how long the transfers may stand still without a fault.
 	bankFinishLimit = 3 * time.Minute
 )
@@ -130,9 +134,10 @@ func (b *bank) runRound() {
 func (b *bank) orderLoop(ctx context.Context, rng *rand.Rand) {
 	var calls sync.WaitGroup
 	defer calls.Wait()
+	unanswered := make([]atomic.Int64, *bankAccounts)
 	for ctx.Err() == nil {
 		payer, burst := rng.IntN(*bankAccounts), pick(rng, 1, 1, 2, 12)
-		for range burst {
+		for range min(burst, bankMostUnanswered-int(unanswered[payer].Load())) {
 			b.orders++
 			m := bankMessage{
 				ID: fmt.Sprint("t", b.orders), Payer: accountName(payer), Payee: accountName(payer + 1 + rng.IntN(min(3, *bankAccounts-1))),
@@ -140,7 +145,11 @@ func (b *bank) orderLoop(ctx context.Context, rng *rand.Rand) {
 				Timeout: pick(rng, time.Millisecond, 20*time.Millisecond, time.Second, 10*time.Second),
 			}
 			b.ordered[m.Payer]++
-			calls.Go(func() { b.order(m) })
+			unanswered[payer].Add(1)
+			calls.Go(func() {
+				b.order(m)
+				unanswered[payer].Add(-1)
+			})
 		}
 		sleep(time.Duration(rng.Int64N(int64(2 * time.Duration(burst) * time.Second / time.Duration(*bankRate)))))
 	}
