@@ -103,6 +103,7 @@ const causes = new Map<string, Cause>(
     max_in_flight: limit("At the limit of packets in flight", "max_in_flight"),
     no_room: { tone: "warning", label: "Waiting for disk space" },
     backlog_full: { tone: "warning", label: "The backlog is full" },
+    sends_full: { tone: "warning", label: "Its sends wait for a full repository" },
     dead_letters: { tone: "warning", label: "Dead letters", remedies: ["letters", "redrive"] },
     paused: { tone: "neutral", label: "The group is paused", remedies: ["resume"] },
     tenant_paused: { tone: "neutral", label: "The tenant is paused", remedies: ["tenant"] },
