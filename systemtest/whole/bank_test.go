@@ -75,6 +75,7 @@ func openBank(t *testing.T, seed uint64) *bank {
 	u := &randomUser{tally: &tally{counts: map[string]int{}}, t: t, logger: testLogger(), random: rand.New(rand.NewPCG(seed, 1))}
 	u.cluster = newSecuredCluster(t, 3, rng, u.logger, config.Default().Seed, newSecrets(t), 0)
 	u.ctx, u.stop = context.WithCancel(t.Context())
+	u.beforeFault = make(chan struct{})
 	sleep(recoveryTime) // the partitions get their copies
 	settings := map[string]any{}
 	if seed%2 == 1 {
@@ -118,9 +119,12 @@ func (b *bank) runRound() {
 			defer doubling.Wait()
 			if b.operator.target < bankMostPartitions {
 				b.operator.target *= 2
-				doubling.Go(func() { b.operator.double(false) })
+				doubling.Go(func() {
+					<-b.beforeFault
+					b.operator.double(false)
+				})
 			}
-			inject(pick(b.rng, suspension, orderlyRestart, movedLeaders))
+			inject(pick(b.rng, powerLoss, suspension, orderlyRestart, movedLeaders))
 		},
 	}
 	for _, i := range b.rng.Perm(len(faults)) {
@@ -130,7 +134,8 @@ func (b *bank) runRound() {
 	}
 }
 
-// orderLoop orders transfers between neighbours, in bursts. So each pair of accounts has several sends under way, in both directions.
+// orderLoop orders transfers between neighbours, in bursts. So a pair of accounts has several sends under way.
+// It orders more in the moments before a fault, so that the fault hits sends without a receipt.
 func (b *bank) orderLoop(ctx context.Context, rng *rand.Rand) {
 	var calls sync.WaitGroup
 	defer calls.Wait()
@@ -151,7 +156,10 @@ func (b *bank) orderLoop(ctx context.Context, rng *rand.Rand) {
 				unanswered[payer].Add(-1)
 			})
 		}
-		sleep(time.Duration(rng.Int64N(int64(2 * time.Duration(burst) * time.Second / time.Duration(*bankRate)))))
+		end := time.Now().Add(time.Duration(rng.Int64N(int64(2 * time.Duration(burst) * time.Second / time.Duration(*bankRate)))))
+		for again := true; again; again = time.Now().Before(end) && !b.rushes.isOpen() {
+			sleep(min(time.Until(end), 20*time.Millisecond))
+		}
 	}
 }
 
