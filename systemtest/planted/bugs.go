@@ -300,8 +300,8 @@ var bugs = []bug{
 	},
 	{
 		name: "a repeated settlement publishes its next packets again", promise: "next",
-		file: "actors/repository/settle.go",
-		old:  "m.settled, m.heldTenant = settledRange{}, nil", new: "m.heldTenant = nil",
+		file: "actors/repository/apply.go",
+		old:  "m.settled = settledRange{} // only the commands directly after a settlement belong to it", new: "_ = m.settled",
 		pkg: "actors/repository", test: "TestNextPacketsArePublishedOnce",
 	},
 	{

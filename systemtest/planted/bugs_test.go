@@ -40,7 +40,7 @@ func TestEveryGuaranteeHasABug(t *testing.T) {
 		{"does not hold up the others", "a busy repository is leased ahead of those that wait"},
 		{"overloaded", "a full intake budget admits each repository's first packet"},
 		{"limits", "a share is lent whole if any of the limit is free"},
-		{"Next packets", "a repeated settlement publishes its next packets again"},
+		{"next packets", "a repeated settlement publishes its next packets again"},
 		{"one result", "a call's id is forgotten before its result"},
 	}
 	page := string(testkit.Must(os.ReadFile("../../docs/start/guarantees.md")))
