@@ -130,7 +130,7 @@ def test_a_publisher_takes_timedeltas(node, repo, group):
 def test_administration_takes_timedeltas(client):
     group = client.admin.create_group("timed", lease=MINUTE, kind_result_ttl={"a": timedelta(days=1)})
     assert (group["lease"], group["kind_result_ttl"]) == (60, {"a": 86400})
-    with pytest.raises(InvalidArgumentError, match="timedelta cannot be sent"):
+    with pytest.raises(InvalidArgumentError, match="max_attempts: is timedelta"):
         client.admin.create_group("untimed", max_attempts=MINUTE)
 
 
