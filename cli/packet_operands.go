@@ -66,10 +66,10 @@ func unconfirmedPacket(ctx context.Context, cmd *command.Invocation, shown strin
 	at := 1 + strings.Index(shown[1:], "#")
 	name, id := shown[:at], shown[at+1:]
 	q := &waystationv1.GetRepositoryRequest{RepoId: shown}
-	switch code, _ := cmd.Node.InvokeWithCode(ctx, waystationv1.Waystation_GetRepository_FullMethodName, q, &waystationv1.GetRepositoryResponse{}, nil); code {
-	case codes.OK:
+	switch code, err := cmd.Node.InvokeWithCode(ctx, waystationv1.Waystation_GetRepository_FullMethodName, q, &waystationv1.GetRepositoryResponse{}, nil); {
+	case code == codes.OK:
 		return packetName{}, command.Usagef("%s: %q is a repository: add a packet's id or sequence", cmd.Name(), shown)
-	case codes.NotFound:
+	case code == codes.NotFound && strings.HasPrefix(err.Error(), "repo_id:"): // otherwise the namespace is missing
 		return packetName{}, fmt.Errorf("%s: %q has no unordered packet with the id %q%s: it was never sent, or is finished and forgotten. Name an ordered packet with two words: %s %s",
 			cmd.Name(), name, id, cmd.Node.InNamespace(ctx), command.ShellWord(name), command.ShellWord(id))
 	}

@@ -60,6 +60,12 @@ func TestUnorderedDeadLetterIsFoundAfterItsIDHasEnded(t *testing.T) {
 	testkit.Prints(t, "lookup", "[{dead}]", lookup.Groups)
 }
 
+func TestNameAndIDInAnUnknownNamespace(t *testing.T) {
+	startNode(t)
+	r := line(t, "", "cancel q#i --namespace typo")
+	testkit.Equal(t, "answer", r, line(t, "", "cancel q i --namespace typo"))
+}
+
 func TestUnknownOrForbiddenNameAndIDGivesTheRealError(t *testing.T) {
 	isolate(t)
 	root := startTeamNode(t, newCertFolder(t), "")

@@ -14,7 +14,8 @@ import (
 // wantSeries compares a group's series whose names have a prefix. It leaves out that prefix, the group's labels, and the series that are 0.
 func (c *client) wantSeries(prefix, namespace, group string, want ...string) {
 	c.t.Helper()
-	response := testkit.Must(c.web.Get(endpoint + "/metrics"))
+	response, err := c.web.Get(endpoint + "/metrics")
+	testkit.NoError(c.t, err)
 	defer response.Body.Close()
 	var got []string
 	labels := fmt.Sprintf("group=%q,namespace=%q", group, namespace)

@@ -8,9 +8,11 @@ import "google.golang.org/protobuf/encoding/protowire"
 // Limits of a settlement. Below LevelState, it may publish only MaxOldNextPackets and MaxOldNextBytes.
 const (
 	// MaxNextPackets is the maximum number of packets that one settlement may publish, and of timers that it may cancel.
-	MaxNextPackets, MaxOldNextPackets = 1000, 16
+	MaxNextPackets    = 1000
+	MaxOldNextPackets = 16
 	// MaxNextBytes limits the total encoded size of the packets that one settlement publishes.
-	MaxNextBytes, MaxOldNextBytes = 4 << 20, 1 << 20
+	MaxNextBytes    = 4 << 20
+	MaxOldNextBytes = 1 << 20
 	// MaxDepth is the default limit of a chain in which the settlement of each packet publishes the next. A packet at this depth cannot
 	// publish another.
 	MaxDepth = 16

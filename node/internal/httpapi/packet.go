@@ -79,7 +79,7 @@ func (r *jsonReader) packet(p *wire.PacketFields, l *wire.Limits) {
 				p.CRC = r.uint32()
 			}
 		default:
-			r.fail("is not a field of a packet; %s", octetStreamHint)
+			r.fail("is not a field of a packet, such as text, kind or packet_id; %s", octetStreamHint)
 		}
 	})
 	if r.err != nil {

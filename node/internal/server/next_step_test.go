@@ -103,26 +103,27 @@ func nextOnAStream(t *testing.T, h keyHolder) {
 	stream := h.openWork()
 	h.must("Publish", `{"packet":{"repo_id":"r","packet_id":"push"}}`, nil)
 	s := done(receiveUntil(t, stream, (*waystationv1.WorkResponse).GetDeliveries)[0])
-	s.Result, s.Next = make([]byte, 1<<20), []*waystationv1.CodePacket{{Content: make([]byte, wire.MaxNextBytes-4)}} // both have the maximum size
+	quarter := &waystationv1.CodePacket{Content: make([]byte, wire.MaxNextBytes/4-4)}
+	s.Result, s.Next = make([]byte, 1<<20), []*waystationv1.CodePacket{quarter, quarter, quarter, quarter} // both have the maximum size
 	testkit.NoError(t, stream.Send(&waystationv1.WorkRequest{Settlements: []*waystationv1.Settlement{s, s}}))
 	p := receiveUntil(t, stream, (*waystationv1.WorkResponse).GetDeliveries)[0].GetPacket()
 	testkit.Prints(t, "size and depth", "1048572 1", len(p.GetContent()), p.GetDepth())
-	h.wantHead("r", 2)
+	h.wantHead("r", 5)
 }
 
 func nextRefused(t *testing.T, h keyHolder) {
 	h.must("Publish", `{"packet":{"repo_id":"r","packet_id":"push"}}`, nil)
 	d := h.pullOne("ci")
-	half := `{"content":"` + strings.Repeat("AAAA", 200_000) + `"}`
+	half := `{"content":"` + strings.Repeat("AAAA", 800_000) + `"}`
 	for packets, field := range map[string]string{
-		`{},{"repo_id":"other"}`:                               "next[1].repo_id",
-		`{"unordered":true}`:                                   "next[0].unordered",
+		`{},{"repo_id":"` + strings.Repeat("r", 513) + `"}`: "next[1].repo_id",
+		`{"unordered":true}`: "next[0].unordered",
 		`{"position":{"producer":"p","epoch":1,"sequence":1}}`: "next[0].position",
 		`{"packet_id":"x","id_by_content":true}`:               "next[0].packet_id",
 		`{"content_crc32c":1}`:                                 "next[0].content_crc32c",
 		`{"deliver_after":"31536000s"}`:                        "next[0].deliver_after",
 		`{"kind":"` + strings.Repeat("k", 65) + `"}`:           "next[0].kind",
-		strings.Repeat("{},", 16) + "{}":                       "next",
+		strings.Repeat("{},", 1000) + "{}":                     "next",
 		half + "," + half:                                      "next",
 	} {
 		e := h.settleWith("ci", d, `"outcome":"DONE","next":[`+packets+`]`).GetError()
