@@ -36,7 +36,7 @@ func (w *worker) extendLease(ctx context.Context, d *Delivery, length time.Durat
 	if err := w.withLease(d, func(l *leasedLane) { lasts = l.expiresAt >= until }); err != nil || lasts {
 		return err
 	}
-	if err := w.c.requireLevel(ctx, &w.c.levels.queues, wire.LevelQueues, "ExtendLease", "update all nodes"); err != nil {
+	if err := w.c.requireLevel(ctx, &w.c.levels.supported, wire.LevelQueues, "ExtendLease", "update all nodes"); err != nil {
 		return err
 	}
 	request := &waystationv1.RenewRequest{Group: w.cfg.group, Leases: []*waystationv1.LeaseRef{

@@ -12,14 +12,19 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// featureLevels remembers that the cluster is new enough for unordered packets, follow-up packets and group
-// limits. A negative answer is not remembered, because the cluster may be updated at any time.
+// featureLevels remembers the highest feature levels that the cluster has reported. A level that is too low is asked for again,
+// because the cluster may be updated at any time.
 type featureLevels struct {
-	supported atomic.Bool // all nodes support the level; the cluster switches to it when a sender first needs it
-	inUse     atomic.Bool
-	queues    atomic.Bool // all nodes support wire.LevelQueues
-	wide      atomic.Bool // all nodes support fifoqueue.Level
-	timers    atomic.Bool // all nodes support wire.LevelState
+	supported highestLevel // by all nodes; the cluster switches to a level when a sender first needs it
+	inUse     highestLevel
+}
+
+type highestLevel struct{ atomic.Uint32 }
+
+func (h *highestLevel) raise(level uint32) {
+	for old := h.Load(); old < level && !h.CompareAndSwap(old, level); {
+		old = h.Load()
+	}
 }
 
 // checkSupport returns an error if p uses a field that an older node in the cluster would silently ignore.
@@ -28,9 +33,9 @@ func (c *Client) checkSupport(ctx context.Context, p *Packet) error {
 	case p.isTimer():
 		return c.requireTimers(ctx)
 	case fifoqueue.WidePrefix(p.RepoID) != "": // an older node would store it in the wrong partition
-		return c.requireLevel(ctx, &c.levels.wide, fifoqueue.Level, "a message of a FIFO queue with DeduplicationScope=queue", "update all nodes")
+		return c.requireLevel(ctx, &c.levels.supported, fifoqueue.Level, "a message of a FIFO queue with DeduplicationScope=queue", "update all nodes")
 	case p.IDWindow != 0 || p.ForgetIdle:
-		return c.requireLevel(ctx, &c.levels.queues, wire.LevelQueues, "a packet with IDWindow or ForgetIdle", "update all nodes")
+		return c.requireLevel(ctx, &c.levels.supported, wire.LevelQueues, "a packet with IDWindow or ForgetIdle", "update all nodes")
 	case p.Unordered:
 		return c.requireSupport(ctx, "an unordered packet")
 	case p.IDByContent:
@@ -40,7 +45,7 @@ func (c *Client) checkSupport(ctx context.Context, p *Packet) error {
 }
 
 func (c *Client) requireTimers(ctx context.Context) error {
-	return c.requireLevel(ctx, &c.levels.timers, wire.LevelState, "a timer", "update all nodes")
+	return c.requireLevel(ctx, &c.levels.supported, wire.LevelState, "a timer", "update all nodes")
 }
 
 // requireSupport returns an error unless all nodes are new enough for the feature. It blocks to ask
@@ -55,13 +60,13 @@ func (c *Client) requireInUse(ctx context.Context, feature string) error {
 	return c.requireLevel(ctx, &c.levels.inUse, wire.LevelCostly, feature, "update all nodes, then run `waystation upgrade`")
 }
 
-func (c *Client) requireLevel(ctx context.Context, reached *atomic.Bool, level int, feature, remedy string) error {
-	if reached.Load() {
+func (c *Client) requireLevel(ctx context.Context, known *highestLevel, level uint32, feature, remedy string) error {
+	if known.Load() >= level {
 		return nil
 	}
 	err := c.invokeUntil(ctx, c.fetchLevels, func() bool { return true })
 	switch {
-	case reached.Load():
+	case known.Load() >= level:
 		return nil
 	case err == nil || ErrorCode(err) == CodeUnimplemented:
 		return &Error{Code: CodeUnimplemented, Message: fmt.Sprintf("%s needs the cluster's feature level %d: %s", feature, level, remedy)}
@@ -76,20 +81,7 @@ func (c *Client) fetchLevels(ctx context.Context, s waystationv1.WaystationClien
 	if err == nil && resp.GetClusterId() == "" {
 		return &Error{Code: CodeUnavailable, Message: "the node has not joined its cluster yet", RetryAfter: 100 * time.Millisecond}
 	}
-	if max(resp.GetFeatureLevel(), resp.GetSupportedFeatureLevel()) >= wire.LevelCostly {
-		c.levels.supported.Store(true)
-	}
-	if max(resp.GetFeatureLevel(), resp.GetSupportedFeatureLevel()) >= wire.LevelQueues {
-		c.levels.queues.Store(true)
-	}
-	if max(resp.GetFeatureLevel(), resp.GetSupportedFeatureLevel()) >= fifoqueue.Level {
-		c.levels.wide.Store(true)
-	}
-	if max(resp.GetFeatureLevel(), resp.GetSupportedFeatureLevel()) >= wire.LevelState {
-		c.levels.timers.Store(true)
-	}
-	if resp.GetFeatureLevel() >= wire.LevelCostly {
-		c.levels.inUse.Store(true)
-	}
+	c.levels.supported.raise(max(resp.GetFeatureLevel(), resp.GetSupportedFeatureLevel()))
+	c.levels.inUse.raise(resp.GetFeatureLevel())
 	return err
 }

@@ -184,7 +184,7 @@ func (s *GroupSettings) checkKnown(answer *waystationv1.GroupSettings) error {
 // update, because a node that ignores RatePeriod would apply RateLimit per second.
 func (s *GroupSettings) checkSupport(ctx context.Context, c *Client) error {
 	if isSet(s.Stateful) || isSet(s.StateTTL) || isSet(s.MaxDepth) {
-		return c.requireLevel(ctx, &c.levels.timers, wire.LevelState, "Stateful, StateTTL or MaxDepth", "update all nodes")
+		return c.requireLevel(ctx, &c.levels.supported, wire.LevelState, "Stateful, StateTTL or MaxDepth", "update all nodes")
 	}
 	if isSet(s.NewestBy) || isSet(s.Debounce) || isSet(s.DebounceMax) || isSet(s.StopSuperseded) ||
 		isSet(s.Budget) || isSet(s.MaxInFlight) || s.RatePeriod != nil && *s.RatePeriod > time.Second {

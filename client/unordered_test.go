@@ -36,7 +36,7 @@ func TestUnorderedPacketIsResentUnderItsIDWithoutAPosition(t *testing.T) {
 func TestUnorderedPacketsShareALaneForEachPartition(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		c := offlineClient(t, "a:1")
-		c.levels.supported.Store(true)
+		c.levels.supported.Store(wire.LevelCostly)
 		m := &leaderMap{seed: 7, leaders: make([]partitionLeader, 4)}
 		c.leaderMap.Store(m)
 		for i := range 200 {
