@@ -113,8 +113,8 @@ func (b *Batch[T]) Overtake() {
 	b.stepInFlight = false
 }
 
-// donePrefix returns the end of the done items that the next step can settle within maxStepBytes. The size
-// is that of these items, or exceeds the limit. The end never separates an item from the following one that it needs.
+// donePrefix returns the end of the done items that the next step can settle within maxStepBytes. Items that WithFollowing
+// joins are never split between steps. The size counts all examined items, so it exceeds the limit if the limit has ended the prefix.
 func (b *Batch[T]) donePrefix() (to, size int) {
 	to = b.durableEnd
 	for i := to; i < b.stopIndex && b.items[i].done; i++ {

@@ -15,11 +15,11 @@ import (
 // for that target. Like a timer, the queue has a place in an index by time, and the leader works on it once it is due (package due).
 //
 // The leader publishes the queue's packets as an ordinary producer, with positions that are stored in the queue. So the target keeps
-// their order and drops resends, whoever leads either partition, and also after a split. A sent command then deletes the accepted packets.
+// their order and drops resends, also after an election or a split. The command cmdSent then deletes the accepted packets from the queue.
 // An empty queue is deleted. The next one starts a higher epoch, which fences the late resends of former leaders.
 //
 // A source whose waiting sends have reached the limits of a backlog gets no leases, so no settlement is refused and no handler runs in
-// vain. Such a source cannot shrink. It therefore accepts all sends, or else two repositories could wait for each other for ever.
+// vain. Without leases its backlog cannot shrink, so it accepts all incoming sends. Otherwise two full repositories could deadlock.
 
 const (
 	// fullSendsRetryMs is how long a lane waits whose repository has too many waiting sends.

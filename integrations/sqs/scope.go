@@ -26,7 +26,7 @@ func (o *op) newPrefix(name, scope string) (string, error) {
 	return "sqs/" + name + "/" + incarnation + "/", nil
 }
 
-// scope returns the DeduplicationScope that is in effect. The label has the one that a client has asked for.
+// scope returns the DeduplicationScope that is in effect. It can differ from the requested scope in the queue's label.
 func (q *queue) scope() string {
 	if fifoqueue.WidePrefix(q.prefix) == "" {
 		return "messageGroup"
