@@ -4,6 +4,7 @@ import (
 	"sync"
 
 	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/wire"
 )
 
@@ -11,7 +12,7 @@ import (
 // the log, the followers, the spill, snapshots and backups carry the packed bytes.
 type packer struct {
 	partition *Partition
-	allowed   bool // true if the partition has reached repository.LevelPacked and Config.NeverPack is not set
+	allowed   bool // true if the partition has reached feature.Packed and Config.NeverPack is not set
 	// owed is how many more bytes must be compressed to reach the configured fraction. Packets are compressed while it is positive.
 	owed float64
 
@@ -51,7 +52,7 @@ func (k *packer) pack(p *wire.Packet) []byte {
 
 func (k *packer) currentShare() float64 {
 	if !k.allowed && !k.partition.relay.cfg.NeverPack { // a true result is cached, because the feature level never decreases
-		k.partition.Read(func(m *repository.View) { k.allowed = m.Config().FeatureLevel >= repository.LevelPacked })
+		k.partition.Read(func(m *repository.View) { k.allowed = m.Config().FeatureLevel >= feature.Packed })
 	}
 	switch share := k.partition.relay.cfg.PackShare; {
 	case !k.allowed:

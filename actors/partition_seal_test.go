@@ -12,6 +12,7 @@ import (
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/internal/cadence"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/partition"
 	"github.com/waystation/waystation/internal/testkit"
 	"github.com/waystation/waystation/internal/testkit/fakeraft"
@@ -136,7 +137,7 @@ func TestBarrierThatSpansTheSealFails(t *testing.T) {
 func TestSealFailsBelowItsLevel(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
 		h := newHarness(t, nil)
-		h.configure(func(c *repository.Config) { c.FeatureLevel = repository.LevelTenants })
+		h.configure(func(c *repository.Config) { c.FeatureLevel = feature.Tenants })
 		testkit.Equal(t, "fails", h.partition("r").Seal(t.Context()) != nil, true)
 		testkit.Equal(t, "sequence", h.publish(actorstest.PlainPacket("r", "x"))[0].seq, 1)
 	})

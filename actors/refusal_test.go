@@ -11,6 +11,7 @@ import (
 	"github.com/waystation/waystation/actors/internal/actorstest"
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	"github.com/waystation/waystation/internal/testkit"
 	"github.com/waystation/waystation/internal/testkit/fakeraft"
@@ -59,7 +60,7 @@ func TestHoldRefusesOnlyNewPackets(t *testing.T) {
 func TestOnlyOldRepositoriesKeepOddNames(t *testing.T) {
 	withRelay(t, nil, func(t *testing.T, h *relayHarness) {
 		const old, late = "e\u0301", "a\u0301"
-		h.configure(func(c *repository.Config) { c.FeatureLevel = repository.LevelCorrected - 1 })
+		h.configure(func(c *repository.Config) { c.FeatureLevel = feature.NameRules - 1 })
 		testkit.Equal(t, "old name", h.publish(actorstest.PlainPacket(old, "x"))[0].code(), "OK")
 		testkit.Equal(t, "before the level", testkit.Must(h.relay.Spelling(late)), repository.SpellingOpen)
 		h.configure(func(*repository.Config) {})

@@ -8,6 +8,7 @@ import (
 
 	"github.com/waystation/waystation/internal/command"
 	"github.com/waystation/waystation/internal/protocol/apijson"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
@@ -16,7 +17,7 @@ func runCancel(ctx context.Context, cmd *command.Invocation) error {
 	chain := cmd.Bool("chain", false, "also withdraw the next packets that descend from this one, even if it is finished")
 	p, err := parsePacketOperands(ctx, cmd, "")
 	if err == nil && *chain {
-		err = requireSupport(ctx, cmd, command.LevelTenants, "--chain")
+		err = requireSupport(ctx, cmd, feature.Tenants, "--chain")
 	}
 	if err != nil {
 		return err
@@ -25,7 +26,7 @@ func runCancel(ctx context.Context, cmd *command.Invocation) error {
 		if *group == "" { // refuse an empty value, so that an unset shell variable does not cancel the packet in all groups
 			return command.Usagef("cancel: --group has no value: give one, or leave it out")
 		}
-		if err := requireSupport(ctx, cmd, command.LevelCostly, "--group"); err != nil {
+		if err := requireSupport(ctx, cmd, feature.CancelInGroup, "--group"); err != nil {
 			return err
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/waystation/waystation/internal/protocol/feature"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
@@ -75,7 +76,7 @@ func (c *Client) CancelIDInGroup(ctx context.Context, repo, packetID, group stri
 func (c *Client) cancelInGroup(ctx context.Context, req *waystationv1.CancelPacketRequest) (*Cancellation, error) {
 	err := invalidArgument("group", "is empty: name a group, or use Cancel for all groups")
 	if req.GetGroup() != "" {
-		err = c.requireSupport(ctx, "a cancel in one group")
+		err = c.requireSupport(ctx, feature.CancelInGroup, "a cancel in one group")
 	}
 	if err != nil {
 		return nil, fmt.Errorf("cancel a packet in %s: %w", req.GetRepoId(), err)

@@ -7,8 +7,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/fifoqueue"
-	"github.com/waystation/waystation/internal/protocol/wire"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
@@ -33,34 +33,34 @@ func (c *Client) checkSupport(ctx context.Context, p *Packet) error {
 	case p.isTimer():
 		return c.requireTimers(ctx)
 	case fifoqueue.WidePrefix(p.RepoID) != "": // an older node would store it in the wrong partition
-		return c.requireLevel(ctx, &c.levels.supported, fifoqueue.Level, "a message of a FIFO queue with DeduplicationScope=queue", "update all nodes")
+		return c.requireSupport(ctx, feature.QueueIDs, "a message of a FIFO queue with DeduplicationScope=queue")
 	case p.IDWindow != 0 || p.ForgetIdle:
-		return c.requireLevel(ctx, &c.levels.supported, wire.LevelQueues, "a packet with IDWindow or ForgetIdle", "update all nodes")
+		return c.requireSupport(ctx, feature.Queues, "a packet with IDWindow or ForgetIdle")
 	case p.Unordered:
-		return c.requireSupport(ctx, "an unordered packet")
+		return c.requireSupport(ctx, feature.Unordered, "an unordered packet")
 	case p.IDByContent:
-		return c.requireSupport(ctx, "an id by content")
+		return c.requireSupport(ctx, feature.Unordered, "an id by content")
 	}
 	return nil
 }
 
 func (c *Client) requireTimers(ctx context.Context) error {
-	return c.requireLevel(ctx, &c.levels.supported, wire.LevelState, "a timer", "update all nodes")
+	return c.requireSupport(ctx, feature.Timers, "a timer")
 }
 
 // requireSupport returns an error unless all nodes are new enough for the feature. It blocks to ask
 // the cluster, unless an earlier call has confirmed the support.
-func (c *Client) requireSupport(ctx context.Context, feature string) error {
-	return c.requireLevel(ctx, &c.levels.supported, wire.LevelCostly, feature, "update all nodes")
+func (c *Client) requireSupport(ctx context.Context, level uint32, what string) error {
+	return c.requireLevel(ctx, &c.levels.supported, level, what, "update all nodes")
 }
 
 // requireInUse returns an error unless the cluster has already switched the feature on. A sender's
 // first use of a feature switches it on, but a worker's does not.
-func (c *Client) requireInUse(ctx context.Context, feature string) error {
-	return c.requireLevel(ctx, &c.levels.inUse, wire.LevelCostly, feature, "update all nodes, then run `waystation upgrade`")
+func (c *Client) requireInUse(ctx context.Context, what string) error {
+	return c.requireLevel(ctx, &c.levels.inUse, feature.NextPackets, what, "update all nodes, then run `waystation upgrade`")
 }
 
-func (c *Client) requireLevel(ctx context.Context, known *highestLevel, level uint32, feature, remedy string) error {
+func (c *Client) requireLevel(ctx context.Context, known *highestLevel, level uint32, what, remedy string) error {
 	if known.Load() >= level {
 		return nil
 	}
@@ -69,7 +69,7 @@ func (c *Client) requireLevel(ctx context.Context, known *highestLevel, level ui
 	case known.Load() >= level:
 		return nil
 	case err == nil || ErrorCode(err) == CodeUnimplemented:
-		return &Error{Code: CodeUnimplemented, Message: fmt.Sprintf("%s needs the cluster's feature level %d: %s", feature, level, remedy)}
+		return &Error{Code: CodeUnimplemented, Message: fmt.Sprintf("%s needs the cluster's feature level %d: %s", what, level, remedy)}
 	case ctx.Err() != nil:
 		return errors.Join(&Error{Code: CodeUnavailable, Message: "not sent: no node has reported the cluster's feature level"}, err)
 	}

@@ -8,7 +8,7 @@ import (
 
 	"google.golang.org/protobuf/types/known/durationpb"
 
-	"github.com/waystation/waystation/internal/protocol/wire"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
@@ -184,11 +184,11 @@ func (s *GroupSettings) checkKnown(answer *waystationv1.GroupSettings) error {
 // update, because a node that ignores RatePeriod would apply RateLimit per second.
 func (s *GroupSettings) checkSupport(ctx context.Context, c *Client) error {
 	if isSet(s.Stateful) || isSet(s.StateTTL) || isSet(s.MaxDepth) {
-		return c.requireLevel(ctx, &c.levels.supported, wire.LevelState, "Stateful, StateTTL or MaxDepth", "update all nodes")
+		return c.requireSupport(ctx, feature.State, "Stateful, StateTTL or MaxDepth")
 	}
 	if isSet(s.NewestBy) || isSet(s.Debounce) || isSet(s.DebounceMax) || isSet(s.StopSuperseded) ||
 		isSet(s.Budget) || isSet(s.MaxInFlight) || s.RatePeriod != nil && *s.RatePeriod > time.Second {
-		return c.requireSupport(ctx, "NewestBy, Budget, MaxInFlight or RatePeriod")
+		return c.requireSupport(ctx, feature.ExactLimits, "NewestBy, Budget, MaxInFlight or RatePeriod")
 	}
 	return nil
 }

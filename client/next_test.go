@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/waystation/waystation/internal/protocol/wire"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/testkit"
 )
 
@@ -15,7 +15,7 @@ func TestNextPacketsAreSentOnlyWithDoneAndTheCostAlways(t *testing.T) {
 	for name, opts := range map[string][]WorkOption{"plain": nil, "timeout": {WithPacketTimeout(time.Minute)}} {
 		t.Run(name, func(t *testing.T) {
 			withScript(t, "a:1", func(t *testing.T, s *scriptedClient) {
-				s.atLevel(wire.LevelCostly, wire.LevelCostly)
+				s.atLevel(feature.NextPackets, feature.NextPackets)
 				w := s.worker(opts...)
 				for repo, want := range map[string]string{
 					"done":   `outcome:DONE cost:9 next{kind:"summary" content_crc32c:0} next{packet_id:"id" content_crc32c:0}`,
@@ -36,7 +36,7 @@ func TestNextPacketsAreSentOnlyWithDoneAndTheCostAlways(t *testing.T) {
 
 func TestNextPacketsThatCannotBePublishedFailThePacket(t *testing.T) {
 	withScript(t, "a:1", func(t *testing.T, s *scriptedClient) {
-		s.atLevel(wire.LevelCostly, wire.LevelCostly)
+		s.atLevel(feature.NextPackets, feature.NextPackets)
 		w := s.worker()
 		finish := func(repo string) {
 			h := w.starts(repo)
@@ -60,7 +60,7 @@ func TestNextPacketsThatCannotBePublishedFailThePacket(t *testing.T) {
 
 func TestFallbackDropsTheHandlersNextPackets(t *testing.T) {
 	withScript(t, "a:1", func(t *testing.T, s *scriptedClient) {
-		s.atLevel(wire.LevelCostly, wire.LevelCostly)
+		s.atLevel(feature.NextPackets, feature.NextPackets)
 		var next recorder[int]
 		w := s.worker(WithFallback(func(_ context.Context, d *Delivery) error { next.add(len(d.next)); return nil }))
 		w.send(grantOf("r", 1))

@@ -8,6 +8,7 @@ import (
 
 	"google.golang.org/grpc/codes"
 
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/partition"
 	"github.com/waystation/waystation/internal/protocol/wire"
 	"github.com/waystation/waystation/internal/testkit"
@@ -16,7 +17,7 @@ import (
 
 func TestUnorderedPacketIsResentUnderItsIDWithoutAPosition(t *testing.T) {
 	withScript(t, "a:1", func(t *testing.T, s *scriptedClient) {
-		s.atLevel(10, wire.LevelCostly)
+		s.atLevel(10, feature.Unordered)
 		out := background(func() []any {
 			return testkit.Values(s.Publish(t.Context(), &Packet{RepoID: "r", Unordered: true, Cost: 5}))
 		})
@@ -36,7 +37,7 @@ func TestUnorderedPacketIsResentUnderItsIDWithoutAPosition(t *testing.T) {
 func TestUnorderedPacketsShareALaneForEachPartition(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		c := offlineClient(t, "a:1")
-		c.levels.supported.Store(wire.LevelCostly)
+		c.levels.supported.Store(feature.Unordered)
 		m := &leaderMap{seed: 7, leaders: make([]partitionLeader, 4)}
 		c.leaderMap.Store(m)
 		for i := range 200 {
@@ -67,7 +68,7 @@ func TestPacketModesAreChecked(t *testing.T) {
 
 func TestCallWaitsUnderTheStoredNameAndReportsASuccessor(t *testing.T) {
 	withScript(t, "a:1", func(t *testing.T, s *scriptedClient) {
-		s.atLevel(wire.LevelCostly, wire.LevelCostly)
+		s.atLevel(feature.Unordered, feature.Unordered)
 		long := wire.UnorderedRepo("r", "id")
 		out := background(func() []any {
 			return testkit.Values(s.Call(t.Context(), &Packet{RepoID: "r", Unordered: true, IDByContent: true}, "g"))

@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"os"
+
+	"github.com/waystation/waystation/internal/protocol/feature"
 )
 
 // The format versions that this program reads and writes. Raise one when an older program would
@@ -15,34 +17,21 @@ const (
 	// DetachedLogFormat is the format of a log whose retired files may hold detached entries, and so must not be deleted at a start.
 	DetachedLogFormat = 3
 
-	// PackedStateFormat is the format version of a state, an export or a backup that may hold compressed packets.
-	PackedStateFormat = 14
-
-	// CombinedStateFormat is the format of a state, an export or a backup that may hold the records of feature level 13.
-	CombinedStateFormat = 15
-
-	// FinishedStateFormat is the format of a state, an export or a backup that may hold the records of feature level 14.
-	FinishedStateFormat = 16
-
-	// TenantsStateFormat is the format of a state, an export or a backup that may hold the records of feature level 15.
-	TenantsStateFormat = 17
-
-	// SplitStateFormat is the format of a state, an export or a backup that may hold the records of feature level 16.
-	SplitStateFormat = 18
-
-	// QueuesStateFormat is the format of a state, an export or a backup that may hold the records of feature level 17.
-	QueuesStateFormat = 19
-
-	// ProgressStateFormat is the format of a state, an export or a backup that may hold the records of feature level 18.
-	ProgressStateFormat = 20
-
-	// WithdrawnStateFormat is the format of a state, an export or a backup that may hold the records of feature level 19.
-	WithdrawnStateFormat = 21
-
 	// newestStateFormat is the highest version that RaiseStateFormat may write. Records of version 6 are read
 	// unchanged.
-	newestStateFormat = WithdrawnStateFormat
+	newestStateFormat = StateFormat + 1 + feature.Newest - feature.StoredLevel
 )
+
+// StateFormatOf returns the format of a state that may hold the records of a feature level. Each level from feature.StoredLevel on has its own.
+func StateFormatOf(level uint32) int { return StateFormat + max(1+int(level)-feature.StoredLevel, 0) }
+
+// ExportFormatOf is like StateFormatOf, for an export or a backup. Below feature.Packed, these all have the same format.
+func ExportFormatOf(level uint32) uint32 {
+	if level < feature.Packed {
+		return StateFormat
+	}
+	return uint32(StateFormatOf(level))
+}
 
 const formatFile = "FORMAT"
 

@@ -7,6 +7,7 @@ import (
 
 	"github.com/waystation/waystation/actors/internal/actorstest"
 	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/internal/protocol/feature"
 )
 
 // limited returns a harness whose group has a rate limit, with n packets in each of repos
@@ -146,7 +147,7 @@ func TestRateLimitWorkerLeaves(t *testing.T) {
 func TestRateLimitFollowsLeadership(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
 		d := newDeliveryHarness(t, nil)
-		d.useLevelBefore(repository.LevelCostly) // from that level on, partitions borrow their shares
+		d.useLevelBefore(feature.ExactLimits) // from that level on, partitions borrow their shares
 		d.group("g", func(c *repository.GroupConfig) { c.RateLimit = 100 })
 		d.fill(100, 40)
 		other := d.relay.Partitions()[1].Group()

@@ -7,6 +7,7 @@ import (
 	"github.com/waystation/waystation/actors/internal/nocopy"
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/internal/protocol/feature"
 )
 
 // laneKey names a lane of a partition.
@@ -36,7 +37,7 @@ func (pl *partitionLeader) loadLeases(term uint64, stop <-chan struct{}) bool {
 					byID[c.ID] = c
 				}
 			}
-			if logsTimeLeft = m.Config().FeatureLevel >= repository.LevelProgress; err == nil {
+			if logsTimeLeft = m.Config().FeatureLevel >= feature.TimeLeft; err == nil {
 				times, err = storedTimes(m, open)
 			}
 			return err

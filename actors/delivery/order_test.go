@@ -9,6 +9,7 @@ import (
 	"github.com/waystation/waystation/actors/query"
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/wire"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
@@ -75,7 +76,7 @@ func TestFailureInMidBatchKeepsTheOrder(t *testing.T) {
 func TestDoneOutOfOrder(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
 		d := newDeliveryHarness(t, nil)
-		d.useLevelBefore(repository.LevelQueues)
+		d.useLevelBefore(feature.Queues)
 		d.send("r", 4)
 		w := d.open(SessionConfig{Credit: 100})
 		b := w.want(4, "[1 2 3 4]")
@@ -94,7 +95,7 @@ func TestDoneOutOfOrder(t *testing.T) {
 func TestDoneBehindAFailureGoesBack(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
 		d := newDeliveryHarness(t, nil)
-		d.useLevelBefore(repository.LevelQueues)
+		d.useLevelBefore(feature.Queues)
 		d.send("r", 3)
 		w := d.open(SessionConfig{Credit: 100})
 		b := w.want(3, "[1 2 3]")

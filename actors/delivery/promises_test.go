@@ -11,6 +11,7 @@ import (
 	"github.com/waystation/waystation/actors/internal/actorstest"
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/wire"
 )
 
@@ -52,7 +53,7 @@ func TestPromisesToWorkers(t *testing.T) {
 		t.Run(fmt.Sprint("in order, seed ", seed), func(t *testing.T) {
 			actorstest.Bubble(t, func(t *testing.T) {
 				c := newPromiseChecker(t, seed)
-				c.useLevelBefore(repository.LevelQueues)
+				c.useLevelBefore(feature.Queues)
 				c.run(700)
 			})
 		})

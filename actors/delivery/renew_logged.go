@@ -8,6 +8,7 @@ import (
 	"github.com/waystation/waystation/actors/lease"
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/internal/protocol/feature"
 )
 
 // A lease may have a stored end (repository.Renewal). Settlements do not extend such a lease, all its renewals are
@@ -30,7 +31,7 @@ type loggedRenewal struct {
 func (pl *partitionLeader) storesLeaseEnds() bool {
 	if !pl.hasLevelQueues.Load() {
 		_ = pl.partition.View(func(m *repository.View) error { // after an error the worker is told to send the renewal again
-			pl.hasLevelQueues.Store(m.Config().FeatureLevel >= repository.LevelQueues)
+			pl.hasLevelQueues.Store(m.Config().FeatureLevel >= feature.Queues)
 			return nil
 		})
 	}

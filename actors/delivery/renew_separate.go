@@ -7,6 +7,7 @@ import (
 	"github.com/waystation/waystation/actors/lease"
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/fifoqueue"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 )
@@ -19,7 +20,7 @@ func isInFIFOQueue(repo string) bool { return fifoqueue.Has(namespace.Plain(repo
 
 func (pl *partitionLeader) returnsSeparately(repo string) bool {
 	return isInFIFOQueue(repo) &&
-		repository.Read(pl.partition, func(m *repository.View) bool { return m.Config().FeatureLevel >= repository.LevelProgress })
+		repository.Read(pl.partition, func(m *repository.View) bool { return m.Config().FeatureLevel >= feature.SeparateReturns })
 }
 
 // expireInRoundLocked leaves the expiry of a lease to the next round. That round's command has the packets' times, and

@@ -7,6 +7,7 @@ import (
 	"github.com/waystation/waystation/actors/internal/actorstest"
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/testkit"
 )
 
@@ -36,7 +37,7 @@ func throughLeaderChanges(t *testing.T, f func(t *testing.T, d *deliveryHarness,
 		"calm": func(*deliveryHarness) {}, "election": func(d *deliveryHarness) { d.reelect(messageGroup) }, "split": (*deliveryHarness).split,
 	} {
 		t.Run(name, func(t *testing.T) {
-			withReceivedMessages(t, repository.LevelProgress, func(t *testing.T, d *deliveryHarness, held []Delivery) {
+			withReceivedMessages(t, feature.SeparateReturns, func(t *testing.T, d *deliveryHarness, held []Delivery) {
 				f(t, d, held, func() { change(d) })
 			})
 		})
@@ -87,7 +88,7 @@ func TestEarlierPacketsReturnBeforeAnExtendedOne(t *testing.T) {
 }
 
 func TestTokenOfAReturnedPacketIsStale(t *testing.T) {
-	withReceivedMessages(t, repository.LevelProgress, func(t *testing.T, d *deliveryHarness, held []Delivery) {
+	withReceivedMessages(t, feature.SeparateReturns, func(t *testing.T, d *deliveryHarness, held []Delivery) {
 		d.mustRenew(packetFor(&held[0], 0), packetFor(&held[1], time.Second))
 		actorstest.Pass(2 * time.Second) // a stored time has a margin of one second
 		foreign := held[2]
@@ -102,7 +103,7 @@ func TestTokenOfAReturnedPacketIsStale(t *testing.T) {
 }
 
 func TestRequestsThatMeetTheEndOfTheirLeaseStillApply(t *testing.T) {
-	withReceivedMessages(t, repository.LevelProgress, func(t *testing.T, d *deliveryHarness, held []Delivery) {
+	withReceivedMessages(t, feature.SeparateReturns, func(t *testing.T, d *deliveryHarness, held []Delivery) {
 		w, release := d.open(SessionConfig{Credit: 1}), d.taps[0].holdCommands()
 		w.Drain()
 		w.renew(packetFor(&held[0], 0))
@@ -117,7 +118,7 @@ func TestRequestsThatMeetTheEndOfTheirLeaseStillApply(t *testing.T) {
 }
 
 func TestPacketsReturnTogetherBelowTheLevel(t *testing.T) {
-	withReceivedMessages(t, repository.LevelQueues, func(_ *testing.T, d *deliveryHarness, held []Delivery) {
+	withReceivedMessages(t, feature.Queues, func(_ *testing.T, d *deliveryHarness, held []Delivery) {
 		d.mustRenew(packetFor(&held[0], 0))
 		d.wantPulled("[]")
 		actorstest.Pass(time.Hour + time.Second)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/waystation/waystation/actors/internal/actorstest"
 	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/testkit"
 )
 
@@ -107,7 +108,7 @@ func TestWhichLeasesExceedTheGroupsBatch(t *testing.T) {
 			d.update(func(c *repository.GroupConfig) { c.WorkerRate, c.WorkerRateMin = 100_000, 100_000 })
 		}},
 		"an older level": {change: func(d *deliveryHarness, _ *SessionConfig) {
-			d.configure(func(c *repository.Config) { c.FeatureLevel = repository.LevelCostly })
+			d.configure(func(c *repository.Config) { c.FeatureLevel = feature.ExactLimits })
 		}},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -12,6 +12,7 @@ import (
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/internal/excerpt"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/wire"
 )
 
@@ -259,7 +260,7 @@ func (pl *partitionLeader) encodeResult(ref repository.Ref, result []byte) []byt
 	if err == nil {
 		x.Kind, x.ID, x.ContentCRC = packet.Kind, packet.ID, packet.CRC
 		x.IDHasWindow = packet.IDWindowMs != 0 && repository.Read(pl.partition, (*repository.View).AllowsIDWindows)
-		if origin := repository.OriginOf(&packet); !origin.IsZero() && repository.Read(pl.partition, (*repository.View).Config).FeatureLevel >= repository.LevelProgress {
+		if origin := repository.OriginOf(&packet); !origin.IsZero() && repository.Read(pl.partition, (*repository.View).Config).FeatureLevel >= feature.MirrorCopies {
 			x.Origin = origin
 		}
 	} else if !errors.Is(err, applied.ErrGone) {

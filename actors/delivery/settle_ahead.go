@@ -8,7 +8,7 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 )
 
-// From repository.LevelQueues on, a settlement need not wait for the earlier packets of its lease (lease.Batch has the
+// From feature.Queues on, a settlement need not wait for the earlier packets of its lease (lease.Batch has the
 // rules). But most workers on a stream settle in order, and do not wait for the answers. If one of their settlements is
 // refused and sent again, the later ones must not overtake it. Otherwise their next packets would be published out of
 // order, or the earlier packet would run again after the later ones. So a stream's settlement is held back in two cases:

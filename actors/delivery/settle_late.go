@@ -6,6 +6,7 @@ import (
 	"github.com/waystation/waystation/actors/internal/nocopy"
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/internal/protocol/feature"
 )
 
 // settleLate handles a token that belongs to no open lease. Only Apply knows whether the settlement
@@ -16,7 +17,7 @@ func (g *consumerGroup) settleLate(cb *commandBatch, s *session, pl *partitionLe
 	err := pl.partition.View(func(m *repository.View) error {
 		info, err := m.Lane(g.id, nocopy.Bytes(x.Repo))
 		live = info.Token == x.Token
-		if anyOrder = m.Config().FeatureLevel >= repository.LevelQueues; anyOrder && x.Outcome == OutcomeDone {
+		if anyOrder = m.Config().FeatureLevel >= feature.Queues; anyOrder && x.Outcome == OutcomeDone {
 			cfg, _ := m.GroupByID(g.id)
 			late = cfg.LateDone || isInFIFOQueue(x.Repo) // the packet may be hidden
 		}

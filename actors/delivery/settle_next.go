@@ -13,6 +13,7 @@ import (
 	"github.com/waystation/waystation/actors/lease"
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/wire"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
@@ -53,9 +54,9 @@ func (pl *partitionLeader) resolveExtras(cfg *repository.GroupConfig, x *Settlem
 	case err != nil:
 		pl.service.log.Error("look up backlog", "partition", pl.partition.ID(), "repository", x.Repo, "error", err)
 		return nil, nil, refuse.StateUnreadable
-	case level < repository.LevelCostly && x.HasEffects(), level < repository.LevelWithdrawn && x.NeedsStateLevel():
+	case level < feature.NextPackets && x.HasEffects(), level < feature.State && x.NeedsStateLevel():
 		return nil, nil, refusedNextLevel
-	case level < repository.LevelCostly:
+	case level < feature.NextPackets:
 		return x, nil, nil
 	case x.State != nil && !cfg.Stateful:
 		return nil, nil, refusedStateless

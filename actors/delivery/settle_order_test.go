@@ -8,13 +8,13 @@ import (
 
 	"github.com/waystation/waystation/actors/internal/actorstest"
 	"github.com/waystation/waystation/actors/refuse"
-	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/internal/protocol/feature"
 )
 
 func pullOneLease(t *testing.T, n int) (*deliveryHarness, []Delivery) {
 	t.Helper()
 	d := newDeliveryHarness(t, nil)
-	d.useLevelBefore(repository.LevelQueues) // every settlement waits for the earlier packets
+	d.useLevelBefore(feature.Queues) // every settlement waits for the earlier packets
 	d.send("r", n)
 	b, err := d.service.Pull(t.Context(), PullConfig{Group: "g"})
 	if err != nil || len(b) != n {

@@ -9,6 +9,7 @@ import (
 	"github.com/waystation/waystation/actors/query"
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/testkit"
 	"github.com/waystation/waystation/internal/testkit/fakeraft"
 )
@@ -87,7 +88,7 @@ func TestSettlingTwice(t *testing.T) {
 func TestUnarySettlements(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
 		d := newDeliveryHarness(t, nil)
-		d.useLevelBefore(repository.LevelQueues) // every settlement waits for the earlier packets
+		d.useLevelBefore(feature.Queues) // every settlement waits for the earlier packets
 		d.send("r", 3)
 		b, err := d.service.Pull(context.Background(), PullConfig{Group: "g"})
 		if err != nil || seqs(b) != "[1 2 3]" {

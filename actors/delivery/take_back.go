@@ -6,6 +6,7 @@ import (
 	"github.com/waystation/waystation/actors/internal/nocopy"
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
 )
@@ -158,7 +159,7 @@ func (r *leaseHold) clearOutlets() bool {
 	}
 	stored := false
 	r.err = r.leader.partition.View(func(m *repository.View) error {
-		stored = m.Config().FeatureLevel >= repository.LevelProgress
+		stored = m.Config().FeatureLevel >= feature.Outlets
 		return nil
 	})
 	if r.err == nil && !stored {

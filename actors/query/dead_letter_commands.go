@@ -7,6 +7,7 @@ import (
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/internal/cadence"
+	"github.com/waystation/waystation/internal/protocol/feature"
 )
 
 // DeadLetterCommand redrives or discards dead letters.
@@ -113,13 +114,13 @@ func runForEachMatch(ctx context.Context, p Partition, o *DeadLetterCommand, f r
 }
 
 // awaitWalkBelowLevelInstantMarks waits until a group's seeks and purges have been applied to all lanes. Otherwise they would
-// skip a packet that is redriven under the same sequence. At the feature level LevelInstantMarks or higher, no wait is needed.
+// skip a packet that is redriven under the same sequence. At the feature level feature.InstantMarks or higher, no wait is needed.
 func awaitWalkBelowLevelInstantMarks(ctx context.Context, p Partition, g repository.GroupID) error {
 	for {
 		waits := false
 		err := p.View(func(m *repository.View) error {
 			x, _ := m.GroupProgress(g)
-			waits = x.Walking && m.Config().FeatureLevel < repository.LevelInstantMarks
+			waits = x.Walking && m.Config().FeatureLevel < feature.InstantMarks
 			return nil
 		})
 		if _, leads := p.Leading(); err != nil || !waits || !leads {

@@ -12,6 +12,7 @@ import (
 	"github.com/waystation/waystation/actors/internal/nocopy"
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/wire"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
@@ -93,7 +94,7 @@ func (h *Handler) WriteOutput(ctx context.Context, w OutputWrite) (*waystationv1
 }
 
 // SaveCheckpoint replaces a packet's checkpoint with w.Data, and otherwise works like WriteOutput. The cluster must have reached
-// repository.LevelWithdrawn.
+// feature.Checkpoints.
 func (h *Handler) SaveCheckpoint(ctx context.Context, w OutputWrite) error {
 	g, p, err := h.prepareWrite(&w)
 	if err != nil {
@@ -167,7 +168,7 @@ func (w *OutputWrite) check() error {
 // checkOutputLevel refuses live output if the feature level is too low. Before it refuses, it waits for a read barrier and checks the level again.
 func checkOutputLevel(ctx context.Context, p Partition) error {
 	check := func(m *repository.View) error {
-		if m.Config().FeatureLevel < repository.LevelCostly {
+		if m.Config().FeatureLevel < feature.LiveOutput {
 			return RefusedOutputLevel
 		}
 		return nil

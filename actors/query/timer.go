@@ -8,6 +8,7 @@ import (
 
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
 	"github.com/waystation/waystation/internal/protocol/wire"
@@ -17,7 +18,7 @@ import (
 // RemoveTimer cancels a timer, and returns once this node has applied that. It works at any feature level.
 func (h *Handler) RemoveTimer(ctx context.Context, q *peerv1.RemoveTimerRequest) (*peerv1.RemoveTimerResponse, error) {
 	p := h.partitionOf(string(q.GetRepo()))
-	hasTimers := func(m *repository.View) bool { return m.Config().FeatureLevel >= repository.LevelWithdrawn }
+	hasTimers := func(m *repository.View) bool { return m.Config().FeatureLevel >= feature.Timers }
 	if !repository.Read(p, hasTimers) {
 		if err := awaitBarrier(ctx, p); err != nil || !repository.Read(p, hasTimers) {
 			return &peerv1.RemoveTimerResponse{}, err

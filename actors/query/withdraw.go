@@ -9,24 +9,25 @@ import (
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/internal/cadence"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
 )
 
 // Cancel removes a waiting packet from all groups, and returns once this node has applied the change. This node must
-// lead the repository's partition, and the feature level must be at least repository.LevelManaged. After an error it is
+// lead the repository's partition, and the feature level must be at least feature.Managed. After an error it is
 // unknown whether the packet was cancelled; repeating the call is harmless.
 func (h *Handler) Cancel(ctx context.Context, repo string, name PacketName) (*peerv1.CancelResponse, error) {
-	p, w, err := h.prepareWithdrawal(ctx, repo, name, repository.LevelManaged)
+	p, w, err := h.prepareWithdrawal(ctx, repo, name, feature.Managed)
 	if err != nil {
 		return nil, err
 	}
 	return h.withdraw(ctx, p, w, (*repository.EntryBuilder).AddCancel)
 }
 
-// CancelIn removes a waiting packet from one group only. The partition's feature level must be at least repository.LevelCostly.
+// CancelIn removes a waiting packet from one group only. The partition's feature level must be at least feature.CancelInGroup.
 func (h *Handler) CancelIn(ctx context.Context, g repository.GroupID, repo string, name PacketName) (*peerv1.CancelResponse, error) {
-	p, w, err := h.prepareWithdrawal(ctx, repo, name, repository.LevelCostly)
+	p, w, err := h.prepareWithdrawal(ctx, repo, name, feature.CancelInGroup)
 	if err != nil {
 		return nil, err
 	}

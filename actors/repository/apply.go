@@ -9,6 +9,7 @@ import (
 	"github.com/waystation/waystation/internal/decode"
 	"github.com/waystation/waystation/internal/invariant"
 	"github.com/waystation/waystation/internal/protocol/envelope"
+	"github.com/waystation/waystation/internal/protocol/feature"
 )
 
 // Apply executes the committed entry at index. It adds the results and the writes, including the
@@ -193,23 +194,23 @@ func (m *Machine) applyConfigure(body []byte) error {
 	if c.Version <= m.state.Cfg.Version {
 		return nil
 	}
-	old, wasBelow := m.state.Cfg, !m.state.LevelCorrected()
+	old, wasBelow := m.state.Cfg, !m.state.Has(feature.Unblocking)
 	m.state.Cfg = c
 	m.updateLimits(&old)
-	if wasBelow && m.state.LevelCorrected() {
+	if wasBelow && m.state.Has(feature.Unblocking) {
 		m.scheduleUnblocking()
 	}
-	if old.FeatureLevel >= LevelCostly && old.FeatureLevel < LevelCombined && m.state.LevelCombined() {
-		if err := m.enterLevelCombined(); err != nil {
+	if old.FeatureLevel >= feature.Superseding && old.FeatureLevel < feature.SupersedeByAge && m.state.Has(feature.SupersedeByAge) {
+		if err := m.adaptHoldsAndValues(); err != nil {
 			return err
 		}
 	}
-	if old.FeatureLevel < LevelInstantMarks {
+	if old.FeatureLevel < feature.InstantMarks {
 		for _, id := range m.state.Overview.Limited {
 			m.presumeSpare(m.state.Namespace(id))
 		}
 	}
-	if old.FeatureLevel < LevelInstantMarks && old.Version > 0 || c.RetentionMs != old.RetentionMs {
+	if old.FeatureLevel < feature.InstantMarks && old.Version > 0 || c.RetentionMs != old.RetentionMs {
 		m.retentionChanged()
 	}
 	m.vbuf = c.Append(m.vbuf[:0])

@@ -7,13 +7,14 @@ import (
 	"testing"
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/testkit"
 )
 
 // The leader's metrics and its ready window are fed by the results alone, so they must tell what the
 // entry wrote.
 func TestResultsAgreeWithTheWrites(t *testing.T) {
-	logs := [][][]byte{eventfulLog(t, LevelWorkerRecords).log}
+	logs := [][][]byte{eventfulLog(t, feature.WorkerRecords).log}
 	for seed := range uint64(3) {
 		x := newModel(t, seed)
 		for range 300 {

@@ -9,10 +9,10 @@ import (
 	"github.com/waystation/waystation/internal/testkit"
 )
 
-// combinedRecords returns the golden records of LevelCombined.
+// combinedRecords returns the golden records of feature level 13.
 func combinedRecords() []goldenRecord {
 	const at = 1_700_000_000_123
-	place, by := wire.ParsePlace("eu/300"), state.Comparison{Index: 77, By: "kind", LevelCombined: true}
+	place, by := wire.ParsePlace("eu/300"), state.Comparison{Index: 77, By: "kind", HasAges: true}
 	span := state.KindSpan{Repo: "acme/api", Priority: PriorityNormal, Low: 5, High: 9}
 	span.AddValue(7, by, wire.AppendPacket(nil, &wire.PacketFields{Kind: "deploy", Root: "eu/300"}))
 	id := record.ID{Seq: 7, AtMs: at, CRC: 9, IDExtras: record.IDExtras{Origin: place, ByContent: true, ResultUntilMs: at + hour}}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/wire"
 	"github.com/waystation/waystation/internal/testkit"
 )
@@ -11,12 +12,12 @@ import (
 // newCostlyCluster returns a partition at the newest level. Each function argument creates one group, and can edit its
 // default settings. The partition's records are checked when the test ends.
 func newCostlyCluster(t testing.TB, groups ...func(*GroupConfig)) *testCluster {
-	return newClusterAt(t, LevelNewest, groups...)
+	return newClusterAt(t, feature.Newest, groups...)
 }
 
 // newCombinedCluster returns a partition at the newest level. Each function argument creates one group, and can edit its settings.
 func newCombinedCluster(t testing.TB, groups ...func(*GroupConfig)) *testCluster {
-	return newClusterAt(t, LevelNewest, groups...)
+	return newClusterAt(t, feature.Newest, groups...)
 }
 
 // setLevel changes the feature level. A test about an older level calls it before it uses the partition.

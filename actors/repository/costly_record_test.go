@@ -11,7 +11,7 @@ import (
 	"github.com/waystation/waystation/internal/testkit"
 )
 
-// costlyRecords returns the golden records that require LevelCostly. g must have no LevelCostly fields set.
+// costlyRecords returns the golden records that require level 11. g must have no level 11 fields set.
 func costlyRecords(g record.Group) []goldenRecord {
 	const at = 1_700_000_000_123
 	keys := record.Keys{Partition: 0x0102}
@@ -73,7 +73,7 @@ func TestCostlyGroupAndLaneRoundTrip(t *testing.T) {
 	testkit.Equal(t, "bytes", answer(g.Append(nil), l.Append(nil)), answer(list[0].bytes, list[1].bytes))
 }
 
-// costlyLog builds a log that uses every command and table that LevelCostly added.
+// costlyLog builds a log that uses every command and table that level 11 added.
 func costlyLog(t testing.TB) *testCluster {
 	c, unordered := newCluster(t), wire.UnorderedRepo("r", "id")
 	c.do(together(settings(nil, nil, nil), keepFor(1, hour)))
@@ -112,7 +112,7 @@ func costlyLog(t testing.TB) *testCluster {
 	return c
 }
 
-func TestFailedReadsAndDamageAreReportedAtLevelCostly(t *testing.T) {
+func TestFailedReadsAndDamageAreReportedWithExactLimits(t *testing.T) {
 	checkFaultsAreReported(t, costlyLog(t).log)
 }
 

@@ -6,6 +6,7 @@ import (
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/actors/repository/internal/state"
+	"github.com/waystation/waystation/internal/protocol/feature"
 )
 
 // addDeadLetter stores a packet as a dead letter of the group. h holds the packet's attempts. The
@@ -15,7 +16,7 @@ func (m *Machine) addDeadLetter(g *state.Group, r *state.Repo, priority Priority
 	seq := x.Info.Seq
 	if g.Walk != nil {
 		if reason == ReasonExpired || reason == ReasonRetention || reason == ReasonParked {
-			if !m.state.LevelInstantMarks() && g.WillPass(r.ID, x) {
+			if !m.state.Has(feature.InstantMarks) && g.WillPass(r.ID, x) {
 				return nil
 			}
 			if l, err := m.state.CachedLane(g, r); err != nil || m.skipIfMarked(g, r, l, priority, x) {
@@ -25,8 +26,8 @@ func (m *Machine) addDeadLetter(g *state.Group, r *state.Repo, priority Priority
 	}
 	dropped, err := m.dropIfExpired(g, r, priority, x, reason)
 	// After a seek, the packet may still have a dead letter from its earlier delivery, which the new one replaces. That cannot lose the
-	// payload, because the packet itself is still stored. Below LevelProgress, it is also deleted if there is no new one.
-	if err == nil && g.Walk != nil && g.Dead > 0 && (!dropped || !m.state.LevelProgress()) {
+	// payload, because the packet itself is still stored. Below feature.KeptDeadLetters, it is also deleted if there is no new one.
+	if err == nil && g.Walk != nil && g.Dead > 0 && (!dropped || !m.state.Has(feature.KeptDeadLetters)) {
 		err = m.deleteDeadIfAny(g, r.ID, seq)
 	}
 	if dropped || err != nil {
@@ -36,7 +37,7 @@ func (m *Machine) addDeadLetter(g *state.Group, r *state.Repo, priority Priority
 		Reason: reason, Priority: priority, Attempts: h.Attempts, AtMs: m.state.LogTimeMs, AcceptedMs: x.AcceptedMs,
 		RedriveOf: x.RedriveOf, Ref: x.Ref, Failures: h.Failures, EarlierSeqs: x.EarlierSeqs,
 	}
-	if x.Info.DeliverAtMs > m.state.LogTimeMs && m.state.LevelCorrected() {
+	if x.Info.DeliverAtMs > m.state.LogTimeMs && m.state.Has(feature.RedriveKeepsDelay) {
 		l, err := m.state.CachedLane(g, r)
 		if err != nil {
 			return err
@@ -121,7 +122,7 @@ func (m *Machine) loadDeadWithLane(g *state.Group, name string, seq Seq) (x *rec
 		return nil, nil, nil, err
 	}
 	r, l, err = m.loadFreedLane(g, []byte(name))
-	if err == nil && g.Cfg.OrderPolicy != OrderBlock && m.state.LevelFinished() {
+	if err == nil && g.Cfg.OrderPolicy != OrderBlock && m.state.Has(feature.Finished) {
 		err = m.unblockLane(g, []byte(name))
 	}
 	return &dead, r, l, err
@@ -138,7 +139,7 @@ func (m *Machine) discardDeadLetter(g *state.Group, repo string, seq Seq) (done 
 		l.BlockedSeq = 0
 		err = m.advanceCursor(g, r, l, l.BlockedPriority, seq)
 	}
-	if err != nil || !m.state.LevelInstantMarks() {
+	if err != nil || !m.state.Has(feature.InstantMarks) {
 		return true, err
 	}
 	return true, m.storeDiscarded(g, r, l, x.Packet(seq))
@@ -173,7 +174,7 @@ func (m *Machine) redriveDeadLetter(g *state.Group, repo string, seq Seq) (done 
 		return false, err
 	}
 	if l.BlockedSeq == seq {
-		if m.state.LevelCorrected() {
+		if m.state.Has(feature.RedriveInPlace) {
 			if err := m.redriveInPlace(g, r, l, x, seq); err != nil {
 				return false, err
 			}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/testkit"
 )
 
@@ -26,7 +27,7 @@ func TestDeadLetterKeepsAttemptsAndPriority(t *testing.T) {
 		"retention after a redrive":        {nil, 0, true, expireOf(9), ReasonRetention},
 		"redriven before a swept packet":   {nil, 0, true, sweepOf(9), ReasonRetention},
 	} {
-		for _, level := range []uint64{LevelCorrected - 1, LevelWorkerRecords} {
+		for _, level := range []uint64{feature.RedriveInPlace - 1, feature.WorkerRecords} {
 			c, seq := newCluster(t), Seq(1)
 			c.do(together(settings(func(c *Config) { c.FeatureLevel = level }, nil, x.group), backfillOf(2, 1)))
 			c.publishOne("a", expiringIn(PriorityLow, x.ttlMs))

@@ -4,6 +4,7 @@ import (
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/actors/repository/internal/state"
 	"github.com/waystation/waystation/internal/invariant"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 )
 
@@ -18,7 +19,7 @@ func (m *Machine) rollBuckets() {
 	if n > 0 && m.state.LogTimeMs < m.state.Buckets[n-1].EndMs {
 		return
 	}
-	if !m.state.LevelManaged() { // from then on, housekeeping must first move the ids of waiting packets
+	if !m.state.Has(feature.Managed) { // from then on, housekeeping must first move the ids of waiting packets
 		m.dropBuckets()
 	}
 	m.statsDirty = true
@@ -109,7 +110,7 @@ func (m *Machine) writeID(repo string, id []byte, x record.ID) (b *state.DedupBu
 }
 
 func (m *Machine) encodeIDRecord(x record.ID) []byte {
-	if !m.state.LevelWithdrawn() {
+	if !m.state.Has(feature.KindInIDs) {
 		x.Kind = 0
 	}
 	m.vbuf = x.Append(m.vbuf[:0])

@@ -7,6 +7,7 @@ import (
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/actors/repository/internal/state"
 	"github.com/waystation/waystation/internal/decode"
+	"github.com/waystation/waystation/internal/protocol/feature"
 )
 
 // Expedite is an operator's request to deliver a lane's packets sooner. It never changes their order.
@@ -50,7 +51,7 @@ type ExpediteOutcome struct {
 	Effect ExpediteEffect
 }
 
-// AddExpedite adds a command that requires [LevelTenants].
+// AddExpedite adds a command that requires feature.Tenants.
 func (e *EntryBuilder) AddExpedite(x *Expedite) {
 	e.add(cmdExpedite, record.AppendBytes(record.AppendUvarints(nil, uint64(x.Group), uint64(x.Action), uint64(x.Seq), x.Before, x.Tag), x.Repo))
 }
@@ -70,7 +71,7 @@ func (m *Machine) applyExpedite(body []byte) error {
 }
 
 func (m *Machine) expedite(g *state.Group, x *Expedite) (ExpediteEffect, error) {
-	if g == nil || !m.state.LevelTenants() || !g.TakesRepo(string(x.Repo)) {
+	if g == nil || !m.state.Has(feature.Tenants) || !g.TakesRepo(string(x.Repo)) {
 		return Unchanged, nil
 	}
 	r, l, err := m.state.LoadRepoLane(g, x.Repo)

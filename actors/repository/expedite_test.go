@@ -5,12 +5,13 @@ import (
 	"testing"
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	"github.com/waystation/waystation/internal/protocol/wire"
 	"github.com/waystation/waystation/internal/testkit"
 )
 
-// tenantRecords returns the golden records of LevelTenants.
+// tenantRecords returns the golden records of feature.Tenants.
 func tenantRecords() []goldenRecord {
 	g := record.Group{Cfg: DefaultGroupConfig("g"), Promoted: record.Promotions{{Repo: "acme/api", Through: 7}}}
 	g.Cfg.FairBy = "meta:customer"
@@ -52,7 +53,7 @@ func delayedPacket() *PublishPacket {
 }
 
 func TestEndedDelayAppliesToOnePacketInOneGroup(t *testing.T) {
-	c := newClusterAt(t, LevelNewest, nil, nil)
+	c := newClusterAt(t, feature.Newest, nil, nil)
 	c.do(publishOf("a", delayedPacket(), delayedPacket()))
 	x := Expedite{Group: 1, Repo: []byte("a"), Action: EndBackoff}
 	testkit.Equal(t, "only back-offs", c.expedite(x), Unchanged)
@@ -69,7 +70,7 @@ func TestEndedDelayAppliesToOnePacketInOneGroup(t *testing.T) {
 }
 
 func TestEndedBackoffKeepsTheAttempts(t *testing.T) {
-	c := newClusterAt(t, LevelNewest, nil)
+	c := newClusterAt(t, feature.Newest, nil)
 	c.publish("a", 3)
 	c.retry(1, "a")
 	testkit.Equal(t, "effect", c.expedite(Expedite{Group: 1, Repo: []byte("a"), Action: EndBackoff}), BackoffEnded)
@@ -78,7 +79,7 @@ func TestEndedBackoffKeepsTheAttempts(t *testing.T) {
 }
 
 func TestExpediteLeavesOtherNamespacesAndLevelsAlone(t *testing.T) {
-	for level, repo := range map[uint64]string{LevelFinished: "a", LevelTenants: namespace.ID(7).Qualify("a")} {
+	for level, repo := range map[uint64]string{feature.Finished: "a", feature.Tenants: namespace.ID(7).Qualify("a")} {
 		c := newClusterAt(t, level, nil)
 		c.do(together(setNamespaceOf(7, 1, Limits{}), publishOf(repo, delayedPacket())))
 		for _, action := range []ExpediteAction{EndWait, Promote} {
@@ -88,7 +89,7 @@ func TestExpediteLeavesOtherNamespacesAndLevelsAlone(t *testing.T) {
 }
 
 func TestOldestOfTooManyPromotionsEnds(t *testing.T) {
-	c := newClusterAt(t, LevelNewest, nil)
+	c := newClusterAt(t, feature.Newest, nil)
 	for i := range record.MaxPromotions + 1 {
 		c.publish(fmt.Sprint(i), 1)
 		c.expedite(Expedite{Group: 1, Repo: fmt.Append(nil, i), Action: Promote})
@@ -102,7 +103,7 @@ func TestLaneHasTheTenantThatWasNamedLast(t *testing.T) {
 	byMetadata := func(filter Filter) func(*GroupConfig) {
 		return func(c *GroupConfig) { c.FairBy, c.Filter = "meta:V", filter }
 	}
-	c := newClusterAt(t, LevelNewest, byMetadata(Filter{}), byMetadata(ofKinds("k")), nil)
+	c := newClusterAt(t, feature.Newest, byMetadata(Filter{}), byMetadata(ofKinds("k")), nil)
 	c.finishWalks()
 	for _, x := range [][2]string{{"", ""}, {"acme", "acme"}, {"", "acme"}, {"other", "other"}} {
 		c.do(publishOf("r", valued("k", x[0], "")))
@@ -112,7 +113,7 @@ func TestLaneHasTheTenantThatWasNamedLast(t *testing.T) {
 }
 
 func TestPacketOfAnotherKindNamesTheTenant(t *testing.T) {
-	for level, want := range map[uint64]string{LevelProgress - 1: "", LevelProgress: "acme"} {
+	for level, want := range map[uint64]string{feature.TenantHolds - 1: "", feature.TenantHolds: "acme"} {
 		c := newClusterAt(t, level, func(c *GroupConfig) { c.Filter = ofKinds("first") }, func(c *GroupConfig) { c.Filter = ofKinds("second") })
 		c.finishWalks()
 		c.do(publishOf("r", valued("first", "earlier", "")))

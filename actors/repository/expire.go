@@ -6,6 +6,7 @@ import (
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/actors/repository/internal/state"
+	"github.com/waystation/waystation/internal/protocol/feature"
 )
 
 // timeIndexRecord is one record of an index by time.
@@ -140,7 +141,7 @@ func (m *Machine) expirePacket(r *state.Repo, priority Priority, seq Seq, drops 
 	if err := m.flushDrops(drops); err != nil {
 		return 0, err
 	}
-	if m.state.LevelCorrected() && deadLetters == 0 {
+	if m.state.Has(feature.BoundedExpiry) && deadLetters == 0 {
 		// No group needs the packet. Dropping the oldest packet avoids a rewrite of its run, which
 		// would otherwise happen for each of thousands of packets that expire together.
 		return 0, m.dropOldest(r, priority)
@@ -198,7 +199,7 @@ func (m *Machine) expireInLane(g *state.Group, r *state.Repo, l *state.Lane, pri
 func packetWeight(groups []*state.Group) int { return 1 + len(groups)/16 }
 
 // maxExpiredPerGrant limits how many expired packets of a priority one grant ends, because a lane
-// may have any number of them. Below LevelCorrected the limit applies only to groups with a time to
+// may have any number of them. Below feature.BoundedExpiry the limit applies only to groups with a time to
 // live.
 const maxExpiredPerGrant = 16
 
@@ -219,7 +220,7 @@ func (m *Machine) expireHeadByGroupTTL(g *state.Group, r *state.Repo, l *state.L
 // the ready index: a lane's time there is not earlier than the arrival of its head.
 func (m *Machine) expireByGroupTTL(limit int) error {
 	for g := range m.state.BusyGroups() {
-		if g.Cfg.TimeToLiveMs == 0 || limit <= 0 || m.state.LevelQueues() && m.state.IsEmpty(g) {
+		if g.Cfg.TimeToLiveMs == 0 || limit <= 0 || m.state.Has(feature.Queues) && m.state.IsEmpty(g) {
 			continue
 		}
 		if err := m.storeTouched(); err != nil { // the index must include this entry's changes so far

@@ -3,11 +3,12 @@ package repository
 import (
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/actors/repository/internal/state"
+	"github.com/waystation/waystation/internal/protocol/feature"
 )
 
 // A group with ExpiryDelete drops a packet whose time has ended, instead of making it a dead letter. Such a group's time
 // to live may also exceed the cluster's retention. Neither rule checks the feature level, because a build below
-// LevelQueues cannot read the setting. From LevelProgress on, that time to live also overrides a namespace's retention and
+// feature.Queues cannot read the setting. From feature.ExtendedRetention on, that time to live also overrides a namespace's retention and
 // Config.RetentionBytes. The leader refuses such packets instead, before they fill the partition: see View.IsFullOfExtended.
 
 // dropIfExpired records a packet as skipped if it needs no dead letter, and reports whether it did so. The caller
@@ -46,7 +47,7 @@ func (m *Machine) retainedUntilMs(g *state.Group, l *state.Lane, priority Priori
 // a longer time to live. Until then the packet also stays in the other groups.
 func (m *Machine) extendedRetentionMs(r *state.Repo, priority Priority, x *record.Packet) (forMs int64, err error) {
 	byBytes := m.state.OverRetentionBytes()
-	if byBytes && !m.state.LevelProgress() {
+	if byBytes && !m.state.Has(feature.ExtendedRetention) {
 		return 0, nil
 	}
 	for _, g := range m.state.GroupsOf(r) {

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/wire"
 	"github.com/waystation/waystation/internal/testkit"
 )
@@ -16,7 +17,7 @@ func deletingAfter(ttlMs uint64) func(*GroupConfig) {
 }
 
 func TestUnlimitedAttemptsEndOnlyByRejection(t *testing.T) {
-	c := newClusterAt(t, LevelNewest, func(g *GroupConfig) { g.MaxAttempts, g.BackoffBaseMs, g.BackoffMaxMs = 0, 1, 1 })
+	c := newClusterAt(t, feature.Newest, func(g *GroupConfig) { g.MaxAttempts, g.BackoffBaseMs, g.BackoffMaxMs = 0, 1, 1 })
 	c.publish("r", 1)
 	for range 1100 {
 		c.settle(Settle{Group: 1, Repo: []byte("r"), Token: c.mustGrant(1, "r", 1).Token, Kind: SettleExpire})
@@ -29,7 +30,7 @@ func TestUnlimitedAttemptsEndOnlyByRejection(t *testing.T) {
 }
 
 func TestExpiredPacketIsDeletedOnlyWhereTheGroupSaysSo(t *testing.T) {
-	c := newClusterAt(t, LevelNewest, deletingAfter(hour), nil)
+	c := newClusterAt(t, feature.Newest, deletingAfter(hour), nil)
 	c.do(publishOf("r", packet("head"), expiringIn(PriorityNormal, minute), packet("last")))
 	c.now += minute
 	testkit.Equal(t, "counted", c.do(expireOf(9)).Dropped, []GroupCount{{1, 1}})
@@ -52,11 +53,11 @@ func TestTimeToLiveOfADeletingGroupOutlastsTheRetention(t *testing.T) {
 		days, deadAtLast int
 		level            uint64
 	}{
-		"deletes":                     {deletingAfter(14 * day), 0, 14, 0, LevelNewest},
-		"has no time to live":         {deletingAfter(0), 0, 7, 0, LevelNewest},
-		"the namespace has retention": {deletingAfter(14 * day), 9 * day, 14, 0, LevelNewest},
-		"the same at an older level":  {deletingAfter(14 * day), 9 * day, 9, 0, LevelQueues},
-		"makes dead letters":          {func(g *GroupConfig) { g.TimeToLiveMs = 14 * day }, 0, 7, 1, LevelNewest},
+		"deletes":                     {deletingAfter(14 * day), 0, 14, 0, feature.Newest},
+		"has no time to live":         {deletingAfter(0), 0, 7, 0, feature.Newest},
+		"the namespace has retention": {deletingAfter(14 * day), 9 * day, 14, 0, feature.Newest},
+		"the same at an older level":  {deletingAfter(14 * day), 9 * day, 9, 0, feature.Queues},
+		"makes dead letters":          {func(g *GroupConfig) { g.TimeToLiveMs = 14 * day }, 0, 7, 1, feature.Newest},
 	} {
 		t.Run(name, func(t *testing.T) {
 			c := newClusterAt(t, x.level, x.group)
@@ -71,7 +72,7 @@ func TestTimeToLiveOfADeletingGroupOutlastsTheRetention(t *testing.T) {
 }
 
 func TestOtherGroupsRetentionEndsOnceTheDeletingGroupHasSettled(t *testing.T) {
-	c := newClusterAt(t, LevelNewest, deletingAfter(365*day), nil)
+	c := newClusterAt(t, feature.Newest, deletingAfter(365*day), nil)
 	c.publish("r", 1)
 	c.maintainFor(20*day, hour)
 	testkit.Equal(t, "after 20 days", answer(c.outcome(2, 1), c.take(1, "r")), answer("waiting", []Seq{1}))
@@ -81,10 +82,10 @@ func TestOtherGroupsRetentionEndsOnceTheDeletingGroupHasSettled(t *testing.T) {
 
 func TestRetentionByBytesLeavesDeadLettersInADeletingGroupAtAnOlderLevel(t *testing.T) {
 	for _, ageMs := range []int64{hour, 10 * day} {
-		c := newClusterAt(t, LevelQueues, deletingAfter(14*day))
+		c := newClusterAt(t, feature.Queues, deletingAfter(14*day))
 		c.publish("r", 1)
 		c.maintainFor(ageMs, hour)
-		c.do(clusterSettings(9, func(c *Config) { c.FeatureLevel, c.RetentionBytes = LevelQueues, 1 }))
+		c.do(clusterSettings(9, func(c *Config) { c.FeatureLevel, c.RetentionBytes = feature.Queues, 1 }))
 		c.maintainFor(hour, hour)
 		testkit.Equal(t, fmt.Sprint("after ", ageMs), c.outcome(1, 1), "dead")
 	}
@@ -95,7 +96,7 @@ func TestRetentionByBytesPassesOverADeletingGroup(t *testing.T) {
 	c.publish("q1/a", 1)
 	c.now += hour
 	c.publish("other", 1)
-	c.do(clusterSettings(9, func(c *Config) { c.FeatureLevel, c.RetentionBytes = LevelNewest, 1 }))
+	c.do(clusterSettings(9, func(c *Config) { c.FeatureLevel, c.RetentionBytes = feature.Newest, 1 }))
 	c.maintainFor(13*day, day)
 	testkit.Equal(t, "stored, and full", answer(c.backlogs("q1/a", "other"), c.first().IsFullOfExtended()), answer([]uint64{1, 0}, true))
 	c.maintainFor(2*day, day)
@@ -112,7 +113,7 @@ func queueCluster(t *testing.T, n int) *testCluster {
 			deletingAfter(14 * day)(g)
 		})
 	}
-	return newClusterAt(t, LevelNewest, groups...)
+	return newClusterAt(t, feature.Newest, groups...)
 }
 
 func TestDeletedQueueTakesItsPacketsAlongAndReadsNoOthers(t *testing.T) {
@@ -156,7 +157,7 @@ func TestIdleQueuesCostNoReads(t *testing.T) {
 func TestMixedEntriesWithDeletingGroups(t *testing.T) {
 	for i := range uint64(cmp.Or(*modelSeeds, 4)) {
 		t.Run(fmt.Sprint(*modelFirst+i), func(t *testing.T) {
-			x := &mixedRun{testCluster: newCluster(t), rng: rand.New(rand.NewPCG(*modelFirst+i, 2)), level: LevelQueues}
+			x := &mixedRun{testCluster: newCluster(t), rng: rand.New(rand.NewPCG(*modelFirst+i, 2)), level: feature.Queues}
 			x.do(together(x.configure(), x.setNamespace(1), x.setNamespace(2)))
 			for step := 0; step < 300 && !t.Failed(); step++ {
 				x.now += int64(x.oneOf(0, 0, 1, second, minute, 10*minute, 20*minute))

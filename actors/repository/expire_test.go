@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/testkit"
 )
 
@@ -70,7 +71,7 @@ func TestExpiryFromTheMiddleOfRuns(t *testing.T) {
 
 // An older build rewrites the run and stores the next retained sequence. The replicas must agree.
 func TestExpiryOfTheOldestPacketByLevel(t *testing.T) {
-	for level, want := range map[uint64][]Seq{LevelCorrected - 1: {3, 6, 6}, LevelCorrected: {2, 2, 2}} {
+	for level, want := range map[uint64][]Seq{feature.BoundedExpiry - 1: {3, 6, 6}, feature.BoundedExpiry: {2, 2, 2}} {
 		c := newCluster(t)
 		c.do(settings(func(c *Config) { c.FeatureLevel = level }))
 		c.do(publishOf("a", livingFor(1), prioritized(PriorityLow), livingFor(2), prioritized(PriorityLow), prioritized(PriorityLow)))

@@ -2,8 +2,8 @@ package repository
 
 import "github.com/waystation/waystation/actors/repository/internal/state"
 
-// enterLevelCombined adapts the records that were written at LevelCostly to the rules of LevelCombined.
-func (m *Machine) enterLevelCombined() error {
+// adaptHoldsAndValues adapts the records that were written at feature.Superseding to the rules of feature.SupersedeByAge.
+func (m *Machine) adaptHoldsAndValues() error {
 	m.raiseForgottenSeq(state.SeqFloor(m.index) + unrecordedSeqs)
 	for _, slot := range m.state.GroupSlots {
 		g := m.state.Group(slot.ID)

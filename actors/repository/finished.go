@@ -6,7 +6,7 @@ import (
 	"github.com/waystation/waystation/internal/protocol/namespace"
 )
 
-// From LevelFinished on, most unordered repositories need no expiry check (ADR 0043). The entry that settles the last
+// From feature.Finished on, most unordered repositories need no expiry check (ADR 0043). The entry that settles the last
 // packet *finishes* the repository: one record in a dedup bucket replaces its own record, its lanes and its age record.
 // If the workers keep up, the store never sees those three. The bucket's range delete later forgets the repository.
 //

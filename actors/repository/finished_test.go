@@ -7,12 +7,13 @@ import (
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/actors/repository/internal/state"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	"github.com/waystation/waystation/internal/protocol/wire"
 	"github.com/waystation/waystation/internal/testkit"
 )
 
-// finishedRecords returns the golden records of LevelFinished.
+// finishedRecords returns the golden records of feature.Finished.
 func finishedRecords() []goldenRecord {
 	keys := record.Keys{Partition: 258}
 	r := record.Repo{LastSeq: 7, Unchecked: true, ResultsUntilMs: 1_700_000_000_123}
@@ -94,8 +95,8 @@ func countUnordered(t *testing.T, level uint64) (n recordCounts) {
 }
 
 func TestRecordsOfAnUnorderedPacket(t *testing.T) {
-	testkit.Equal(t, "with expiry checks", countUnordered(t, LevelCombined), recordCounts{written: 6, deleted: 4, gets: 4, scans: 3})
-	testkit.Equal(t, "finished", countUnordered(t, LevelFinished), recordCounts{written: 3, gets: 1})
+	testkit.Equal(t, "with expiry checks", countUnordered(t, feature.SupersedeByAge), recordCounts{written: 6, deleted: 4, gets: 4, scans: 3})
+	testkit.Equal(t, "finished", countUnordered(t, feature.Finished), recordCounts{written: 3, gets: 1})
 }
 
 // newFinishingCluster returns a partition at a level, with the groups 1 and 2 in a namespace. Group 2 takes no packet.
@@ -108,7 +109,7 @@ func newFinishingCluster(t *testing.T, level uint64, ns namespace.ID) *testClust
 	return c
 }
 
-// Below LevelFinished the same history leaves the repository in its own records, so the answers must be equal.
+// Below feature.Finished the same history leaves the repository in its own records, so the answers must be equal.
 func TestFinishedRepositoryAnswersLikeAnyOther(t *testing.T) {
 	for name, then := range map[string]func(c *testCluster, ns namespace.ID, repo string, s Settle) any{
 		"nothing":               func(*testCluster, namespace.ID, string, Settle) any { return nil },
@@ -135,7 +136,7 @@ func TestFinishedRepositoryAnswersLikeAnyOther(t *testing.T) {
 		for _, ns := range []namespace.ID{namespace.Default, 7} {
 			t.Run(name, func(t *testing.T) {
 				var answers [2][]any
-				for i, level := range []uint64{LevelCombined, LevelFinished} {
+				for i, level := range []uint64{feature.SupersedeByAge, feature.Finished} {
 					c := newFinishingCluster(t, level, ns)
 					repo, s := c.answerUnordered(ns, "id")
 					testkit.Equal(t, "records", c.records(record.TableRepo, record.TableFinished), []int{1 - i, i})
@@ -158,7 +159,7 @@ func TestFinishedRepositoryAnswersLikeAnyOther(t *testing.T) {
 
 func TestFinishedRepositoryOutlastsEveryGroupsResult(t *testing.T) {
 	for _, ns := range []namespace.ID{namespace.Default, 7} {
-		c := newFinishingCluster(t, LevelFinished, ns)
+		c := newFinishingCluster(t, feature.Finished, ns)
 		c.changeGroup(1, func(g *GroupConfig) { g.ResultTTLMs = day })
 		c.do(together(setGroupIn(ns, 3, nil), backfillOf(3, 9)))
 		repo, _ := c.answerUnordered(ns, "id")
@@ -174,7 +175,7 @@ func TestFinishedRepositoryOutlastsEveryGroupsResult(t *testing.T) {
 }
 
 func TestSearchListsFinishedRepositoriesInOrder(t *testing.T) {
-	c := newFinishingCluster(t, LevelFinished, namespace.Default)
+	c := newFinishingCluster(t, feature.Finished, namespace.Default)
 	want := []string{"a", "z"}
 	c.do(together(publishOf("a", packet("x")), publishOf("z", packet("x"))))
 	for i := range 12 { // in several buckets
@@ -192,7 +193,7 @@ func TestSearchListsFinishedRepositoriesInOrder(t *testing.T) {
 }
 
 func TestFinishedRepositoryIsFoundAfterTheFiltersAreLoaded(t *testing.T) {
-	c := newFinishingCluster(t, LevelFinished, namespace.Default)
+	c := newFinishingCluster(t, feature.Finished, namespace.Default)
 	repo, _ := c.answerUnordered(namespace.Default, "id")
 	c.replicas[0].restart()
 	for range 9 {
@@ -202,14 +203,14 @@ func TestFinishedRepositoryIsFoundAfterTheFiltersAreLoaded(t *testing.T) {
 }
 
 func TestDamagedFinishedRepositoryIsReported(t *testing.T) {
-	c := newFinishingCluster(t, LevelFinished, namespace.Default)
+	c := newFinishingCluster(t, feature.Finished, namespace.Default)
 	repo, _ := c.answerUnordered(namespace.Default, "id")
 	damageEachRecord(t, "Repo", c.replicas[0], nil, func(m *Machine, _ *Effects) error { _, _, err := m.Repo([]byte(repo)); return err })
 	damageEachRecord(t, "ReposByName", c.replicas[0], nil, func(m *Machine, _ *Effects) error { _, err := m.ReposByName(0, "", "", 9); return err })
 }
 
 func TestDeletedNamespaceLeavesNoFinishedRepository(t *testing.T) {
-	c := newFinishingCluster(t, LevelFinished, 7)
+	c := newFinishingCluster(t, feature.Finished, 7)
 	repo, _ := c.answerUnordered(7, "id")
 	c.stateOf(1, repo, 1)
 	c.do(dropNamespaceOf(7))
@@ -219,16 +220,16 @@ func TestDeletedNamespaceLeavesNoFinishedRepository(t *testing.T) {
 }
 
 func TestUnorderedPacketFromBeforeLevelFinishedIsForgotten(t *testing.T) {
-	c, repo := newFinishingCluster(t, LevelCombined, namespace.Default), wire.UnorderedRepo("r", "id")
+	c, repo := newFinishingCluster(t, feature.SupersedeByAge, namespace.Default), wire.UnorderedRepo("r", "id")
 	c.do(publishOf(repo, withID("id")))
-	c.do(settings(func(c *Config) { c.Version, c.FeatureLevel = 9, LevelFinished }))
+	c.do(settings(func(c *Config) { c.Version, c.FeatureLevel = 9, feature.Finished }))
 	testkit.Equal(t, "delivered, state", answer(c.take(1, repo), c.stateOf(1, repo, 1)), answer([]Seq{1}, StateDone))
 	c.maintainFor(2*hour, hour)
 	testkit.Equal(t, "records", c.records(record.TableRepo, record.TableLane, record.TableAge, record.TableExpiry, record.TableFinished), make([]int, 5))
 }
 
 func TestRepositoryFilterDropsFinishedRepositories(t *testing.T) {
-	c := newFinishingCluster(t, LevelFinished, namespace.Default)
+	c := newFinishingCluster(t, feature.Finished, namespace.Default)
 	c.do(publishOf("ordered", packet("x")))
 	c.replicas = c.replicas[:1]
 	const rounds, packets = 40, 1000

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	"github.com/waystation/waystation/internal/protocol/wire"
 	"github.com/waystation/waystation/internal/testkit"
@@ -167,7 +168,7 @@ func TestForgottenRepositoryNeverRepeatsASequence(t *testing.T) {
 }
 
 func TestOnlyTheFirstPacketMakesARepositoryForgettable(t *testing.T) {
-	c := newClusterAt(t, LevelNewest, nil)
+	c := newClusterAt(t, feature.Newest, nil)
 	c.do(together(publishOf("r1", packet("x"), fifoMessage("a")), publishOf("r2", fifoMessage("a"), packet("x"))))
 	c.take(1, "r1")
 	c.take(1, "r2")
@@ -209,7 +210,7 @@ func TestIdleRepositoryOutlastsItsIDsResultsAndProducers(t *testing.T) {
 
 // The leader answers resends from these queries. After a restart, the filter of repositories lacks the finished ones.
 func TestFinishedRepositoryKnowsItsProducer(t *testing.T) {
-	c, p := newClusterAt(t, LevelNewest, nil), packetWith(&wire.PacketFields{ForgetIdle: true})
+	c, p := newClusterAt(t, feature.Newest, nil), packetWith(&wire.PacketFields{ForgetIdle: true})
 	p.Producer, p.Epoch, p.Sequence = []byte("p"), 1, 1
 	c.publishOne("order", p)
 	c.take(1, "order")
@@ -221,7 +222,7 @@ func TestFinishedRepositoryKnowsItsProducer(t *testing.T) {
 }
 
 func TestBusyRepositoryIsInABucketsFilterOnce(t *testing.T) {
-	c := newClusterAt(t, LevelNewest, nil)
+	c := newClusterAt(t, feature.Newest, nil)
 	for range 20 {
 		c.publishOne("order", packetWith(&wire.PacketFields{ForgetIdle: true}))
 		c.take(1, "order")
@@ -258,7 +259,7 @@ func TestForgettingAmongMixedEntries(t *testing.T) {
 	for i := range uint64(cmp.Or(*modelSeeds, 3)) {
 		seed := *modelFirst + i
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			x := &mixedRun{testCluster: newCluster(t), rng: rand.New(rand.NewPCG(seed, 2)), level: LevelQueues, moreRepos: int(seed%3) * 15, forgets: true}
+			x := &mixedRun{testCluster: newCluster(t), rng: rand.New(rand.NewPCG(seed, 2)), level: feature.Queues, moreRepos: int(seed%3) * 15, forgets: true}
 			x.do(together(x.configure(), x.setNamespace(1), x.setNamespace(2)))
 			heads, s := map[string]Seq{}, prepareSplit(x.testCluster, seed)
 			for step := 0; step < 200 && !t.Failed(); step++ {

@@ -265,7 +265,7 @@ func TestRecordsRoundTrip(t *testing.T) {
 	}
 }
 
-// The trailers added with LevelCorrected survive a round trip, and a record without one decodes as
+// The trailers added with feature.StoredLevel survive a round trip, and a record without one decodes as
 // empty. Older builds ignore them.
 func TestRecordsEndWithWhatFewHave(t *testing.T) {
 	type encoded interface {

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/waystation/waystation/actors/repository/internal/state"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/testkit"
 )
 
@@ -45,9 +46,9 @@ func TestGrantLimits(t *testing.T) {
 	}
 }
 
-// Below LevelCorrected a grant must end all expired packets, as an older build does.
+// Below feature.BoundedExpiry a grant must end all expired packets, as an older build does.
 func TestExpiredPacketsPerGrantByLevel(t *testing.T) {
-	for _, x := range []struct{ level, groupTTL, dead uint64 }{{LevelCorrected - 1, 0, 20}, {LevelCorrected - 1, hour, 16}, {LevelCorrected, 0, 16}} {
+	for _, x := range []struct{ level, groupTTL, dead uint64 }{{feature.BoundedExpiry - 1, 0, 20}, {feature.BoundedExpiry - 1, hour, 16}, {feature.BoundedExpiry, 0, 16}} {
 		c := newCluster(t)
 		c.do(settings(func(c *Config) { c.FeatureLevel = x.level }, func(g *GroupConfig) { g.TimeToLiveMs = x.groupTTL }))
 		c.do(publishOf("a", slices.Repeat([]*PublishPacket{expiringPacket()}, 20)...))

@@ -7,6 +7,7 @@ import (
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/actors/repository/internal/state"
 	"github.com/waystation/waystation/internal/decode"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 )
 
@@ -25,17 +26,17 @@ func (m *Machine) applySetGroup(body []byte) error {
 				}
 			}
 			c.Start, c.StartMs, c.Filter, c.Stateful = g.Cfg.Start, g.Cfg.StartMs, g.Cfg.Filter, g.Cfg.Stateful // these cannot change
-			if g.Cfg.OrderPolicy == OrderBlock && c.OrderPolicy != OrderBlock && g.Dead > 0 && m.state.LevelCorrected() {
+			if g.Cfg.OrderPolicy == OrderBlock && c.OrderPolicy != OrderBlock && g.Dead > 0 && m.state.Has(feature.Unblocking) {
 				m.eff.set(m.state.Keys.Parking(c.ID, ""), nil)
 			}
 			if c.FairBy != g.Cfg.FairBy {
 				g.Namespace.Selection.FairByChanged()
 			}
-			movesDebounce := g.Cfg.Newest != c.Newest || g.Cfg.TimeToLiveMs != c.TimeToLiveMs && m.state.LevelCombined()
-			if g.Cfg.DebounceMs|c.DebounceMs != 0 && movesDebounce && m.state.LevelCostly() {
+			movesDebounce := g.Cfg.Newest != c.Newest || g.Cfg.TimeToLiveMs != c.TimeToLiveMs && m.state.Has(feature.BoundedDebounce)
+			if g.Cfg.DebounceMs|c.DebounceMs != 0 && movesDebounce && m.state.Has(feature.Superseding) {
 				m.reindexLanes(g)
 			}
-			compares := c.NewestBy != g.Cfg.NewestBy || c.StopSuperseded && !g.Cfg.StopSuperseded && m.state.LevelCombined()
+			compares := c.NewestBy != g.Cfg.NewestBy || c.StopSuperseded && !g.Cfg.StopSuperseded && m.state.Has(feature.SupersedeByAge)
 			if g.Cfg = c; compares {
 				m.startCompare(g, TenantScope{})
 			}

@@ -8,6 +8,7 @@ import (
 	"github.com/waystation/waystation/actors/repository/internal/state"
 	"github.com/waystation/waystation/internal/decode"
 	"github.com/waystation/waystation/internal/invariant"
+	"github.com/waystation/waystation/internal/protocol/feature"
 )
 
 func revokeCauseOf(k MarkKind) RevokeCause {
@@ -18,7 +19,7 @@ func revokeCauseOf(k MarkKind) RevokeCause {
 }
 
 // AddMark adds a command that seeks or purges a group, or purges one of its tenants. Later maintenance commands move
-// the lanes. It requires [LevelManaged].
+// the lanes. It requires feature.Managed.
 func (e *EntryBuilder) AddMark(x *Mark) {
 	body := x.Append(record.AppendUvarints(nil, uint64(x.Group), x.Request))
 	if x.ResetsState {
@@ -41,11 +42,11 @@ func (m *Machine) applyMark(body []byte) error {
 		return fmt.Errorf("decode mark: %w", d.Err())
 	}
 	g := m.state.Group(x.Group)
-	if g == nil || !m.state.LevelManaged() {
+	if g == nil || !m.state.Has(feature.Managed) {
 		return nil
 	}
 	if x.Scope.Tenant != "" {
-		if g.Cfg.FairBy == "" || !m.state.LevelWithdrawn() {
+		if g.Cfg.FairBy == "" || !m.state.Has(feature.TenantPurgeMarks) {
 			return nil
 		}
 		x.Scope.FairBy, x.Scope.Request, x.Scope.Counted = g.Cfg.FairBy, x.Request, min(x.Index, m.index-1)
@@ -59,16 +60,16 @@ func (m *Machine) applyMark(body []byte) error {
 	}
 	w.Requests = append(w.Requests[max(len(w.Requests)-MaxPendingMarks+1, 0):], x.Request)
 	w.Sought = w.Sought || x.Kind == MarkSeek
-	if m.startWalk(g, x); x.Kind == MarkSeek && g.IsWalking() && m.state.LevelProgress() {
+	if m.startWalk(g, x); x.Kind == MarkSeek && g.IsWalking() && m.state.Has(feature.LateDoneGuards) {
 		w.SoughtIndex = m.index
 	}
 	m.touchGroup(g)
 	m.eff.Results.changedGroups = append(m.eff.Results.changedGroups, g.Cfg.ID)
-	if !m.state.LevelInstantMarks() {
+	if !m.state.Has(feature.InstantMarks) {
 		return nil
 	}
 	m.restartGroupTTL(g)
-	if d.Tag(1) && m.state.LevelWithdrawn() { // a seek revokes all leases, so no worker keeps an old state
+	if d.Tag(1) && m.state.Has(feature.State) { // a seek revokes all leases, so no worker keeps an old state
 		m.resetGroups = append(m.resetGroups, g)
 	}
 	return m.freeLeasedLanes(g)
@@ -77,7 +78,7 @@ func (m *Machine) applyMark(body []byte) error {
 // restartGroupTTL restarts the group's time to live at each step of an unfinished seek. A lane is not delivered until the seek has reached
 // it, so its packets could otherwise expire without a chance of delivery.
 func (m *Machine) restartGroupTTL(g *state.Group) {
-	if w := g.Walk; m.state.LevelInstantMarks() && w.Sought && slices.ContainsFunc(w.Pending, func(x Mark) bool { return x.Kind == MarkSeek }) {
+	if w := g.Walk; m.state.Has(feature.InstantMarks) && w.Sought && slices.ContainsFunc(w.Pending, func(x Mark) bool { return x.Kind == MarkSeek }) {
 		w.SoughtMs = m.state.LogTimeMs
 	}
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/actors/repository/internal/state"
+	"github.com/waystation/waystation/internal/protocol/feature"
 )
 
 // A hold stops a group's deliveries until UntilMs. Then one trial lease at a time is allowed. Each finished trial raises that number by one.
@@ -36,7 +37,7 @@ func holdLength(g *state.Group, askedMs uint64, failedAfterMs int64) uint64 {
 
 // endResumedHold ends a hold that began before the group was last resumed.
 func (m *Machine) endResumedHold(g *state.Group) {
-	if g.Account != nil && m.state.LevelCombined() {
+	if g.Account != nil && m.state.Has(feature.ResumeEndsHold) {
 		g.Account.Merge(Loan{Hold: Hold{Resumes: g.Cfg.Resumes}})
 	}
 }
@@ -45,7 +46,7 @@ func (m *Machine) endResumedHold(g *state.Group) {
 // end at most the time heldDelaySpanMs before the hold ends.
 const heldDelaySpanMs, maxHeldDelays = 10 * minute, 1024
 
-// dropHeldDelays runs when the partition reaches LevelCombined. Below that level, a worker's request to hold the group also delayed the
+// dropHeldDelays runs when the partition reaches feature.ResumeEndsHold. Below that level, a worker's request to hold the group also delayed the
 // packet itself. This function ends those delays, because the packets would otherwise keep waiting after a resume.
 func (m *Machine) dropHeldDelays(g *state.Group) error {
 	if g.Account == nil || g.Account.Loan.Hold.UntilMs <= m.state.LogTimeMs {

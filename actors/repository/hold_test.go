@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/testkit"
 )
 
@@ -29,7 +30,7 @@ func TestLateMessageDoesNotBringBackAHold(t *testing.T) {
 
 func TestOnlyARecentHoldIsLengthened(t *testing.T) {
 	for idle, want := range map[int64]int64{10 * second: 25 * second, hour: second} {
-		c := newClusterAt(t, LevelNewest, func(g *GroupConfig) { g.BackoffMaxMs = hour })
+		c := newClusterAt(t, feature.Newest, func(g *GroupConfig) { g.BackoffMaxMs = hour })
 		c.finishWalks()
 		c.publishRun("a", 1)
 		c.do(borrowOf(Borrow{1, Loan{Hold: Hold{Epoch: uint64(c.now), UntilMs: c.now + 20*second}}, KeepAll}))

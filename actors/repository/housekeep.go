@@ -3,13 +3,14 @@ package repository
 import (
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/actors/repository/internal/state"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 )
 
 // applyHousekeep drops expired dedup buckets, at most limit idle producers, and at most limit old
 // fences.
 func (m *Machine) applyHousekeep(limit int) error {
-	if !m.state.LevelManaged() {
+	if !m.state.Has(feature.Managed) {
 		m.dropBuckets()
 	} else if err := m.retireBuckets(limit); err != nil {
 		return err
@@ -45,12 +46,12 @@ func (m *Machine) applyHousekeep(limit int) error {
 		}
 	}
 	m.dropFences(limit)
-	if m.state.LevelInstantMarks() {
+	if m.state.Has(feature.InstantMarks) {
 		if err := m.updateRedrivenDeadlines(limit); err != nil {
 			return err
 		}
 	}
-	if m.state.LevelCostly() {
+	if m.state.Has(feature.LiveOutput) {
 		if err := m.runExpiries(limit); err != nil {
 			return err
 		}

@@ -3,6 +3,7 @@ package repository
 import (
 	"testing"
 
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/wire"
 	"github.com/waystation/waystation/internal/testkit"
 )
@@ -43,7 +44,7 @@ func TestPacketOfAnotherKindIsNoResend(t *testing.T) {
 		},
 	} {
 		for kind, want := range map[string][]string{"email": {"invoice", ""}, "": {"email", "invoice"}} {
-			c := newClusterAt(t, LevelWithdrawn, func(g *GroupConfig) { g.ResultTTLMs = 5 * hour })
+			c := newClusterAt(t, feature.KindInIDs, func(g *GroupConfig) { g.ResultTTLMs = 5 * hour })
 			c.publishOne("a", orderOfKind(kind, ""))
 			meanwhile(c, []byte(kind))
 			c.replicas[0].restart()
@@ -53,15 +54,15 @@ func TestPacketOfAnotherKindIsNoResend(t *testing.T) {
 }
 
 func TestIDFromBeforeTheUpdateHasNoKind(t *testing.T) {
-	c := newClusterAt(t, LevelProgress, nil)
+	c := newClusterAt(t, feature.QueueIDs, nil)
 	c.publishOne("a", orderOfKind("email", ""))
 	testkit.Equal(t, "below the level", len(c.differingKinds()), 0)
-	c.setLevel(LevelWithdrawn)
+	c.setLevel(feature.KindInIDs)
 	testkit.Equal(t, "at the level", len(c.differingKinds()), 0)
 }
 
 func TestRepeatedReceiptReportsTheKindAgain(t *testing.T) {
-	c := newClusterAt(t, LevelWithdrawn, nil)
+	c := newClusterAt(t, feature.KindInIDs, nil)
 	c.publishOne("a", orderOfKind("email", ""))
 	for _, kind := range []string{"email", "invoice"} {
 		for _, strip := range []bool{false, false, true} {
@@ -75,7 +76,7 @@ func TestRepeatedReceiptReportsTheKindAgain(t *testing.T) {
 }
 
 func TestCopyOfAnotherKindIsStored(t *testing.T) {
-	c := newClusterAt(t, LevelWithdrawn, nil)
+	c := newClusterAt(t, feature.KindInIDs, nil)
 	for _, x := range []struct {
 		what, kind, origin string
 		want               PublishResult

@@ -5,12 +5,13 @@ import (
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/actors/repository/internal/state"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/fifoqueue"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	"github.com/waystation/waystation/internal/protocol/wire"
 )
 
-// From LevelProgress on, the repositories of a wide FIFO queue (package fifoqueue) share the ids that have their own
+// From feature.QueueIDs on, the repositories of a wide FIFO queue (package fifoqueue) share the ids that have their own
 // window. They are all in one partition, so one entry both checks the id and stores the packet. Such an id has its usual
 // record, and a second one under the queue's prefix, which names the repository.
 
@@ -20,7 +21,7 @@ import (
 func (m *Machine) queueID(r *state.Repo, p *commandPacket) (name string, id []byte) {
 	plain := namespace.Plain(r.ID)
 	prefix := fifoqueue.WidePrefix(plain)
-	if prefix == "" || !m.state.LevelProgress() || p.flags&record.PacketHasPosition != 0 {
+	if prefix == "" || !m.state.Has(feature.QueueIDs) || p.flags&record.PacketHasPosition != 0 {
 		return "", nil
 	}
 	if from := wire.ProvenanceOf(p.fields); from.IDWindowMs == 0 || len(from.Origin) > 0 {

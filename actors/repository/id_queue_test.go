@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	"github.com/waystation/waystation/internal/protocol/wire"
 	"github.com/waystation/waystation/internal/testkit"
@@ -15,7 +16,7 @@ const wideQueue = "sqs/q.fifo/queuewideabcdefgh/"
 
 func TestWideQueueSharesItsIDs(t *testing.T) {
 	for _, ns := range []namespace.ID{namespace.Default, 7} {
-		c := newClusterAt(t, LevelProgress)
+		c := newClusterAt(t, feature.QueueIDs)
 		c.do(together(setNamespaceOf(ns, 1, Limits{}), setGroupIn(ns, 1, nil), backfillOf(1, 9)))
 		a, b, end := ns.Qualify(wideQueue+"a"), ns.Qualify(wideQueue+"b"), c.now+5*minute
 		duplicate := PublishResult{Code: Duplicate, Seq: 1, Repo: a}
@@ -38,10 +39,10 @@ func TestOtherIDsCountInTheirRepository(t *testing.T) {
 		prefix string
 		packet *PublishPacket
 	}{
-		"below the level":  {LevelQueues, wideQueue, windowed("id", minute)},
-		"in another queue": {LevelProgress, "sqs/q.fifo/abcdefgh/", windowed("id", minute)},
-		"without a window": {LevelProgress, wideQueue, windowed("id", 0)},
-		"from a mirror":    {LevelProgress, wideQueue, packetWith(&wire.PacketFields{PacketID: "id", IDWindow: time.Minute, Origin: "source/1"})},
+		"below the level":  {feature.Queues, wideQueue, windowed("id", minute)},
+		"in another queue": {feature.QueueIDs, "sqs/q.fifo/abcdefgh/", windowed("id", minute)},
+		"without a window": {feature.QueueIDs, wideQueue, windowed("id", 0)},
+		"from a mirror":    {feature.QueueIDs, wideQueue, packetWith(&wire.PacketFields{PacketID: "id", IDWindow: time.Minute, Origin: "source/1"})},
 	} {
 		c := newClusterAt(t, x.level, withUnlimitedAttempts)
 		c.publishOne(x.prefix+"a", windowed("id", minute))

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	"github.com/waystation/waystation/internal/protocol/wire"
 	"github.com/waystation/waystation/internal/testkit"
@@ -16,11 +17,11 @@ func windowed(id string, ms int64) *PublishPacket {
 	return packetWith(&wire.PacketFields{PacketID: id, IDWindow: time.Duration(ms) * time.Millisecond})
 }
 
-// inBothNamespaces runs a test at LevelQueues, in the default namespace and in another. The group 1 takes every packet.
+// inBothNamespaces runs a test at feature.Queues, in the default namespace and in another. The group 1 takes every packet.
 func inBothNamespaces(t *testing.T, name string, run func(t *testing.T, c *testCluster, ns namespace.ID)) {
 	for _, ns := range []namespace.ID{namespace.Default, 7} {
 		t.Run(fmt.Sprint(name, " in ", ns), func(t *testing.T) {
-			c := newClusterAt(t, LevelNewest)
+			c := newClusterAt(t, feature.Newest)
 			c.do(together(setNamespaceOf(ns, 1, Limits{}), setGroupIn(ns, 1, nil), backfillOf(1, 9)))
 			run(t, c, ns)
 		})
@@ -130,7 +131,7 @@ func TestIDWindowWithOtherFields(t *testing.T) {
 }
 
 func TestCancellationOutlastsALongIDWindow(t *testing.T) {
-	c := newClusterAt(t, LevelNewest, nil)
+	c := newClusterAt(t, feature.Newest, nil)
 	c.publishOne("r", windowed("id", day))
 	c.cancelWindowed("r", 1, "id")
 	c.maintainFor(23*hour, hour)
@@ -139,7 +140,7 @@ func TestCancellationOutlastsALongIDWindow(t *testing.T) {
 
 // An older build stores these fields without knowing them, and must reach the same state.
 func TestIDWindowAndForgetIdleAreIgnoredBelowTheirLevel(t *testing.T) {
-	c := newClusterAt(t, LevelSplits, nil)
+	c := newClusterAt(t, feature.Splits, nil)
 	p := packetWith(&wire.PacketFields{PacketID: "id", IDWindow: time.Second, ForgetIdle: true})
 	c.publishOne("r", p)
 	c.take(1, "r")
@@ -155,7 +156,7 @@ func (p *modelPacket) idWindow() int64 { return wire.ProvenanceOf([]byte(p.conte
 func TestIDWindowsAgainstModel(t *testing.T) {
 	for i := range uint64(cmp.Or(*modelSeeds, 5)) {
 		t.Run(fmt.Sprint(*modelFirst+i), func(t *testing.T) {
-			m := newCostlyModel(t, *modelFirst+i, LevelQueues)
+			m := newCostlyModel(t, *modelFirst+i, feature.Queues)
 			m.idWindows = true
 			for step := 0; step < 400 && !t.Failed(); step++ {
 				if m.step(); step%5 == 0 {

@@ -12,7 +12,7 @@ import (
 	"github.com/waystation/waystation/internal/testkit"
 )
 
-// laneRecords holds a lane's records from the tables that LevelCostly added.
+// laneRecords holds a lane's records from the tables that level 11 added.
 type laneRecords struct {
 	gaps     [Priorities][]record.Gap
 	valued   map[Seq]record.Valued
@@ -34,7 +34,7 @@ func (c *stateRecount) recordsOf(g GroupID, repo string) *laneRecords {
 	return c.costly[key]
 }
 
-// costlyRecord collects a record from one of the tables that LevelCostly added.
+// costlyRecord collects a record from one of the tables that level 11 added.
 func (c *stateRecount) costlyRecord(table byte, k, v []byte) {
 	if table == record.TableExpiry {
 		name, seq, _ := record.SplitSeq(k[12:])

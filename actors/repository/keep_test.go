@@ -6,6 +6,7 @@ import (
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/actors/repository/internal/state"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	"github.com/waystation/waystation/internal/testkit"
 )
@@ -99,7 +100,7 @@ func TestFullBacklogEvictsUnclaimedPackets(t *testing.T) {
 func TestNothingIsEvictedBelowLevelManaged(t *testing.T) {
 	c := newCluster(t)
 	c.do(settings(backlogOf(1, 1<<20)))
-	c.setLevel(LevelManaged - 1)
+	c.setLevel(feature.Managed - 1)
 	c.publishRun("r", 1)
 	c.do(settings(nil, func(g *GroupConfig) { g.Start = StartLatest }))
 	testkit.Equal(t, "result", c.publishOne("r", packet("x")).Code, BacklogFull)
@@ -130,8 +131,8 @@ func TestEvictionContinuesItsSearch(t *testing.T) {
 func TestNothingIsEvictedForAPacketThatTheDiskLimitRefuses(t *testing.T) {
 	c := newCluster(t)
 	c.do(together(selectionSettings(backlogOf(2, 1<<20), ofKinds("a")), setNamespaceOf(namespace.Default, 1, Limits{DiskBytes: 13})))
-	c.setLevel(LevelInstantMarks - 1) // from that level on, the disk limit evicts too
-	c.publishKinds("r", "b", "b")     // six bytes each
+	c.setLevel(feature.InstantMarks - 1) // from that level on, the disk limit evicts too
+	c.publishKinds("r", "b", "b")        // six bytes each
 	res := c.do(publishOf("r", kinded("a", "123")))
 	testkit.Equal(t, "too large", answer(codesOf(res), res.Evicted), answer([]Code{NamespaceFull}, 0))
 	res = c.do(publishOf("r", kinded("a", "12")))

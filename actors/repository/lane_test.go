@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/waystation/waystation/actors/repository/internal/state"
+	"github.com/waystation/waystation/internal/protocol/feature"
 )
 
 // prioritized returns a packet with the given priority.
@@ -166,15 +167,15 @@ func TestUncharged(t *testing.T) {
 	c.compare()
 }
 
-// Below LevelUncharged, an uncharged settlement stops the replica, as it would stop an older build.
+// Below feature.Uncharged, an uncharged settlement stops the replica, as it would stop an older build.
 func TestUnchargedWantsLevelUncharged(t *testing.T) {
 	r := newReplica(t, Options{})
 	data := entry(1, func(e *EntryBuilder) {
 		e.AddSettle(&Settle{Group: 1, Repo: []byte("a"), Token: 1, Kind: SettleRetry, Failed: 1, Uncharged: true})
 	})
-	r.m.state.Cfg.FeatureLevel = LevelCorrected
+	r.m.state.Cfg.FeatureLevel = feature.StoredLevel
 	if err := r.m.Apply(1, 1, data, &r.eff); err == nil || r.m.AllowsUncharged() {
-		t.Errorf("applied at level %d: %v", LevelCorrected, err)
+		t.Errorf("applied at level %d: %v", feature.StoredLevel, err)
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/actors/repository/internal/state"
 	"github.com/waystation/waystation/internal/decode"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/storage"
 )
 
@@ -115,7 +116,7 @@ func (m *Machine) endTooCostly(g *state.Group, r *state.Repo, l *state.Lane, pri
 	if err := m.addDeadLetter(g, r, priority, &head, ReasonBudget, &attempts); err != nil {
 		return err
 	}
-	if m.state.LevelCombined() { // skip the order policy, which applies only to packets that failed in a worker
+	if m.state.Has(feature.OverBudgetSkips) { // skip the order policy, which applies only to packets that failed in a worker
 		return m.advanceCursor(g, r, l, priority, head.Info.Seq)
 	}
 	l.LeasePriority = priority // the priority that the order policy acts on
@@ -133,7 +134,7 @@ func (m *Machine) dischargeLease(g *state.Group, r *state.Repo, l *state.Lane, s
 		a.Trials -= min(a.Trials, 1)
 		if s.Kind == SettleDone || s.Kind == SettleDead {
 			a.Loan.Hold.Answers++
-		} else if h := &a.Loan.Hold; h.Answers == 0 && charge.AtMs < h.UntilMs+lateTrialMs && m.state.LevelProgress() {
+		} else if h := &a.Loan.Hold; h.Answers == 0 && charge.AtMs < h.UntilMs+lateTrialMs && m.state.Has(feature.LateTrials) {
 			failedAfterMs = h.UntilMs - int64(h.Epoch)
 		}
 	}
@@ -157,7 +158,7 @@ func (m *Machine) correctCharge(g *state.Group, charge *record.Charge, s *Settle
 		return err
 	}
 	paying := &t
-	if s.Uncharged && m.state.LevelProgress() { // an attempt that is free for the packet is free for its tenant
+	if s.Uncharged && m.state.Has(feature.TenantRefunds) { // an attempt that is free for the packet is free for its tenant
 		t.Meters.Refund(ResourcePackets, charge.AtMs, charge.Packets)
 		t.Meters.Refund(ResourceCost, charge.AtMs, charge.Cost)
 		paying = &tally{}
@@ -180,7 +181,7 @@ func (m *Machine) correctCharge(g *state.Group, charge *record.Charge, s *Settle
 }
 
 // AddRecharge adds a command that makes an open lease count against the group's rate and budget from the current log time. Use it when a
-// lease is delivered again, because the work may start only then. It requires [LevelCostly].
+// lease is delivered again, because the work may start only then. It requires feature.ExactLimits.
 func (e *EntryBuilder) AddRecharge(g GroupID, repo []byte, token Token) {
 	e.add(cmdRecharge, record.AppendBytes(record.AppendUvarints(nil, uint64(g), uint64(token)), repo))
 }
@@ -212,7 +213,7 @@ func (m *Machine) applyRecharge(body []byte) error {
 
 // loadLeasedLane returns the lane if its open lease has the given token, and nil otherwise. g may be nil.
 func (m *Machine) loadLeasedLane(g *state.Group, name []byte, token Token) (*state.Repo, *state.Lane, error) {
-	if g == nil || token == 0 || !m.state.LevelCostly() || !g.TakesRepo(string(name)) {
+	if g == nil || token == 0 || !m.state.Has(feature.ExactLimits) || !g.TakesRepo(string(name)) {
 		return nil, nil, nil
 	}
 	r, l, err := m.state.LoadRepoLane(g, name)

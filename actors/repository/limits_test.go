@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/testkit"
 )
 
@@ -102,7 +103,7 @@ func TestReportedDebtIsNotLentToOthers(t *testing.T) {
 
 func TestPacketAboveTheWholeBudgetIsDead(t *testing.T) {
 	for policy, want := range map[OrderPolicy][]any{OrderSkip: {1, OK}, OrderBlock: {1, Halted}, OrderPark: {3, Empty}} {
-		c := newClusterAt(t, LevelCombined-1, func(g *GroupConfig) { g.Budget, g.OrderPolicy = 100, policy })
+		c := newClusterAt(t, feature.OverBudgetSkips-1, func(g *GroupConfig) { g.Budget, g.OrderPolicy = 100, policy })
 		c.do(publishOf("a", prioritized(PriorityLow), prioritized(PriorityLow), prioritized(PriorityLow)))
 		c.grantAtCost("a", 101)
 		c.borrowAll(1)
@@ -242,13 +243,13 @@ func TestPacketAboveTheBudgetStopsNoRepository(t *testing.T) {
 
 func TestUnstartedPacketsAreRefunded(t *testing.T) {
 	c := limitedCluster(t, func(g *GroupConfig) { g.RateLimit = 20 })
-	c.setLevel(LevelCombined - 1)
-	for _, want := range []uint64{7, 7 + 2} { // first below LevelCombined, then at the newest level
+	c.setLevel(feature.UnstartedRefund - 1)
+	for _, want := range []uint64{7, 7 + 2} { // first below feature.UnstartedRefund, then at the newest level
 		token := c.mustGrant(1, "a", 7).Token
 		for range 2 {
 			c.do(settleOf(Settle{Group: 1, Repo: []byte("a"), Token: token, Kind: SettleRelease, Unstarted: 5}))
 		}
 		testkit.Equal(t, "used", c.allowance().Used[ResourcePackets], want)
-		c.setLevel(LevelNewest)
+		c.setLevel(feature.Newest)
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	"github.com/waystation/waystation/internal/protocol/wire"
 	"github.com/waystation/waystation/internal/testkit"
@@ -18,7 +19,7 @@ func TestEffectsAmongMixedEntries(t *testing.T) {
 	for i := range uint64(cmp.Or(*modelSeeds, 4)) {
 		seed := *modelFirst + i
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			x := &mixedRun{testCluster: newCluster(t), rng: rand.New(rand.NewPCG(seed, 2)), level: LevelNewest, effects: true, forgets: seed%4 == 3}
+			x := &mixedRun{testCluster: newCluster(t), rng: rand.New(rand.NewPCG(seed, 2)), level: feature.Newest, effects: true, forgets: seed%4 == 3}
 			x.do(together(x.configure(), x.setNamespace(1), x.setNamespace(2)))
 			s := prepareSplit(x.testCluster, seed)
 			for step := 0; step < 300 && !t.Failed(); step++ {

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	"github.com/waystation/waystation/internal/protocol/wire"
 	"github.com/waystation/waystation/internal/testkit"
@@ -47,12 +48,12 @@ func TestMixedEntries(t *testing.T) {
 	for i := range uint64(cmp.Or(*modelSeeds, 8)) {
 		t.Run(fmt.Sprint(*modelFirst+i), func(t *testing.T) {
 			x := &mixedRun{testCluster: newCluster(t), rng: rand.New(rand.NewPCG(*modelFirst+i, 2))}
-			x.level = []uint64{LevelManaged, LevelCostly, LevelCombined, LevelTenants}[(*modelFirst+i)%4]
+			x.level = []uint64{feature.Managed, feature.ExactLimits, feature.SupersedeByAge, feature.Tenants}[(*modelFirst+i)%4]
 			x.do(together(x.configure(), x.setNamespace(1), x.setNamespace(2)))
 			for step := 0; step < 300 && !t.Failed(); step++ {
 				x.now += int64(x.oneOf(0, 0, 1, 1, second, second, minute, 10*minute))
 				if step == 200 && x.isCostly() {
-					x.level = LevelTenants
+					x.level = feature.Tenants
 					x.do(x.configure())
 				}
 				if x.runEntry(); x.isCostly() && x.rng.IntN(4) == 0 {

@@ -7,11 +7,12 @@ import (
 	"testing"
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/testkit"
 )
 
 // This file extends the model of model_newest_test.go with packets that are done ahead, done late or returned, and with the
-// other rules of LevelQueues for leases. model_combined_test.go mixes them with the commands of operators.
+// other rules of feature.Queues for leases. model_combined_test.go mixes them with the commands of operators.
 
 // modelDelivery is a packet under a lease.
 type modelDelivery struct {
@@ -24,7 +25,7 @@ type modelAnyOrder struct {
 	granted   []modelDelivery
 	doneUnder []modelDelivery
 
-	oldSeekIn    uint64                  // the entry of the last seek below LevelProgress
+	oldSeekIn    uint64                  // the entry of the last seek below feature.LateDoneGuards
 	returnedFrom Seq                     // the worker has given up the open lease's packets from here on
 	expiries     map[*modelPacket]uint32 // the attempts that expired leases have counted for a packet, with unlimited attempts
 }
@@ -33,7 +34,7 @@ func TestAnyOrderAgainstModel(t *testing.T) {
 	seeds, seen := uint64(cmp.Or(*modelSeeds, 9)), map[string]int{}
 	for seed := *modelFirst; seed < *modelFirst+seeds; seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			m := newCostlyModel(t, seed, LevelQueues)
+			m := newCostlyModel(t, seed, feature.Queues)
 			m.sel.seen, m.anyOrder = seen, true
 			m.grows = seed%3 != 0 // few groups then have limits, which allow only one packet in a lease
 			for range 250 {
@@ -103,7 +104,7 @@ func (m *referenceModel) settleLate(r *modelRepo, g GroupID, x modelDelivery) {
 
 func (m *referenceModel) addResult(s *Settle, p *modelPacket) {
 	left := WorkerResult{Kind: []byte(m.kindOf(p.seq)), ID: []byte(p.id), ContentCRC: p.crc, IDHasWindow: p.idWindow() != 0, Data: fmt.Appendf(nil, "result of %d", p.seq)}
-	if m.level() >= LevelProgress {
+	if m.level() >= feature.LateDoneGuards {
 		left.Origin = p.origin()
 	}
 	s.Results = append(s.Results, SettleResult{Seq: p.seq, Result: left.Append(nil)})
@@ -161,7 +162,7 @@ func (l *modelLane) repeatsAhead(s *Settle) bool {
 	})
 }
 
-// expectLate returns the expected code of a late settlement of a packet that its lease had. Below LevelProgress, the Machine
+// expectLate returns the expected code of a late settlement of a packet that its lease had. Below feature.LateDoneGuards, the Machine
 // may accept or refuse it after a seek.
 func (m *referenceModel) expectLate(r *modelRepo, s *Settle, p *modelPacket, got Code) Code {
 	l := r.lanes[s.Group]
@@ -178,7 +179,7 @@ func (m *referenceModel) expectLate(r *modelRepo, s *Settle, p *modelPacket, got
 		return Stale
 	case got == Stale && uint64(s.Token) <= l.oldSeekIn:
 		return Stale
-	case uint64(s.Token) < r.packets[cmp.Or(p.first, p.seq)-1].index && (m.level() < LevelProgress || !l.remembers(s.Token)): // the lease grew
+	case uint64(s.Token) < r.packets[cmp.Or(p.first, p.seq)-1].index && (m.level() < feature.LateDoneGuards || !l.remembers(s.Token)): // the lease grew
 		return Stale
 	case m.takeFromLease(l, p):
 		m.revoke(l, p.priority)
@@ -235,7 +236,7 @@ func (m *referenceModel) settleReturned(l *modelLane, s *Settle, rest []*modelPa
 }
 
 func (m *referenceModel) isReturned(l *modelLane, seq Seq) bool {
-	return l.returnedFrom != 0 && seq >= l.returnedFrom && m.level() >= LevelWithdrawn
+	return l.returnedFrom != 0 && seq >= l.returnedFrom && m.level() >= feature.StableReturns
 }
 
 // takeFromLease is called before a packet leaves its lane, and reports whether that must end the lease. A packet that the
@@ -263,7 +264,7 @@ func (m *referenceModel) countExpiry(l *modelLane, s *Settle, rest []*modelPacke
 
 // resetAttempts is called for each lane at a seek. The seek resets all attempts, and its packets must run under a later lease.
 func (m *referenceModel) resetAttempts(l *modelLane) {
-	if m.level() < LevelProgress {
+	if m.level() < feature.LateDoneGuards {
 		l.oldSeekIn = m.index()
 		return
 	}
@@ -280,7 +281,7 @@ func (m *referenceModel) resetAttempts(l *modelLane) {
 func (m *referenceModel) dropExpired(r *modelRepo, l *modelLane, p *modelPacket) {
 	r.lose(l, p, m.now)
 	l.lost[p.seq] = modelLoss{}
-	if _, dead := l.dead[p.seq]; dead && m.level() >= LevelProgress {
+	if _, dead := l.dead[p.seq]; dead && m.level() >= feature.KeptDeadLetters {
 		m.sel.seen["dead letter outlives its replay"]++
 	} else {
 		delete(l.dead, p.seq)

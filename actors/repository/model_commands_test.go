@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/wire"
 	"github.com/waystation/waystation/internal/testkit"
 )
@@ -89,14 +90,14 @@ func (m *referenceModel) group(g GroupID) modelCommand {
 	if known := m.groups[g]; known != nil {
 		cfg.Version = known.cfg.Version + uint64(m.rng.IntN(2))
 		cfg.Paused = m.index()%5 == 0
-		if cfg.Resumes = known.cfg.Resumes; m.first().state.LevelCombined() {
+		if cfg.Resumes = known.cfg.Resumes; m.first().state.Has(feature.ResumeEndsHold) {
 			cfg.Resumes += uint32(m.index() % 2)
 		}
 	}
 	return modelCommand{func(e *EntryBuilder) { e.AddSetGroup(&cfg) }, func(*Results) {
 		before := *cmp.Or(m.groups[g], &modelGroup{})
 		if m.setGroup(cfg); m.costly {
-			stops := cfg.StopSuperseded && !before.cfg.StopSuperseded && m.first().state.LevelCombined()
+			stops := cfg.StopSuperseded && !before.cfg.StopSuperseded && m.first().state.Has(feature.SupersedeByAge)
 			m.expectComparison(g, cfg.Version > before.cfg.Version && (stops || cfg.NewestBy != before.cfg.NewestBy))
 		}
 	}}

@@ -3,6 +3,8 @@ package repository
 import (
 	"cmp"
 	"slices"
+
+	"github.com/waystation/waystation/internal/protocol/feature"
 )
 
 // This file models the rules for dead letters.
@@ -185,7 +187,7 @@ func (m *referenceModel) expectDead(action DeadAction, f *DeadFilter, limit int)
 
 func (m *referenceModel) endOne(action DeadAction, g GroupID, r *modelRepo, seq Seq) {
 	l, p, readyAt := r.lanes[g], r.packets[seq-1], r.lanes[g].dead[seq].readyAt
-	if m.first().Config().FeatureLevel >= LevelFinished {
+	if m.first().Config().FeatureLevel >= feature.Finished {
 		m.unblock(r, l, m.groups[g].cfg.OrderPolicy)
 	}
 	delete(l.dead, seq)
@@ -201,7 +203,7 @@ func (m *referenceModel) endOne(action DeadAction, g GroupID, r *modelRepo, seq 
 		r.end(l, p, "dead")
 	case action == DeadDiscard:
 	case held:
-		if l.heads[p.priority] = (modelHead{}); m.level() >= LevelProgress && l.expiries[p] > 0 {
+		if l.heads[p.priority] = (modelHead{}); m.level() >= feature.RedriveResets && l.expiries[p] > 0 {
 			delete(l.expiries, p)
 			m.sel.seen["redriven after expired leases"]++
 		}

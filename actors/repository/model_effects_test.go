@@ -7,6 +7,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 )
 
@@ -113,7 +114,7 @@ func newEffectsModel(t *testing.T, seed uint64, acted map[string]int) *effectsMo
 		}
 		m.repos = append(m.repos, r)
 	}
-	c.do(together(settings(func(c *Config) { c.FeatureLevel, c.ProducerIdleMs = LevelNewest, 10*minute }), setNamespaceOf(effectsNamespace, 1, Limits{BacklogPackets: effectsBacklog})))
+	c.do(together(settings(func(c *Config) { c.FeatureLevel, c.ProducerIdleMs = feature.Newest, 10*minute }), setNamespaceOf(effectsNamespace, 1, Limits{BacklogPackets: effectsBacklog})))
 	m.replaceGroup(0)
 	m.replaceGroup(1)
 	return m

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
+	"github.com/waystation/waystation/internal/protocol/feature"
 )
 
 // This file models grants, settlements and results.
@@ -82,7 +83,7 @@ func (m *referenceModel) expectGrant(r *modelRepo, g GroupID, n, size int, inTur
 		if m.ahead {
 			most = n
 		}
-		together := l.group.cfg.MaxAttempts == 0 && m.first().state.LevelQueues()
+		together := l.group.cfg.MaxAttempts == 0 && m.first().state.Has(feature.Queues)
 		if l.heads[priority].notBefore != 0 && !together || l.group.onePerLease() {
 			most = 1
 		}
@@ -98,7 +99,7 @@ func (m *referenceModel) expectGrant(r *modelRepo, g GroupID, n, size int, inTur
 		}
 		if h := &l.heads[priority]; h.seq != next[0].seq {
 			*h = modelHead{seq: next[0].seq}
-			if l.renewed[h.seq] == 0 || m.level() < LevelProgress { // a redrive resets the attempts, even one from before that level
+			if l.renewed[h.seq] == 0 || m.level() < feature.RedriveResets { // a redrive resets the attempts, even one from before that level
 				h.attempts = l.expiries[next[0]]
 			}
 		}
@@ -229,11 +230,11 @@ func (m *referenceModel) expectSettle(r *modelRepo, s *Settle) SettleOutcome {
 	if s.Uncharged {
 		h.attempts--
 		steps := uint32(min(h.failures, record.MaxFailuresKept))
-		if m.first().state.LevelCombined() {
+		if m.first().state.Has(feature.BoundedBackoff) {
 			steps = min(steps, 6)
 		}
 		h.notBefore = m.now + max(cfg.Backoff(steps, uint64(l.over[0].Token)), min(int64(s.RetryAfterMs), 24*60*minute))
-		if s.HoldGroup && m.first().state.LevelCombined() {
+		if s.HoldGroup && m.first().state.Has(feature.ResumeEndsHold) {
 			h.notBefore = m.now + cfg.Backoff(steps, uint64(l.over[0].Token))
 		}
 		return out
@@ -254,7 +255,7 @@ func (m *referenceModel) expectSettle(r *modelRepo, s *Settle) SettleOutcome {
 		reason = ReasonPoison
 	}
 	policy := cfg.OrderPolicy
-	if p.only != 0 && cfg.NewestBy != "" && m.first().state.LevelCombined() && (policy == OrderBlock || len(l.values) > 0) {
+	if p.only != 0 && cfg.NewestBy != "" && m.first().state.Has(feature.SupersedeFailed) && (policy == OrderBlock || len(l.values) > 0) {
 		policy = OrderSkip // a redriven packet must not block or park newer packets
 	}
 	m.applyOrderPolicy(r, l, p, reason, policy)

@@ -1,6 +1,10 @@
 package repository
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/waystation/waystation/internal/protocol/feature"
+)
 
 // A run of the model uses the newest feature level. One seed in five starts at the level of an earlier release
 // instead, and rises to the newest during the run.
@@ -12,7 +16,7 @@ var releasedLevels = []uint64{9, 12, 17, 18}
 func startLevel(seed, least uint64) uint64 {
 	released := slices.DeleteFunc(slices.Clone(releasedLevels), func(level uint64) bool { return level < least })
 	if seed%5 != 4 {
-		return LevelNewest
+		return feature.Newest
 	}
 	return released[seed/5%uint64(len(released))]
 }
@@ -20,21 +24,21 @@ func startLevel(seed, least uint64) uint64 {
 func (m *referenceModel) level() uint64 { return m.first().Config().FeatureLevel }
 
 // instantMarks reports whether a seek or purge looks complete at once. The model then finishes each walk before the next command.
-func (m *referenceModel) instantMarks() bool { return m.level() >= LevelInstantMarks }
+func (m *referenceModel) instantMarks() bool { return m.level() >= feature.InstantMarks }
 
 // rise raises the partition to the newest level, once the run has reached its step for that.
 func (m *referenceModel) rise() {
-	if m.stepsToRise--; m.stepsToRise != 0 || m.level() == LevelNewest {
+	if m.stepsToRise--; m.stepsToRise != 0 || m.level() == feature.Newest {
 		return
 	}
 	if m.sel != nil {
 		m.endSelection()
 	}
 	for _, r := range m.repos {
-		r.mirrored = nil // below LevelProgress, only the latest copy with an id is recorded, so the others may be stored again
+		r.mirrored = nil // below feature.MirrorCopies, only the latest copy with an id is recorded, so the others may be stored again
 	}
-	compares, cfg := m.costly && m.level() < LevelCombined, m.first().Config()
-	cfg.Version, cfg.FeatureLevel = cfg.Version+1, LevelNewest
+	compares, cfg := m.costly && m.level() < feature.SupersedeByAge, m.first().Config()
+	cfg.Version, cfg.FeatureLevel = cfg.Version+1, feature.Newest
 	for _, g := range m.groups {
 		if compares { // the upgrade shortens some delays during a hold, which hold_test.go covers
 			m.now = max(m.now, g.hold.UntilMs)

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/testkit"
 )
 
@@ -158,7 +159,7 @@ func (m *referenceModel) charge(r *modelRepo, l *modelLane, p *modelPacket, x mo
 		}
 	}
 	allowed := g.hold.Trials()
-	if m.level() >= LevelProgress {
+	if m.level() >= feature.LateTrials {
 		allowed += uint64(max(m.now-g.hold.UntilMs, 0) / (15 * second))
 	}
 	limited := m.now < g.hold.UntilMs || g.hold.Trials() != 0 && (!g.trialsFunded || trials >= allowed)
@@ -191,7 +192,7 @@ func (m *referenceModel) endTooCostly(r *modelRepo, l *modelLane, p *modelPacket
 		h = modelHead{}
 	}
 	policy := l.group.cfg.OrderPolicy
-	if m.first().state.LevelCombined() {
+	if m.first().state.Has(feature.ResumeEndsHold) {
 		policy = OrderSkip
 	}
 	m.applyOrderPolicy(r, l, p, ReasonBudget, policy)
@@ -204,10 +205,10 @@ func (m *referenceModel) discharge(l *modelLane, s *Settle) {
 	if c.trialOf != 0 && c.trialOf == g.hold.Epoch && (s.Kind == SettleDone || s.Kind == SettleDead) {
 		g.hold.Answers++
 	}
-	if s.Uncharged && c.tenant && m.level() >= LevelProgress {
+	if s.Uncharged && c.tenant && m.level() >= feature.TenantRefunds {
 		c.packets.freeForTenant, c.cost.freeForTenant, c.tenant = true, true, false
 	}
-	if s.Unstarted > 0 && m.first().state.LevelCombined() {
+	if s.Unstarted > 0 && m.first().state.Has(feature.UnstartedRefund) {
 		if c.packets.n = 0; s.Cost == nil {
 			c.cost.n = 0
 		}

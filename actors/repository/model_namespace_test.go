@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 )
 
@@ -13,7 +14,7 @@ import (
 
 const modelNamespace = namespace.ID(0x100) // its neighbours' numbers differ in the bytes that keys escape
 
-// configureNamespace sets a backlog limit that is never reached, because a full backlog would evict packets from LevelManaged on.
+// configureNamespace sets a backlog limit that is never reached, because a full backlog would evict packets from feature.Managed on.
 func (m *referenceModel) configureNamespace(level uint64) modelCommand {
 	own := Limits{RetentionMs: modelRetention, DedupWindowMs: hour, BacklogPackets: 1 << 20}
 	return uncheckedCommand(together(
@@ -60,7 +61,7 @@ func TestNamespaceAgainstModel(t *testing.T) {
 	for i := range cmp.Or(*modelSeeds, seeds) {
 		seed := *modelFirst + uint64(i)
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			m := newModelIn(t, seed, modelNamespace, startLevel(seed, LevelManaged))
+			m := newModelIn(t, seed, modelNamespace, startLevel(seed, feature.Managed))
 			for step := range 300 {
 				if m.step(); m.rng.IntN(3) == 0 {
 					m.run(m.neighbour())

@@ -8,11 +8,12 @@ import (
 	"testing"
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/wire"
 	"github.com/waystation/waystation/internal/testkit"
 )
 
-// This file extends the model of model_select_test.go with superseding and with cancels in one group, at LevelCostly. Here
+// This file extends the model of model_select_test.go with superseding and with cancels in one group, at level 11. Here
 // each walk finishes before the next command. TestPendingMarksLookComplete and TestMixedEntries cover unfinished walks.
 
 // modelNewest holds the NewestBy values of a lane's packets, and the packets that were removed from the lane unprocessed.
@@ -21,7 +22,7 @@ type modelNewest struct {
 	newest map[string]Seq
 	lost   map[Seq]modelLoss
 
-	combined bool            // the partition has reached LevelCombined
+	combined bool            // the partition has reached feature.SupersedeByAge
 	longest  [Priorities]Seq // the successor that has waited longest
 }
 
@@ -30,7 +31,7 @@ type modelValue struct {
 	replaces uint64
 	oldest   Seq
 	since    int64
-	dueAt    int64 // from LevelProgress on, the end of its delay; 0 once it is due
+	dueAt    int64 // from feature.SupersedeWhenDue on, the end of its delay; 0 once it is due
 }
 
 // modelLoss is a packet that was superseded, skipped, discarded or cancelled in one group.
@@ -45,7 +46,7 @@ func TestCostlyWorkAgainstModel(t *testing.T) {
 	seeds, seen := uint64(cmp.Or(*modelSeeds, 12)), map[string]int{}
 	for seed := *modelFirst; seed < *modelFirst+seeds; seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			m := newCostlyModel(t, seed, LevelPacked)
+			m := newCostlyModel(t, seed, feature.Packed)
 			m.sel.seen, m.shares = seen, seed%6 == 1
 			for step := range 400 {
 				m.step()
@@ -87,14 +88,14 @@ func (m *referenceModel) addCostlySettings(c *GroupConfig) {
 	if m.mirrors && c.NewestBy == "repo" {
 		c.NewestBy = "kind"
 	}
-	if m.shares && m.level() >= LevelTenants {
+	if m.shares && m.level() >= feature.Tenants {
 		c.Further = &LimitSet{4: per(4, hour)}
 		c.SetShared(&SharedLimit{ID: 1, Limits: LimitSet{0: per(3, minute)}})
 		return
 	}
 	c.RateLimit, c.Budget, c.MaxInFlight = uint64(m.anyOf(0, 0, 0, 3)), uint64(m.anyOf(0, 0, 0, 10)), uint64(m.anyOf(0, 0, 0, 2))
 	c.RatePeriodMs, c.BudgetPeriodMs = minute, minute
-	if m.first().Config().FeatureLevel >= LevelTenants {
+	if m.first().Config().FeatureLevel >= feature.Tenants {
 		c.FairBy = []string{"", "owner", "meta:v"}[m.rng.IntN(3)]
 		if addLevelTenantsLimits(c, m.rng); c.FairBy != "owner" {
 			c.TenantLimits = nil // the model counts the use of only one tenant
@@ -102,7 +103,7 @@ func (m *referenceModel) addCostlySettings(c *GroupConfig) {
 	}
 }
 
-// anyCostlyCommand returns a random command that requires LevelCostly or higher. It returns false if the caller should pick another command.
+// anyCostlyCommand returns a random command that requires level 11 or higher. It returns false if the caller should pick another command.
 func (m *referenceModel) anyCostlyCommand() (modelCommand, bool) {
 	r, g := m.anyRepo(), m.anyGroup()
 	for range 3 { // prefer a lane with a lease
@@ -112,7 +113,7 @@ func (m *referenceModel) anyCostlyCommand() (modelCommand, bool) {
 	}
 	switch k, l := m.rng.IntN(100), r.lanes[g]; {
 	case l == nil:
-	case k >= 50 && k < 62 && m.first().Config().FeatureLevel >= LevelTenants:
+	case k >= 50 && k < 62 && m.first().Config().FeatureLevel >= feature.Tenants:
 		return m.expedite(r, g), true
 	case k < 4 && len(r.packets) > 0:
 		return m.cancelInGroup(r, g, r.packets[max(len(r.packets)-1-m.rng.IntN(10), 0)]), true
@@ -203,14 +204,14 @@ func (m *referenceModel) compare(r *modelRepo, l *modelLane, p *modelPacket) {
 		return
 	}
 	value, v := p.valueBy(l.group.cfg.NewestBy), cmp.Or(l.values[p.seq], &modelValue{oldest: p.seq, since: p.acceptAt})
-	l.combined = m.first().Config().FeatureLevel >= LevelCombined
+	l.combined = m.first().Config().FeatureLevel >= feature.SupersedeByAge
 	if l.forgetValue(p.seq); value == "" {
 		if l.combined && v.replaces > 0 {
 			l.values[p.seq], v.value, v.dueAt = v, "", 0
 		}
 		return
 	}
-	if l.values[p.seq], v.value, v.dueAt = v, value, 0; l.delayedUntil(p) > m.now && m.first().Config().FeatureLevel >= LevelProgress {
+	if l.values[p.seq], v.value, v.dueAt = v, value, 0; l.delayedUntil(p) > m.now && m.first().Config().FeatureLevel >= feature.SupersedeWhenDue {
 		v.dueAt = l.delayedUntil(p)
 	}
 	m.compareValue(r, l, p)

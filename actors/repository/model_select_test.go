@@ -10,6 +10,7 @@ import (
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/actors/repository/internal/state"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	"github.com/waystation/waystation/internal/protocol/wire"
 	"github.com/waystation/waystation/internal/testkit"
@@ -47,13 +48,13 @@ type modelKeep struct {
 	orphan  bool    // it waited for a deleted group
 }
 
-// Below LevelInstantMarks, commands see how far a walk has come. So every seed of this test starts there, at a released level.
+// Below feature.InstantMarks, commands see how far a walk has come. So every seed of this test starts there, at a released level.
 // TestCostlyWorkAgainstModel has the same commands at the newest level.
 func TestSelectionAgainstModel(t *testing.T) {
 	seeds, seen := uint64(cmp.Or(*modelSeeds, 8)), map[string]int{}
 	for seed := *modelFirst; seed < *modelFirst+seeds; seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			m := newSelectionModel(t, seed, LevelInstantMarks-1)
+			m := newSelectionModel(t, seed, feature.InstantMarks-1)
 			m.sel.seen, m.stepsToRise = seen, 340
 			for step := range 400 {
 				m.step()
@@ -261,7 +262,7 @@ func (m *referenceModel) markIn(id GroupID) modelCommand {
 			x = m.purgeThrough(x, r.packets[m.rng.IntN(len(r.packets))])
 		}
 	}
-	if g := m.groups[id]; g != nil && g.cfg.FairBy != "" && m.level() >= LevelWithdrawn && m.rng.IntN(2) == 0 {
+	if g := m.groups[id]; g != nil && g.cfg.FairBy != "" && m.level() >= feature.TenantPurgeMarks && m.rng.IntN(2) == 0 {
 		x = m.tenantPurge(g, x)
 	}
 	if m.instantMarks() && !m.mayMark(x.Group) {
@@ -359,8 +360,8 @@ func (m *referenceModel) adoptLane(g *modelGroup, r *modelRepo, finished Priorit
 		}
 		was := !p.gone && l.settled[p.seq] == ""
 		want := was && (!modelPasses(x, p) || g.spared[r.name]) || x.Kind == MarkSeek && !p.gone && p.only == 0 && p.acceptAt >= x.AtMs && g.takes(p)
-		if _, lost := l.lost[p.seq]; lost && !was && len(g.filter.Kinds) > 0 && !m.first().state.LevelCombined() {
-			want = want && waiting[p.seq] // below LevelCombined, a seek does not requeue removed packets above the cursor
+		if _, lost := l.lost[p.seq]; lost && !was && len(g.filter.Kinds) > 0 && !m.first().state.Has(feature.SeekDownwards) {
+			want = want && waiting[p.seq] // below feature.SeekDownwards, a seek does not requeue removed packets above the cursor
 		}
 		if now := waiting[p.seq]; now != want && (p.priority < finished || now != was) {
 			m.t.Fatalf("entry %d: %q/%d waited for group %d: %v, and waits: %v, after %+v", m.index(), r.name, p.seq, g.cfg.ID, was, now, x)

@@ -70,7 +70,7 @@ type modelDead struct {
 
 type modelLane struct {
 	tenant   string // that the metadata has named last
-	namedIn  uint64 // the entry that did so, from LevelWithdrawn on
+	namedIn  uint64 // the entry that did so, from feature.State on
 	settled  map[Seq]string
 	dead     map[Seq]modelDead
 	blocked  Seq // the dead letter that blocks the lane
@@ -109,7 +109,7 @@ type modelGroup struct {
 	frees      bool   // blocked lanes are being unblocked after a change of policy
 	freed      string // the last repository that the unblocking has visited
 	soughtAt   int64
-	soughtIn   uint64 // the entry of the last seek from LevelProgress on
+	soughtIn   uint64 // the entry of the last seek from feature.LateDoneGuards on
 	compares   bool   // the group's waiting packets must be compared after the pending walks
 	modelWalk
 	modelAccount
@@ -162,11 +162,11 @@ type referenceModel struct {
 
 	stepsToRise int // see model_level_test.go
 
-	withdraws bool            // the run cancels and erases packets, which requires LevelManaged
+	withdraws bool            // the run cancels and erases packets, which requires feature.Managed
 	sel       *modelSelection // nil: the rules of model_select_test.go are not used
 	costly    bool            // the rules of model_newest_test.go are used too
 	grows     bool            // the rules of model_grow_test.go are used too; most groups and packets then use no special features
-	idWindows bool            // some packets have an id_window, which requires LevelQueues
+	idWindows bool            // some packets have an id_window, which requires feature.Queues
 	anyOrder  bool            // the rules of model_any_order_test.go are used too
 	shares    bool            // every group has a shared limit and a further window
 	mirrors   bool            // packets also arrive from a mirror and from imports

@@ -10,6 +10,7 @@ import (
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/actors/repository/internal/state"
 	"github.com/waystation/waystation/internal/decode"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	"github.com/waystation/waystation/storage"
 )
@@ -100,7 +101,7 @@ func (m *Machine) remainsUntil(ns *state.Namespace, table byte) (until int64, se
 	hadPackets := ns.Counts.Accepted != [Priorities]uint64{}
 	switch table {
 	case record.TableIdleProducer:
-		if until = ns.Removal.AtMs; m.state.LevelWithdrawn() {
+		if until = ns.Removal.AtMs; m.state.Has(feature.Sends) {
 			until += minSendMemoryMs // the producer of sends may be stored with a later time
 		}
 		return until, ns.Removal.Found&record.FoundProducers != 0
@@ -109,7 +110,7 @@ func (m *Machine) remainsUntil(ns *state.Namespace, table byte) (until int64, se
 	case record.TableRecheck:
 		return math.MaxInt64, ns.Removal.Found&record.FoundCancellations != 0
 	}
-	mayHaveStates := table == record.TableExpiry && m.state.LevelWithdrawn() // an operator can set a state without any packet
+	mayHaveStates := table == record.TableExpiry && m.state.Has(feature.State) // an operator can set a state without any packet
 	return math.MaxInt64, mayHaveStates || hadPackets && m.state.Cfg.FeatureLevel >= tables[table].level
 }
 

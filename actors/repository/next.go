@@ -6,6 +6,7 @@ import (
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/internal/decode"
+	"github.com/waystation/waystation/internal/protocol/feature"
 )
 
 // A settlement can publish "next packets", by a separate command directly after the settle command. They are
@@ -62,11 +63,11 @@ func (m *Machine) applyEffect(kind byte, body []byte, off int) error {
 	switch {
 	case d.Err() != nil:
 		return fmt.Errorf("decode command %d: %w", kind, d.Err())
-	case !m.settled.has(seq) || !m.state.LevelCostly():
+	case !m.settled.has(seq) || !m.state.Has(feature.NextPackets):
 		return nil
 	case kind == cmdNext:
 		return m.applyNext(d.Rest(), off+d.Offset())
-	case !m.state.LevelWithdrawn():
+	case !m.state.Has(feature.State):
 		return nil
 	case kind == cmdCancelTimers:
 		return m.applyCancelTimers(&d)

@@ -116,7 +116,7 @@ func (m *Machine) endParking(g *state.Group, r *state.Repo, l *state.Lane) {
 // the parking table with an empty repository name. Its value is the place in the group's dead
 // letters at which to continue.
 
-// scheduleUnblocking creates these tasks when the partition reaches LevelCorrected. Below that
+// scheduleUnblocking creates these tasks when the partition reaches feature.Unblocking. Below that
 // level, a change of policy leaves blocked lanes blocked.
 func (m *Machine) scheduleUnblocking() {
 	for _, g := range m.state.DefaultNamespace.Groups { // no other namespace exists below that level

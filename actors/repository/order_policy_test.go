@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/testkit"
 )
 
@@ -147,11 +148,11 @@ func TestChangedPolicyAppliesAtOnce(t *testing.T) {
 	}
 }
 
-// Lanes that stayed blocked after such a change below LevelCorrected continue once that level is
+// Lanes that stayed blocked after such a change below feature.Unblocking continue once that level is
 // reached.
 func TestCorrectedRulesFreeHeldLanes(t *testing.T) {
 	c := newCluster(t)
-	c.do(settings(func(cfg *Config) { cfg.FeatureLevel = LevelCorrected - 1 }, ordered(OrderBlock), ordered(OrderBlock)))
+	c.do(settings(func(cfg *Config) { cfg.FeatureLevel = feature.Unblocking - 1 }, ordered(OrderBlock), ordered(OrderBlock)))
 	for _, repo := range []string{"a", "b"} {
 		c.publish(repo, 2)
 		c.fail(1, repo)
@@ -190,11 +191,11 @@ func TestUnblockingIsScheduledOnlyWhereNeeded(t *testing.T) {
 	c.publish("a", 1)
 	c.fail(1, "a")
 	c.fail(2, "a")
-	c.do(configure(2, LevelCorrected-1))
+	c.do(configure(2, feature.Unblocking-1))
 	tasks("below the level", 0)
-	c.do(configure(3, LevelCorrected))
+	c.do(configure(3, feature.Unblocking))
 	tasks("at the level", 1)
-	c.do(configure(4, LevelWorkerRecords))
+	c.do(configure(4, feature.WorkerRecords))
 	tasks("above the level", 0)
 	c.reorder(OrderPark)
 	tasks("from skip to park", 0)

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/testkit"
 )
 
@@ -23,7 +24,7 @@ func grantWithOutlet(e *EntryBuilder) {
 }
 
 func TestLeaseKeepsItsOutletUntilItIsCleared(t *testing.T) {
-	for level, want := range map[uint64]uint32{LevelQueues: 0, LevelProgress: 300} {
+	for level, want := range map[uint64]uint32{feature.Queues: 0, feature.Outlets: 300} {
 		c := newClusterAt(t, level, func(*GroupConfig) {})
 		c.publish("a", 1)
 		granted := c.do(grantWithOutlet).Grants[0]

@@ -5,6 +5,7 @@ import (
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/actors/repository/internal/state"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 )
 
@@ -27,7 +28,7 @@ type RetentionPreview struct {
 
 	deadRetentionMs uint64
 	// ages collects the packet ages of each namespace, because the packets' records are read before the namespace's
-	// record. It is nil below LevelManaged.
+	// record. It is nil below feature.Managed.
 	ages map[namespace.ID]*packetAges
 }
 
@@ -120,7 +121,7 @@ func (o *RetentionPreview) readConfig(key, value []byte) ([]byte, error) {
 		c.RetentionMs, c.DeadRetentionMs = o.KeepMs, max(c.DeadRetentionMs, o.KeepMs)
 		value = c.Append(nil)
 	}
-	if c.FeatureLevel >= LevelManaged {
+	if c.FeatureLevel >= feature.Managed {
 		o.ages = map[namespace.ID]*packetAges{}
 	}
 	o.RetentionMs, o.deadRetentionMs = c.RetentionMs, c.DeadRetentionMs

@@ -10,6 +10,7 @@ import (
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/actors/repository/internal/state"
 	"github.com/waystation/waystation/internal/decode"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	"github.com/waystation/waystation/internal/protocol/wire"
 	"github.com/waystation/waystation/storage"
@@ -91,7 +92,7 @@ func (m *Machine) advancePosition(r *state.Repo, p *commandPacket, prod **record
 		x.Epoch, x.Last, x.Ranges = p.epoch, 0, x.Ranges[:0]
 	}
 	x.Advance(seq)
-	if x.SeenMs = m.state.LogTimeMs; wire.IsSendProducer(p.producer) && m.state.LevelWithdrawn() {
+	if x.SeenMs = m.state.LogTimeMs; wire.IsSendProducer(p.producer) && m.state.Has(feature.Sends) {
 		x.SeenMs += max(minSendMemoryMs-int64(m.state.Cfg.ProducerIdleMs), 0)
 	}
 	if !x.Dirty {
@@ -133,7 +134,7 @@ func (m *Machine) applyFence(body []byte) error {
 	if d.Err() != nil {
 		return fmt.Errorf("decode fence: %w", d.Err())
 	}
-	if m.state.Fences[name].Epoch >= epoch || m.state.LevelManaged() && m.state.Namespace(namespace.Of(name)) == nil {
+	if m.state.Fences[name].Epoch >= epoch || m.state.Has(feature.Managed) && m.state.Namespace(namespace.Of(name)) == nil {
 		return nil
 	}
 	f := record.Fence{Epoch: epoch, AtMs: m.state.LogTimeMs}

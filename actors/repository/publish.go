@@ -8,6 +8,7 @@ import (
 	"github.com/waystation/waystation/internal/decode"
 	"github.com/waystation/waystation/internal/invariant"
 	"github.com/waystation/waystation/internal/prefetch"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/wire"
 )
 
@@ -197,7 +198,7 @@ func (b *repoPublish) applyPacket(p *commandPacket) (PublishResult, error) {
 	if b.ns == nil || b.ns.IsDropped() {
 		return PublishResult{Code: UnknownNamespace}, nil
 	}
-	if p.flags&record.PacketNeedsRepo != 0 && r.LastSeq == 0 && m.state.LevelCorrected() {
+	if p.flags&record.PacketNeedsRepo != 0 && r.LastSeq == 0 && m.state.Has(feature.NameRules) {
 		return PublishResult{Code: NameNotAllowed}, nil
 	}
 	positioned := p.flags&record.PacketHasPosition != 0
@@ -222,7 +223,7 @@ func (b *repoPublish) applyPacket(p *commandPacket) (PublishResult, error) {
 			return res, err
 		}
 	}
-	if len(p.payload) == 0 && m.state.LevelCombined() { // the leader removed the payload because it expected a duplicate (View.StripResend)
+	if len(p.payload) == 0 && m.state.Has(feature.StrippedResends) { // the leader removed the payload because it expected a duplicate (View.StripResend)
 		return PublishResult{Code: Void}, nil
 	}
 	if code, err := b.checkRoom(p); code != OK || err != nil {
@@ -300,7 +301,7 @@ func (b *repoPublish) checkRoom(p *commandPacket) (Code, error) {
 // enforcesLimits reports whether a full backlog or namespace refuses p. Only workers can make room, so the packets that they
 // must send first have higher limits.
 func (b *repoPublish) enforcesLimits(p *commandPacket) bool {
-	if b.by != bySender || !b.m.state.LevelProgress() || !wire.ProvenanceOf(p.fields).FromWorker {
+	if b.by != bySender || !b.m.state.Has(feature.WorkerHeadroom) || !wire.ProvenanceOf(p.fields).FromWorker {
 		return b.by == bySender
 	}
 	return b.ns.IsBacklogFullForWorkers(b.r.RetainedPackets(), b.r.Bytes) || b.ns.IsFullForWorkers()

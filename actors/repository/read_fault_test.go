@@ -7,6 +7,7 @@ import (
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/actors/repository/internal/state"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/testkit"
 )
 
@@ -164,7 +165,7 @@ func eventfulLog(t *testing.T, level uint64) *testCluster {
 	c.now += 8 * day
 	c.do(sweepOf(5))
 	c.do(together(expireOf(9), housekeepOf(9)))
-	c.do(settings(configure(4, LevelWorkerRecords, 0)))
+	c.do(settings(configure(4, feature.WorkerRecords, 0)))
 	c.do(parkOf(9))
 	c.do(dropOf(2))
 	c.now += 31 * day
@@ -175,7 +176,7 @@ func eventfulLog(t *testing.T, level uint64) *testCluster {
 }
 
 func TestFailedReadsAndDamageStopRareCommands(t *testing.T) {
-	for _, level := range []uint64{LevelCorrected - 1, LevelWorkerRecords} {
+	for _, level := range []uint64{feature.StoredLevel - 1, feature.WorkerRecords} {
 		rep := newReplica(t, Options{})
 		for i, data := range eventfulLog(t, level).log {
 			index, what := uint64(i+1), fmt.Sprint("level ", level, ", entry ", i+1)
@@ -226,7 +227,7 @@ func queriesWithAnswers(repo []byte, g GroupID, log [][]byte) map[string]func(*M
 
 // A failed read must not leave a cache or a scan floor that hides records from the next query.
 func TestQueryIsRightAfterAFailedRead(t *testing.T) {
-	log, rep := eventfulLog(t, LevelWorkerRecords).log, newReplica(t, Options{})
+	log, rep := eventfulLog(t, feature.WorkerRecords).log, newReplica(t, Options{})
 	for i, data := range log {
 		if rep.apply(uint64(i+1), data); i%3 != 0 {
 			continue

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	"github.com/waystation/waystation/internal/testkit"
 )
@@ -82,12 +83,12 @@ func TestPacketsThatASeekNeedsAreNotEvicted(t *testing.T) {
 
 func TestKeptPacketsFromBeforeLevel10MakeRoom(t *testing.T) {
 	c := newCluster(t)
-	c.do(selectionSettings(func(c *Config) { c.FeatureLevel = LevelManaged }, Filter{}))
+	c.do(selectionSettings(func(c *Config) { c.FeatureLevel = feature.Managed }, Filter{}))
 	c.limitDisk(1, 100, day)
 	c.offer("r", "a")
 	c.take(1, "r")
 	testkit.Equal(t, "before", c.offer("s", "a"), NamespaceFull)
-	c.setLevel(LevelNewest)
+	c.setLevel(feature.Newest)
 	testkit.Equal(t, "after", answer(c.offer("s", "a"), c.reclaim(100), c.backlogs("r", "s")), answer(OK, uint64(100), []uint64{0, 1}))
 }
 

@@ -52,7 +52,7 @@ type (
 	Blame           = record.Blame
 )
 
-// The constants and limits of these types, and the feature levels.
+// The constants and limits of these types.
 const (
 	PriorityHigh   = record.PriorityHigh
 	PriorityNormal = record.PriorityNormal
@@ -109,22 +109,6 @@ const (
 	MaxKindTTLs      = record.MaxKindTTLs
 	MaxPatterns      = record.MaxPatterns
 	MaxPatternBytes  = record.MaxPatternBytes
-
-	LevelCorrected     = record.LevelCorrected
-	LevelUncharged     = record.LevelUncharged
-	LevelWorkerRecords = record.LevelWorkerRecords
-	LevelManaged       = record.LevelManaged
-	LevelInstantMarks  = record.LevelInstantMarks
-	LevelCostly        = record.LevelCostly
-	LevelPacked        = record.LevelPacked
-	LevelCombined      = record.LevelCombined
-	LevelFinished      = record.LevelFinished
-	LevelTenants       = record.LevelTenants
-	LevelSplits        = record.LevelSplits
-	LevelQueues        = record.LevelQueues
-	LevelProgress      = record.LevelProgress
-	LevelWithdrawn     = record.LevelWithdrawn
-	LevelNewest        = record.LevelNewest
 
 	second, minute, hour, day = record.Second, record.Minute, record.Hour, record.Day
 )

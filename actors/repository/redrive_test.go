@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/testkit"
 )
 
@@ -98,7 +99,7 @@ func TestRedriveLeavesOtherGroupsAlone(t *testing.T) {
 func TestLateResultLeavesTheIDAlone(t *testing.T) {
 	c := newCluster(t)
 	c.do(settings(nil, func(g *GroupConfig) { g.ResultTTLMs = 2 * hour }))
-	c.setLevel(LevelManaged - 1) // from that level on, a waiting packet keeps its id
+	c.setLevel(feature.Managed - 1) // from that level on, a waiting packet keeps its id
 	c.publishOne("a", withID("x"))
 	c.now += hour
 	if res := c.publishOne("a", withID("x")); res.Code != OK || res.Seq != 2 {
@@ -297,7 +298,7 @@ func TestReferenceSurvivesDeadLettersAndRedrives(t *testing.T) {
 // In a rolling update, this build must keep the rules of the older one until the level rises.
 func TestOlderLevelKeepsItsRulesForRedrives(t *testing.T) {
 	const last = maxEarlierSeqs + 3
-	for level, want := range map[uint64][]Seq{LevelCorrected - 1: {2, last}, LevelCorrected: {1, 1}} {
+	for level, want := range map[uint64][]Seq{feature.OriginalSeq - 1: {2, last}, feature.OriginalSeq: {1, 1}} {
 		c := newCluster(t)
 		c.do(settings(func(c *Config) { c.FeatureLevel = level }, nil))
 		c.publishOne("a", withID("x"))

@@ -3,6 +3,7 @@ package repository
 import (
 	"testing"
 
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/testkit"
 )
 
@@ -30,12 +31,12 @@ func TestRedrivenPacketsFollowAChangeOfTheRetention(t *testing.T) {
 
 func TestRedrivenPacketsFollowAChangeFromBeforeLevelInstantMarks(t *testing.T) {
 	c := newCluster(t)
-	c.do(selectionSettings(func(c *Config) { c.FeatureLevel = LevelManaged }, Filter{}))
+	c.do(selectionSettings(func(c *Config) { c.FeatureLevel = feature.Managed }, Filter{}))
 	c.publishRun("r", 1)
 	c.rejectFirst(1)
 	c.redriveAll(1)
 	c.setLimits(1, Limits{RetentionMs: hour})
-	c.setLevel(LevelNewest)
+	c.setLevel(feature.Newest)
 	c.do(housekeepOf(10))
 	c.now += hour
 	c.do(expireOf(10))

@@ -10,6 +10,8 @@ import (
 	"io"
 	"os"
 	"testing"
+
+	"github.com/waystation/waystation/internal/protocol/feature"
 )
 
 // TestReleasedEntries replays logs that released builds have applied, and expects the same state. In a rolling
@@ -23,7 +25,7 @@ func TestReleasedEntries(t *testing.T) {
 	for _, c := range []struct {
 		commit string
 		level  uint64
-	}{{"0b6c216", 1}, {"7800f5e", LevelCorrected}, {"70e6dce", LevelUncharged}, {"b3535e6", 1}} {
+	}{{"0b6c216", 1}, {"7800f5e", feature.StoredLevel}, {"70e6dce", feature.Uncharged}, {"b3535e6", 1}} {
 		t.Run(c.commit, func(t *testing.T) { compareReleased(t, "testdata/released-"+c.commit+".gz", c.level) })
 	}
 }

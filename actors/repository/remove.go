@@ -9,6 +9,7 @@ import (
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/actors/repository/internal/state"
 	"github.com/waystation/waystation/internal/decode"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/storage"
 )
 
@@ -54,7 +55,7 @@ func (m *Machine) dropGroup(g *state.Group) {
 	}
 	g.Namespace.DeletedGroups++
 	m.indexNamespace(g.Namespace)
-	if at = len(m.state.DeletedGroups); m.state.LevelManaged() { // the order after a restart, also for the groups of one entry
+	if at = len(m.state.DeletedGroups); m.state.Has(feature.Managed) { // the order after a restart, also for the groups of one entry
 		at, _ = slices.BinarySearchFunc(m.state.DeletedGroups, g, compareDeleted)
 	}
 	m.state.DeletedGroups = slices.Insert(m.state.DeletedGroups, at, g)
@@ -225,10 +226,10 @@ func (m *Machine) removeLanes(g *state.Group, limit int) (n int, done bool, err 
 	return n, len(names) < limit, nil
 }
 
-// reposToRemove returns the next repositories that a group's removal visits, escaped as in keys. From LevelQueues on it
+// reposToRemove returns the next repositories that a group's removal visits, escaped as in keys. From feature.Queues on it
 // omits those outside the group's patterns, so that deleting an empty group does not read all the other groups' backlogs.
 func (m *Machine) reposToRemove(g *state.Group, limit int) (escaped [][]byte, err error) {
-	if !m.state.LevelQueues() {
+	if !m.state.Has(feature.Queues) {
 		return m.repoNames(g.Namespace.Cfg.ID, g.Removal.After, limit)
 	}
 	names, err := m.state.ReposFrom(g, append(bytes.Clone(g.Removal.After), 0), limit)
@@ -250,7 +251,7 @@ func (m *Machine) removeLane(g *state.Group, r *state.Repo, limit int) (n int, d
 	}
 	for priority := range Priority(Priorities) {
 		room := limit - n
-		if m.state.LevelManaged() { // without any room, a priority would count as done
+		if m.state.Has(feature.Managed) { // without any room, a priority would count as done
 			room = max(room, 1)
 		}
 		k, done, err := remove(g, r, l, priority, room)

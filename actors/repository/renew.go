@@ -7,6 +7,7 @@ import (
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/actors/repository/internal/state"
 	"github.com/waystation/waystation/internal/decode"
+	"github.com/waystation/waystation/internal/protocol/feature"
 )
 
 // Most leases have no end in the state: their renewals are not logged, and a new leader restarts them. A lease gets a
@@ -14,7 +15,7 @@ import (
 // on. The leader logs every renewal of such a lease, so the stored end covers all promises. Apply never acts on that
 // time: the leader still proposes the expiry.
 //
-// Restarting a long lease would keep a dead worker's packets for hours after each change of leader. So from LevelProgress
+// Restarting a long lease would keep a dead worker's packets for hours after each change of leader. So from feature.TimeLeft
 // on, the lane stores when such a lease last started its length, and the leader logs its renewals too.
 //
 // Frequent changes of leader would do the same to a short lease. So a leader also logs how much is left of an inherited
@@ -29,7 +30,7 @@ const (
 	timeLeft = OwnLength - 1
 )
 
-// Renewal sets the stored end of a lease. It requires [LevelQueues].
+// Renewal sets the stored end of a lease. It requires feature.Queues.
 type Renewal struct {
 	Group GroupID
 	Repo  []byte
@@ -40,10 +41,10 @@ type Renewal struct {
 	Received  Seq
 	Unstarted uint32
 
-	// LeftMs, if not 0, is the time that a new leader gives the lease. The command then changes nothing else. It requires [LevelProgress].
+	// LeftMs, if not 0, is the time that a new leader gives the lease. The command then changes nothing else. It requires feature.TimeLeft.
 	LeftMs uint32
 
-	// These fields require [LevelProgress]: see renew_packet.go.
+	// These fields require feature.SeparateReturns: see renew_packet.go.
 	Times  []PacketLength // the unsettled packets, if they return one by one
 	Hidden Seq            // if not 0, the lease has ended, and LeaseMs is the new time of this hidden packet
 }
@@ -72,10 +73,10 @@ func (m *Machine) applyRenewal(body []byte) error {
 		Group: GroupID(d.Uvarint()), Token: Token(d.Uvarint()), LeaseMs: uint32(d.Uvarint()),
 		Received: Seq(d.Uvarint()), Unstarted: uint32(d.Uvarint()), Repo: d.Bytes(),
 	}
-	if x.LeaseMs == timeLeft && m.state.LevelProgress() {
+	if x.LeaseMs == timeLeft && m.state.Has(feature.TimeLeft) {
 		x.LeftMs = uint32(x.Received)
 	}
-	if d.More() && m.state.LevelProgress() {
+	if d.More() && m.state.Has(feature.SeparateReturns) {
 		for x.Hidden = Seq(d.Uvarint()); d.More() && d.Err() == nil; {
 			x.Times = append(x.Times, PacketLength{Seq(d.Uvarint()), uint32(d.Uvarint())})
 		}
@@ -93,7 +94,7 @@ func (m *Machine) renewLease(x *Renewal) (SettleOutcome, error) {
 	if g == nil {
 		return SettleOutcome{Code: UnknownGroup}, nil
 	}
-	if !m.state.LevelQueues() {
+	if !m.state.Has(feature.Queues) {
 		return SettleOutcome{Code: Void}, nil
 	}
 	if x.Hidden != 0 {
@@ -144,5 +145,5 @@ func (m *Machine) restartLease(g *state.Group, r *state.Repo, l *state.Lane) {
 // retriesForEver reports whether the group's attempts are unlimited. Such a group need not find out which packet of a
 // lease is at fault. So it delivers a failed packet together with the following ones, and an expiry counts for them all.
 func (m *Machine) retriesForEver(g *state.Group) bool {
-	return g.Cfg.MaxAttempts == 0 && m.state.LevelQueues()
+	return g.Cfg.MaxAttempts == 0 && m.state.Has(feature.Queues)
 }

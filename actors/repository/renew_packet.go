@@ -7,7 +7,7 @@ import (
 	"github.com/waystation/waystation/actors/repository/internal/state"
 )
 
-// From LevelProgress on, the packets of a FIFO queue of SQS return one by one. The leader logs the time of each packet
+// From feature.SeparateReturns on, the packets of a FIFO queue of SQS return one by one. The leader logs the time of each packet
 // (Renewal.Times), and ends the lease when the time of its first unsettled packet has passed. A packet with a later time
 // is then "hidden":
 //

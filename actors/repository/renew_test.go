@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/testkit"
 )
 
@@ -42,7 +43,7 @@ func attemptsIn(res GrantResult) []uint32 {
 }
 
 func TestRenewalNeedsItsLevel(t *testing.T) {
-	c := newClusterAt(t, LevelSplits, func(*GroupConfig) {})
+	c := newClusterAt(t, feature.Splits, func(*GroupConfig) {})
 	c.publish("a", 1)
 	token := c.mustGrant(1, "a", 1).Token
 	testkit.Equal(t, "codes", []Code{c.renew(token, minute, 0).Code, c.renew(token, 0, 0).Code}, []Code{Void, Void})
@@ -50,7 +51,7 @@ func TestRenewalNeedsItsLevel(t *testing.T) {
 }
 
 func TestUnlimitedAttemptsRepeatTheWholeLease(t *testing.T) {
-	c := newClusterAt(t, LevelNewest, withUnlimitedAttempts)
+	c := newClusterAt(t, feature.Newest, withUnlimitedAttempts)
 	c.publish("a", 6)
 	var res GrantResult
 	grant := func(n uint32, want ...uint32) {
@@ -103,7 +104,7 @@ func TestRenewalsAgainstModel(t *testing.T) {
 	seen := map[string]int{}
 	for _, seed := range []uint64{2, 3, 4, 6, 10} {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			m, ends := newCostlyModel(t, seed, LevelQueues), map[string]int64{}
+			m, ends := newCostlyModel(t, seed, feature.Queues), map[string]int64{}
 			m.sel.seen = seen
 			for range 400 {
 				m.step()

@@ -7,6 +7,7 @@ import (
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/internal/protocol/envelope"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	"github.com/waystation/waystation/internal/testkit"
 )
@@ -75,7 +76,7 @@ func TestOlderRevisionOfSchedulesIsRefused(t *testing.T) {
 
 func TestSchedulesWriteNothingBelowLevelManaged(t *testing.T) {
 	c := newCluster(t)
-	c.do(settings(func(c *Config) { c.FeatureLevel = LevelWorkerRecords }))
+	c.do(settings(func(c *Config) { c.FeatureLevel = feature.WorkerRecords }))
 	c.do(syncSchedulesOf(9))
 	testkit.Equal(t, "records", answer(c.scheduled(7, 9, 100), c.records(record.TableScheduleTime, record.TableScheduleRevision)), answer(Stale, []int{0, 0}))
 }

@@ -4,11 +4,12 @@ import (
 	"testing"
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/testkit"
 	"github.com/waystation/waystation/storage"
 )
 
-// sealRecords returns the golden records of LevelSplits.
+// sealRecords returns the golden records of feature.Splits.
 func sealRecords() []goldenRecord {
 	keys := record.Keys{Partition: 258}
 	return []goldenRecord{
@@ -26,7 +27,7 @@ func clusterToSeal(t *testing.T, level uint64) *testCluster {
 }
 
 func TestSealedPartitionChangesOnlyItsAppliedIndex(t *testing.T) {
-	c := clusterToSeal(t, LevelSplits)
+	c := clusterToSeal(t, feature.Splits)
 	c.do(publishOf("r", packet("before")))
 	testkit.Equal(t, "the seal's entry is void", c.do((*EntryBuilder).AddSeal).Void, false)
 	want, logTime := storage.LogPosition{Index: c.index(), Term: 1}, c.now
@@ -56,7 +57,7 @@ func TestSealedPartitionChangesOnlyItsAppliedIndex(t *testing.T) {
 }
 
 func TestSealNeedsItsFeatureLevel(t *testing.T) {
-	c := clusterToSeal(t, LevelTenants)
+	c := clusterToSeal(t, feature.Tenants)
 	c.do((*EntryBuilder).AddSeal)
 	_, sealed := c.first().Sealed()
 	testkit.Equal(t, "sealed, void", []any{sealed, c.do(publishOf("r", packet("after"))).Void}, []any{false, false})

@@ -7,6 +7,7 @@ import (
 	"github.com/waystation/waystation/actors/repository/internal/state"
 	"github.com/waystation/waystation/internal/decode"
 	"github.com/waystation/waystation/internal/enum"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	"github.com/waystation/waystation/internal/protocol/wire"
 )
@@ -119,7 +120,7 @@ type Sent struct {
 }
 
 // AddSent adds a command that deletes the accepted packets of a queue, and sets the time of its next try. Apply ignores the command if
-// another has done so since the queue was read. It requires [LevelWithdrawn].
+// another has done so since the queue was read. It requires feature.Sends.
 func (e *EntryBuilder) AddSent(q *DueSends, x Sent) {
 	var bytes uint64
 	for _, n := range q.Held[:x.Accepted] {
@@ -178,7 +179,7 @@ func (m *Machine) continueSends(q *record.SendQueue, accepted uint64, forgotten 
 }
 
 func (b *repoPublish) isSend(p *commandPacket) bool {
-	return p.flags&record.PacketHasPosition != 0 && wire.IsSendProducer(p.producer) && b.m.state.LevelWithdrawn()
+	return p.flags&record.PacketHasPosition != 0 && wire.IsSendProducer(p.producer) && b.m.state.Has(feature.Sends)
 }
 
 // hasRoomForSend reports whether a repository with a full backlog accepts a send. Sends have the room of workers' packets, which senders

@@ -7,6 +7,7 @@ import (
 	"github.com/waystation/waystation/actors/repository/internal/state"
 	"github.com/waystation/waystation/internal/decode"
 	"github.com/waystation/waystation/internal/excerpt"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 )
 
@@ -45,11 +46,11 @@ func (m *Machine) applySettle(kind byte, body []byte) error {
 	if flags&settleHasCost != 0 {
 		s.Cost = new(uint32(cost))
 	}
-	if flags&settleHolds != 0 && s.Kind == SettleRetry && m.state.LevelCostly() {
+	if flags&settleHolds != 0 && s.Kind == SettleRetry && m.state.Has(feature.Holds) {
 		s.HoldGroup, s.Uncharged = true, true
 	}
 	s.HoldTenant = flags&settleHoldsTenant != 0 && s.Kind == SettleRetry
-	if m.state.LevelCombined() {
+	if m.state.Has(feature.UnstartedRefund) {
 		s.Unstarted = uint32(flags >> settleUnstartedShift)
 	}
 	s.Ahead, s.Late = ahead, flags&settleIsLate != 0 && len(ahead) == 1
@@ -68,7 +69,7 @@ func (m *Machine) settleLane(s *Settle) (SettleOutcome, error) {
 	if g == nil {
 		return SettleOutcome{Code: UnknownGroup}, nil
 	}
-	if m.state.LevelManaged() && namespace.Of(s.Repo) != g.Namespace.Cfg.ID { // loading the lane could store it
+	if m.state.Has(feature.Managed) && namespace.Of(s.Repo) != g.Namespace.Cfg.ID { // loading the lane could store it
 		return SettleOutcome{Code: Stale, Ended: true}, nil
 	}
 	if s.HoldTenant = s.HoldTenant && m.hasTenantHolds(g); s.HoldGroup || s.HoldTenant {
@@ -85,7 +86,7 @@ func (m *Machine) settleLane(s *Settle) (SettleOutcome, error) {
 		if code == Stale && s.Late && l.Times != nil {
 			code, err = m.settleHidden(g, r, l, s)
 		}
-		if code == Stale && err == nil && s.Late && g.Cfg.LateDone && m.state.LevelQueues() {
+		if code == Stale && err == nil && s.Late && g.Cfg.LateDone && m.state.Has(feature.Queues) {
 			code, err = m.settleLate(g, r, l, s)
 		}
 		return SettleOutcome{Code: code, Ended: true}, err
@@ -106,7 +107,7 @@ func (m *Machine) settleLane(s *Settle) (SettleOutcome, error) {
 			return SettleOutcome{}, err
 		}
 	}
-	if s.Kind == SettleDone && (s.Failed != 0 || l.ReturnedFrom != 0) && m.state.LevelQueues() {
+	if s.Kind == SettleDone && (s.Failed != 0 || l.ReturnedFrom != 0) && m.state.Has(feature.Queues) {
 		if err := m.returnAhead(g, r, l, s); err != nil {
 			return SettleOutcome{}, err
 		}
@@ -154,7 +155,7 @@ func (m *Machine) badSettlement(g *state.Group, r *state.Repo, l *state.Lane, s 
 	if through > l.LeaseLast || s.Failed > l.LeaseLast {
 		return true, nil
 	}
-	if n := len(s.Ahead); n > 0 && (s.Kind != SettleDone && s.Ahead[0] <= s.Failed || s.Ahead[n-1] > l.LeaseLast || !m.state.LevelQueues() || g.Cfg.Stateful) {
+	if n := len(s.Ahead); n > 0 && (s.Kind != SettleDone && s.Ahead[0] <= s.Failed || s.Ahead[n-1] > l.LeaseLast || !m.state.Has(feature.Queues) || g.Cfg.Stateful) {
 		return true, nil
 	}
 	if !s.Kind.IsFailure() {
@@ -177,7 +178,7 @@ func (m *Machine) endLease(g *state.Group, r *state.Repo, l *state.Lane, s *Sett
 	}
 	l.Worker, l.LeasedMs, l.LeaseEndMs, l.RenewedMs, l.LeaseLeftMs, l.ReturnedFrom, l.LeaseOutlet = nil, 0, 0, 0, 0, 0, 0
 	l.Ended.Add(record.EndedLease{Token: token, Kind: s.Kind, Through: through})
-	if m.state.LevelQueues() {
+	if m.state.Has(feature.Queues) {
 		rememberLease(g, l)
 	}
 	complete := l.Cursors[priority] >= l.LeaseLast
@@ -200,7 +201,7 @@ func (m *Machine) endLease(g *state.Group, r *state.Repo, l *state.Lane, s *Sett
 		return false, err
 	}
 	failure := Failure{AtMs: m.state.LogTimeMs, Silent: true, Error: "lease expired"}
-	if m.state.LevelWorkerRecords() {
+	if m.state.Has(feature.WorkerRecords) {
 		failure.Worker = worker
 	}
 	if s.Kind.IsFailure() {
@@ -221,7 +222,7 @@ func (m *Machine) endLease(g *state.Group, r *state.Repo, l *state.Lane, s *Sett
 	} else if g.Cfg.OrderPolicy != OrderSkip {
 		m.state.NoteSuspect(g.Cfg.ID, r.ID, state.LastingSuspect)
 	}
-	if s.HoldGroup && m.state.LevelCombined() || s.HoldTenant { // only the hold delays the packet, so that a resume ends the delay
+	if s.HoldGroup && m.state.Has(feature.ResumeEndsHold) || s.HoldTenant { // only the hold delays the packet, so that a resume ends the delay
 		return dead, err
 	}
 	if after := m.state.LogTimeMs + int64(min(s.RetryAfterMs, maxRetryAfterMs)); !dead && s.RetryAfterMs > 0 {
@@ -234,7 +235,7 @@ func (m *Machine) endLease(g *state.Group, r *state.Repo, l *state.Lane, s *Sett
 // blameOf returns the cause of a failure that counts no attempt.
 func (m *Machine) blameOf(s *Settle) Blame {
 	switch {
-	case !m.state.LevelProgress():
+	case !m.state.Has(feature.Blame):
 		return BlamePacket
 	case s.HoldGroup:
 		return BlameGroup
@@ -265,7 +266,7 @@ func (m *Machine) failUncharged(g *state.Group, l *state.Lane, x *record.Packet,
 	}
 	h.Failures = h.Failures.Add(failure)
 	steps := len(h.Failures)
-	if m.state.LevelCombined() {
+	if m.state.Has(feature.BoundedBackoff) {
 		steps = min(steps, maxUnchargedSteps)
 	}
 	h.NotBeforeMs = max(m.state.LogTimeMs+g.Cfg.Backoff(uint32(steps), seed), 1)

@@ -5,9 +5,10 @@ import (
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/actors/repository/internal/state"
+	"github.com/waystation/waystation/internal/protocol/feature"
 )
 
-// From LevelQueues on, a packet can be done although it is not the first of its lane. It is then "done ahead" if its
+// From feature.Queues on, a packet can be done although it is not the first of its lane. It is then "done ahead" if its
 // lease is open, and "done late" if its lease has ended. In both cases it leaves the lane like a packet that is
 // cancelled in one group (gap.go), so that no later lease includes it.
 
@@ -53,7 +54,7 @@ func (m *Machine) returnAhead(g *state.Group, r *state.Repo, l *state.Lane, s *S
 		m.touchLane(g, r, l)
 	}
 	head, err := m.state.NextWaiting(g, r, l, l.LeasePriority, l.Cursors[l.LeasePriority])
-	if head.Info.Seq >= l.ReturnedFrom || head.Info.Seq == 0 && m.state.LevelWithdrawn() {
+	if head.Info.Seq >= l.ReturnedFrom || head.Info.Seq == 0 && m.state.Has(feature.StableReturns) {
 		s.Kind = SettleRelease
 	}
 	return err
@@ -182,8 +183,8 @@ func (m *Machine) settleLate(g *state.Group, r *state.Repo, l *state.Lane, s *Se
 }
 
 // endedBefore reports whether a token is too old for a packet. A lease that grows also has packets that were published after its
-// grant. So from LevelProgress on, a token that the lane still remembers is never too old.
+// grant. So from feature.LateDoneGuards on, a token that the lane still remembers is never too old.
 func (m *Machine) endedBefore(l *state.Lane, token Token, p *record.Packet) bool {
 	remembered := slices.ContainsFunc(l.Ended[:], func(x record.EndedLease) bool { return x.Token == token })
-	return uint64(token) < p.Ref.Index && (!remembered || !m.state.LevelProgress())
+	return uint64(token) < p.Ref.Index && (!remembered || !m.state.Has(feature.LateDoneGuards))
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/internal/protocol/envelope"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/wire"
 	"github.com/waystation/waystation/internal/testkit"
 )
@@ -39,7 +40,7 @@ func TestAnyOrderFormats(t *testing.T) {
 }
 
 func TestAheadNeedsItsLevel(t *testing.T) {
-	c := newClusterAt(t, LevelSplits, acceptsLate)
+	c := newClusterAt(t, feature.Splits, acceptsLate)
 	c.publishRun("r", 2)
 	x := c.mustGrant(1, "r", 2)
 	out := c.do(settleOf(Settle{Group: 1, Repo: []byte("r"), Token: x.Token, Ahead: []Seq{2}})).Settles[0]
@@ -47,7 +48,7 @@ func TestAheadNeedsItsLevel(t *testing.T) {
 }
 
 func TestLeaseEndsWhenOnlyReturnedPacketsAreLeft(t *testing.T) {
-	c := newClusterAt(t, LevelNewest, nil)
+	c := newClusterAt(t, feature.Newest, nil)
 	c.publishRun("r", 4)
 	s := Settle{Group: 1, Repo: []byte("r"), Token: c.mustGrant(1, "r", 4).Token, Ahead: []Seq{2}, Failed: 3}
 	testkit.Equal(t, "return", c.do(settleOf(s)).Settles[0], SettleOutcome{Code: OK})
@@ -57,7 +58,7 @@ func TestLeaseEndsWhenOnlyReturnedPacketsAreLeft(t *testing.T) {
 }
 
 func TestMadeUpLateSettlementsAreRefused(t *testing.T) {
-	c := newClusterAt(t, LevelNewest, acceptsLate)
+	c := newClusterAt(t, feature.Newest, acceptsLate)
 	c.publishRun("r", 3)
 	testkit.Equal(t, "before the first lease", c.doneLate("r", Token(c.index()), 1), Stale)
 	token := c.expiredLease("r", 2)
@@ -79,7 +80,7 @@ func TestMadeUpLateSettlementsAreRefused(t *testing.T) {
 }
 
 func TestLateDoneOfAPacketThatWasPublishedAfterItsLeaseBegan(t *testing.T) {
-	for level, want := range map[uint64]Code{LevelQueues: Stale, LevelNewest: OK} {
+	for level, want := range map[uint64]Code{feature.Queues: Stale, feature.Newest: OK} {
 		c := newClusterAt(t, level, acceptsLate)
 		c.publishRun("r", 1)
 		token := c.mustGrant(1, "r", 1).Token
@@ -93,7 +94,7 @@ func TestLateDoneOfAPacketThatWasPublishedAfterItsLeaseBegan(t *testing.T) {
 }
 
 func TestLateDoneOfAnUnorderedPacket(t *testing.T) {
-	c := newClusterAt(t, LevelNewest, acceptsLate)
+	c := newClusterAt(t, feature.Newest, acceptsLate)
 	repo := wire.UnorderedRepo("r", "id")
 	seq := c.do(publishOf(repo, withID("id"))).Publish[0].Seq
 	token := c.expiredLease(repo, 1)
@@ -107,7 +108,7 @@ func TestLateDoneOfAnUnorderedPacket(t *testing.T) {
 func TestRedrivenAndFilteredPacketsAreDoneAhead(t *testing.T) {
 	for _, kinds := range [][]string{nil, {"a"}} {
 		for ahead, rest := range map[[2]Seq][]string{{4, 5}: {"3", "6"}, {5, 6}: {"3", "4"}, {3, 4}: {"5", "6"}} {
-			c := newClusterAt(t, LevelNewest, func(g *GroupConfig) { g.Filter.Kinds = kinds }, nil)
+			c := newClusterAt(t, feature.Newest, func(g *GroupConfig) { g.Filter.Kinds = kinds }, nil)
 			c.walkAll(100)
 			c.push("a", "a", "a")
 			for seq := range Seq(2) {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/internal/protocol/envelope"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/wire"
 	"github.com/waystation/waystation/internal/testkit"
 )
@@ -21,7 +22,7 @@ func (c *testCluster) expireReceived() {
 }
 
 func TestLateDoneFromBeforeASeekLeavesTheReplay(t *testing.T) {
-	for level, want := range map[uint64][]any{LevelNewest: {Stale, []string{"1", "2"}}, LevelQueues: {OK, []string{"1"}}} {
+	for level, want := range map[uint64][]any{feature.Newest: {Stale, []string{"1", "2"}}, feature.Queues: {OK, []string{"1"}}} {
 		c := newClusterAt(t, level, acceptsLate)
 		c.do(keepFor(1, day))
 		c.publishRun("r", 2)
@@ -35,7 +36,7 @@ func TestLateDoneFromBeforeASeekLeavesTheReplay(t *testing.T) {
 }
 
 func TestSeekResetsTheAttemptsOfPacketsThatStillWait(t *testing.T) {
-	for level, want := range map[uint64]uint32{LevelNewest: 1, LevelQueues: 2} {
+	for level, want := range map[uint64]uint32{feature.Newest: 1, feature.Queues: 2} {
 		c := newClusterAt(t, level, withUnlimitedAttempts)
 		c.publishRun("r", 2)
 		c.expireReceived()
@@ -45,7 +46,7 @@ func TestSeekResetsTheAttemptsOfPacketsThatStillWait(t *testing.T) {
 }
 
 func TestRedriveInPlaceResetsTheAttemptsOfExpiredLeases(t *testing.T) {
-	for level, want := range map[uint64]uint32{LevelNewest: 1, LevelQueues: 2} {
+	for level, want := range map[uint64]uint32{feature.Newest: 1, feature.Queues: 2} {
 		c := newClusterAt(t, level, func(g *GroupConfig) { g.MaxAttempts, g.OrderPolicy = 0, OrderBlock })
 		c.publishRun("r", 2)
 		c.expireReceived()
@@ -57,7 +58,7 @@ func TestRedriveInPlaceResetsTheAttemptsOfExpiredLeases(t *testing.T) {
 }
 
 func TestDeadLetterOutlivesItsExpiredReplay(t *testing.T) {
-	for level, want := range map[uint64][]Seq{LevelNewest: {1}, LevelQueues: nil} {
+	for level, want := range map[uint64][]Seq{feature.Newest: {1}, feature.Queues: nil} {
 		c := newClusterAt(t, level, deletingAfter(minute))
 		c.do(keepFor(1, day))
 		c.publishRun("r", 1)
@@ -87,7 +88,7 @@ func TestRenewedIDOfACopyHidesNoLaterCopy(t *testing.T) {
 			c.settleWith(&WorkerResult{ID: []byte("id"), ContentCRC: crc, Origin: origin})
 		},
 	} {
-		c := newClusterAt(t, LevelNewest, nil)
+		c := newClusterAt(t, feature.Newest, nil)
 		first := packetWith(&wire.PacketFields{PacketID: "id", Content: []byte("same"), Origin: "eu/1"})
 		second := packetWith(&wire.PacketFields{PacketID: "id", Content: []byte("same"), Origin: "eu/2"})
 		second.ContentCRC = first.ContentCRC

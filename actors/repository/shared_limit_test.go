@@ -8,10 +8,11 @@ import (
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/actors/repository/internal/state"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/testkit"
 )
 
-// These tests cover the limits of LevelTenants: several windows, shared limits, and limits for tenants.
+// These tests cover the limits of feature.Tenants: several windows, shared limits, and limits for tenants.
 
 func per(most uint64, period Period) Limit { return Limit{Most: most, Period: period} }
 
@@ -67,9 +68,9 @@ func addLevelTenantsLimits(c *GroupConfig, rng *rand.Rand) {
 	}
 }
 
-// tenantsCluster returns a partition at LevelTenants, with packets in the repositories "a/1", "a/2", "b/1" and "b/2".
+// tenantsCluster returns a partition at feature.Tenants, with packets in the repositories "a/1", "a/2", "b/1" and "b/2".
 func tenantsCluster(t testing.TB, groups ...func(*GroupConfig)) *testCluster {
-	c := newClusterAt(t, LevelNewest, groups...)
+	c := newClusterAt(t, feature.Newest, groups...)
 	for _, repo := range []string{"a/1", "a/2", "b/1", "b/2"} {
 		c.publishRun(repo, 20)
 	}
@@ -211,7 +212,7 @@ func TestIdleTenantLeavesNoRecord(t *testing.T) {
 // sharedLimitLog builds a log that reads a tally in every possible way, including each kind of revocation.
 func sharedLimitLog(t testing.TB) [][]byte {
 	shared := sharing(LimitSet{per(50, minute)})
-	c := newClusterAt(t, LevelNewest, func(g *GroupConfig) {
+	c := newClusterAt(t, feature.Newest, func(g *GroupConfig) {
 		shared(g)
 		limitingTenants(tenantLimit(EveryTenant, ResourcePackets, per(20, minute)))(g)
 		g.NewestBy, g.StopSuperseded = "kind", true
@@ -244,7 +245,7 @@ func TestFailedReadsAndDamageOfTalliesAreReported(t *testing.T) {
 // FuzzSharedLimitCommands applies arbitrary commands after a prefix of sharedLimitLog. The Machine must not panic.
 func FuzzSharedLimitCommands(f *testing.F) { fuzzAfterLog(f, sharedLimitLog(f)) }
 
-// sharedLimitRecords returns the golden records of the limits that require LevelTenants.
+// sharedLimitRecords returns the golden records of the limits that require feature.Tenants.
 func sharedLimitRecords() []goldenRecord {
 	const at = 1_700_000_000_123
 	keys, loan := record.Keys{Partition: 0x0102}, Loan{Lent: Amount{4: 1000, SetResources: 50}, Returned: Amount{1, 2, 3, 4}, Joins: 1}

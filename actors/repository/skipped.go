@@ -5,9 +5,10 @@ import (
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/actors/repository/internal/state"
+	"github.com/waystation/waystation/internal/protocol/feature"
 )
 
-// A packet below a lane's cursor normally counts as done. From LevelInstantMarks on, a packet that an operator
+// A packet below a lane's cursor normally counts as done. From feature.InstantMarks on, a packet that an operator
 // removed from the group gets a skip record, so that queries do not report it as processed. The record is kept for
 // as long as a resend can be a duplicate of the packet.
 
@@ -51,7 +52,7 @@ func (m *Machine) storeUnprocessed(g *state.Group, r *state.Repo, seqs []Seq, x 
 
 // mayHaveOldOutcomes reports whether a waiting packet may have been finished or skipped before, and may still have a record of that.
 func (m *Machine) mayHaveOldOutcomes(g *state.Group) bool {
-	return g.Walk != nil && m.state.LevelInstantMarks() && (g.Walk.Sought || g.Walk.SkippedUntilMs > m.state.LogTimeMs)
+	return g.Walk != nil && m.state.Has(feature.InstantMarks) && (g.Walk.Sought || g.Walk.SkippedUntilMs > m.state.LogTimeMs)
 }
 
 // forgetOutcomesOf deletes a group's old results and records of skips for a packet, under every sequence that the packet has had.

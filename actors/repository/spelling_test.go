@@ -1,6 +1,10 @@
 package repository
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/waystation/waystation/internal/protocol/feature"
+)
 
 const oddName = "acme/api\n"
 
@@ -24,7 +28,7 @@ func TestSpellingsAreClosedWithTheLevel(t *testing.T) {
 	for _, taken := range []bool{false, true} {
 		c := newCluster(t)
 		c.spelling(SpellingOpen) // there are no settings yet
-		c.do(settings(func(cfg *Config) { cfg.FeatureLevel = LevelCorrected - 1 }))
+		c.do(settings(func(cfg *Config) { cfg.FeatureLevel = feature.NameRules - 1 }))
 		c.spelling(SpellingOpen)
 		want, code := SpellingClosed, NameNotAllowed
 		if taken {
@@ -47,7 +51,7 @@ func TestSpellingsAreClosedWithTheLevel(t *testing.T) {
 // without knowing it.
 func TestMarkCountsFromTheLevelOn(t *testing.T) {
 	c := newCluster(t)
-	c.do(settings(func(cfg *Config) { cfg.FeatureLevel = LevelCorrected - 1 }))
+	c.do(settings(func(cfg *Config) { cfg.FeatureLevel = feature.NameRules - 1 }))
 	if res := c.publishOne(oddName, existing(packet("x"))); res.Code != OK {
 		t.Errorf("%+v", res)
 	}

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	"github.com/waystation/waystation/internal/protocol/partition"
 	"github.com/waystation/waystation/internal/testkit"
@@ -42,7 +43,7 @@ func TestSplitDividesLimits(t *testing.T) {
 
 // A walk's progress within one repository must not make the other child skip packets of its next repository.
 func TestSplitInTheMiddleOfAComparison(t *testing.T) {
-	c := newClusterAt(t, LevelNewest, nil)
+	c := newClusterAt(t, feature.Newest, nil)
 	p := valued("k", "", "")
 	p.Priority = PriorityHigh // the walk begins each repository there
 	for half, prefix := range []string{"a", "b"} {
@@ -97,7 +98,7 @@ func TestCatchUpReadsOnlyWhatHasChanged(t *testing.T) {
 
 // The parent's tally is the same before and after, but its lease has moved to the other child.
 func TestCatchUpFollowsATenantsLease(t *testing.T) {
-	c := newClusterAt(t, LevelNewest, func(g *GroupConfig) {
+	c := newClusterAt(t, feature.Newest, func(g *GroupConfig) {
 		g.FairBy = "owner"
 		g.SetTenantLimit(tenantLimit(EveryTenant, ResourceSlots, per(1, 0)))
 	})
@@ -114,7 +115,7 @@ func TestCatchUpFollowsATenantsLease(t *testing.T) {
 }
 
 func TestSplitCountsATrialInItsChild(t *testing.T) {
-	c, repo := newClusterAt(t, LevelNewest, nil), repoIn(upperHalf, "r")
+	c, repo := newClusterAt(t, feature.Newest, nil), repoIn(upperHalf, "r")
 	c.publishRun(repo, 1)
 	x := c.mustGrant(1, repo, 1)
 	c.settle(Settle{Group: 1, Repo: []byte(repo), Token: x.Token, Kind: SettleRetry, Failed: x.Packets[0].Seq, HoldGroup: true})
@@ -132,7 +133,7 @@ func TestSplitCountsATrialInItsChild(t *testing.T) {
 
 // A sweep takes one child's repository out of a shared record of the age index. The record of its order stays in the parent.
 func TestCatchUpFollowsASweepWithinAnAgeRecord(t *testing.T) {
-	c, ns := newClusterAt(t, LevelNewest), namespace.ID(1)
+	c, ns := newClusterAt(t, feature.Newest), namespace.ID(1)
 	c.do(setNamespaceOf(ns, 1, Limits{RetentionMs: minute}))
 	c.do(together(publishOf(repoIn(lowerHalf, ns.Qualify("r")), packet("x")), publishOf(repoIn(upperHalf, ns.Qualify("r")), packet("x"))))
 	s := prepareSplit(c, 0)
@@ -147,7 +148,7 @@ func TestCatchUpFollowsASweepWithinAnAgeRecord(t *testing.T) {
 
 // The level rises while the children are prepared. Both leases were charged in the same step of their windows.
 func TestSplitMovesAChargeWithItsLease(t *testing.T) {
-	c := newClusterAt(t, LevelQueues, func(g *GroupConfig) {
+	c := newClusterAt(t, feature.Queues, func(g *GroupConfig) {
 		g.FairBy, g.Budget, g.BudgetPeriodMs = "owner", 100, day
 		g.SetTenantLimit(tenantLimit(EveryTenant, ResourceCost, per(100, day)))
 	})
@@ -164,7 +165,7 @@ func TestSplitMovesAChargeWithItsLease(t *testing.T) {
 	}
 	s := prepareSplit(c, 0)
 	testkit.Equal(t, "the upper child's use at the released level", used(s.check()[upperHalf].m), []uint64{0, 0})
-	c.do(clusterSettings(9, func(c *Config) { c.FeatureLevel = LevelProgress }))
+	c.do(clusterSettings(9, func(c *Config) { c.FeatureLevel = feature.SplitRetention }))
 	s.catchUp()
 	for half, child := range s.check() {
 		testkit.Equal(t, "use", used(child.m), [][]uint64{{50, 50}, {20, 20}}[half])
@@ -183,7 +184,7 @@ func retentionRecords() []goldenRecord {
 }
 
 func TestChildRetainsWhatItsParentDidUntilItIsToldOtherwise(t *testing.T) {
-	for level, want := range map[uint64]bool{LevelQueues: true, LevelProgress: false} {
+	for level, want := range map[uint64]bool{feature.Queues: true, feature.SplitCharges: false} {
 		c := newCluster(t)
 		c.do(settings(func(c *Config) { c.FeatureLevel, c.RetentionBytes = level, 11 }, nil))
 		c.publishRun(repoIn(upperHalf, "r"), 11)

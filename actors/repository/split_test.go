@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	"github.com/waystation/waystation/internal/protocol/partition"
 	"github.com/waystation/waystation/internal/testkit"
@@ -192,7 +193,7 @@ func TestSplitAmongMixedEntries(t *testing.T) {
 	for i := range uint64(cmp.Or(*modelSeeds, 6)) {
 		seed := *modelFirst + i
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			x := &mixedRun{testCluster: newCluster(t), rng: rand.New(rand.NewPCG(seed, 2)), level: LevelTenants, moreRepos: int(seed % 3 * 2)}
+			x := &mixedRun{testCluster: newCluster(t), rng: rand.New(rand.NewPCG(seed, 2)), level: feature.Tenants, moreRepos: int(seed % 3 * 2)}
 			x.do(together(x.configure(), x.setNamespace(1), x.setNamespace(2)))
 			run := func(x *mixedRun) {
 				x.now += int64(x.oneOf(0, 0, 1, 1, second, second, minute, 10*minute))

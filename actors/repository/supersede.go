@@ -6,6 +6,7 @@ import (
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/actors/repository/internal/state"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/wire"
 )
 
@@ -53,7 +54,7 @@ func (m *Machine) noteArrival(g *state.Group, r *state.Repo, p *commandPacket) e
 	}
 	var parsed wire.Packet
 	_ = parsed.Parse(p.fields) // the leader has validated the packet
-	found, ok := state.FindValue(&parsed, g.Cfg.NewestBy, m.state.LevelCombined())
+	found, ok := state.FindValue(&parsed, g.Cfg.NewestBy, m.state.Has(feature.AnyCaseMetadata))
 	if !ok {
 		return nil
 	}
@@ -92,7 +93,7 @@ func (s *supersession) setValue(v *record.Valued, p *valuedPacket) *record.Value
 		s.m.touchLane(s.g, s.r, s.l)
 	}
 	s.m.unlistDelayed(s.g, s.r, v)
-	if v.Hash = p.Hash; s.m.state.LevelCombined() {
+	if v.Hash = p.Hash; s.m.state.Has(feature.SupersedeByAge) {
 		v.Age, v.TTLMs = p.Age, p.ttlMs
 	}
 	if v.HasValue() && s.m.isDelayed(p.dueMs) {
@@ -179,9 +180,9 @@ func (s *supersession) supersede(old, successor *record.Valued) error {
 	return nil
 }
 
-// mayBeSuperseded is always true from LevelCombined on. Below that level, a packet that blocks or has blocked its lane is never superseded.
+// mayBeSuperseded is always true from feature.SupersedeFailed on. Below that level, a packet that blocks or has blocked its lane is never superseded.
 func (m *Machine) mayBeSuperseded(l *state.Lane, v *record.Valued) bool {
-	return m.state.LevelCombined() || l.BlockedSeq != v.Seq && !l.IsRedrivenInPlace(v.Priority, v.Seq)
+	return m.state.Has(feature.SupersedeFailed) || l.BlockedSeq != v.Seq && !l.IsRedrivenInPlace(v.Priority, v.Seq)
 }
 
 func (s *supersession) finish() (err error) {

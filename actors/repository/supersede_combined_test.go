@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/wire"
 	"github.com/waystation/waystation/internal/testkit"
 )
@@ -100,11 +101,11 @@ func TestNewerPushEndsABlock(t *testing.T) {
 }
 
 func TestUpgradeEndsTheBlockOfAnOutdatedPacket(t *testing.T) {
-	c := newClusterAt(t, LevelCostly, blockingNewest)
+	c := newClusterAt(t, feature.Superseding, blockingNewest)
 	c.push("a")
 	c.fail(1, "r")
 	c.push("a")
-	c.setLevel(LevelNewest)
+	c.setLevel(feature.Newest)
 	c.walkAll(9)
 	testkit.Equal(t, "delivered", c.deliver(1), []string{"2 for 1 from 1"})
 }

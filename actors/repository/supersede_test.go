@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/testkit"
 )
 
@@ -105,7 +106,7 @@ func TestPacketWhoseSuccessorWasCancelledIsComparedAgain(t *testing.T) {
 }
 
 func TestBlockingPacketIsNotSuperseded(t *testing.T) {
-	c := newClusterAt(t, LevelCombined-1, func(g *GroupConfig) { g.NewestBy, g.OrderPolicy = "repo", OrderBlock })
+	c := newClusterAt(t, feature.SupersedeFailed-1, func(g *GroupConfig) { g.NewestBy, g.OrderPolicy = "repo", OrderBlock })
 	c.push("a")
 	c.fail(1, "r")
 	c.push("a", "a")

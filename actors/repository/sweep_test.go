@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/testkit"
 )
 
@@ -45,7 +46,7 @@ func TestSweepLimits(t *testing.T) {
 }
 
 func TestSweepEndsRedrivenPacketsFirst(t *testing.T) {
-	for level, dead := range map[uint64][]uint64{LevelCorrected - 1: {4}, LevelCorrected: {2, 4}} {
+	for level, dead := range map[uint64][]uint64{feature.RedrivenRetention - 1: {4}, feature.RedrivenRetention: {2, 4}} {
 		c := newCluster(t)
 		c.do(settings(func(c *Config) { c.FeatureLevel = level }, nil))
 		c.publish("a", 3)
@@ -113,7 +114,7 @@ func TestSweepByBytesEndsPacketsRedrivenInPlace(t *testing.T) {
 
 // The sweep must not end a leased redriven packet to reach the old packet behind it.
 func TestSweepWaitsForALeasedRedrivenPacket(t *testing.T) {
-	for _, level := range []uint64{LevelCorrected - 1, LevelCorrected} {
+	for _, level := range []uint64{feature.RedrivenRetention - 1, feature.RedrivenRetention} {
 		c := newCluster(t)
 		c.do(settings(func(c *Config) { c.FeatureLevel = level }, nil))
 		c.publish("a", 1)
@@ -133,7 +134,7 @@ func TestSweepWaitsForALeasedRedrivenPacket(t *testing.T) {
 
 // After the retention was shortened, a redriven packet still has its old deadline.
 func TestDeadlineOfARedrivenPacketStopsTheSweepFromTheLevelOn(t *testing.T) {
-	for level, want := range map[uint64][]Seq{LevelCorrected - 1: {2, 3}, LevelCorrected: nil} {
+	for level, want := range map[uint64][]Seq{feature.RedrivenRetention - 1: {2, 3}, feature.RedrivenRetention: nil} {
 		c := newCluster(t)
 		c.do(settings(func(c *Config) { c.FeatureLevel = level }, nil))
 		c.publish("a", 1)

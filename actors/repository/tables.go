@@ -4,6 +4,7 @@ import (
 	"strings"
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
+	"github.com/waystation/waystation/internal/protocol/feature"
 )
 
 // tableRules describes a table of the state. Splits, removals and the expiry of buckets find their tables by these rules.
@@ -40,35 +41,35 @@ var tables = [256]tableRules{
 	record.TablePayload:          {ofGroup, keyOf("index offset kind group repo seq"), toOwnerTracked, withItsRecord, noData, withPacket, 0},
 	record.TableRedriven:         {ofGroup, keyOf("group repo priority seq"), toOwnerCounted, record.RemoveRedriven, deletesRecord, whenDue, 0},
 	record.TableParking:          {ofGroup, keyOf("group repo"), toOwner, record.RemoveParking, noData, never, 0},
-	record.TableNamespace:        {ofNamespace, keyOf("namespace"), asSummary, removedLast, noData, never, LevelManaged},
-	record.TableNamespaceAge:     {ofNamespace, keyOf("namespace time index number"), byNames, record.RemoveByPrefix, noData, whenDue, LevelManaged},
-	record.TableAgeOrder:         {ofNamespace, keyOf("time index number"), byAgeRecord, withItsRecord, noData, whenDue, LevelManaged},
-	record.TableSharedBucket:     {ofPartition, keyOf("bucket"), toBoth, stays, noData, whenDue, LevelManaged},
-	record.TableTaken:            {ofRepo, keyOf("repo group priority seq"), toOwner, record.RemoveByPrefix, deletesRecord, withPacket, LevelManaged},
-	record.TableKept:             {ofRepo, keyOf("repo priority seq seq"), toOwner, record.RemoveByPrefix, noData, whenDue, LevelManaged},
-	record.TableKeptAge:          {ofRepo, keyOf("namespace time repo priority seq seq"), toOwner, record.RemoveByPrefix, noData, whenDue, LevelManaged},
-	record.TableCancelled:        {ofRepo, keyOf("repo seq"), toOwner, record.RemoveByPrefix, noData, whenDue, LevelManaged},
-	record.TableWaitingID:        {ofRepo, keyOf("repo rest"), toOwner, record.RemoveByPrefix, clearsData, whenDue, LevelManaged},
-	record.TableRecheck:          {ofRepo, keyOf("time repo seq"), toOwnerCounted, record.RemoveRechecks, noData, whenDue, LevelManaged},
-	record.TableScheduleTime:     {ofPartition, keyOf("schedule"), toBoth, stays, noData, never, LevelManaged},
-	record.TableScheduleRevision: {ofPartition, keyOf(""), toBoth, stays, noData, never, LevelManaged},
-	record.TableGap:              {ofGroup, keyOf("group repo priority seq"), toOwnerTracked, asRange, noData, withPacket, LevelCostly},
-	record.TableNewest:           {ofGroup, keyOf("group repo kind rest"), toOwner, asRange, deletesRecord, withPacket, LevelCostly},
-	record.TableBorrower:         {ofGroup, keyOf("group partition"), toLower, asRange, noData, never, LevelCostly},
-	record.TableOutput:           {ofGroup, keyOf("group repo seq"), toOwner, asRange, deletesRecord, whenDue, LevelCostly},
-	record.TableOutputPage:       {ofGroup, keyOf("group repo seq number"), toOwner, asRange, deletesRecord, whenDue, LevelCostly},
-	record.TableExpiry:           {ofRepo, keyOf("time group repo seq"), toOwner, record.RemoveRechecks, noData, whenDue, LevelCostly},
+	record.TableNamespace:        {ofNamespace, keyOf("namespace"), asSummary, removedLast, noData, never, feature.Managed},
+	record.TableNamespaceAge:     {ofNamespace, keyOf("namespace time index number"), byNames, record.RemoveByPrefix, noData, whenDue, feature.Managed},
+	record.TableAgeOrder:         {ofNamespace, keyOf("time index number"), byAgeRecord, withItsRecord, noData, whenDue, feature.Managed},
+	record.TableSharedBucket:     {ofPartition, keyOf("bucket"), toBoth, stays, noData, whenDue, feature.Managed},
+	record.TableTaken:            {ofRepo, keyOf("repo group priority seq"), toOwner, record.RemoveByPrefix, deletesRecord, withPacket, feature.Managed},
+	record.TableKept:             {ofRepo, keyOf("repo priority seq seq"), toOwner, record.RemoveByPrefix, noData, whenDue, feature.Managed},
+	record.TableKeptAge:          {ofRepo, keyOf("namespace time repo priority seq seq"), toOwner, record.RemoveByPrefix, noData, whenDue, feature.Managed},
+	record.TableCancelled:        {ofRepo, keyOf("repo seq"), toOwner, record.RemoveByPrefix, noData, whenDue, feature.Managed},
+	record.TableWaitingID:        {ofRepo, keyOf("repo rest"), toOwner, record.RemoveByPrefix, clearsData, whenDue, feature.Managed},
+	record.TableRecheck:          {ofRepo, keyOf("time repo seq"), toOwnerCounted, record.RemoveRechecks, noData, whenDue, feature.Managed},
+	record.TableScheduleTime:     {ofPartition, keyOf("schedule"), toBoth, stays, noData, never, feature.Managed},
+	record.TableScheduleRevision: {ofPartition, keyOf(""), toBoth, stays, noData, never, feature.Managed},
+	record.TableGap:              {ofGroup, keyOf("group repo priority seq"), toOwnerTracked, asRange, noData, withPacket, feature.Superseding},
+	record.TableNewest:           {ofGroup, keyOf("group repo kind rest"), toOwner, asRange, deletesRecord, withPacket, feature.Superseding},
+	record.TableBorrower:         {ofGroup, keyOf("group partition"), toLower, asRange, noData, never, feature.ExactLimits},
+	record.TableOutput:           {ofGroup, keyOf("group repo seq"), toOwner, asRange, deletesRecord, whenDue, feature.LiveOutput},
+	record.TableOutputPage:       {ofGroup, keyOf("group repo seq number"), toOwner, asRange, deletesRecord, whenDue, feature.LiveOutput},
+	record.TableExpiry:           {ofRepo, keyOf("time group repo seq"), toOwner, record.RemoveRechecks, noData, whenDue, feature.LiveOutput},
 	record.TableDetached:         {ofReplica, keyOf("index"), toNeither, stays, noData, never, 0},
 	record.TableDetachedRange:    {ofReplica, keyOf("index"), toNeither, stays, noData, never, 0},
-	record.TableFinished:         {ofRepo, keyOf("bucket repo"), toOwner, record.RemoveByPrefix, noData, withBucket, LevelFinished},
-	record.TableTally:            {ofGroup, keyOf("group rest"), asTally, asRange, noData, whenDue, LevelTenants},
-	record.TableDue:              {ofRepo, keyOf("time group repo priority seq"), toOwner, record.RemoveRechecks, noData, whenDue, LevelProgress},
-	record.TableValue:            {ofGroup, keyOf("group repo seq"), toOwnerCounted, asRange, deletesRecord, whenDue, LevelWithdrawn},
-	record.TableTimer:            {ofRepo, keyOf("repo rest"), toOwnerCounted, record.RemoveByPrefix, noData, whenDue, LevelWithdrawn}, // erased by its name
-	record.TableTimerDue:         {ofRepo, keyOf("time index number repo rest"), toOwner, withItsRecord, noData, whenDue, LevelWithdrawn},
-	record.TableSend:             {ofRepo, keyOf("repo rest"), toOwnerCounted, record.RemoveByPrefix, noData, whenDue, LevelWithdrawn},
-	record.TableSendQueue:        {ofRepo, keyOf("repo rest"), toOwner, record.RemoveByPrefix, noData, whenDue, LevelWithdrawn},
-	record.TableSendDue:          {ofRepo, keyOf("time index number repo rest"), toOwner, withItsRecord, noData, whenDue, LevelWithdrawn},
+	record.TableFinished:         {ofRepo, keyOf("bucket repo"), toOwner, record.RemoveByPrefix, noData, withBucket, feature.Finished},
+	record.TableTally:            {ofGroup, keyOf("group rest"), asTally, asRange, noData, whenDue, feature.Tenants},
+	record.TableDue:              {ofRepo, keyOf("time group repo priority seq"), toOwner, record.RemoveRechecks, noData, whenDue, feature.SupersedeWhenDue},
+	record.TableValue:            {ofGroup, keyOf("group repo seq"), toOwnerCounted, asRange, deletesRecord, whenDue, feature.State},
+	record.TableTimer:            {ofRepo, keyOf("repo rest"), toOwnerCounted, record.RemoveByPrefix, noData, whenDue, feature.Timers}, // erased by its name
+	record.TableTimerDue:         {ofRepo, keyOf("time index number repo rest"), toOwner, withItsRecord, noData, whenDue, feature.Timers},
+	record.TableSend:             {ofRepo, keyOf("repo rest"), toOwnerCounted, record.RemoveByPrefix, noData, whenDue, feature.Sends},
+	record.TableSendQueue:        {ofRepo, keyOf("repo rest"), toOwner, record.RemoveByPrefix, noData, whenDue, feature.Sends},
+	record.TableSendDue:          {ofRepo, keyOf("time index number repo rest"), toOwner, withItsRecord, noData, whenDue, feature.Sends},
 }
 
 type (

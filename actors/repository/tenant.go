@@ -7,10 +7,11 @@ import (
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/actors/repository/internal/state"
 	"github.com/waystation/waystation/internal/decode"
+	"github.com/waystation/waystation/internal/protocol/feature"
 )
 
 // A tenant's hold and pause are stored in its tally, in every partition. A settlement starts or ends a hold in its own partition, and
-// the leader then copies the hold to the others. All of this requires LevelProgress.
+// the leader then copies the hold to the others. All of this requires feature.TenantHolds.
 
 // TenantAction says what a TenantChange does.
 type TenantAction uint8
@@ -31,7 +32,7 @@ type TenantChange struct {
 	Hold   TenantHold // for CopyHold
 }
 
-// AddTenantChange adds a command that requires [LevelProgress].
+// AddTenantChange adds a command that requires feature.TenantHolds.
 func (e *EntryBuilder) AddTenantChange(x *TenantChange) {
 	e.add(cmdChangeTenant, record.AppendBytes(record.AppendUvarints(nil, uint64(x.Group), uint64(x.Action), uint64(x.Hold.AtMs), uint64(x.Hold.UntilMs)), x.Tenant))
 }
@@ -68,7 +69,7 @@ func (m *Machine) applyTenantChange(body []byte) error {
 }
 
 func (m *Machine) hasTenantHolds(g *state.Group) bool {
-	return g.Cfg.FairBy != "" && m.state.LevelProgress()
+	return g.Cfg.FairBy != "" && m.state.Has(feature.TenantHolds)
 }
 
 // nextHold returns a copy that replaces the last one, even if that came from a partition whose log time is ahead.
@@ -104,8 +105,8 @@ func (m *Machine) updateTenantHold(g *state.Group, r *state.Repo, l *state.Lane,
 	return nil
 }
 
-// AddPurgeLane adds a command that applies a purge to one lane, for about `limit` packets. It requires [LevelProgress].
-// Workers can lease the lane between two such commands, so use AddMark from [LevelWithdrawn] on.
+// AddPurgeLane adds a command that applies a purge to one lane, for about `limit` packets. It requires feature.TenantHolds.
+// Workers can lease the lane between two such commands, so use AddMark from feature.TenantPurgeMarks on.
 func (e *EntryBuilder) AddPurgeLane(x *Mark, repo string, limit uint32) {
 	e.add(cmdPurgeLane, record.AppendBytes(record.AppendUvarints(nil, uint64(x.Group), uint64(limit), x.Index, uint64(x.AtMs)), repo))
 }
@@ -117,7 +118,7 @@ func (m *Machine) applyPurgeLane(body []byte) (err error) {
 	if d.Err() != nil {
 		return fmt.Errorf("decode purge of a lane: %w", d.Err())
 	}
-	if x.g == nil || !m.state.LevelProgress() || x.g.IsWalking() || !x.g.TakesRepo(string(name)) {
+	if x.g == nil || !m.state.Has(feature.TenantHolds) || x.g.IsWalking() || !x.g.TakesRepo(string(name)) {
 		return nil
 	}
 	x.r, x.l, err = m.state.LoadRepoLane(x.g, name)

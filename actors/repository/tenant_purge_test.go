@@ -8,10 +8,11 @@ import (
 	"testing"
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/testkit"
 )
 
-// tenantPurgeRecords returns the golden records of a tenant's purge at LevelWithdrawn.
+// tenantPurgeRecords returns the golden records of a tenant's purge at feature.TenantPurgeMarks.
 func tenantPurgeRecords() []goldenRecord {
 	x := Mark{Group: 3, Request: 9, Kind: MarkPurge, AtMs: 1_700_000_000_123, Index: 77, Scope: TenantScope{Tenant: "acme"}}
 	command := entry(1, markOf(x))
@@ -41,7 +42,7 @@ func (c *testCluster) skipCause(repo string, seq Seq) string {
 
 func TestTenantsPurgeLooksCompleteAndStopsNobodyElse(t *testing.T) {
 	for _, by := range []string{"owner", "meta:v"} {
-		c := newClusterAt(t, LevelNewest, fairBy(by), fairBy(by))
+		c := newClusterAt(t, feature.Newest, fairBy(by), fairBy(by))
 		for _, tenant := range []string{"acm", "acme", "acme2"} {
 			c.sendAs(tenant, tenant+"/a")
 			c.sendAs(tenant, tenant+"/b")
@@ -66,7 +67,7 @@ func TestTenantsPurgeLooksCompleteAndStopsNobodyElse(t *testing.T) {
 }
 
 func TestTenantsPurgeOfRepositoriesThatChangeTheirTenant(t *testing.T) {
-	c := newClusterAt(t, LevelNewest, fairBy("meta:v"))
+	c := newClusterAt(t, feature.Newest, fairBy("meta:v"))
 	c.sendAs("acme", "leaves")
 	c.sendAs("beta", "joins")
 	c.sendAs("beta", "joins after the count")
@@ -84,7 +85,7 @@ func TestTenantsPurgeOfRepositoriesThatChangeTheirTenant(t *testing.T) {
 }
 
 func TestTenantsPurgeDefersOnlyItsOwnSuperseding(t *testing.T) {
-	c := newClusterAt(t, LevelNewest, func(g *GroupConfig) { g.FairBy, g.NewestBy = "meta:v", "kind" })
+	c := newClusterAt(t, feature.Newest, func(g *GroupConfig) { g.FairBy, g.NewestBy = "meta:v", "kind" })
 	c.sendAs("acme", "a")
 	c.do(markOf(c.countTenant("acme")))
 	c.sendAs("acme", "a")
@@ -95,7 +96,7 @@ func TestTenantsPurgeDefersOnlyItsOwnSuperseding(t *testing.T) {
 }
 
 func TestPurgeOfAnOwnerVisitsOnlyItsRepositories(t *testing.T) {
-	c := newClusterAt(t, LevelNewest, fairBy("owner"))
+	c := newClusterAt(t, feature.Newest, fairBy("owner"))
 	for i := range 10 {
 		c.publishRun(fmt.Sprint("a/", i), 1)
 		c.publishRun(fmt.Sprint("c/", i), 1)
@@ -107,7 +108,7 @@ func TestPurgeOfAnOwnerVisitsOnlyItsRepositories(t *testing.T) {
 
 func TestSplitInTheMiddleOfATenantsPurge(t *testing.T) {
 	for _, by := range []string{"owner", "meta:v"} {
-		c := newClusterAt(t, LevelNewest, fairBy(by))
+		c := newClusterAt(t, feature.Newest, fairBy(by))
 		for half := range 2 {
 			c.sendAs("acme", repoIn(half, "acme/"))
 			c.sendAs("beta", repoIn(half, "beta/"))
@@ -126,7 +127,7 @@ func TestSplitInTheMiddleOfATenantsPurge(t *testing.T) {
 }
 
 func TestTenantsMarkNeedsTenantsAndItsLevel(t *testing.T) {
-	for level, by := range map[uint64]string{LevelProgress: "owner", LevelWithdrawn: ""} {
+	for level, by := range map[uint64]string{feature.TenantHolds: "owner", feature.TenantPurgeMarks: ""} {
 		c := newClusterAt(t, level, fairBy(by))
 		c.publishRun("acme/r", 1)
 		c.markAndWalk(c.countTenant("acme"))
@@ -137,7 +138,7 @@ func TestTenantsMarkNeedsTenantsAndItsLevel(t *testing.T) {
 func TestTenantsPurgesInMixedEntries(t *testing.T) {
 	for i := range uint64(cmp.Or(*modelSeeds, 4)) {
 		t.Run(fmt.Sprint(*modelFirst+i), func(t *testing.T) {
-			x := &mixedRun{testCluster: newCluster(t), rng: rand.New(rand.NewPCG(*modelFirst+i, 2)), level: LevelNewest, purgesTenants: true}
+			x := &mixedRun{testCluster: newCluster(t), rng: rand.New(rand.NewPCG(*modelFirst+i, 2)), level: feature.Newest, purgesTenants: true}
 			x.do(together(x.configure(), x.setNamespace(1), x.setNamespace(2)))
 			for step := 0; step < 300 && !t.Failed(); step++ {
 				x.now += int64(x.oneOf(0, 0, 1, 1, second, second, minute, 10*minute))

@@ -8,6 +8,7 @@ import (
 	"github.com/waystation/waystation/actors/repository/internal/state"
 	"github.com/waystation/waystation/internal/decode"
 	"github.com/waystation/waystation/internal/enum"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	"github.com/waystation/waystation/internal/protocol/wire"
 )
@@ -39,7 +40,7 @@ func (m *Machine) nextDue(atMs int64) record.Due {
 // record of its id, or zero.
 func (b *repoPublish) setTimer(p *commandPacket, known *record.ID) (PublishResult, error) {
 	m, r := b.m, b.r
-	if !m.state.LevelWithdrawn() {
+	if !m.state.Has(feature.Timers) {
 		return PublishResult{Code: Void}, nil
 	}
 	atMs := max(p.timer.AtMs, m.state.LogTimeMs)
@@ -103,7 +104,7 @@ func (m *Machine) replaceTimer(ns *state.Namespace, repo string, name []byte, t 
 	return old, nil
 }
 
-// AddFire adds a command that publishes a timer of View.DueTimers, if it is still pending and due. It requires [LevelWithdrawn].
+// AddFire adds a command that publishes a timer of View.DueTimers, if it is still pending and due. It requires feature.Timers.
 func (e *EntryBuilder) AddFire(t *PendingTimer) {
 	e.beginCommand(cmdFire)
 	e.b = record.AppendBytes(t.Due.Append(e.b), t.Name)
@@ -196,7 +197,7 @@ type TimerCancel struct {
 	Tag   uint64 // identifies the ChangeOutcome, whose code is OK or UnknownNamespace
 }
 
-// AddCancelTimer adds a command that cancels a timer. It requires [LevelWithdrawn].
+// AddCancelTimer adds a command that cancels a timer. It requires feature.Timers.
 func (e *EntryBuilder) AddCancelTimer(x *TimerCancel) {
 	e.beginCommand(cmdCancelTimer)
 	e.b = record.AppendUvarints(e.b, x.Tag, enum.Bit[uint64](x.Erase))
@@ -211,7 +212,7 @@ func (m *Machine) applyCancelTimer(body []byte) (err error) {
 		return fmt.Errorf("decode cancelled timer: %w", d.Err())
 	}
 	out := ChangeOutcome{Code: UnknownNamespace}
-	if ns := m.state.Namespace(namespace.Of(x.Repo)); ns != nil && m.state.LevelWithdrawn() {
+	if ns := m.state.Namespace(namespace.Of(x.Repo)); ns != nil && m.state.Has(feature.Timers) {
 		out.Code = OK
 		out.Existed, err = m.cancelTimer(ns, x.Repo, x.Name)
 	}

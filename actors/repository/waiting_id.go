@@ -7,21 +7,22 @@ import (
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/actors/repository/internal/state"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/wire"
 	"github.com/waystation/waystation/storage"
 )
 
-// From LevelManaged on, an id is known for as long as its packet waits. The id stays in its dedup bucket until the bucket expires. If the
+// From feature.Managed on, an id is known for as long as its packet waits. The id stays in its dedup bucket until the bucket expires. If the
 // packet still waits then, housekeeping moves the id to the table of waiting ids (id_carry.go), and deletes it after the packet is
 // finished. Every lookup checks the packet itself, so the answer does not depend on the progress of housekeeping.
 //
 // Two designs were rejected. Writing each id to that table at once would need one deletion for every packet. Copying ids from bucket to
 // bucket would rewrite a stuck backlog's ids in every window.
 //
-// From LevelInstantMarks on, a webhook's id is stored directly in the table of waiting ids, and its dedup window starts only after the time
+// From feature.InstantMarks on, a webhook's id is stored directly in the table of waiting ids, and its dedup window starts only after the time
 // WebhookIDMs. The id is not stored in a bucket, because all other ids in the bucket would then be kept just as long.
 //
-// From LevelQueues on, none of this applies to a packet with id_window. Its id ends at a fixed time, in a timed bucket (dedup_shared.go).
+// From feature.Queues on, none of this applies to a packet with id_window. Its id ends at a fixed time, in a timed bucket (dedup_shared.go).
 
 // WebhookIDMs is the minimum time for which a webhook's id is remembered, because webhook senders retry for up to three days.
 const WebhookIDMs = 4 * day
@@ -30,10 +31,10 @@ const WebhookIDMs = 4 * day
 // previous record, or zero.
 func (m *Machine) rememberPacketID(r *state.Repo, p *commandPacket, seq Seq, known *record.ID) error {
 	x, from := record.ID{Seq: seq, AtMs: m.state.LogTimeMs, CRC: p.contentCRC}, wire.ProvenanceOf(p.fields)
-	if m.state.LevelCombined() {
+	if m.state.Has(feature.IDReuse) {
 		x.Origin, x.ByContent = wire.ParsePlace(string(from.Origin)), from.IDByContent
 	}
-	if windowMs := from.IDWindowMs; windowMs != 0 && m.state.LevelQueues() {
+	if windowMs := from.IDWindowMs; windowMs != 0 && m.state.Has(feature.Queues) {
 		if !x.Origin.IsZero() { // a mirror resends its copies after an outage, which may be longer than the sender's window
 			windowMs = max(windowMs, m.state.DedupWindowMs(r.ID))
 		}
@@ -46,7 +47,7 @@ func (m *Machine) rememberPacketID(r *state.Repo, p *commandPacket, seq Seq, kno
 	case *known != record.ID{}:
 		m.rememberCopy(r, p.id, known)
 		m.replaceID(r.ID, p.id, x, known.AtMs)
-	case from.Webhook && x.UntilMs == 0 && seq != 0 && m.state.LevelInstantMarks():
+	case from.Webhook && x.UntilMs == 0 && seq != 0 && m.state.Has(feature.InstantMarks):
 		x.AtMs += WebhookIDMs
 		return m.storeWaitingID(r, p.id, x)
 	default:

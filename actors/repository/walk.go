@@ -7,6 +7,7 @@ import (
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/actors/repository/internal/state"
 	"github.com/waystation/waystation/internal/decode"
+	"github.com/waystation/waystation/internal/protocol/feature"
 )
 
 // A seek or purge is stored as a "mark". That takes one write, for any number of repositories. Walk commands then
@@ -33,7 +34,7 @@ func (m *Machine) applyWalk(kind byte, body []byte) error {
 	d := decode.New(body)
 	var planned state.Comparison
 	if kind != cmdWalk {
-		planned = state.Comparison{Index: d.Uvarint(), By: string(d.Bytes()), LevelCombined: kind == cmdCompareAges}
+		planned = state.Comparison{Index: d.Uvarint(), By: string(d.Bytes()), HasAges: kind == cmdCompareAges}
 	}
 	g, limit := m.state.Group(GroupID(d.Uvarint())), max(readLimit(&d), 1)
 	kinds := state.ReadKindFindings(&d, planned)
@@ -144,7 +145,7 @@ func (x *laneMover) moveForward() (done bool, err error) {
 // of the seek or purge must not be skipped, so it moves to the end of the lane.
 func (x *laneMover) skip(list []record.Packet) {
 	m, g, r, l := x.m, x.g, x.r, x.l
-	for i := 0; i < len(list) && m.state.LevelInstantMarks(); i++ {
+	for i := 0; i < len(list) && m.state.Has(feature.InstantMarks); i++ {
 		p := &list[i]
 		if m.state.Skips(&x.mark, l, x.priority, p) {
 			m.storeSkipped(g, r, p, state.SkipCauseOf(x.mark.Kind))
@@ -179,7 +180,7 @@ func (x *laneMover) moveBack() (done bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	if m.state.LevelProgress() {
+	if m.state.Has(feature.LateDoneGuards) {
 		x.forgetLeases(floor)
 	}
 	if l.ByKind {
@@ -232,10 +233,10 @@ func (x *laneMover) rewind(cursor Seq, packets []record.Packet) error {
 		m.endParking(x.g, x.r, l)
 	}
 	l.Cursors[x.priority], l.Heads[x.priority], l.Dirty = cursor, record.HeadAttempts{}, true
-	if !m.state.LevelProgress() { // from that level on, moveBack does this also for a lane in which no packet waits again
+	if !m.state.Has(feature.LateDoneGuards) { // from that level on, moveBack does this also for a lane in which no packet waits again
 		x.forgetLeases(0)
 	}
-	if !m.state.LevelInstantMarks() {
+	if !m.state.Has(feature.InstantMarks) {
 		l.InPlace[x.priority] = record.InPlaceRedrive{}
 	}
 	m.dropRunCache(x.r, l, x.priority)
@@ -282,7 +283,7 @@ func (x *laneMover) takeFound(floor Seq) (done bool, err error) {
 	for i := range list {
 		m.take(x.g, r, l, priority, &list[i])
 	}
-	if x.g.Walk.Compared = 0; more && m.state.LevelCombined() {
+	if x.g.Walk.Compared = 0; more && m.state.Has(feature.SeekDownwards) {
 		x.g.Walk.Compared = min(low, top)
 	}
 	return !more, err
@@ -303,7 +304,7 @@ func (x *laneMover) selectMissing(list []record.Packet, span *state.KindSpan) (m
 	return missing, nil
 }
 
-// AddWalk adds the next step of a background pass over a group's lanes, such as a seek or a purge. It requires [LevelManaged].
+// AddWalk adds the next step of a background pass over a group's lanes, such as a seek or a purge. It requires feature.Managed.
 func (e *EntryBuilder) AddWalk(s *WalkStep) {
 	kinds := s.Kinds
 	if s.NeedsPayloads() {
@@ -312,7 +313,7 @@ func (e *EntryBuilder) AddWalk(s *WalkStep) {
 	kind, body := byte(cmdWalk), []byte(nil)
 	if c := s.Comparison; c.By != "" {
 		kind, body = cmdCompare, record.AppendBytes(record.AppendUvarints(nil, c.Index), c.By)
-		if c.LevelCombined {
+		if c.HasAges {
 			kind = cmdCompareAges
 		}
 	}

@@ -8,11 +8,12 @@ import (
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/actors/repository/internal/state"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	"github.com/waystation/waystation/internal/testkit"
 )
 
-// newCancelCluster returns a partition at LevelManaged with the given groups.
+// newCancelCluster returns a partition at feature.Managed with the given groups.
 func newCancelCluster(t *testing.T, groups ...func(*GroupConfig)) *testCluster {
 	c := newCluster(t)
 	c.do(settings(nil, groups...))
@@ -83,7 +84,7 @@ func TestCancelIsRememberedForADedupWindow(t *testing.T) {
 
 func TestCancelIsIgnoredBelowItsLevel(t *testing.T) {
 	c := newCluster(t)
-	c.do(settings(func(c *Config) { c.FeatureLevel = LevelWorkerRecords }, nil))
+	c.do(settings(func(c *Config) { c.FeatureLevel = feature.WorkerRecords }, nil))
 	c.publishOne("a", packetWithID("x"))
 	testkit.Equal(t, "outcome", c.erase("a", 1, "x"), WithdrawOutcome{})
 	c.now += hour
@@ -278,7 +279,7 @@ func (c *testCluster) returnSecond() Settle {
 }
 
 func TestCancelOfAReturnedPacketByLevel(t *testing.T) {
-	for level, want := range map[uint64]Code{LevelProgress: Stale, LevelWithdrawn: OK} {
+	for level, want := range map[uint64]Code{feature.MirrorCopies: Stale, feature.State: OK} {
 		c := newClusterAt(t, level, func(g *GroupConfig) { g.Filter.Kinds = []string{"push"} })
 		c.finishWalks()
 		c.do(publishOf("a", packetOfKind("1", "push"), packetOfKind("2", "push")))

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/testkit"
 )
 
@@ -213,7 +214,7 @@ func TestResultOfAPacketRedrivenAgainAndAgain(t *testing.T) {
 func TestNewerPacketKeepsTheIDAsLongAsAnyResult(t *testing.T) {
 	c := newCluster(t)
 	c.do(settings(nil, func(g *GroupConfig) { g.ResultTTLMs = minute; g.SetKindTTL("long", 6*hour) }))
-	c.setLevel(LevelManaged - 1) // from that level on, a waiting packet keeps its id
+	c.setLevel(feature.Managed - 1) // from that level on, a waiting packet keeps its id
 	for range 2 {
 		c.publishOne("a", withID("x"))
 		c.now += hour
@@ -232,7 +233,7 @@ func TestNewerPacketKeepsTheIDAsLongAsAnyResult(t *testing.T) {
 // The bucket's end is stored, so this build and older builds must compute the same value.
 func TestBelowTheLevelOnlyAResultExtendsItsBucket(t *testing.T) {
 	c := newCluster(t)
-	c.do(settings(func(c *Config) { c.FeatureLevel = LevelCorrected - 1 }, func(g *GroupConfig) { g.ResultTTLMs = minute }))
+	c.do(settings(func(c *Config) { c.FeatureLevel = feature.ResultKeepsID - 1 }, func(g *GroupConfig) { g.ResultTTLMs = minute }))
 	c.publishOne("a", withID("x"))
 	c.fail(1, "a")
 	c.redriveAll(1)

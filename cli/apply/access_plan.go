@@ -10,6 +10,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/nsmeta"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
@@ -46,7 +47,7 @@ func (s scope) dryRun(ctx context.Context, name string) (context.Context, string
 
 // put records an object's change. The fields have its old and new values, of which it keeps those that differ.
 func (p *planner) put(o Object, at *place, exists bool, fields []FieldChange, do func(context.Context) error) {
-	p.need(o, levelNeed{levelDeclared, "a declared " + o.Kind, at.line})
+	p.need(o, levelNeed{feature.Declarations, "a declared " + o.Kind, at.line})
 	p.add(o, exists, slices.DeleteFunc(fields, func(c FieldChange) bool { return c.From == c.To }), do, do)
 }
 

@@ -5,18 +5,9 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/setting"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
-)
-
-// These are the feature levels that waystation.proto does not state in a setting's option. A test holds them against package meta.
-const (
-	levelStartTime  = 3
-	levelWorkerRate = 4
-	levelManaged    = 8 // namespaces, their settings, and schedules
-	levelKeys       = 9 // a namespace's limits, and preferred zones
-	levelQueues     = 17
-	levelDeclared   = 18 // keys, rules and issuers
 )
 
 // levelNeed is the feature level that a node requires before it changes an object.
@@ -35,22 +26,22 @@ func (p *planner) need(o Object, x levelNeed) {
 
 // needForNamespace records the level for a namespace's changed fields.
 func (p *planner) needForNamespace(o Object, ns *wantedNamespace, fields []FieldChange) {
-	p.need(o, levelNeed{levelManaged, "a namespace", ns.lineOf("")})
+	p.need(o, levelNeed{feature.Managed, "a namespace", ns.lineOf("")})
 	if slices.ContainsFunc(fields, func(c FieldChange) bool { return c.Field == limitsKey }) {
-		p.need(o, levelNeed{levelKeys, "a limit for a namespace", ns.lineOf(limitsKey)})
+		p.need(o, levelNeed{feature.Keys, "a limit for a namespace", ns.lineOf(limitsKey)})
 	}
 }
 
 // needForGroup records the level for a group's settings, in the form in which the node would store them.
 func (p *planner) needForGroup(o Object, g *wantedGroup, stored *waystationv1.GroupSettings) {
 	if !slices.Contains([]string{"", "earliest", "latest"}, stored.GetStart()) {
-		p.need(o, levelNeed{levelStartTime, "a start at a given time", g.lineOf("start")})
+		p.need(o, levelNeed{feature.StartTime, "a start at a given time", g.lineOf("start")})
 	}
 	if stored.GetWorkerRate() != 0 {
-		p.need(o, levelNeed{levelWorkerRate, "a rate for each worker", g.lineOf("worker_rate")})
+		p.need(o, levelNeed{feature.WorkerRate, "a rate for each worker", g.lineOf("worker_rate")})
 	}
 	if stored != nil && stored.MaxAttempts != nil && stored.GetMaxAttempts() == 0 {
-		p.need(o, levelNeed{levelQueues, "a group with unlimited attempts", g.lineOf("max_attempts")})
+		p.need(o, levelNeed{feature.Queues, "a group with unlimited attempts", g.lineOf("max_attempts")})
 	}
 	for _, s := range setting.Listed(stored) {
 		if !s.IsZero(stored) {

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/waystation/waystation/internal/command"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	"github.com/waystation/waystation/internal/protocol/nsmeta"
 	"github.com/waystation/waystation/internal/protocol/setting"
@@ -316,7 +317,7 @@ func (p *planner) compareSchedule(ctx context.Context, ns *wantedNamespace, s *w
 	if checked == nil {
 		return err
 	}
-	p.need(o, levelNeed{levelManaged, "a schedule", s.lineOf("")})
+	p.need(o, levelNeed{feature.Managed, "a schedule", s.lineOf("")})
 	p.add(o, existing != nil, diffSchedules(existing.GetDefinition(), checked.GetSchedule()), func(ctx context.Context) error {
 		_, err := p.client.CreateSchedule(ctx, &waystationv1.CreateScheduleRequest{Name: s.name, Definition: s.definition})
 		return err

@@ -8,7 +8,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/waystation/waystation/internal/command"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/nsmeta"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
@@ -68,7 +68,7 @@ func (p *planner) compareSharedLimit(ctx context.Context, o Object, x *wantedLim
 		return err
 	}
 	want := checked.GetSharedLimit() // has all settings, also the empty ones
-	p.need(o, levelNeed{command.LevelTenants, "a shared limit", x.lineOf("")})
+	p.need(o, levelNeed{feature.Tenants, "a shared limit", x.lineOf("")})
 	p.add(o, existing != nil, diffSettings(existing.GetSettings(), want), func(ctx context.Context) error {
 		_, err := p.client.CreateSharedLimit(ctx, &waystationv1.CreateSharedLimitRequest{Name: x.name, Settings: want})
 		return err

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/waystation/waystation/internal/check"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 	"github.com/waystation/waystation/node/config"
 )
@@ -52,7 +53,7 @@ func (p *planner) compareZones(ctx context.Context, want *wantedZones) error {
 		fields = []FieldChange{{preferredZonesKey, from, to}}
 	}
 	o := Object{Kind: kindCluster, Name: have.GetName()}
-	p.need(o, levelNeed{levelKeys, "a preferred zone", want.line})
+	p.need(o, levelNeed{feature.Keys, "a preferred zone", want.line})
 	p.add(o, true, fields, nil, func(ctx context.Context) error {
 		_, err := p.client.PreferZones(ctx, &waystationv1.PreferZonesRequest{Zones: want.names})
 		return err

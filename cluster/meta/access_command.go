@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/waystation/waystation/internal/enum"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 )
 
@@ -101,8 +102,8 @@ func (c *NoteAccessUse) validate() error {
 
 // checkAccessAllowed returns ErrFeature while older builds may share the cluster.
 func (v *View) checkAccessAllowed() error {
-	if v.Cluster.FeatureLevel < FeatureKeys {
-		return fmt.Errorf("%w: keys, limits and the audit need level %d, the cluster is at %d", ErrFeature, FeatureKeys, v.Cluster.FeatureLevel)
+	if v.Cluster.FeatureLevel < feature.Keys {
+		return fmt.Errorf("%w: keys, limits and the audit need level %d, the cluster is at %d", ErrFeature, feature.Keys, v.Cluster.FeatureLevel)
 	}
 	return nil
 }

@@ -7,13 +7,14 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	"github.com/waystation/waystation/internal/testkit"
 )
 
 func newAccessRunner(t *testing.T) *commandRunner {
 	r, c := newRunner(t), initCommand()
-	c.FeatureLevel, c.Node.Features = FeatureKeys, Supported()
+	c.FeatureLevel, c.Node.Features = feature.Keys, Supported()
 	r.must(c)
 	return r
 }
@@ -157,7 +158,7 @@ func TestRebootstrapKeepsAccessRecords(t *testing.T) {
 	testkit.Prints(t, "reload", "<nil>", s.Installed())
 	want, got := fmt.Sprint(r.view.Access.List[0]), s.View().Access
 	testkit.Prints(t, "kept, and listed for review", want+" "+want+" a", got.List[0], made.Access[0], made.NamespaceNames[id])
-	testkit.Prints(t, "revision, level", fmt.Sprint(revision+revisionGap, FeatureKeys), got.Revision, s.View().Cluster.FeatureLevel)
+	testkit.Prints(t, "revision, level", fmt.Sprint(revision+revisionGap, feature.Keys), got.Revision, s.View().Cluster.FeatureLevel)
 }
 
 func TestDescribeOmitsTheDataOfAnAccessRecord(t *testing.T) {

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	"github.com/waystation/waystation/storage"
 )
@@ -99,7 +100,7 @@ func (c *Init) apply(v *View, at ApplyContext) ApplyEffects {
 	return ch.finish(Result{})
 }
 
-// LastReserved returns the last of the epochs that an OpenProducer has assigned, from FeatureProgress. A process restarts its
+// LastReserved returns the last of the epochs that an OpenProducer has assigned, from feature.ReservedEpochs. A process restarts its
 // numbering within them, because opening the name again would fence a newer process. They are so few that the
 // caller can wait for clockEpoch to pass them.
 func LastReserved(epoch uint64) uint64 {
@@ -132,7 +133,7 @@ func (c *OpenProducer) apply(v *View, at ApplyContext) ApplyEffects {
 	}
 	epoch, highest := last+1, last+1
 	switch {
-	case v.Cluster.FeatureLevel < FeatureProgress:
+	case v.Cluster.FeatureLevel < feature.ReservedEpochs:
 	case last == 0: // programs rely on a first epoch of 1, so only the next call gets to the clock
 		highest = max(highest, clockEpoch(at.TimeMs))
 	case !known, last < clockEpoch(at.TimeMs-maxEpochLag.Milliseconds()):
@@ -211,7 +212,7 @@ func (c *DropGroup) apply(v *View, at ApplyContext) ApplyEffects {
 
 func createGroup(v *View, name string, settings []byte, at ApplyContext) ApplyEffects {
 	limit := MaxGroups
-	if v.Cluster.FeatureLevel >= FeatureQueues {
+	if v.Cluster.FeatureLevel >= feature.Queues {
 		limit = MaxQueueGroups
 	}
 	switch err := cmp.Or(v.checkNamespace(name), v.CheckGroupLimit(name)); {

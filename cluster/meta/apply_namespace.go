@@ -4,19 +4,20 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 )
 
 // checkNamespacesAllowed returns ErrFeature while older builds may share the cluster.
 func (v *View) checkNamespacesAllowed() error {
-	if v.Cluster.FeatureLevel < FeatureManaged {
-		return fmt.Errorf("%w: namespaces need level %d, the cluster is at %d", ErrFeature, FeatureManaged, v.Cluster.FeatureLevel)
+	if v.Cluster.FeatureLevel < feature.Managed {
+		return fmt.Errorf("%w: namespaces need level %d, the cluster is at %d", ErrFeature, feature.Managed, v.Cluster.FeatureLevel)
 	}
 	return nil
 }
 
 // apply takes the namespace's number from the counter of group ids, which every feature level stores. A separate
-// counter would be missing in a copy of meta from before FeatureManaged. After a recovery from such a copy, that
+// counter would be missing in a copy of meta from before feature.Managed. After a recovery from such a copy, that
 // counter would restart, and reuse numbers that the partitions already know.
 func (c *CreateNamespace) apply(v *View, at ApplyContext) ApplyEffects {
 	if err := v.checkNamespacesAllowed(); err != nil {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/waystation/waystation/cluster/identity"
 	"github.com/waystation/waystation/internal/protocol/envelope"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	"github.com/waystation/waystation/internal/testkit"
 	"github.com/waystation/waystation/storage"
@@ -33,7 +34,7 @@ type auditRunner struct {
 
 func newAuditRunner(t *testing.T) *auditRunner {
 	r, c := &auditRunner{Store: memoryStore(t), t: t, nowMs: 1000 * dayMs}, initCommand()
-	c.FeatureLevel, c.Node.Features = FeatureKeys, Supported()
+	c.FeatureLevel, c.Node.Features = feature.Keys, Supported()
 	r.must(c)
 	return r
 }

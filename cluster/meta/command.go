@@ -84,7 +84,7 @@ type RaiseFeature struct{ Level uint32 }
 const MaxPartitions = 4096
 
 // MaxGroups is how many consumer groups a namespace may have, and MaxClusterGroups how many all
-// namespaces may have together. From FeatureQueues on, a namespace may have MaxQueueGroups.
+// namespaces may have together. From feature.Queues on, a namespace may have MaxQueueGroups.
 const (
 	MaxGroups        = 1024
 	MaxQueueGroups   = 10_000

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 )
 
@@ -34,7 +35,7 @@ type Label struct{ Name, Value string }
 
 // LabelGroup is SetGroup with changes to the group's labels. Without Settings it changes only the labels, whatever the
 // group's version is. Apply merges the changes, so concurrent changes to different labels all take effect. A retry sets
-// the same values again. The command requires FeatureQueues.
+// the same values again. The command requires feature.Queues.
 type LabelGroup struct {
 	SetGroup
 	Changes []Label
@@ -64,8 +65,8 @@ func (c *LabelGroup) apply(v *View, at ApplyContext) ApplyEffects {
 	old, exists := v.Group(c.Name)
 	out := unchanged(v, Result{Group: old})
 	switch {
-	case v.Cluster.FeatureLevel < FeatureQueues:
-		return refused(v, fmt.Errorf("%w: labels need level %d", ErrFeature, FeatureQueues))
+	case v.Cluster.FeatureLevel < feature.Queues:
+		return refused(v, fmt.Errorf("%w: labels need level %d", ErrFeature, feature.Queues))
 	case len(c.Settings) > 0:
 		out = c.SetGroup.apply(v, at)
 	case !exists:

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/testkit"
 )
 
@@ -14,7 +15,7 @@ func labelRunner(t *testing.T) *commandRunner {
 	first.Node.Features = Supported()
 	r.must(first)
 	r.wantRefusal(&LabelGroup{SetGroup{"g", 0, []byte{1}}, []Label{{"a", "1"}}}, ErrFeature)
-	r.must(&RaiseFeature{FeatureQueues})
+	r.must(&RaiseFeature{feature.Queues})
 	return r
 }
 

@@ -10,13 +10,14 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	"github.com/waystation/waystation/internal/testkit"
 )
 
 func initWithNamespaces() *Init {
 	c := initCommand()
-	c.FeatureLevel, c.Node.Features = FeatureManaged, Supported()
+	c.FeatureLevel, c.Node.Features = feature.Managed, Supported()
 	return c
 }
 

@@ -7,6 +7,7 @@ import (
 
 	"github.com/waystation/waystation/cluster/identity"
 	"github.com/waystation/waystation/internal/enum"
+	"github.com/waystation/waystation/internal/protocol/feature"
 )
 
 // NodeState is a node's membership state. The values are stored on disk: never reuse one.
@@ -49,56 +50,8 @@ type Addresses struct{ GRPC, HTTP, Peer, Gossip string }
 // Features is the inclusive range of feature levels that a node's program supports.
 type Features struct{ Min, Max uint32 }
 
-// The feature levels. A cluster's level is stored on disk: never change the meaning of a number.
-const (
-	// FeatureFirst is the lowest level.
-	FeatureFirst = 1
-	// FeatureNumbers is required by a recovered or restored cluster, whose sequence numbers are
-	// higher than the raft index implies (actors/repository).
-	FeatureNumbers = 2
-	// FeatureStartTime is required by a consumer group that starts at a given time.
-	FeatureStartTime = 3
-	// FeatureWorkerRate is required by a consumer group with a per-worker rate limit.
-	FeatureWorkerRate = 4
-	// FeatureCorrected makes partitions follow the corrected rules of Apply (actors/repository,
-	// LevelCorrected).
-	FeatureCorrected = 5
-	// FeatureUncharged allows a packet to be retried or returned without counting an attempt (actors/repository, LevelUncharged).
-	FeatureUncharged = 6
-	// FeatureWorkerRecords is the level from which partitions store which worker holds each lease, and which worker had
-	// each failure (actors/repository, LevelWorkerRecords).
-	FeatureWorkerRecords = 7
-	// FeatureManaged is required by namespaces, group filters, pauses, seeks, purges, cancellations and
-	// schedules (actors/repository, LevelManaged).
-	FeatureManaged = 8
-	// FeatureKeys is required by keys, limits and the audit. It changes only meta.
-	FeatureKeys = 9
-	// FeatureInstantMarks makes a seek or a purge appear complete at once (actors/repository, LevelInstantMarks). No
-	// request requires this level.
-	FeatureInstantMarks = 10
-	// FeatureCostly is the level that these features require: superseding, exact limits, holds, live output, next packets,
-	// unordered packets, and cancelling a packet in one group (actors/repository, LevelCostly).
-	FeatureCostly = 11
-	// FeaturePacked lets leaders compress packets and grow open leases (actors/repository, LevelPacked). No request requires this level.
-	FeaturePacked = 12
-	// FeatureCombined corrects the rules for combinations of features (actors/repository, LevelCombined).
-	FeatureCombined = 13
-	// FeatureFinished makes unordered packets cheaper (actors/repository, LevelFinished). No request requires this level.
-	FeatureFinished = 14
-	// FeatureTenants allows groups with tenants, `retry` and `promote` (actors/repository, LevelTenants).
-	FeatureTenants = 15
-	// FeatureSplits allows partitions to be split (actors/repository, LevelSplits).
-	FeatureSplits = 16
-	// FeatureQueues allows the rules that clients of SQS need (actors/repository, LevelQueues), and keys that sign requests.
-	FeatureQueues = 17
-	// FeatureProgress has all changes of release 0.5.0 (actors/repository, LevelProgress).
-	FeatureProgress = 18
-	// FeatureWithdrawn has all changes of release 0.6.0 (actors/repository, LevelWithdrawn).
-	FeatureWithdrawn = 19
-)
-
 // Supported returns the feature levels that this program supports.
-func Supported() Features { return Features{Min: FeatureFirst, Max: FeatureWithdrawn} }
+func Supported() Features { return Features{Min: feature.First, Max: feature.Newest} }
 
 // Has reports whether level is in the range.
 func (f Features) Has(level uint32) bool { return f.Min <= level && level <= f.Max }

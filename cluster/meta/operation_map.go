@@ -5,13 +5,14 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/storage"
 )
 
-// The operations log is replicated state, so all nodes must write the same text. From FeatureWithdrawn on, the texts about the
+// The operations log is replicated state, so all nodes must write the same text. From feature.NamedPlaces on, the texts about the
 // map name partitions and nodes. Below that level, they have the numbers of raft groups, replicas and generations.
 
-func (v *View) namesPlaces() bool { return v.Cluster.FeatureLevel >= FeatureWithdrawn }
+func (v *View) namesPlaces() bool { return v.Cluster.FeatureLevel >= feature.NamedPlaces }
 
 // nodeNames lists the nodes that have the given replicas.
 func (v *View) nodeNames(g storage.RaftGroupID, replicas []storage.ReplicaID) string {

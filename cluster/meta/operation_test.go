@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/waystation/waystation/cluster/identity"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/testkit"
 )
 
@@ -67,8 +68,8 @@ func TestLongTextsAreCut(t *testing.T) {
 
 func TestOperationsNamePartitionsAndNodes(t *testing.T) {
 	r, first, b := newRunner(t), initCommand(), node(2, 1, 2)
-	first.Node.Features.Max, b.Features.Max = FeatureWithdrawn, FeatureWithdrawn
-	for _, c := range []Command{first, &JoinNode{b}, &RaiseFeature{FeatureWithdrawn}} {
+	first.Node.Features.Max, b.Features.Max = feature.NamedPlaces, feature.NamedPlaces
+	for _, c := range []Command{first, &JoinNode{b}, &RaiseFeature{feature.NamedPlaces}} {
 		r.must(c)
 	}
 	logs := func(c Command, want string) {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	"github.com/waystation/waystation/storage"
 )
@@ -92,9 +93,9 @@ func Rebootstrap(old []Record, how RebootstrapOptions) (RebootstrapResult, error
 	c.NextGroup += groupIDGap
 	b.addNamespaces(nextID)
 	c.Generation++
-	c.FeatureLevel = max(c.FeatureLevel, FeatureNumbers)
+	c.FeatureLevel = max(c.FeatureLevel, feature.RaisedSeqs)
 	if how.Splits > c.Splits {
-		c.Splits, c.FeatureLevel = how.Splits, max(c.FeatureLevel, FeatureSplits)
+		c.Splits, c.FeatureLevel = how.Splits, max(c.FeatureLevel, feature.Splits)
 	}
 	b.addMissingGroups(nextID)
 	b.put(producerRecord(unknownProducers, b.skipEpochs(b.unknownProducerEpoch)))

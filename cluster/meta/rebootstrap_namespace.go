@@ -3,6 +3,7 @@ package meta
 import (
 	"fmt"
 
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 )
 
@@ -36,7 +37,7 @@ func (b *recordRewriter) addNamespaces(nextID uint32) {
 	for _, n := range b.namespaces { // Rebootstrap sorts the records
 		b.out.NamespaceNames[n.ID] = n.Name
 		b.put(namespaceRecord(n))
-		c.FeatureLevel, c.NextGroup = max(c.FeatureLevel, FeatureManaged), max(c.NextGroup, uint32(n.ID)+1)
+		c.FeatureLevel, c.NextGroup = max(c.FeatureLevel, feature.Managed), max(c.NextGroup, uint32(n.ID)+1)
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	"github.com/waystation/waystation/internal/protocol/partition"
 )
@@ -116,8 +117,8 @@ func validateScheduleName(name string) error {
 }
 
 func (c *SetSchedule) apply(v *View, at ApplyContext) ApplyEffects {
-	if v.Cluster.FeatureLevel < FeatureManaged {
-		return refused(v, fmt.Errorf("%w: schedules require level %d", ErrFeature, FeatureManaged))
+	if v.Cluster.FeatureLevel < feature.Managed {
+		return refused(v, fmt.Errorf("%w: schedules require level %d", ErrFeature, feature.Managed))
 	}
 	if err := v.checkNamespace(c.Name); err != nil {
 		return refused(v, err)

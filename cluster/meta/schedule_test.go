@@ -7,13 +7,14 @@ import (
 	"reflect"
 	"testing"
 
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	"github.com/waystation/waystation/internal/testkit"
 )
 
 func newScheduleRunner(t *testing.T) *commandRunner {
 	r, c := newRunner(t), initCommand()
-	c.FeatureLevel, c.Node.Features = FeatureManaged, Supported()
+	c.FeatureLevel, c.Node.Features = feature.Managed, Supported()
 	r.must(c)
 	return r
 }

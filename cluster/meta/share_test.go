@@ -7,6 +7,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	"github.com/waystation/waystation/internal/testkit"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
@@ -58,7 +59,7 @@ func TestNamespaceHasAShareOfTheSchedules(t *testing.T) {
 
 func TestNamespaceHasAShareOfTheProducers(t *testing.T) {
 	r, c := &auditRunner{Store: memoryStore(t), t: t}, initCommand()
-	c.FeatureLevel, c.Node.Features = FeatureManaged, Supported()
+	c.FeatureLevel, c.Node.Features = feature.Managed, Supported()
 	r.must(c)
 	r.must(&CreateNamespace{Name: "a", Settings: []byte{1}})
 	r.must(&CreateNamespace{Name: "b", Settings: []byte{1}})
@@ -78,7 +79,7 @@ func TestNamespaceHasAShareOfTheProducers(t *testing.T) {
 		r.must(&OpenProducer{name})
 	}
 	testkit.Prints(t, "below the level, as in older builds", "[]", counts())
-	r.must(&RaiseFeature{FeatureKeys})
+	r.must(&RaiseFeature{feature.Keys})
 	for _, name := range []string{"2", a.Qualify("3"), a.Qualify("3"), a.Qualify("4")} {
 		r.must(&OpenProducer{name})
 	}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"testing"
 
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/testkit"
 	"github.com/waystation/waystation/storage"
 )
@@ -34,7 +35,7 @@ func TestDoublingNeedsItsLevelAndIsComparedAndSwapped(t *testing.T) {
 	r.must(first)
 	double := &SetDoubling{To: Doubling{Target: 8}}
 	testkit.Equal(t, "below the level", errors.Is(r.apply(double).Err, ErrFeature), true)
-	r.must(&RaiseFeature{FeatureSplits})
+	r.must(&RaiseFeature{feature.Splits})
 	r.must(double)
 	r.must(double) // a retry
 	testkit.Equal(t, "wants a split", r.view.Cluster.WantsSplit(), true)

@@ -5,6 +5,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
@@ -78,7 +79,7 @@ func (v *View) namespaceLimit(table string, id namespace.ID) uint64 {
 	switch {
 	case table == "groups":
 		most := uint64(MaxGroups)
-		if v.Cluster.FeatureLevel >= FeatureQueues {
+		if v.Cluster.FeatureLevel >= feature.Queues {
 			most = MaxQueueGroups
 		}
 		var limits waystationv1.Limits

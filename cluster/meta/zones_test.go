@@ -10,6 +10,7 @@ import (
 
 	"github.com/waystation/waystation/internal/check"
 	"github.com/waystation/waystation/internal/protocol/envelope"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/testkit"
 	"github.com/waystation/waystation/storage"
 )
@@ -34,7 +35,7 @@ func TestChangeZones(t *testing.T) {
 		return r.(Result), err
 	}), nil)
 	first := initCommand()
-	first.FeatureLevel, first.Node.Features = FeatureKeys, Supported()
+	first.FeatureLevel, first.Node.Features = feature.Keys, Supported()
 	_, err := c.Init(t.Context(), *first)
 	testkit.NoError(t, err)
 	prefer := func(zones ...string) error {

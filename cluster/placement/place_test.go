@@ -8,6 +8,7 @@ import (
 
 	"github.com/waystation/waystation/cluster/identity"
 	"github.com/waystation/waystation/cluster/meta"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/storage"
 )
 
@@ -32,7 +33,7 @@ func id(n int) identity.NodeID { return identity.NodeID{byte(n), 1, byte(n >> 8)
 func newWorld(t fatalReporter, partitions uint16, zone string) *testCluster {
 	w := &testCluster{t: t, view: &meta.View{}, in: Input{Replication: 3, MaxMoves: 1000}}
 	w.apply(&meta.Init{
-		Cluster: meta.ClusterID{1}, Name: "test", Partitions: partitions, FeatureLevel: meta.FeatureSplits, Node: w.member(1, zone),
+		Cluster: meta.ClusterID{1}, Name: "test", Partitions: partitions, FeatureLevel: feature.Splits, Node: w.member(1, zone),
 	})
 	return w
 }

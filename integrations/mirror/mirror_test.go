@@ -10,7 +10,7 @@ import (
 
 	"github.com/waystation/waystation/client"
 	"github.com/waystation/waystation/client/clienttest"
-	"github.com/waystation/waystation/cluster/meta"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/testkit"
 	"github.com/waystation/waystation/node/nodetest"
 )
@@ -214,7 +214,7 @@ func TestEachPacketWithARepeatedIDIsForwarded(t *testing.T) {
 }
 
 func TestTargetOfAnEarlierLevelGetsOtherContentUnderANewID(t *testing.T) {
-	target, _, _ := serve(t, t.TempDir(), nodetest.Hooks{FeatureLevel: meta.FeatureCombined - 1})
+	target, _, _ := serve(t, t.TempDir(), nodetest.Hooks{FeatureLevel: feature.IDReuse - 1})
 	var log strings.Builder
 	m := &Mirror{cfg: Config{Target: target, SourceID: "src", TargetID: "dst", Logger: slog.New(slog.NewTextHandler(&log, nil))}}
 	for _, seq := range []uint64{1, 2, 2} {

@@ -15,8 +15,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/waystation/waystation/client"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/nsmeta"
-	"github.com/waystation/waystation/internal/protocol/wire"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
@@ -124,9 +124,9 @@ func (s *sender) checkSupport(ctx context.Context, conn *grpc.ClientConn, packet
 func levelFor(packet *waystationv1.CodePacket) (level uint32, flags string) {
 	switch {
 	case packet.GetIdWindow() != nil || packet.GetForgetIdle():
-		return wire.LevelQueues, "--id-window and --forget-idle"
+		return feature.Queues, "--id-window and --forget-idle"
 	case packet.GetUnordered() || packet.GetIdByContent():
-		return wire.LevelCostly, "--unordered and --id-by-content"
+		return feature.Unordered, "--unordered and --id-by-content"
 	}
 	return 0, ""
 }

@@ -5,12 +5,13 @@ import (
 	"strings"
 
 	"github.com/waystation/waystation/integrations/sqs/awswire"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/fifoqueue"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
 // newPrefix returns the prefix for the repositories of a new queue. The prefix decides where a deduplication id counts.
-// So DeduplicationScope cannot be changed later. Below fifoqueue.Level an id counts in its message
+// So DeduplicationScope cannot be changed later. Below feature.QueueIDs an id counts in its message
 // group, because creating a queue must neither fail during an update nor prevent the way back.
 func (o *op) newPrefix(name, scope string) (string, error) {
 	incarnation := strings.ToLower(rand.Text()[:8])
@@ -19,7 +20,7 @@ func (o *op) newPrefix(name, scope string) (string, error) {
 		if err != nil {
 			return "", err
 		}
-		if cluster.GetFeatureLevel() >= fifoqueue.Level {
+		if cluster.GetFeatureLevel() >= feature.QueueIDs {
 			incarnation = fifoqueue.Wide + incarnation
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/client"
 	"github.com/waystation/waystation/internal/command"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 	"github.com/waystation/waystation/node/config"
@@ -67,11 +68,11 @@ func (o *options) checkLevelForWork(ctx context.Context, cmd *command.Invocation
 	r, _ := cmd.Node.DescribeCluster(ctx, &waystationv1.DescribeClusterRequest{})
 	const remedy = "update all nodes, and run `waystation upgrade`"
 	switch level := r.GetFeatureLevel(); {
-	case level == 0 || level >= command.LevelCostly:
+	case level == 0 || level >= feature.Superseding:
 	case o.thenKind != "":
-		return fmt.Errorf("work: --then-kind needs feature level %d, and the cluster has %d: %s", command.LevelCostly, level, remedy)
+		return fmt.Errorf("work: --then-kind needs feature level %d, and the cluster has %d: %s", feature.Superseding, level, remedy)
 	default:
-		fmt.Fprintf(cmd.Err, "waystation: work: --stream-output and --hold-group have no effect below feature level %d, and the cluster has %d: %s\n", command.LevelCostly, level, remedy)
+		fmt.Fprintf(cmd.Err, "waystation: work: --stream-output and --hold-group have no effect below feature level %d, and the cluster has %d: %s\n", feature.Superseding, level, remedy)
 	}
 	return nil
 }

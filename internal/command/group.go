@@ -42,9 +42,3 @@ func GroupCommandLine(ctx context.Context, verb, group, flags string) string {
 	}
 	return "group " + verb + " " + ShellWord(group) + flags
 }
-
-// LevelCostly is the feature level that adds group holds, live output, next packets and `cancel --group`.
-const LevelCostly = 11
-
-// LevelTenants is the feature level that adds tenants, `retry`, `promote` and `cancel --chain`.
-const LevelTenants = 15

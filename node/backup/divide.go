@@ -11,6 +11,7 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/cluster/meta"
 	"github.com/waystation/waystation/internal/protocol/envelope"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/partition"
 	"github.com/waystation/waystation/storage"
 )
@@ -117,10 +118,10 @@ func (n *newPartitions) raiseLevel(id partition.ID) error {
 		return err
 	}
 	c, at := m.Config(), n.at[id]
-	if c.Version == 0 || c.FeatureLevel >= repository.LevelSplits { // without a version, the partition has no records yet
+	if c.Version == 0 || c.FeatureLevel >= feature.Splits { // without a version, the partition has no records yet
 		return nil
 	}
-	c.Version, c.FeatureLevel = c.Version+1, repository.LevelSplits
+	c.Version, c.FeatureLevel = c.Version+1, feature.Splits
 	var b repository.EntryBuilder
 	b.Reset(nil)
 	b.AddConfigure(&c)
@@ -150,5 +151,5 @@ func markSplits(dataDir string, l partition.Layout) error {
 	if l.Splits == 0 {
 		return nil
 	}
-	return storage.RaiseStateFormat(nil, filepath.Join(dataDir, stateDir), storage.SplitStateFormat)
+	return storage.RaiseStateFormat(nil, filepath.Join(dataDir, stateDir), storage.StateFormatOf(feature.Splits))
 }

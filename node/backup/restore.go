@@ -19,6 +19,7 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/cluster/identity"
 	"github.com/waystation/waystation/cluster/meta"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/partition"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 	"github.com/waystation/waystation/node/config"
@@ -163,9 +164,9 @@ func (t *restoreTarget) openFile(ctx context.Context, f File) (io.Closer, *wayst
 	if err == nil && (head.GetGroup() != f.Group || head.GetIndex() != f.Index) {
 		err = fmt.Errorf("%w: it is of group %d at %d", ErrDamaged, head.GetGroup(), head.GetIndex())
 	}
-	known := []uint32{
-		storage.StateFormat, storage.PackedStateFormat, storage.CombinedStateFormat, storage.FinishedStateFormat, storage.TenantsStateFormat,
-		storage.SplitStateFormat, storage.QueuesStateFormat, storage.ProgressStateFormat, storage.WithdrawnStateFormat,
+	known := []uint32{storage.StateFormat}
+	for level := uint32(feature.Packed); level <= feature.Newest; level++ {
+		known = append(known, storage.ExportFormatOf(level))
 	}
 	if err == nil && !slices.Contains(known, head.GetFormat()) {
 		err = fmt.Errorf("%w: its records are of format %d, this program knows %v: restore with the version that wrote it",

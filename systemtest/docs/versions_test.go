@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/cluster/meta"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/node/config"
 )
 
@@ -55,8 +55,8 @@ func TestReleaseAddsAtMostOneLevel(t *testing.T) {
 		level, _ := strconv.Atoi(text)
 		levels = append(levels, level)
 	}
-	if len(levels) < 2 || levels[0] != repository.LevelNewest || meta.Supported().Max != repository.LevelNewest {
-		t.Fatalf("%s has the levels %v, and nodes support %d, but the newest is %d", versionsPage, levels, meta.Supported().Max, repository.LevelNewest)
+	if len(levels) < 2 || levels[0] != feature.Newest || meta.Supported().Max != feature.Newest {
+		t.Fatalf("%s has the levels %v, and nodes support %d, but the newest is %d", versionsPage, levels, meta.Supported().Max, feature.Newest)
 	}
 	for i, before := range levels[1:] {
 		if levels[i] < before || levels[i] > max(before+1, firstWithRule) {

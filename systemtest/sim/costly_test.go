@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 
 	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/wire"
 	"github.com/waystation/waystation/storage"
 )
@@ -73,17 +74,17 @@ func (s settings) costly() settings {
 
 // costlyLevel reports whether this run is costly, and the partition's level allows that.
 func (d *partitionLeader) costlyLevel() bool {
-	return d.g.w.settings.Costly > 0 && d.level() >= repository.LevelCostly
+	return d.g.w.settings.Costly > 0 && d.level() >= feature.ExactLimits
 }
 
 // isCostly reports whether a group may use limits and superseding.
 func (w *world) isCostly(id repository.GroupID) bool {
-	return w.settings.Costly > 0 && w.groupLevel(id) >= repository.LevelCostly
+	return w.settings.Costly > 0 && w.groupLevel(id) >= feature.ExactLimits
 }
 
 // hasTenants reports whether a group may also have tenants and a shared limit.
 func (w *world) hasTenants(id repository.GroupID) bool {
-	return w.settings.Costly > 0 && w.groupLevel(id) >= repository.LevelTenants
+	return w.settings.Costly > 0 && w.groupLevel(id) >= feature.Tenants
 }
 
 // completeCostly gives a group random settings for superseding and limits. The limits are low, so that a run of a few seconds reaches them.
@@ -140,7 +141,7 @@ func (w *world) newCostlyPacket(g storage.RaftGroupID, repo, sender string, r *r
 func (w *world) planWork(h *heldLease) {
 	id := leaseID{laneKey{h.group, h.repo}, h.token}
 	t := w.oracle.groups[h.partition]
-	if w.settings.Costly == 0 || t.level < repository.LevelCostly || w.plans[id] != nil {
+	if w.settings.Costly == 0 || t.level < feature.ExactLimits || w.plans[id] != nil {
 		return
 	}
 	r, plan := newRand(w.hash), &workPlan{}

@@ -4,7 +4,7 @@ import (
 	"math"
 	"math/rand/v2"
 
-	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/internal/protocol/feature"
 )
 
 // driver chooses the next op. Its weights and rates also depend on the seed, so each run has a
@@ -110,7 +110,7 @@ func newDriver(w *world) *driver {
 	if w.settings.Splits > 0 {
 		d.planSplits()
 	}
-	if w.startLevel() < repository.LevelNewest {
+	if w.startLevel() < feature.Newest {
 		d.weights[opRaise] = 0.3 * math.Exp(-2*rand.New(rand.NewPCG(w.settings.Seed, 26)).Float64())
 	}
 	d.weights[opReconnect] = 2 * d.weights[opCut]
@@ -272,7 +272,7 @@ func (d *driver) fill(o *op) bool {
 		return w.steps >= d.pace.askFrom && w.layout().Splits < w.settings.Splits && (o.b == 0 || r.IntN(200) == 0)
 	case opRaise:
 		o.b = 0
-		return w.level() < repository.LevelNewest
+		return w.level() < feature.Newest
 	case opReconcile, opSplit:
 		o.b, o.n = 0, 5
 		if d.weights[opCrash] > 0 {

@@ -6,9 +6,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/cluster/meta"
 	"github.com/waystation/waystation/cluster/mover"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/storage"
 )
 
@@ -197,7 +197,7 @@ func (w *world) nodeChores() []opKind {
 	if w.settings.Splits > 0 && w.healing {
 		chores = slices.Insert(chores, 0, opAskForSplits, opSplit)
 	}
-	if w.healing && w.level() < repository.LevelNewest {
+	if w.healing && w.level() < feature.Newest {
 		chores = append(chores, opRaise)
 	}
 	return chores
@@ -406,7 +406,7 @@ func (w *world) unfinishedWork() string {
 		return why
 	}
 	for _, g := range w.partitions() {
-		if level := w.oracle.groups[g].level; level < repository.LevelNewest {
+		if level := w.oracle.groups[g].level; level < feature.Newest {
 			return fmt.Sprintf("partition %d is at level %d", g, level)
 		}
 		if why := w.oracle.groups[g].leftoverKeys(w, int(g)); why != "" {

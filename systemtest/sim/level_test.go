@@ -6,6 +6,7 @@ import (
 
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/cluster/meta"
+	"github.com/waystation/waystation/internal/protocol/feature"
 )
 
 // A run has the newest feature level, unless it is an update. An update starts at the level of a release. An operator then
@@ -24,7 +25,7 @@ func (s settings) updating() settings {
 }
 
 func (w *world) startLevel() uint64 {
-	return uint64(cmp.Or(w.settings.StartLevel, repository.LevelNewest))
+	return uint64(cmp.Or(w.settings.StartLevel, feature.Newest))
 }
 
 // level returns the cluster's feature level, as the newest view of meta has it.
@@ -41,14 +42,14 @@ func (w *world) groupLevel(id repository.GroupID) uint64 {
 	if id == 1 || int(id) < w.settings.Consumers {
 		return w.startLevel()
 	}
-	return repository.LevelNewest
+	return feature.Newest
 }
 
 // raiseLevel is the operator's request for the newest level.
 func (l *process) raiseLevel() bool {
 	v := l.store.View()
-	return v.Created() && v.Cluster.FeatureLevel < repository.LevelNewest &&
-		l.startCall("level", &meta.RaiseFeature{Level: repository.LevelNewest}, func(meta.Result, error) {})
+	return v.Created() && v.Cluster.FeatureLevel < feature.Newest &&
+		l.startCall("level", &meta.RaiseFeature{Level: feature.Newest}, func(meta.Result, error) {})
 }
 
 // followLevel raises the partition's level if this node knows that the cluster's is higher. The command has its own entry,
@@ -73,11 +74,11 @@ func (t *groupModel) recordLevel(w *world, index, level uint64) {
 		w.progress++
 		w.acted[levelRaised]++
 		w.count(raisedAmidFaults, !w.healing)
-		if t.level >= repository.LevelCostly && t.level < repository.LevelCombined {
+		if t.level >= feature.Superseding && t.level < feature.SupersedeByAge {
 			t.forgottenSeq = unrecordedSeqs
 		}
 	}
-	if t.level = level; level < repository.LevelInstantMarks {
+	if t.level = level; level < feature.InstantMarks {
 		t.instantFrom = index + 1
 	}
 }

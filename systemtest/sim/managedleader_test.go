@@ -6,6 +6,7 @@ import (
 
 	"github.com/waystation/waystation/actors/maintenance"
 	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	"github.com/waystation/waystation/storage"
 )
@@ -26,7 +27,7 @@ type markRequest struct {
 	lostReplies int              // confirmations that will not arrive
 }
 
-func (d *partitionLeader) levelManaged() bool { return d.level() >= repository.LevelManaged }
+func (d *partitionLeader) levelManaged() bool { return d.level() >= feature.Managed }
 
 // submit queues a command. check is the oracle's step for it. done gets nil if the outcome is
 // unknown. Both may be nil.

@@ -10,6 +10,7 @@ import (
 	"github.com/waystation/waystation/cluster/logclock"
 	"github.com/waystation/waystation/cluster/meta"
 	"github.com/waystation/waystation/cluster/replica"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/storage"
 	"github.com/waystation/waystation/storage/memstore"
 	"github.com/waystation/waystation/storage/raftlog"
@@ -75,7 +76,7 @@ func (n *node) resetFolder() {
 
 func (n *node) self() meta.Node {
 	return meta.Node{
-		ID: n.ident, Name: n.ident.String(), Boot: n.boots, Life: n.boots, Zone: zoneName(n.w.zoneOf(n.id)), Features: meta.Features{Min: 1, Max: repository.LevelNewest},
+		ID: n.ident, Name: n.ident.String(), Boot: n.boots, Life: n.boots, Zone: zoneName(n.w.zoneOf(n.id)), Features: meta.Features{Min: 1, Max: feature.Newest},
 	}
 }
 

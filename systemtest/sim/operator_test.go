@@ -4,6 +4,7 @@ import (
 	"math/rand/v2"
 
 	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 )
 
@@ -13,7 +14,7 @@ const maxNamespaces = 5
 // manage takes one action of an operator, chosen by n.
 func (d *partitionLeader) manage(n uint64) bool {
 	c, r := d.g.w.catalog, newRand(n)
-	if d.g.w.level() < repository.LevelManaged {
+	if d.g.w.level() < feature.Managed {
 		return false
 	}
 	defer d.syncCatalog()
@@ -30,7 +31,7 @@ func (d *partitionLeader) manage(n uint64) bool {
 		c.changeSchedules(d.g.id, d.g.w.logNow(d.g), r)
 	case !d.levelManaged() || len(d.g.w.liveRepos(int(d.g.id))) == 0:
 		return false
-	case d.level() >= repository.LevelTenants && r.IntN(5) == 0:
+	case d.level() >= feature.Tenants && r.IntN(5) == 0:
 		return d.expedite(r)
 	case k < 27:
 		return d.makeDormant(r)

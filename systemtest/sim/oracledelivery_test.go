@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/storage"
 )
 
@@ -294,7 +295,7 @@ func (t *groupModel) checkSettlement(w *world, part repository.PartitionID, s *r
 		if rejected := s.Kind == repository.SettleDead; !is && !dropped || is && rejected != (x.reason == repository.ReasonRejected) {
 			w.violate("lane %s of group %d: settlement %+v made a dead letter, and there is %v", repo, s.Group, *s, x)
 		}
-		if t.level >= repository.LevelCombined && t.couldStopNewer(laneKey{s.Group, repo}, left[0]) {
+		if t.level >= feature.SupersedeFailed && t.couldStopNewer(laneKey{s.Group, repo}, left[0]) {
 			l.dead[left[0]], l.ended[left[0]] = x, true
 		} else {
 			t.recordDeadLetter(s.Group, repo, l, left[0], x)

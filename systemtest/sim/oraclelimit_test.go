@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/storage"
 )
 
@@ -66,7 +67,7 @@ func (w *world) ageOf(x *chargeModel) uint64 {
 // After a worker has paused a group, deliveries ramp up slowly. holdAnswers is how many leases must end as done or dead to finish the ramp.
 const holdAnswers = 32
 
-func (e *entryCheck) correctsLimits() bool { return e.level >= repository.LevelCombined }
+func (e *entryCheck) correctsLimits() bool { return e.level >= feature.ResumeEndsHold }
 
 // learnResumes ends a worker's pause of a group in the model, if the group's new settings show that a user has resumed the group.
 func (e *entryCheck) learnResumes(c *repository.GroupConfig) {
@@ -147,9 +148,9 @@ func (e *entryCheck) checkHold(g *consumerModel, counts func(*chargeModel) bool)
 			trials, answers = trials+oneIf(x.isOpen() && counts(x)), answers+oneIf(x.answered)
 		}
 	}
-	// From LevelProgress, one more trial is allowed for every 15 s since the hold, by the log time of the partition that lends them.
+	// From feature.LateTrials, one more trial is allowed for every 15 s since the hold, by the log time of the partition that lends them.
 	lenderMs := max(e.timeMs, e.w.oracle.groups[e.w.homeOf(new(e.consumers[g.id]).Pool())].timeMs)
-	late := oneIf(e.level >= repository.LevelProgress) * uint64(max(lenderMs-g.heldUntilMs, 0)/15_000)
+	late := oneIf(e.level >= feature.LateTrials) * uint64(max(lenderMs-g.heldUntilMs, 0)/15_000)
 	switch {
 	case e.timeMs < g.heldUntilMs:
 		e.w.violate("group %d: granted %d ms before the end of its hold", g.id, g.heldUntilMs-e.timeMs)
@@ -169,7 +170,7 @@ func oneIf(b bool) uint64 {
 // discharge runs when a settlement ends a lease. It corrects the lease's charge to the group's limits, and records any requested pause.
 func (e *entryCheck) discharge(s *repository.Settle, x *chargeModel) {
 	x.answered = s.Kind == repository.SettleDone || s.Kind == repository.SettleDead
-	x.free = (s.Uncharged || s.HoldGroup) && e.level >= repository.LevelProgress
+	x.free = (s.Uncharged || s.HoldGroup) && e.level >= feature.TenantRefunds
 	e.w.count(refundedAfterSplit, x.inherited && (s.Unstarted > 0 || s.Cost != nil))
 	if s.Unstarted > 0 && e.correctsLimits() {
 		if x.packets -= min(x.packets, uint64(s.Unstarted)); s.Cost == nil {

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	"github.com/waystation/waystation/storage"
 )
@@ -206,7 +207,7 @@ func (e *entryCheck) isInFlight(k laneKey, seq repository.Seq) bool {
 
 // isReturned reports whether the log says that the worker has given up a packet, at a level at which that protects the rest of the lease.
 func (t *groupModel) isReturned(l *laneModel, seq repository.Seq) bool {
-	return t.level >= repository.LevelWithdrawn && l.holder.storedReturn != 0 && seq >= l.holder.storedReturn
+	return t.level >= feature.StableReturns && l.holder.storedReturn != 0 && seq >= l.holder.storedReturn
 }
 
 func isGranted(x *proposedEntry, res *repository.Results, y *expiry) bool {
@@ -352,7 +353,7 @@ func (e *entryCheck) checkRevocations() {
 // checkLevel checks that the tables of level 8 are not written below it.
 func (e *entryCheck) checkLevel(eff *repository.Effects) {
 	eff.Each(func(_ repository.OpKind, key, _ []byte) {
-		if e.level < repository.LevelManaged && key[2] >= tableNamespace {
+		if e.level < feature.Managed && key[2] >= tableNamespace {
 			e.w.violate("key %x is written below level 8", key)
 		}
 	})

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/internal/protocol/feature"
 )
 
 // markModel is a seek or purge that has not reached a lane yet.
@@ -75,10 +76,10 @@ func (e *entryCheck) mark(x repository.Mark) {
 	for _, repo := range repos {
 		l := e.lane(g.id, repo)
 		l.mayRestartAttempts()
-		if l.marks = append(l.marks, markModel{x, e.index}); e.level >= repository.LevelInstantMarks {
+		if l.marks = append(l.marks, markModel{x, e.index}); e.level >= feature.InstantMarks {
 			e.restartLane(laneKey{g.id, repo}, x.Kind == repository.MarkSeek)
 		}
-		if x.Kind == repository.MarkSeek && len(g.kinds.patterns) > 0 && e.level < repository.LevelCombined {
+		if x.Kind == repository.MarkSeek && len(g.kinds.patterns) > 0 && e.level < feature.SeekDownwards {
 			l.mayStayOut()
 		}
 	}

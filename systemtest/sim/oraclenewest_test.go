@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 )
 
@@ -92,9 +93,9 @@ func (e *entryCheck) supersede(k laneKey, from repository.Seq) {
 		switch {
 		case x.successor <= x.seq || valueOf(by, p) == "" || valueOf(by, p) != valueOf(by, successor):
 			e.w.violate("%s is superseded by %s in group %d, which compares by %q", p, successor, k.group, by)
-		case !e.isDue(k.repo, x.successor) && !e.w.dueEarly[packetKey{k.repo, x.successor}] && e.w.startLevel() >= repository.LevelProgress:
+		case !e.isDue(k.repo, x.successor) && !e.w.dueEarly[packetKey{k.repo, x.successor}] && e.w.startLevel() >= feature.SupersedeWhenDue:
 			e.w.violate("%s is superseded by %s in group %d, which is not due", p, successor, k.group)
-		case l.ended[x.seq] && !l.seeks(r, x.seq, e.index) || l.blocked == x.seq && e.level < repository.LevelCombined:
+		case l.ended[x.seq] && !l.seeks(r, x.seq, e.index) || l.blocked == x.seq && e.level < feature.SupersedeFailed:
 			e.w.violate("%s is superseded, and did not wait in group %d", p, k.group)
 		case l.ended[x.successor] && !l.seeks(r, x.successor, e.index) && !e.expiresNow(k, x.successor):
 			e.w.violate("%s is superseded by %s, which does not wait in group %d", p, successor, k.group)
@@ -173,7 +174,7 @@ func (e *entryCheck) compareArrival(g *consumerModel, p *sentPacket, seq reposit
 	if value == "" || l.ended[seq] {
 		return
 	}
-	delayed := p.delay > 0 && e.level >= repository.LevelProgress
+	delayed := p.delay > 0 && e.level >= feature.SupersedeWhenDue
 	if l.valued[seq] = (&valueModel{oldest: seq, delayed: delayed}); g.since == e.index {
 		clear(l.valued)
 	}
@@ -229,7 +230,7 @@ func (e *entryCheck) endDelay(k laneKey, seq repository.Seq) {
 		return
 	}
 	if l := e.lane(k.group, k.repo); l.ended[seq] {
-		if l.walking && e.level >= repository.LevelWithdrawn { // the model applies a seek only once its comparison has finished the lane
+		if l.walking && e.level >= feature.OwnComparePass { // the model applies a seek only once its comparison has finished the lane
 			e.supersede(k, seq)
 		}
 		return
@@ -248,7 +249,7 @@ func (e *entryCheck) endDelay(k laneKey, seq repository.Seq) {
 func (e *entryCheck) mayBeSuperseded(k laneKey, seq repository.Seq) bool {
 	l := e.lane(k.group, k.repo)
 	return l.valued[seq] != nil && !l.ended[seq] && !e.expiresNow(k, seq) &&
-		(e.level >= repository.LevelCombined || l.blocked != seq && l.inPlace[e.repos[k.repo].bySeq[seq].priority].seq != seq)
+		(e.level >= feature.SupersedeFailed || l.blocked != seq && l.inPlace[e.repos[k.repo].bySeq[seq].priority].seq != seq)
 }
 
 // couldStopNewer reports whether a redriven packet that has failed again could block or park newer packets. It is true only for a
@@ -282,7 +283,7 @@ func (e *entryCheck) checkNewest(k laneKey, x *repository.GrantedPacket) {
 		e.w.violate("%s is granted to group %d, while packet %d waits with its value", p, k.group, newest)
 	}
 	oldest := v.oldest
-	for seq := x.Seq + 1; seq <= r.head && e.level >= repository.LevelCombined; seq++ { // an overdue later packet also ends this packet's debounce
+	for seq := x.Seq + 1; seq <= r.head && e.level >= feature.BoundedDebounce; seq++ { // an overdue later packet also ends this packet's debounce
 		if later := l.valued[seq]; !l.ended[seq] && later != nil {
 			oldest = min(oldest, later.oldest)
 		} else if !l.ended[seq] && valueOf(c.NewestBy, r.bySeq[seq]) != "" { // the model does not know what this packet replaces, so assume the oldest
@@ -290,7 +291,7 @@ func (e *entryCheck) checkNewest(k laneKey, x *repository.GrantedPacket) {
 		}
 	}
 	ttlMs := cmp.Or(p.ttl, c.TimeToLiveMs)
-	expiresFirst := e.level >= repository.LevelCombined && ttlMs > 0 && ttlMs <= c.DebounceMs
+	expiresFirst := e.level >= feature.BoundedDebounce && ttlMs > 0 && ttlMs <= c.DebounceMs
 	quiet := e.timeMs >= r.atMs[x.Seq]+int64(c.DebounceMs)
 	if !quiet && !expiresFirst && !e.w.dueEarly[packetKey{k.repo, x.Seq}] && (c.DebounceMaxMs == 0 || e.timeMs < r.atMs[oldest]+int64(c.DebounceMaxMs)) {
 		e.w.violate("%s is granted to group %d after %d ms, its debounce is %d ms", p, k.group, e.timeMs-r.atMs[x.Seq], c.DebounceMs)

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 )
 
@@ -81,7 +82,7 @@ func (e *entryCheck) removeDeadLetter(_ *world, action repository.DeadAction, g 
 			e.leave(l, repo, seq)
 			return
 		}
-		if e.level >= repository.LevelInstantMarks {
+		if e.level >= feature.InstantMarks {
 			l.inPlace[r.bySeq[seq].priority] = redriveModel{seq, e.timeMs}
 		}
 		if r.redriven[seq] {

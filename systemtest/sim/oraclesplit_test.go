@@ -9,6 +9,7 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/cluster/meta"
 	"github.com/waystation/waystation/cluster/replica"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/partition"
 	"github.com/waystation/waystation/storage"
 )
@@ -53,7 +54,7 @@ func (o *oracle) recordSeal(g *raftGroup) {
 	for _, l := range t.lanes {
 		w.count(leaseInherited, l.token != 0)
 	}
-	o.divideCharges(g.id, g.part.machine.Config().FeatureLevel >= repository.LevelProgress)
+	o.divideCharges(g.id, g.part.machine.Config().FeatureLevel >= feature.SplitCharges)
 }
 
 // childModel returns the model of a child, without its records and its raft configuration.

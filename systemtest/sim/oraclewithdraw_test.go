@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 )
 
@@ -73,7 +74,7 @@ func (e *entryCheck) pendingFate(groups []*consumerModel, r *repoModel, seq repo
 		seeks := l.seeks(r, seq, e.index+1)
 		skipped, sought = skipped || l.passes(r, seq) && (!l.ended[seq] || seeks), sought || seeks
 	}
-	return skipped && e.level >= repository.LevelInstantMarks, sought
+	return skipped && e.level >= feature.InstantMarks, sought
 }
 
 // seqsOf returns the sequence of a published packet, followed by those of its redrives.
@@ -156,7 +157,7 @@ func (e *entryCheck) checkWaitingID(p *sentPacket, res *repository.PublishResult
 		return
 	}
 	f := r.fates[id.seq]
-	if f.level < repository.LevelManaged || f.releasedMs != 0 || e.claimOn(e.groupsIn(namespace.Of(p.repo)), r, id.seq, e.index) != waiting {
+	if f.level < feature.Managed || f.releasedMs != 0 || e.claimOn(e.groupsIn(namespace.Of(p.repo)), r, id.seq, e.index) != waiting {
 		return
 	}
 	if res.Code == repository.OK {

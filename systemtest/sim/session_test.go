@@ -3,6 +3,7 @@ package sim
 import (
 	"github.com/waystation/waystation/actors/lease"
 	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/internal/protocol/feature"
 )
 
 // settleVerdict is the reply to the settlement of one packet.
@@ -35,7 +36,7 @@ func (d *partitionLeader) settlePacket(key laneKey, token repository.Token, seq 
 	}
 }
 
-func (d *partitionLeader) allowsAnyOrder() bool { return d.level() >= repository.LevelQueues }
+func (d *partitionLeader) allowsAnyOrder() bool { return d.level() >= feature.Queues }
 
 // settleUntracked lets Apply judge a settlement whose token matches no tracked lease.
 func (d *partitionLeader) settleUntracked(key laneKey, token repository.Token, seq repository.Seq, o lease.SettleOutcome, answer settleCallback) {

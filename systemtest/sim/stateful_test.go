@@ -12,6 +12,7 @@ import (
 	"github.com/waystation/waystation/actors/due"
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	"github.com/waystation/waystation/internal/protocol/wire"
 	"github.com/waystation/waystation/storage"
@@ -124,7 +125,7 @@ func nextState(state, payload []byte) []byte { return fmt.Appendf(nil, "%x", has
 // stepStateful lets a leader do some of its work in the stateful namespace, and all of it once the faults are over.
 func (d *partitionLeader) stepStateful(r *rand.Rand) bool {
 	w, s, x := d.g.w, d.g.w.statefulRun, &statefulEntry{}
-	if s == nil || d.level() < repository.LevelWithdrawn || len(d.filterCommands) > 0 {
+	if s == nil || d.level() < feature.State || len(d.filterCommands) > 0 {
 		return false
 	}
 	if _, ok := d.g.part.machine.GroupByID(statefulGroup); !ok {

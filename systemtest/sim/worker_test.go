@@ -9,6 +9,7 @@ import (
 
 	"github.com/waystation/waystation/actors/lease"
 	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/storage"
 )
 
@@ -74,7 +75,7 @@ func (w *world) consumerConfig(id repository.GroupID) repository.GroupConfig {
 	if w.settings.Policies > 0 {
 		c.OrderPolicy = repository.OrderPolicy(r.IntN(3))
 	}
-	if w.groupLevel(id) >= repository.LevelQueues {
+	if w.groupLevel(id) >= feature.Queues {
 		w.completeQueue(&c)
 	}
 	if w.catalog != nil {

@@ -10,8 +10,6 @@
 package fifoqueue
 
 const (
-	// Level is the feature level of these rules. A node without it would look for a wide queue in the wrong partitions.
-	Level = 18
 	// Wide begins the incarnation of a queue whose deduplication ids count in the whole queue. Other incarnations are
 	// shorter than this word.
 	Wide = "queuewide"

@@ -4,13 +4,6 @@ import (
 	"github.com/waystation/waystation/internal/check"
 )
 
-// LevelCostly is the feature level that adds unordered packets, ids derived from content, follow-up packets in settlements, group limits
-// and newest_by. An older node silently ignores the fields of these features, so a sender checks the cluster's level before using them.
-const LevelCostly = 11
-
-// LevelQueues is the feature level that adds a packet's id_window and forget_idle. An older node silently ignores them too.
-const LevelQueues = 17
-
 // Limits are the size limits for packets and frames. Sizes are in bytes.
 type Limits struct {
 	// Content, RepoID, PacketID, Producer and Kind bound one packet's fields.

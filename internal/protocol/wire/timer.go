@@ -11,10 +11,6 @@ import (
 	"github.com/waystation/waystation/internal/protocol/fifoqueue"
 )
 
-// LevelState is the feature level that adds state, checkpoints, timers and sends. An older node ignores a timer's fields, and
-// delivers its packet at once. So a sender checks the cluster's level before it sets a timer.
-const LevelState = 19
-
 // Limits of a timer.
 const (
 	MaxTimerName    = 128

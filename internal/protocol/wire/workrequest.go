@@ -5,7 +5,7 @@ import "google.golang.org/protobuf/encoding/protowire"
 // The functions of this file each append one field of a WorkRequest. Any sequence of such fields is
 // a valid request.
 
-// Limits of a settlement. Below LevelState, it may publish only MaxOldNextPackets and MaxOldNextBytes.
+// Limits of a settlement. Below feature.Sends, it may publish only MaxOldNextPackets and MaxOldNextBytes.
 const (
 	// MaxNextPackets is the maximum number of packets that one settlement may publish, and of timers that it may cancel.
 	MaxNextPackets    = 1000

@@ -151,7 +151,6 @@ func (c *Copies) exportLocal(ctx context.Context, g storage.RaftGroupID, send fu
 	head := &waystationv1.GroupHead{
 		ClusterId: slices.Clone(view.Cluster.ID[:]), ClusterName: view.Cluster.Name, Partitions: uint32(view.Cluster.Partitions),
 		HashSeed: view.Cluster.HashSeed, Group: uint32(g), Index: snapshot.At.Index, Term: snapshot.At.Term, Conf: snapshot.Conf.Marshal(),
-		Format: storage.StateFormat,
 	}
 	level := uint64(view.Cluster.FeatureLevel)
 	if p := c.partition(g); p != nil {
@@ -161,24 +160,7 @@ func (c *Copies) exportLocal(ctx context.Context, g storage.RaftGroupID, send fu
 		head.LogTimeMs = repository.Read(p, (*repository.View).LogTime)
 		level = repository.Read(p, func(m *repository.View) uint64 { return m.Config().FeatureLevel })
 	}
-	switch { // choose the format by feature level, so that older versions refuse records that they would misread
-	case level >= repository.LevelWithdrawn:
-		head.Format = storage.WithdrawnStateFormat
-	case level >= repository.LevelProgress:
-		head.Format = storage.ProgressStateFormat
-	case level >= repository.LevelQueues:
-		head.Format = storage.QueuesStateFormat
-	case level >= repository.LevelSplits:
-		head.Format = storage.SplitStateFormat
-	case level >= repository.LevelTenants:
-		head.Format = storage.TenantsStateFormat
-	case level >= repository.LevelFinished:
-		head.Format = storage.FinishedStateFormat
-	case level >= repository.LevelCombined:
-		head.Format = storage.CombinedStateFormat
-	case level >= repository.LevelPacked:
-		head.Format = storage.PackedStateFormat
-	}
+	head.Format = storage.ExportFormatOf(uint32(level)) // so that older versions refuse records that they would misread
 	if err := send(&waystationv1.ExportGroupResponse{Head: head}); err != nil {
 		return err
 	}

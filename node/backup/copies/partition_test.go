@@ -15,6 +15,7 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/cluster/identity"
 	"github.com/waystation/waystation/cluster/meta"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
 	"github.com/waystation/waystation/internal/testkit"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
@@ -101,7 +102,7 @@ func TestBackupAsksAgainWhileAPartitionStaysSealed(t *testing.T) {
 			return map[identity.NodeID]*peerv1.ReportResponse{c.cfg.Self: {Groups: []*peerv1.GroupReport{{Group: 2, Term: 1}}}}
 		}}
 		settings := repository.DefaultConfig()
-		settings.Version, settings.FeatureLevel = 2, repository.LevelSplits
+		settings.Version, settings.FeatureLevel = 2, feature.Splits
 		c.cfg.Partition(1).Command(func(b *repository.EntryBuilder) { b.AddConfigure(&settings); b.AddSeal() }, func(*repository.Results, error) {})
 		time.Sleep(time.Second)
 		err := c.Export(t.Context(), 2, func(*waystationv1.ExportGroupResponse) error { return nil })

@@ -7,7 +7,7 @@ import (
 	"github.com/waystation/waystation/actors/query"
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
-	"github.com/waystation/waystation/cluster/meta"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
@@ -52,11 +52,11 @@ type withdrawal struct {
 func (w withdrawal) feature() (level uint32, what string) {
 	switch {
 	case w.erase:
-		return meta.FeatureManaged, "erasing a packet"
+		return feature.Managed, "erasing a packet"
 	case w.group != "":
-		return meta.FeatureCostly, "cancelling a packet in one group"
+		return feature.CancelInGroup, "cancelling a packet in one group"
 	}
-	return meta.FeatureManaged, "cancelling a packet"
+	return feature.Managed, "cancelling a packet"
 }
 
 // withdraw cancels or erases a packet at its partition's leader. repo is any spelling of a plain name.
@@ -70,7 +70,7 @@ func (a *Admin) withdraw(ctx context.Context, repo string, name query.PacketName
 	}
 	level, what := w.feature()
 	if w.chain { // all nodes must know the field, but the cluster's level need not rise
-		level, what = meta.FeatureTenants, "cancelling a chain"
+		level, what = feature.Tenants, "cancelling a chain"
 	}
 	if err := checkSupport(a.Meta.View(), level, what); err != nil { // a leader with an older version lacks the call, or ignores the group
 		return nil, "", err

@@ -8,12 +8,13 @@ import (
 	"github.com/waystation/waystation/actors"
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/cluster/meta"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
 )
 
 // A catalog is a set of namespaces and consumer groups that a partition applies in one entry. The namespaces are
-// applied first. Nodes send catalogs to each other only at feature level meta.FeatureManaged or higher.
+// applied first. Nodes send catalogs to each other only at feature level feature.Managed or higher.
 
 // The limits of a catalog. It exceeds maxCatalogBytes by at most one group's settings.
 const (
@@ -33,7 +34,7 @@ func catalogRequest(namespaces []meta.Namespace, groups []meta.ConsumerGroup) *p
 }
 
 // groupsRequest builds the request that tells the partitions about the groups and their namespaces. It omits a group whose namespace is not
-// in v. If the feature level is below meta.FeatureManaged, pass exactly one group, because older nodes accept only one per request.
+// in v. If the feature level is below feature.Managed, pass exactly one group, because older nodes accept only one per request.
 func groupsRequest(v *meta.View, groups []meta.ConsumerGroup) *peerv1.SpreadRequest {
 	if len(groups) == 1 && !namespace.IsQualified(groups[0].Name) {
 		return groupRequest(groups[0])
@@ -124,11 +125,11 @@ func servesNamespace(p *actors.Partition, id namespace.ID) bool {
 // prepareForNamespaces makes sure that a partition that this node leads has the cluster's settings and
 // meta's feature level. After a restore or a recovery it may lack both.
 func (a *Admin) prepareForNamespaces(ctx context.Context, p *actors.Partition) error {
-	ready := func() bool { return levelOf(p) >= meta.FeatureManaged }
+	ready := func() bool { return levelOf(p) >= feature.Managed }
 	if ready() {
 		return nil
 	}
-	if level := a.Meta.View().Cluster.FeatureLevel; level >= meta.FeatureManaged {
+	if level := a.Meta.View().Cluster.FeatureLevel; level >= feature.Managed {
 		if err := a.MarkFolder(level); err != nil {
 			return err
 		}
@@ -139,5 +140,5 @@ func (a *Admin) prepareForNamespaces(ctx context.Context, p *actors.Partition) e
 			return err
 		}
 	}
-	return fmt.Errorf("partition %d is not at feature level %d yet", a.Relay.Layout().Number(p.ID()), meta.FeatureManaged)
+	return fmt.Errorf("partition %d is not at feature level %d yet", a.Relay.Layout().Number(p.ID()), feature.Managed)
 }

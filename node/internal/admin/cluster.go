@@ -11,6 +11,7 @@ import (
 	"github.com/waystation/waystation/cluster/identity"
 	"github.com/waystation/waystation/cluster/meta"
 	"github.com/waystation/waystation/internal/cadence"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
@@ -29,7 +30,7 @@ func (a *Admin) OpenProducer(ctx context.Context, q *waystationv1.OpenProducerRe
 		return nil, &refuse.Refusal{Code: refuse.CodeInvalidArgument, Field: "producer", Message: "must be 1 to 128 bytes of UTF-8"}
 	}
 	producer = namespace.FromContext(ctx).ID.Qualify(producer)
-	reserves := a.Meta.View().Cluster.FeatureLevel >= meta.FeatureProgress // read first, because the level may rise during the call
+	reserves := a.Meta.View().Cluster.FeatureLevel >= feature.ReservedEpochs // read first, because the level may rise during the call
 	epoch, err := a.Calls.OpenProducer(ctx, producer)
 	if errors.Is(err, meta.ErrNoNamespace) {
 		return nil, refuse.NamespaceDeleted

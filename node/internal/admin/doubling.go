@@ -8,6 +8,7 @@ import (
 
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/cluster/meta"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/partition"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
@@ -26,14 +27,14 @@ func (a *Admin) DoublePartitions(ctx context.Context, q *waystationv1.DoublePart
 		}
 		wanted = int(out.GetTarget()) // a concurrent request may complete this doubling before the next attempt
 		if q.GetDryRun() {
-			if v.Cluster.FeatureLevel < meta.FeatureSplits {
-				raises := fmt.Sprintf("the doubling raises the feature level to %d: older versions can then no longer run in this cluster", meta.FeatureSplits)
+			if v.Cluster.FeatureLevel < feature.Splits {
+				raises := fmt.Sprintf("the doubling raises the feature level to %d: older versions can then no longer run in this cluster", feature.Splits)
 				out.Warning = joinWarnings(raises, out.GetWarning())
 			}
 			return nil
 		}
 		d.Target = uint16(wanted)
-		return a.requireLevel(ctx, meta.FeatureSplits, doublingFeature)
+		return a.requireLevel(ctx, feature.Splits, doublingFeature)
 	})
 	return out, err
 }
@@ -113,7 +114,7 @@ func (a *Admin) SetAutoDoubling(ctx context.Context, q *waystationv1.SetAutoDoub
 			return err
 		}
 		out.Warning = cmp.Or(tooLow, warnOfLevel(v, needs))
-		return a.requireLevel(ctx, meta.FeatureSplits, doublingFeature)
+		return a.requireLevel(ctx, feature.Splits, doublingFeature)
 	})
 }
 

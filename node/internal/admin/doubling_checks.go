@@ -11,6 +11,7 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/cluster/identity"
 	"github.com/waystation/waystation/cluster/meta"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
@@ -27,7 +28,7 @@ type splitNeeds = map[identity.NodeID]*peerv1.MeasureSplitResponse
 // measureSplits asks all members what a doubling needs. It refuses if a member is too old or does not answer, or if the cluster's
 // settings do not allow the given number of partitions.
 func (a *Admin) measureSplits(ctx context.Context, v *meta.View, partitions int) (splitNeeds, error) {
-	if err := checkSupport(v, meta.FeatureSplits, doublingFeature); err != nil {
+	if err := checkSupport(v, feature.Splits, doublingFeature); err != nil {
 		return nil, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, a.Member.Allow(measureTimeout))
@@ -107,7 +108,7 @@ func storedBytes(m *repository.View) (bytes int64) {
 
 // warnOfLevel returns what the operator must know before a cluster at an older feature level doubles, or "".
 func warnOfLevel(v *meta.View, needs splitNeeds) string {
-	if v.Cluster.FeatureLevel >= meta.FeatureProgress {
+	if v.Cluster.FeatureLevel >= feature.SplitCharges {
 		return ""
 	}
 	harm := "can charge an open lease twice to its group's limits"
@@ -117,7 +118,7 @@ func warnOfLevel(v *meta.View, needs splitNeeds) string {
 			break
 		}
 	}
-	return fmt.Sprintf("below feature level %d, a doubling %s: run `waystation upgrade --yes` first", meta.FeatureProgress, harm)
+	return fmt.Sprintf("below feature level %d, a doubling %s: run `waystation upgrade --yes` first", feature.SplitCharges, harm)
 }
 
 // joinWarnings omits the empty ones.

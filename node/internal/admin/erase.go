@@ -12,6 +12,7 @@ import (
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/cluster/meta"
 	"github.com/waystation/waystation/internal/cadence"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	"github.com/waystation/waystation/internal/protocol/partition"
 	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
@@ -107,7 +108,7 @@ func (a *Admin) eraseEverywhere(ctx context.Context, q *waystationv1.ErasePacket
 		return erasedIn{x, repo, resolved}, err
 	}
 	var first erasedIn
-	mayForget, maxID := a.Meta.View().Cluster.FeatureLevel >= meta.FeatureCombined, wire.DefaultLimits().PacketID
+	mayForget, maxID := a.Meta.View().Cluster.FeatureLevel >= feature.EraseByID, wire.DefaultLimits().PacketID
 	switch {
 	case !q.GetForgotten():
 		first, err = api.FindPacket(ctx, a.listings, q, erase)

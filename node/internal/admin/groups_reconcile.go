@@ -12,6 +12,7 @@ import (
 	"github.com/waystation/waystation/actors"
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/cluster/meta"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 )
 
@@ -116,7 +117,7 @@ func (g *Groups) activateAll(ctx context.Context, b *partitionBroadcaster, v *me
 }
 
 func groupsInNextCatalog(v *meta.View, groups []meta.ConsumerGroup) (n int) {
-	if v.Cluster.FeatureLevel < meta.FeatureManaged {
+	if v.Cluster.FeatureLevel < feature.Managed {
 		return 1
 	}
 	for size := 0; n < min(len(groups), maxCatalogItems) && size < maxCatalogBytes; n++ {

@@ -15,6 +15,7 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/cluster/meta"
 	"github.com/waystation/waystation/internal/cadence"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	"github.com/waystation/waystation/internal/protocol/setting"
 	"github.com/waystation/waystation/internal/protocol/wire"
@@ -45,7 +46,7 @@ func (a *Admin) CreateGroup(ctx context.Context, q *waystationv1.CreateGroupRequ
 		return nil, err
 	}
 	// A group from before the level cannot have such settings, so this is no repetition.
-	if v := g.Meta.View(); v.Cluster.FeatureLevel < meta.FeatureManaged && (cfg.Paused || !cfg.Filter.IsZero()) {
+	if v := g.Meta.View(); v.Cluster.FeatureLevel < feature.Managed && (cfg.Paused || !cfg.Filter.IsZero()) {
 		if _, exists := v.Group(name); exists { // refused here, so that the request does not raise the level
 			return nil, refusalGroupExists
 		}
@@ -204,27 +205,27 @@ func msToProto(ms uint64) *durationpb.Duration {
 // keeps out nodes of older builds, whose partitions would stop at such settings.
 func (g *Groups) requireFeatureLevel(ctx context.Context, c *repository.GroupConfig, labels []meta.Label) error {
 	// Ask only for the highest level. Otherwise a request could raise the level for one setting, and then be refused for another.
-	highest, feature := uint32(0), ""
+	highest, what := uint32(0), ""
 	if c.MaxAttempts == 0 {
-		highest, feature = meta.FeatureQueues, "a group with unlimited attempts"
+		highest, what = feature.Queues, "a group with unlimited attempts"
 	} else if len(labels) > 0 {
-		highest, feature = meta.FeatureQueues, "a group with labels"
+		highest, what = feature.Queues, "a group with labels"
 	}
 	values := groupSettingsOf(c)
 	for _, s := range setting.Listed(values) {
 		if s.GetFeatureLevel() > highest && !s.IsZero(values) {
-			highest, feature = s.GetFeatureLevel(), s.GetFeature()
+			highest, what = s.GetFeatureLevel(), s.GetFeature()
 		}
 	}
-	if err := g.admin.requireLevel(ctx, highest, feature); err != nil {
+	if err := g.admin.requireLevel(ctx, highest, what); err != nil {
 		return err
 	}
-	level, field := uint32(meta.FeatureFirst), ""
+	level, field := uint32(feature.First), ""
 	if c.Start == repository.StartTime {
-		level, field = meta.FeatureStartTime, "start"
+		level, field = feature.StartTime, "start"
 	}
 	if c.WorkerRate != 0 {
-		level, field = meta.FeatureWorkerRate, "worker_rate"
+		level, field = feature.WorkerRate, "worker_rate"
 	}
 	if g.Meta.View().Cluster.FeatureLevel >= level {
 		return nil
@@ -276,9 +277,9 @@ func (a *Admin) prepareResume(ctx context.Context, cfg *repository.GroupConfig, 
 		return nil, nil
 	}
 	held, untilMs := a.groupControl.Hold(ctx, cfg.ID)
-	if a.Meta.View().Cluster.FeatureLevel >= meta.FeatureCombined {
+	if a.Meta.View().Cluster.FeatureLevel >= feature.ResumeEndsHold {
 		cfg.Resumes++ // count the resume even if no hold was found, because a partition may not have answered
-		return &waystationv1.Resumed{PauseEnded: cfg.Paused, HoldEnded: held}, a.requireLevel(ctx, meta.FeatureCombined, "ending a hold")
+		return &waystationv1.Resumed{PauseEnded: cfg.Paused, HoldEnded: held}, a.requireLevel(ctx, feature.ResumeEndsHold, "ending a hold")
 	}
 	if untilMs != 0 && !cfg.Paused && proto.Equal(s, &waystationv1.GroupSettings{Paused: s.Paused}) { // the request only asks to end the hold
 		return nil, refuse.Invalid("", "the group stays held until "+time.UnixMilli(untilMs).UTC().Format(time.RFC3339)+

@@ -11,6 +11,7 @@ import (
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/cluster/meta"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 	"github.com/waystation/waystation/node/internal/access/quota"
@@ -45,7 +46,7 @@ func (r *Namespaces) CreateNamespace(ctx context.Context, q *waystationv1.Create
 	if err := r.checkRepeatedCreate(ctx, q); err != nil {
 		return nil, err
 	}
-	if err := r.admin.requireLevel(ctx, meta.FeatureManaged, "a namespace"); err != nil {
+	if err := r.admin.requireLevel(ctx, feature.Managed, "a namespace"); err != nil {
 		return nil, err
 	}
 	record, err := r.admin.Calls.CreateNamespace(ctx, q.GetName(), c.Append(nil))
@@ -92,7 +93,7 @@ func (r *Namespaces) checkLimits(have quota.Limits, s *waystationv1.NamespaceSet
 	if err != nil || next == have {
 		return err
 	}
-	return checkSupport(r.admin.Meta.View(), meta.FeatureKeys, "a limit")
+	return checkSupport(r.admin.Meta.View(), feature.Keys, "a limit")
 }
 
 // spread stores the limits in s, and returns the namespace once every partition has applied its settings.
@@ -150,7 +151,7 @@ func (r *Namespaces) tryUpdate(ctx context.Context, q *waystationv1.UpdateNamesp
 	if err := r.applySettings(&c.Limits, q.GetSettings()); err != nil || c.Limits == old.Limits {
 		return record, err
 	}
-	if err := r.admin.requireLevel(ctx, meta.FeatureManaged, "a namespace's settings"); err != nil {
+	if err := r.admin.requireLevel(ctx, feature.Managed, "a namespace's settings"); err != nil {
 		return record, err
 	}
 	return r.admin.Calls.SetNamespace(ctx, record.ID, record.Version, c.Append(nil))

@@ -8,6 +8,7 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/cluster/meta"
 	"github.com/waystation/waystation/internal/cadence"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
 	"github.com/waystation/waystation/internal/protocol/wire"
@@ -31,7 +32,7 @@ type scheduleHost struct{ admin *Admin }
 
 // RequireLevel implements scheduler.Cluster.
 func (h scheduleHost) RequireLevel(ctx context.Context) error {
-	return h.admin.requireLevel(ctx, meta.FeatureManaged, "a schedule")
+	return h.admin.requireLevel(ctx, feature.Managed, "a schedule")
 }
 
 // CurrentView implements scheduler.Cluster.

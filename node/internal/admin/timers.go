@@ -3,6 +3,7 @@ package admin
 import (
 	"context"
 
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
 	"github.com/waystation/waystation/internal/protocol/wire"
@@ -24,7 +25,7 @@ func (a *Admin) ListTimers(ctx context.Context, q *waystationv1.ListTimersReques
 		}
 		req.Repo = namespace.Plain(repo)
 	}
-	if err := checkSupport(a.Meta.View(), wire.LevelState, "listing timers"); err != nil {
+	if err := checkSupport(a.Meta.View(), feature.Timers, "listing timers"); err != nil {
 		return nil, err
 	}
 	list, cursor, err := listHeld(ctx, a, q, req,
@@ -70,7 +71,7 @@ func (a *Admin) checkTimerCancel(ctx context.Context, q *waystationv1.CancelTime
 	if err := wire.CheckTimerName("name", q.GetName()); err != nil {
 		return api.ErrorOf(err)
 	}
-	return checkSupport(a.Meta.View(), wire.LevelState, "cancelling a timer")
+	return checkSupport(a.Meta.View(), feature.Timers, "cancelling a timer")
 }
 
 // RemoveTimer implements peerv1.PeerServer.

@@ -18,6 +18,7 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/cluster/meta"
 	"github.com/waystation/waystation/internal/parallel"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 	"github.com/waystation/waystation/node/internal/api"
@@ -102,7 +103,7 @@ func (a *Admin) raiseClusterLevel(ctx context.Context, level uint32, what string
 func (a *Admin) markAllFolders(ctx context.Context, v *meta.View, level uint32) (missing string) {
 	ctx, cancel := context.WithTimeout(ctx, markFoldersTimeout)
 	defer cancel()
-	for _, step := range []uint32{meta.FeatureFirst, level} { // the first level needs no mark
+	for _, step := range []uint32{feature.First, level} { // the first level needs no mark
 		q := &peerv1.MarkFolderRequest{Level: step}
 		marked, _ := peers.Ask(ctx, a.Member.All(), peerv1.PeerClient.MarkFolder, a.Peer.MarkFolder, q, grpc.WaitForReady(true))
 		if missing = membersWhere(v, func(x *meta.Node) bool { return marked[x.ID] == nil }); missing != "" {
@@ -151,7 +152,7 @@ func levelOf(p *actors.Partition) uint32 { return uint32(settingsIn(p).FeatureLe
 // leads. It never raises the cluster's level.
 func (a *Admin) followFeatureLevel(ctx context.Context) error {
 	level := a.Meta.View().Cluster.FeatureLevel
-	if level < meta.FeatureCorrected {
+	if level < feature.StoredLevel {
 		return nil
 	}
 	if err := a.MarkFolder(level); err != nil {
@@ -186,16 +187,16 @@ func raisePartitionLevels(ctx context.Context, partitions []*actors.Partition, l
 var _ api.Levels = (*Admin)(nil)
 
 // EnableLevel implements api.Levels.
-func (a *Admin) EnableLevel(ctx context.Context, level uint32, feature string) error {
-	return a.requireLevel(ctx, level, feature)
+func (a *Admin) EnableLevel(ctx context.Context, level uint32, what string) error {
+	return a.requireLevel(ctx, level, what)
 }
 
 // CheckNextSupport fails if a node is too old to publish the follow-up packets of a settlement. It does not require the feature level,
 // because this node may not have seen an upgrade yet. It checks the nodes' versions instead. The partition's leader checks the level.
 func (a *Admin) CheckNextSupport() error {
 	v := a.Meta.View()
-	if v.Cluster.FeatureLevel >= meta.FeatureCostly {
+	if v.Cluster.FeatureLevel >= feature.NextPackets {
 		return nil
 	}
-	return checkSupport(v, meta.FeatureCostly, "a settlement with next packets")
+	return checkSupport(v, feature.NextPackets, "a settlement with next packets")
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/waystation/waystation/cluster/meta"
 	"github.com/waystation/waystation/internal/enum"
 	"github.com/waystation/waystation/internal/metric"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 	"github.com/waystation/waystation/node/config"
 	"github.com/waystation/waystation/node/internal/admin/zones"
@@ -71,7 +72,7 @@ func (a *Admin) changeZones(ctx context.Context, field string, edit func(*meta.Z
 	if now := v.Zones(); slices.Equal(now.Preferred, trial.Preferred) && slices.Equal(now.Drained, trial.Drained) {
 		return nil
 	}
-	if err := a.raiseClusterLevel(ctx, meta.FeatureKeys, "a preferred or drained zone"); err != nil {
+	if err := a.raiseClusterLevel(ctx, feature.Keys, "a preferred or drained zone"); err != nil {
 		return err
 	}
 	var refused error

@@ -5,7 +5,7 @@ import (
 
 	"github.com/waystation/waystation/actors/query"
 	"github.com/waystation/waystation/actors/repository"
-	"github.com/waystation/waystation/internal/protocol/wire"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 	"github.com/waystation/waystation/node/internal/access"
 )
@@ -32,7 +32,7 @@ func (c *Calls) SaveCheckpoint(ctx context.Context, q *waystationv1.SaveCheckpoi
 	}
 	repo, err := c.resolve(ctx, q.GetRepoId())
 	if err == nil {
-		err = c.enableLevel(ctx, wire.LevelState, "a checkpoint")
+		err = c.enableLevel(ctx, feature.Checkpoints, "a checkpoint")
 	}
 	if err != nil {
 		return nil, err

@@ -8,6 +8,7 @@ import (
 
 	"github.com/waystation/waystation/actors"
 	"github.com/waystation/waystation/actors/refuse"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/fifoqueue"
 	"github.com/waystation/waystation/internal/protocol/reponame"
 	"github.com/waystation/waystation/internal/protocol/wire"
@@ -17,7 +18,7 @@ import (
 // Levels is an optional interface of a Cluster. It handles the features that nodes with an older version lack.
 type Levels interface {
 	// EnableLevel returns once the cluster is at the feature level. A refusal names the feature that needs the level.
-	EnableLevel(ctx context.Context, level uint32, feature string) error
+	EnableLevel(ctx context.Context, level uint32, what string) error
 	// CheckNextSupport fails while a node runs a version that would ignore the follow-up packets in a settlement. It does not block.
 	CheckNextSupport() error
 }
@@ -48,9 +49,9 @@ func needsForgetting(p *wire.Packet) bool { return p.ForgetIdle || wire.IsIDWind
 func isInWideQueue(p *wire.Packet) bool { return len(fifoqueue.WidePrefix(p.Repo)) > 0 }
 
 // enableLevel is Levels.EnableLevel, with an error that a client can be sent.
-func (c *Calls) enableLevel(ctx context.Context, level uint32, feature string) error {
+func (c *Calls) enableLevel(ctx context.Context, level uint32, what string) error {
 	if levels, ok := c.cluster.(Levels); ok {
-		if err := levels.EnableLevel(ctx, level, feature); err != nil {
+		if err := levels.EnableLevel(ctx, level, what); err != nil {
 			return refuse.OrUnavailable(err)
 		}
 	}
@@ -58,12 +59,12 @@ func (c *Calls) enableLevel(ctx context.Context, level uint32, feature string) e
 }
 
 func (c *Calls) completePackets(ctx context.Context, f *actors.Frame, sink actors.Sink) bool {
-	enable := sync.OnceValue(func() error { return c.enableLevel(ctx, wire.LevelCostly, "an unordered packet") })
-	enableForgetting := sync.OnceValue(func() error { return c.enableLevel(ctx, wire.LevelQueues, "a packet with id_window or forget_idle") })
+	enable := sync.OnceValue(func() error { return c.enableLevel(ctx, feature.Unordered, "an unordered packet") })
+	enableForgetting := sync.OnceValue(func() error { return c.enableLevel(ctx, feature.Queues, "a packet with id_window or forget_idle") })
 	enableWide := sync.OnceValue(func() error {
-		return c.enableLevel(ctx, fifoqueue.Level, "a message of a FIFO queue with DeduplicationScope=queue")
+		return c.enableLevel(ctx, feature.QueueIDs, "a message of a FIFO queue with DeduplicationScope=queue")
 	})
-	enableTimers := sync.OnceValue(func() error { return c.enableLevel(ctx, wire.LevelState, "a timer") })
+	enableTimers := sync.OnceValue(func() error { return c.enableLevel(ctx, feature.Timers, "a timer") })
 	return FilterFrame(f, sink, func(p *wire.Packet) *refuse.Refusal {
 		if wire.IsSendProducer(p.Producer) {
 			if c.forPeers {

@@ -9,7 +9,7 @@ import (
 
 	"github.com/waystation/waystation/actors"
 	"github.com/waystation/waystation/actors/delivery"
-	"github.com/waystation/waystation/internal/protocol/wire"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/node/internal/access"
 )
 
@@ -46,7 +46,7 @@ func (c *Calls) admitNext(ctx context.Context, x *delivery.Settlement, deadline 
 		return err
 	}
 	if x.NeedsStateLevel() {
-		if err := c.enableLevel(ctx, wire.LevelState, "a settlement with timers, sends or more than 16 next packets"); err != nil {
+		if err := c.enableLevel(ctx, feature.Sends, "a settlement with timers, sends or more than 16 next packets"); err != nil {
 			return err
 		}
 	}

@@ -9,7 +9,7 @@ import (
 
 	"github.com/waystation/waystation/actors/delivery"
 	"github.com/waystation/waystation/actors/repository"
-	"github.com/waystation/waystation/internal/protocol/wire"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
@@ -73,7 +73,7 @@ func (c *Calls) enableLengths(ctx context.Context, list []delivery.LeaseRef) err
 	if c.forPeers || !slices.ContainsFunc(list, hasLength) {
 		return nil
 	}
-	return c.enableLevel(ctx, wire.LevelQueues, "a renewal with a length")
+	return c.enableLevel(ctx, feature.Queues, "a renewal with a length")
 }
 
 // admitRenewals refuses the renewals with a length if the cluster cannot support them, and returns the others.

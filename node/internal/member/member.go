@@ -17,6 +17,7 @@ import (
 	"github.com/waystation/waystation/cluster/identity"
 	"github.com/waystation/waystation/cluster/meta"
 	"github.com/waystation/waystation/cluster/transport"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/node/internal/member/peers"
 )
 
@@ -103,7 +104,7 @@ var errStarting = errors.New("the node is starting")
 
 // featureLevel is the lowest level that this build supports. Nodes use it until they know their
 // cluster's level.
-const featureLevel = meta.FeatureFirst
+const featureLevel = feature.First
 
 // newServer creates a gRPC server for the peer port.
 func (m *Member) newServer() *grpc.Server {

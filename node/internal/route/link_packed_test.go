@@ -7,15 +7,15 @@ import (
 	"time"
 
 	"github.com/waystation/waystation/actors"
-	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/internal/protocol/codec"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/wire"
 	"github.com/waystation/waystation/internal/testkit"
 )
 
 // Two large packets would fit into one frame only while compressed. The node must still limit a forwarded frame by their full size.
 func TestPackedPacketsAreForwardedAsTheyAreOnceEveryNodeAcceptsThem(t *testing.T) {
-	for _, level := range []uint32{repository.LevelPacked - 1, repository.LevelPacked} {
+	for _, level := range []uint32{feature.Packed - 1, feature.Packed} {
 		withStubs(t, func(t *testing.T, c *stubCluster) {
 			c.level = level
 			calls := c.rawPeers()
@@ -25,7 +25,7 @@ func TestPackedPacketsAreForwardedAsTheyAreOnceEveryNodeAcceptsThem(t *testing.T
 			c.r.Offer(&actors.Frame{Packets: []wire.Packet{p, p}}, &resultRecorder{})
 			elapse(time.Millisecond)
 			want := p.Raw
-			if level == repository.LevelPacked {
+			if level == feature.Packed {
 				want = p.Packed
 			}
 			var frame codec.PublishFrame

@@ -7,6 +7,7 @@ import (
 	"github.com/waystation/waystation/actors"
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/wire"
 	"github.com/waystation/waystation/internal/testkit"
 	resolver "github.com/waystation/waystation/node/internal/route/naming"
@@ -43,7 +44,7 @@ func (n *testNode) spell(t *testing.T, names *resolver.Names, repo, producer str
 // sent.
 func TestTwoSpellingsLoseNothing(t *testing.T) {
 	c := newThreeNodes(t, nil)
-	c.level(1, repository.LevelCorrected)
+	c.level(1, feature.NameRules)
 	seen := map[repository.Seq]string{}
 	for round := range 3 {
 		for i := range uint64(6) {
@@ -74,7 +75,7 @@ func TestTwoSpellingsLoseNothing(t *testing.T) {
 // there is no such repository, the composed name is used from then on.
 func TestSpellingsThroughAnUpdate(t *testing.T) {
 	c := newThreeNodes(t, nil)
-	c.level(1, repository.LevelCorrected-1)
+	c.level(1, feature.NameRules-1)
 	var names []*resolver.Names
 	for _, n := range c.nodes {
 		names = append(names, resolver.New(n.router.Spelling, 512))
@@ -88,7 +89,7 @@ func TestSpellingsThroughAnUpdate(t *testing.T) {
 	if spelling, err := c.nodes[0].router.Spelling(t.Context(), other); spelling != repository.SpellingOpen || err != nil {
 		t.Errorf("before: %d, %v", spelling, err)
 	}
-	c.level(2, repository.LevelCorrected)
+	c.level(2, feature.NameRules)
 	for at, n := range c.nodes {
 		for _, repo := range []string{decomposed, "acme/api\n", " acme/api "} {
 			if a := n.spell(t, names[at], repo, "p", 1); a.code() != "OK" || a.seq != 1 || !a.duplicate || a.repo != repo {
@@ -114,7 +115,7 @@ func TestSpellingsThroughAnUpdate(t *testing.T) {
 // repository.
 func TestNobodyMakesASpelling(t *testing.T) {
 	c := newThreeNodes(t, nil)
-	c.level(1, repository.LevelCorrected)
+	c.level(1, feature.NameRules)
 	for _, n := range c.nodes {
 		a := n.publish(t, wire.PacketFields{RepoID: decomposed, Producer: "p", Epoch: 1, Sequence: 1})[0]
 		if a.code() != refuse.CodeUnavailable || !a.refusal.Retriable() {

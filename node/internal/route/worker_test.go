@@ -8,6 +8,7 @@ import (
 
 	"github.com/waystation/waystation/actors/delivery"
 	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/wire"
 	"github.com/waystation/waystation/internal/testkit"
 )
@@ -258,7 +259,7 @@ func TestRetryAndDeadEndTheirLease(t *testing.T) {
 func TestRetryAfterOnAnyNode(t *testing.T) {
 	const hourMs = 60 * 60 * 1000
 	c := newThreeNodes(t, nil)
-	c.level(1, repository.LevelUncharged)
+	c.level(1, feature.Uncharged)
 	total := c.send(1, 1)
 	w := c.worker(0, "w", total)
 	w.fill(total)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/waystation/waystation/cluster/identity"
 	"github.com/waystation/waystation/cluster/meta"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/node/internal/admin"
 )
 
@@ -41,7 +42,7 @@ func (s auditStore) self() identity.NodeID { return s.host.node().stores.id.Node
 // after any change.
 func (s auditStore) Enabled() bool {
 	v := s.host.View()
-	return v != nil && v.Cluster.FeatureLevel >= meta.FeatureKeys
+	return v != nil && v.Cluster.FeatureLevel >= feature.Keys
 }
 
 // Append implements audit.Store.

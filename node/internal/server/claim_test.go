@@ -19,6 +19,7 @@ import (
 	"github.com/waystation/waystation/cluster/identity"
 	"github.com/waystation/waystation/cluster/meta"
 	"github.com/waystation/waystation/cluster/transport"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
 	"github.com/waystation/waystation/internal/testkit"
 	"github.com/waystation/waystation/node/config"
@@ -93,7 +94,7 @@ func (x *fakePeer) connects(boot uint64) (why error) {
 	to := identity.NodeID(info.GetNodeId())
 	c := transport.DefaultConfig()
 	c.Self, c.Boot, c.Life, c.Name, c.Cluster = x.of.id, boot, 1, x.of.name, x.of.cluster
-	c.Feature, c.Format, c.TLS, c.Listener = meta.FeatureFirst, x.of.format, x.tls, l
+	c.Feature, c.Format, c.TLS, c.Listener = feature.First, x.of.format, x.tls, l
 	c.Address = func(identity.NodeID) (string, bool) { return x.first.Addresses.Peer, true }
 	c.Resolve = func(storage.RaftGroupID, storage.ReplicaID) (identity.NodeID, bool) { return to, true }
 	c.Receive = func(storage.RaftGroupID, []*pb.Message) {}

@@ -17,6 +17,7 @@ import (
 	"github.com/waystation/waystation/internal/cadence"
 	"github.com/waystation/waystation/internal/host"
 	"github.com/waystation/waystation/internal/protocol/codec"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	"github.com/waystation/waystation/node/backup/copies"
 	"github.com/waystation/waystation/node/internal/admin"
@@ -43,7 +44,7 @@ func (n *node) startEngine(b *member.Membership, in *instance) (err error) {
 	c.SpareBytes, c.OnTimedCheck = n.disk.spillAllowance, n.reclaimInBackground
 	c.Transport, c.Logger, c.Registerer = n.member.Transport(), n.logger, in.registry
 	// Below this level, the node must be able to return to a version that does not know detached entries.
-	c.MayDetach = func() bool { return n.meta.View().Cluster.FeatureLevel >= meta.FeatureCombined }
+	c.MayDetach = func() bool { return n.meta.View().Cluster.FeatureLevel >= feature.DetachedEntries }
 	c.Zone, c.ReplicaDiskFull, c.ReserveForSnapshot = n.member.ZoneOfReplica, n.member.ReplicaDiskFull, n.disk.reserveForSnapshot
 	c.PartitionNumber = func(g storage.RaftGroupID) int { return n.meta.View().Cluster.PartitionNumber(g) }
 	in.resources.configureEngine(&c, int(b.Partitions)+int(n.meta.View().Cluster.Splits)+1)

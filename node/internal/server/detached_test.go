@@ -14,7 +14,7 @@ import (
 
 	"google.golang.org/grpc"
 
-	"github.com/waystation/waystation/cluster/meta"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/testkit"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 	"github.com/waystation/waystation/node/backup"
@@ -257,7 +257,7 @@ func TestNothingIsDetachedBeforeTheUpgrade(t *testing.T) {
 		f.fill(3*smallLogBytes, b)
 		testkit.Equal(t, "format after the upgrade", f.folder().logFormat(), "waystation log 3")
 		f.settleAll(b)
-	}, withSmallLog, func(in *instance) { in.hooks.FeatureLevel = meta.FeatureCombined - 1 })
+	}, withSmallLog, func(in *instance) { in.hooks.FeatureLevel = feature.DetachedEntries - 1 })
 }
 
 // A compaction cannot free dead letters, and is not repeated for a while. That must not delay it after they are discarded.

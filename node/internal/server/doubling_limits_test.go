@@ -13,6 +13,7 @@ import (
 
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/cluster/meta"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/testkit"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 	"github.com/waystation/waystation/node/config"
@@ -68,7 +69,7 @@ func TestDryRunWarnsOfADoublingAtAReleasedLevel(t *testing.T) {
 	withTimedFixture(t, func(t *testing.T, f *fixture) {
 		wantParts(t, fmt.Sprint(f.postOK(doublePath, `{"dry_run":true}`)["warning"]), "dead letters", "--retention-bytes", "upgrade --yes")
 		wantParts(t, fmt.Sprint(f.postOK("/v1/partitions/auto", `{"max":4}`)["warning"]), "dead letters", "upgrade --yes")
-	}, withRetentionBytes, func(in *instance) { in.hooks.FeatureLevel = repository.LevelQueues })
+	}, withRetentionBytes, func(in *instance) { in.hooks.FeatureLevel = feature.Queues })
 }
 
 // linklessDisk refuses hard links, as Linux does on exFAT and many network file systems.

@@ -17,6 +17,7 @@ import (
 
 	"github.com/waystation/waystation/cluster/meta"
 	"github.com/waystation/waystation/internal/protocol/apikey"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/testkit"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 	"github.com/waystation/waystation/node/config"
@@ -35,7 +36,7 @@ func TestUpdateWhileTheStateCannotBeMarked(t *testing.T) {
 		testkit.NoError(t, err)
 		return strings.TrimSpace(string(text))
 	}
-	n := startWith(t, dir, server.Hooks{FeatureLevel: meta.FeatureFirst})
+	n := startWith(t, dir, server.Hooks{FeatureLevel: feature.First})
 	testkit.NoError(t, testkit.ErrorOf(n.startAt("g", "earliest")))
 	n.stop()
 	before := format()
@@ -53,7 +54,7 @@ func TestUpdateWhileTheStateCannotBeMarked(t *testing.T) {
 	if got := n.pullNow("g"); len(got) != 1 {
 		t.Errorf("pulled %v", got)
 	}
-	if _, err := n.rpc.UpgradeCluster(t.Context(), &waystationv1.UpgradeClusterRequest{}); err == nil || refused.Load() == 0 || n.describe().GetFeatureLevel() != meta.FeatureFirst {
+	if _, err := n.rpc.UpgradeCluster(t.Context(), &waystationv1.UpgradeClusterRequest{}); err == nil || refused.Load() == 0 || n.describe().GetFeatureLevel() != feature.First {
 		t.Errorf("upgrade without the mark: %v", err)
 	}
 	if now := format(); now != before {
@@ -78,7 +79,7 @@ func TestUpdateKeepsTheWayBackUntilTheUpgrade(t *testing.T) {
 		}
 		return all
 	}
-	startWith(t, dirs[0], server.Hooks{FeatureLevel: meta.FeatureWorkerRate}).stop()
+	startWith(t, dirs[0], server.Hooks{FeatureLevel: feature.WorkerRate}).stop()
 	first := start(t, dirs[0])
 	second, third := start(t, dirs[1], joining(first, "second")), start(t, dirs[2], joining(first, "third"))
 	await(t, "three voters", func() bool { return replicated(first.describe(), 3) && first.describe().GetMoving() == "" })
@@ -113,7 +114,7 @@ func TestUpdateKeepsTheWayBackUntilTheUpgrade(t *testing.T) {
 func TestUpgradeNamesOlderNodesAndThenKeepsThemOut(t *testing.T) {
 	t.Parallel()
 	dir := dataDir(t)
-	startWith(t, dir, server.Hooks{FeatureLevel: meta.FeatureFirst}).stop()
+	startWith(t, dir, server.Hooks{FeatureLevel: feature.First}).stop()
 	n := start(t, dir)
 	join := olderNodes(t, n)
 	testkit.NoError(t, join(1, "older"))
@@ -132,7 +133,7 @@ func TestUpgradeNamesOlderNodesAndThenKeepsThemOut(t *testing.T) {
 func TestRequestsWithoutEffectKeepTheWayBack(t *testing.T) {
 	t.Parallel()
 	dir := dataDir(t)
-	startWith(t, dir, server.Hooks{FeatureLevel: meta.FeatureWorkerRecords}).stop()
+	startWith(t, dir, server.Hooks{FeatureLevel: feature.WorkerRecords}).stop()
 	n := start(t, dir)
 	n.publish("acme/api", "x", "Waystation-Packet-Id", "settled")
 	(&eraseCluster{t: t, nodes: [3]*node{n}}).settle(&waystationv1.Settlement{Outcome: waystationv1.Outcome_DONE})
@@ -154,12 +155,12 @@ func TestRequestsWithoutEffectKeepTheWayBack(t *testing.T) {
 		{"GET", "/v1/repos", "", http.StatusOK},
 	} {
 		var answer map[string]any
-		if status := n.http(x.method, x.path, x.body, &answer); status != x.want || n.describe().GetFeatureLevel() != meta.FeatureWorkerRecords {
+		if status := n.http(x.method, x.path, x.body, &answer); status != x.want || n.describe().GetFeatureLevel() != feature.WorkerRecords {
 			t.Fatalf("%s %s: status %d, level %d: %v", x.method, x.path, status, n.describe().GetFeatureLevel(), answer)
 		}
 	}
 	n.publish("acme/api", "x", "Waystation-Packet-Id", "waiting")
-	if status := n.http("DELETE", "/v1/repos/acme/api/packets/waiting", "", nil); status != http.StatusOK || n.describe().GetFeatureLevel() != meta.FeatureManaged {
+	if status := n.http("DELETE", "/v1/repos/acme/api/packets/waiting", "", nil); status != http.StatusOK || n.describe().GetFeatureLevel() != feature.Managed {
 		t.Errorf("a cancel with an effect: status %d, level %d", status, n.describe().GetFeatureLevel())
 	}
 }
@@ -187,7 +188,7 @@ func (n *node) tablesOfFormat11() (format string, used bool) {
 func TestLevel8StaysWithoutAKeyOrALimit(t *testing.T) {
 	t.Parallel()
 	dir, file := dataDir(t), filepath.Join(t.TempDir(), "audit")
-	startWith(t, dir, server.Hooks{FeatureLevel: meta.FeatureManaged}).stop()
+	startWith(t, dir, server.Hooks{FeatureLevel: feature.Managed}).stop()
 	h := keyHolder{t: t, n: start(t, dir, func(c *config.Config) { c.Security.AuditFile = file })}
 	h.mustHTTP("POST /v1/groups", `{"name":"ci"}`, nil)
 	h.mustHTTP("POST /v1/namespaces", `{"name":"acme"}`, nil)
@@ -200,7 +201,7 @@ func TestLevel8StaysWithoutAKeyOrALimit(t *testing.T) {
 		return strings.Contains(string(text), "namespace delete") && strings.Contains(string(text), "unknown_key")
 	})
 	level := h.n.describe().GetFeatureLevel()
-	if format, used := h.n.tablesOfFormat11(); level != meta.FeatureManaged || format != "10" || used {
+	if format, used := h.n.tablesOfFormat11(); level != feature.Managed || format != "10" || used {
 		t.Errorf("level %d, format %s, new records %t", level, format, used)
 	}
 }
@@ -209,12 +210,12 @@ func TestKeyLimitAndUpgradeRaiseLevelManaged(t *testing.T) {
 	t.Parallel()
 	for _, action := range []string{"key create", "namespace set", "upgrade"} {
 		dir, file := dataDir(t), ""
-		startWith(t, dir, server.Hooks{FeatureLevel: meta.FeatureManaged}).stop()
+		startWith(t, dir, server.Hooks{FeatureLevel: feature.Managed}).stop()
 		if action == "key create" {
 			file = keyFile(t, apikey.New())
 		}
 		h := keyHolder{t: t, n: start(t, dir, func(c *config.Config) { c.Security.AdminKeyFile = file })}
-		level := uint32(meta.FeatureKeys)
+		level := uint32(feature.Keys)
 		switch action {
 		case "namespace set":
 			h.mustHTTP("POST /v1/namespaces/default", `{"limits":{"connections":50}}`, nil)
@@ -234,7 +235,7 @@ func TestKeyLimitAndUpgradeRaiseLevelManaged(t *testing.T) {
 // that node would stop at the new command.
 func TestUnchargedWaitsForAllNodes(t *testing.T) {
 	t.Parallel()
-	for level, want := range map[uint32]int{meta.FeatureCorrected: 2, meta.FeatureUncharged: 1} {
+	for level, want := range map[uint32]int{feature.StoredLevel: 2, feature.Uncharged: 1} {
 		n := startWith(t, dataDir(t), server.Hooks{FeatureLevel: level})
 		n.must("POST /v1/groups", `{"name":"g","backoff_base":"1ms","backoff_max":"1ms"}`, nil)
 		n.publish("a", "x")

@@ -4,7 +4,7 @@ import (
 	"log/slog"
 	"sync"
 
-	"github.com/waystation/waystation/cluster/meta"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/storage"
 )
 
@@ -19,20 +19,14 @@ type folderMark struct {
 func (n *node) markDataFolder(level uint32) error {
 	n.folderMark.Lock()
 	defer n.folderMark.Unlock()
-	if level < meta.FeatureCorrected || level <= n.folderMark.level {
+	if level < feature.StoredLevel || level <= n.folderMark.level {
 		return nil
 	}
-	if err := n.stores.markFormat(stateFormatOf(level)); err != nil {
+	if err := n.stores.markFormat(storage.StateFormatOf(level)); err != nil {
 		return err
 	}
 	n.folderMark.level = level
 	return nil
-}
-
-// stateFormatOf returns the state format that came with a feature level from meta.FeatureCorrected
-// on. Each of these levels has its own.
-func stateFormatOf(level uint32) int {
-	return storage.StateFormat + 1 + int(level) - meta.FeatureCorrected
 }
 
 // markAtStart records the feature level in the data folder, so that older versions refuse to open it. This matters if the node is about to

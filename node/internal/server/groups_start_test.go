@@ -7,6 +7,7 @@ import (
 
 	"github.com/waystation/waystation/cluster/identity"
 	"github.com/waystation/waystation/cluster/meta"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
 	"github.com/waystation/waystation/internal/testkit"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
@@ -86,7 +87,7 @@ func TestNewSettingsWaitForOlderNodes(t *testing.T) {
 	for field, settings := range map[string]*waystationv1.GroupSettings{
 		"start": {Start: new("2026-12-01T08:00:00Z")}, "worker_rate": {WorkerRate: new(uint32(100))},
 	} {
-		n := startWith(t, dataDir(t), server.Hooks{FeatureLevel: meta.FeatureFirst})
+		n := startWith(t, dataDir(t), server.Hooks{FeatureLevel: feature.First})
 		join := olderNodes(t, n)
 		testkit.NoError(t, join(1, "older"))
 		testkit.NoError(t, testkit.ErrorOf(n.startAt("g", "latest")))

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/waystation/waystation/client"
-	"github.com/waystation/waystation/cluster/meta"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/testkit"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
@@ -66,7 +66,7 @@ func TestHoldOfAnEarlierLevelEndsAfterTheUpgrade(t *testing.T) {
 		testkit.Equal(t, "answer", f.resume(), "map[hold_ended:true pause_ended:false]")
 		f.shutDown()
 		testkit.Equal(t, "packets after a restart", f.startAgain().leaseAll(), 3)
-	}, func(in *instance) { in.hooks.FeatureLevel = meta.FeaturePacked })
+	}, func(in *instance) { in.hooks.FeatureLevel = feature.Packed })
 }
 
 func TestFindingKeepsNamingTheHoldOrLimit(t *testing.T) {

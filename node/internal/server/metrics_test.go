@@ -15,6 +15,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/waystation/waystation/cluster/meta"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/testkit"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 	"github.com/waystation/waystation/node/config"
@@ -81,11 +82,11 @@ func TestEveryNamespaceHasTheSeriesOfDefault(t *testing.T) {
 
 func TestNodeReportsItsBuildAndResources(t *testing.T) {
 	t.Parallel()
-	f := startFixture(t, func(in *instance) { in.hooks.FeatureLevel = meta.FeatureKeys - 1 })
+	f := startFixture(t, func(in *instance) { in.hooks.FeatureLevel = feature.Keys - 1 })
 	f.wantMetrics(fmt.Sprintf(`waystation_build_info{commit=%q,feature_level="%d",go_version=%q,version=%q} 1`,
 		config.Commit(), meta.Supported().Max, runtime.Version(), config.Version()))
 	testkit.Equal(t, "budget", f.series("waystation_server_memory_budget_bytes"), 256*mib)
-	testkit.Equal(t, "feature level", f.series("waystation_cluster_feature_level"), meta.FeatureKeys-1)
+	testkit.Equal(t, "feature level", f.series("waystation_cluster_feature_level"), feature.Keys-1)
 	work := f.engine.Work()
 	testkit.Equal(t, "the engine has counted its start", work.LogWrites > 0 && work.LogBytes > 0, true)
 	if runtime.GOOS != "linux" {

@@ -15,6 +15,7 @@ import (
 	"github.com/waystation/waystation/actors/delivery"
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/cluster/meta"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	"github.com/waystation/waystation/internal/testkit"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
@@ -127,22 +128,22 @@ func TestNamespaceRaisesTheLevelOnlyWhenItIsStored(t *testing.T) {
 			wantStatus(t, f.setNamespace("default", fields), codes.InvalidArgument, field)
 		}
 		testkit.Equal(t, "listing", f.get("/v1/namespaces").Body.String(), `{"namespaces":[{"name":"default","version":1}],"cursor":""}`+"\n")
-		testkit.Equal(t, "level", f.meta.View().Cluster.FeatureLevel, meta.FeatureWorkerRecords)
+		testkit.Equal(t, "level", f.meta.View().Cluster.FeatureLevel, feature.WorkerRecords)
 		testkit.NoError(t, f.setNamespace("default", `"keep":"60s"`))
 		f.eachPartition("level and keep", "8 60000", func(m *repository.View) string {
 			_, l, _ := m.Namespace(namespace.Default)
 			return fmt.Sprint(m.Config().FeatureLevel, l.KeepMs)
 		})
-	}, func(in *instance) { in.hooks.FeatureLevel = meta.FeatureWorkerRecords })
+	}, func(in *instance) { in.hooks.FeatureLevel = feature.WorkerRecords })
 }
 
 func TestPartitionReachesTheLevelBeforeItGetsANamespace(t *testing.T) {
 	withTimedFixture(t, func(t *testing.T, f *fixture) {
-		testkit.NoError(t, f.calls.RaiseFeature(f.ctx, meta.FeatureManaged))
+		testkit.NoError(t, f.calls.RaiseFeature(f.ctx, feature.Managed))
 		f.recordNamespace("a")
 		advance(time.Second)
 		f.eachPartition("level, namespaces and groups", "8 1 1", func(m *repository.View) string { return fmt.Sprint(m.Config().FeatureLevel, " ", catalogSize(m)) })
-	}, func(in *instance) { in.hooks.FeatureLevel = meta.FeatureWorkerRecords })
+	}, func(in *instance) { in.hooks.FeatureLevel = feature.WorkerRecords })
 }
 
 func TestNamespacesOverHTTP(t *testing.T) {

@@ -8,7 +8,7 @@ import (
 
 	"google.golang.org/grpc/codes"
 
-	"github.com/waystation/waystation/cluster/meta"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/wire"
 	"github.com/waystation/waystation/internal/testkit"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
@@ -229,7 +229,7 @@ func TestNextStepNeedsTheRightToPublish(t *testing.T) {
 
 func TestSettlementsBelowTheFeatureLevel(t *testing.T) {
 	t.Parallel()
-	h := keyHolder{t: t, n: startWith(t, dataDir(t), server.Hooks{FeatureLevel: meta.FeatureCostly - 1})}
+	h := keyHolder{t: t, n: startWith(t, dataDir(t), server.Hooks{FeatureLevel: feature.NextPackets - 1})}
 	h.n.publish("r", "push")
 	d := h.pullOne("ci")
 	if e := h.settleWith("ci", d, doneWithNext).GetError(); !strings.Contains(e.GetMessage(), "waystation upgrade") {
@@ -237,8 +237,8 @@ func TestSettlementsBelowTheFeatureLevel(t *testing.T) {
 	}
 	h.settleWith("ci", d, `"outcome":"RETRY","hold_group":true,"cost":5`)
 	testkit.Equal(t, "attempt after a hold", h.pullOne("ci").GetAttempt(), 1)
-	testkit.Equal(t, "level", h.n.describe().GetFeatureLevel(), meta.FeatureCostly-1)
+	testkit.Equal(t, "level", h.n.describe().GetFeatureLevel(), feature.NextPackets-1)
 
 	status := h.n.resend("POST", "/v1/repos/q/packets", "x", nil, "Waystation-Unordered", "true")
-	testkit.Prints(t, "an unordered packet raises the level", fmt.Sprint(http.StatusOK, meta.FeatureCostly), status, h.n.describe().GetFeatureLevel())
+	testkit.Prints(t, "an unordered packet raises the level", fmt.Sprint(http.StatusOK, feature.NextPackets), status, h.n.describe().GetFeatureLevel())
 }

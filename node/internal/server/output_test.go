@@ -10,7 +10,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/waystation/waystation/cluster/meta"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/wire"
 	"github.com/waystation/waystation/internal/testkit"
 	"github.com/waystation/waystation/node/internal/server"
@@ -282,7 +282,7 @@ func TestLiveOutputContinuesAfterADrain(t *testing.T) {
 func TestLiveOutputNeedsItsLevel(t *testing.T) {
 	t.Parallel()
 	dir := dataDir(t)
-	startWith(t, dir, server.Hooks{FeatureLevel: meta.FeatureCostly - 1}).stop()
+	startWith(t, dir, server.Hooks{FeatureLevel: feature.LiveOutput - 1}).stop()
 	n := start(t, dir)
 	c := newOutputCase(t, [3]*node{n, n, n}, "ci", "")
 	n.publish("ci", "second")

@@ -15,7 +15,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/waystation/waystation/cluster/meta"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/wire"
 	"github.com/waystation/waystation/internal/testkit"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
@@ -174,7 +174,7 @@ func TestPacketsThatASenderPackedAreRenamedAndErased(t *testing.T) {
 func TestNothingIsCompressedBeforeTheUpgradeOrIfTurnedOff(t *testing.T) {
 	t.Parallel()
 	dir := dataDir(t)
-	startWith(t, dir, server.Hooks{FeatureLevel: meta.FeaturePacked - 1}).stop()
+	startWith(t, dir, server.Hooks{FeatureLevel: feature.Packed - 1}).stop()
 	n := start(t, dir)
 	n.publishSource("acme/api", 1)
 	testkit.Equal(t, "saved before the upgrade", n.number(savedBytes), 0)
@@ -193,7 +193,7 @@ func TestNothingIsCompressedBeforeTheUpgradeOrIfTurnedOff(t *testing.T) {
 func TestEarlierVersionsCanRestoreOnlyBackupsFromBeforeTheUpgrade(t *testing.T) {
 	t.Parallel()
 	dir := dataDir(t)
-	startWith(t, dir, server.Hooks{FeatureLevel: meta.FeaturePacked - 1}).stop()
+	startWith(t, dir, server.Hooks{FeatureLevel: feature.Packed - 1}).stop()
 	n := start(t, dir)
 	formats := func() (list []uint32) {
 		for group := range uint32(2) { // raft group 0 is meta, and raft group 1 is a partition
@@ -208,7 +208,7 @@ func TestEarlierVersionsCanRestoreOnlyBackupsFromBeforeTheUpgrade(t *testing.T) 
 	}
 	testkit.Equal(t, "before", formats(), []uint32{storage.StateFormat, storage.StateFormat})
 	testkit.Must(n.rpc.UpgradeCluster(t.Context(), &waystationv1.UpgradeClusterRequest{}))
-	testkit.Equal(t, "after", formats(), []uint32{storage.WithdrawnStateFormat, storage.WithdrawnStateFormat})
+	testkit.Equal(t, "after", formats(), []uint32{21, 21})
 }
 
 // Packets are stored compressed. Their kind, metadata and cost must still apply, also to a group that is created after them.

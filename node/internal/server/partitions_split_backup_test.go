@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/waystation/waystation/cluster/meta"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/partition"
 	"github.com/waystation/waystation/internal/testkit"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
@@ -104,7 +105,7 @@ func TestVerifyAndBackupDuringADoubling(t *testing.T) {
 }
 
 func TestRestoreWithMorePartitions(t *testing.T) {
-	for _, level := range []uint32{meta.FeatureFirst, meta.FeatureCostly, meta.FeatureSplits} {
+	for _, level := range []uint32{feature.First, feature.ExactLimits, feature.Splits} {
 		withTimedFixture(t, func(t *testing.T, f *fixture) {
 			b := f.smallBacklog()
 			dir, r, err := restoreWith(t, f.backUp(func() {}), 8)

@@ -16,7 +16,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
 	"github.com/waystation/waystation/cluster"
-	"github.com/waystation/waystation/cluster/meta"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/testkit"
 	"github.com/waystation/waystation/node/config"
 	"github.com/waystation/waystation/storage"
@@ -64,9 +64,9 @@ func TestDataFolderIsMarkedAtTheStartFromTheCorrectedLevelOn(t *testing.T) {
 		})
 		return text
 	}
-	old := formatAtStart(meta.FeatureCorrected-1, false)
+	old := formatAtStart(feature.StoredLevel-1, false)
 	testkit.Equal(t, "unmarked: at the corrected level, on a full disk",
-		[]bool{bytes.Equal(formatAtStart(meta.FeatureCorrected, false), old), bytes.Equal(formatAtStart(meta.FeatureCorrected, true), old)}, []bool{false, true})
+		[]bool{bytes.Equal(formatAtStart(feature.StoredLevel, false), old), bytes.Equal(formatAtStart(feature.StoredLevel, true), old)}, []bool{false, true})
 }
 
 func TestStartingNodeAnswersProbesOnly(t *testing.T) {

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/waystation/waystation/cluster/meta"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/testkit"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
@@ -109,6 +109,6 @@ func TestTenantsPurgeKeepsTheLevelOfTheLastRelease(t *testing.T) {
 		c.send("acme/r0", 1)
 		testkit.Must(c.rpc.PurgeTenant(c.ctx, q))
 		testkit.Equal(t, "served", c.workFor(5*time.Second, always(succeed)), map[string]int{"acme": 1, "beta": 12})
-		testkit.Equal(t, "level", c.describe().GetFeatureLevel(), meta.FeatureProgress)
-	}, func(in *instance) { in.hooks.FeatureLevel = meta.FeatureProgress })
+		testkit.Equal(t, "level", c.describe().GetFeatureLevel(), feature.TenantHolds)
+	}, func(in *instance) { in.hooks.FeatureLevel = feature.TenantHolds })
 }

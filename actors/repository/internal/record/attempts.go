@@ -22,9 +22,9 @@ type Failure struct {
 	// Silent is true if the lease expired without a settlement.
 	Silent bool
 	Error  string
-	// Worker is the worker that held the lease. It is empty below LevelWorkerRecords.
+	// Worker is the worker that held the lease. It is empty below feature.WorkerRecords.
 	Worker Worker
-	// Blame is always BlamePacket below LevelProgress.
+	// Blame is always BlamePacket below feature.Blame.
 	Blame Blame
 }
 

@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/waystation/waystation/internal/decode"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 )
 
@@ -30,7 +31,7 @@ type Config struct {
 // DefaultConfig returns the documented default settings, at the level of a new cluster.
 func DefaultConfig() Config {
 	return Config{
-		Version: 1, FeatureLevel: LevelNewest,
+		Version: 1, FeatureLevel: feature.Newest,
 		DedupWindowMs: Hour, RetentionMs: 7 * Day, DeadRetentionMs: 30 * Day, ProducerIdleMs: 7 * Day,
 		BacklogPackets: 1_000_000, BacklogBytes: 1 << 30, ResultTTLMs: Hour, ProducerWindowItems: 1024,
 	}
@@ -47,7 +48,7 @@ func (c *Config) Append(b []byte) []byte {
 // Decode reads what Append wrote. Fields that an older build did not write keep their defaults.
 func (c *Config) Decode(b []byte) error {
 	*c = DefaultConfig()
-	c.FeatureLevel = LevelWorkerRecords // the same in every build, unlike the default
+	c.FeatureLevel = feature.WorkerRecords // the same in every build, unlike the default
 	d := decode.New(b)
 	for _, v := range c.fields() {
 		if !d.More() {

@@ -10,7 +10,7 @@ import (
 )
 
 // IDHash identifies a packet's id in records that can outlive both the payload and the id, so that an erase
-// by id finds these records. It is 0 for a packet without an id, and below LevelCombined.
+// by id finds these records. It is 0 for a packet without an id, and below feature.EraseByID.
 type IDHash uint64
 
 // HashID returns the hash of a packet's id.

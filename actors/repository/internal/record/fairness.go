@@ -10,7 +10,7 @@ import (
 	"github.com/waystation/waystation/internal/protocol/wire"
 )
 
-// Fairness holds the group settings that divide deliveries among tenants. They require LevelTenants. The leader
+// Fairness holds the group settings that divide deliveries among tenants. They require feature.Tenants. The leader
 // decides whose turn it is, and no delivery guarantee depends on that. Apply only records the tenant that a packet's
 // metadata names, because the leader would otherwise have to read every waiting packet.
 type Fairness struct {

@@ -26,7 +26,7 @@ type Lane struct {
 	InPlace         [Priorities]InPlaceRedrive
 	Taken           [Priorities]uint64 // counts of its records in the taken table
 
-	Worker   *Worker // the holder of the lease; nil if there is no lease, or it was granted below LevelWorkerRecords
+	Worker   *Worker // the holder of the lease; nil if there is no lease, or it was granted below feature.WorkerRecords
 	LeasedMs int64   // log time of the grant, if Worker is set
 
 	PriorityTurn byte // the position in the cycle that decides which priority is served first

@@ -71,7 +71,7 @@ func (r Resource) Need(cost uint64) uint64 {
 // Amount is a quantity of each resource.
 type Amount [Resources]uint64
 
-// Below LevelTenants an Amount had only its first four values, and a Loan had no Joins. These marks precede the longer
+// Below feature.Tenants an Amount had only its first four values, and a Loan had no Joins. These marks precede the longer
 // encodings. No counter reaches them.
 const longAmountMark, joinsMark = math.MaxUint64 - 1, math.MaxUint64 - 2
 

@@ -48,8 +48,8 @@ func (ns *Namespace) appendBuckets(b []byte) []byte {
 	return b
 }
 
-// These tag the last parts of a namespace's record. They require LevelQueues, loweredSection requires LevelProgress, and
-// heldSection LevelWithdrawn.
+// These tag the last parts of a namespace's record. They require feature.Queues, loweredSection requires feature.LoweredLimits, and
+// heldSection feature.State.
 const timedBucketsSection, idleNamesSection, loweredSection, heldSection = 1, 2, 3, 4
 
 // appendOptional appends the parts that most records omit.
@@ -144,7 +144,7 @@ func (c *PacketCounts) Packets() (n uint64) {
 // DiskUsage holds the bytes that count towards Limits.DiskBytes besides the retained packets.
 type DiskUsage struct {
 	// Dead is the size of the dead letters and redriven packets, counted once for each group. The default namespace
-	// starts counting only when it has settings and the partition has reached LevelInstantMarks.
+	// starts counting only when it has settings and the partition has reached feature.InstantMarks.
 	Dead      uint64
 	Elsewhere uint64 // the bytes that the other partitions last reported as stored, excluding spare bytes
 	Spare     SpareBytes

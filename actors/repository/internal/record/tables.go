@@ -78,7 +78,7 @@ const (
 	MetaNewRetention = 'r'
 	MetaForgottenSeq = 'u'
 	MetaFinishedSeq  = 'w'
-	MetaSealed       = 'z' // requires LevelSplits
+	MetaSealed       = 'z' // requires feature.Splits
 )
 
 // The kinds of record that refer to a payload.

@@ -23,7 +23,7 @@ func (h *TenantHold) Merge(other TenantHold) {
 	}
 }
 
-// Restraint is what stops a tenant apart from its limits. It requires LevelProgress.
+// Restraint is what stops a tenant apart from its limits. It requires feature.TenantHolds.
 type Restraint struct {
 	Hold   TenantHold
 	Paused bool // by an operator

@@ -8,20 +8,21 @@ import (
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/internal/decode"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/wire"
 )
 
 // Comparison identifies a background pass that supersedes outdated packets, so that Apply can ignore values read for another pass.
 type Comparison struct {
-	Index         uint64
-	By            string
-	LevelCombined bool // true if the values follow the rules of LevelCombined
+	Index   uint64
+	By      string
+	HasAges bool // true if the values follow the rules of feature.SupersedeByAge
 }
 
 // ComparisonOf identifies the group's current pass if that pass supersedes outdated packets. For a seek or a purge it returns zero.
 func (st *Partition) ComparisonOf(g *Group) Comparison {
 	if x := &g.Walk.Pending[0]; x.Kind == record.MarkCompare {
-		return Comparison{x.Index, g.Cfg.NewestBy, st.LevelCombined()}
+		return Comparison{x.Index, g.Cfg.NewestBy, st.Has(feature.SupersedeByAge)}
 	}
 	return Comparison{}
 }
@@ -43,7 +44,7 @@ func FindValue(p *wire.Packet, by string, levelCombined bool) (v FoundValue, ok 
 }
 
 func (v *FoundValue) append(b []byte, c Comparison) []byte {
-	if b = record.AppendBytes(append(b, v.Hash[:]...), v.Metadata); c.LevelCombined {
+	if b = record.AppendBytes(append(b, v.Hash[:]...), v.Metadata); c.HasAges {
 		b = record.AppendUvarints(b, v.Age.Cluster, v.Age.Seq)
 	}
 	return b
@@ -54,7 +55,7 @@ func readFoundValue(d *decode.Decoder, c Comparison) (v FoundValue) {
 	if v.Metadata.Decode(d.Bytes()) != nil {
 		d.Fail()
 	}
-	if c.LevelCombined {
+	if c.HasAges {
 		v.Age = record.ReadPlace(d)
 	}
 	return v
@@ -64,7 +65,7 @@ func readFoundValue(d *decode.Decoder, c Comparison) (v FoundValue) {
 func (s *KindSpan) AddValue(seq record.Seq, c Comparison, raw []byte) {
 	var p wire.Packet
 	_ = p.Parse(raw) // the packet was validated when it was published
-	if v, ok := FindValue(&p, c.By, c.LevelCombined); ok && raw != nil {
+	if v, ok := FindValue(&p, c.By, c.HasAges); ok && raw != nil {
 		s.Taken, s.Values = append(s.Taken, seq), append(s.Values, v)
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	"github.com/waystation/waystation/internal/protocol/wire"
 )
@@ -38,7 +39,7 @@ func (st *Partition) FindID(repo string, id []byte, now int64) (newest record.ID
 	h := HashKeySuffix(key[record.IDHashOffset:])
 	for i := st.bucketCount(ns) - 1; i >= 0; i-- {
 		b := st.bucketAt(ns, i)
-		if b == nil || !st.LevelManaged() && st.BucketExpired(b, st.LogTimeMs) || !b.MayContain(h) {
+		if b == nil || !st.Has(feature.Managed) && st.BucketExpired(b, st.LogTimeMs) || !b.MayContain(h) {
 			continue
 		}
 		x, ok, err := st.readID(b, key)
@@ -133,14 +134,14 @@ func (st *Partition) AllBuckets() []*DedupBucket {
 
 // IsRemembered reports whether an id that is stored outside the buckets is still within its dedup window, so that it counts as known.
 func (st *Partition) IsRemembered(r *Repo, x record.ID, now int64) bool {
-	return st.LevelInstantMarks() && x.AtMs+st.DedupWindowMs(r.ID) > now
+	return st.Has(feature.InstantMarks) && x.AtMs+st.DedupWindowMs(r.ID) > now
 }
 
 // findWaitingID looks up an id that is not within its dedup window. expired is its newest record in
 // the buckets; the sequence is 0 if there is none. A new id costs nothing here unless some repository
 // has waiting ids.
 func (st *Partition) findWaitingID(repo string, id []byte, expired record.ID, now int64) (x record.ID, found bool, err error) {
-	if !st.LevelManaged() || expired.Seq == 0 && st.Carry.Repos == 0 {
+	if !st.Has(feature.Managed) || expired.Seq == 0 && st.Carry.Repos == 0 {
 		return x, false, nil
 	}
 	r, _, err := st.findRepo([]byte(repo))
@@ -219,7 +220,7 @@ func (w *WaitCheck) ListRedriven() error {
 			}
 			for i := range list {
 				p := list[i].Packet()
-				if waits, _ := w.State.AfterMarks(g, w.R, l, priority, &p, true); waits || !w.State.LevelInstantMarks() {
+				if waits, _ := w.State.AfterMarks(g, w.R, l, priority, &p, true); waits || !w.State.Has(feature.InstantMarks) {
 					w.Redriven = append(w.Redriven, record.FirstSeq(p.RedriveOf, p.EarlierSeqs))
 				}
 			}
@@ -236,9 +237,9 @@ type DedupBucket struct {
 	Finished uint64 // the number of repositories finished into it since the Machine was loaded
 }
 
-// HashID returns the hash of a packet id for a new record, or 0 below LevelCombined.
+// HashID returns the hash of a packet id for a new record, or 0 below feature.EraseByID.
 func (st *Partition) HashID(id []byte) record.IDHash {
-	if !st.LevelCombined() {
+	if !st.Has(feature.EraseByID) {
 		return 0
 	}
 	return record.HashID(id)
@@ -253,4 +254,6 @@ func (st *Partition) KeysOfID(repo string, id []byte) [][]byte {
 	return keys
 }
 
-func (st *Partition) IsUnordered(r *Repo) bool { return wire.IsUnorderedRepo(r.ID) && st.LevelCostly() }
+func (st *Partition) IsUnordered(r *Repo) bool {
+	return wire.IsUnorderedRepo(r.ID) && st.Has(feature.Unordered)
+}

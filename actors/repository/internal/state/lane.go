@@ -4,6 +4,7 @@ import (
 	"cmp"
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
+	"github.com/waystation/waystation/internal/protocol/feature"
 )
 
 // Lane is a lane's stored record, plus fields that exist only in the cache.
@@ -28,9 +29,9 @@ func (l *Lane) LeaseCovers(priority record.Priority, seq record.Seq) bool {
 }
 
 // IsReturned reports whether the worker has given up a packet of the open lease, and keeps only earlier ones. Such a packet
-// may leave the lane while the lease continues. Below LevelWithdrawn the result is always false.
+// may leave the lane while the lease continues. Below feature.StableReturns the result is always false.
 func (st *Partition) IsReturned(l *Lane, seq record.Seq) bool {
-	return l.ReturnedFrom != 0 && seq >= l.ReturnedFrom && st.LevelWithdrawn()
+	return l.ReturnedFrom != 0 && seq >= l.ReturnedFrom && st.Has(feature.StableReturns)
 }
 
 // IsInFlight reports whether the lane's worker may be processing a waiting packet. To remove such a packet, revoke the lease first.

@@ -7,6 +7,7 @@ import (
 	"strconv"
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/wire"
 )
 
@@ -52,7 +53,7 @@ func (a *Allowance) Applies() bool { return a.Limit != record.Amount{} || a.Held
 
 // MayBeLimited reports whether a limit or a hold may apply to the group. It must be fast, because every grant calls it.
 func (st *Partition) MayBeLimited(g *Group) bool {
-	return (g.Cfg.HasLimits() || g.Account != nil) && st.LevelCostly()
+	return (g.Cfg.HasLimits() || g.Account != nil) && st.Has(feature.ExactLimits)
 }
 
 // noAccount stands for the account of a group that has none. It is never modified.
@@ -63,7 +64,7 @@ func (st *Partition) Allowance(g *Group, now int64) Allowance {
 	account := cmp.Or(g.Account, &noAccount)
 	hold, limits := account.Loan.Hold, g.Cfg.AllLimits()
 	a := Allowance{Pool: g.Cfg.Pool(), Share: account.Loan.Share(), Loan: account.Loan, Held: now < hold.UntilMs, OnePerLease: len(g.Cfg.TenantLimits) > 0}
-	if limits[record.ResourceTrials].Most = hold.Trials(); hold.Trials() > 0 && st.LevelProgress() {
+	if limits[record.ResourceTrials].Most = hold.Trials(); hold.Trials() > 0 && st.Has(feature.LateTrials) {
 		limits[record.ResourceTrials].Most += record.LateTrials(hold.UntilMs, now)
 	}
 	for i, limit := range limits {
@@ -114,9 +115,9 @@ func (g *Group) PoolMembers() []*Group {
 // TallyName returns the name of a tenant's tally. It has the namespace's prefix, by which a deleted namespace's expiry checks are found.
 func (g *Group) TallyName(tenant string) string { return g.Namespace.Cfg.ID.Qualify(tenant) }
 
-// DeliveredTenant returns the tenant that a worker is told. It is empty below LevelProgress, because a worker that knows the tenant relies on holding it.
+// DeliveredTenant returns the tenant that a worker is told. It is empty below feature.TenantHolds, because a worker that knows the tenant relies on holding it.
 func (st *Partition) DeliveredTenant(g *Group, r *Repo, l *Lane) string {
-	if !st.LevelProgress() || g.Cfg.FairBy == "" {
+	if !st.Has(feature.TenantHolds) || g.Cfg.FairBy == "" {
 		return ""
 	}
 	return cmp.Or(g.Cfg.ShownTenant(r.ID, l.Tenant), wire.UnnamedTenant) // otherwise the worker would hold the whole group for this tenant's failure

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
+	"github.com/waystation/waystation/internal/protocol/feature"
 )
 
 // PacketState is a packet's delivery state in a group.
@@ -76,7 +77,7 @@ func (st *Partition) publishedStatus(g *Group, r *Repo, l *Lane, x *PacketStatus
 	if stored && err == nil {
 		waits, err = st.WaitsFor(g, r, l, priority, x.Seq)
 	}
-	if err == nil && (waits || stored && (x.Seq <= l.Cursors[priority] || !l.ByKind || st.LevelCombined())) {
+	if err == nil && (waits || stored && (x.Seq <= l.Cursors[priority] || !l.ByKind || st.Has(feature.SeekDownwards))) {
 		err = st.storedStatus(g, r, l, priority, &h, waits, x)
 	}
 	switch {

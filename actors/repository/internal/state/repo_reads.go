@@ -209,5 +209,5 @@ const RecoveryIndexGap = 1 << 40
 // SeqFloor returns the value above which the entry with the given index assigns sequences. The
 // value is 0 at first, and rises with each recovery or restore (see RecoveryIndexGap). So a
 // sequence that lost replicas have assigned is never reused, even if only those replicas knew the
-// repository. meta.FeatureNumbers excludes builds that lack this rule from the cluster.
+// repository. feature.RaisedSeqs excludes builds that lack this rule from the cluster.
 func SeqFloor(index uint64) record.Seq { return record.Seq(index &^ (RecoveryIndexGap - 1)) }

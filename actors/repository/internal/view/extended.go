@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
+	"github.com/waystation/waystation/internal/protocol/feature"
 )
 
 // A packet is extended if it waits for a group whose time to live overrides the retention, as in a queue of SQS.
@@ -34,7 +35,7 @@ func (m *View) canSweepByBytes() bool {
 // extendedPackets counts the packets that the sweep by bytes must leave alone. A packet counts once for each group that extends it.
 func (m *View) extendedPackets() (n uint64) {
 	for g := range m.state.BusyGroups() {
-		if m.state.LevelProgress() && m.state.ExtendsRetention(g) {
+		if m.state.Has(feature.ExtendedRetention) && m.state.ExtendsRetention(g) {
 			n += m.unsettledTotal(g)
 		}
 	}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/actors/repository/internal/state"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	"github.com/waystation/waystation/internal/protocol/wire"
 )
@@ -251,7 +252,7 @@ func (m *View) CanEvict(repo []byte) (bool, error) {
 	}
 	defer m.state.Repos.Trim()
 	ns := m.state.NamespaceOf(r)
-	if !m.state.LevelManaged() || ns == nil || len(ns.Groups) == 0 {
+	if !m.state.Has(feature.Managed) || ns == nil || len(ns.Groups) == 0 {
 		return false, nil
 	}
 	e := m.state.NewEviction(ns, r)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/actors/repository/internal/state"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/storage"
 )
 
@@ -216,7 +217,7 @@ func (m *View) OpenGrant(id record.GroupID, repo []byte, res *GrantResult) (sess
 		return "", err
 	}
 	*res = GrantResult{
-		Code: state.OK, Token: l.Token, Priority: l.LeasePriority, AnyOrder: m.state.LevelQueues() && !g.Cfg.Stateful, Checkpoints: l.Checkpoints != nil,
+		Code: state.OK, Token: l.Token, Priority: l.LeasePriority, AnyOrder: m.state.Has(feature.Queues) && !g.Cfg.Stateful, Checkpoints: l.Checkpoints != nil,
 		EndMs: l.LeaseEndMs, RenewedMs: l.RenewedMs, LeftMs: l.LeaseLeftMs, Expired: l.Expired, ReturnedFrom: l.ReturnedFrom, Tenant: m.state.DeliveredTenant(g, r, l),
 	}
 	list, err := m.state.ListWaiting(g, r, l, l.LeasePriority, l.Cursors[l.LeasePriority], l.LeaseLast, state.MaxLimit)

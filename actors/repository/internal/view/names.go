@@ -7,6 +7,7 @@ import (
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/actors/repository/internal/state"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	"github.com/waystation/waystation/storage"
 )
@@ -95,7 +96,7 @@ func (m *View) FindIDIn(r *NamedRepo, id []byte, now int64) (seq record.Seq, err
 	return seq, err
 }
 
-// From LevelCorrected on, a new repository cannot have a name that package internal/protocol/reponame rejects. Apply
+// From feature.NameRules on, a new repository cannot have a name that package internal/protocol/reponame rejects. Apply
 // cannot check names, because the Unicode tables depend on the Go version. So the leader checks them, and sets
 // PublishPacket.RequireRepo on each packet with a rejected name. Apply accepts such a packet only for an existing
 // repository. Once the level is applied, the set of repositories with such names cannot grow. From then on, if a caller
@@ -129,4 +130,6 @@ func (m *View) Spelling(repo []byte) (Spelling, error) {
 // RestrictsNames reports whether the leader must set PublishPacket.RequireRepo for names that are
 // not allowed for new repositories. It is false until the partition has settings, because the
 // feature level is unknown before that.
-func (m *View) RestrictsNames() bool { return m.state.LevelCorrected() && m.state.Cfg.Version > 0 }
+func (m *View) RestrictsNames() bool {
+	return m.state.Has(feature.NameRules) && m.state.Cfg.Version > 0
+}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/internal/protocol/envelope"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	"github.com/waystation/waystation/internal/protocol/partition"
 	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
@@ -73,7 +74,7 @@ func newTestNode(t *testing.T, limit uint64) *testNode {
 			t.Fatal(err)
 		}
 		p, c := &testPartition{t: t, m: m, led: i < 2}, repository.DefaultConfig()
-		c.FeatureLevel = repository.LevelManaged
+		c.FeatureLevel = feature.Managed
 		p.apply(func(e *repository.EntryBuilder) {
 			e.AddConfigure(&c)
 			e.AddSetNamespace(&repository.NamespaceConfig{ID: limited, Version: 1, Limits: repository.Limits{DiskBytes: limit}})

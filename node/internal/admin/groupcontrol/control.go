@@ -23,6 +23,7 @@ import (
 	"github.com/waystation/waystation/actors/diagnosis"
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	"github.com/waystation/waystation/internal/protocol/partition"
 	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
@@ -116,10 +117,10 @@ func (c *Control) purge(ctx context.Context, id repository.GroupID, mark string)
 		return nil, err
 	}
 	resp := &waystationv1.PurgeGroupResponse{Packets: then.packets, Counting: then.counting, Mark: mark, Purged: true}
-	if then.packets == 0 && !then.counting && c.cfg.FeatureLevel() < repository.LevelManaged {
+	if then.packets == 0 && !then.counting && c.cfg.FeatureLevel() < feature.Managed {
 		return resp, nil // nothing to remove, so the way back to an older version stays open
 	}
-	if err := c.cfg.RequireLevel(ctx, repository.LevelManaged, "purging a group"); err != nil {
+	if err := c.cfg.RequireLevel(ctx, feature.Managed, "purging a group"); err != nil {
 		return nil, err
 	}
 	remedy := "the purge may take effect in some partitions: repeat the purge with the same mark"
@@ -157,7 +158,7 @@ func (c *Control) SeekGroup(ctx context.Context, q *waystationv1.SeekGroupReques
 	if err != nil {
 		return nil, err
 	}
-	if err := c.cfg.RequireLevel(ctx, repository.LevelManaged, "seeking a group"); err != nil {
+	if err := c.cfg.RequireLevel(ctx, feature.Managed, "seeking a group"); err != nil {
 		return nil, err
 	}
 	at := time.UnixMilli(atMs).UTC()
@@ -249,7 +250,7 @@ func (c *Control) count(ctx context.Context, id repository.GroupID) (*count, err
 // askLeaders returns the group's count in each partition. After an error, some counts are empty or nil.
 func (c *Control) askLeaders(ctx context.Context, id repository.GroupID) ([]answer[*peerv1.CountGroupResponse], error) {
 	remedy := "nothing has changed: see `status`, and try again"
-	if c.cfg.FeatureLevel() < repository.LevelManaged {
+	if c.cfg.FeatureLevel() < feature.Managed {
 		remedy += " once all nodes are updated, because older versions do not answer"
 	}
 	return inAllPartitions(ctx, c, "did not answer", remedy, func(ctx context.Context, p repository.PartitionID) (*peerv1.CountGroupResponse, error) {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/partition"
 	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
 	"github.com/waystation/waystation/internal/testkit"
@@ -46,7 +47,7 @@ func withLeaders(t *testing.T, test func(t *testing.T, l *leaders)) {
 			Cluster: "c", Layout: l.currentLayout, CallLeader: l.call, NowMs: func() int64 { return nowMs },
 			Group:        func(context.Context, string) (repository.GroupID, error) { return l.group, nil },
 			RequireLevel: func(context.Context, uint32, string) error { l.raised = true; return l.levelErr },
-			FeatureLevel: func() uint32 { return repository.LevelManaged },
+			FeatureLevel: func() uint32 { return feature.Managed },
 			Settings:     func(repository.GroupID) repository.GroupConfig { return repository.GroupConfig{} },
 		})
 		test(t, l)

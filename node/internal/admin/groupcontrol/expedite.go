@@ -9,6 +9,7 @@ import (
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/internal/cadence"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
 	"github.com/waystation/waystation/internal/protocol/wire"
@@ -92,7 +93,7 @@ func (c *Control) groupToExpedite(ctx context.Context, name string) (repository.
 	if err != nil {
 		return 0, err
 	}
-	return id, c.cfg.CheckSupport(repository.LevelTenants, expediting)
+	return id, c.cfg.CheckSupport(feature.Tenants, expediting)
 }
 
 const expediting = "retrying or promoting a repository"
@@ -147,7 +148,7 @@ func (c *Control) expediteLocally(ctx context.Context, q *peerv1.ExpediteRequest
 	if err != nil || len(repos) == 0 {
 		return resp, err
 	}
-	if err := c.cfg.RequireLevel(ctx, repository.LevelTenants, expediting); err != nil {
+	if err := c.cfg.RequireLevel(ctx, feature.Tenants, expediting); err != nil {
 		return nil, err
 	}
 	x := repository.Expedite{

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
 )
 
@@ -13,7 +14,7 @@ func (c *Control) Hold(ctx context.Context, id repository.GroupID) (held bool, u
 	ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
 	defer cancel()
 	answers, err := c.askLeaders(ctx, id)
-	if err != nil || c.cfg.FeatureLevel() < repository.LevelCombined {
+	if err != nil || c.cfg.FeatureLevel() < feature.ResumeEndsHold {
 		for p := range c.cfg.Layout().Live() {
 			x := &peerv1.CountGroupResponse{}
 			_ = c.cfg.Partition(p).View(func(m *repository.View) error { // an unreadable replica counts as not held

@@ -7,6 +7,7 @@ import (
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/internal/cadence"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	"github.com/waystation/waystation/internal/protocol/partition"
 	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
@@ -100,7 +101,7 @@ func (s *leaderService) mark(ctx context.Context, q *peerv1.MarkGroupRequest) er
 		return err
 	}
 	err = p.View(func(m *repository.View) error {
-		if m.Config().FeatureLevel < repository.LevelManaged {
+		if m.Config().FeatureLevel < feature.Managed {
 			return refusedLevel
 		}
 		return nil

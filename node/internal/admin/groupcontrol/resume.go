@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
 	"github.com/waystation/waystation/internal/protocol/wire"
 	"github.com/waystation/waystation/node/internal/api"
@@ -18,7 +19,7 @@ import (
 //
 // It uses only commands that release 0.5.0 has, so it does not raise the feature level.
 func (c *Control) FreeDelayed(ctx context.Context, id repository.GroupID, tenant string) (ended bool, err error) {
-	if c.cfg.FeatureLevel() < repository.LevelProgress || c.cfg.CheckSupport(repository.LevelWithdrawn, "") != nil {
+	if c.cfg.FeatureLevel() < feature.TenantHolds || c.cfg.CheckSupport(feature.ResumeEndsDelays, "") != nil {
 		return false, nil //nolint:nilerr // a resume must still end the pause and the hold
 	}
 	err = inRounds(ctx, c, "the resume has taken effect, but packets may still wait there: repeat it", (*peerv1.EndOutageResponse).GetDone,

@@ -8,6 +8,7 @@ import (
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/internal/cadence"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
 	"github.com/waystation/waystation/internal/protocol/wire"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
@@ -40,7 +41,7 @@ const recheckOnly repository.TenantAction = 0
 func (c *Control) changeTenant(ctx context.Context, group, tenant string, action repository.TenantAction) error {
 	id, err := c.groupOfTenant(ctx, group, tenant)
 	if err == nil {
-		err = c.cfg.RequireLevel(ctx, repository.LevelProgress, managingTenants)
+		err = c.cfg.RequireLevel(ctx, feature.TenantHolds, managingTenants)
 	}
 	if err == nil {
 		err = c.changeTenantEverywhere(ctx, id, tenant, action)
@@ -118,7 +119,7 @@ func (s *leaderService) withTenants(ctx context.Context, partition uint32, id re
 		if g, _ := m.GroupByID(id); g.FairBy == "" {
 			return refusedNoGroup
 		}
-		if m.Config().FeatureLevel < repository.LevelProgress {
+		if m.Config().FeatureLevel < feature.TenantHolds {
 			return refusedLevel
 		}
 		return nil
@@ -166,8 +167,8 @@ func (c *Control) PurgeTenant(ctx context.Context, q *waystationv1.PurgeTenantRe
 }
 
 func (c *Control) purgeLanes(ctx context.Context, tenant string, counted *count) error {
-	// A purge does not raise the cluster to LevelWithdrawn, because release 0.5.0 has the command, and the way back must stay open.
-	level := min(max(c.cfg.FeatureLevel(), repository.LevelProgress), repository.LevelWithdrawn)
+	// A purge does not raise the cluster to feature.TenantPurgeMarks, because release 0.5.0 has the command, and the way back must stay open.
+	level := min(max(c.cfg.FeatureLevel(), feature.TenantHolds), feature.TenantPurgeMarks)
 	if err := c.cfg.RequireLevel(ctx, level, managingTenants); err != nil {
 		return err
 	}
@@ -195,7 +196,7 @@ func (s *leaderService) purgeLanes(ctx context.Context, q *peerv1.PurgeLanesRequ
 	if err != nil {
 		return nil, err
 	}
-	if repository.Read(p, (*repository.View).Config).FeatureLevel < repository.LevelWithdrawn {
+	if repository.Read(p, (*repository.View).Config).FeatureLevel < feature.TenantPurgeMarks {
 		return purgeNextPage(ctx, p, mark, q)
 	}
 	if q.GetTenant() == "" {
@@ -205,7 +206,7 @@ func (s *leaderService) purgeLanes(ctx context.Context, q *peerv1.PurgeLanesRequ
 	return &peerv1.PurgeLanesResponse{Done: true}, storeMark(ctx, p, mark)
 }
 
-// purgeNextPage purges a part of the next page of repositories, below LevelWithdrawn. It moves on only when it finds nothing left to
+// purgeNextPage purges a part of the next page of repositories, below feature.TenantPurgeMarks. It moves on only when it finds nothing left to
 // purge in that page.
 func purgeNextPage(ctx context.Context, p Partition, mark *repository.Mark, q *peerv1.PurgeLanesRequest) (*peerv1.PurgeLanesResponse, error) {
 	var repos []string

@@ -14,6 +14,7 @@ import (
 	"github.com/waystation/waystation/actors/diagnosis"
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
 	"github.com/waystation/waystation/internal/shell"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
@@ -57,7 +58,7 @@ func (c *Control) groupWithTenants(ctx context.Context, name string) (repository
 	if g.FairBy == "" {
 		return g, refuse.Invalid("group", "has no tenants: say who they are with `group set "+shell.Quote(name)+" --fair-by owner`")
 	}
-	return g, c.cfg.CheckSupport(repository.LevelProgress, managingTenants)
+	return g, c.cfg.CheckSupport(feature.TenantHolds, managingTenants)
 }
 
 const managingTenants = "showing or managing a tenant"

@@ -13,6 +13,7 @@ import (
 	"github.com/waystation/waystation/actors/schedule"
 	"github.com/waystation/waystation/cluster/meta"
 	"github.com/waystation/waystation/internal/cadence"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	"github.com/waystation/waystation/internal/protocol/wire"
 )
@@ -220,7 +221,7 @@ func (p *partitionRunner) retryLater(e *entry, refusal error) {
 
 // apply proposes commands once, and returns the results of the entry's scheduled packets.
 func (p *partitionRunner) apply(ctx context.Context, add func(*repository.EntryBuilder)) ([]repository.ScheduledResult, error) {
-	if repository.Read(p.partition, (*repository.View).Config).FeatureLevel < repository.LevelManaged {
+	if repository.Read(p.partition, (*repository.View).Config).FeatureLevel < feature.Managed {
 		return nil, refuse.Loading // recovered from an older copy than meta
 	}
 	var results []repository.ScheduledResult

@@ -21,6 +21,7 @@ import (
 	"github.com/waystation/waystation/cluster"
 	"github.com/waystation/waystation/cluster/replica"
 	"github.com/waystation/waystation/internal/cadence"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/partition"
 	"github.com/waystation/waystation/internal/testkit"
 	"github.com/waystation/waystation/storage"
@@ -44,7 +45,7 @@ func newBuilderRig(t *testing.T) *builderRig {
 	r := openBuilderRig(t, vfs.NewCrashableMem())
 	testkit.Until(t, time.Minute, time.Millisecond, "a leader", func() bool { _, ok := r.relay.Partition(0).Leading(); return ok })
 	settings, group := repository.DefaultConfig(), repository.DefaultGroupConfig("g")
-	settings.FeatureLevel, group.ID, group.Version = repository.LevelSplits, 1, 1
+	settings.FeatureLevel, group.ID, group.Version = feature.Splits, 1, 1
 	r.do(func(e *repository.EntryBuilder) { e.AddConfigure(&settings); e.AddSetGroup(&group) })
 	for i := range 20 {
 		r.publish(i)
