@@ -70,8 +70,8 @@ model: ## Check the replicated core against its model; SEEDS=200, FIRST=0 is the
 user: ## Test in-memory clusters with random users; SEEDS=100, FIRST=1 is the first seed
 	go test -C systemtest/whole -count=1 -run '^TestRandomUser$$' -timeout 24h -heavy -seeds $(or $(SEEDS),100) -first $(or $(FIRST),1) $(if $(V),-v)
 
-bank: ## Run transfers between ACCOUNTS=1000 accounts through faults, for DURATION=1h of simulated time; SEEDS=2, FIRST=1 is the first seed
-	go test -C systemtest/whole -count=1 -run '^TestBank$$' -timeout 24h -bank.accounts $(or $(ACCOUNTS),1000) -bank.rate 50 -bank.duration $(or $(DURATION),1h) -seeds $(or $(SEEDS),2) -first $(or $(FIRST),1) $(if $(V),-v)
+bank: ## Run transfers between 1,000 accounts on three nodes through faults, for DURATION=1h; FROM and TO name other builds of the load test
+	go run ./loadtest --scenario bank:from=$(FROM),to=$(TO) --duration $(or $(DURATION),1h)
 
 vet: ## Run go vet
 	go vet ./...

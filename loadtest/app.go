@@ -7,6 +7,7 @@ import (
 	"io"
 	"math/rand/v2"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"runtime"
 	"strings"
@@ -44,6 +45,9 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	}
 	if !fleet.CanPause && o.Has(options.Pause) {
 		return printError(stderr, errors.New("--fault pause: this system cannot pause a process"), "remove pause from --fault", exitUsage)
+	}
+	if err := errors.Join(checkProgram(o.Scenario.Bank.From), checkProgram(o.Scenario.Bank.To)); err != nil {
+		return printError(stderr, err, "from= and to= need a build of the load test", exitUsage)
 	}
 	// Install the client before entering a network namespace, where no package registry is reachable.
 	var program *driver.Program
@@ -194,7 +198,7 @@ func makeFolder(o *options.Options) (string, error) {
 // startFleet starts the local nodes, and sets admin to the credentials of their administrator.
 func startFleet(ctx context.Context, o *options.Options, g fleet.Geography, dir string, admin *drive.Credentials, stderr io.Writer) (_ *fleet.Fleet, err error) {
 	spec := fleet.Spec{Cluster: filepath.Base(dir), Replication: o.Replication, Partitions: o.Partitions, Lossy: o.Has(options.PowerLoss), Seed: o.Seed, LogBytes: o.LogLimit, MemoryLimit: o.Scenario.MemoryLimit()}
-	spec.HaltsInSplits = o.Scenario.Doubling.Kills
+	spec.HaltsInSplits, spec.Program = o.Scenario.Doubling.Kills, o.Scenario.Bank.From
 	if spec.Security, *admin, err = secureNodes(o.Secure, dir); err != nil {
 		return nil, err
 	}
@@ -282,6 +286,14 @@ func checkFile(flag, name string) error {
 		return fmt.Errorf("%s %s: %w", flag, name, errors.Unwrap(err))
 	}
 	return errors.Join(f.Close(), os.Remove(f.Name()))
+}
+
+// checkProgram checks before the test that a program can be run. An empty name means this program.
+func checkProgram(name string) (err error) {
+	if name != "" {
+		_, err = exec.LookPath(name)
+	}
+	return err
 }
 
 func writeFile(name string, write func(io.Writer) error) error {

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/waystation/waystation/internal/host"
+	"github.com/waystation/waystation/internal/testkit"
 	"github.com/waystation/waystation/loadtest/report"
 )
 
@@ -80,6 +81,16 @@ func TestWaiting(t *testing.T) {
 	s := scenario(t, "--scenario waiting:timers=500,states=100,idle=20ms --repos 50 --rate 50 --drain 2m")
 	if s.Figures["states"] != 100 || s.Figures["restart_s"] <= 0 {
 		t.Errorf("got %v", s.Figures)
+	}
+}
+
+func TestBank(t *testing.T) {
+	t.Parallel()
+	skipClusterIfShort(t)
+	self := testkit.Must(os.Executable())
+	s := scenario(t, "--scenario bank:accounts=20,transfers=50,audits=1,to="+self+" --partitions 1 --duration 3s --fault powerloss:every=2s")
+	if len(s.Missed) > 0 || s.Figures["audits"] != 1 || s.Figures["updates"] != 1 || s.Figures["partitions"] != 2 || s.Figures["paid"] == 0 {
+		t.Errorf("got %v, %v", s.Figures, s.Missed)
 	}
 }
 

@@ -56,6 +56,8 @@ func newScenario(ctx context.Context, r *testRun) (scenario, error) {
 		return prepareTimers(ctx, r)
 	case options.Waiting:
 		return measureWaiting(ctx, r)
+	case options.Bank:
+		return prepareBank(ctx, r)
 	}
 	return nil, nil
 }

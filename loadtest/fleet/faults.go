@@ -147,6 +147,23 @@ func joinNames(nodes []*Node) string { return strings.Join(collect(nodes, (*Node
 // RollingRestart drains and restarts each node in turn. Before each node it waits for full
 // replication and calls turn, which may block. It stops early if turn returns false.
 func (f *Fleet) RollingRestart(ctx context.Context, turn func(i, n int) bool, began func(what string)) error {
+	return f.roll(ctx, turn, func(n *Node) error {
+		began("restart " + n.Name())
+		_, err := n.WhileStopped(ctx, nil)
+		return err
+	})
+}
+
+// RollingUpdate is a rolling restart without a pause, which gives each node another Spec.Program.
+func (f *Fleet) RollingUpdate(ctx context.Context, program string, began func(what string)) error {
+	return f.roll(ctx, func(int, int) bool { return true }, func(n *Node) error {
+		began(fmt.Sprintf("update %s to %s", n.Name(), cmp.Or(program, "this build")))
+		_, err := n.WhileStopped(ctx, func(string) error { n.spec.Program = program; return nil })
+		return err
+	})
+}
+
+func (f *Fleet) roll(ctx context.Context, turn func(i, n int) bool, restart func(*Node) error) error {
 	nodes := f.list()
 	for i, n := range nodes {
 		if err := f.waitDurable(ctx); err != nil {
@@ -155,8 +172,7 @@ func (f *Fleet) RollingRestart(ctx context.Context, turn func(i, n int) bool, be
 		if !turn(i, len(nodes)) || !f.reserveAll(ctx, n) {
 			return nil
 		}
-		began("restart " + n.Name())
-		_, err := n.WhileStopped(ctx, nil)
+		err := restart(n)
 		f.release(n)
 		if err != nil {
 			return err

@@ -26,6 +26,8 @@ const NodeArgument = "node-process"
 type Spec struct {
 	Site
 	Name, Cluster, DataDir, Zone string
+	// Program is another build of this program, which the node then runs. If it is empty, the node runs this build.
+	Program string
 	// Join is the value of --join: "none", or gossip addresses.
 	Join string
 	// Replication is the number of replicas per partition.
@@ -105,7 +107,7 @@ func spawn(spec Spec, log *os.File) (*process, error) {
 	if err != nil {
 		return nil, fmt.Errorf("start node: %w", err)
 	}
-	p := &process{cmd: exec.Command(self, NodeArgument, string(arg)), done: make(chan struct{})} //nolint:gosec // itself
+	p := &process{cmd: exec.Command(cmp.Or(spec.Program, self), NodeArgument, string(arg)), done: make(chan struct{})} //nolint:gosec // a build of itself
 	p.cmd.Stdout, p.cmd.Stderr = log, log
 	p.cmd.SysProcAttr = ownProcessGroup()
 	if spec.MemoryLimit != "" {

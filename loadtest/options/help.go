@@ -82,6 +82,12 @@ Scenarios, with the defaults of their parameters:
   --scenario waiting[:timers=10000000,states=1000000,idle=20s]
       Stores timers and states, and restarts a node. They may add 200 MB to an
       idle node's memory. The load then runs beside them.
+  --scenario bank[:accounts=1000,transfers=20,audits=12,from=FILE,to=FILE]
+      Runs transfers between accounts for an hour, through kills, pauses, power
+      loss, a doubling and a rolling update. At each audit all transfers must
+      end, with an unchanged sum. FILE is another build of the load test. The
+      nodes begin with from, and get this build before the bank opens. The
+      rolling update gives them the build to, by default this one.
 
 Several sites, with the leaders and the senders in the first:
   go run ./loadtest --sites a,b,c --rtt 20ms,80ms,80ms --prefer a --rate 2000

@@ -120,6 +120,8 @@ func TestParseRefuses(t *testing.T) {
 		{"--scenario burst --target a:1", "leave --target out"},
 		{"--scenario burst:memory=100", "256 MiB or more"},
 		{"--scenario burst:hot=0.5", "number of repositories"},
+		{"--scenario bank --nodes 1", "use --nodes 3"},
+		{"--scenario bank:accounts=1", "must be 2 to"},
 		{"--scenario doubling:backlog=20", "such as 20GB"},
 		{"--scenario doubling:kills=some", "not a valid value"},
 		{"--scenario doubling:backlog=100MB", "lower --repos"},

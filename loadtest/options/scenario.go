@@ -43,6 +43,8 @@ const (
 	TimerBurst ScenarioName = "timer-burst"
 	// Waiting measures an idle node with millions of timers and states, and then runs the load beside them.
 	Waiting ScenarioName = "waiting"
+	// Bank moves money between accounts with state, sends and timers, through faults, a doubling and a rolling update.
+	Bank ScenarioName = "bank"
 )
 
 // Scenario is the value of --scenario; the zero value means none. A scenario changes the defaults
@@ -71,14 +73,16 @@ type Scenario struct {
 	Weekend WeekendParams
 	// Tenants holds the other parameters of that scenario.
 	Tenants TenantsParams
-	// Doubling holds the parameters of that scenario.
+	// Doubling holds the parameters of that scenario. Bank also uses its Kills.
 	Doubling DoublingParams
 	// Durable holds the parameters of Counter, Timers, TimerBurst and Waiting.
 	Durable DurableParams
+	// Bank holds the parameters of that scenario.
+	Bank BankParams
 }
 
 // scenarioNames lists the scenarios for the user.
-const scenarioNames = "workers-die, isolation, backlog, burst, crowd, namespaces, soak, tenants, weekend, doubling, counter, timers, timer-burst or waiting"
+const scenarioNames = "workers-die, isolation, backlog, burst, crowd, namespaces, soak, tenants, weekend, doubling, counter, timers, timer-burst, waiting or bank"
 
 // scenarios holds each scenario's default parameters and default flags. weekend.go has further defaults for the
 // weekend scenario.
@@ -101,6 +105,11 @@ var scenarios = map[ScenarioName]struct{ params, flags string }{
 	Weekend: {"memory=0", "nodes=3 size=10240 rate=500 workers=4 drain=30m duration=1m"},
 	// This scenario also runs until its steps are done.
 	Doubling: {"backlog=5GB,kills=true", "nodes=3 repos=1000000 size=2048 rate=1000 workers=4 lease=10s drain=30m duration=5m"},
+	// The intervals of the faults have no common divisor, so the faults overlap in many ways.
+	Bank: {
+		"accounts=1000,transfers=20,audits=12,kills=true,from=,to=",
+		"nodes=3 rate=5 skip-heads=true workers=1 duration=1h drain=10m fault=kill:every=47s,for=3s,pause:every=71s,for=7s,powerloss:every=173s",
+	},
 }
 
 // ParseScenario reads "workers-die", "workers-die:every=3s" or "backlog:depth=10,small=0.1".
@@ -132,6 +141,7 @@ func (s *Scenario) set(param string) (err error) {
 			"capacity": &s.Tenants.Capacity, "wrong-keys": &s.Tenants.WrongKeys,
 			"backlog": &s.Doubling.Backlog, "kills": &s.Doubling.Kills,
 			"state": &s.Durable.Stateful, "timers": &s.Durable.Timers, "states": &s.Durable.States, "at": &s.Durable.At, "within": &s.Durable.Within,
+			"accounts": &s.Bank.Accounts, "transfers": &s.Bank.Transfers, "audits": &s.Bank.Audits, "from": &s.Bank.From, "to": &s.Bank.To,
 		}[key]
 	}
 	switch field := field.(type) {
@@ -234,6 +244,8 @@ func (o *Options) validateScenario(need rule) {
 		o.validateDoubling(need)
 	case Timers, TimerBurst, Waiting:
 		o.validateDurable(need)
+	case Bank:
+		o.validateBank(need)
 	}
 }
 

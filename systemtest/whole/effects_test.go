@@ -30,7 +30,7 @@ var effects = []string{
 	"given through a stream", "given through gRPC", "given through HTTP", "given through MCP", "given through SQS",
 	"booked: done", "booked: done at the cost 1", "booked: released unstarted", "booked: released after its start", "booked: failed", "booked: left to expire",
 	"booked: retried uncharged after its start",
-	"books closed in balance", "charges audited", "charges audited after a split", "a specialist's episode completed",
+	"books closed in balance", "charges audited", "charges audited after a split", "a specialist's episode completed", bankBalanced,
 }
 
 // tally counts how often each effect has occurred, summed over all seeds.

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/waystation/waystation/client"
+	"github.com/waystation/waystation/loadtest/bank"
 	"github.com/waystation/waystation/node/config"
 )
 
@@ -98,6 +99,7 @@ func runRandomUser(t *testing.T, seed uint64, unrest time.Duration, logger *slog
 	pusher := admin.createNamespace("pushes", map[string]any{"dedup_window": pushDedupWindow.String()})
 	queues := admin.createNamespace("queues", map[string]any{})
 	accounts := admin.createNamespace("books", map[string]any{})
+	banker := admin.createNamespace("bank", bankSettings(seed))
 	restarted := u.faults.begin()
 	u.cluster.cutPower()
 	restarted()
@@ -121,6 +123,7 @@ func runRandomUser(t *testing.T, seed uint64, unrest time.Duration, logger *slog
 	u.startTask(func(rng *rand.Rand) { u.pushLoop(rng, pusher) })
 	u.startTask(func(rng *rand.Rand) { u.sqsLoop(rng, queues) })
 	u.startTask(u.specialistLoop)
+	u.startTask(func(rng *rand.Rand) { u.runBank(rng, banker, bank.Config{Accounts: 8, Rate: 0.5}) })
 	if seed%4 != 2 {
 		u.beforeFault = make(chan struct{})
 	}
@@ -146,6 +149,7 @@ func runRandomUser(t *testing.T, seed uint64, unrest time.Duration, logger *slog
 	u.tasks.Wait()
 	u.reader.Close()
 	admin.as(accounts).deleteNamespace()
+	admin.as(banker).deleteNamespace()
 	if u.noViolations() {
 		u.finish()
 	}

@@ -1,4 +1,4 @@
-package whole
+package bank
 
 import (
 	"encoding/json"
@@ -22,8 +22,8 @@ const (
 
 const openingBalance = 1000
 
-// bankMessage is the content of each of the bank's packets.
-type bankMessage struct {
+// message is the content of each of the bank's packets.
+type message struct {
 	ID, Payer, Payee string
 	Amount           int
 	Hold             bool
@@ -33,8 +33,8 @@ type bankMessage struct {
 	Deadline time.Time `json:",omitzero"`
 }
 
-// bankAccount is the state of a repository.
-type bankAccount struct {
+// account is the state of a repository.
+type account struct {
 	Balance int
 	// Open has the deadlines of the transfers that this account pays. A deadline is zero once its timer has fired.
 	Open           map[string]time.Time
@@ -45,22 +45,22 @@ type bankAccount struct {
 	Paid, Refunded, Declined int
 }
 
-func decodeAccount(state []byte) (*bankAccount, error) {
-	a := &bankAccount{Balance: openingBalance, Open: map[string]time.Time{}, Held: map[string]int{}, Sent: map[string]int{}, Received: map[string]int{}}
+func decodeAccount(state []byte) (*account, error) {
+	a := &account{Balance: openingBalance, Open: map[string]time.Time{}, Held: map[string]int{}, Sent: map[string]int{}, Received: map[string]int{}}
 	if len(state) == 0 {
 		return a, nil
 	}
 	return a, json.Unmarshal(state, a)
 }
 
-func (a *bankAccount) ended() int { return a.Paid + a.Refunded + a.Declined }
+func (a *account) ended() int { return a.Paid + a.Refunded + a.Declined }
 
 // errBrokenPromise marks a packet that must not have been delivered with its state. That also holds under a lease that has ended.
 var errBrokenPromise = errors.New("broken promise")
 
 // handleAccount is the bank's handler. It does not tolerate duplicates, so it is correct only if each effect happens exactly once.
 func handleAccount(d *client.Delivery) error {
-	var m bankMessage
+	var m message
 	a, err := decodeAccount(d.State())
 	if err = errors.Join(err, json.Unmarshal(d.Content, &m)); err == nil {
 		err = a.accept(d, m)
@@ -72,7 +72,7 @@ func handleAccount(d *client.Delivery) error {
 }
 
 // accept checks that the packet can follow those that have made the state, and records it.
-func (a *bankAccount) accept(d *client.Delivery, m bankMessage) error {
+func (a *account) accept(d *client.Delivery, m message) error {
 	if d.Sequence <= a.Sequence {
 		return errors.New("the state already contains the packet")
 	}
@@ -95,7 +95,7 @@ func (a *bankAccount) accept(d *client.Delivery, m bankMessage) error {
 	return nil
 }
 
-func (a *bankAccount) apply(d *client.Delivery, m bankMessage) error {
+func (a *account) apply(d *client.Delivery, m message) error {
 	switch d.Kind {
 	case kindOrder:
 		if a.Balance < m.Amount {
@@ -135,7 +135,7 @@ func (a *bankAccount) apply(d *client.Delivery, m bankMessage) error {
 	return nil
 }
 
-func (a *bankAccount) send(d *client.Delivery, kind string, m bankMessage) error {
+func (a *account) send(d *client.Delivery, kind string, m message) error {
 	to := m.other(d.RepoID)
 	a.Sent[to]++
 	m.Number = a.Sent[to]
@@ -143,7 +143,7 @@ func (a *bankAccount) send(d *client.Delivery, kind string, m bankMessage) error
 }
 
 // setTimer sets or replaces the transfer's timer.
-func (a *bankAccount) setTimer(d *client.Delivery, m bankMessage) error {
+func (a *account) setTimer(d *client.Delivery, m message) error {
 	m.Deadline = time.Now().Add(m.Timeout)
 	a.Open[m.ID] = m.Deadline
 	p := client.Packet{Kind: kindTimeout, Content: m.encode(), Timer: m.ID, TimerIn: m.Timeout}
@@ -154,14 +154,14 @@ func (a *bankAccount) setTimer(d *client.Delivery, m bankMessage) error {
 }
 
 // other returns the transfer's other account.
-func (m bankMessage) other(account string) string {
-	if account == m.Payer {
+func (m message) other(name string) string {
+	if name == m.Payer {
 		return m.Payee
 	}
 	return m.Payer
 }
 
-func (m bankMessage) encode() []byte {
+func (m message) encode() []byte {
 	b, _ := json.Marshal(m) // marshalling this struct cannot fail
 	return b
 }
