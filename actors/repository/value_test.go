@@ -106,6 +106,88 @@ func TestTimerPassesItsIDToItsPacket(t *testing.T) {
 	testkit.Equal(t, "resent then", c.publishOne("r", timer), PublishResult{Code: Duplicate, Seq: 2})
 }
 
+// The packets and the timers of a repository share their ids.
+func TestTimerReusesAnIDOnlyIfAPacketCould(t *testing.T) {
+	named := func() *PublishPacket { return packetWith(&wire.PacketFields{PacketID: "id", Content: []byte("x")}) }
+	byContent := func() *PublishPacket { return question("q") }
+	for name, x := range map[string]struct {
+		packet func() *PublishPacket
+		then   func(*testCluster)
+		reused bool
+	}{
+		"within the dedup window":   {named, func(c *testCluster) { c.take(1, "r") }, false},
+		"after the dedup window":    {named, func(c *testCluster) { c.take(1, "r"); c.now += 2 * hour }, true},
+		"by content, still waiting": {byContent, func(*testCluster) {}, false},
+		"by content, dead":          {byContent, func(c *testCluster) { c.fail(1, "r") }, true},
+	} {
+		c := newCostlyCluster(t, nil)
+		c.publishOne("r", x.packet())
+		x.then(c)
+		got := c.publishOne("r", asTimer(x.packet(), "t", minute))
+		if !x.reused {
+			testkit.Equal(t, name, answer(got, len(c.dueTimers(day))), answer(PublishResult{Code: Duplicate, Seq: 1}, 0))
+			continue
+		}
+		testkit.Equal(t, name, got, PublishResult{Code: OK})
+		testkit.Equal(t, name+": a packet while the timer waits", c.publishOne("r", x.packet()), PublishResult{Code: Duplicate})
+		c.now += minute + 1
+		testkit.Equal(t, name+": fired", c.do(fireOf(c.dueTimers(0)[0])).Fired, 1)
+		testkit.Equal(t, name+": a packet afterwards", c.publishOne("r", x.packet()), PublishResult{Code: Duplicate, Seq: 2})
+	}
+}
+
+func TestTimerIsADuplicateOfAPacketThatHasTakenItsID(t *testing.T) {
+	c := newCostlyCluster(t, nil)
+	fields := &wire.PacketFields{PacketID: "id", Content: []byte("x")}
+	c.publishOne("r", asTimer(packetWith(fields), "t", day))
+	c.now += day
+	testkit.Equal(t, "the packet", c.publishOne("r", packetWith(fields)), PublishResult{Code: OK, Seq: 1})
+	c.now++
+	testkit.Equal(t, "fired", c.do(fireOf(c.dueTimers(0)[0])).Fired, 0)
+	testkit.Equal(t, "records", c.records(record.TableTimer, record.TableTimerDue), []int{0, 0})
+}
+
+// A backup may copy a target later than its source. The target then knows positions that the restored source has not used yet.
+func TestSendAfterARestoreIsNoDuplicate(t *testing.T) {
+	sendFrom := func(apply func(func(*EntryBuilder)) *Results, seq Seq) {
+		token := apply(grantOf(1, "r", 1)).Grants[0].Token
+		sends := []Send{{[]byte("to"), valued("", "1", "").Raw}}
+		apply(settleOf(Settle{Group: 1, Repo: []byte("r"), Token: token, Through: seq, Results: []SettleResult{{Seq: seq, Sends: sends}}}))
+	}
+	for name, x := range map[string]struct {
+		emptied bool // the queue was empty once after the source's copy, so the target knows a later epoch
+		want    []Code
+	}{"the same epoch": {false, []Code{Duplicate, OK}}, "a later epoch": {true, []Code{Fenced, OK}}} {
+		c := newCostlyCluster(t, nil)
+		deliver := func(source *Machine, apply func(func(*EntryBuilder)) *Results) (codes []Code) {
+			for range 3 {
+				list, _, err := source.DueSends(c.now, anyRound)
+				testkit.NoError(t, err)
+				for _, q := range list {
+					for _, p := range q.Packets {
+						codes = append(codes, c.publishOne("to", sendAsPublished(p)).Code)
+					}
+					apply(sentOf(q, Sent{Accepted: len(q.Packets)}))
+				}
+			}
+			return codes
+		}
+		c.publishRun("r", 2)
+		sendFrom(c.do, 1)
+		index := c.index() + RecoveryIndexGap
+		restored := c.replicas[0].moved(index)
+		apply := func(build func(*EntryBuilder)) *Results { index++; return restored.apply(index, entry(c.now, build)) }
+		if x.emptied {
+			deliver(c.first(), c.do)
+		}
+		sendFrom(c.do, 2)
+		deliver(c.first(), c.do)
+
+		sendFrom(apply, 2)
+		testkit.Equal(t, name, deliver(restored.m, apply), x.want)
+	}
+}
+
 func TestSendsStartANewEpochIfTheirTargetHasForgottenThem(t *testing.T) {
 	c := newCostlyCluster(t, nil)
 	c.publishRun("r", 1)

@@ -305,6 +305,30 @@ var bugs = []bug{
 		pkg: "actors/repository", test: "TestNextPacketsArePublishedOnce",
 	},
 	{
+		name: "a settlement cannot delete the state", promise: "next",
+		file: "actors/repository/value.go",
+		old:  "if !m.settledIn.Cfg.Stateful {", new: "if !m.settledIn.Cfg.Stateful || len(data) == 0 {",
+		pkg: "actors/repository", test: "TestEffectsAgainstModel",
+	},
+	{
+		name: "a cancelled timer's packet is delivered", promise: "next",
+		file: "actors/repository/timer.go",
+		old:  "return m.withdrawFired(r, old.Fired)", new: "return r != nil, nil",
+		pkg: "actors/repository", test: "TestEffectsAgainstModel",
+	},
+	{
+		name: "each queue of sends has the same epoch", promise: "next",
+		file: "actors/repository/send.go",
+		old:  "Next: 1, Epoch: m.index,", new: "Next: 1, Epoch: 1,",
+		pkg: "actors/repository", test: "TestEffectsAgainstModel",
+	},
+	{
+		name: "a restored queue of sends keeps its epoch", promise: "next",
+		file: "actors/repository/send.go",
+		old:  "q.NewEpochAt = q.Next", new: "q.NewEpochAt = 0",
+		pkg: "actors/repository", test: "TestSendAfterARestoreIsNoDuplicate",
+	},
+	{
 		name: "a call's id is forgotten before its result", promise: "result",
 		file: "actors/repository/worker_result.go",
 		old:  "m.extendID(r.ID, x.ID, seq, record.FingerprintOf(x.ContentCRC, x.Kind), x.Origin, until)", new: "m.extendID(r.ID, x.ID, seq, record.FingerprintOf(x.ContentCRC, x.Kind), x.Origin, m.state.LogTimeMs)",

@@ -1,0 +1,68 @@
+package server
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/waystation/waystation/internal/testkit"
+	"github.com/waystation/waystation/node/backup"
+)
+
+// A backup copies each partition at its own moment, so the restored target knows more or fewer sends than its source. Either way
+// the waiting sends must leave, and new sends must arrive.
+func TestSendsContinueAfterARestore(t *testing.T) {
+	const sends, room = 20, 8 // the target has room for twice its backlog
+	for name, x := range map[string]struct {
+		first, second string // the repositories, in the order of their copies
+		between       int    // the packets that the target's worker finishes between the two copies
+		want          int    // the packets that the restored target delivers
+	}{
+		"the target knows later positions": {"source", "target", 4, sends - 4},
+		"the target knows a later epoch":   {"source", "target", sends, 1},
+		"the target lacks positions":       {"target", "source", 4, sends - 4}, // four sends lie in neither copy
+	} {
+		t.Run(name, func(t *testing.T) {
+			withTimedFixture(t, func(t *testing.T, f *fixture) {
+				c, dir := team{fixture: f}, t.TempDir()
+				repos := map[string]string{x.first: f.repoIn(0), x.second: f.repoIn(1)}
+				c.do("POST /v1/namespaces/default", fmt.Sprintf(`{"backlog_packets":%d}`, room/2), nil)
+				for group, repo := range repos {
+					c.do("POST /v1/groups", fmt.Sprintf(`{"name":%q,"repos":[%q]}`, group, repo), nil)
+				}
+				send := func(c team, packets int) {
+					c.send(repos["source"], 1)
+					c.attempt("source", doneWithSends(repos["target"], packets))
+					advance(5 * time.Second)
+				}
+				send(c, sends)
+				copied := 0
+				testkit.Must(backup.Write(f.ctx, dir, f.admin.Export, func(backup.File) {
+					if copied++; copied > 1 {
+						return
+					}
+					for range x.between {
+						c.attempt("target", `"outcome":"done"`)
+					}
+					if advance(5 * time.Second); x.between == sends {
+						send(c, 1)
+					}
+				}))
+				data, _, err := restoreWith(t, dir, 0)
+				testkit.NoError(t, err)
+				c = team{fixture: startFixture(t, useMemoryNetwork, onRealDisk, func(in *instance) { in.cfg.DataDir = data })}
+				deliver := func(packets int) {
+					for range packets {
+						c.attempt("target", `"outcome":"done"`)
+					}
+					var rest struct{ Deliveries []any }
+					c.do("POST /v1/groups/target/pull", `{"wait_ms":5000}`, &rest)
+					testkit.Equal(t, "further packets", len(rest.Deliveries), 0)
+				}
+				deliver(x.want)
+				send(c, 3)
+				deliver(3)
+			})
+		})
+	}
+}
