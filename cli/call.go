@@ -15,8 +15,6 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/waystation/waystation/client"
-	"github.com/waystation/waystation/integrations/work"
-	"github.com/waystation/waystation/integrations/work/forward"
 	"github.com/waystation/waystation/internal/command"
 	"github.com/waystation/waystation/internal/protocol/apijson"
 	"github.com/waystation/waystation/internal/protocol/wire"
@@ -202,7 +200,7 @@ func noteUnknownRepo(ctx context.Context, cmd *command.Invocation, repo string, 
 // showResult prints a worker's result unchanged. It fails if the packet is dead, cancelled, superseded
 // or not settled yet.
 func showResult(cmd *command.Invocation, x *client.PacketResult) error {
-	if n := len(x.Value); n == work.MaxResultBytes || n == forward.DefaultConfig().MaxResult {
+	if n := len(x.Value); n == command.MaxResultBytes || n == command.ForwardedResultBytes {
 		fmt.Fprintf(cmd.Err, "waystation: the result is probably truncated: it has exactly %d bytes, which is a limit of `work`. See the worker's log\n", n)
 	}
 	if cmd.JSON() {

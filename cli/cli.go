@@ -106,6 +106,7 @@ func (p Program) commands() []command.Command {
 
 // Main runs the command line and returns the exit code.
 func (p Program) Main(ctx context.Context, s command.Streams, args []string) int {
+	s.NodeVariables = config.Variables()
 	if agent.IsSilentHook(args) {
 		agent.RunSilently(ctx, s, args, p.dispatch)
 		return exitOK

@@ -7,7 +7,6 @@ import (
 	"io"
 	"time"
 
-	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/internal/cadence"
 	"github.com/waystation/waystation/internal/command"
 	"github.com/waystation/waystation/internal/protocol/wire"
@@ -146,7 +145,7 @@ func (t *tailer) reportMissed(next uint64, page *waystationv1.ReadPacketsRespons
 	if head := page.GetHead(); len(page.GetPackets()) == 0 && head >= next {
 		n += head + 1 - next
 	}
-	if n > 0 && n < repository.RecoveryIndexGap/2 { // a larger gap means that the cluster was recovered, which skips sequence numbers
+	if n > 0 && n < wire.RecoveryIndexGap/2 { // a larger gap means that the cluster was recovered, which skips sequence numbers
 		fmt.Fprintf(t.stderr, "waystation: tail: starting at number %d, %d new packets are not shown: they are already deleted, because no group needs them any more\n", first, n)
 	}
 }

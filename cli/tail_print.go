@@ -10,9 +10,9 @@ import (
 	"time"
 	"unicode"
 
-	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/client"
 	"github.com/waystation/waystation/internal/command"
+	"github.com/waystation/waystation/internal/protocol/filter"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
@@ -45,8 +45,8 @@ func (t *tailer) format(stored *waystationv1.StoredPacket, groups func() []*ways
 	if kind := p.GetKind(); kind != "" {
 		text += "\tkind " + command.Printable(kind)
 		if len(groups()) > 0 && !slices.ContainsFunc(groups(), func(g *waystationv1.Group) bool {
-			filter := repository.Filter{Repos: g.GetSettings().GetRepos(), Kinds: g.GetSettings().GetKinds()}
-			return filter.TakesRepo(p.GetRepoId()) && filter.TakesKind(kind)
+			f := filter.Filter{Repos: g.GetSettings().GetRepos(), Kinds: g.GetSettings().GetKinds()}
+			return f.TakesRepo(p.GetRepoId()) && f.TakesKind(kind)
 		}) {
 			text += " (no group takes this packet)"
 		}

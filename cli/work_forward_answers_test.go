@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/waystation/waystation/integrations/work"
+	"github.com/waystation/waystation/internal/command"
 	"github.com/waystation/waystation/internal/testkit"
 	"github.com/waystation/waystation/internal/testkit/fakemodel"
 	"github.com/waystation/waystation/internal/testkit/fakenode"
@@ -39,7 +39,7 @@ func TestAModelsAnswerIsWholeOrDead(t *testing.T) {
 		for _, follow := range []string{" --follow", ""} {
 			r := line(t, "x", "call --id a --repo "+g+" --group "+g+follow)
 			whole := r.code == exitOK && r.err == "" && strings.Count(r.out, "~") == x.chunks && strings.HasSuffix(r.out, "[DONE]\n\n")
-			if whole != (x.says == "") || !strings.Contains(r.err, x.says) || whole && len(answer.Body) <= work.MaxResultBytes && r.out != answer.Body {
+			if whole != (x.says == "") || !strings.Contains(r.err, x.says) || whole && len(answer.Body) <= command.MaxResultBytes && r.out != answer.Body {
 				t.Errorf("%+v%s: exit code %d, %d bytes, %s", x, follow, r.code, len(r.out), r.err)
 			}
 		}
@@ -49,7 +49,7 @@ func TestAModelsAnswerIsWholeOrDead(t *testing.T) {
 func TestNoCutIsSilent(t *testing.T) {
 	startNode(t)
 	mustRun(t, "", "group", "create", "g")
-	page := fakemodel.Response{Status: 200, Body: strings.Repeat("x", work.MaxResultBytes+1)}
+	page := fakemodel.Response{Status: 200, Body: strings.Repeat("x", command.MaxResultBytes+1)}
 	w := startCommand(t, "work", "--group", "g", "--stream-output", "--forward", serveForward(t, page.ServeHTTP))
 	for _, flags := range []string{"", "--follow", "--follow --output json"} {
 		r := line(t, "x", "call --repo r --group g --id a "+flags)

@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"github.com/waystation/waystation/internal/host"
+	"github.com/waystation/waystation/internal/host/volume"
 	"github.com/waystation/waystation/internal/shell"
 	"github.com/waystation/waystation/loadtest/drive"
 	"github.com/waystation/waystation/loadtest/driver"
@@ -180,7 +181,7 @@ func runTest(ctx context.Context, cfg drive.Config, stderr io.Writer) (report.Re
 // checkSpace returns an error if a scenario's backlog cannot fit in the temporary folder.
 func checkSpace(o *options.Options) error {
 	need := o.Scenario.DiskNeeded()
-	if free, known := host.DiskFree(os.TempDir()); known && free < need {
+	if free, known := volume.DiskFree(os.TempDir()); known && free < need {
 		return fmt.Errorf("--scenario %s: the nodes need at least %.1f GB, but %s has %.1f GB free; choose a smaller backlog=, or set TMPDIR to a folder on a larger disk",
 			o.Scenario.Name, float64(need)/1e9, os.TempDir(), float64(free)/1e9)
 	}

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/waystation/waystation/internal/host"
+	"github.com/waystation/waystation/internal/host/volume"
 	"github.com/waystation/waystation/internal/testkit"
 	"github.com/waystation/waystation/loadtest/report"
 )
@@ -144,7 +144,7 @@ func TestWeekendWithoutNewPackets(t *testing.T) {
 }
 
 func TestWeekendRefusesASmallDisk(t *testing.T) {
-	if free, known := host.DiskFree(t.TempDir()); !known || free > 1e15 {
+	if free, known := volume.DiskFree(t.TempDir()); !known || free > 1e15 {
 		t.Skip("the free space is unknown or unlimited")
 	}
 	code, _, stderr := loadtest(t, "--scenario weekend:backlog=400000GB --size 8388608 --repos 1000000")

@@ -8,6 +8,7 @@ import (
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/internal/protocol/feature"
+	"github.com/waystation/waystation/internal/protocol/filter"
 	"github.com/waystation/waystation/internal/protocol/wire"
 	"github.com/waystation/waystation/internal/testkit"
 )
@@ -187,6 +188,6 @@ func TestPatternsOverlap(t *testing.T) {
 		{[]string{"sqs/b/*"}, false},
 		{[]string{"sqs/*", "!sqs/a/*"}, false},
 	} {
-		testkit.Equal(t, fmt.Sprint(x.other), answer(PatternsOverlap(queue, x.other), PatternsOverlap(x.other, queue)), answer(x.want, x.want))
+		testkit.Equal(t, fmt.Sprint(x.other), answer(filter.PatternsOverlap(queue, x.other), filter.PatternsOverlap(x.other, queue)), answer(x.want, x.want))
 	}
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/actors/repository/internal/state"
+	"github.com/waystation/waystation/internal/protocol/filter"
 	"github.com/waystation/waystation/internal/testkit"
 )
 
@@ -19,7 +20,7 @@ func TestValidateFilter(t *testing.T) {
 	}{
 		{nil, ""},
 		{[]string{"*", "!a*", "a!b", `\!a`, `a\*b*`, `a\\*`, "ü/\x00"}, ""},
-		{slices.Repeat([]string{strings.Repeat("x", 64)}, MaxPatterns), ""},
+		{slices.Repeat([]string{strings.Repeat("x", 64)}, filter.MaxPatterns), ""},
 		{[]string{""}, "has no name"},
 		{[]string{"!"}, "has no name"},
 		{[]string{"!!a"}, "two !"},
@@ -28,10 +29,10 @@ func TestValidateFilter(t *testing.T) {
 		{[]string{`a\b`}, `write \\`},
 		{[]string{`a\`}, `write \\`},
 		{[]string{"\xff"}, "UTF-8"},
-		{slices.Repeat([]string{"x"}, MaxPatterns+1), "65 patterns"},
-		{[]string{strings.Repeat("x", MaxPatternBytes), "y"}, "4097 bytes"},
+		{slices.Repeat([]string{"x"}, filter.MaxPatterns+1), "65 patterns"},
+		{[]string{strings.Repeat("x", filter.MaxPatternBytes), "y"}, "4097 bytes"},
 	} {
-		err := ValidatePatterns(c.list)
+		err := filter.ValidatePatterns(c.list)
 		if (err == nil) != (c.want == "") || !strings.Contains(fmt.Sprint(err), c.want) {
 			t.Errorf("%.40q: got %v, want %s", c.list, err, c.want)
 		}
@@ -51,7 +52,7 @@ func TestPatternsMatch(t *testing.T) {
 		for want, names := range map[bool]string{true: c.takes, false: c.leaves} {
 			for name := range strings.SplitSeq(names, ",") {
 				if name != "-" {
-					testkit.Equal(t, c.patterns+" takes "+name, record.MatchesPatterns(list, name), want)
+					testkit.Equal(t, c.patterns+" takes "+name, filter.MatchesPatterns(list, name), want)
 				}
 			}
 		}
@@ -95,7 +96,7 @@ func FuzzPatternIndex(f *testing.F) {
 			var want []*state.Group
 			for _, g := range groups {
 				takes := g.Cfg.Filter.TakesKind(name)
-				if ValidatePatterns(g.Cfg.Filter.Kinds) == nil && takes != naiveMatch(g.Cfg.Filter.Kinds, name) {
+				if filter.ValidatePatterns(g.Cfg.Filter.Kinds) == nil && takes != naiveMatch(g.Cfg.Filter.Kinds, name) {
 					t.Fatalf("%q takes %q: %v", g.Cfg.Filter.Kinds, name, takes)
 				}
 				if takes {

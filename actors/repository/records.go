@@ -1,6 +1,9 @@
 package repository
 
-import "github.com/waystation/waystation/actors/repository/internal/record"
+import (
+	"github.com/waystation/waystation/actors/repository/internal/record"
+	"github.com/waystation/waystation/internal/protocol/filter"
+)
 
 // These types are used both by callers and in stored records. Package record defines and documents them.
 //
@@ -31,7 +34,7 @@ type (
 	Start           = record.Start
 	Dispatch        = record.Dispatch
 	Strategy        = record.Strategy
-	Filter          = record.Filter
+	Filter          = filter.Filter
 	Variant         = record.Variant
 	Newest          = record.Newest
 	Quota           = record.Quota
@@ -107,8 +110,6 @@ const (
 	MaxTenantWeights = record.MaxTenantWeights
 	MaxTenantBytes   = record.MaxTenantBytes
 	MaxKindTTLs      = record.MaxKindTTLs
-	MaxPatterns      = record.MaxPatterns
-	MaxPatternBytes  = record.MaxPatternBytes
 
 	second, minute, hour, day = record.Second, record.Minute, record.Hour, record.Day
 )
@@ -118,12 +119,6 @@ func DefaultConfig() Config { return record.DefaultConfig() }
 
 // DefaultGroupConfig returns the documented default settings of a group.
 func DefaultGroupConfig(name string) GroupConfig { return record.DefaultGroupConfig(name) }
-
-// ValidatePatterns returns the first fault of one list of a [Filter].
-func ValidatePatterns(list []string) error { return record.ValidatePatterns(list) }
-
-// PatternsOverlap reports whether some name matches two lists of patterns.
-func PatternsOverlap(a, b []string) bool { return record.PatternsOverlap(a, b) }
 
 // FingerprintOf returns the fingerprint of a packet with the given content checksum and kind.
 func FingerprintOf(contentCRC uint32, kind []byte) Fingerprint {

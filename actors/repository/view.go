@@ -3,6 +3,7 @@ package repository
 import (
 	"github.com/waystation/waystation/actors/repository/internal/state"
 	"github.com/waystation/waystation/actors/repository/internal/view"
+	"github.com/waystation/waystation/internal/protocol/wire"
 )
 
 // View answers the queries about a [Machine]'s partition, and cannot write. Package view has its methods.
@@ -117,7 +118,7 @@ const (
 	StateNotTaken    = state.StateNotTaken
 	StatePassed      = state.StatePassed
 	StateSuperseded  = state.StateSuperseded
-	RecoveryIndexGap = state.RecoveryIndexGap
+	RecoveryIndexGap = wire.RecoveryIndexGap
 	SkippedBySeek    = state.SkippedBySeek
 	SkippedByPurge   = state.SkippedByPurge
 	SkippedByDiscard = state.SkippedByDiscard

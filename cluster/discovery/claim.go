@@ -11,6 +11,7 @@ import (
 
 	"github.com/waystation/waystation/cluster/identity"
 	"github.com/waystation/waystation/internal/atomicfile"
+	"github.com/waystation/waystation/internal/local"
 )
 
 // PortClaim publishes the ports of a starting node that does not know its identity yet, so that
@@ -20,14 +21,14 @@ type PortClaim struct{ path string }
 // ClaimPorts records the addresses (host:port) that this process listens on. The claim lasts until
 // Close or until the process exits.
 func (h *Home) ClaimPorts(addrs []string) (*PortClaim, error) {
-	b, err := json.Marshal(claimRecord{PID: os.Getpid(), Host: h.host, Addrs: addrs})
+	b, err := json.Marshal(claimRecord{PID: os.Getpid(), Host: h.Host, Addrs: addrs})
 	if err != nil {
 		return nil, fmt.Errorf("claim ports: %w", err)
 	}
-	if err := ensurePrivateDir(h.claimsDir()); err != nil {
+	if err := local.EnsurePrivateDir(h.claimsDir()); err != nil {
 		return nil, fmt.Errorf("claim ports: %w", err)
 	}
-	c := &PortClaim{path: filepath.Join(h.claimsDir(), claimPrefix+rand.Text()+nodeFileSuffix)}
+	c := &PortClaim{path: filepath.Join(h.claimsDir(), claimPrefix+rand.Text()+local.NodeFileSuffix)}
 	if err := atomicfile.Write(c.path, atomicfile.Bytes(b), atomicfile.Options{Mode: 0o600, NoSync: true}); err != nil {
 		return nil, fmt.Errorf("claim ports: %w", err)
 	}
@@ -44,7 +45,7 @@ func (c *PortClaim) Close() error {
 
 // RegisterStarting writes the node file of a starting node. It returns ErrCopied if another process
 // runs with the same node id.
-func (h *Home) RegisterStarting(ctx context.Context, e NodeInfo) error {
+func (h *Home) RegisterStarting(ctx context.Context, e local.NodeInfo) error {
 	all, err := h.ClusterNodes(ctx, e.Cluster)
 	if err != nil {
 		return fmt.Errorf("introduce node: %w", err)
@@ -67,20 +68,20 @@ type claimRecord struct {
 	Addrs []string `json:"addresses"`
 }
 
-func (h *Home) claimsDir() string { return filepath.Join(h.dir, "starting") }
+func (h *Home) claimsDir() string { return filepath.Join(h.Dir, "starting") }
 
 // isClaimed reports whether a running process has claimed addr. It deletes the claims of processes
 // that have exited.
 func (h *Home) isClaimed(addr string) bool {
-	paths := glob(h.claimsDir(), claimPrefix+"*"+nodeFileSuffix)
+	paths := local.Glob(h.claimsDir(), claimPrefix+"*"+local.NodeFileSuffix)
 	found := false
 	for _, path := range paths {
 		b, err := os.ReadFile(path)
 		var r claimRecord
-		if err != nil || json.Unmarshal(b, &r) != nil || r.Host != h.host {
+		if err != nil || json.Unmarshal(b, &r) != nil || r.Host != h.Host {
 			continue
 		}
-		if !processAlive(r.PID) {
+		if !local.ProcessAlive(r.PID) {
 			_ = os.Remove(path) // on failure, the next call tries again
 			continue
 		}

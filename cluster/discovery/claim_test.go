@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/waystation/waystation/internal/local"
 	"github.com/waystation/waystation/internal/testkit"
 )
 
@@ -52,7 +53,7 @@ func TestClaimOfTheDead(t *testing.T) {
 }
 
 func TestNoClaimInAFolderThatOthersMayWrite(t *testing.T) {
-	h := &Home{dir: t.TempDir()}
+	h := &Home{Home: local.Home{Dir: t.TempDir()}}
 	testkit.NoError(t, errors.Join(os.Mkdir(h.claimsDir(), 0o700), os.Chmod(h.claimsDir(), 0o777)))
 	_, err := h.ClaimPorts(nil)
 	testkit.Prints(t, "refused", "true", strings.Contains(fmt.Sprint(err), "chmod 700"))

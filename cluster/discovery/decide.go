@@ -12,6 +12,7 @@ import (
 	"github.com/waystation/waystation/cluster/meta"
 	"github.com/waystation/waystation/internal/cadence"
 	"github.com/waystation/waystation/internal/enum"
+	"github.com/waystation/waystation/internal/local"
 	"github.com/waystation/waystation/storage"
 )
 
@@ -20,7 +21,7 @@ type Choice int
 
 // The choices.
 const (
-	// Bootstrap means that this node creates the cluster, and then calls Done with its NodeInfo.
+	// Bootstrap means that this node creates the cluster, and then calls Done with its local.NodeInfo.
 	Bootstrap Choice = iota + 1
 	// Join means that a cluster exists. Decision.Nodes has the addresses of its nodes.
 	Join
@@ -39,7 +40,7 @@ func (c Choice) String() string {
 type Decision struct {
 	Choice Choice
 	// Nodes are the running nodes of the cluster on this machine.
-	Nodes []NodeInfo
+	Nodes []local.NodeInfo
 
 	home *Home
 	lock *storage.DirLock
@@ -47,10 +48,10 @@ type Decision struct {
 	err  error
 }
 
-// Done releases the bootstrap lock. After a successful bootstrap, pass the node's NodeInfo; its
+// Done releases the bootstrap lock. After a successful bootstrap, pass the node's local.NodeInfo; its
 // gossip port must already accept connections. Done writes the node file before it releases the
 // lock, so the next node finds it. After a failure, pass nil. A second call does nothing.
-func (d *Decision) Done(e *NodeInfo) error {
+func (d *Decision) Done(e *local.NodeInfo) error {
 	d.once.Do(func() {
 		if e != nil {
 			d.err = d.writeNodeFile(*e)
@@ -62,8 +63,8 @@ func (d *Decision) Done(e *NodeInfo) error {
 	return d.err
 }
 
-func (d *Decision) writeNodeFile(e NodeInfo) error {
-	if d.Choice == Bootstrap && e.parsedClusterID().IsZero() {
+func (d *Decision) writeNodeFile(e local.NodeInfo) error {
+	if d.Choice == Bootstrap && parsedClusterID(e).IsZero() {
 		return fmt.Errorf("announce the cluster: the entry has the cluster id %q", e.ClusterID)
 	}
 	return d.home.Write(e)
@@ -115,7 +116,7 @@ func (h *Home) tryDecide(ctx context.Context, cluster string, self Self) (*Decis
 	if d != nil || err != nil {
 		return d, err
 	}
-	if err := ensurePrivateDir(h.clusterDir(cluster)); err != nil {
+	if err := local.EnsurePrivateDir(h.clusterDir(cluster)); err != nil {
 		return nil, err
 	}
 	if h.beforeLock != nil {
@@ -146,9 +147,9 @@ func (h *Home) findCluster(ctx context.Context, cluster string, self Self) (*Dec
 	if err := checkNoCopyRuns(all, self); err != nil {
 		return nil, err
 	}
-	clustered := slices.DeleteFunc(all, func(e NodeInfo) bool { return e.parsedClusterID().IsZero() || e.NodeID == self.Node.String() })
+	clustered := slices.DeleteFunc(all, func(e local.NodeInfo) bool { return parsedClusterID(e).IsZero() || e.NodeID == self.Node.String() })
 	if !self.Cluster.IsZero() {
-		own := slices.DeleteFunc(clustered, func(e NodeInfo) bool { return e.parsedClusterID() != self.Cluster })
+		own := slices.DeleteFunc(clustered, func(e local.NodeInfo) bool { return parsedClusterID(e) != self.Cluster })
 		return &Decision{Choice: Resume, Nodes: own, home: h}, nil
 	}
 	if len(clustered) == 0 {
@@ -167,9 +168,9 @@ func (h *Home) findCluster(ctx context.Context, cluster string, self Self) (*Dec
 // neither join it nor create a second cluster.
 var errUnresponsive = errors.New("a node of this cluster name does not answer")
 
-func checkUnresponsive(silent []NodeInfo, self Self) error {
+func checkUnresponsive(silent []local.NodeInfo, self Self) error {
 	for _, e := range silent {
-		if e.NodeID != self.Node.String() && !e.parsedClusterID().IsZero() {
+		if e.NodeID != self.Node.String() && !parsedClusterID(e).IsZero() {
 			return fmt.Errorf("%w: process %d in %s, gossip at %s; end it, or choose a --cluster-name", errUnresponsive, e.PID, e.DataDir, e.Gossip)
 		}
 	}
@@ -178,7 +179,7 @@ func checkUnresponsive(silent []NodeInfo, self Self) error {
 
 // checkNoCopyRuns returns ErrCopied if another running process has this node's id. That process
 // must use a copy of the data folder, because the folder itself is locked.
-func checkNoCopyRuns(all []NodeInfo, self Self) error {
+func checkNoCopyRuns(all []local.NodeInfo, self Self) error {
 	for _, e := range all {
 		if e.NodeID == self.Node.String() && e.DataDir != self.DataDir {
 			return fmt.Errorf("%w: %s and %s (process %d) both hold node %s; run only the original, and give an additional node a new --data-dir",

@@ -14,6 +14,7 @@ import (
 	"github.com/waystation/waystation/cluster/identity"
 	"github.com/waystation/waystation/cluster/meta"
 	"github.com/waystation/waystation/internal/freeport"
+	"github.com/waystation/waystation/internal/local"
 	"github.com/waystation/waystation/internal/testkit"
 	"github.com/waystation/waystation/storage"
 )
@@ -31,14 +32,14 @@ func newPlace(t *testing.T) testHome {
 }
 
 // runs writes the entry of a node in this process whose gossip port answers.
-func (p testHome) runs(n int, cluster meta.ClusterID) NodeInfo {
+func (p testHome) runs(n int, cluster meta.ClusterID) local.NodeInfo {
 	p.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		p.Fatal(err)
 	}
 	p.Cleanup(func() { _ = l.Close() })
-	e := NodeInfo{Cluster: "c", NodeID: nodeID(n).String(), DataDir: p.TempDir(), Gossip: l.Addr().String()}
+	e := local.NodeInfo{Cluster: "c", NodeID: nodeID(n).String(), DataDir: p.TempDir(), Gossip: l.Addr().String()}
 	if !cluster.IsZero() {
 		e.ClusterID = cluster.String()
 	}
@@ -46,7 +47,7 @@ func (p testHome) runs(n int, cluster meta.ClusterID) NodeInfo {
 	return e
 }
 
-func (p testHome) write(e NodeInfo) {
+func (p testHome) write(e local.NodeInfo) {
 	p.Helper()
 	if err := p.home.Write(e); err != nil {
 		p.Fatal(err)
@@ -125,7 +126,7 @@ func TestOneIsFirstAndGivesItBack(t *testing.T) {
 	if d, err := p.home.Decide(t.Context(), "another name", other); err != nil || d.Choice != Bootstrap || d.Done(nil) != nil {
 		t.Fatalf("another cluster name: %v %v", d, err)
 	}
-	if err := a.Done(&NodeInfo{NodeID: nodeID(9).String(), Cluster: "c"}); err == nil {
+	if err := a.Done(&local.NodeInfo{NodeID: nodeID(9).String(), Cluster: "c"}); err == nil {
 		t.Fatal("a cluster without an id was announced")
 	}
 	b, err := p.decides(other)
@@ -160,9 +161,9 @@ func TestStaleEntries(t *testing.T) {
 	closed, err := freeport.Addr()
 	testkit.NoError(t, err)
 	data := t.TempDir()
-	p.write(NodeInfo{Cluster: "c", NodeID: nodeID(1).String(), ClusterID: meta.ClusterID{1}.String(), DataDir: data, Gossip: closed})
-	path := filepath.Join(p.home.nodesDir("c"), nodeID(2).String()+nodeFileSuffix)
-	gone := `{"pid": 2147483600, "host": "` + p.home.host + `", "cluster": "c", "cluster_id": "` + meta.ClusterID{1}.String() + `", "gossip": "127.0.0.1:1"}`
+	p.write(local.NodeInfo{Cluster: "c", NodeID: nodeID(1).String(), ClusterID: meta.ClusterID{1}.String(), DataDir: data, Gossip: closed})
+	path := filepath.Join(p.home.nodesDir("c"), nodeID(2).String()+local.NodeFileSuffix)
+	gone := `{"pid": 2147483600, "host": "` + p.home.Host + `", "cluster": "c", "cluster_id": "` + meta.ClusterID{1}.String() + `", "gossip": "127.0.0.1:1"}`
 	for name, text := range map[string]string{path: gone, filepath.Join(p.home.nodesDir("c"), "broken.json"): "{"} {
 		testkit.NoError(t, os.WriteFile(name, []byte(text), 0o600))
 	}
@@ -202,7 +203,7 @@ func TestRemoveIsForOnesOwn(t *testing.T) {
 		t.Error("Serves is wrong")
 	}
 	id, _ := identity.ParseNodeID(e.NodeID)
-	path := filepath.Join(p.home.nodesDir("c"), e.NodeID+nodeFileSuffix)
+	path := filepath.Join(p.home.nodesDir("c"), e.NodeID+local.NodeFileSuffix)
 	mine, err := os.ReadFile(path)
 	testkit.NoError(t, err)
 	theirs := strings.Replace(string(mine), `"host": "`, `"host": "not-`, 1)
@@ -227,13 +228,13 @@ func TestHomeIsPrivate(t *testing.T) {
 	t.Setenv("XDG_CACHE_HOME", t.TempDir())
 	h, err := OpenHome("")
 	testkit.NoError(t, err)
-	if runtime.GOOS == "linux" && !strings.HasPrefix(h.dir, os.Getenv("XDG_CACHE_HOME")) {
-		t.Errorf("not in the user's cache folder: %s", h.dir)
+	if runtime.GOOS == "linux" && !strings.HasPrefix(h.Dir, os.Getenv("XDG_CACHE_HOME")) {
+		t.Errorf("not in the user's cache folder: %s", h.Dir)
 	}
 	t.Setenv("XDG_CACHE_HOME", "")
 	t.Setenv("HOME", "")
 	t.Setenv("TMPDIR", t.TempDir())
-	if got := defaultHomeDir(); !strings.Contains(got, "waystation") {
+	if got := testkit.Must(OpenHome("")).Dir; !strings.Contains(got, "waystation") {
 		t.Errorf("without a home: %s", got)
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/waystation/waystation/cluster/meta"
+	"github.com/waystation/waystation/internal/local"
 	"github.com/waystation/waystation/internal/testkit"
 )
 
@@ -22,7 +23,7 @@ func TestBootstrapLockIsHeldUntilTheNodeFileIsWritten(t *testing.T) {
 	d, err := p.decides(self)
 	testkit.NoError(t, err)
 	// The temporary file is a pipe, and the name exceeds its buffer. So the write lasts until the test reads.
-	e := NodeInfo{Cluster: "c", ClusterID: meta.ClusterID{1}.String(), NodeID: self.Node.String(), Name: strings.Repeat("n", 2<<20)}
+	e := local.NodeInfo{Cluster: "c", ClusterID: meta.ClusterID{1}.String(), NodeID: self.Node.String(), Name: strings.Repeat("n", 2<<20)}
 	temp := filepath.Join(p.home.nodesDir("c"), fmt.Sprintf("%s.json.%d.tmp", e.NodeID, os.Getpid()))
 	testkit.NoError(t, errors.Join(os.MkdirAll(filepath.Dir(temp), 0o700), syscall.Mkfifo(temp, 0o600)))
 	done := make(chan error, 1)

@@ -7,8 +7,6 @@ var (
 	ErrCopied = errors.New("another node runs with a copy of this data folder")
 	// ErrSeveralClusters means that several clusters with the same name run on this machine.
 	ErrSeveralClusters = errors.New("several clusters of this name run on this machine")
-	// ErrNoHome means that the Home folder cannot be created.
-	ErrNoHome = errors.New("the folder cannot be created")
 	// ErrPortTaken means that another program uses a default port.
 	ErrPortTaken = errors.New("port is taken by another program")
 )

@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/waystation/waystation/internal/local"
 	"github.com/waystation/waystation/internal/testkit"
 )
 
@@ -17,11 +18,11 @@ func FuzzEntry(f *testing.F) {
 	if err != nil {
 		f.Fatal(err)
 	}
-	own := NodeInfo{Cluster: "a/b", NodeID: nodeID(0).String(), Name: "n", DataDir: "/data", GRPC: "127.0.0.1:1", HTTP: "[::1]:2", Gossip: "h:3", Peer: ":4"}
+	own := local.NodeInfo{Cluster: "a/b", NodeID: nodeID(0).String(), Name: "n", DataDir: "/data", GRPC: "127.0.0.1:1", HTTP: "[::1]:2", Gossip: "h:3", Peer: ":4"}
 	if err := h.Write(own); err != nil {
 		f.Fatal(err)
 	}
-	path := filepath.Join(h.nodesDir(own.Cluster), own.NodeID+nodeFileSuffix)
+	path := filepath.Join(h.nodesDir(own.Cluster), own.NodeID+local.NodeFileSuffix)
 	seed, err := os.ReadFile(path)
 	if err != nil {
 		f.Fatal(err)
@@ -31,14 +32,14 @@ func FuzzEntry(f *testing.F) {
 	f.Add([]byte(`{"pid":-1,"host":null}`))
 	f.Fuzz(func(t *testing.T, data []byte) {
 		testkit.NoError(t, os.WriteFile(path, data, 0o600))
-		e, err := readNodeFile(path)
+		e, err := local.ReadNodeFile(path)
 		if err != nil {
 			return
 		}
 		e.NodeID, e.Cluster = own.NodeID, own.Cluster // these fields determine the path
 		testkit.NoError(t, h.Write(e))
-		e.PID, e.Host = os.Getpid(), h.host
-		if again, err := readNodeFile(path); err != nil || again != e {
+		e.PID, e.Host = os.Getpid(), h.Host
+		if again, err := local.ReadNodeFile(path); err != nil || again != e {
 			t.Fatalf("%+v came back as %+v: %v", e, again, err)
 		}
 	})

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/waystation/waystation/cluster/meta"
+	"github.com/waystation/waystation/internal/local"
 	"github.com/waystation/waystation/internal/testkit"
 )
 
@@ -24,14 +25,14 @@ func TestHomeMustBeAFolderThatOnlyItsOwnerWrites(t *testing.T) {
 	_, err := OpenHome(link)
 	testkit.Prints(t, "a link", "open the local discovery folder: "+link+" is not a folder", err)
 	_, err = OpenHome(filepath.Join(file, "below"))
-	testkit.Prints(t, "below a file", "true", errors.Is(err, ErrNoHome))
+	testkit.Prints(t, "below a file", "true", errors.Is(err, local.ErrNoHome))
 }
 
 func TestOnlyTheOwnerReadsWhatIsInTheHome(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "home")
 	h, err := OpenHome(dir)
 	testkit.NoError(t, err)
-	e := NodeInfo{Cluster: "c", NodeID: nodeID(1).String()}
+	e := local.NodeInfo{Cluster: "c", NodeID: nodeID(1).String()}
 	_, err = h.ClaimPorts(nil)
 	files := 0
 	err = errors.Join(err, h.Write(e), h.AddRunning(e), filepath.Walk(dir, func(path string, info os.FileInfo, err error) error {
@@ -60,9 +61,8 @@ func TestDefaultHomeIsForOneUserAndOneHost(t *testing.T) {
 		h, err := OpenHome("")
 		testkit.NoError(t, err)
 		host, _ := os.Hostname()
-		testkit.Prints(t, "folder, host", filepath.Join(want, hostDirName(host))+" "+host, h.dir, h.host)
+		testkit.Prints(t, "folder, host", filepath.Join(want, "on-"+host)+" "+host, h.Dir, h.Host)
 	}
-	testkit.Prints(t, "one path element", "on-a-b-c-d-e f", hostDirName("a/b\\c:d\x1fe f"))
 }
 
 func TestNodesAreFoundInAHomeWithBracketsInItsPath(t *testing.T) {

@@ -7,17 +7,18 @@ import (
 	"testing"
 
 	"github.com/waystation/waystation/cluster/meta"
+	"github.com/waystation/waystation/internal/local"
 	"github.com/waystation/waystation/internal/testkit"
 )
 
 func TestAnnouncedNodeIsFoundAndItsCopyRefused(t *testing.T) {
-	h := &Home{dir: t.TempDir(), host: "here"}
+	h := &Home{Home: local.Home{Dir: t.TempDir(), Host: "here"}}
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	testkit.NoError(t, err)
 	defer l.Close()
 	d, err := h.Decide(t.Context(), "c", Self{Node: nodeID(1)})
 	testkit.NoError(t, err)
-	e := NodeInfo{Cluster: "c", ClusterID: meta.ClusterID{1}.String(), NodeID: nodeID(1).String(), DataDir: "a", Gossip: l.Addr().String()}
+	e := local.NodeInfo{Cluster: "c", ClusterID: meta.ClusterID{1}.String(), NodeID: nodeID(1).String(), DataDir: "a", Gossip: l.Addr().String()}
 	testkit.Prints(t, "first node", "bootstrap <nil>", d.Choice, d.Done(&e))
 	e.DataDir = "b"
 	testkit.Prints(t, "a copy is refused", "true", errors.Is(h.RegisterStarting(t.Context(), e), ErrCopied))

@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/waystation/waystation/internal/local"
 	"github.com/waystation/waystation/internal/testkit"
 )
 
@@ -26,10 +27,10 @@ func TestEndedProcessIsNoRunningNode(t *testing.T) {
 	testkit.NoError(t, errors.Join(err, ended.Run()))
 	defer l.Close()
 	for pid, runs := range map[int]bool{os.Getpid(): true, ended.Process.Pid: false, 0: false} {
-		h := &Home{dir: t.TempDir(), host: "here"}
-		e := NodeInfo{PID: pid, Host: "here", Cluster: "c", NodeID: nodeID(1).String(), Gossip: l.Addr().String()}
+		h := &Home{Home: local.Home{Dir: t.TempDir(), Host: "here"}}
+		e := local.NodeInfo{PID: pid, Host: "here", Cluster: "c", NodeID: nodeID(1).String(), Gossip: l.Addr().String()}
 		name := e.NodeID + ".json"
-		entry, listed, claim := filepath.Join(h.nodesDir("c"), name), filepath.Join(h.runningDir(), name), filepath.Join(h.claimsDir(), "ports-1.json")
+		entry, listed, claim := filepath.Join(h.nodesDir("c"), name), filepath.Join(filepath.Join(h.Dir, "running"), name), filepath.Join(h.claimsDir(), "ports-1.json")
 		putJSON(t, entry, e)
 		putJSON(t, listed, e)
 		putJSON(t, claim, claimRecord{PID: pid, Host: "here", Addrs: []string{"localhost:1"}})
@@ -42,15 +43,15 @@ func TestEndedProcessIsNoRunningNode(t *testing.T) {
 }
 
 func TestEntryThatCannotBeChangedIsAnError(t *testing.T) {
-	h, e := &Home{dir: t.TempDir()}, NodeInfo{Cluster: "c", NodeID: nodeID(1).String()}
-	for _, dir := range []string{h.nodesDir("c"), h.runningDir()} {
+	h, e := &Home{Home: local.Home{Dir: t.TempDir()}}, local.NodeInfo{Cluster: "c", NodeID: nodeID(1).String()}
+	for _, dir := range []string{h.nodesDir("c"), filepath.Join(h.Dir, "running")} {
 		putJSON(t, filepath.Join(dir, e.NodeID+".json", "file"), nil) // a folder has the entry's name
 	}
 	putJSON(t, h.claimsDir(), nil)
 	_, claim := h.ClaimPorts(nil)
 	for name, err := range map[string]error{
 		"write": h.Write(e), "list": h.AddRunning(e), "remove": h.Remove("c", nodeID(1)), "unlist": h.RemoveRunning(e.NodeID),
-		"claim": claim, "release": (&PortClaim{path: h.runningDir()}).Close(), "bad node id": h.Write(NodeInfo{Cluster: "c", NodeID: "x"}),
+		"claim": claim, "release": (&PortClaim{path: filepath.Join(h.Dir, "running")}).Close(), "bad node id": h.Write(local.NodeInfo{Cluster: "c", NodeID: "x"}),
 	} {
 		testkit.Prints(t, name+" fails", "true", err != nil)
 	}

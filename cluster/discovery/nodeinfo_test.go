@@ -9,14 +9,15 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/waystation/waystation/internal/local"
 	"github.com/waystation/waystation/internal/testkit"
 	"github.com/waystation/waystation/storage"
 )
 
 func TestEntriesOfAnotherHostAreLeftAlone(t *testing.T) {
 	dir := t.TempDir()
-	here, there := &Home{dir: dir, host: "here"}, &Home{dir: dir, host: "there"}
-	e := NodeInfo{Cluster: "c", NodeID: nodeID(1).String(), GRPC: "127.0.0.1:1", HTTP: "[::]:2", Peer: ":3"}
+	here, there := &Home{Home: local.Home{Dir: dir, Host: "here"}}, &Home{Home: local.Home{Dir: dir, Host: "there"}}
+	e := local.NodeInfo{Cluster: "c", NodeID: nodeID(1).String(), GRPC: "127.0.0.1:1", HTTP: "[::]:2", Peer: ":3"}
 	claim, err := there.ClaimPorts([]string{"localhost:4", "named:5"})
 	testkit.NoError(t, errors.Join(err, there.Write(e), there.AddRunning(e)))
 	defer claim.Close()
@@ -30,8 +31,8 @@ func TestEntriesOfAnotherHostAreLeftAlone(t *testing.T) {
 }
 
 func TestOnlyTheWritingProcessRemovesAReadableFile(t *testing.T) {
-	h, e := &Home{dir: t.TempDir(), host: "here"}, NodeInfo{PID: os.Getpid() + 1, Host: "here", Cluster: "c", NodeID: nodeID(1).String()}
-	entry, listed := filepath.Join(h.nodesDir("c"), e.NodeID+".json"), filepath.Join(h.runningDir(), e.NodeID+".json")
+	h, e := &Home{Home: local.Home{Dir: t.TempDir(), Host: "here"}}, local.NodeInfo{PID: os.Getpid() + 1, Host: "here", Cluster: "c", NodeID: nodeID(1).String()}
+	entry, listed := filepath.Join(h.nodesDir("c"), e.NodeID+".json"), filepath.Join(filepath.Join(h.Dir, "running"), e.NodeID+".json")
 	earlier := e
 	earlier.PID = os.Getpid() - 1
 	for content, want := range map[any]string{e: "<nil> <nil> true true", earlier: "<nil> <nil> true true", "unreadable": "<nil> <nil> false false"} {
@@ -42,19 +43,19 @@ func TestOnlyTheWritingProcessRemovesAReadableFile(t *testing.T) {
 }
 
 func TestNodeFileThatCannotBeWrittenIsAnError(t *testing.T) {
-	e := NodeInfo{Cluster: "c", NodeID: nodeID(1).String()}
+	e := local.NodeInfo{Cluster: "c", NodeID: nodeID(1).String()}
 	for name, file := range map[string]string{"the folder is a file": "", "the temporary file is a folder": fmt.Sprintf("%s.json.%d.tmp/file", e.NodeID, os.Getpid())} {
-		h := &Home{dir: t.TempDir()}
+		h := &Home{Home: local.Home{Dir: t.TempDir()}}
 		putJSON(t, filepath.Join(h.nodesDir("c"), file), nil)
-		putJSON(t, filepath.Join(h.runningDir(), file), nil)
+		putJSON(t, filepath.Join(filepath.Join(h.Dir, "running"), file), nil)
 		testkit.Prints(t, name, "true true true", h.Write(e) != nil, h.RegisterStarting(t.Context(), e) != nil, h.AddRunning(e) != nil)
 	}
 	e.NodeID = "x"
-	testkit.Prints(t, "an invalid node id", "true", (&Home{dir: t.TempDir()}).RegisterStarting(t.Context(), e) != nil)
+	testkit.Prints(t, "an invalid node id", "true", (&Home{Home: local.Home{Dir: t.TempDir()}}).RegisterStarting(t.Context(), e) != nil)
 }
 
 func TestFileOfAnEndedProcessIsStaleWhoeverHoldsItsFolder(t *testing.T) {
-	h, e := &Home{dir: t.TempDir()}, NodeInfo{Cluster: "c", DataDir: t.TempDir()}
+	h, e := &Home{Home: local.Home{Dir: t.TempDir()}}, local.NodeInfo{Cluster: "c", DataDir: t.TempDir()}
 	lock, err := storage.LockDir(nil, e.DataDir)
 	testkit.NoError(t, err)
 	defer lock.Close()
@@ -76,7 +77,7 @@ func (c watchedContext) Err() error {
 }
 
 func TestFileOfANodeThatRestartsDuringAScanIsKept(t *testing.T) {
-	h, e := &Home{dir: t.TempDir()}, NodeInfo{Cluster: "c", NodeID: nodeID(1).String()}
+	h, e := &Home{Home: local.Home{Dir: t.TempDir()}}, local.NodeInfo{Cluster: "c", NodeID: nodeID(1).String()}
 	path := filepath.Join(h.nodesDir("c"), e.NodeID+".json")
 	putJSON(t, path, e) // without a process
 	_, err := h.ClusterNodes(watchedContext{t.Context(), sync.OnceFunc(func() { testkit.Prints(t, "restart", "<nil>", h.Write(e)) })}, "c")

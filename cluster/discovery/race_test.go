@@ -15,6 +15,7 @@ import (
 
 	"github.com/waystation/waystation/cluster/identity"
 	"github.com/waystation/waystation/cluster/meta"
+	"github.com/waystation/waystation/internal/local"
 	"github.com/waystation/waystation/internal/testkit"
 	"github.com/waystation/waystation/storage"
 )
@@ -54,7 +55,7 @@ func childRun(dir, data string) error {
 	}
 	var node identity.NodeID
 	_, _ = rand.Read(node[:])
-	e := NodeInfo{Cluster: "test", NodeID: node.String(), DataDir: data, Gossip: gossip.Addr().String()}
+	e := local.NodeInfo{Cluster: "test", NodeID: node.String(), DataDir: data, Gossip: gossip.Addr().String()}
 	fmt.Println("ready")
 	_, _ = input.ReadString('\n')
 	ctx, cancel := context.WithTimeout(context.Background(), patience)

@@ -7,10 +7,10 @@ import (
 	"io"
 	"slices"
 
-	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/client"
 	"github.com/waystation/waystation/internal/command"
 	"github.com/waystation/waystation/internal/protocol/feature"
+	"github.com/waystation/waystation/internal/protocol/filter"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 	"github.com/waystation/waystation/node/config"
@@ -85,7 +85,7 @@ func warnOwnNextPackets(ctx context.Context, cmd *command.Invocation, group, kin
 	}
 	defer cmd.Node.Close() // an idle connection would count against the connection limit
 	g, err := command.FetchGroup(ctx, cmd.Node, group)
-	if filter := (repository.Filter{Kinds: g.GetSettings().GetKinds()}); err == nil && filter.TakesKind(kind) {
+	if f := (filter.Filter{Kinds: g.GetSettings().GetKinds()}); err == nil && f.TakesKind(kind) {
 		fmt.Fprintf(cmd.Err, "waystation: work: group %s also takes the packets of --then-kind, so a chain ends only with empty output, or as a dead letter at depth 16. "+
 			"To prevent that, use a group that was created with --kinds %s\n", command.Printable(group), command.ShellWord("!"+kind))
 	}

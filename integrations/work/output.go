@@ -15,9 +15,6 @@ import (
 	"github.com/waystation/waystation/internal/protocol/wire"
 )
 
-// MaxResultBytes is how much of a command's standard output is kept as the result. It equals the node's limit for a result.
-const MaxResultBytes = 1 << 20
-
 // resultBuffer keeps the start of a command's standard output as its packet's result.
 type resultBuffer struct {
 	data      []byte
@@ -25,7 +22,7 @@ type resultBuffer struct {
 }
 
 func (b *resultBuffer) Write(p []byte) (int, error) {
-	n := min(len(p), MaxResultBytes-len(b.data))
+	n := min(len(p), command.MaxResultBytes-len(b.data))
 	b.data = append(b.data, p[:n]...)
 	b.truncated = b.truncated || n < len(p)
 	return len(p), nil
@@ -66,7 +63,7 @@ func (o *commandOutput) attachTo(d *client.Delivery, stderr io.Writer) error {
 		return publishNext(d, o.thenKind, o.kept.data, o.kept.truncated)
 	}
 	if o.kept.truncated {
-		fmt.Fprintf(stderr, "waystation: %s: the result is truncated: only the first %d bytes of the command's output are kept\n", command.PacketLabel(d.RepoID, d.PacketID, d.Sequence), MaxResultBytes)
+		fmt.Fprintf(stderr, "waystation: %s: the result is truncated: only the first %d bytes of the command's output are kept\n", command.PacketLabel(d.RepoID, d.PacketID, d.Sequence), command.MaxResultBytes)
 	}
 	return nil
 }
@@ -75,7 +72,7 @@ func (o *commandOutput) attachTo(d *client.Delivery, stderr io.Writer) error {
 func publishNext(d *client.Delivery, kind string, output []byte, truncated bool) error {
 	switch {
 	case truncated: // give up, because the next worker could not detect the truncation, and a retry would be charged again
-		return client.Dead(fmt.Errorf("%w: the output for --then-kind has more than %d bytes: store it elsewhere, and print its address", client.ErrResultTooLarge, MaxResultBytes))
+		return client.Dead(fmt.Errorf("%w: the output for --then-kind has more than %d bytes: store it elsewhere, and print its address", client.ErrResultTooLarge, command.MaxResultBytes))
 	case len(output) == 0:
 		return nil
 	}

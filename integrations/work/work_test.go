@@ -28,11 +28,11 @@ func TestKeptOutputIsBounded(t *testing.T) {
 	var notes strings.Builder
 	f := outputOptions{keepOutput: true}.newOutput(&d, nil)
 	for range 3 {
-		if n, err := f.writer.Write(make([]byte, MaxResultBytes/2)); n != MaxResultBytes/2 || err != nil {
+		if n, err := f.writer.Write(make([]byte, command.MaxResultBytes/2)); n != command.MaxResultBytes/2 || err != nil {
 			t.Fatalf("write: %d, %v", n, err)
 		}
 	}
-	if f.attachTo(&d, &notes) != nil || len(d.Result()) != MaxResultBytes || !strings.Contains(notes.String(), "truncated") {
+	if f.attachTo(&d, &notes) != nil || len(d.Result()) != command.MaxResultBytes || !strings.Contains(notes.String(), "truncated") {
 		t.Errorf("%d bytes, %q", len(d.Result()), notes.String())
 	}
 }

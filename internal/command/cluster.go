@@ -11,8 +11,8 @@ import (
 	"google.golang.org/grpc/metadata"
 
 	"github.com/waystation/waystation/internal/nearby"
+	"github.com/waystation/waystation/internal/option"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
-	"github.com/waystation/waystation/node/config"
 )
 
 // WarnOfCluster prints a warning of a nearby.Cluster.
@@ -52,7 +52,7 @@ func chooseCluster(ctx context.Context, found []string) []string {
 // OtherClusters describes each of the command's addresses that belongs to another cluster than the given one. It waits longer for
 // slow nodes than FindNodes does. The command must have made a call before.
 func (cmd *Invocation) OtherClusters(ctx context.Context, own string) (others []string) {
-	parts, _ := SplitAddrs(cmp.Or(cmd.Addr, cmd.Variable(config.AddrVariable))) // none if the command uses the nodes on this machine
+	parts, _ := SplitAddrs(cmp.Or(cmd.Addr, cmd.Variable(option.AddrVariable))) // none if the command uses the nodes on this machine
 	if len(parts) < 2 {
 		return nil
 	}

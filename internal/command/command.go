@@ -13,7 +13,7 @@ import (
 	"syscall"
 
 	"github.com/waystation/waystation/internal/host"
-	"github.com/waystation/waystation/node/config"
+	"github.com/waystation/waystation/internal/option"
 )
 
 // The headings of the usage text, in their order.
@@ -63,7 +63,7 @@ func (c Command) Execute(ctx context.Context, s Streams, common, args []string) 
 	if i := slices.Index(names, args[0]); i >= 0 {
 		return c.Subs[i].Start(ctx, s, slices.Concat(common, more, args[1:]))
 	}
-	if near := config.Nearest(args[0], names); near != "" {
+	if near := option.Nearest(args[0], names); near != "" {
 		return Usagef("%s: unknown command %q: did you mean %s?", c.Name, args[0], near)
 	}
 	return Usagef("%s: unknown command %q: want one of: %s", c.Name, args[0], strings.Join(names, ", "))
@@ -105,6 +105,8 @@ type Streams struct {
 	Out, Err io.Writer
 	Getenv   func(string) (string, bool)
 	Environ  func() []string // all variables; if nil, they are not checked for typos
+	// NodeVariables are the variables that a node reads. They are not reported as misspellings.
+	NodeVariables []string
 
 	OfProcess bool // the command is not embedded in another program, so it may handle signals such as SIGHUP
 	nohup     bool // the process was started with SIGHUP ignored
@@ -136,11 +138,11 @@ func OSStreams() Streams {
 
 // MisspeltVariables returns the environment variables that look like misspellings of the given ones. Such variables are not an
 // error, because other software also sets variables that begin with WAYSTATION_.
-func MisspeltVariables(s Streams, variables ...string) []config.Typo {
+func MisspeltVariables(s Streams, variables ...string) []option.Typo {
 	if s.Environ == nil {
 		return nil
 	}
-	return config.Misspelt(s.Environ(), variables)
+	return option.Misspelt(s.Environ(), variables)
 }
 
 // UntilFirstSignal returns a context that is canceled by SIGINT or SIGTERM. Default signal handling is restored before

@@ -13,9 +13,9 @@ import (
 	"github.com/waystation/waystation/client"
 	"github.com/waystation/waystation/internal/credential"
 	"github.com/waystation/waystation/internal/nearby"
+	"github.com/waystation/waystation/internal/option"
 	"github.com/waystation/waystation/internal/protocol/apikey"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
-	"github.com/waystation/waystation/node/config"
 )
 
 // Credentials are the key and the TLS settings with which a command connects to one cluster. They are loaded
@@ -56,16 +56,16 @@ func CredentialsOf(ctx context.Context) *Credentials {
 // CredentialFlags defines --key-file and the TLS flags, with a prefix before their names. The last argument is added to their help texts.
 func CredentialFlags(fs *pflag.FlagSet, prefix, whose string) {
 	c := &Credentials{prefix: prefix}
-	fs.String(prefix+"key-file", "", fmt.Sprintf("`FILE` with the key or token%s (default: %s, else the key in %s)", whose, c.variable(config.KeyFileVariable), c.variable(config.KeyVariable)))
-	fs.Bool(prefix+"tls", false, fmt.Sprintf("use TLS%s; =false sends a key without it (default: %s, else on with another TLS flag, https://, or a key beyond loopback)", whose, c.variable(config.TLSVariable)))
-	fs.String(prefix+"tls-ca", "", fmt.Sprintf("trust the CA in this PEM `FILE`%s (default: %s, else the system's roots)", whose, c.variable(config.TLSCAVariable)))
-	fs.String(prefix+"tls-client-cert", "", fmt.Sprintf("PEM `FILE` with a client certificate%s (default: %s)", whose, c.variable(config.TLSClientCertVariable)))
-	fs.String(prefix+"tls-client-key", "", fmt.Sprintf("PEM `FILE` with the key of that certificate (default: %s)", c.variable(config.TLSClientKeyVariable)))
+	fs.String(prefix+"key-file", "", fmt.Sprintf("`FILE` with the key or token%s (default: %s, else the key in %s)", whose, c.variable(option.KeyFileVariable), c.variable(option.KeyVariable)))
+	fs.Bool(prefix+"tls", false, fmt.Sprintf("use TLS%s; =false sends a key without it (default: %s, else on with another TLS flag, https://, or a key beyond loopback)", whose, c.variable(option.TLSVariable)))
+	fs.String(prefix+"tls-ca", "", fmt.Sprintf("trust the CA in this PEM `FILE`%s (default: %s, else the system's roots)", whose, c.variable(option.TLSCAVariable)))
+	fs.String(prefix+"tls-client-cert", "", fmt.Sprintf("PEM `FILE` with a client certificate%s (default: %s)", whose, c.variable(option.TLSClientCertVariable)))
+	fs.String(prefix+"tls-client-key", "", fmt.Sprintf("PEM `FILE` with the key of that certificate (default: %s)", c.variable(option.TLSClientKeyVariable)))
 }
 
 func (c *Credentials) variable(name string) string {
 	if c.prefix != "" {
-		return config.TargetVariable(name)
+		return option.TargetVariable(name)
 	}
 	return name
 }
@@ -85,9 +85,9 @@ func (c *Credentials) Path(s Streams, flag, variable string) (path, source strin
 		return "", source, nil
 	}
 	if apikey.Contains(path) || strings.HasPrefix(path, "eyJ") && len(path) > 100 {
-		return "", source, Usagef("%s has a key instead of a file's name: put the key into %s", source, c.variable(config.KeyVariable))
+		return "", source, Usagef("%s has a key instead of a file's name: put the key into %s", source, c.variable(option.KeyVariable))
 	}
-	if path, err = config.ExpandPath(path); err != nil {
+	if path, err = option.ExpandPath(path); err != nil {
 		return "", source, Usagef("%s: %v", source, err)
 	}
 	return path, source, nil
@@ -98,8 +98,8 @@ func (c *Credentials) Load(s Streams, addr string) error {
 	if c.loaded {
 		return nil
 	}
-	for _, typo := range MisspeltVariables(s, slices.Concat(config.Variables(), config.CredentialVariables())...) {
-		if c.prefix == "" && slices.Contains(config.CredentialVariables(), typo.Meant) {
+	for _, typo := range MisspeltVariables(s, slices.Concat(s.NodeVariables, option.CredentialVariables())...) {
+		if c.prefix == "" && slices.Contains(option.CredentialVariables(), typo.Meant) {
 			fmt.Fprintf(s.Err, "waystation: %v\n", typo)
 		}
 	}
@@ -116,15 +116,15 @@ func (c *Credentials) Load(s Streams, addr string) error {
 }
 
 func (c *Credentials) loadKey(s Streams) error {
-	path, source, err := c.Path(s, "key-file", config.KeyFileVariable)
-	key := s.Variable(c.variable(config.KeyVariable))
+	path, source, err := c.Path(s, "key-file", option.KeyFileVariable)
+	key := s.Variable(c.variable(option.KeyVariable))
 	switch {
 	case err != nil:
 		return err
 	case path != "" && key != "" && !strings.HasPrefix(source, "--"):
-		return Usagef("both %s and %s are set: unset one", c.variable(config.KeyVariable), source)
+		return Usagef("both %s and %s are set: unset one", c.variable(option.KeyVariable), source)
 	case c.TokenCommand(s) != "" && (path != "" || key != "") && !strings.HasPrefix(source, "--"):
-		return Usagef("both a key and %s are set: unset one", c.variable(config.TokenCommandVariable))
+		return Usagef("both a key and %s are set: unset one", c.variable(option.TokenCommandVariable))
 	case path != "":
 		warn := func(err error) {
 			fmt.Fprintf(s.Err, "waystation: the previous key stays in use: %s: %v\n", path, err)
@@ -135,7 +135,7 @@ func (c *Credentials) loadKey(s Streams) error {
 		source, c.renewable = source+" "+path, !credential.IsPipe(path)
 	case key != "":
 		c.Key, err = credential.FixedKey(key)
-		source = c.variable(config.KeyVariable)
+		source = c.variable(option.KeyVariable)
 	}
 	if err != nil {
 		return Usagef("%s: %v", source, err)
@@ -145,7 +145,7 @@ func (c *Credentials) loadKey(s Streams) error {
 
 func (c *Credentials) loadTLS(s Streams, https bool) error {
 	var files [3]string
-	for i, f := range [][2]string{{"tls-ca", config.TLSCAVariable}, {"tls-client-cert", config.TLSClientCertVariable}, {"tls-client-key", config.TLSClientKeyVariable}} {
+	for i, f := range [][2]string{{"tls-ca", option.TLSCAVariable}, {"tls-client-cert", option.TLSClientCertVariable}, {"tls-client-key", option.TLSClientKeyVariable}} {
 		var err error
 		if files[i], _, err = c.Path(s, f[0], f[1]); err != nil {
 			return err
@@ -169,7 +169,7 @@ func (c *Credentials) loadTLS(s Streams, https bool) error {
 
 // TLSSwitch returns the value of --tls. If the flag was not given, it returns the value of the corresponding environment variable.
 func (c *Credentials) TLSSwitch(s Streams) (on, given bool, err error) {
-	source := c.variable(config.TLSVariable)
+	source := c.variable(option.TLSVariable)
 	text := s.Variable(source)
 	for _, arg := range ownArgs(c.args) {
 		if name, value, hasValue := strings.Cut(arg, "="); name == "--"+c.prefix+"tls" {
@@ -199,14 +199,14 @@ func ownArgs(args []string) []string {
 func CheckNoKeyIn(args []string) error {
 	if slices.ContainsFunc(ownArgs(args), apikey.Contains) {
 		return Usagef("an argument contains a key, which other users of this machine can see: rotate that key, and give the new one in %s or in a file, with --key-file",
-			config.KeyVariable)
+			option.KeyVariable)
 	}
 	return nil
 }
 
 // clientOptions returns the options for the Go client.
 func (c *Credentials) clientOptions(s Streams) (opts []client.Option) {
-	if path, _, _ := c.Path(s, "key-file", config.KeyFileVariable); path != "" && !credential.IsPipe(path) { // load has checked it
+	if path, _, _ := c.Path(s, "key-file", option.KeyFileVariable); path != "" && !credential.IsPipe(path) { // load has checked it
 		opts = append(opts, client.WithKeyFile(path))
 	} else if c.Tokens() != nil {
 		opts = append(opts, client.WithTokenFunc(c.Tokens()))
@@ -267,8 +267,8 @@ func (c *Credentials) explainTLS(text string) string {
 // IsSecretVariable reports whether an environment variable gives access to a cluster. The argument has the form NAME=value.
 func IsSecretVariable(entry string) bool {
 	name, _, _ := strings.Cut(entry, "=")
-	secrets := []string{config.KeyVariable, config.KeyFileVariable, config.TokenCommandVariable, config.TLSClientCertVariable, config.TLSClientKeyVariable}
+	secrets := []string{option.KeyVariable, option.KeyFileVariable, option.TokenCommandVariable, option.TLSClientCertVariable, option.TLSClientKeyVariable}
 	return strings.EqualFold(name, "WAYSTATION_ADMIN_KEY_FILE") || slices.ContainsFunc(secrets, func(v string) bool {
-		return strings.EqualFold(name, v) || strings.EqualFold(name, config.TargetVariable(v)) // Windows ignores case
+		return strings.EqualFold(name, v) || strings.EqualFold(name, option.TargetVariable(v)) // Windows ignores case
 	})
 }

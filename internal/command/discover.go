@@ -8,9 +8,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/waystation/waystation/cluster/discovery"
+	"github.com/waystation/waystation/internal/local"
 	"github.com/waystation/waystation/internal/nearby"
-	"github.com/waystation/waystation/node/config"
+	"github.com/waystation/waystation/internal/option"
 )
 
 // FindNodes returns the nodes that answer. It probes the addresses in addr or WAYSTATION_ADDR or,
@@ -39,8 +39,8 @@ func FindNodes(ctx context.Context, s Streams, addr string) ([]string, error) {
 
 // AddrOrVariable returns addr if it is not empty. Otherwise it returns the value of WAYSTATION_ADDR.
 func AddrOrVariable(s Streams, addr string) string {
-	if addr = cmp.Or(addr, s.Variable(config.AddrVariable)); addr == "" {
-		for _, typo := range MisspeltVariables(s, config.AddrVariable) {
+	if addr = cmp.Or(addr, s.Variable(option.AddrVariable)); addr == "" {
+		for _, typo := range MisspeltVariables(s, option.AddrVariable) {
 			fmt.Fprintf(s.Err, "waystation: %v\n", typo)
 		}
 	}
@@ -51,7 +51,7 @@ func probeNodes(ctx context.Context, addr string) ([]string, error) {
 	if addr != "" {
 		return probeNamedNodes(ctx, addr)
 	}
-	found, err := chooseLocalCluster(ctx, localNodes(), config.Default().Listen)
+	found, err := chooseLocalCluster(ctx, localNodes(), local.DefaultAddr)
 	switch {
 	case err != nil:
 		return nil, err
@@ -78,12 +78,12 @@ func (n localNode) sameCluster(o localNode) bool {
 // localNodes lists this user's running nodes, and the nodes whose data folders are in the current
 // folder.
 func localNodes() (list []localNode) {
-	if home, err := discovery.OpenHome(""); err == nil { // on error, only the data folders are searched
+	if home, err := local.OpenHome(""); err == nil { // on error, only the data folders are searched
 		for _, e := range home.Running() {
 			list = append(list, localNode{e.GRPC, e.ClusterID, e.Cluster, e.DataDir})
 		}
 	}
-	for _, e := range config.FindEndpoints(".") {
+	for _, e := range local.FindEndpoints(".") {
 		if !slices.ContainsFunc(list, func(n localNode) bool { return n.addr == e.Addresses.GRPC }) {
 			list = append(list, localNode{addr: e.Addresses.GRPC, name: e.Cluster, dir: e.DataDir})
 		}

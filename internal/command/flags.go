@@ -8,8 +8,8 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"github.com/waystation/waystation/internal/option"
 	"github.com/waystation/waystation/internal/protocol/apijson"
-	"github.com/waystation/waystation/node/config"
 )
 
 // valueHints describes the valid values of a flag, by its type.
@@ -26,7 +26,7 @@ var nonEmptyFlags = []string{"addr", "checkout-cache", "checkout-from", "id", "k
 // parseFlags parses args into fs. It returns pflag.ErrHelp for --help.
 func parseFlags(fs *pflag.FlagSet, args []string) error {
 	err := fs.ParseAll(args, func(f *pflag.Flag, value string) error {
-		if err := config.CheckMissingValue(fs, args, f, value); err != nil {
+		if err := option.CheckMissingValue(fs, args, f, value); err != nil {
 			return err
 		}
 		for _, arg := range args { // pflag reads -namespace as -n amespace, and -follow as -f -o llow
@@ -38,14 +38,14 @@ func parseFlags(fs *pflag.FlagSet, args []string) error {
 		if value == "" && slices.Contains(nonEmptyFlags, f.Name) {
 			return fmt.Errorf("--%s has no value: give one, or leave it out", f.Name)
 		}
-		return fs.Set(f.Name, config.NormalizeFlagValue(f, value))
+		return fs.Set(f.Name, option.NormalizeFlagValue(f, value))
 	})
 	if unknown, ok := errors.AsType[*pflag.NotExistError](err); ok && unknown.GetSpecifiedName() == "delay" {
 		return Usagef("%s: --delay: there is no such flag: the sender delays a packet, with `send --deliver-after`, which also holds back the repository's later packets. "+
 			"A timer, set with `send --in`, holds back nothing", fs.Name())
 	}
 	if err != nil {
-		err = config.FlagError(fs, args, err)
+		err = option.FlagError(fs, args, err)
 	}
 	if errors.Is(err, pflag.ErrHelp) {
 		return err
@@ -125,7 +125,7 @@ func AlsoParse[N uint64 | float64](fs *pflag.FlagSet, name string, parse func(st
 // ExpandPaths expands ~ in the paths. This is needed because shells do not expand ~ everywhere, for example not after an equals sign.
 func ExpandPaths(command string, paths ...*string) error {
 	for _, path := range paths {
-		full, err := config.ExpandPath(*path)
+		full, err := option.ExpandPath(*path)
 		if err != nil {
 			return Usagef("%s: %s: %v", command, *path, err)
 		}

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/waystation/waystation/internal/option"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
-	"github.com/waystation/waystation/node/config"
 )
 
 // FetchGroup returns the named group, or nil if it does not exist.
@@ -28,7 +28,7 @@ func FindGroup(groups []*waystationv1.Group, name string) *waystationv1.Group {
 // UnknownGroup returns the error for a missing group, in a node's wording. The last argument is appended, and names the namespace.
 func UnknownGroup(name string, groups []string, where string) error {
 	remedy := "see `group list`"
-	if near := config.Nearest(name, groups); near != "" && name != "" {
+	if near := option.Nearest(name, groups); near != "" && name != "" {
 		remedy = fmt.Sprintf("did you mean %q? See `group list`", near)
 	}
 	return fmt.Errorf("%q: there is no such group: %s%s", name, remedy, where)
@@ -42,3 +42,9 @@ func GroupCommandLine(ctx context.Context, verb, group, flags string) string {
 	}
 	return "group " + verb + " " + ShellWord(group) + flags
 }
+
+// The sizes at which `work` truncates a result. `call` warns of a result that has exactly such a size.
+const (
+	MaxResultBytes       = 1 << 20  // of a command's standard output; it equals the node's limit for a result
+	ForwardedResultBytes = 64 << 10 // of a response, by default
+)

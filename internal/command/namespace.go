@@ -4,12 +4,13 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
+	"github.com/waystation/waystation/internal/option"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	"github.com/waystation/waystation/internal/shell"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
-	"github.com/waystation/waystation/node/config"
 )
 
 type namespaceKey struct{}
@@ -86,13 +87,13 @@ func EnterNamespace(ctx context.Context, s Streams, args []string) (context.Cont
 	source := "--namespace"
 	name, given := LastFlagValue(args, source)
 	if !given {
-		source = config.NamespaceVariable
+		source = option.NamespaceVariable
 		name = s.Variable(source)
 	}
 	switch {
 	case name == "" && !given:
-		for _, typo := range MisspeltVariables(s, append(config.Variables(), config.NamespaceVariable)...) {
-			if typo.Meant == config.NamespaceVariable {
+		for _, typo := range MisspeltVariables(s, append(slices.Clip(s.NodeVariables), option.NamespaceVariable)...) {
+			if typo.Meant == option.NamespaceVariable {
 				fmt.Fprintf(s.Err, "waystation: %v\n", typo)
 			}
 		}

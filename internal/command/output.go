@@ -16,7 +16,7 @@ import (
 	"github.com/waystation/waystation/internal/excerpt"
 	"github.com/waystation/waystation/internal/protocol/apijson"
 	"github.com/waystation/waystation/internal/shell"
-	"github.com/waystation/waystation/node/config"
+	"github.com/waystation/waystation/internal/size"
 )
 
 // PrintJSON writes v as one line of JSON. API messages are encoded in the same way as in the HTTP API.
@@ -140,9 +140,9 @@ func CountOf(n uint64, noun string) string {
 
 // RoundedSize formats bytes, as in "1.5MiB".
 func RoundedSize(n uint64) string {
-	for _, unit := range []config.Bytes{config.TiB, config.GiB, config.MiB, config.KiB} {
+	for _, unit := range []int64{1 << 40, 1 << 30, 1 << 20, 1 << 10} {
 		if n >= uint64(unit) {
-			return fmt.Sprintf("%.1f%s", float64(n)/float64(unit), strings.TrimPrefix(unit.String(), "1"))
+			return fmt.Sprintf("%.1f%s", float64(n)/float64(unit), strings.TrimPrefix(size.Format(unit), "1"))
 		}
 	}
 	return CountOf(n, "byte")

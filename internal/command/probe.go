@@ -17,10 +17,10 @@ import (
 	"time"
 
 	"github.com/waystation/waystation/client"
+	"github.com/waystation/waystation/internal/local"
 	"github.com/waystation/waystation/internal/nearby"
 	"github.com/waystation/waystation/internal/parallel"
 	"github.com/waystation/waystation/internal/protocol/clusterid"
-	"github.com/waystation/waystation/node/config"
 )
 
 // probeNamedNodes probes a comma-separated list of addresses in parallel, and returns the nodes' gRPC addresses. Once
@@ -60,7 +60,7 @@ func SplitAddrs(addr string) (parts []string, _ error) {
 		if _, _, err := net.SplitHostPort(part); err != nil {
 			return nil, Usagef("--addr %q: want HOST:PORT, such as 127.0.0.1:7400", part)
 		}
-		parts = append(parts, config.StripLoopbackZone(part))
+		parts = append(parts, local.StripLoopbackZone(part))
 	}
 	return parts, nil
 }
@@ -149,7 +149,7 @@ func clusterAddrsOverHTTP(ctx context.Context, conn net.Conn, addr string) (foun
 	var cluster struct {
 		ID    string `json:"cluster_id"`
 		Nodes []struct {
-			Addresses config.Addresses `json:"addresses"`
+			Addresses local.Addresses `json:"addresses"`
 		} `json:"nodes"`
 		Error struct{ Code, Message string } `json:"error"`
 	}

@@ -17,10 +17,10 @@ import (
 
 	"github.com/waystation/waystation/internal/credential"
 	"github.com/waystation/waystation/internal/login"
+	"github.com/waystation/waystation/internal/option"
 	"github.com/waystation/waystation/internal/protocol/apikey"
 	"github.com/waystation/waystation/internal/protocol/openid"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
-	"github.com/waystation/waystation/node/config"
 )
 
 // Logins returns the user's logins, and the form in which they store the addresses in addr.
@@ -35,7 +35,7 @@ func Logins(s Streams, addr string) (login.Store, []string, error) {
 
 // TokenCommand returns the command line that prints the user's tokens, or "".
 func (c *Credentials) TokenCommand(s Streams) string {
-	return s.Variable(c.variable(config.TokenCommandVariable))
+	return s.Variable(c.variable(option.TokenCommandVariable))
 }
 
 // loadTokens finds the source of tokens for a command that was given no key. It uses no network.
@@ -46,7 +46,7 @@ func (c *Credentials) loadTokens(s Streams, addr string) {
 		}
 	}
 	if line := c.TokenCommand(s); line != "" {
-		c.UseTokens(cachedTokens(printedTokens(c.variable(config.TokenCommandVariable), line, s.Environ)), warn)
+		c.UseTokens(cachedTokens(printedTokens(c.variable(option.TokenCommandVariable), line, s.Environ)), warn)
 	} else if store, addrs, err := Logins(s, addr); err == nil { // FindNodes reports a wrong address
 		if l := store.Find(addrs); l != nil {
 			c.LoginNamespace = l.Namespace

@@ -22,7 +22,7 @@ import (
 	"google.golang.org/grpc/credentials"
 
 	"github.com/waystation/waystation/internal/metric"
-	"github.com/waystation/waystation/node/config"
+	"github.com/waystation/waystation/internal/version"
 )
 
 const (
@@ -111,7 +111,7 @@ func newClient(s *settings, noRetries bool) otlptrace.Client {
 
 // describe returns the resource attributes of the process. The OTEL_ variables override the defaults in c.
 func describe(c Config) *resource.Resource {
-	defaults := []attribute.KeyValue{attribute.String("service.name", c.Service), attribute.String("service.version", config.Version())}
+	defaults := []attribute.KeyValue{attribute.String("service.name", c.Service), attribute.String("service.version", version.String())}
 	if c.Instance != "" {
 		defaults = append(defaults, attribute.String("service.instance.id", c.Instance))
 	}

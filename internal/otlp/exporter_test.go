@@ -17,6 +17,7 @@ import (
 	collectorpb "go.opentelemetry.io/proto/otlp/collector/trace/v1"
 
 	"github.com/waystation/waystation/actors/timing"
+	"github.com/waystation/waystation/actors/timing/spans"
 	"github.com/waystation/waystation/internal/otlp"
 	"github.com/waystation/waystation/internal/otlp/otlptest"
 	"github.com/waystation/waystation/internal/protocol/partition"
@@ -62,7 +63,7 @@ func open(t *testing.T, flag string, variables ...string) (x opened) {
 }
 
 func (x opened) record(n int) {
-	tracer := x.Tracer(nil, partition.Layout{Initial: 8}.Number)
+	tracer := spans.Tracer(x.Exporter, nil, partition.Layout{Initial: 8}.Number)
 	for range n {
 		tracer.Record(&timing.Span{Stage: timing.Commit, Packet: &timing.Packet{Traceparent: sampled}, Start: time.Now(), End: time.Now(), Repo: "r"})
 	}
@@ -88,7 +89,7 @@ func TestOffUnlessACollectorIsNamed(t *testing.T) {
 	for _, x := range []opened{
 		open(t, ""), open(t, "", "OTEL_BSP_MAX_QUEUE_SIZE=x", "_PROTOCOL=x"), open(t, url, "OTEL_SDK_DISABLED=TRUE"), open(t, "", "_ENDPOINT="+url, "OTEL_TRACES_EXPORTER=none"),
 	} {
-		testkit.Prints(t, "exporter, tracer, error and log", "<nil> <nil> <nil> true", x.Exporter, x.Tracer(nil, partition.Layout{Initial: 8}.Number), x.err, x.log.String() == "")
+		testkit.Prints(t, "exporter, tracer, error and log", "<nil> <nil> <nil> true", x.Exporter, spans.Tracer(x.Exporter, nil, partition.Layout{Initial: 8}.Number), x.err, x.log.String() == "")
 	}
 }
 
@@ -198,7 +199,7 @@ func TestSamplers(t *testing.T) {
 		"traceidratio 0.5":           "false false false",
 	} {
 		name, ratio, _ := strings.Cut(sampler, " ")
-		tracer := open(t, url, "OTEL_TRACES_SAMPLER="+name, "OTEL_TRACES_SAMPLER_ARG="+ratio).Tracer(nil, partition.Layout{Initial: 8}.Number)
+		tracer := spans.Tracer(open(t, url, "OTEL_TRACES_SAMPLER="+name, "OTEL_TRACES_SAMPLER_ARG="+ratio).Exporter, nil, partition.Layout{Initial: 8}.Number)
 		follows := func(traceparent string) bool {
 			return tracer.Follow(&wire.Packet{Traceparent: []byte(traceparent)}) != nil
 		}
@@ -223,7 +224,7 @@ func TestSilentCollectorDelaysNothing(t *testing.T) {
 	<-asked
 	e.record(100)
 	testkit.Equal(t, "while it hangs", e.counts(), map[string]int{"exported": 0, "export_failed": 0, "queue_full": 90})
-	testkit.Equal(t, "a full queue begins no trace", e.Tracer(nil, partition.Layout{Initial: 8}.Number).Begin(&wire.Packet{}), nil)
+	testkit.Equal(t, "a full queue begins no trace", spans.Tracer(e.Exporter, nil, partition.Layout{Initial: 8}.Number).Begin(&wire.Packet{}), nil)
 	e.Close()
 	testkit.Equal(t, "after the end", e.counts(), map[string]int{"exported": 0, "export_failed": 12, "queue_full": 91})
 	testkit.Equal(t, "warnings", strings.Count(e.log.String(), "spans were dropped"), 1)

@@ -16,8 +16,8 @@ import (
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
 	"golang.org/x/net/http/httpguts"
 
+	"github.com/waystation/waystation/internal/option"
 	"github.com/waystation/waystation/internal/pemfile"
-	"github.com/waystation/waystation/node/config"
 )
 
 // settings holds the OTEL_ variables that this package validates, because the SDK handles bad values poorly. The SDK
@@ -130,7 +130,7 @@ func (e *environment) endpoint(flag, name string, grpc bool) *url.URL {
 	if flag != "" {
 		name = "--otlp-endpoint"
 	}
-	u, err := config.ParseOTLPEndpoint(cmp.Or(flag, variable(name)))
+	u, err := option.ParseOTLPEndpoint(cmp.Or(flag, variable(name)))
 	if err != nil {
 		e.fail(name, "%v", err)
 		return &url.URL{}
@@ -170,7 +170,7 @@ func (e *environment) certificates(endpoint *url.URL) *tls.Config {
 	if file := variable(ca); file != "" {
 		list, err := pemfile.Certificates(file)
 		if c.RootCAs = pemfile.Pool(list); err != nil {
-			e.fail(ca, "%v", config.WithoutPath(err))
+			e.fail(ca, "%v", option.WithoutPath(err))
 		}
 	}
 	if variable(cert)+variable(exporterVariable("CLIENT_KEY")) != "" {

@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 
 	"github.com/waystation/waystation/internal/host"
+	"github.com/waystation/waystation/internal/host/volume"
 	"github.com/waystation/waystation/loadtest/report"
 )
 
@@ -101,4 +102,4 @@ func (f *Fleet) LargestFolder() (most int64) {
 }
 
 // FreeSpace returns the free bytes of the disk that holds the data folders, if they are known.
-func (f *Fleet) FreeSpace() (int64, bool) { return host.DiskFree(f.cfg.Dir) }
+func (f *Fleet) FreeSpace() (int64, bool) { return volume.DiskFree(f.cfg.Dir) }

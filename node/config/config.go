@@ -8,6 +8,8 @@ package config
 import (
 	"strings"
 	"time"
+
+	"github.com/waystation/waystation/internal/local"
 )
 
 // Config is a node's settings. Each field has a flag of the same name.
@@ -101,7 +103,7 @@ type Seed struct {
 // Default returns the default settings. Name is left empty: Load fills it in.
 func Default() Config {
 	return Config{
-		Listen: "127.0.0.1:7400", HTTP: "127.0.0.1:7401", Gossip: "127.0.0.1:7402", Peer: "127.0.0.1:7403",
+		Listen: local.DefaultAddr, HTTP: "127.0.0.1:7401", Gossip: "127.0.0.1:7402", Peer: "127.0.0.1:7403",
 		DataDir: "./waystation-data", ClusterName: "waystation", Join: "auto", Console: true,
 		Partitions: 6, Replication: 3, BootstrapExpect: 1, ReplaceAfter: 10 * time.Minute, PeerTLS: PeerTLSRequire,
 		LogLevel: "info", LogFormat: "text", Compression: "auto", DrainTimeout: 10 * time.Second,

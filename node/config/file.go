@@ -11,6 +11,7 @@ import (
 	yaml "go.yaml.in/yaml/v3"
 
 	"github.com/waystation/waystation/internal/lazy"
+	"github.com/waystation/waystation/internal/option"
 	"github.com/waystation/waystation/internal/yamltext"
 )
 
@@ -103,7 +104,7 @@ func (l *loader) readSetting(path, name string, key, value *yaml.Node) {
 	case f == nil && value.Kind == yaml.MappingNode:
 		l.addErrorAt(path, key, "%q: settings cannot be nested: write each on its own line, with its flag's name", key.Value)
 	case f == nil:
-		l.addErrorAt(path, key, "%q: there is no such setting%s", key.Value, suggestion(l.flags, "", name))
+		l.addErrorAt(path, key, "%q: there is no such setting%s", key.Value, option.Suggestion(l.flags, "", name))
 	case value.Tag == "!!null":
 		l.addErrorAt(path, key, "%q: has no value: %s, or leave the line out", key.Value, valueHint(f))
 	case value.Kind == yaml.SequenceNode && name == "join":

@@ -4,6 +4,8 @@ import (
 	"strings"
 
 	"github.com/spf13/pflag"
+
+	"github.com/waystation/waystation/internal/option"
 )
 
 // FlagGroup is one section of flags in the usage text.
@@ -116,10 +118,16 @@ func (c *Config) groupFlags() *pflag.FlagSet {
 	return fs
 }
 
-// variablePrefix starts the name of every environment variable.
-const variablePrefix = "WAYSTATION_"
-
 // variableName returns the environment variable of a flag.
 func variableName(flag string) string {
-	return variablePrefix + strings.ToUpper(strings.ReplaceAll(flag, "-", "_"))
+	return option.VariablePrefix + strings.ToUpper(strings.ReplaceAll(flag, "-", "_"))
+}
+
+// Variables returns the names of all variables that a node reads.
+func Variables() (names []string) {
+	c := Default()
+	for _, g := range c.FlagGroups() {
+		g.Flags.VisitAll(func(f *pflag.Flag) { names = append(names, variableName(f.Name)) })
+	}
+	return names
 }

@@ -38,7 +38,7 @@ func TestEveryFlagSetsItsOwnField(t *testing.T) {
 					c.File = ""
 				}
 				changed := changedFields(reflect.ValueOf(base), reflect.ValueOf(c))
-				own := len(changed) == 1 && (changed[0] == renamed[f.Name] || strings.TrimPrefix(normalizeName(changed[0]), "max") == strings.TrimPrefix(normalizeName(f.Name), "max"))
+				own := len(changed) == 1 && (changed[0] == renamed[f.Name] || strings.TrimPrefix(fold(changed[0]), "max") == strings.TrimPrefix(fold(f.Name), "max"))
 				if err != nil || !own || !c.Given(f.Name) || base.Given(f.Name) {
 					t.Errorf("--%s from %q changes %v, given %v: %v", f.Name, args, changed, c.Given(f.Name), err)
 				}
@@ -59,4 +59,9 @@ func changedFields(a, b reflect.Value) (names []string) {
 		}
 	}
 	return names
+}
+
+// fold makes the name of a flag equal to that of its field.
+func fold(name string) string {
+	return strings.NewReplacer("-", "", "_", "").Replace(strings.ToLower(name))
 }

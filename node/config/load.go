@@ -146,3 +146,24 @@ func Usage() string {
 	}
 	return b.String()
 }
+
+// expandPaths applies ExpandPath to the named flags, and reports whether all are valid.
+func (l *loader) expandPaths(flags ...string) (ok bool) {
+	ok = true
+	for _, flag := range flags {
+		f := l.flags.Lookup(flag)
+		path := f.Value.String()
+		if path == "" {
+			continue
+		}
+		full, err := ExpandPath(path)
+		if err == nil {
+			err = f.Value.Set(full)
+		}
+		if err != nil {
+			l.errs = append(l.errs, &SettingError{Flag: flag, Source: l.sources[flag], Value: path, Err: err})
+			ok = false
+		}
+	}
+	return ok
+}

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/waystation/waystation/internal/option"
 )
 
 func TestEmptyVariableIsNotSet(t *testing.T) {
@@ -128,7 +130,7 @@ func TestVariablesWithStrayCharactersAreRefused(t *testing.T) {
 		{"ADVERTISE", `"n1"`, "want a host"},
 		{"WEBHOOK_SECRETS", "a;b", "want names alone"},
 	} {
-		c, err := Load(nil, env(variablePrefix+x.name, x.value))
+		c, err := Load(nil, env(option.VariablePrefix+x.name, x.value))
 		if err = cmp.Or(err, c.Validate()); err == nil || !strings.Contains(err.Error(), x.name) || !strings.Contains(err.Error(), x.want) {
 			t.Errorf("%+v: %v", x, err)
 		}

@@ -146,28 +146,3 @@ func (c *Config) LocalExposure(keysRequired bool) []string {
 	}
 	return nil
 }
-
-// The variables with which commands get a key and TLS. mirror has the same with WAYSTATION_TO_ for its target.
-const (
-	KeyVariable           = variablePrefix + "KEY"
-	KeyFileVariable       = variablePrefix + "KEY_FILE"
-	TokenCommandVariable  = variablePrefix + "TOKEN_COMMAND"
-	TLSVariable           = variablePrefix + "TLS"
-	TLSCAVariable         = variablePrefix + "TLS_CA"
-	TLSClientCertVariable = variablePrefix + "TLS_CLIENT_CERT"
-	TLSClientKeyVariable  = variablePrefix + "TLS_CLIENT_KEY"
-)
-
-// CredentialVariables returns the variables above.
-func CredentialVariables() []string {
-	return []string{KeyVariable, KeyFileVariable, TokenCommandVariable, TLSVariable, TLSCAVariable, TLSClientCertVariable, TLSClientKeyVariable}
-}
-
-// TargetVariable returns the variable for mirror's target that corresponds to one of CredentialVariables.
-func TargetVariable(name string) string {
-	return variablePrefix + "TO_" + strings.TrimPrefix(name, variablePrefix)
-}
-
-func isCredentialVariable(name string) bool {
-	return slices.ContainsFunc(CredentialVariables(), func(v string) bool { return name == v || name == TargetVariable(v) })
-}

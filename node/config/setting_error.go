@@ -1,7 +1,6 @@
 package config
 
 import (
-	"errors"
 	"fmt"
 	"os"
 	"strings"
@@ -45,12 +44,4 @@ func (c *Config) SettingError(flag, value string, err error) error {
 func ReadFile(path string) ([]byte, error) {
 	data, err := os.ReadFile(path)
 	return plaintext.Joined(data), WithoutPath(err)
-}
-
-// WithoutPath rewrites an *os.PathError as a message for a SettingError, without the file's path. It returns other errors unchanged.
-func WithoutPath(err error) error {
-	if cause, ok := errors.AsType[*os.PathError](err); ok {
-		return fmt.Errorf("cannot be read: %w: name a file that this user may read", cause.Err)
-	}
-	return err
 }

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/waystation/waystation/internal/option"
 )
 
 // A variable that resembles a setting's is reported; other variables that begin with WAYSTATION_
@@ -23,13 +25,13 @@ func TestMisspeltVariables(t *testing.T) {
 		"WAYSTATION_HTTP_PORT=tcp://10.0.0.1:7401", "WAYSTATION_PEER_SERVICE_PORT=7403", "WAYSTATION_GOSSIP_PORT_7402_UDP_PORT=7402",
 	}, Variables())
 	want := []Typo{
-		{"WAYSTATION_DATADIR", "WAYSTATION_DATA_DIR"},
-		{"WAYSTATION_RETENTON", "WAYSTATION_RETENTION"},
-		{"WAYSTATION_JION", "WAYSTATION_JOIN"},
-		{"WAYSTATION_DATA", "WAYSTATION_DATA_DIR"},
-		{"WAYSTATION_HTTP_ADDRESS", "WAYSTATION_HTTP"},
-		{"WAYSTATION_PEER_PORT", "WAYSTATION_PEER"},
-		{"WAYSTATION_LEASES", "WAYSTATION_LEASE"},
+		{Name: "WAYSTATION_DATADIR", Meant: "WAYSTATION_DATA_DIR"},
+		{Name: "WAYSTATION_RETENTON", Meant: "WAYSTATION_RETENTION"},
+		{Name: "WAYSTATION_JION", Meant: "WAYSTATION_JOIN"},
+		{Name: "WAYSTATION_DATA", Meant: "WAYSTATION_DATA_DIR"},
+		{Name: "WAYSTATION_HTTP_ADDRESS", Meant: "WAYSTATION_HTTP"},
+		{Name: "WAYSTATION_PEER_PORT", Meant: "WAYSTATION_PEER"},
+		{Name: "WAYSTATION_LEASES", Meant: "WAYSTATION_LEASE"},
 	}
 	if !slices.Equal(got, want) {
 		t.Errorf("got  %q\nwant %q", got, want)
@@ -38,7 +40,7 @@ func TestMisspeltVariables(t *testing.T) {
 
 func TestMisspeltAddress(t *testing.T) {
 	got := Misspelt([]string{"WAYSTATION_ADDRESS=a:1", "WAYSTATION_ADR=a:1", "WAYSTATION_DATADIR=x", "WAYSTATION_PORT=tcp://10.0.0.1:7400"}, []string{AddrVariable})
-	if !slices.Equal(got, []Typo{{"WAYSTATION_ADDRESS", AddrVariable}, {"WAYSTATION_ADR", AddrVariable}}) {
+	if !slices.Equal(got, []Typo{{Name: "WAYSTATION_ADDRESS", Meant: AddrVariable}, {Name: "WAYSTATION_ADR", Meant: AddrVariable}}) {
 		t.Errorf("got %q", got)
 	}
 }
@@ -58,7 +60,7 @@ func TestNearest(t *testing.T) {
 // Every flag is suggested for its name with one dash, with underscores, and with a letter too many.
 func TestEveryTypoIsRecognized(t *testing.T) {
 	for _, name := range Variables() {
-		name = strings.ToLower(strings.ReplaceAll(strings.TrimPrefix(name, variablePrefix), "_", "-"))
+		name = strings.ToLower(strings.ReplaceAll(strings.TrimPrefix(name, option.VariablePrefix), "_", "-"))
 		for _, typo := range []string{"-" + name, "--" + strings.ReplaceAll(name, "-", "_"), "--" + name + name[len(name)-1:]} {
 			if typo == "--"+name { // it has no dash to be replaced
 				continue

@@ -63,20 +63,6 @@ func (v *validator) addresses(c *Config) {
 	}
 }
 
-// StripLoopbackZone removes the interface from a loopback address: [::1%lo]:7400 becomes
-// [::1]:7400. Gossip would treat an address that it cannot parse as all of the machine's addresses,
-// and % is an escape character in a URL.
-func StripLoopbackZone(addr string) string {
-	host, port, err := net.SplitHostPort(addr)
-	if err != nil {
-		return addr
-	}
-	if ip, err := netip.ParseAddr(host); err == nil && ip.Zone() != "" && ip.Unmap().IsLoopback() {
-		return net.JoinHostPort(ip.Unmap().WithZone("").String(), port)
-	}
-	return addr
-}
-
 // hasInterfaceZone reports whether host is an IPv6 address that is tied to one interface, such as
 // fe80::1%eth0.
 func hasInterfaceZone(host string) bool {

@@ -10,15 +10,16 @@ import (
 // actorsTable lists, for each package in actors, the other packages in actors that it may import.
 // Every package may also import the cores, actors/refuse and the helpers in actors/internal.
 var actorsTable = map[string][]string{
-	"actors":             {"actors/applied", "actors/census", "actors/maintenance", "actors/timing"},
-	"actors/census":      {},
-	"actors/delivery":    {"actors", "actors/applied", "actors/maintenance", "actors/timing"},
-	"actors/due":         {"actors"},
-	"actors/timing":      {},
-	"actors/query":       {"actors/applied"},
-	"actors/idfill":      {"actors/applied"},
-	"actors/applied":     {},
-	"actors/maintenance": {},
+	"actors":              {"actors/applied", "actors/census", "actors/maintenance", "actors/timing"},
+	"actors/census":       {},
+	"actors/delivery":     {"actors", "actors/applied", "actors/maintenance", "actors/timing"},
+	"actors/due":          {"actors"},
+	"actors/timing":       {},
+	"actors/timing/spans": {"actors/timing"},
+	"actors/query":        {"actors/applied"},
+	"actors/idfill":       {"actors/applied"},
+	"actors/applied":      {},
+	"actors/maintenance":  {},
 }
 
 // trialImporters lists the only package that may import each package for trials. Empty means

@@ -27,23 +27,27 @@ var table = map[string][]string{
 	"internal/protocol/apijson": {"messages", "internal/protocol", "internal/days"},
 	"storage":                   {"storage", "messages", "internal/protocol", "internal/cadence", "internal/check", "internal/cpulabel", "internal/decode", "internal/invariant", "internal/metric", "internal/parallel", "internal/prefetch"},
 	"actors":                    {"actors", "storage", "messages", "internal/protocol", "internal/alarm", "internal/cadence", "internal/check", "internal/cpulabel", "internal/days", "internal/decode", "internal/distance", "internal/enum", "internal/event", "internal/fifo", "internal/hashtable", "internal/inflight", "internal/invariant", "internal/parallel", "internal/metric", "internal/prefetch", "internal/tokenbucket", "internal/errorgroup", "internal/excerpt", "internal/shell"},
-	"cluster":                   {"cluster", "storage", "messages", "internal/protocol", "internal/atomicfile", "internal/cadence", "internal/check", "internal/cpulabel", "internal/decode", "internal/distance", "internal/enum", "internal/event", "internal/fifo", "internal/invariant", "internal/metric", "internal/tokenbucket", "internal/excerpt", "internal/plaintext"},
+	"cluster":                   {"cluster", "storage", "messages", "internal/protocol", "internal/atomicfile", "internal/cadence", "internal/check", "internal/cpulabel", "internal/decode", "internal/distance", "internal/enum", "internal/event", "internal/fifo", "internal/invariant", "internal/local", "internal/metric", "internal/tokenbucket", "internal/excerpt", "internal/plaintext"},
 	"client":                    {"client", "messages", "internal/protocol", "internal/cadence", "internal/check", "internal/fifo", "internal/hashtable", "internal/inflight", "internal/prefetch", "internal/tokenbucket", "internal/credential", "internal/excerpt", "internal/nearby", "internal/noreplay", "internal/shell", "internal/workerid"},
 	"client/clienttest":         {"client", "messages", "internal/protocol", "node/config", "node/embedded"},
 	"docs":                      {},
 	"examples":                  {"client"},
 	"examples/reviewer/trial":   {"client", "systemtest/production", "internal/cadence"},
-	"node":                      {"node", "docs", "actors", "cluster", "storage", "client", "messages", "internal/protocol", "internal/atomicfile", "internal/cadence", "internal/check", "internal/cpulabel", "internal/days", "internal/decode", "internal/distance", "internal/enum", "internal/event", "internal/host", "internal/inflight", "internal/invariant", "internal/lazy", "internal/otlp", "internal/parallel", "internal/metric", "internal/size", "internal/tokenbucket", "internal/credential", "internal/errorgroup", "internal/excerpt", "internal/noreplay", "internal/pemfile", "internal/plaintext", "internal/shell", "internal/yamltext"},
+	"node":                      {"node", "docs", "actors", "cluster", "storage", "client", "messages", "internal/protocol", "internal/atomicfile", "internal/cadence", "internal/check", "internal/cpulabel", "internal/days", "internal/decode", "internal/distance", "internal/enum", "internal/event", "internal/host", "internal/inflight", "internal/invariant", "internal/lazy", "internal/local", "internal/option", "internal/version", "internal/otlp", "internal/parallel", "internal/metric", "internal/size", "internal/tokenbucket", "internal/credential", "internal/errorgroup", "internal/excerpt", "internal/noreplay", "internal/pemfile", "internal/plaintext", "internal/shell", "internal/yamltext"},
 	"node/serve":                {"node", "internal/command", "internal/host"},
 	"node/program":              {"node", "cli", "integrations", "actors/idfill", "storage", "internal/certs", "internal/command", "internal/host"},
 	"node/embedded":             {"node", "integrations/webhook", "cluster/gossip", "storage/memfs"},
 	"node/plug":                 {"messages"},
-	"cli":                       {"cli", "integrations", "node", "actors", "docs", "client", "messages", "internal/protocol", "internal/atomicfile", "internal/cadence", "internal/certs", "internal/check", "internal/command", "internal/days", "internal/errorgroup", "internal/freeport", "internal/host", "internal/lazy", "internal/login", "internal/owner", "internal/pemfile", "internal/plaintext", "internal/yamltext"},                                                               // narrowed in rooms_test.go
-	"integrations":              {"integrations", "node", "actors", "client", "messages", "internal/protocol", "internal/atomicfile", "internal/cadence", "internal/check", "internal/command", "internal/credential", "internal/days", "internal/decode", "internal/excerpt", "internal/filelock", "internal/host", "internal/lazy", "internal/metric", "internal/nearby", "internal/owner", "internal/parallel", "internal/plaintext", "internal/shell", "internal/size", "internal/workerid"}, // narrowed in rooms_test.go
+	"cli":                       {"cli", "integrations", "node", "actors", "docs", "client", "messages", "internal/protocol", "internal/atomicfile", "internal/cadence", "internal/certs", "internal/check", "internal/command", "internal/days", "internal/errorgroup", "internal/freeport", "internal/host", "internal/lazy", "internal/login", "internal/owner", "internal/pemfile", "internal/plaintext", "internal/yamltext"},                                                     // narrowed in rooms_test.go
+	"integrations":              {"integrations", "node", "client", "messages", "internal/protocol", "internal/atomicfile", "internal/cadence", "internal/check", "internal/command", "internal/credential", "internal/days", "internal/decode", "internal/excerpt", "internal/filelock", "internal/host", "internal/lazy", "internal/metric", "internal/nearby", "internal/owner", "internal/parallel", "internal/plaintext", "internal/shell", "internal/size", "internal/workerid"}, // narrowed in rooms_test.go
 	"loadtest":                  {"loadtest", "client", "messages", "internal/protocol", "internal/alarm", "internal/cadence", "internal/check", "internal/clientenv", "internal/cpulabel", "internal/enum", "internal/freeport", "internal/host", "internal/parallel", "internal/prefetch", "internal/tokenbucket", "internal/credential", "internal/shell"},
 	"systemtest/sim":            {"systemtest/sim", "actors", "cluster", "storage", "messages", "internal/protocol", "internal/invariant", "internal/distance"},
-	"internal/command":          {"client", "messages", "node/config", "cluster/discovery", "internal/protocol", "internal/cadence", "internal/credential", "internal/excerpt", "internal/host", "internal/lazy", "internal/login", "internal/nearby", "internal/otlp", "internal/parallel", "internal/shell"},
-	"internal/otlp":             {"actors/timing", "node/config", "internal/protocol", "internal/metric", "internal/pemfile"},
+	"internal/command":          {"client", "messages", "internal/protocol", "internal/cadence", "internal/credential", "internal/excerpt", "internal/host", "internal/lazy", "internal/local", "internal/login", "internal/nearby", "internal/option", "internal/otlp", "internal/parallel", "internal/shell", "internal/size"},
+	"internal/otlp":             {"internal/protocol", "internal/metric", "internal/option", "internal/pemfile", "internal/version"},
+	"internal/local":            {"internal/atomicfile"},
+	"internal/option":           {"internal/days", "internal/lazy", "internal/plaintext"},
+	"internal/version":          {},
+	"actors/timing/spans":       {"actors/timing", "internal/protocol", "internal/otlp"},
 	"internal/certs":            {"internal/atomicfile", "internal/pemfile"},
 	"internal/filelock":         {"internal/cadence"},
 	"internal/owner":            {},
@@ -114,7 +118,7 @@ var exceptions = map[string]string{
 // libraries lists the packages that may import each third-party library.
 var libraries = map[string][]string{
 	"google.golang.org/grpc":              {"messages", "internal/protocol", "internal/credential", "internal/nearby", "internal/noreplay", "client", "node", "cli", "integrations", "internal/command", "internal/otlp", "cluster/transport", "loadtest", "internal/testkit/fakenode"},
-	"github.com/cockroachdb/pebble":       {"storage", "internal/host"}, // internal/host uses it to read the free disk space on systems other than Linux
+	"github.com/cockroachdb/pebble":       {"storage", "internal/host/volume"},
 	"go.etcd.io/raft":                     {"cluster"},
 	"github.com/hashicorp/memberlist":     {"cluster/gossip"},
 	"github.com/asynkron/protoactor-go":   {"actors"},
@@ -124,7 +128,7 @@ var libraries = map[string][]string{
 	"github.com/netresearch/go-cron":      {"actors/schedule"},
 	"github.com/google/jsonschema-go":     {"node/internal/httpapi/openapitest", "integrations/mcp/mcptools"},
 	"github.com/modelcontextprotocol":     {"integrations/mcp"},
-	"go.opentelemetry.io":                 {"client/tracing", "internal/otlp"},
+	"go.opentelemetry.io":                 {"client/tracing", "internal/otlp", "actors/timing/spans"},
 	"github.com/aws":                      {"node/backup/s3", "integrations/sqs/awswire"},
 	"github.com/coreos/go-oidc":           {"internal/protocol/openid", "node/internal/access/trust"},
 	"github.com/go-jose":                  {"internal/protocol/openid", "node/internal/access/trust", "systemtest/production"},

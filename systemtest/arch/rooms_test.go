@@ -1,37 +1,43 @@
 package arch
 
 import (
+	"path"
 	"slices"
 	"strings"
 	"testing"
 )
 
-// allowedImports lists the only packages of `node`, `actors`, `cluster`, `storage` and `integrations` that the command line and the integrations
-// may import, and the file or folder that may import each. An entry does not include the packages below it.
-var allowedImports = []struct{ pkg, from string }{
-	{"node/config", "cli"},
-	{"node/config", "integrations"},
-	{"node/config", "internal/command"},
-	{"node/plug", "integrations"},
-	{"node/backup", "cli"}, // commands access backups and data folders without a node
-	{"node/backup/deadfile", "cli"},
-	{"node/backup/s3", "cli"},
-	{"cluster/discovery", "internal/command/discover.go"},        // the file reads the lists of the nodes that run on this machine
-	{"actors/schedule", "cli/schedule.go"},                       // the command parses its cron expression before it reads standard input
-	{"actors/repository", "cli/tail.go"},                         // the tail command must recognise the sequence gap after a recovery
-	{"actors/repository", "cli/tail_print.go"},                   // the tail command evaluates the groups' filters
-	{"actors/repository", "integrations/work/group.go"},          // the worker evaluates its group's filter
-	{"actors/repository", "integrations/mcp/mcptools/groups.go"}, // so do the tools
-	{"integrations/agent", "cli/cli.go"},                         // a hook must stay silent even about a usage error
-	{"integrations/outbox", "cli/send.go"},                       // for send --outbox
-	{"integrations/outbox/outboxcmd", "cli/send.go"},
-	{"integrations/webhook", "cli/key.go"}, // the command reads a webhook's secret
-	{"integrations/work", "cli/call.go"},   // the command warns of a result that a worker may have cut
-	{"integrations/work/forward", "cli/call.go"},
+// exception lets one file or folder of the command line import a folder that is otherwise closed to it.
+type exception struct{ from, to string }
+
+var roomExceptions = []exception{
+	{"cli", "node/backup"},                 // commands access backups and data folders without a node
+	{"cli/schedule.go", "actors/schedule"}, // the command parses its cron expression before it reads standard input
+	{"cli/cli.go", "integrations/agent"},   // a hook must stay silent even about a usage error
+	{"cli/send.go", "integrations/outbox"}, // for send --outbox
+	{"cli/key.go", "integrations/webhook"}, // the command reads a webhook's secret
 }
 
-func underAny(path string, prefixes ...string) bool {
-	return slices.ContainsFunc(prefixes, func(p string) bool { return under(path, p) })
+// serverOnly lists the server's packages and its large libraries.
+var serverOnly = []string{
+	"node", "actors", "cluster", "storage", "internal/protocol/waystation/peer",
+	"github.com/cockroachdb/pebble", "go.etcd.io/raft", "github.com/hashicorp/memberlist",
+}
+
+// isClosed reports whether the code in room must not reach a package. The packages node/config and node/plug are
+// interfaces of the server, and import nothing of it.
+func isClosed(room, pkg string) bool {
+	switch {
+	case under(pkg, "integrations"):
+		return room != "integrations"
+	case pkg == "node/config", pkg == "node/plug":
+		return under(room, "internal")
+	}
+	return underAny(pkg, serverOnly...)
+}
+
+func underAny(pkg string, prefixes ...string) bool {
+	return slices.ContainsFunc(prefixes, func(p string) bool { return under(pkg, p) })
 }
 
 // ourImports returns the packages of this module that a file imports, relative to the module's root.
@@ -44,28 +50,41 @@ func ourImports(f sourceFile) (out []string) {
 	return out
 }
 
+// The test follows indirect imports, and the files of all operating systems.
 func TestCommandsAndIntegrationsUseThePublicAPI(t *testing.T) {
-	used := make([]bool, len(allowedImports))
+	filesOf := map[string][]sourceFile{}
 	for _, f := range sources(t) {
-		if !underAny(f.path, "cli", "integrations", "internal/command") {
-			continue
-		}
-		for _, rel := range ourImports(f) {
-			if !underAny(rel, "node", "actors", "cluster", "storage", "integrations", "internal/protocol/waystation/peer") ||
-				under(rel, "integrations") && under(f.path, "integrations") {
-				continue
+		filesOf[path.Dir(f.path)] = append(filesOf[path.Dir(f.path)], f)
+	}
+	used := map[exception]bool{}
+	for _, room := range []string{"cli", "integrations", "internal/command", "internal/otlp"} {
+		seen := map[string]bool{}
+		var follow func(f sourceFile, chain string)
+		follow = func(f sourceFile, chain string) {
+			for _, imp := range imports(f) {
+				pkg := strings.TrimPrefix(imp, module+"/")
+				i := slices.IndexFunc(roomExceptions, func(x exception) bool { return under(f.path, x.from) && under(pkg, x.to) })
+				switch {
+				case i >= 0:
+					used[roomExceptions[i]] = true
+				case isClosed(room, pkg):
+					t.Errorf("%s%s imports %s: %s reaches a node only through the public API", chain, f.path, pkg, room)
+				case pkg != imp && !seen[pkg]:
+					seen[pkg] = true
+					for _, next := range filesOf[pkg] {
+						follow(next, chain+f.path+" → ")
+					}
+				}
 			}
-			if i := slices.IndexFunc(allowedImports, func(d struct{ pkg, from string }) bool { return rel == d.pkg && under(f.path, d.from) }); i >= 0 {
-				used[i] = true
-			} else {
-				t.Errorf("%s imports %s: commands and integrations reach a node only through the public API", f.path, rel)
+		}
+		for _, f := range sources(t) {
+			if under(f.path, room) {
+				follow(f, "")
 			}
 		}
 	}
-	for i, d := range allowedImports {
-		if !used[i] {
-			t.Errorf("%s no longer imports %s: remove the entry", d.from, d.pkg)
-		}
+	if len(used) != len(roomExceptions) || len(used) > 5 {
+		t.Errorf("%d exceptions are listed, and these are used: %v: keep at most five, and none that is unused", len(roomExceptions), used)
 	}
 }
 

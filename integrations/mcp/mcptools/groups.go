@@ -9,8 +9,8 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/metadata"
 
-	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/internal/excerpt"
+	"github.com/waystation/waystation/internal/protocol/filter"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	"github.com/waystation/waystation/internal/protocol/setting"
 	"github.com/waystation/waystation/internal/shell"
@@ -81,7 +81,7 @@ func (t *tools) takers(ctx context.Context, groups []*waystationv1.Group, repo s
 		}
 	}
 	narrow(func(g *waystationv1.Group) bool {
-		return (&repository.Filter{Repos: g.GetSettings().GetRepos()}).TakesRepo(repo)
+		return (&filter.Filter{Repos: g.GetSettings().GetRepos()}).TakesRepo(repo)
 	})
 	if sequence != 0 && len(groups) > 1 {
 		found := optional(ctx, t.api.LookupPacket, &waystationv1.LookupPacketRequest{RepoId: repo, Sequence: sequence, Preview: 1})

@@ -16,6 +16,7 @@ import (
 	"github.com/waystation/waystation/client/provider"
 	"github.com/waystation/waystation/integrations/webhook"
 	"github.com/waystation/waystation/internal/check"
+	"github.com/waystation/waystation/internal/command"
 )
 
 // Config configures a Forwarder.
@@ -80,7 +81,7 @@ const (
 // DefaultConfig returns the default settings.
 func DefaultConfig() Config {
 	return Config{
-		Timeout: 30 * time.Second, MaxResult: 64 << 10, MaxHeaders: 15 << 10, Retry: defaultRetry(), OutageGrace: provider.DefaultGrace,
+		Timeout: 30 * time.Second, MaxResult: command.ForwardedResultBytes, MaxHeaders: 15 << 10, Retry: defaultRetry(), OutageGrace: provider.DefaultGrace,
 		WholeAnswers: true, Warn: func(*client.Delivery, string) {},
 		Pool: PoolConfig{KeepMin: 5, KeepMax: 20, Burst: 10, Wait: 30 * time.Second},
 	}

@@ -4,6 +4,10 @@ import (
 	"github.com/waystation/waystation/internal/check"
 )
 
+// RecoveryIndexGap is added to the last index of a recovered or restored partition. No partition uses that many
+// indexes, so a lease token from before is never issued again.
+const RecoveryIndexGap = 1 << 40
+
 // Limits are the size limits for packets and frames. Sizes are in bytes.
 type Limits struct {
 	// Content, RepoID, PacketID, Producer and Kind bound one packet's fields.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/internal/protocol/filter"
 	"github.com/waystation/waystation/internal/protocol/reponame"
 	"github.com/waystation/waystation/internal/protocol/wire"
 )
@@ -119,7 +120,7 @@ func (c *Caller) CheckGroup(group string) error {
 
 // CheckReachesGroup refuses a call about a group, unless the caller reaches a repository that matches the group's patterns.
 func (c *Caller) CheckReachesGroup(group string, repos []string) error {
-	if !c.LimitsRepos() || repository.PatternsOverlap(c.RepoPatterns(), repos) {
+	if !c.LimitsRepos() || filter.PatternsOverlap(c.RepoPatterns(), repos) {
 		return nil
 	}
 	return c.deny(denied(reasonGroup, "group", "%s reaches only %.200s, and the group %.80q takes none of these repositories",

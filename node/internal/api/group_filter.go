@@ -8,6 +8,7 @@ import (
 
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/internal/protocol/filter"
 	"github.com/waystation/waystation/internal/protocol/reponame"
 	"github.com/waystation/waystation/internal/protocol/setting"
 	"github.com/waystation/waystation/internal/protocol/wire"
@@ -28,7 +29,7 @@ func KindPatterns(list []string) ([]string, error) {
 
 // CheckNewPatterns applies setting.CheckNewPatterns to a field of a request. The error is a *refuse.Refusal.
 func CheckNewPatterns(field string, list []string) error {
-	if len(strings.Join(list, ",")) > 2*repository.MaxPatternBytes {
+	if len(strings.Join(list, ",")) > 2*filter.MaxPatternBytes {
 		return nil // a separate check refuses a list that is this long
 	}
 	if err := setting.CheckNewPatterns(list); err != nil {
@@ -46,7 +47,7 @@ func normalizePatterns(field string, list []string, maxBytes int, canonical func
 	refusal := func(format string, args ...any) error {
 		return &refuse.Refusal{Code: refuse.CodeInvalidArgument, Field: field, Message: fmt.Sprintf(format, args...)}
 	}
-	if err := repository.ValidatePatterns(list); err != nil {
+	if err := filter.ValidatePatterns(list); err != nil {
 		return nil, refusal("%v", err)
 	}
 	var included, excluded []string
@@ -68,7 +69,7 @@ func normalizePatterns(field string, list []string, maxBytes int, canonical func
 		return nil, refusal("excludes everything that it includes, so the group would get no packets: remove a pattern that starts with !")
 	}
 	list = joinPatterns(included, excluded)
-	if err := repository.ValidatePatterns(list); err != nil { // a composed form can be longer
+	if err := filter.ValidatePatterns(list); err != nil { // a composed form can be longer
 		return nil, refusal("%v", err)
 	}
 	return list, nil

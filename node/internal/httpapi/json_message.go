@@ -13,8 +13,8 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/internal/protocol/apijson"
+	"github.com/waystation/waystation/internal/protocol/filter"
 	"github.com/waystation/waystation/internal/protocol/setting"
 	"github.com/waystation/waystation/internal/protocol/wire"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
@@ -22,7 +22,7 @@ import (
 
 // maxListedValues limits the length of a list in an administrative request. It is the limit for a group's patterns plus one. A list
 // with one pattern too many thus reaches the validation of the settings, which gives a more helpful error.
-const maxListedValues = repository.MaxPatterns + 1
+const maxListedValues = filter.MaxPatterns + 1
 
 // createParts creates the nested messages that the JSON always has: those whose fields are flattened into the parent, and those marked ALWAYS.
 func createParts(m protoreflect.Message, keys []*apijson.Key) {

@@ -11,6 +11,7 @@ import (
 	"github.com/waystation/waystation/cluster/discovery"
 	"github.com/waystation/waystation/cluster/identity"
 	"github.com/waystation/waystation/internal/credential"
+	"github.com/waystation/waystation/internal/local"
 	"github.com/waystation/waystation/node/backup"
 	"github.com/waystation/waystation/node/config"
 	"github.com/waystation/waystation/node/internal/member"
@@ -39,7 +40,7 @@ func newBootstrapper(cfg *config.Config, logger *slog.Logger) (*bootstrapper, er
 		return f, nil
 	}
 	home, err := discovery.OpenHome("")
-	if errors.Is(err, discovery.ErrNoHome) && !cfg.Given("join") {
+	if errors.Is(err, local.ErrNoHome) && !cfg.Given("join") {
 		logger.Warn("this node does not look for others on this machine, as with --join none: if there are other nodes, set HOME or TMPDIR to a writable folder", "err", err)
 		return f, nil
 	}
@@ -139,9 +140,9 @@ func (bs *bootstrapper) announce(m *member.Member) error {
 }
 
 // discoveryEntry describes this node for the other nodes on this machine.
-func (bs *bootstrapper) discoveryEntry(m *member.Member) discovery.NodeInfo {
+func (bs *bootstrapper) discoveryEntry(m *member.Member) local.NodeInfo {
 	at := m.Addresses()
-	e := discovery.NodeInfo{
+	e := local.NodeInfo{
 		Cluster: bs.cfg.ClusterName, NodeID: m.Self().ID.String(), Name: m.Self().Name,
 		DataDir: bs.cfg.DataDir, GRPC: at.GRPC, HTTP: at.HTTP, Gossip: at.Gossip, Peer: at.Peer,
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/waystation/waystation/cluster/gossip"
 	"github.com/waystation/waystation/cluster/identity"
 	"github.com/waystation/waystation/cluster/meta"
+	"github.com/waystation/waystation/internal/local"
 	"github.com/waystation/waystation/internal/testkit"
 	"github.com/waystation/waystation/node/config"
 	"github.com/waystation/waystation/storage"
@@ -134,7 +135,7 @@ func TestRunningNodeIsListedForTools(t *testing.T) {
 		})
 		testkit.Equal(t, "has a start time", e.StartedAt.IsZero(), false)
 		host, _ := os.Hostname()
-		testkit.Equal(t, "list", home.Running(), []discovery.NodeInfo{{
+		testkit.Equal(t, "list", home.Running(), []local.NodeInfo{{
 			Cluster: "fixture", ClusterID: w.node.meta.View().Cluster.ID.String(), NodeID: id, Name: "self", DataDir: w.cfg.DataDir,
 			GRPC: at.GRPC, HTTP: at.HTTP, Gossip: at.Gossip, Peer: at.Peer, PID: os.Getpid(), Host: host,
 		}})
@@ -173,7 +174,7 @@ func TestMemberStartsBesideAnotherClusterOfItsName(t *testing.T) {
 	testkit.NoError(t, err)
 	at := f.member.Addresses().Gossip // answers for the other nodes
 	for n := range byte(3) {
-		testkit.NoError(t, home.Write(discovery.NodeInfo{Cluster: "fixture", ClusterID: meta.ClusterID{1}.String(), NodeID: identity.NodeID{n + 1}.String(), DataDir: lockedFolder(t), Gossip: at}))
+		testkit.NoError(t, home.Write(local.NodeInfo{Cluster: "fixture", ClusterID: meta.ClusterID{1}.String(), NodeID: identity.NodeID{n + 1}.String(), DataDir: lockedFolder(t), Gossip: at}))
 	}
 	bs := &bootstrapper{cfg: f.cfg, home: home}
 	eventually(t, "two other nodes", func() bool { return slices.Equal(bs.localGossipAddresses(identity.NodeID{1})(f.ctx), []string{at, at}) })

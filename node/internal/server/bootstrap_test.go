@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/waystation/waystation/cluster/discovery"
+	"github.com/waystation/waystation/internal/local"
 	"github.com/waystation/waystation/node/config"
 )
 
@@ -35,7 +35,7 @@ func TestNoPlaceToMeet(t *testing.T) {
 	if cfg, err = config.Load([]string{"--join", "auto"}, none); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := newBootstrapper(&cfg, slog.New(slog.DiscardHandler)); !errors.Is(err, discovery.ErrNoHome) {
+	if _, err := newBootstrapper(&cfg, slog.New(slog.DiscardHandler)); !errors.Is(err, local.ErrNoHome) {
 		t.Errorf("--join auto: %v", err)
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/waystation/waystation/actors/due"
 	"github.com/waystation/waystation/actors/query"
 	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/actors/timing/spans"
 	"github.com/waystation/waystation/cluster"
 	"github.com/waystation/waystation/cluster/meta"
 	"github.com/waystation/waystation/internal/cadence"
@@ -114,7 +115,7 @@ func (n *node) startActors(b *member.Membership, in *instance) (err error) {
 	c.NotProposed, c.Damaged, c.HasNoFollowers, c.NowMs = notProposed, n.stores.quarantineIfReplaceable, n.engine.HasNoOtherReplica, n.clock.NowMs
 	c.CachedEntry = n.engine.CachedEntry
 	c.Groups, c.HasGroup, c.ReportsForLeaderless = n.collectedGroups, n.hasGroup, n.member.ReportsForLeaderless
-	c.Namespaces, c.Tracer = n.namespaceName, in.traces.Tracer(n.namespaceName, func(id repository.PartitionID) int { return n.relay.Layout().Number(id) })
+	c.Namespaces, c.Tracer = n.namespaceName, spans.Tracer(in.traces, n.namespaceName, func(id repository.PartitionID) int { return n.relay.Layout().Number(id) })
 	c.PackShare, c.NeverPack = n.packShare(), n.cfg.Compression == "never"
 	c.QuorumRoundTrip, c.SpillPressure = n.member.QuorumRoundTrip, n.engine.SpillPressure
 	in.resources.configureRelay(&c, &n.cfg.Limits)

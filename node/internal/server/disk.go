@@ -12,7 +12,7 @@ import (
 
 	"github.com/waystation/waystation/internal/cadence"
 	"github.com/waystation/waystation/internal/event"
-	"github.com/waystation/waystation/internal/host"
+	"github.com/waystation/waystation/internal/host/volume"
 	"github.com/waystation/waystation/internal/metric"
 	"github.com/waystation/waystation/node/internal/member"
 )
@@ -87,7 +87,7 @@ func (d *diskMonitor) poll() {
 		return
 	}
 	d.free.Store(free)
-	size, _ := host.DiskSize(d.dir)
+	size, _ := volume.DiskSize(d.dir)
 	d.size.Store(size)
 	low, hard := free < d.reserve, free < d.reserve/hardReserveDivisor
 	if wasLow, wasHard := d.belowReserve.Swap(low), d.belowHardReserve.Swap(hard); low != wasLow || hard != wasHard {
@@ -95,7 +95,7 @@ func (d *diskMonitor) poll() {
 		if low {
 			log = d.logger.Warn
 		}
-		log("disk space", slog.Int64("free_bytes", free), slog.Int64("reserve_bytes", d.reserve), slog.Int64("free_inodes", host.FreeInodes(d.dir)),
+		log("disk space", slog.Int64("free_bytes", free), slog.Int64("reserve_bytes", d.reserve), slog.Int64("free_inodes", volume.FreeInodes(d.dir)),
 			slog.Bool("publishing_stopped", low), slog.Bool("acknowledging_stopped", hard), d.event(free))
 	}
 	if err := d.ensureBallast(free); err != nil {

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/waystation/waystation/internal/cadence"
-	"github.com/waystation/waystation/internal/host"
+	"github.com/waystation/waystation/internal/host/volume"
 	"github.com/waystation/waystation/node/config"
 	"github.com/waystation/waystation/storage"
 )
@@ -56,7 +56,7 @@ func AwaitDiskSpace(ctx context.Context, err error, cfg *config.Config, logger *
 	if errors.Is(err, syscall.EDQUOT) && !cadence.Sleep(ctx, quotaPause) { // free space does not show when a quota allows writes again
 		return false
 	}
-	return awaitFreeBytes(ctx, full.dir, int64(cfg.Limits.DiskReserve), host.DiskFree, logger)
+	return awaitFreeBytes(ctx, full.dir, int64(cfg.Limits.DiskReserve), volume.DiskFree, logger)
 }
 
 // awaitFreeBytes waits until dir has enough space for a start, counting the ballast file as free.

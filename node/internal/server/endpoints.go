@@ -5,6 +5,7 @@ import (
 	"os"
 
 	"github.com/waystation/waystation/cluster/discovery"
+	"github.com/waystation/waystation/internal/local"
 	"github.com/waystation/waystation/node/config"
 )
 
@@ -15,7 +16,7 @@ func (in *instance) publishEndpoints() error {
 	if in.hooks.Network == nil { // a replaced network has no real addresses
 		e := &in.endpoints
 		in.updateNodeList(func(h *discovery.Home) error {
-			return h.AddRunning(discovery.NodeInfo{
+			return h.AddRunning(local.NodeInfo{
 				Cluster: e.Cluster, ClusterID: in.node.meta.View().Cluster.ID.String(), NodeID: e.NodeID, Name: e.Name, DataDir: e.DataDir,
 				GRPC: e.Addresses.GRPC, HTTP: e.Addresses.HTTP, Gossip: e.Addresses.Gossip, Peer: e.Addresses.Peer,
 			})

@@ -10,7 +10,7 @@ import (
 	"github.com/waystation/waystation/cluster"
 	"github.com/waystation/waystation/cluster/gossip"
 	"github.com/waystation/waystation/cluster/meta"
-	"github.com/waystation/waystation/internal/host"
+	"github.com/waystation/waystation/internal/host/volume"
 	"github.com/waystation/waystation/node/plug"
 	"github.com/waystation/waystation/storage"
 	"github.com/waystation/waystation/storage/raftlog"
@@ -77,7 +77,7 @@ func (h Hooks) configureLog(c *raftlog.LogConfig) {
 // freeSpaceFunc returns the function that measures a folder's free space.
 func (h Hooks) freeSpaceFunc() func(string) (int64, bool) {
 	if h.DiskFree == nil {
-		return host.DiskFree
+		return volume.DiskFree
 	}
 	return func(string) (int64, bool) { return h.DiskFree(), true }
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/waystation/waystation/internal/decode"
 	"github.com/waystation/waystation/internal/enum"
+	"github.com/waystation/waystation/internal/protocol/filter"
 )
 
 // GroupConfig is a consumer group's settings. Times are milliseconds.
@@ -29,8 +30,8 @@ type GroupConfig struct {
 	ResultTTLMs   uint64    // how long results are kept; 0: use Config.ResultTTLMs
 	KindTTLs      []KindTTL // overrides of ResultTTLMs by packet kind; sorted, without duplicates
 	Variant       Variant
-	Filter        Filter // cannot change, like the start
-	Paused        bool   // no lane is granted
+	Filter        filter.Filter // cannot change, like the start
+	Paused        bool          // no lane is granted
 	Dispatch
 	Newest
 	Quota

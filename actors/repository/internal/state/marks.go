@@ -9,6 +9,7 @@ import (
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/internal/invariant"
 	"github.com/waystation/waystation/internal/protocol/feature"
+	"github.com/waystation/waystation/internal/protocol/filter"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	"github.com/waystation/waystation/internal/protocol/wire"
 	"github.com/waystation/waystation/storage"
@@ -196,7 +197,7 @@ func (st *Partition) RepoRanges(g *Group) (list []KeyRange) {
 // repoPrefixes returns sorted prefixes of keys that cover all repositories that the group takes.
 func (g *Group) repoPrefixes(table []byte) (list [][]byte) {
 	id := namespace.Of(g.Cfg.Name)
-	add := func(p record.Pattern) {
+	add := func(p filter.Pattern) {
 		key := record.AppendRepo(CloneKey(table), id.Qualify(p.Name))
 		if p.Prefix {
 			key = key[:len(key)-2] // the terminator
@@ -204,14 +205,14 @@ func (g *Group) repoPrefixes(table []byte) (list [][]byte) {
 		list = append(list, key)
 	}
 	for _, text := range g.Cfg.Filter.Repos {
-		if p, _ := record.ParsePattern(text); !p.Excludes {
+		if p, _ := filter.ParsePattern(text); !p.Excludes {
 			if add(p); !p.Prefix {
-				add(record.Pattern{Name: p.Name + wire.UnorderedMarker, Prefix: true})
+				add(filter.Pattern{Name: p.Name + wire.UnorderedMarker, Prefix: true})
 			}
 		}
 	}
 	if len(list) == 0 {
-		add(record.Pattern{Prefix: true})
+		add(filter.Pattern{Prefix: true})
 	}
 	slices.SortFunc(list, bytes.Compare)
 	return list

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"unsafe"
 
-	"github.com/waystation/waystation/actors/repository/internal/record"
+	"github.com/waystation/waystation/internal/protocol/filter"
 )
 
 // patternIndex finds the groups whose patterns take a name, without visiting the other groups.
@@ -38,7 +38,7 @@ func newPatternIndex[T any](groups []*Group, patternsOf func(*Group) []string, n
 	for _, g := range groups {
 		open := true
 		for _, text := range patternsOf(g) {
-			p, _ := record.ParsePattern(text) // ignore the error, so that the index agrees with record.MatchesPatterns
+			p, _ := filter.ParsePattern(text) // ignore the error, so that the index agrees with filter.MatchesPatterns
 			node := patternNode[T]{name: p.Name}
 			if !p.Excludes {
 				node.includers, open = []*Group{g}, false
@@ -116,7 +116,7 @@ func (x *patternIndex[T]) groupsTaking(at int, name string) []*Group {
 		list = append(list, x.nodes[at].includers...)
 	}
 	sortGroups(list)
-	return slices.DeleteFunc(slices.Compact(list), func(g *Group) bool { return !record.MatchesPatterns(x.patternsOf(g), name) })
+	return slices.DeleteFunc(slices.Compact(list), func(g *Group) bool { return !filter.MatchesPatterns(x.patternsOf(g), name) })
 }
 
 func sortGroups(list []*Group) {

@@ -6,6 +6,7 @@ import (
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/internal/prefetch"
 	"github.com/waystation/waystation/internal/protocol/namespace"
+	"github.com/waystation/waystation/internal/protocol/wire"
 )
 
 // LoadRepo returns a repository from the cache, and loads it first if needed. A repository without
@@ -202,12 +203,8 @@ type FenceByAge struct {
 // SpellingSeparator follows a producer's name if an alternative spelling of the repository's name is appended. UTF-8 never has this byte.
 const SpellingSeparator = 0xff
 
-// RecoveryIndexGap is added to the last index of a recovered or restored partition. No partition uses that many
-// indexes, so a lease token from before is never issued again.
-const RecoveryIndexGap = 1 << 40
-
 // SeqFloor returns the value above which the entry with the given index assigns sequences. The
 // value is 0 at first, and rises with each recovery or restore (see RecoveryIndexGap). So a
 // sequence that lost replicas have assigned is never reused, even if only those replicas knew the
 // repository. feature.RaisedSeqs excludes builds that lack this rule from the cluster.
-func SeqFloor(index uint64) record.Seq { return record.Seq(index &^ (RecoveryIndexGap - 1)) }
+func SeqFloor(index uint64) record.Seq { return record.Seq(index &^ (wire.RecoveryIndexGap - 1)) }

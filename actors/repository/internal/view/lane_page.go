@@ -3,6 +3,7 @@ package view
 import (
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/actors/repository/internal/state"
+	"github.com/waystation/waystation/internal/protocol/wire"
 )
 
 // LanePacket describes one sequence of a repository, as one group sees it. Times are log time.
@@ -148,7 +149,7 @@ func (m *View) LanePage(id record.GroupID, repo []byte, from, size record.Seq) (
 			from = current
 		} else {
 			from = max(from, eraStart(first))
-			if end, err = m.lastStored(id, r, eraStart(first)+state.RecoveryIndexGap-2); err != nil {
+			if end, err = m.lastStored(id, r, eraStart(first)+wire.RecoveryIndexGap-2); err != nil {
 				return page, err
 			}
 		}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/actors/repository/internal/state"
+	"github.com/waystation/waystation/internal/protocol/filter"
 	"github.com/waystation/waystation/internal/protocol/wire"
 )
 
@@ -19,7 +20,7 @@ type WalkStep struct {
 	Group record.GroupID
 
 	Limit      int
-	filter     record.Filter
+	filter     filter.Filter
 	Comparison state.Comparison
 	lastErase  uint64 // the index of the partition's last erase when the step was planned
 	Kinds      state.KindFindings

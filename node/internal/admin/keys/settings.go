@@ -11,6 +11,7 @@ import (
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/internal/protocol/apikey"
+	"github.com/waystation/waystation/internal/protocol/filter"
 	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 	"github.com/waystation/waystation/node/internal/access"
@@ -36,7 +37,7 @@ func normalGrant(webhooks plug.Webhooks, g *waystationv1.Grant, cluster bool) (*
 	if out.Repos, err = api.RepoPatterns(g.GetRepos()); err != nil {
 		return nil, err
 	}
-	if err := repository.ValidatePatterns(g.GetGroups()); err != nil {
+	if err := filter.ValidatePatterns(g.GetGroups()); err != nil {
 		return nil, refuse.Invalid("groups", err.Error())
 	}
 	if out.Webhook != "" {

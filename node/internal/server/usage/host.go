@@ -14,6 +14,7 @@ import (
 
 	"github.com/waystation/waystation/cluster"
 	"github.com/waystation/waystation/internal/host"
+	"github.com/waystation/waystation/internal/host/volume"
 	"github.com/waystation/waystation/internal/metric"
 )
 
@@ -73,7 +74,7 @@ func (c *Collector) Collect(ch chan<- prometheus.Metric) {
 		c.memoryUsed.Send(ch, float64(used))
 		c.memoryLimit.Send(ch, float64(limit))
 	}
-	if size, ok := host.DiskSize(c.cfg.DataDir); ok {
+	if size, ok := volume.DiskSize(c.cfg.DataDir); ok {
 		c.diskSize.Send(ch, float64(size))
 	}
 	if read, written, ok := c.cfg.System.DiskIO(); ok {

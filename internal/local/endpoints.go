@@ -1,10 +1,12 @@
-package config
+package local
 
 import (
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
+	"net"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"time"
@@ -106,4 +108,18 @@ func FindEndpoints(dir string) []*Endpoints {
 		}
 	}
 	return found
+}
+
+// StripLoopbackZone removes the interface from a loopback address: [::1%lo]:7400 becomes
+// [::1]:7400. Gossip would treat an address that it cannot parse as all of the machine's addresses,
+// and % is an escape character in a URL.
+func StripLoopbackZone(addr string) string {
+	host, port, err := net.SplitHostPort(addr)
+	if err != nil {
+		return addr
+	}
+	if ip, err := netip.ParseAddr(host); err == nil && ip.Zone() != "" && ip.Unmap().IsLoopback() {
+		return net.JoinHostPort(ip.Unmap().WithZone("").String(), port)
+	}
+	return addr
 }

@@ -1,6 +1,10 @@
-package config
+package option
 
 import (
+	"errors"
+	"fmt"
+	"net/url"
+	"strconv"
 	"strings"
 
 	"github.com/spf13/pflag"
@@ -34,4 +38,20 @@ func NormalizeFlagValue(f *pflag.Flag, value string) string {
 	}
 	sign := value[:len(value)-len(digits)]
 	return sign + strings.TrimLeft(digits[:len(digits)-1], "0") + digits[len(digits)-1:]
+}
+
+// ParseOTLPEndpoint parses the address of an OpenTelemetry collector. Its error does not quote a password.
+func ParseOTLPEndpoint(text string) (*url.URL, error) {
+	const want = "want a URL such as http://localhost:4318, or https://HOST:PORT"
+	u, err := url.Parse(text)
+	switch {
+	case err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == "":
+		return nil, errors.New("is not the URL of a collector: " + want)
+	case u.User != nil || u.RawQuery != "":
+		return nil, errors.New("has a user or parameters, which are not sent: put credentials into OTEL_EXPORTER_OTLP_HEADERS")
+	}
+	if port, err := strconv.ParseUint(u.Port(), 10, 16); u.Port() != "" && (err != nil || port == 0) {
+		return nil, fmt.Errorf("has the port %s: want 1 to 65535", u.Port())
+	}
+	return u, nil
 }

@@ -1,4 +1,4 @@
-package config
+package version
 
 import (
 	"runtime/debug"

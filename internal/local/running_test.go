@@ -1,4 +1,4 @@
-package discovery
+package local
 
 import (
 	"os"
@@ -16,8 +16,8 @@ func TestListOfRunningNodes(t *testing.T) {
 	}
 	testkit.NoError(t, h.AddRunning(NodeInfo{NodeID: "a", GRPC: "127.0.0.1:1"}))
 	gone := filepath.Join(h.runningDir(), "b.json")
-	testkit.NoError(t, os.WriteFile(gone, []byte(`{"pid":-1,"host":"`+h.host+`","node_id":"b"}`), 0o600))
-	if list := h.Running(); len(list) != 1 || list[0].GRPC != "127.0.0.1:1" || list[0].PID != os.Getpid() || Exists(gone) {
+	testkit.NoError(t, os.WriteFile(gone, []byte(`{"pid":-1,"host":"`+h.Host+`","node_id":"b"}`), 0o600))
+	if list := h.Running(); len(list) != 1 || list[0].GRPC != "127.0.0.1:1" || list[0].PID != os.Getpid() || exists(gone) {
 		t.Errorf("one runs: %+v", list)
 	}
 	if err := h.RemoveRunning("a"); err != nil || len(h.Running()) != 0 {
@@ -26,4 +26,13 @@ func TestListOfRunningNodes(t *testing.T) {
 	if err := h.RemoveRunning("a"); err != nil {
 		t.Errorf("twice: %v", err)
 	}
+}
+
+func TestHostNameIsOnePathElement(t *testing.T) {
+	testkit.Prints(t, "folder", "on-a-b-c-d-e f", hostDirName("a/b\\c:d\x1fe f"))
+}
+
+func exists(path string) bool {
+	_, err := os.Stat(path)
+	return err == nil
 }

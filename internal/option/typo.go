@@ -1,4 +1,6 @@
-package config
+// Package option has what the settings of a node and the flags of the commands share: the reading of values and paths,
+// the names of variables, and suggestions for typing errors.
+package option
 
 import (
 	"errors"
@@ -63,9 +65,9 @@ func editDistance(a, b string) int {
 	return row[len(y)]
 }
 
-// suggestion returns the end of an error about an unknown flag: the flag that was probably meant,
+// Suggestion returns the end of an error about an unknown flag: the flag that was probably meant,
 // or a pointer to --help.
-func suggestion(flags *pflag.FlagSet, dashes, name string) string {
+func Suggestion(flags *pflag.FlagSet, dashes, name string) string {
 	var names []string
 	flags.VisitAll(func(f *pflag.Flag) { names = append(names, f.Name) })
 	if near := Nearest(name, names); near != "" {
@@ -86,7 +88,7 @@ func FlagError(flags *pflag.FlagSet, args []string, err error) error {
 		return err
 	case unknown.GetSpecifiedShortnames() == "":
 		name := unknown.GetSpecifiedName()
-		return fmt.Errorf("--%s: there is no such flag%s", name, suggestion(flags, "--", name))
+		return fmt.Errorf("--%s: there is no such flag%s", name, Suggestion(flags, "--", name))
 	default: // for -follow, pflag consumes -f and reports the rest
 		is = func(arg string) bool { return strings.HasSuffix(arg, unknown.GetSpecifiedShortnames()) }
 	}
@@ -96,7 +98,7 @@ func FlagError(flags *pflag.FlagSet, args []string, err error) error {
 		}
 		if strings.HasPrefix(arg, "-") && !strings.HasPrefix(arg, "--") && is(arg) {
 			name, _, _ := strings.Cut(arg[1:], "=")
-			return fmt.Errorf("-%s: flags begin with two dashes%s", name, suggestion(flags, "--", name))
+			return fmt.Errorf("-%s: flags begin with two dashes%s", name, Suggestion(flags, "--", name))
 		}
 	}
 	return err
@@ -121,12 +123,6 @@ var workVariables = lazy.Regexp(`^WAYSTATION_(REPO|SEQUENCE|PACKET_ID|PACKET_KEY
 // for a service whose name begins with waystation.
 var kubernetesVariables = lazy.Regexp(`^[A-Z0-9_]+(_SERVICE_HOST=|_SERVICE_PORT(_[A-Z0-9_]+)?=|_PORT=[a-z]+://|_PORT_[0-9]+_(TCP|UDP|SCTP)(_PROTO|_PORT|_ADDR)?=)`)
 
-// AddrVariable names the nodes that commands talk to.
-const AddrVariable = variablePrefix + "ADDR"
-
-// NamespaceVariable names the namespace in which commands act.
-const NamespaceVariable = variablePrefix + "NAMESPACE"
-
 // Typo is a variable that has no effect, and the one that was probably meant.
 type Typo struct{ Name, Meant string }
 
@@ -139,11 +135,11 @@ func (t Typo) String() string {
 func Misspelt(environ, variables []string) (typos []Typo) {
 	short := make([]string, len(variables))
 	for i, v := range variables {
-		short[i] = strings.TrimPrefix(v, variablePrefix)
+		short[i] = strings.TrimPrefix(v, VariablePrefix)
 	}
 	for _, line := range environ {
 		name, value, _ := strings.Cut(line, "=")
-		rest, ours := strings.CutPrefix(name, variablePrefix)
+		rest, ours := strings.CutPrefix(name, VariablePrefix)
 		if !ours || value == "" || name == AddrVariable || name == NamespaceVariable || isCredentialVariable(name) || slices.Contains(variables, name) || workVariables().MatchString(name) || kubernetesVariables().MatchString(line) {
 			continue
 		}
@@ -155,17 +151,8 @@ func Misspelt(environ, variables []string) (typos []Typo) {
 			}
 		}
 		if near != "" {
-			typos = append(typos, Typo{Name: name, Meant: variablePrefix + near})
+			typos = append(typos, Typo{Name: name, Meant: VariablePrefix + near})
 		}
 	}
 	return typos
-}
-
-// Variables returns the names of all variables that a node reads.
-func Variables() (names []string) {
-	c := Default()
-	for _, g := range c.FlagGroups() {
-		g.Flags.VisitAll(func(f *pflag.Flag) { names = append(names, variableName(f.Name)) })
-	}
-	return names
 }

@@ -1,4 +1,5 @@
-package config
+// Package version reports the version of this build.
+package version
 
 import (
 	"runtime/debug"
@@ -10,11 +11,11 @@ const release = "0.6.0"
 
 const modulePath = "github.com/waystation/waystation"
 
-// Version returns the version of this build, without a leading "v":
+// String returns the version of this build, without a leading "v":
 //   - the module's version, for `go install …@VERSION` and for a clean checkout of a version's tag;
 //   - the release plus the revision, for any other checkout;
 //   - the release alone, if the build recorded neither.
-func Version() string {
+func String() string {
 	info, ok := debug.ReadBuildInfo()
 	if !ok {
 		return release

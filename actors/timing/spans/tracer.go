@@ -1,9 +1,8 @@
-package otlp
+// Package spans exports the stages of sampled packets as OpenTelemetry spans.
+package spans
 
 import (
 	"context"
-	"encoding/binary"
-	"math/rand/v2"
 	"slices"
 	"strconv"
 	"strings"
@@ -11,27 +10,27 @@ import (
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/codes"
 	"go.opentelemetry.io/otel/propagation"
-	sdktrace "go.opentelemetry.io/otel/sdk/trace"
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/waystation/waystation/actors/timing"
+	"github.com/waystation/waystation/internal/otlp"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	"github.com/waystation/waystation/internal/protocol/partition"
 	"github.com/waystation/waystation/internal/protocol/wire"
 )
 
 // Tracer returns the tracer of a node, or nil if e is nil. number returns the number under which users know a partition.
-func (e *Exporter) Tracer(names namespace.Names, number func(partition.ID) int) timing.Tracer {
+func Tracer(e *otlp.Exporter, names namespace.Names, number func(partition.ID) int) timing.Tracer {
 	if e == nil {
 		return nil
 	}
-	return &tracer{e: e, spans: e.provider.Tracer("github.com/waystation/waystation/node"), names: names, number: number}
+	return &tracer{e: e, spans: e.Provider().Tracer("github.com/waystation/waystation/node"), names: names, number: number}
 }
 
 // tracer records the spans of sampled packets. Each partition leader decides by itself whether a packet is sampled. All leaders decide
 // alike, because the decision depends only on the packet's traceparent.
 type tracer struct {
-	e      *Exporter
+	e      *otlp.Exporter
 	spans  trace.Tracer
 	names  namespace.Names
 	number func(partition.ID) int
@@ -39,10 +38,6 @@ type tracer struct {
 
 func withParent(traceparent string) context.Context {
 	return propagation.TraceContext{}.Extract(context.Background(), propagation.MapCarrier{"traceparent": traceparent})
-}
-
-func (t *tracer) samples(parent context.Context, id trace.TraceID) bool {
-	return t.e.settings.sampler.ShouldSample(sdktrace.SamplingParameters{ParentContext: parent, TraceID: id}).Decision == sdktrace.RecordAndSample
 }
 
 func traced(p *wire.Packet, traceparent string, begun bool) *timing.Packet {
@@ -56,39 +51,28 @@ func (t *tracer) Follow(p *wire.Packet) *timing.Packet {
 	}
 	traceparent := string(p.Traceparent)
 	parent := withParent(traceparent)
-	if id := trace.SpanContextFromContext(parent).TraceID(); !id.IsValid() || !t.samples(parent, id) {
+	if id := trace.SpanContextFromContext(parent).TraceID(); !id.IsValid() || !t.e.Samples(parent, id) {
 		return nil
 	}
 	return traced(p, traceparent, false)
 }
 
-// Begin may start a new trace for a packet. It does so only while the export queue is less than half full, to leave room for the
-// spans of traces that have already begun. Under overload there are then fewer traces, but they are complete.
+// Begin implements timing.Tracer.
 func (t *tracer) Begin(p *wire.Packet) *timing.Packet {
-	id := newTraceID()
-	if !t.samples(context.Background(), id) || !t.hasRoom((t.e.settings.queue+1)/2) {
-		return nil
+	if traceparent := t.e.Begin(); traceparent != "" {
+		return traced(p, traceparent, true)
 	}
-	return traced(p, "00-"+id.String()+"-"+newSpanID().String()+"-01", true)
-}
-
-// hasRoom reports whether the number of queued spans is below the limit. If not, it counts a dropped span.
-func (t *tracer) hasRoom(limit int) bool {
-	if t.e.queued.Load() < int64(limit) {
-		return true
-	}
-	t.e.queueFull.Inc()
-	return false
+	return nil
 }
 
 // Record implements timing.Tracer.
 func (t *tracer) Record(s *timing.Span) {
-	if !t.hasRoom(t.e.settings.queue) {
+	if !t.e.HasRoom() {
 		return
 	}
 	ctx, name, kind := withParent(s.Packet.Traceparent), string(s.Stage), trace.SpanKindServer
 	if s.Packet.Begun {
-		ctx = context.WithValue(context.Background(), rootKey{}, trace.SpanContextFromContext(ctx))
+		ctx = otlp.AsRoot(ctx)
 	}
 	if s.Group != "" {
 		name += " " + namespace.Plain(s.Group)
@@ -144,32 +128,4 @@ func (t *tracer) attributes(s *timing.Span) []attribute.KeyValue {
 
 func isZero(a attribute.KeyValue) bool {
 	return a.Value == attribute.StringValue("") || a.Value == attribute.Int64Value(0) || a.Value == attribute.BoolValue(false)
-}
-
-// rootKey is the context key for the trace id and span id that a root span must use. The packet's traceparent already has these ids.
-type rootKey struct{}
-
-// idGenerator implements sdktrace.IDGenerator.
-type idGenerator struct{}
-
-// NewIDs implements sdktrace.IDGenerator.
-func (idGenerator) NewIDs(ctx context.Context) (trace.TraceID, trace.SpanID) {
-	if root, ok := ctx.Value(rootKey{}).(trace.SpanContext); ok {
-		return root.TraceID(), root.SpanID()
-	}
-	return newTraceID(), newSpanID()
-}
-
-// NewSpanID implements sdktrace.IDGenerator.
-func (idGenerator) NewSpanID(context.Context, trace.TraceID) trace.SpanID { return newSpanID() }
-
-func newTraceID() (id trace.TraceID) {
-	high, low := newSpanID(), newSpanID()
-	copy(id[copy(id[:], high[:]):], low[:])
-	return id
-}
-
-func newSpanID() (id trace.SpanID) {
-	binary.BigEndian.PutUint64(id[:], max(rand.Uint64(), 1)) // a span id must not be 0
-	return id
 }

@@ -1,6 +1,6 @@
 //go:build !linux
 
-package host
+package volume
 
 import "github.com/cockroachdb/pebble/v2/vfs"
 

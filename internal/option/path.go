@@ -1,4 +1,4 @@
-package config
+package option
 
 import (
 	"errors"
@@ -50,23 +50,10 @@ func exists(path string) bool {
 	return err == nil
 }
 
-// expandPaths applies ExpandPath to the named flags, and reports whether all are valid.
-func (l *loader) expandPaths(flags ...string) (ok bool) {
-	ok = true
-	for _, flag := range flags {
-		f := l.flags.Lookup(flag)
-		path := f.Value.String()
-		if path == "" {
-			continue
-		}
-		full, err := ExpandPath(path)
-		if err == nil {
-			err = f.Value.Set(full)
-		}
-		if err != nil {
-			l.errs = append(l.errs, &SettingError{Flag: flag, Source: l.sources[flag], Value: path, Err: err})
-			ok = false
-		}
+// WithoutPath rewrites an *os.PathError as a message about a setting, without the file's path. It returns other errors unchanged.
+func WithoutPath(err error) error {
+	if cause, ok := errors.AsType[*os.PathError](err); ok {
+		return fmt.Errorf("cannot be read: %w: name a file that this user may read", cause.Err)
 	}
-	return ok
+	return err
 }
