@@ -32,16 +32,6 @@ type throttledSession struct {
 	since time.Time // zero if no lane was ready, so that the wait is not measured
 }
 
-// pacedRate returns the group's rate limit if the limit's period is at most one second. Otherwise it returns 0. A limit
-// that has a longer period is not paced, because API providers allow such a limit to be used in one burst.
-func pacedRate(c *repository.GroupConfig) uint64 {
-	own := c.OwnLimits()
-	if limit := own[own.Shortest(repository.ResourcePackets)]; limit.Period <= 1000 {
-		return limit.Most
-	}
-	return 0
-}
-
 // setExact records whether the partitions enforce the cluster-wide limit. If they do, this node may use the full rate.
 func (p *groupLimiter) setExact(exact bool) {
 	if p.exact.Load() != exact {

@@ -103,7 +103,7 @@ func (e *entryCheck) checkSharedLimit(c *repository.GroupConfig, x *chargeModel)
 // tenantClaim is the claim of a grant in flight.
 type tenantClaim struct {
 	tenant string
-	lease.TenantClaim
+	fair.TenantClaim
 }
 
 // claimTenant checks a lane's next grant against its tenant's use and claims in all partitions, and reports whether to
@@ -116,9 +116,9 @@ func (d *partitionLeader) claimTenant(key laneKey) bool {
 		return true
 	}
 	cost, _ := d.nextCost(key)
-	own := tenantClaim{w.tenantOfLane(d.g.part.machine, &c, key.repo), lease.TenantClaim{Cost: uint64(max(cost, 1))}}
+	own := tenantClaim{w.tenantOfLane(d.g.part.machine, &c, key.repo), fair.TenantClaim{Cost: uint64(max(cost, 1))}}
 	var use repository.Use
-	var others []lease.TenantClaim
+	var others []fair.TenantClaim
 	for _, id := range w.partitions() {
 		g, t := w.newestLeader(int(id)), w.oracle.groups[id]
 		if g == nil || g.applied+1 < t.first+uint64(len(t.applied)) { // a deposed leader may have missed grants
@@ -134,10 +134,10 @@ func (d *partitionLeader) claimTenant(key laneKey) bool {
 			}
 		}
 	}
-	if !lease.JudgeClaims(new(c.LimitsOf(own.tenant)), &use, []lease.TenantClaim{own.TenantClaim}, others)[0].Fits {
+	if !fair.JudgeClaims(new(c.LimitsOf(own.tenant)), &use, []fair.TenantClaim{own.TenantClaim}, others)[0].Fits {
 		return false
 	}
-	own.Urgency = lease.Announced
+	own.Urgency = fair.Announced
 	d.claims[key] = own
 	return true
 }

@@ -1,0 +1,106 @@
+package fair
+
+import (
+	"time"
+
+	"github.com/waystation/waystation/actors/repository"
+)
+
+// Fronts names the lane at the front of each priority's queue of ready lanes, in one partition.
+type Fronts struct {
+	// Repos holds, for each priority, the first ready lane or "". Lanes is the total number of ready lanes.
+	Repos [repository.Priorities]string
+	Lanes int
+	// Tenants holds, for each priority, the first ready lanes of up to ListedTenants tenants.
+	Tenants [repository.Priorities][]TenantFront
+	// Named is the Tenant of a new ShareAnswer, or "".
+	Named string
+	// Split is true if the lanes are divided between the ordinary workers and those of a variant, such as a canary.
+	Split bool
+}
+
+// TenantFront is a tenant's first ready lane. A promoted lane has no tenant.
+type TenantFront struct{ Tenant, Repo string }
+
+// Choose selects the lane that goes first when the group's limits allow a grant: the first lane of the priority whose turn it is, or of
+// the tenant that the home has named. It reports whether the choice has changed. If so, the caller must set the new lane's cost.
+//
+// While the limits are lent by priority, an active partition borrows early, before a worker asks for its next lane. Otherwise the worker
+// would take a less urgent lane from another partition that has already borrowed enough.
+func (b *ledger) Choose(a *repository.Allowance, f Fronts, now time.Duration) (changed bool) {
+	if b.waiting.Repo != "" {
+		f.Repos[b.waiting.Priority] = b.waiting.Repo
+	}
+	b.fronts, b.byPriority = f, b.byPriority && a.Limit != repository.Amount{}
+	turns := b.turns // work on a copy, because only a grant consumes the turn
+	priority, ok := turns.next(b.readyPriorities())
+	if b.more = ok && b.byPriority && now-b.usedAt < b.patience(); !ok {
+		return false
+	}
+	c := Claim{Repo: f.Repos[priority], Priority: priority, Cost: max(b.lastCost, 1), Packets: 1, Lanes: max(f.Lanes-1, 0), InTurn: true}
+	named := b.waiting.Priority == priority && f.Named != ""
+	for _, x := range f.Tenants[priority] {
+		if named && x.Tenant == f.Named || !named && x.Repo == c.Repo {
+			c.Repo, c.Tenant = x.Repo, x.Tenant
+		}
+	}
+	switch {
+	case b.waiting.trial, b.waiting.Repo == "" && !b.more:
+		return false
+	case b.waiting.Repo == "":
+		changed = b.served.Repo == "" && b.fitting(a, &c) == 0 && b.Wait(c)
+	case b.waiting.Priority != priority || b.waiting.Repo != c.Repo:
+		c.Packets = b.waiting.Packets
+		b.waiting, changed = c, true
+	}
+	for b.priority = 0; f.Repos[b.priority] == ""; {
+		b.priority++
+	}
+	return changed
+}
+
+// listTenants returns ShareRequest.Tenants. The list is empty if a promoted lane follows the waiting lane. The partition then keeps
+// its place in the home's queue, and tenants cannot overtake it.
+func (b *ledger) listTenants() (list [ListedTenants]string) {
+	n := copy(list[:], []string{b.waiting.Tenant})
+	for _, x := range b.fronts.Tenants[b.waiting.Priority] {
+		if x.Tenant == "" {
+			return [ListedTenants]string{}
+		}
+		if x.Tenant != b.waiting.Tenant && n < len(list) {
+			list[n], n = x.Tenant, n+1
+		}
+	}
+	return list
+}
+
+// Pass lets a lane go next without reserving any of the limits, because it has no packet that would use them. A session must still pick the
+// lane. Otherwise it would stay ready, and would be chosen again in place of every lane that begins to wait.
+func (b *ledger) Pass(repo string) {
+	if b.Withdraw(repo); !b.picked {
+		b.served = Claim{Repo: repo, free: true}
+	}
+}
+
+// Refuse ends the wait of a lane whose tenant has no room. Its priority has used its turn, so that a costly lane is not
+// chosen again and again before a cheaper one.
+func (b *ledger) Refuse(repo string) {
+	b.Withdraw(repo)
+	b.turns.next(b.readyPriorities())
+}
+
+func (b *ledger) readyPriorities() *[repository.Priorities]int {
+	var ready [repository.Priorities]int
+	for r, repo := range b.fronts.Repos {
+		ready[r] = min(len(repo), 1)
+	}
+	return &ready
+}
+
+// patience returns how long the partition keeps its borrowed limits if lanes are ready but no worker takes them.
+func (b *ledger) patience() time.Duration {
+	if b.fronts.Split { // the ready lanes may be for the variant's workers while the stable workers are idle, or the reverse
+		return keepIdle
+	}
+	return keepReady
+}

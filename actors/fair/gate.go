@@ -1,0 +1,154 @@
+package fair
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/waystation/waystation/actors/lease"
+	"github.com/waystation/waystation/actors/repository"
+)
+
+// gate holds a Scheduler's claims, and knows when each is due for a Round. round.go tells their story.
+type gate struct {
+	claims  map[string][]*claim
+	passed  refusalTimes
+	fresh   []*claim // the grants for the next round
+	checks  lease.Deadlines[*claim]
+	probes  []probe
+	due     bool // for Flush
+	changed bool // RecheckTenants was called during the current round
+	seed    uint64
+
+	missingSince map[uint32]time.Duration // the partitions that did not answer in the last round
+	unanswered   bool                     // the last round decided nothing for that reason
+}
+
+const (
+	// A claim that might fit at any moment is checked after 1/32 of the time for which it has waited, within these bounds.
+	minClaimPoll, maxClaimPoll = 10 * time.Millisecond, 160 * time.Millisecond
+	// maxClaimSleep bounds the effect of a wrong verdict. That can occur while changed limits reach the partitions, or if
+	// another leader's notice is lost. Such a check only reads: the tenant stays parked.
+	maxClaimSleep = time.Minute
+)
+
+// Submit queues the grant for the next Round, which decides whether its tenant has room.
+func (g *Grant) Submit(now Time) {
+	t := &g.Window.s.gate
+	c := &claim{tenant: g.Tenant, w: g.Window, grant: g, since: now.Mono, priority: g.Lane.Priority, promoted: g.Lane.IsPromoted(), cost: g.Head.charge()}
+	g.claim, t.fresh, t.due = c, append(t.fresh, c), true
+	t.add(c)
+	t.passed.take(c)
+}
+
+// add adds a claim. It inherits the urgency of its partition's unparked claim.
+func (t *gate) add(c *claim) {
+	old := t.waitingClaim(c.tenant, c.w)
+	c.check.Value, t.claims[c.tenant] = c, append(t.claims[c.tenant], c)
+	if old != nil && old.unparked {
+		c.since = old.since
+		t.remove(old)
+	}
+}
+
+func (t *gate) remove(c *claim) {
+	t.checks.Remove(&c.check)
+	if t.claims[c.tenant] = slices.DeleteFunc(t.claims[c.tenant], func(x *claim) bool { return x == c }); len(t.claims[c.tenant]) == 0 {
+		delete(t.claims, c.tenant)
+		delete(t.passed, c.tenant)
+	}
+}
+
+// waitingClaim returns the tenant's waiting claim in a window, or nil.
+func (t *gate) waitingClaim(tenant string, w *Window) *claim {
+	for _, c := range t.claims[tenant] {
+		if c.grant == nil && c.w == w {
+			return c
+		}
+	}
+	return nil
+}
+
+// raisePriority records that a parked tenant has a lane of this priority in the window.
+func (t *gate) raisePriority(tenant string, w *Window, priority repository.Priority, now Time) {
+	if c := t.waitingClaim(tenant, w); c != nil && priority < c.priority {
+		c.priority = priority
+		t.recheckCostly(c, now) // that lane may be cheaper
+	}
+}
+
+// recheckTenant checks a tenant's waiting claims again, because one of its first packets may have changed.
+func (t *gate) recheckTenant(tenant string, now Time) {
+	for _, c := range t.claims[tenant] {
+		t.recheckCostly(c, now)
+	}
+}
+
+// recheckCostly makes a claim due soon if it waits for its tenant's budget. No other limit depends on the packet.
+func (t *gate) recheckCostly(c *claim, now Time) {
+	if c.lacksBudget() && !c.outdated {
+		c.outdated, t.due = true, true
+		t.checks.Set(&c.check, now.Mono+minClaimPoll)
+	}
+}
+
+// RecheckTenants makes all waiting claims due, because a limit, a hold or a pause may have changed.
+func (s *Scheduler) RecheckTenants() {
+	t := &s.gate
+	t.changed, t.due = true, t.due || len(t.claims) > 0
+	for _, tenant := range slices.Sorted(maps.Keys(t.claims)) {
+		for _, c := range t.claims[tenant] {
+			if c.grant == nil && !c.unparked {
+				t.checks.Set(&c.check, 0)
+			}
+		}
+	}
+}
+
+// wait makes a claim wait for its next check. A grant's claim becomes its partition's waiting claim. If there is one
+// already, it stands for the lane with the higher priority.
+func (t *gate) wait(c *claim, v TenantVerdict, now Time) {
+	if c.grant != nil {
+		t.passed.record(c, now.Mono)
+	}
+	waiting, followed := t.waitingClaim(c.tenant, c.w), c.lacksBudget()
+	switch {
+	case waiting == nil:
+		c.grant.claim = nil
+		waiting, c.grant, c.announced = c, nil, false
+	case waiting == c:
+	case waiting.unparked || c.promoted || c.priority < waiting.priority:
+		waiting.priority, waiting.promoted, waiting.cost = c.priority, c.promoted, c.cost
+	default:
+		return
+	}
+	delay := t.checkDelay(v, now.Mono-waiting.since)
+	if t.changed || waiting.outdated { // the change came during the round
+		delay = 0
+	}
+	waiting.verdict, waiting.judgedAt, waiting.unknown, waiting.unparked = v, now.Mono, t.unanswered, false
+	if t.checks.Set(&waiting.check, now.Mono+delay); !followed { // its cost may be that of a packet that is no longer the first
+		t.recheckCostly(waiting, now)
+	}
+}
+
+// checkDelay returns the time until the next check of a refused claim. Its jitter separates two nodes whose claims have refused each other.
+func (t *gate) checkDelay(v TenantVerdict, waited time.Duration) time.Duration {
+	t.seed = t.seed*6364136223846793005 + 1442695040888963407 // Knuth's linear congruential generator
+	poll := min(max(waited/32, minClaimPoll), maxClaimPoll)
+	poll += time.Duration(t.seed>>32) % (poll / 4)
+	return min(max(poll, v.Wait), maxClaimSleep)
+}
+
+// unpark ends the wait of a claim that fits.
+func (t *gate) unpark(c *claim, now Time) {
+	c.unparked, c.verdict, c.unknown, c.outdated = true, TenantVerdict{Fits: true}, false, false
+	t.checks.Set(&c.check, now.Mono+maxClaimSleep)
+	c.w.unpark(c.tenant)
+}
+
+// isExhausted reports whether a parked tenant waits for longer than placeKept in all, and not merely for one of its leases to end.
+func (t *gate) isExhausted(tenant string, w *Window, now Time) bool {
+	c := t.waitingClaim(tenant, w)
+	return c != nil && c.verdict.Lacks != repository.ResourceSlots && max(now.Mono, c.judgedAt+c.verdict.Wait)-c.since > placeKept
+}

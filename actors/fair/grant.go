@@ -1,0 +1,140 @@
+package fair
+
+import (
+	"github.com/waystation/waystation/actors/repository"
+)
+
+// The delays before a lane is picked again. clockSlackMs applies when Apply found the lane not ready, because log time lags this
+// node's clock. refusedGrantDelayMs applies when the grant was not applied, so that it is not requested in a tight loop.
+const (
+	clockSlackMs        = 5
+	refusedGrantDelayMs = 20
+)
+
+// Grant is a Pick on its way to a lease. If the group has no limit or hold and the tenant no restraint, the caller proposes it at once.
+// Otherwise it first calls Read and Admit, and then Submit if Tenant is set. A proposed Grant ends with End.
+type Grant struct {
+	Pick
+	// Head has the cost for the command.
+	Head Head
+	// Tenant is set if the lane's tenant has a limit, or is held or paused.
+	Tenant string
+	// Owner is for the caller.
+	Owner any
+
+	inTurn   bool
+	borrower *Borrower // nil if nothing is reserved
+	charge   repository.Amount
+	claim    *claim
+}
+
+// Read finds the grant's Head and Tenant. An error is stored in x, and the caller must then call Skip.
+func (g *Grant) Read(cfg *repository.GroupConfig, x *Preview, nowMs int64) {
+	g.inTurn, g.Tenant = x.MixedPriorities, x.Restrained
+	if cfg.Counts(repository.ResourceCost) || x.Restrained != "" {
+		g.Head, x.Err = readHead(g.Window.replica, cfg.ID, g.Lane.Repo, g.inTurn, nowMs)
+	}
+	if g.Head.overBudget {
+		g.Tenant = ""
+	} else if g.Tenant == "" && len(cfg.TenantLimits) > 0 {
+		if tenant := cfg.TenantOf(g.Lane.Repo, x.tenant); hasLimits(cfg, tenant) {
+			g.Tenant = tenant
+		}
+	}
+}
+
+func hasLimits(cfg *repository.GroupConfig, tenant string) bool {
+	return tenant != "" && len(cfg.TenantLimits) > 0 && cfg.LimitsOf(tenant) != repository.LimitSet{}
+}
+
+// Admit reserves a part of the group's limits, and returns how many of the packets may be granted. If that is 0, the lane waits for
+// share. The caller must then put it back, together with the partition's later picks, whose number it passes.
+func (g *Grant) Admit(st *State, packets, later int, now Time) int {
+	w, l := g.Window, g.Lane
+	if g.Head.overBudget || g.Head.stopped {
+		return 1
+	}
+	ready, _ := w.Pickable()
+	c := Claim{Repo: l.Repo, Priority: l.Priority, Cost: max(g.Head.Cost, 1), Packets: packets, Lanes: later + ready, InTurn: g.inTurn}
+	if w.HasTenants() {
+		c.Tenant = l.Tenant
+	}
+	if packets = g.reserve(st, c, now); packets == 0 {
+		if w.borrower.book.Wait(c) {
+			w.borrower.waitSince = now.Mono
+		}
+		w.s.priorities.KeepTurn(l.Priority)
+		w.followBorrower(now)
+		w.touch().Step = true
+	}
+	return packets
+}
+
+// AdmitNext is Admit for a pick from Continue, which never waits. If a lease may have only one packet, other lanes go next.
+// After 0 the caller must call Drop: the settlement makes the lane ready again.
+func (g *Grant) AdmitNext(st *State, packets int, now Time) int {
+	if st.InForce && st.OnePerLease {
+		return 0
+	}
+	return g.reserve(st, Claim{Repo: g.Lane.Repo, Cost: 1, Packets: packets}, now)
+}
+
+func (g *Grant) reserve(st *State, c Claim, now Time) (packets int) {
+	b := g.Window.borrower
+	if b == nil || !st.InForce { // without a borrower the term has ended, so the grant will be refused
+		return c.Packets
+	}
+	if packets, g.charge = b.book.Reserve(&st.Allowance, c, now.Mono); packets > 0 {
+		g.borrower = b
+	}
+	return packets
+}
+
+// End takes the result of the command, or nil if it was not applied, and the command's cost. Call it in log order, so that a
+// later entry's event finds the lane removed and can add it again.
+func (g *Grant) End(res *repository.GrantResult, cost uint32, now Time) {
+	g.release()
+	switch {
+	case res == nil, res.Code == repository.Void, res.Code == repository.Paused, res.Code == repository.Limited:
+		g.delay(now.Ms + refusedGrantDelayMs)
+	case res.Code == repository.NotReady:
+		g.delay(max(res.ReadyMs, now.Ms+clockSlackMs))
+	case res.Code == repository.OK:
+		g.count(uint64(len(res.Packets)), max(uint64(cost), uint64(len(res.Packets))), now)
+		fallthrough
+	default:
+		g.Drop()
+	}
+}
+
+// count counts a lease against its tenant's share: by its cost if the group has a budget, and otherwise by its packets.
+func (g *Grant) count(packets, cost uint64, now Time) {
+	tenant := ""
+	if g.Window.HasTenants() && g.Lane.Tenant != "" {
+		tenant = g.Lane.Tenant
+		g.Window.s.tenants.Charge(g.Lane, cost)
+	}
+	if g.borrower != nil {
+		g.borrower.reporter.Count(tenant, packets, cost, now.Mono)
+	}
+}
+
+// release ends the grant's reservations.
+func (g *Grant) release() {
+	if g.borrower != nil {
+		g.borrower.book.Release(g.charge)
+		g.Window.touch().Step = true
+	}
+	if g.claim != nil {
+		g.Window.s.gate.remove(g.claim)
+	}
+}
+
+// refuse ends a grant for which its tenant has no room. The lane's priority has used its turn, so that a costly lane is not picked
+// again and again before a cheaper one.
+func (g *Grant) refuse(now Time) {
+	w := g.Window
+	g.release()
+	w.s.gate.raisePriority(g.Tenant, w, w.Park(g.Lane, g.Tenant), now)
+	g.end()
+}

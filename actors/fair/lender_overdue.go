@@ -1,0 +1,51 @@
+package fair
+
+import (
+	"time"
+
+	"github.com/waystation/waystation/actors/repository"
+)
+
+// After an expensive packet, a tenant's next turn is far ahead, and only the others' use brings it closer. If they use little, their
+// cheap packets would interrupt the saving for its next expensive packet for many periods, while much of the budget stays unused.
+//
+// So the Lender measures how long a tenant or a group is the first that waits for budget. After one period in total, it is "overdue": its
+// next loan precedes all turns, and leaves no reserves. While others use up the budget, one of them is first, so the shares stay as they are.
+
+// isOverdue reports whether the tenant or group has been first for a whole period since its last turn.
+func (o *turnOrder) isOverdue(name string) bool { return o.waited[name] >= 1 }
+
+// countWaits adds the time since the last Plan to the waits of those that were first in it.
+func (l *loanQueue) countWaits(now time.Duration) {
+	for _, o := range l.orders {
+		if o.period > 0 {
+			o.waited[o.first] += float64(now-l.plannedAt) / float64(o.period)
+		}
+		o.first, o.period = "", 0
+	}
+	l.plannedAt = now
+}
+
+// noteFirst records that the request waits in its contests, unless an earlier request does.
+func (l *loanQueue) noteFirst(x *account) {
+	if len(x.bids) > 0 {
+		l.orders[contest{group: x.Group, priority: x.Priority}].noteFirst(x.bids[0], x, 0)
+	}
+	if o := l.orders[contest{ofGroups: true, priority: x.Priority}]; o != nil {
+		o.noteFirst(groupName(x.Group), x, repository.SetResources)
+	}
+}
+
+func (o *turnOrder) noteFirst(name string, x *account, from int) {
+	if o.first != "" {
+		return
+	}
+	for r := from; r < repository.Resources; r++ {
+		if !x.short[r] {
+			continue
+		}
+		if o.first = name; repository.Resource(r).Kind() == repository.ResourceCost {
+			o.period = max(o.period, x.stock.Periods[r])
+		}
+	}
+}

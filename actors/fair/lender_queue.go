@@ -1,0 +1,307 @@
+package fair
+
+import (
+	"slices"
+	"time"
+
+	"github.com/waystation/waystation/actors/repository"
+)
+
+// loanQueue queues the partitions that want to borrow a part of a group's cluster-wide limits. It runs on the leader of the one partition that
+// manages these limits. The zero value is an empty queue. After a change of leader, the partitions ask again.
+//
+// Requests are served in order of arrival. Free capacity is reserved for a request until its whole need is covered, so that cheap packets
+// cannot starve an expensive packet. Meanwhile each other partition may keep an equal part of the remaining limit (its "cap"). The cap lets
+// a busy partition reuse its part without asking. If the limit is small, the partitions use it in turns.
+//
+// The groups that share a limit have one Lender, and so one queue. Each partition of each group is a separate borrower.
+//
+// These rules apply while all partitions have the same priority. See lender_priorities.go for mixed priorities, and
+// lender_turns.go, lender_reserves.go and lender_overdue.go for the shares of tenants and groups.
+type loanQueue struct {
+	askers []asker
+	// These fields implement weighted turns: the priority with the lowest value in `due` goes next. virtualTime is the last turn's value.
+	virtualTime uint64
+	due         [repository.Priorities]uint64
+	orders      map[contest]*turnOrder
+	plannedAt   time.Duration
+
+	groupRivals  rivalry
+	tenantRivals map[repository.GroupID]*rivalry
+	holds        bool // the last Plan has left a part of a limit free for a reserve
+}
+
+type asker struct {
+	partition repository.PartitionID
+	ShareRequest
+	lastNeed, lastWant repository.Amount // Need and Want of the partition's latest ticket
+	lastTenant         string            // the tenant of that ticket
+	bids               []string          // the listed tenants, in the order of their turns
+	next               string            // the listed tenant whose turn it is
+	overdue            bool              // the first of bids, or the group, is overdue
+	charged            bool              // the ticket has used the turns of its tenant and its group
+	counted            *Report           // the latest report whose grants are counted
+}
+
+// Put records a partition's latest request for a group. A request for a new wait (a new q.Ticket) goes to the end of the queue.
+func (l *loanQueue) Put(p repository.PartitionID, q *ShareRequest) {
+	x := asker{partition: p, ShareRequest: *q, lastNeed: q.Need, lastWant: q.Want, lastTenant: q.Tenants[0]}
+	i := slices.IndexFunc(l.askers, func(x asker) bool { return x.partition == p && x.Group == q.Group })
+	if i >= 0 {
+		x.counted = l.askers[i].counted
+	}
+	if i >= 0 && q.Ticket == 0 {
+		x.lastNeed, x.lastWant, x.lastTenant = l.askers[i].lastNeed, l.askers[i].lastWant, l.askers[i].lastTenant
+	}
+	if i >= 0 && l.askers[i].Ticket == q.Ticket {
+		x.charged = l.askers[i].charged
+		l.askers[i] = x
+		return
+	}
+	l.Remove(q.Group, p)
+	l.askers = append(l.askers, x)
+}
+
+// Remove forgets a partition's request for a group.
+func (l *loanQueue) Remove(g repository.GroupID, p repository.PartitionID) {
+	l.askers = slices.DeleteFunc(l.askers, func(x asker) bool { return x.partition == p && x.Group == g })
+}
+
+// Home is the applied state of a group's home: the partition that lends the group's limits to all partitions.
+type Home struct {
+	Group repository.GroupID
+	// Joins is as in the group's settings. A request with another value is not answered, until one of the two has caught up.
+	Joins uint32
+	// Fairness has the weights of the group's tenants.
+	Fairness repository.Fairness
+	// Limit holds the group's limits. After a hold, each trial packet needs a new loan, so the limit on trial packets is 0 here.
+	Limit repository.Amount
+	// Periods has the period of each rate limit and budget that is set.
+	Periods [repository.Resources]time.Duration
+	// Free is the part of each limit that no partition has borrowed or used.
+	Free repository.Amount
+	// Overdrawn means that the partitions together exceed a limit, because it was lowered or they used more than they borrowed.
+	Overdrawn bool
+	// Account returns a partition's loan. If the partition has reported using more than that, debt is the reported use.
+	Account func(repository.PartitionID) (loan repository.Loan, debt repository.Amount)
+}
+
+// isOverdrawn reports whether the partitions together may have exceeded the limit of resource r.
+func (h *Home) isOverdrawn(r int) bool { return h.Overdrawn && h.Free[r] == 0 && h.Limit[r] > 0 }
+
+// Reply is the current answer to a partition's request. Due is true if the answer has new information and should be sent now.
+type Reply struct {
+	Caller
+	ShareAnswer
+	Due bool
+}
+
+// Plan returns the commands that the caller must propose, and a reply for each partition that needs no command. A
+// command is returned only if it would change the state. Call Plan again once the commands are applied. There is one
+// Home for each group of the pool.
+func (l *loanQueue) Plan(now time.Duration, homes ...*Home) (lends []repository.Lend, replies []Reply) {
+	l.countWaits(now)
+	l.orderByTurns(homes)
+	accounts := l.openAccounts(homes)
+	l.readReports(homes, accounts, now)
+	byPriority := hasMixedPriorities(accounts)
+	if byPriority {
+		l.serveByPriority(accounts)
+	} else {
+		serveInOrder(accounts)
+	}
+	l.chargeTurns(accounts)
+	l.holds = slices.ContainsFunc(accounts, func(x account) bool { return x.held })
+	settled := setCaps(accounts, byPriority) && (!l.holds || !l.groupRivals.awaitsGroups()) // a pull then waits for the end of the opening
+	var raises []repository.Lend
+	for i := range accounts {
+		x := &accounts[i]
+		lend := repository.Lend{Group: x.Group, Partition: x.partition, Loan: x.Loan, Used: x.Used}
+		switch {
+		case x.target != x.share:
+			if x.changed { // loans to other partitions may need the share that this partition returns
+				lends = append(lends, lend)
+			}
+			lend.Want = x.target
+			raises = append(raises, lend)
+		case x.changed:
+			lends = append(lends, lend)
+		default:
+			replies = append(replies, x.reply(settled))
+		}
+	}
+	if !byPriority && len(raises) > 0 { // only one priority is in use, so no priority is owed a turn
+		l.virtualTime, l.due = 0, [repository.Priorities]uint64{}
+	}
+	return append(lends, raises...), replies
+}
+
+// NextCheck returns the delay after which Plan may decide differently, even without a new request.
+func (l *loanQueue) NextCheck() time.Duration {
+	if l.holds {
+		return linger
+	}
+	return keepIdle
+}
+
+// account holds the intermediate results of Plan for one partition.
+type account struct {
+	*asker
+	stock   *stock
+	answer  ShareAnswer
+	changed bool              // true if the request reports returned share, a hold or a debt that the home has not applied yet
+	share   repository.Amount // the share or the debt, whichever is larger, after the request is applied
+	target  repository.Amount // the share after this plan
+	lack    repository.Amount // the additional share that the ticket needs
+	short   [repository.Resources]bool
+	packets uint64 // the number of packets for which serveByPriority has taken share
+	held    bool   // enough is free for the request, but that amount is reserved
+
+	groups, tenants *rivalry // nil if nothing is reserved
+}
+
+func (x *account) asks() bool { return x.lack != repository.Amount{} }
+
+func (x *account) waits() bool { return x.short != [repository.Resources]bool{} }
+
+// openAccounts returns one account for each queued request that belongs to one of the homes. Afterwards the supplies say how much of each
+// limit will be free once all returned loans are recorded.
+func (l *loanQueue) openAccounts(homes []*Home) (accounts []account) {
+	stocks := newStocks(homes)
+	for i := range l.askers {
+		if s := stocks[l.askers[i].Group]; s != nil && s.Joins == l.askers[i].Loan.Joins {
+			accounts = append(accounts, openAccount(&l.askers[i], s))
+		}
+	}
+	for _, h := range homes {
+		stocks[h.Group].noteOverdraft()
+	}
+	for _, h := range homes {
+		stocks[h.Group].payDebts()
+	}
+	return accounts
+}
+
+func openAccount(q *asker, s *stock) account {
+	x := account{asker: q, stock: s}
+	s.accounts++
+	loan, reported := s.Account(x.partition)
+	merged := loan
+	merged.Merge(x.Loan)
+	x.answer.Loan, x.changed, x.share = loan, merged != loan, merged.Share()
+	for r, before := range loan.Share() {
+		debt, supply := uint64(0), s.supplies[r]
+		if x.Used[r] > x.share[r] && s.Limit[r] > 0 {
+			debt = x.Used[r]
+		}
+		x.changed = x.changed || debt != reported[r] && s.Limit[r] > 0
+		x.share[r], before = max(x.share[r], debt), max(before, reported[r])
+		if supply.debts += minus(x.share[r], before); !s.isOverdrawn(r) && s.Limit[r] > 0 {
+			supply.free += minus(before, x.share[r])
+		}
+		if s.accounts == 1 {
+			supply.groups++
+		}
+		if x.Need[r] > 0 {
+			x.lack[r] = minus(x.Used[r]+x.Need[r], x.share[r])
+		}
+	}
+	x.target = x.share
+	return x
+}
+
+func serveInOrder(accounts []account) {
+	for i := range accounts {
+		for _, supply := range accounts[i].stock.supplies {
+			if accounts[i].asks() {
+				supply.unserved++
+			}
+		}
+	}
+	for i := range accounts {
+		if x := &accounts[i]; x.asks() {
+			x.serve()
+		}
+	}
+}
+
+// serve lends the amount that the partition needs, plus a part of the remaining free amount. If too little is free, serve reserves the
+// whole free amount for this partition.
+func (x *account) serve() {
+	relevant := 0
+	if x.chooseTenant() {
+		relevant = x.noteShortages(&x.lack)
+	}
+	var lent repository.Amount
+	for r, n := range x.lack {
+		supply := x.stock.supplies[r]
+		if !x.waits() && x.Need[r] > 0 {
+			n = max(n, min(minus(x.Used[r]+x.Want[r], x.share[r]), x.spare(r)/supply.unserved))
+			x.target[r], lent[r] = x.target[r]+n, n
+		}
+		if supply.unserved--; r < relevant {
+			supply.free = minus(supply.free, n)
+		}
+	}
+	x.countLoan(x.next, &lent)
+}
+
+// noteShortages records of which limits less than the amount is free. It returns the number of resources that the request may reserve.
+// A group that waits for its own limits may wait for hours, so it must not reserve the limit that it shares with others.
+func (x *account) noteShortages(amount *repository.Amount) (relevant int) {
+	for r, n := range amount {
+		if r == repository.SetResources && x.waits() {
+			return r
+		}
+		x.short[r] = n > x.stock.supplies[r].free
+	}
+	return repository.Resources
+}
+
+// setCaps writes into each answer how much of each limit the partition may keep (its cap). It reports whether all partitions already know
+// their caps, which means that they have returned all that they can.
+func setCaps(accounts []account, byPriority bool) (settled bool) {
+	for i := range accounts {
+		x := &accounts[i]
+		for r, supply := range x.stock.supplies {
+			if x.short[r] {
+				supply.waiters, supply.largest = supply.waiters+1, max(supply.largest, x.Need[r])
+			}
+			// Equal caps would give each partition an equal part of a window, regardless of who waits there. Slots keep their caps,
+			// because they would stand idle during each new loan, and a tenant with few repositories needs only few.
+			supply.contested = supply.contested || x.isContested(r)
+		}
+	}
+	settled = true
+	for i := range accounts {
+		x := &accounts[i]
+		x.answer.Cap, x.answer.ByPriority, x.answer.Overdrawn = noCaps(), byPriority, x.stock.overdrawn
+		for r, supply := range x.stock.supplies {
+			if supply.contested || byPriority && supply.waiters > 0 {
+				x.answer.Cap[r] = 0
+			} else if x.stock.isOverdrawn(r) || supply.waiters > 1 || supply.waiters == 1 && !x.short[r] {
+				x.answer.Cap[r] = minus(x.stock.Limit[r], supply.largest) / supply.groups / x.stock.accounts
+			}
+			settled = settled && !x.mustLearnCap(r)
+		}
+	}
+	return settled
+}
+
+// mustLearnCap reports whether the partition must be answered now, because it would otherwise keep too much of limit r.
+func (x *account) mustLearnCap(r int) bool {
+	return x.answer.Cap[r] < min(x.Cap[r], x.share[r]) || x.answer.Overdrawn && !x.Overdrawn && x.share[r] > 0
+}
+
+func (x *account) reply(settled bool) Reply {
+	out := Reply{Caller: Caller{x.Group, x.partition}, ShareAnswer: x.answer}
+	out.Served = x.Ticket != 0 && !x.waits() && out.Tenant == ""
+	if out.Queued = x.waits() && (settled || x.Queued); out.Queued {
+		out.Lacks = repository.Resource(slices.Index(x.short[:], true))
+	}
+	out.Due = x.Last || out.Served || out.Tenant != "" || out.Queued && (!x.Queued || out.Lacks != x.Lacks) || HasNews(&out.Loan, &x.Loan)
+	for r := range out.Cap {
+		out.Due = out.Due || x.mustLearnCap(r)
+	}
+	return out
+}

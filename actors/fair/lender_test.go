@@ -1,0 +1,83 @@
+package fair
+
+import (
+	"testing"
+	"time"
+
+	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/internal/testkit"
+)
+
+func cost(n uint64) repository.Amount { return repository.Amount{repository.ResourceCost: n} }
+
+// budgetHome returns a lender's state for a budget of 100. The arguments are the amounts that the partitions have borrowed.
+func budgetHome(shares ...uint64) *Home {
+	h := &Home{Limit: cost(100), Free: cost(100)}
+	for _, n := range shares {
+		h.Free[repository.ResourceCost] -= n
+	}
+	h.Account = func(p repository.PartitionID) (loan repository.Loan, debt repository.Amount) {
+		return repository.Loan{Lent: cost(shares[p])}, debt
+	}
+	return h
+}
+
+func TestLenderHoldsShareBackForTheFirstTicket(t *testing.T) {
+	var l loanQueue
+	holder := ShareRequest{Loan: repository.Loan{Lent: cost(60)}, Cap: noCaps()}
+	l.Put(0, &holder)
+	l.Put(1, &ShareRequest{Ticket: 1, Need: cost(70), Want: cost(70), Cap: noCaps()})
+	l.Put(2, &ShareRequest{Ticket: 1, Need: cost(5), Want: cost(50), Cap: noCaps()})
+	lends, replies := l.Plan(0, budgetHome(60, 0, 0))
+	testkit.Equal(t, "commands", len(lends), 0)
+	testkit.Equal(t, "the holder's cap, and who is answered", []any{replies[0].Cap[repository.ResourceCost], replies[0].Due, replies[1].Due}, []any{uint64(10), true, false})
+
+	holder.Cap = replies[0].Cap
+	l.Put(0, &holder)
+	_, replies = l.Plan(0, budgetHome(60, 0, 0))
+	testkit.Equal(t, "once the holder knows", []any{replies[0].Due, replies[1].Queued, replies[1].Lacks}, []any{false, true, repository.ResourceCost})
+
+	holder.Loan.Returned = cost(50)
+	l.Put(0, &holder)
+	lends, _ = l.Plan(0, budgetHome(60, 0, 0))
+	testkit.Equal(t, "commands after a return", lends, []repository.Lend{{Loan: holder.Loan}, {Partition: 1, Want: cost(70)}, {Partition: 2, Want: cost(20)}})
+}
+
+func TestLenderSendsANewTicketToTheEnd(t *testing.T) {
+	var l loanQueue
+	for _, x := range [][2]uint64{{0, 1}, {1, 1}, {2, 1}, {0, 2}, {1, 1}} {
+		l.Put(repository.PartitionID(x[0]), &ShareRequest{Ticket: x[1], Need: cost(100), Want: cost(100)})
+	}
+	lends, _ := l.Plan(0, budgetHome(0, 0, 0))
+	testkit.Equal(t, "commands", lends, []repository.Lend{{Partition: 1, Want: cost(100)}})
+}
+
+func TestLenderRecordsADebt(t *testing.T) {
+	var l loanQueue
+	q := ShareRequest{Loan: repository.Loan{Lent: cost(100)}, Used: cost(130)}
+	l.Put(0, &q)
+	lends, _ := l.Plan(0, budgetHome(100))
+	testkit.Equal(t, "commands", lends, []repository.Lend{{Loan: q.Loan, Used: cost(130)}})
+}
+
+// One tenant has used 50 of a budget of 100. Another has used nothing, and has packets waiting behind its lease.
+func TestLenderReservesOnlyIfAllPartitionsReport(t *testing.T) {
+	for _, olderNode := range []bool{false, true} {
+		var l loanQueue
+		home := budgetHome(50, 0, 0)
+		home.Periods[repository.ResourceCost] = time.Hour
+		busy := ShareRequest{Cap: noCaps(), Report: &Report{Tenants: []TenantReport{{Tenant: "busy", Work: Work{Waiting: 100, Leases: 1}}}}}
+		l.Put(0, &ShareRequest{Cap: noCaps(), Report: &Report{Used: cost(50)}})
+		l.Put(1, &busy)
+		l.Plan(0, home)
+		l.Put(0, &ShareRequest{
+			Ticket: 1, Used: cost(50), Need: cost(10), Want: cost(10), Cap: noCaps(), Tenants: [ListedTenants]string{"flood"},
+			Report: &Report{Used: cost(50), Tenants: []TenantReport{{Tenant: "flood", Packets: 5, Cost: 50, Work: Work{Waiting: 100, Ready: true}}}},
+		})
+		if olderNode {
+			l.Put(2, &ShareRequest{Cap: noCaps()})
+		}
+		lends, _ := l.Plan(time.Millisecond, home)
+		testkit.Equal(t, "the flood gets a loan", len(lends) > 0, olderNode)
+	}
+}

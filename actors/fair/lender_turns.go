@@ -1,0 +1,200 @@
+package fair
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/waystation/waystation/actors/repository"
+)
+
+// In a group with tenants, the partitions must not use the limits in turn: a tenant with repositories in one partition would get only a
+// part of that partition's turns. So each request lists the tenants that wait in the partition, and the Lender has a TenantClock of its own.
+//
+// The tenant with the earliest turn gets the first place in the queue, in one of the partitions that list it. If the lane that waits
+// there belongs to another tenant, the answer names the tenant, and the partition asks again for that tenant's lane. Requests exchange
+// places only within their group and priority, so the turns of groups and priorities stay as they are.
+//
+// Before that, the groups of a shared limit take turns in the same way, like tenants with equal weights.
+
+// ListedTenants is the most tenants that a ShareRequest lists. Further tenants wait for their turns in the partition.
+const ListedTenants = 16
+
+// maxAbsentTenants is how many tenants keep their next turn while no request lists them. A tenant with a single repository is absent
+// during each of its leases, and would otherwise lose every other turn.
+const maxAbsentTenants = 1024
+
+// contest identifies the requests that take turns with each other: those of a group's tenants, or those of all groups.
+type contest struct {
+	group    repository.GroupID
+	ofGroups bool
+	priority repository.Priority
+}
+
+// entry returns the names for which a request takes part in the contest, and the first resource that counts towards its cost.
+func (c contest) entry(x *asker) (names []string, from int) {
+	switch {
+	case x.Ticket == 0 || x.charged:
+		return nil, 0
+	case c.ofGroups:
+		return []string{groupName(x.Group)}, repository.SetResources
+	}
+	if n := slices.Index(x.Tenants[:], ""); n >= 0 {
+		return x.Tenants[:n], 0
+	}
+	return x.Tenants[:], 0
+}
+
+func groupName(id repository.GroupID) string { return strconv.Itoa(int(id)) }
+
+// turnOrder holds the turns of a contest.
+type turnOrder struct {
+	clock TenantClock
+	turns map[string]float64 // the next turn of each tenant or group
+
+	// These fields are for lender_overdue.go.
+	first  string             // the first tenant or group that waited in the last Plan
+	period time.Duration      // of the budget that it lacked, or 0
+	waited map[string]float64 // how long each has been first since its last turn, in periods
+}
+
+// orderByTurns moves the requests of the groups and tenants with the earliest turns to the front.
+func (l *loanQueue) orderByTurns(homes []*Home) {
+	for i := range l.askers {
+		l.askers[i].overdue = false
+	}
+	for r := range repository.Priority(repository.Priorities) {
+		if len(homes) > 1 {
+			l.rearrange(contest{ofGroups: true, priority: r}, repository.Fairness{})
+		}
+	}
+	for i := range l.askers {
+		l.askers[i].next, l.askers[i].bids = "", nil
+	}
+	for _, h := range homes {
+		for r := range repository.Priority(repository.Priorities) {
+			l.rearrange(contest{group: h.Group, priority: r}, h.Fairness)
+		}
+	}
+}
+
+// bid is a request's claim to a turn of its group, or of one of its tenants.
+type bid struct {
+	place int // in loanQueue.askers
+	name  string
+	turn  float64
+}
+
+// overdueTurn precedes all turns of a TenantClock.
+const overdueTurn = -1
+
+// rearrange sorts a contest's requests by their earliest bids.
+func (l *loanQueue) rearrange(c contest, weights repository.Fairness) {
+	var places []int
+	for i := range l.askers {
+		if x := &l.askers[i]; x.Priority == c.priority && (c.ofGroups || x.Group == c.group) {
+			if names, _ := c.entry(x); len(names) > 0 {
+				places, x.bids = append(places, i), nil
+			}
+		}
+	}
+	if len(places) == 0 {
+		return
+	}
+	if l.orders == nil {
+		l.orders = map[contest]*turnOrder{}
+	}
+	if l.orders[c] == nil {
+		l.orders[c] = &turnOrder{turns: map[string]float64{}, waited: map[string]float64{}}
+	}
+	l.orders[c].clock.Fairness = weights
+	var order []int
+	for _, b := range l.orders[c].collectBids(c, l.askers, places) {
+		x := &l.askers[b.place]
+		if x.bids = append(x.bids, b.name); len(x.bids) == 1 {
+			x.next, x.overdue, order = b.name, x.overdue || b.turn == overdueTurn, append(order, b.place)
+		}
+	}
+	sorted := make([]asker, len(order))
+	for i, at := range order {
+		sorted[i] = l.askers[at]
+	}
+	for i, at := range places {
+		l.askers[at] = sorted[i]
+	}
+}
+
+// collectBids returns the bids, earliest first. A name that several partitions list bids its next turn in the first of them, the turn
+// after that in the second, and so on.
+func (o *turnOrder) collectBids(c contest, askers []asker, places []int) (bids []bid) {
+	next := map[string]float64{}
+	for _, at := range places {
+		x := &askers[at]
+		names, from := c.entry(x)
+		for _, name := range names {
+			if _, drawn := o.turns[name]; !drawn {
+				o.turns[name] = o.clock.Draw(name, 0)
+			}
+			b := bid{at, name, max(o.turns[name], next[name])}
+			following := b.turn + float64(slices.Max(x.Need[from:]))/float64(o.clock.Weight(name))
+			if next[name] == 0 && o.isOverdue(name) {
+				b.turn = overdueTurn
+			}
+			bids, next[name] = append(bids, b), following
+		}
+	}
+	if len(o.turns) > len(next)+maxAbsentTenants {
+		isAbsent := func(name string, _ float64) bool { return next[name] == 0 }
+		maps.DeleteFunc(o.turns, isAbsent)
+		maps.DeleteFunc(o.waited, isAbsent)
+	}
+	slices.SortStableFunc(bids, func(a, b bid) int { return cmp.Compare(a.turn, b.turn) })
+	return bids
+}
+
+func (o *turnOrder) charge(name string, cost uint64) {
+	o.clock.Charge(&ReadyLane{Tenant: name, Turn: o.turns[name]}, cost)
+	o.turns[name] = o.clock.Draw(name, 0)
+	if name != o.first || o.isOverdue(name) { // a cheap packet that passes the first request does not restart its wait
+		delete(o.waited, name)
+	}
+}
+
+// chargeTurns counts each new loan against the shares of its tenant and its group. A loan for the wrong tenant's lane is held back
+// instead: the amount stays reserved until the partition has asked again.
+func (l *loanQueue) chargeTurns(accounts []account) {
+	behind := map[contest]bool{}
+	for i := range accounts {
+		x := &accounts[i]
+		if x.charged || !x.asks() { // a request lacks nothing while the grant that will use its share is still in flight
+			continue
+		}
+		l.noteFirst(x)
+		key := contest{group: x.Group, priority: x.Priority}
+		switch {
+		case x.waits() && (behind[key] || x.next == ""): // its tenant may change several times before its turn comes
+			continue
+		case x.next != x.Tenants[0]:
+			x.target, x.answer.Tenant = x.share, x.next
+		case !x.waits():
+			if x.charged = true; x.next != "" {
+				l.orders[key].charge(x.next, x.lentCost(0))
+			}
+			if o := l.orders[contest{ofGroups: true, priority: x.Priority}]; o != nil {
+				o.charge(groupName(x.Group), x.lentCost(repository.SetResources))
+			}
+		}
+		behind[key] = true
+	}
+}
+
+// lentCost returns the cost of the waiting lane's packets that the loan covers, in the resources from the given one on. Without a
+// budget, each packet costs 1.
+func (x *account) lentCost(from int) (cost uint64) {
+	for r := from; r < repository.Resources; r++ {
+		cost = max(cost, min(minus(x.target[r], x.Used[r]), x.Need[r]*x.Packets))
+	}
+	return max(cost, 1)
+}

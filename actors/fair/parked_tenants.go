@@ -1,0 +1,125 @@
+package fair
+
+import (
+	"slices"
+
+	"github.com/waystation/waystation/actors/repository"
+)
+
+// A tenant that has reached one of its limits is "parked". Its lanes stay in the window and keep their order, but they
+// do not count as ready, and none is in the order of turns. So the tenant costs the others nothing.
+
+// Park returns a taken lane like Put, and parks its tenant. The lane belongs to that tenant from now on, and is no
+// longer promoted. Return several lanes in reverse order. Park returns the highest priority of the tenant's lanes.
+func (w *ReadyWindow) Park(l *ReadyLane, tenant string) (highest repository.Priority) {
+	newTenant := ""
+	if l.again != nil && l.again.Tenant != tenant { // a packet has named another tenant meanwhile
+		newTenant = l.again.Tenant
+	}
+	l.catchUp()
+	l.Tenant, l.Turn, l.newTenant = tenant, max(l.Turn, 0), newTenant
+	w.park(tenant)
+	w.queues[l.Priority].pushFront(l)
+	w.followTenant(l)
+	return w.highestOf(tenant)
+}
+
+// ParkTenant parks a tenant without a taken lane. If the given repository is ready but promoted, or has the turns of a former
+// tenant, its lane is parked too. ParkTenant returns the highest priority of the tenant's lanes, and whether that lane was promoted.
+func (w *ReadyWindow) ParkTenant(tenant, repo string) (highest repository.Priority, promoted bool) {
+	if l := w.lanes[repo]; l != nil && l.state == laneReady && l.Tenant != tenant {
+		promoted = l.IsPromoted()
+		w.queues[l.Priority].remove(l)
+		return w.Park(l, tenant), promoted
+	}
+	w.park(tenant)
+	return w.highestOf(tenant), false
+}
+
+func (w *ReadyWindow) park(tenant string) {
+	if !w.parked[tenant] {
+		w.setParked(tenant, true)
+		for _, l := range w.LanesOf(tenant) {
+			w.followTenant(l)
+		}
+	}
+}
+
+func (w *ReadyWindow) highestOf(tenant string) (r repository.Priority) {
+	for r < repository.PriorityLow && w.queues[r].tenants[tenant] == nil {
+		r++
+	}
+	return r
+}
+
+// Lane returns a repository's lane, or nil if the window lacks it.
+func (w *ReadyWindow) Lane(repo string) *ReadyLane { return w.lanes[repo] }
+
+// followTenant moves a ready lane to its new tenant if its present tenant is parked. It could otherwise wait for hours
+// for a limit that no longer applies to it.
+func (w *ReadyWindow) followTenant(l *ReadyLane) {
+	if l.newTenant != "" && w.parked[l.Tenant] {
+		q := &w.queues[l.Priority]
+		q.remove(l)
+		l.Tenant, l.newTenant, l.Turn = l.newTenant, "", 0
+		q.push(l)
+	}
+}
+
+// Unpark makes a parked tenant's lanes ready again.
+func (w *ReadyWindow) Unpark(tenant string) { w.setParked(tenant, false) }
+
+// IsParked reports whether a tenant is parked.
+func (w *ReadyWindow) IsParked(tenant string) bool { return w.parked[tenant] }
+
+// ParkedTenants returns up to limit parked tenants that have lanes in the window, in the order of their names.
+func (w *ReadyWindow) ParkedTenants(limit int) (list []string) {
+	for tenant := range w.parked {
+		if at, _ := slices.BinarySearch(list, tenant); at < limit && len(w.LanesOf(tenant)) > 0 {
+			list = slices.Insert(list, at, tenant)[:min(len(list)+1, limit)]
+		}
+	}
+	return list
+}
+
+// LanesOf returns the lanes of a tenant that are in the window and not taken, by priority and then in their order.
+func (w *ReadyWindow) LanesOf(tenant string) (list []*ReadyLane) {
+	for r := range w.queues {
+		t := w.queues[r].tenants[tenant]
+		if t == nil || t.front == nil {
+			continue
+		}
+		list = append(list, t.front)
+		for _, p := range t.rest.Items() {
+			if p.isReady() {
+				list = append(list, p.lane)
+			}
+		}
+	}
+	return list
+}
+
+func (w *ReadyWindow) setParked(tenant string, parked bool) {
+	if w.parked[tenant] == parked {
+		return
+	}
+	if delete(w.parked, tenant); parked {
+		w.parked[tenant] = true
+	}
+	for r := range w.queues {
+		q := &w.queues[r]
+		switch t := q.tenants[tenant]; {
+		case t == nil:
+		case parked:
+			t.parked, q.ready, q.parkedTenants = true, q.ready-t.lanes, q.parkedTenants+1
+			if t.front != nil {
+				t.front.newPlace() // makes its place in the order stale
+			}
+		default:
+			t.parked, q.ready, q.parkedTenants = false, q.ready+t.lanes, q.parkedTenants-1
+			if t.front != nil {
+				q.enqueue(t.front, true)
+			}
+		}
+	}
+}

@@ -1,0 +1,78 @@
+package fair
+
+import (
+	"math"
+
+	"github.com/waystation/waystation/actors/repository"
+)
+
+// ShareRequest asks for a share (a part) of a group's cluster-wide limits. A partition sends it to the partition that lends these limits.
+// It contains the sender's whole state, so a later request replaces an earlier request.
+type ShareRequest struct {
+	// Pool determines the partition that lends. Group is set only when the request arrives there.
+	Group repository.GroupID
+	Pool  repository.Pool
+	Loan  repository.Loan
+	// Used is the amount in use. It is set only if a lane waits or if Used is above the loan, so that ordinary grants cause no request.
+	Used repository.Amount
+	// Ticket identifies one lane's wait for a loan. It is 0 if no lane waits. Need is the unused amount that this lane's first packet
+	// requires. Want is the unused amount that the partition could use soon.
+	Ticket     uint64
+	Need, Want repository.Amount
+	// Priority is the highest priority among the partition's lanes. More is true if another lane will need a loan soon.
+	Priority repository.Priority
+	More     bool
+	// Tenants lists the waiting lane's tenant, and then other tenants with ready lanes. It is empty in a group without tenants.
+	// Packets is the most packets of the waiting lane's grant.
+	Tenants [ListedTenants]string
+	Packets uint64
+	// Report is set if tenants or groups share the limits.
+	Report *Report
+	// These fields repeat the lender's last answer, so that the lender can delay its reply until the answer changes.
+	Cap       repository.Amount
+	Overdrawn bool
+	Queued    bool
+	Lacks     repository.Resource
+	// Last is true if the partition neither has nor wants a loan. The lender answers as soon as it has recorded this request.
+	Last bool
+}
+
+// ShareAnswer is the lending partition's answer to a ShareRequest.
+type ShareAnswer struct {
+	Loan repository.Loan
+	// Cap is how much of each limit the partition may keep and reuse. The partition must return any unused amount above Cap, because other
+	// partitions are waiting.
+	Cap repository.Amount
+	// Served is true if the loan now covers the waiting lane's first packet, even if that packet needs more than Cap.
+	Served bool
+	// Overdrawn means that the partitions together exceed a limit. Each must then return all that it has not used, regardless of Cap and
+	// Served. Any part of the limit that remains is then lent again.
+	Overdrawn bool
+	// ByPriority means that the limits are lent by priority, because the partitions' packets have different priorities.
+	ByPriority bool
+	// Tenant is set if it is another listed tenant's turn. The partition must ask again, for a lane of that tenant.
+	Tenant string
+	// Queued is true if the lane must wait until earlier grants stop counting against a limit. Lacks then names that limit.
+	Queued bool
+	Lacks  repository.Resource
+}
+
+// noCap means that a partition may keep any amount of a limit, because no other partition waits for that limit.
+const noCap = math.MaxUint64
+
+func noCaps() (x repository.Amount) {
+	for r := range x {
+		x[r] = noCap
+	}
+	return x
+}
+
+// minus returns a-b, or 0 if b is larger than a.
+func minus(a, b uint64) uint64 { return a - min(a, b) }
+
+// HasNews reports whether the second loan would change if the first loan were merged into it.
+func HasNews(a, b *repository.Loan) bool {
+	merged := *b
+	merged.Merge(*a)
+	return merged != *b
+}

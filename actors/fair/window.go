@@ -1,0 +1,186 @@
+package fair
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/waystation/waystation/actors/repository"
+)
+
+// Window is a Scheduler's part in one partition, during one term. The caller fills it with events and with pages of the ready index.
+type Window struct {
+	*ReadyWindow
+	// Owner is for the caller.
+	Owner any
+
+	s         *Scheduler
+	group     repository.GroupID
+	partition repository.PartitionID
+	replica   Replica
+	fairness  repository.Fairness // only FairBy is set
+	variant   variantLaneQueue
+	arrivals  map[string]bool // the tenants with limits whose lanes have arrived since Screen
+	closed    bool
+
+	borrower  *Borrower // nil if the group has never had a limit or a hold
+	blocked   bool      // a lane waits for share, so no lane can be picked
+	undecided bool
+
+	counted  [repository.Priorities]int // this field and the next are included in the Scheduler's counts
+	promoted bool
+	touched  bool
+	effects  Effects
+}
+
+// Open adds a partition's window, which starts empty and wants a page. The limit is as in NewReadyWindow.
+func (s *Scheduler) Open(p repository.PartitionID, replica Replica, limit int) *Window {
+	w := &Window{s: s, group: s.cfg.ID, partition: p, replica: replica, fairness: repository.Fairness{FairBy: s.cfg.FairBy}}
+	var turns *TenantClock
+	if w.HasTenants() {
+		turns = &s.tenants
+	}
+	w.ReadyWindow = NewReadyWindow(limit, turns)
+	at, _ := slices.BinarySearchFunc(s.windows, p, func(x *Window, p repository.PartitionID) int { return cmp.Compare(x.partition, p) })
+	s.windows = slices.Insert(s.windows, at, w)
+	return w
+}
+
+// Attach gives the window its partition's Borrower.
+func (w *Window) Attach(b *Borrower) { w.borrower, b.window = b, w }
+
+// Close removes the window from its Scheduler. Its picks must still be ended.
+func (w *Window) Close() {
+	w.closed = true
+	w.Reroute(Time{})
+	w.recount()
+	w.s.windows = slices.DeleteFunc(w.s.windows, func(x *Window) bool { return x == w })
+	if b := w.borrower; b != nil && b.window == w {
+		b.window = nil
+	}
+}
+
+// IsClosed reports whether Close has been called.
+func (w *Window) IsClosed() bool { return w.closed }
+
+// HasTenants reports whether the group had tenants when the window was opened.
+func (w *Window) HasTenants() bool { return w.fairness.FairBy != "" }
+
+// IsOutdated reports whether the group now divides its lanes among tenants in another way.
+func (w *Window) IsOutdated() bool { return w.fairness.FairBy != w.s.cfg.FairBy }
+
+// IsBlocked reports whether a lane waits for the group's limits.
+func (w *Window) IsBlocked() bool { return w.blocked }
+
+// IsUndecided reports whether the window is blocked, and the home may still lend at once. A pull should wait for that.
+func (w *Window) IsUndecided() bool { return w.undecided }
+
+// Pickable returns the number of lanes that the stable workers and the variant's may pick.
+func (w *Window) Pickable() (stable, variant int) {
+	for _, n := range w.counted {
+		stable += n
+	}
+	return stable, len(w.variant.names)
+}
+
+// IsQuiet reports whether only a new event can give the window work.
+func (w *Window) IsQuiet() bool { return w.Idle() && w.NextMs() == 0 && len(w.variant.names) == 0 }
+
+// Add takes an event of Apply.
+func (w *Window) Add(e repository.LaneEvent, now Time) {
+	if e.Changed {
+		if l := w.Lane(e.Repo); l != nil && w.IsParked(l.Tenant) {
+			w.s.gate.recheckTenant(l.Tenant, now)
+		}
+		return
+	}
+	priority := e.Priority
+	if e.Promoted {
+		priority = repository.PriorityHigh
+	}
+	e.Tenant = w.fairness.TenantOf(e.Repo, e.Tenant)
+	if (e.ReadyMs > now.Ms || !w.diverts(&e, priority, now)) && w.ReadyWindow.Add(&e, now.Ms) {
+		w.noteArrival(e.Tenant)
+	}
+	x := w.recount()
+	x.Step = x.Step || w.blocked // the lane may have a higher priority than the one that waits for share
+	x.Page = x.Page || e.ReadyMs > now.Ms
+}
+
+// AddPage adds a part of a page. It returns the lanes that are new in the window, in the argument's memory.
+func (w *Window) AddPage(lanes []repository.LaneEvent, now Time) (added []repository.LaneEvent) {
+	added = lanes[:0]
+	for i := range lanes {
+		e := &lanes[i]
+		if e.Skipped {
+			w.Skip(e)
+		} else if e.Tenant = w.fairness.TenantOf(e.Repo, e.Tenant); !w.diverts(e, e.Priority, now) && w.Fill(e) {
+			added = append(added, *e)
+			w.noteArrival(e.Tenant)
+		}
+	}
+	w.recount()
+	return added
+}
+
+// diverts queues a ready lane for the variant's workers if it belongs to them. In the window, stable workers would keep dropping it.
+// A parked tenant's lane always waits in the window, and the tenant's claim gets its priority.
+func (w *Window) diverts(e *repository.LaneEvent, priority repository.Priority, now Time) bool {
+	if w.IsParked(e.Tenant) {
+		w.s.gate.raisePriority(e.Tenant, w, e.Priority, now)
+		return false
+	}
+	return w.routeToVariant(e.Repo, e.Tenant, priority)
+}
+
+// touch makes Flush visit the window, and returns its effects.
+func (w *Window) touch() *Effects {
+	if !w.touched {
+		w.touched, w.s.touched = true, append(w.s.touched, w)
+	}
+	return &w.effects
+}
+
+// recount updates the Scheduler's counts after a change of the window, and calls touch.
+func (w *Window) recount() *Effects {
+	s, grown := w.s, 0
+	for r, before := range w.counted {
+		n := w.queues[r].ready
+		if w.blocked || w.closed {
+			n = 0
+		}
+		w.counted[r], s.ready[r], grown = n, s.ready[r]+n-before, grown+n-before
+	}
+	s.newLanes += max(grown, 0)
+	if w.promoted {
+		s.promoted--
+	}
+	if w.promoted = w.counted[repository.PriorityHigh] > 0 && w.FirstTurn(repository.PriorityHigh) < 0; w.promoted {
+		s.promoted++
+	}
+	return w.touch()
+}
+
+// followBorrower hides the ready lanes while one of them waits for share, and shows them again afterwards.
+func (w *Window) followBorrower(now Time) {
+	b, was := w.borrower, w.blocked
+	_, queued := b.book.Queued()
+	w.blocked = b.book.waiting.Repo != ""
+	w.undecided = w.blocked && !queued && !b.held && now.Mono-b.waitSince < verdictWait
+	if was && !w.blocked && w.s.splits() { // the variant's lanes are reloaded from the ready index
+		if w.Reroute(now); b.book.served.Repo != "" {
+			w.routeToVariant(b.book.served.Repo, "", repository.PriorityHigh) // so that it is picked first
+		}
+	}
+	w.recount()
+}
+
+// unpark lets the workers pick a tenant's lanes again.
+func (w *Window) unpark(tenant string) {
+	w.Unpark(tenant)
+	for _, l := range w.LanesOf(tenant) {
+		w.s.priorities.KeepTurn(l.Priority) // parked lanes do not count as ready, so their priority would lose its place
+		w.routeToVariant(l.Repo, l.Tenant, l.Priority)
+	}
+	x := w.recount()
+	x.Step = x.Step || w.blocked // the home must learn that the tenant waits again
+}
