@@ -66,12 +66,13 @@ func (d *deliveryHarness) auditLeader(k *partitionLeader, idle bool) {
 		d.counts("leases", len(k.leases), len(stored))
 	}
 	for _, w := range k.windows {
+		w.g.lock()
 		d.require(!idle || !w.backfilling, "a backfill has ended")
+		w.g.schedulerMu.Unlock()
 	}
 }
 
 func (d *deliveryHarness) auditLanes(g *consumerGroup) {
-	var priorities [repository.Priorities]int
 	ready, aside, busy := 0, 0, g.hasWorkers()
 	for _, k := range d.service.liveLeaders() {
 		k.mu.Lock()
@@ -79,21 +80,14 @@ func (d *deliveryHarness) auditLanes(g *consumerGroup) {
 		d.require(g.windows.Load(k.id) == w, "group and keeper have the same window")
 		d.require(w != nil || !busy || !k.serving, "a group with workers has a window")
 		if w != nil {
-			queued := 0
-			for r := range repository.Priority(repository.Priorities) {
-				d.counts("lanes of a window", int(w.ready[r].Load()), w.pickable(r))
-				priorities[r] += w.pickable(r)
-				ready += w.pickable(r)
-				queued += w.variantLanes.queues[r].Len()
-			}
-			d.counts("lanes set aside", len(w.variantLanes.names), queued)
-			d.require(w.variantLanes.unannounced == 0, "lanes that were set aside are announced")
-			aside += queued
+			g.lock()
+			stable, variant := w.Pickable()
+			inWindow := w.Ready(repository.PriorityHigh) + w.Ready(repository.PriorityNormal) + w.Ready(repository.PriorityLow)
+			d.counts("lanes of a window", stable, inWindow*oneIf(!w.IsBlocked()))
+			g.schedulerMu.Unlock()
+			ready, aside = ready+stable, aside+variant
 		}
 		k.mu.Unlock()
-	}
-	for r, n := range priorities {
-		d.counts("lanes of a priority", int(g.readyByPriority[r].Load()), n)
 	}
 	d.counts("lanes of a group", int(g.readyLanes.Load()), ready)
 	d.counts("lanes of a variant", int(g.variants.readyLanes.Load()), aside)

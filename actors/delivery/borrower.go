@@ -2,79 +2,55 @@ package delivery
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
-	"github.com/waystation/waystation/actors/lease"
+	"github.com/waystation/waystation/actors/fair"
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/internal/cadence"
+	"github.com/waystation/waystation/internal/parallel"
+	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
 )
 
-// borrower obtains this partition's share of a group's cluster-wide limits, during one term. One partition, the group's "home",
-// divides the limits and lends the shares. A group has a borrower only if it has had a limit or a hold.
-//
-// How a limited group gets a packet:
-//
-//  1. A session with credit picks a lane, and reserves a part of the share for the grant (session_limits.go). If the partition has
-//     borrowed enough, the remaining steps are skipped.
-//  2. Otherwise the lane waits, and the group's window is blocked: it shows no lanes, so the sessions sleep. If it is another
-//     priority's or tenant's turn, another lane replaces the waiting lane (borrower_turns.go).
-//  3. If the lane's tenant has room (tenant_screen.go), the method run sends a request to the leader of the group's home
-//     (borrower_call.go). There the lender queues the request (lender.go). The call stays open until the lender's answer changes.
-//  4. The lender lowers the amount that the other partitions may keep, so they return their unused share. The lender then lends that
-//     share, and answers.
-//  5. The method run applies the loan, and opens the window. The lane that waited is picked first.
-//
-// The goroutine runs only while the partition has or wants a share. Every step is derived from the applied state. So after a lost
-// message or a change of leader, the next step repairs the loan.
+// borrower drives a fair.Borrower, during one term. A group has one only if it has had a limit or a hold. Its goroutine runs only while
+// the partition has or wants a share.
 type borrower struct {
 	pl      *partitionLeader
 	group   repository.GroupID
 	ctx     context.Context // cancelled when the term ends
-	wakeup  chan struct{}
+	runner  *runner
 	inForce atomic.Bool // true if the group had a limit or a hold at the last check
 
-	// Only the borrower's goroutine uses these times.
-	reportedAt, changedAt time.Duration // when the last report was made, and when a report last differed from its predecessor
-	screenAt              time.Duration // see screenPause
-	screened              waitingLane   // zero if the waiting lane must be screened again
-	trialChosenMs         int64         // the end of the last hold for which chooseTrial has run
-
-	mu        sync.Mutex // may be locked inside Partition.View, or while pl.mu is held
-	core      *lease.Borrower
-	reporter  lease.Reporter
-	waitSince time.Duration // the time at which the waiting lane began to wait for share
-	held      bool          // true during a group hold; the borrower then requests no share, and the home sends no verdict
-	running   bool
-	woken     bool            // true if the wake method has been called since the current step began
-	mustCall  bool            // true if the home may not know the loan's current state
-	spread    repository.Hold // the newest group hold that any partition has begun to send to the others
+	mu   *sync.Mutex // the scheduler's lock
+	core *fair.Borrower
 }
-
-const (
-	// verdictWait limits how long sessions keep credit for waiting lanes while the lender's answer is outstanding.
-	verdictWait = time.Second
-	// recheckHead is how often a delayed lane rereads the cost of its first packet, because that packet may have been cancelled.
-	recheckHead = time.Second
-)
 
 // borrowerFor returns the group's borrower, and creates it if necessary. It returns nil if this node does not lead the partition.
 func (pl *partitionLeader) borrowerFor(id repository.GroupID) *borrower {
 	pl.mu.Lock()
 	defer pl.mu.Unlock()
-	b := pl.borrowers[id]
+	b, d := pl.borrowers[id], pl.service
 	if b != nil || pl.term == 0 {
 		return b
 	}
-	b = &borrower{pl: pl, group: id, ctx: pl.termCtx, wakeup: make(chan struct{}, 1), core: lease.NewBorrower(pl.service.mono())}
+	b = &borrower{pl: pl, group: id, ctx: pl.termCtx, runner: newRunner(), mu: d.schedulerLock(id), core: fair.NewBorrower(id, pl, d.now())}
 	b.inForce.Store(true)
 	pl.borrowers[id] = b
-	if w := pl.windows[id]; w != nil {
-		w.borrower.Store(b)
-	}
+	pl.attachBorrowerLocked(id)
 	return b
+}
+
+// attachBorrowerLocked joins a group's window and its borrower, if both exist. The caller holds pl.mu.
+func (pl *partitionLeader) attachBorrowerLocked(id repository.GroupID) {
+	if w, b := pl.windows[id], pl.borrowers[id]; w != nil && b != nil {
+		w.change(func() {
+			w.Attach(b.core)
+			w.borrower.Store(b)
+		})
+	}
 }
 
 // reviewLimits wakes the borrowers and lenders of groups whose settings or leader have changed.
@@ -96,138 +72,82 @@ func (pl *partitionLeader) reviewLimits(groups []repository.GroupConfig) {
 		}
 		b.wake()
 		if l != nil {
-			cadence.Wake(l.wakeup)
+			cadence.Wake(l.runner.wakeup)
 		}
+	}
+}
+
+// reviewTurns wakes the borrowers after a worker has left. They may have reserved capacity for a lane that only this worker could take.
+func (g *consumerGroup) reviewTurns() {
+	if !g.variants.Splits() {
+		return
+	}
+	for _, w := range g.windows.All() {
+		w.borrower.Load().wake()
 	}
 }
 
 // wake makes the borrower check whether it must borrow or return a part of the limits. It does not block, and b may be nil.
 func (b *borrower) wake() {
-	if b == nil {
-		return
-	}
-	b.mu.Lock()
-	start := !b.running
-	b.running, b.woken = true, true
-	b.mu.Unlock()
-	if start {
-		b.pl.service.spawn(b.run)
-	} else {
-		cadence.Wake(b.wakeup)
+	if b != nil {
+		b.runner.wake(b.pl.service, b.run)
 	}
 }
 
-type borrowStep struct {
-	giveBack bool
-	keep     repository.Amount
-	request  lease.ShareRequest
-	wait     time.Duration
-	reports  bool // true if the request needs a lease.Report
-	idle     bool // true if the partition has no share and no lane waits for share
-}
-
-// run borrows parts of the group's limits from the lending partition, and returns unused parts. It ends when the borrower is idle.
+// run carries out the core's steps, until it rests.
 func (b *borrower) run() {
-	call := homeCall{b: b}
-	defer call.stop()
-	timer := time.NewTimer(0)
+	var answers <-chan *fair.ShareAnswer
+	abandon, timer := func() {}, time.NewTimer(0)
 	defer timer.Stop()
-	for checkedAt := b.pl.service.mono(); b.ctx.Err() == nil; {
-		b.mu.Lock()
-		b.woken = false
-		b.mu.Unlock()
-		changed, ready := b.chooseWaiting(call.answer)
-		if now := b.pl.service.mono(); changed || now-checkedAt >= recheckHead {
-			checkedAt, b.screened = now, waitingLane{}
-			b.recheckWaiting(changed)
-		}
-		step, err := b.plan(&call, ready)
-		b.updateWindow()
-		if err == nil && step.giveBack {
-			err = b.propose(&repository.Borrow{Group: b.group, Loan: step.request.Loan, Keep: step.keep})
-			b.mu.Lock()
-			b.core.GaveBack()
-			b.mustCall = true
-			pause := b.core.LoansGoUnused()
-			b.mu.Unlock()
-			if pause {
-				cadence.Sleep(b.ctx, repeatDelay)
-			}
-			if err == nil {
-				continue
-			}
-		}
-		if err != nil {
-			cadence.Sleep(b.ctx, refuse.RetrySoon)
-			continue
-		}
-		if h := step.request.Loan.Hold; step.request.Ticket != 0 && h.Trials() == 1 && h.UntilMs != b.trialChosenMs {
-			b.trialChosenMs = h.UntilMs
-			b.chooseTrial(h.UntilMs)
-			continue
-		}
-		if b.screenWaiting(step.request.Ticket) {
-			continue
-		}
-		if b.addReport(&step, call.sent); step.idle && b.rest(&call, &step.request) {
+	defer func() { abandon() }()
+	for b.ctx.Err() == nil {
+		step := b.next()
+		switch {
+		case step.Rest:
 			return
+		case step.Read != nil:
+			step.Read()
+			continue
+		case step.Propose != nil:
+			err := b.propose(step.Propose)
+			b.mu.Lock()
+			b.core.Proposed(err == nil, b.pl.service.now())
+			b.mu.Unlock()
+			continue
+		case step.Send != nil:
+			abandon()
+			answers, abandon = b.send(step.Send)
 		}
-		timer.Reset(min(step.wait, call.send(&step.request)))
+		timer.Reset(step.Wait)
 		select {
-		case x := <-call.results:
-			call.receive(x)
-		case <-b.wakeup:
+		case x := <-answers:
+			b.mu.Lock()
+			b.core.Receive(x)
+			b.mu.Unlock()
+		case <-b.runner.wakeup:
 		case <-timer.C:
 		case <-b.ctx.Done():
 		}
 	}
 }
 
-// plan decides what to return or request next, from the applied state and the lending partition's latest answer.
-func (b *borrower) plan(call *homeCall, ready bool) (step borrowStep, err error) {
-	var hold repository.Hold
-	now, nowMs := b.pl.service.mono(), b.pl.service.cfg.NowMs()
-	err = b.pl.partition.View(func(m *repository.View) error {
-		a, inForce := m.Allowance(b.group, nowMs)
-		c, exists := m.GroupByID(b.group)
-		step.reports = sharesWindows(&c)
-		b.inForce.Store(inForce)
-		b.mu.Lock()
-		defer b.mu.Unlock()
-		if x := call.takeAnswer(); x != nil {
-			b.core.Answered(&a, &call.sent, x)
-		}
-		b.held = a.Held
-		b.core.Serve(&a, now)
-		step.keep, step.giveBack = b.core.GiveBack(&a, ready, now)
-		step.request, step.wait = b.core.Request(&a), b.core.NextCheck(&a, nowMs)
-		step.idle = step.request.Last && b.core.Waiting().Repo == ""
-		b.mustCall = exists && (b.mustCall || !step.request.Last)
-		if h := a.Loan.Hold; h.Resumes > b.spread.Resumes || a.Held && (h.Epoch != b.spread.Epoch || h.UntilMs > b.spread.UntilMs) {
-			hold, b.spread = h, h
-		}
-		return nil
-	})
-	if hold.UntilMs != 0 {
-		b.pl.service.spawn(func() { b.spreadHold(hold) })
+func (b *borrower) next() fair.Step {
+	d, step := b.pl.service, fair.Step{Wait: refuse.RetrySoon} // for an unreadable state
+	g, workers := d.knownGroup(b.group), fair.Workers{}
+	if g != nil {
+		workers = g.connectedWorkers()
+		defer g.flush()
 	}
-	if step.request.Loan.Hold.UntilMs > nowMs {
-		if g := b.pl.service.knownGroup(b.group); g != nil {
+	_ = b.pl.withState(b.group, "", func(st *fair.State, now fair.Time) {
+		if b.inForce.Store(st.InForce); g != nil && st.Loan.Hold.UntilMs > now.Ms {
 			g.everHeld.Store(true)
 		}
+		step = b.core.Next(st, workers, now)
+	})
+	if hold := step.Spread; hold.UntilMs != 0 {
+		d.spawn(func() { b.spreadHold(hold) })
 	}
-	return step, err
-}
-
-// rest marks the borrower as stopped and returns true, unless wake was called meanwhile or the lender has yet to acknowledge q.
-func (b *borrower) rest(call *homeCall, q *lease.ShareRequest) bool {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if b.woken || b.mustCall && !call.acknowledged(q) {
-		return false
-	}
-	b.running, b.mustCall = false, false
-	return true
+	return step
 }
 
 func (b *borrower) propose(x *repository.Borrow) error {
@@ -241,66 +161,103 @@ func (pl *partitionLeader) await(ctx context.Context, add func(*repository.Entry
 	})
 }
 
-// recheckWaiting rereads the first packet of the lane that a limit delays, and updates the lane's cost. The lane stops waiting if that
-// packet was removed or costs more than the whole budget, or if its tenant is paused or held.
-func (b *borrower) recheckWaiting(justChosen bool) {
-	b.mu.Lock()
-	repo, inTurn := b.core.Waiting().Repo, b.core.Waiting().InTurn
-	b.mu.Unlock()
-	if repo == "" {
-		return
-	}
-	head, err := b.pl.readHead(b.group, repo, inTurn)
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	switch {
-	case err == nil && head.seq != 0 && !head.overBudget && !head.stopped:
-		b.core.SetCost(repo, max(head.cost, 1))
-	case justChosen:
-		b.core.Pass(repo)
-	default:
-		b.core.Withdraw(repo)
+// send begins a call to the group's home. The channel gets the answer, or nil after an error.
+func (b *borrower) send(q *fair.ShareRequest) (answer <-chan *fair.ShareAnswer, abandon func()) {
+	pl, d := b.pl, b.pl.service
+	request := encodeRequest(q, d.mono())
+	pl.mu.Lock()
+	pl.requests++
+	request.Group, request.Partition, request.Term, request.Number = uint32(b.group), uint32(pl.id), pl.term, pl.requests
+	pl.mu.Unlock()
+	ctx, cancel := context.WithCancel(b.ctx)
+	result := make(chan *fair.ShareAnswer, 1)
+	var call sync.WaitGroup
+	call.Go(func() {
+		x, err := decodeAnswer(callLeader(ctx, d, q.Pool.HomeIn(d.layout()), peerv1.Peer_Borrow_FullMethodName, request, d.Borrow))
+		if result <- x; err != nil && ctx.Err() == nil {
+			d.log.Debug("borrow share", "partition", pl.partition.ID(), "error", err)
+		}
+	})
+	return result, func() { cancel(); call.Wait() }
+}
+
+// limitsChanged is called when a new limit or hold takes effect. From then on, each grant in this partition is checked against it.
+func (pl *partitionLeader) limitsChanged(id repository.GroupID) {
+	if b := pl.borrowerFor(id); b != nil {
+		b.inForce.Store(true)
+		b.wake()
 	}
 }
 
-// updateWindow hides the group's ready lanes from the sessions while a limit delays one of the lanes, and shows them again afterwards.
-func (b *borrower) updateWindow() {
-	pl := b.pl
-	pl.mu.Lock()
-	w := pl.windows[b.group]
-	if w == nil || w.borrower.Load() != b {
-		pl.mu.Unlock()
-		return
+// holdStarted is called when a settlement in this partition has started a group hold.
+func (pl *partitionLeader) holdStarted(id repository.GroupID) {
+	pl.limitsChanged(id)
+	if g := pl.service.knownGroup(id); g != nil {
+		pl.service.metrics.holds.With(g.cfg.Load().Name).Add(1)
 	}
-	b.mu.Lock()
-	blocked, served := b.core.Waiting().Repo != "", b.core.Served()
-	_, queued := b.core.Queued()
-	undecided := blocked && !queued && !b.held && pl.service.mono()-b.waitSince < verdictWait
-	b.mu.Unlock()
-	if undecided {
-		w.undecided.Store(true)
+	pl.service.spawn(func() { pl.announceSharedHold(id) }) // the caller is the partition's loop, which must not wait for a read
+}
+
+// announceSharedHold wakes the borrowers of the groups that share a limit with a held group. Apply has put them on hold too.
+func (pl *partitionLeader) announceSharedHold(id repository.GroupID) {
+	var members []repository.Home
+	_ = pl.partition.View(func(m *repository.View) (err error) { // after an error, each group's next grant here finds the hold
+		members, err = m.Homes(id, 0)
+		return err
+	})
+	for i := range members {
+		pl.limitsChanged(members[i].Group)
 	}
-	reroute, grown := w.blocked && !blocked && w.g.variants.route.Load() != nil, 0
-	if w.blocked != blocked {
-		if w.blocked = blocked; reroute { // the variant's lanes are reloaded from the ready index
-			w.clearVariantLanes()
-			if served != "" {
-				w.routeToVariant(served, "", repository.PriorityHigh) // use high priority, so that the served lane is picked first
+}
+
+// spreadHold sends a hold to all other partitions. It retries until all have received the hold, or the hold is replaced or expires.
+func (b *borrower) spreadHold(h repository.Hold) {
+	d := b.pl.service
+	rest := slices.DeleteFunc(slices.Collect(d.layout().Live()), func(id repository.PartitionID) bool { return id == b.pl.id })
+	for current := d.cfg.NowMs() < h.UntilMs; current; {
+		errs, asked := parallel.Each(rest, func(id repository.PartitionID) error { return d.notify(b.ctx, id, b.group, h) }), rest
+		rest = nil
+		for i, id := range asked {
+			if errs[i] != nil {
+				rest = append(rest, d.layout().Heirs(id)...)
 			}
-			w.WakeAt(pl.service.cfg.NowMs())
 		}
-		grown = w.updateCounts()
+		if len(rest) == 0 || !cadence.Sleep(b.ctx, refuse.RetrySoon) {
+			return
+		}
+		b.mu.Lock()
+		current = b.core.Spreads(h, d.now())
+		b.mu.Unlock()
 	}
-	decided := !undecided && w.undecided.Load()
-	pl.mu.Unlock()
-	if reroute {
-		pl.wake()
+}
+
+// notify calls NotifyBorrower on the leader of a partition.
+func (d *Service) notify(ctx context.Context, p repository.PartitionID, group repository.GroupID, h repository.Hold) error {
+	loan := repository.Loan{Hold: h}
+	q := &peerv1.NotifyBorrowerRequest{Group: uint32(group), Partition: uint32(p), Loan: loan.Append(nil)}
+	_, err := callLeader(ctx, d, p, peerv1.Peer_NotifyBorrower_FullMethodName, q, d.NotifyBorrower)
+	return err
+}
+
+// NotifyBorrower implements peerv1.PeerServer.
+func (d *Service) NotifyBorrower(_ context.Context, q *peerv1.NotifyBorrowerRequest) (*peerv1.NotifyBorrowerResponse, error) {
+	var sent repository.Loan
+	if err := sent.Decode(q.GetLoan()); err != nil {
+		return nil, refusedLoan
 	}
-	w.g.wake(grown) // wake the sessions before w.undecided is cleared, as markLoaded does
-	if decided {
-		pl.mu.Lock()
-		w.undecided.Store(w.blocked && !blocked) // true if a session has blocked the window again meanwhile
-		pl.mu.Unlock()
-		w.g.wake(wakeAll)
+	if !d.isLive(q.GetPartition()) {
+		return nil, refuse.NotLeader
 	}
+	b := d.leaders.Get(repository.PartitionID(q.GetPartition())).borrowerFor(repository.GroupID(q.GetGroup()))
+	if b == nil {
+		return nil, refuse.NotLeader
+	}
+	defer b.wake()
+	var news *repository.Borrow
+	err := b.pl.withState(b.group, "", func(st *fair.State, _ fair.Time) { news = b.core.Notified(st, sent.Hold) })
+	if news != nil {
+		err = b.propose(news)
+		b.inForce.Store(true)
+	}
+	return &peerv1.NotifyBorrowerResponse{}, err
 }

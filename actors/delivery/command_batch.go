@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"time"
 
+	"github.com/waystation/waystation/actors/fair"
 	"github.com/waystation/waystation/actors/lease"
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
@@ -14,45 +15,33 @@ import (
 // the commands together, so that they can share an entry, and sends the replies. It also holds the
 // scratch space for picking lanes. Batches are pooled.
 type commandBatch struct {
-	service         *Service
-	settles         []*settleOp
-	grants          []*grantOp
-	prefers         func(repo string) bool // lanes to pick first; nil: no preference
-	oldestFirst     bool                   // the partitions do not take turns: the lane that has waited longest goes first
-	picked          []pickedLane
-	priorityShares  []lease.PriorityShare
-	counts          []int
-	partitionShares []lease.PartitionShare
-	previews        []lanePreview
-	averagePackets  int // moving average of packets per lane, times 16
-	finished        []lease.SettleReply[settleTicket]
-	replies         []queuedReply
-	touched         []*openLease
-	continued       []*openLease
-	spans           []timing.Span
-	wall            time.Time // the cached result of wallTime
+	service        *Service
+	settles        []*settleOp
+	grants         []*grantOp
+	want           fair.Want
+	picked         []fair.Pick
+	previews       []fair.Preview
+	averagePackets int // moving average of packets per lane, times 16
+	finished       []lease.SettleReply[settleTicket]
+	replies        []queuedReply
+	touched        []*openLease
+	continued      []*openLease
+	spans          []timing.Span
+	wall           time.Time // the cached result of wallTime
 }
 
-// preferOwnRepos makes takeLane prefer the repositories that s owns under the sticky strategy.
+// preferOwnRepos makes the next picks prefer the repositories that s owns under the sticky strategy.
 func (cb *commandBatch) preferOwnRepos(s *session) {
-	cb.prefers = nil
+	cb.want.Prefers = nil
 	if c := s.g.stickySessions(); c != nil {
-		cb.prefers = func(repo string) bool { return c.owner(repo) == s }
+		cb.want.Prefers = func(repo string) bool { return c.owner(repo) == s }
 	}
-}
-
-// takeLane takes a lane of priority r from w. Among the next few lanes it takes a preferred one.
-func (cb *commandBatch) takeLane(w *readyWindow, r repository.Priority) (*lease.ReadyLane, bool) {
-	if cb.prefers == nil {
-		return w.Take(r)
-	}
-	return w.TakePreferred(r, cb.prefers)
 }
 
 // lanesToPick returns how many lanes the credit probably covers. A lane without credit would return to its window,
-// and might lose its place there. So with oldestFirst the lanes are picked one at a time.
+// and might lose its place there. So with OldestFirst the lanes are picked one at a time.
 func (cb *commandBatch) lanesToPick(credit int) int {
-	if cb.oldestFirst {
+	if cb.want.OldestFirst {
 		return 1
 	}
 	return max(1, min(credit/max(cb.averagePackets>>4, 1), maxLanesPerRound))
@@ -106,15 +95,15 @@ func (cb *commandBatch) submit() {
 		op.leader.partition.Settle(&op.cmd, op.onDone)
 	}
 	for i, op := range cb.grants {
-		if cb.grants[i] = nil; op.tenant != "" {
-			op.w.g.gate.submit(op)
+		if cb.grants[i] = nil; op.grant.Tenant != "" {
+			op.submitToRound()
 		} else {
-			op.leader.partition.Grant(&op.cmd, op.onDone)
+			op.w.leader.partition.Grant(&op.cmd, op.onDone)
 		}
 	}
 	cb.sendReplies()
 	cb.recordSpans()
-	cb.prefers = nil
+	cb.want.Prefers = nil
 	clear(cb.picked)
 	clear(cb.touched)
 	clear(cb.continued)

@@ -4,14 +4,18 @@ import (
 	"crypto/rand"
 	"encoding/hex"
 	"maps"
+	mathrand "math/rand/v2"
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
+	"github.com/waystation/waystation/actors/fair"
 	"github.com/waystation/waystation/actors/internal/partitionset"
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/actors/timing"
+	"github.com/waystation/waystation/internal/cadence"
 	"github.com/waystation/waystation/internal/metric"
 )
 
@@ -21,17 +25,13 @@ type consumerGroup struct {
 	service          *Service
 	id               repository.GroupID
 	cfg              atomic.Pointer[repository.GroupConfig]
-	windows          partitionset.Table[readyWindow]     // nil: not led, or not opened
-	readyLanes       atomic.Int64                        // lanes in all windows
-	readyByPriority  [repository.Priorities]atomic.Int64 // readyLanes by priority
-	turns            priorityTurns
-	tenants          tenantTurns
-	gate             tenantGate
-	trials           trialOffers
-	promotedWindows  atomic.Int32                         // the windows whose first lane is promoted
-	nextPartition    [repository.Priorities]atomic.Uint32 // for each priority, the partition at which pickLanes starts
-	onDemandSessions atomic.Int32                         // connected sessions that are on-demand
-	usedMs           atomic.Int64                         // when the group last had a connected worker, on the monotonic clock
+	windows          partitionset.Table[readyWindow] // nil: not led, or not opened
+	schedulerMu      *sync.Mutex
+	scheduler        *fair.Scheduler
+	rounds           *runner
+	readyLanes       atomic.Int64 // follows the scheduler's Ready
+	onDemandSessions atomic.Int32 // connected sessions that are on-demand
+	usedMs           atomic.Int64 // when the group last had a connected worker, on the monotonic clock
 
 	successes       successes
 	anonymousLeftAt atomic.Int64 // when a stable worker without a name last disconnected, in ns on the monotonic clock; 0: never
@@ -58,11 +58,11 @@ type consumerGroup struct {
 
 func newConsumerGroup(d *Service, cfg repository.GroupConfig) *consumerGroup {
 	g := &consumerGroup{
-		service: d, id: cfg.ID, sessions: map[string]*session{}, tries: sessionsByTry{},
+		service: d, id: cfg.ID, sessions: map[string]*session{}, tries: sessionsByTry{}, schedulerMu: d.schedulerLock(cfg.ID), rounds: newRunner(),
 	}
 	g.limiter.g = g
-	g.gate = tenantGate{g: g, wakeup: make(chan struct{}, 1), claims: map[string][]*tenantClaim{}, passed: refusalTimes{}}
 	g.variants = &variantRouter{g: g, presence: map[string]*variantPresence{}, matched: map[string]struct{}{}}
+	g.scheduler = fair.NewScheduler(&cfg, g.variants, mathrand.Uint64())
 	g.setConfig(&cfg)
 	return g
 }
@@ -70,10 +70,12 @@ func newConsumerGroup(d *Service, cfg repository.GroupConfig) *consumerGroup {
 // setConfig switches the group to cfg, which it keeps. The caller holds the service's lock, unless
 // the group is new.
 func (g *consumerGroup) setConfig(cfg *repository.GroupConfig) {
+	g.lock()
 	old := g.cfg.Swap(cfg)
-	g.limiter.setLimit(pacedRate(cfg))
-	g.tenants.setWeights(cfg.Fairness)
-	g.gate.recheckAll()
+	g.scheduler.SetConfig(cfg)
+	g.schedulerMu.Unlock()
+	cadence.Wake(g.rounds.wakeup) // the rounds run if any tenant waits
+	g.limiter.setLimit(fair.PacedRate(cfg))
 	if old != nil && old.Paused && !cfg.Paused {
 		g.service.spawnLocked(func() { g.wake(wakeAll) }) // waking a session takes the service's lock
 	}
@@ -142,15 +144,22 @@ func (g *consumerGroup) windowsLoaded() bool {
 }
 
 // hasWorkers reports whether any session is connected.
-func (g *consumerGroup) hasWorkers() bool {
+func (g *consumerGroup) hasWorkers() bool { return g.connectedWorkers().AbsentFor == 0 }
+
+// connectedWorkers reports which kinds of workers are connected: ordinary ones, and those of the active variant (such as a canary).
+func (g *consumerGroup) connectedWorkers() fair.Workers {
+	x := fair.Workers{AbsentFor: max(g.service.mono()-time.Duration(g.usedMs.Load())*time.Millisecond, 1)}
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for _, s := range g.sessions {
 		if s.isConnected() {
-			return true
+			x = fair.Workers{Stable: x.Stable || !s.inVariant(), Variant: x.Variant || s.inActiveVariant()}
+		}
+		if x.Stable && (x.Variant || !g.variants.Splits()) {
+			break
 		}
 	}
-	return false
+	return x
 }
 
 // endSessions ends the connections of all the group's sessions, and prevents new sessions.

@@ -22,7 +22,7 @@ func (d *Service) DescribeWorkers(ctx context.Context, lanes []diagnosis.Facts) 
 		if v := f.Group.Variant; v.Name != "" {
 			f.InVariant = f.Lane.Matched || (&variantRoute{v, xxhash.Sum64String(v.Name)}).inShare(f.Repo)
 		}
-		f.Limit = d.leaderOf(f.Repo).whyWaiting(f.Group.ID, f.Group.TenantOf(f.Repo, f.Lane.Tenant))
+		f.Limit, _ = d.leaderOf(f.Repo).whyWaiting(f.Group.ID, f.Group.TenantOf(f.Repo, f.Lane.Tenant))
 		f.NoRoom = d.leaderOf(f.Repo).lacksRoomFor(f)
 		f.DisksFull = d.cfg.DisksFull != nil && d.cfg.DisksFull(d.leaderOf(f.Repo).id)
 		g := d.knownGroup(f.Group.ID)

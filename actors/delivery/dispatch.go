@@ -4,7 +4,6 @@ import (
 	"math"
 	"math/rand/v2"
 	"slices"
-	"sync"
 
 	"github.com/cespare/xxhash/v2"
 
@@ -108,79 +107,6 @@ func (s *session) candidate() lease.Candidate {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return lease.Candidate{Held: s.credit.Held(), Weight: s.weight}
-}
-
-// pickLanes moves at most the requested number of lanes into cb.picked. It divides them among the priorities, and then among the partitions.
-// The starting partition rotates separately for each priority, because a shared rotation could skip the same partitions every time.
-func (g *consumerGroup) pickLanes(cb *commandBatch, want int) {
-	if g.pickPromoted(cb) {
-		return
-	}
-	leaders := g.service.liveLeaders()
-	cb.priorityShares = g.splitByPriority(want, cb.priorityShares[:0])
-	for _, x := range cb.priorityShares {
-		if cb.oldestFirst || g.cfg.Load().FairBy != "" {
-			g.pickInTurn(cb, x.Priority, x.Lanes)
-			continue
-		}
-		cb.counts = cb.counts[:0]
-		for _, pl := range leaders {
-			n := 0
-			if w := g.windows.Load(pl.id); w != nil {
-				n = int(w.ready[x.Priority].Load())
-			}
-			cb.counts = append(cb.counts, n)
-		}
-		first := int(g.nextPartition[x.Priority].Add(1))
-		cb.partitionShares = lease.PlanShares(cb.counts, x.Lanes, first, cb.partitionShares[:0])
-		for _, sh := range cb.partitionShares {
-			leaders[sh.Partition].takeLanes(g, x.Priority, sh.Lanes, cb)
-		}
-	}
-}
-
-// priorityTurns shares the lanes among the priorities, for all sessions of a group. Its lock is
-// taken only when several priorities have ready lanes, and for well under a microsecond.
-type priorityTurns struct {
-	mu    sync.Mutex
-	turns lease.PriorityScheduler
-}
-
-// splitByPriority divides up to want lanes among the priorities.
-func (g *consumerGroup) splitByPriority(want int, dst []lease.PriorityShare) []lease.PriorityShare {
-	var ready [repository.Priorities]int
-	some, only := 0, repository.Priority(0)
-	for r := range repository.Priority(repository.Priorities) {
-		if ready[r] = int(g.readyByPriority[r].Load()); ready[r] > 0 {
-			some, only = some+1, r
-		}
-	}
-	switch some {
-	case 0:
-		return dst
-	case 1:
-		return append(dst, lease.PriorityShare{Priority: only, Lanes: min(want, ready[only])})
-	}
-	if g.cfg.Load().HasLimits() { // pick one lane, because keepTurn can restore only one turn if a limit refuses the lanes
-		want = 1
-	}
-	g.turns.mu.Lock()
-	defer g.turns.mu.Unlock()
-	return g.turns.turns.Split(ready, want, dst)
-}
-
-// returnTurn refunds the priority's turn for a lane that was picked and not granted.
-func (g *consumerGroup) returnTurn(r repository.Priority) {
-	g.turns.mu.Lock()
-	defer g.turns.mu.Unlock()
-	g.turns.turns.Refund(r)
-}
-
-// keepTurn lets a priority keep its place in the rotation of priorities after a group limit has refused one of its lanes.
-func (g *consumerGroup) keepTurn(r repository.Priority) {
-	g.turns.mu.Lock()
-	defer g.turns.mu.Unlock()
-	g.turns.turns.KeepTurn(r)
 }
 
 // stickyWorkers is an immutable list of the connected stable sessions, for the sticky strategy.

@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"github.com/waystation/waystation/actors"
-	"github.com/waystation/waystation/actors/lease"
 	"github.com/waystation/waystation/actors/repository"
 )
 
@@ -16,7 +15,7 @@ func (g *consumerGroup) wantsEarlyGrants() bool {
 	if _, paced := c.WorkerRates(); paced > 0 || c.Paused || c.HasLimits() || c.DebounceMs > 0 || c.Strategy == repository.Sticky {
 		return false
 	}
-	if g.onDemandSessions.Load() > 0 || g.readyLanes.Load() > 0 || g.variants.route.Load() != nil {
+	if g.onDemandSessions.Load() > 0 || g.readyLanes.Load() > 0 || g.variants.Splits() {
 		return false
 	}
 	g.mu.Lock()
@@ -46,7 +45,7 @@ func (pl *partitionLeader) earlyWindows(term uint64, arrivals []actors.Arrival) 
 		for ends[arrival] <= i {
 			arrival++
 		}
-		if w := pl.windows[id]; w != nil && w.Idle() && !w.isLimited() {
+		if w := pl.windows[id]; w != nil && !w.isLimited() {
 			if w.arrivals == 0 {
 				list = append(list, w)
 			}
@@ -75,7 +74,7 @@ func (pl *partitionLeader) arrivalsOf(w *readyWindow, all []actors.Arrival) []ac
 }
 
 // grantEarly adds a grant to cb for each arrival whose lane is idle.
-func (pl *partitionLeader) grantEarly(cb *commandBatch, w *readyWindow, term uint64, arrivals []actors.Arrival) {
+func (pl *partitionLeader) grantEarly(cb *commandBatch, w *readyWindow, arrivals []actors.Arrival) {
 	var idle uint64 // one bit for each arrival
 	err := pl.partition.View(func(m *repository.View) error {
 		for i := range arrivals {
@@ -96,26 +95,19 @@ func (pl *partitionLeader) grantEarly(cb *commandBatch, w *readyWindow, term uin
 		if idle&(1<<i) == 0 {
 			continue
 		}
-		lane, ok := pl.claimEarly(w, string(arrivals[i].Repo))
+		w.g.lock()
+		p, ok := w.PickAhead(string(arrivals[i].Repo))
+		w.g.schedulerMu.Unlock()
 		if !ok {
 			continue
 		}
 		s, requester, n, leaseMs := w.g.reserveForEarlyGrant(arrivals[i].Packets)
 		if s == nil {
-			pl.finishLane(w, lane, dropLane, 0)
+			w.g.endPick(p.Drop)
 			return
 		}
-		s.addCountedGrant(cb, &pickedLane{pl, w, lane, term}, requester, grantSize{n, n}, leaseMs, n > 1)
+		s.addCountedGrant(cb, p, requester, grantSize{n, n}, leaseMs, n > 1)
 	}
-}
-
-func (pl *partitionLeader) claimEarly(w *readyWindow, repo string) (*lease.ReadyLane, bool) {
-	pl.mu.Lock()
-	defer pl.mu.Unlock()
-	if w.closed {
-		return nil, false
-	}
-	return w.ClaimAhead(repo, repository.PriorityNormal)
 }
 
 // reserveForEarlyGrant reserves credit for up to n packets from a waiting session that the strategy

@@ -115,8 +115,8 @@ func (f *FlowSampler) Sample() *peerv1.SampleFlowsResponse {
 // sampleLimits adds the use of the group's rate limit and budget with the shortest period.
 func (f *FlowSampler) sampleLimits(id repository.GroupID, own repository.LimitSet, s *flowSample) {
 	for _, pl := range f.d.liveLeaders() {
-		_, a := pl.limitStatus(id)
-		if packets, cost := a.Used[own.Shortest(repository.ResourcePackets)], a.Used[own.Shortest(repository.ResourceCost)]; packets|cost != 0 {
+		_, used := pl.whyWaiting(id, "")
+		if packets, cost := used[own.Shortest(repository.ResourcePackets)], used[own.Shortest(repository.ResourceCost)]; packets|cost != 0 {
 			s.of(id).RateUsed += packets
 			s.of(id).BudgetUsed += cost
 		}

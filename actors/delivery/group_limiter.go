@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/actors/fair"
 	"github.com/waystation/waystation/internal/metric"
 )
 
@@ -20,7 +20,7 @@ type groupLimiter struct {
 	exact atomic.Bool   // true if the borrowers enforce the limit across the cluster
 
 	mu        sync.Mutex // may be taken under the service's lock; no session or group lock is taken under it
-	bucket    tokenBucket
+	bucket    fair.Pace
 	throttled []throttledSession // oldest first
 	timer     *time.Timer
 	timerAt   time.Time         // zero: the timer is not set, and no session is throttled
@@ -120,7 +120,7 @@ func (p *groupLimiter) tokens(now time.Time) int {
 	if !p.exact.Load() {
 		rate *= p.g.service.ledFraction()
 	}
-	return p.bucket.tokens(now, rate)
+	return p.bucket.Available(now, rate)
 }
 
 // throttle appends s to the throttled sessions. The caller holds p.mu.
@@ -139,7 +139,7 @@ func (p *groupLimiter) throttle(s *session, now time.Time) {
 
 // armForNextToken sets the timer for the next token. The caller holds p.mu.
 func (p *groupLimiter) armForNextToken(now time.Time) {
-	p.armAt(now.Add(p.bucket.untilNextToken(now)))
+	p.armAt(now.Add(p.bucket.UntilNextToken(now)))
 }
 
 // armAt sets the timer unless it already fires earlier. The caller holds p.mu.

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/waystation/waystation/actors/fair"
 	"github.com/waystation/waystation/actors/internal/actorstest"
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/internal/protocol/feature"
@@ -92,7 +93,7 @@ func TestRateLimitEnds(t *testing.T) {
 				d.group("g", func(c *repository.GroupConfig) { c.RateLimit = limit })
 				cfg, _ := d.groups.Group("g")
 				d.service.UpdateGroup(cfg)
-				actorstest.Pass(minRateWait)
+				actorstest.Pass(fair.MinRateWait)
 				got := w.Take(100, nil)
 				w.allDone(got) // the lane that has waited may get only the one packet that it asked for
 				actorstest.Pass(0)

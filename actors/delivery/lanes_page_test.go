@@ -15,11 +15,11 @@ func TestLaneRestsAfterARefusedGrant(t *testing.T) {
 	for wait, code := range map[time.Duration]repository.Code{20 * time.Millisecond: repository.Void, 5 * time.Millisecond: repository.NotReady} {
 		withDelivery(t, nil, func(t *testing.T, d *deliveryHarness) {
 			d.send("r", 1)
-			a, k := d.asker("w"), d.service.leaderOf("r")
+			a := d.asker("w")
 			actorstest.Pass(0)
 			ws := &commandBatch{service: d.service}
-			k.takeLanes(a.s.g, repository.PriorityNormal, 1, ws)
-			a.s.addGrant(ws, &ws.picked[0], a.Connection, grantSize{}, 1000, false)
+			a.s.pickLanes(ws, 1)
+			a.s.addGrant(ws, ws.picked[0], a.Connection, grantSize{}, 1000, false)
 			ws.grants[0].done(&repository.GrantResult{Code: code}, nil)
 			a.Close()
 			w := d.open(SessionConfig{})

@@ -37,11 +37,12 @@ type partitionLeader struct {
 	pageBuf       []repository.LaneEvent // scratch space of run, like windowBuf and readyGroupBuf
 	windowBuf     []*readyWindow
 	readyGroupBuf []*consumerGroup
-	wakeBuf       []groupWakeup // scratch space of the partition loop, like the next three
+	wakeBuf       []*readyWindow // scratch space of the partition loop, like the next three
 	takerBuf      []repository.GroupID
 	arrivalBuf    []actors.Arrival
 	earlyBuf      []*readyWindow
 
+	busy       busyWindows
 	afterLanes func() // runs once the current entry's lanes are in the windows; only the partition loop uses it
 
 	mu                sync.Mutex
@@ -52,7 +53,6 @@ type partitionLeader struct {
 	leases            map[laneKey]*openLease
 	deadlines         lease.Deadlines[*openLease]
 	windows           map[repository.GroupID]*readyWindow
-	busy              busyWindows
 	workersCheckedAt  time.Duration // see checkWorkers
 	queuedRenewals    []renewRequest
 	roundRenewals     []renewRequest                  // wait for the read barrier, or for their entry
@@ -242,12 +242,14 @@ func (pl *partitionLeader) RefreshWindows() {
 	if due {
 		pl.checkWorkers(now)
 	}
-	pl.mu.Lock()
-	list := append(pl.windowBuf[:0], pl.busy.prune()...) // a window whose index is incomplete is busy
-	pl.mu.Unlock()
+	list := pl.windowBuf[:0]
+	pl.busy.visit(func(w *readyWindow) { // a window whose index is incomplete is busy
+		list = append(list, w)
+		w.Screen()
+	})
 	for _, w := range list {
 		pl.backfill(w, true)
-		pl.screenArrivals(w)
+		w.g.flush()
 	}
 	clear(list)
 	pl.windowBuf = list[:0]
@@ -287,9 +289,13 @@ func (pl *partitionLeader) UpdateSettings(groups []repository.GroupConfig) {
 		if w == nil {
 			continue
 		}
+		outdated := false
 		w.stopSkipping(pl.service.cfg.NowMs()) // the time to live may have changed
-		w.WakeAt(pl.service.cfg.NowMs())       // new settings can start a backfill, which the window detects only when it reads a page
-		if w.fairness.FairBy != w.g.cfg.Load().FairBy {
+		w.change(func() {
+			w.WakeAt(pl.service.cfg.NowMs()) // new settings can start a backfill, which the window detects only when it reads a page
+			outdated = w.IsOutdated()
+		})
+		if outdated {
 			pl.closeWindowLocked(w)
 			pl.openWindowLocked(w.g)
 		}
@@ -313,7 +319,7 @@ func (pl *partitionLeader) MaintenanceDone(list []repository.GroupID) {
 	defer pl.mu.Unlock()
 	for _, id := range list {
 		if w := pl.windows[id]; w != nil {
-			w.WakeAt(now)
+			w.change(func() { w.WakeAt(now) })
 		}
 	}
 }

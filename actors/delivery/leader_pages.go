@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/waystation/waystation/actors/fair"
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
 )
@@ -12,31 +13,26 @@ import (
 // again, no later than the argument next.
 func (pl *partitionLeader) refillWindows(next time.Duration) time.Duration {
 	nowMs, now := pl.service.cfg.NowMs(), pl.service.mono()
-	pl.mu.Lock()
 	list := pl.windowBuf[:0]
-	for _, w := range pl.busy.list {
-		if !w.closed && w.wantsPage(nowMs) {
+	pl.busy.visit(func(w *readyWindow) {
+		if w.wantsPage(nowMs) {
 			list = append(list, w)
 		}
-	}
-	pl.mu.Unlock()
+	})
 	for i, w := range list {
 		pl.readPage(w)
-		pl.screenArrivals(w)
-		pl.backfill(w, w.fairness.FairBy != "") // a tenant gets no turns until its lanes are indexed
+		pl.backfill(w, w.HasTenants()) // a tenant gets no turns until its lanes are indexed
 		list[i] = nil
 	}
 	pl.windowBuf = list[:0]
-	pl.mu.Lock()
-	defer pl.mu.Unlock()
-	for _, w := range pl.busy.prune() {
+	pl.busy.visit(func(w *readyWindow) {
 		if w.wantsPage(nowMs) { // sessions have already taken the lanes that were read
 			next = now
 		}
 		if at := w.NextMs(); at != 0 && !w.backfilling {
 			next = min(next, now+time.Duration(max(at-nowMs, 0))*time.Millisecond)
 		}
-	}
+	})
 	return next
 }
 
@@ -60,18 +56,19 @@ type indexPage struct {
 // readPage reads the ready index until it ends or the window wants no more.
 func (pl *partitionLeader) readPage(w *readyWindow) {
 	page, found := indexPage{nowMs: pl.service.cfg.NowMs()}, false
-	pl.mu.Lock()
+	w.g.lock()
 	w.BeginPage(page.nowMs)
 	fromMs := w.Wanted()
-	pl.mu.Unlock()
+	w.g.unlock()
 	for part := 1; part == 1 || page.next != nil; part++ {
 		err := pl.readPagePart(w, &page, fromMs)
 		cut := part >= maxPageParts && page.next != nil && err == nil && passesTime(pl.pageBuf)
-		pl.mu.Lock()
+		now := fair.Time{Mono: pl.service.mono(), Ms: page.nowMs}
+		w.g.lock()
 		for _, e := range page.promoted {
-			w.Add(e, page.nowMs)
+			w.Add(e, now)
 		}
-		added := w.addPage(pl.pageBuf)
+		added := w.AddPage(pl.pageBuf, now)
 		if cut || err != nil {
 			w.CutPage()
 			page.next, page.nextMs = nil, page.nowMs
@@ -82,14 +79,14 @@ func (pl *partitionLeader) readPage(w *readyWindow) {
 		}
 		if page.next == nil {
 			w.EndPage(page.backfilling, page.nextMs)
+			w.Screen()
 		} else if fromMs = w.Wanted(); page.nextMs > 0 {
 			w.WakeAt(page.nextMs)
 		}
-		grown := w.updateCounts()
-		found = found || w.total > 0 || w.blocked // before sessions take the lanes
+		ready, _ := w.Pickable()
+		found = found || ready > 0 || w.IsBlocked() // before sessions take the lanes
 		loaded := page.next == nil && err == nil && w.hasLoaded(&page, found)
-		pl.mu.Unlock()
-		w.g.wake(grown)
+		w.g.unlock()
 		pl.prefetchLanes(w.g.id, added)
 		if loaded {
 			w.markLoaded()
@@ -105,7 +102,7 @@ func passesTime(lanes []repository.LaneEvent) bool {
 }
 
 // hasLoaded reports whether a window may count as loaded after a page. found is true if it had lanes during the page.
-// The caller holds the leader's lock.
+// The caller holds the scheduler's lock.
 func (w *readyWindow) hasLoaded(page *indexPage, found bool) bool {
 	if found {
 		return !page.backfilling || w.backfilled || !w.IsLow()
@@ -169,13 +166,13 @@ func (pl *partitionLeader) backfill(w *readyWindow, steadily bool) {
 	if err != nil || !wanted {
 		return
 	}
-	pl.mu.Lock()
-	if w.backfilling || !w.IsLow() && !steadily {
-		pl.mu.Unlock()
+	w.change(func() {
+		wanted = !w.backfilling && (steadily || w.IsLow())
+		w.backfilling = w.backfilling || wanted
+	})
+	if !wanted {
 		return
 	}
-	w.backfilling = true
-	pl.mu.Unlock()
 	limit := pl.itemLimit.Current(pl.service.cfg.MaintainItems)
 	pl.partition.Command(func(e *repository.EntryBuilder) { e.AddBackfill(w.g.id, limit) }, func(res *repository.Results, err error) {
 		if err == nil && res.WorkDone >= int(limit) {
@@ -185,10 +182,10 @@ func (pl *partitionLeader) backfill(w *readyWindow, steadily bool) {
 		if err != nil {
 			again += refuse.RetrySoon.Milliseconds()
 		}
-		pl.mu.Lock()
-		w.backfilling, w.backfilled = false, w.backfilled || err == nil
-		w.Postpone(again)
-		pl.mu.Unlock()
+		w.change(func() {
+			w.backfilling, w.backfilled = false, w.backfilled || err == nil
+			w.Postpone(again)
+		})
 		pl.wake()
 	})
 }

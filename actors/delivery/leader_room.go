@@ -69,10 +69,12 @@ func (pl *partitionLeader) resumeGrantsIfRoom() {
 	pl.wake()
 }
 
-// stopSkipping makes the window read the skipped lanes again. The caller holds the leader's lock.
+// stopSkipping makes the window read the skipped lanes again.
 func (w *readyWindow) stopSkipping(nowMs int64) {
 	if w.outOfRoom.Swap(false) {
-		w.Rewind()
-		w.WakeAt(nowMs)
+		w.change(func() {
+			w.Rewind()
+			w.WakeAt(nowMs)
+		})
 	}
 }

@@ -41,7 +41,7 @@ const (
 )
 
 // waitsForWalk reports whether an empty window of a walking group must not count as loaded yet. The
-// caller holds the leader's lock.
+// caller holds the scheduler's lock.
 func (w *readyWindow) waitsForWalk(nowMs int64) bool {
 	w.walkWaitEndMs = cmp.Or(w.walkWaitEndMs, nowMs+maxWalkWaitMs)
 	if w.loaded.Load() || nowMs >= w.walkWaitEndMs {

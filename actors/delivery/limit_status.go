@@ -1,68 +1,12 @@
 package delivery
 
 import (
-	"slices"
-
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/waystation/waystation/actors/diagnosis"
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/internal/metric"
 )
-
-func (pl *partitionLeader) limitStatus(id repository.GroupID) (x diagnosis.Limit, a repository.Allowance) {
-	pl.mu.Lock()
-	b, w := pl.borrowers[id], pl.windows[id]
-	paced := w != nil && w.total > 0
-	pl.mu.Unlock()
-	if b != nil {
-		nowMs := pl.service.cfg.NowMs()
-		_ = pl.partition.View(func(m *repository.View) error { // if the state is unreadable, report no limit
-			a, _ = m.Allowance(id, nowMs)
-			b.mu.Lock()
-			defer b.mu.Unlock()
-			x = b.status(&a)
-			return nil
-		})
-	}
-	if !x.Waits && paced && w.g.limiter.exhausted() {
-		x = diagnosis.Paced(w.g.cfg.Load())
-	}
-	return x, a
-}
-
-// status returns the limit that delays the group. It prefers the limit that the lending partition has named. The local view can mislead:
-// after this partition has returned all that it borrowed, every limit looks exhausted. The caller holds b.mu.
-func (b *borrower) status(a *repository.Allowance) (x diagnosis.Limit) {
-	if a.Held {
-		return diagnosis.Limit{Waits: true, Resource: repository.ResourceTrials, UntilMs: a.Loan.Hold.UntilMs}
-	}
-	waiting := b.core.Waiting()
-	if x.Resource, x.Waits = b.core.Queued(); !x.Waits && waiting.Repo != "" {
-		x.Resource, x.Waits = a.Lacks(uint64(waiting.Cost))
-		x.Unanswered = b.pl.service.mono()-b.waitSince >= verdictWait
-	}
-	if x.Waits && x.Resource.HasPeriod() {
-		x.UntilMs, x.Cost = a.FreesAtMs, uint64(waiting.Cost)
-	}
-	return x
-}
-
-// waitingLimits returns the tenants' limits for which lanes wait on this node. It leaves out holds and pauses.
-func (t *tenantGate) waitingLimits() (list []diagnosis.Limit) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	for _, claims := range t.claims {
-		for _, c := range claims {
-			x := diagnosis.Limit{Waits: true, OfTenant: true, Resource: c.verdict.Lacks}
-			waits := c.op == nil && !c.verdict.Fits && !c.unknown && t.g.windows.Load(c.leader.id) == c.w
-			if waits && x.Resource != repository.ResourceTrials && !slices.Contains(list, x) {
-				list = append(list, x)
-			}
-		}
-	}
-	return list
-}
 
 // limitCollector exports how much of its limits each group uses in the partitions that this node leads.
 type limitCollector struct {
@@ -96,11 +40,11 @@ func (c *limitCollector) Collect(ch chan<- prometheus.Metric) {
 		var waits [repository.Resources]float64
 		var used repository.Amount
 		for _, pl := range c.d.liveLeaders() {
-			x, a := pl.limitStatus(g.id)
+			x, here := pl.whyWaiting(g.id, "")
 			if x.Waits {
 				waits[x.Resource] = 1
 			}
-			for r, n := range a.Used {
+			for r, n := range here {
 				used[r] += n
 			}
 		}
@@ -113,9 +57,11 @@ func (c *limitCollector) Collect(ch chan<- prometheus.Metric) {
 		for _, l := range cfg.TenantLimits {
 			waiting[(&diagnosis.Limit{Waits: true, OfTenant: true, Resource: l.Kind}).Name()] = 0
 		}
-		for _, x := range g.gate.waitingLimits() {
-			waiting[x.Name()] = 1
+		g.lock()
+		for _, r := range g.scheduler.TenantLimits() {
+			waiting[(&diagnosis.Limit{Waits: true, OfTenant: true, Resource: r}).Name()] = 1
 		}
+		g.unlock()
 		for name, x := range waiting {
 			c.limited.Send(ch, prometheus.GaugeValue, x, cfg.Name, name)
 		}

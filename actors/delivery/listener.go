@@ -30,7 +30,7 @@ func (d *Service) OfferEarlyGrants(p *actors.Partition, term uint64, arrivals []
 	}
 	cb := d.newBatch()
 	for _, w := range windows {
-		pl.grantEarly(cb, w, term, pl.arrivalsOf(w, arrivals))
+		pl.grantEarly(cb, w, pl.arrivalsOf(w, arrivals))
 	}
 	clear(windows)
 	clear(pl.arrivalBuf[:cap(pl.arrivalBuf)])

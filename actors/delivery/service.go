@@ -68,6 +68,8 @@ type Service struct {
 	backlog     backlogTurns
 	monoZeroMs  int64 // the log time at which the monotonic clock was 0
 
+	schedulerLocks [256]sync.Mutex // see schedulerLock
+
 	forgetMu sync.Mutex // held throughout ForgetGroup, and taken before mu
 
 	mu         sync.Mutex

@@ -159,7 +159,7 @@ func (d *Service) refreshVariants() {
 		return
 	}
 	for _, g := range d.allGroups() {
-		if g.cfg.Load().Variant.Name != "" || g.variants.route.Load() != nil {
+		if g.cfg.Load().Variant.Name != "" || g.variants.Splits() {
 			g.variants.refresh()
 		}
 	}
@@ -211,7 +211,7 @@ func (d *Service) ForgetGroup(id repository.GroupID, recreated bool) {
 	} else {
 		g.endSessions(refusedDeleted)
 	}
-	g.gate.recheckAll() // ends its waiting claims
+	g.recheckTenants() // ends its waiting claims
 	d.workers.removeGroup(id)
 	d.deleteSeries(g.cfg.Load().Name)
 }

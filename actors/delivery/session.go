@@ -5,6 +5,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/waystation/waystation/actors/fair"
 	"github.com/waystation/waystation/actors/lease"
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
@@ -46,7 +47,7 @@ import (
 // If several leaders serve a worker, the worker has a session on each leader. These sessions share the worker's
 // credit. The worker's entry node lends that credit to the sessions on demand (session_credit.go).
 //
-// Lock order: partitionLeader.mu, consumerGroup.mu, session.mu, openLease.mu.
+// Lock order: partitionLeader.mu, consumerGroup.mu, session.mu, openLease.mu, the scheduler's lock.
 type session struct {
 	g       *consumerGroup
 	name    string
@@ -74,7 +75,7 @@ type session struct {
 	grantsInFlight int
 	reserved       int // credit that is reserved for grants
 	onDemand       onDemandCredit
-	overtaking     overtakingQuota
+	overtaking     fair.OvertakingQuota
 	leases         *openLease
 	queue          fifo.Queue[*openLease] // leases with packets to hand out
 	growable       []*openLease           // the leases that wait for spare credit in order to grow

@@ -3,7 +3,7 @@ package delivery
 import (
 	"slices"
 
-	"github.com/waystation/waystation/actors/lease"
+	"github.com/waystation/waystation/actors/fair"
 	"github.com/waystation/waystation/actors/repository"
 )
 
@@ -87,8 +87,8 @@ func (s *session) growLeases(cb *commandBatch) {
 		if n.credit == 0 {
 			continue
 		}
-		p := s.pickAhead(l)
-		if p == nil {
+		p, ok := s.pickAhead(l)
+		if !ok {
 			l.setGrowth(growthRefused)
 			s.unreserve(requester, n.credit)
 			continue
@@ -121,24 +121,24 @@ func (s *session) reserveGrowth(l *openLease) (n grantSize, after repository.Seq
 	return n, l.batch.Last()
 }
 
-// pickAhead returns l's lane, for a grant that adds packets to l. It returns nil if the partition or the group does not allow that now. The
+// pickAhead returns l's lane, for a grant that adds packets to l. It returns false if the partition or the group does not allow that now. The
 // lane is built here, because a leased lane is not among the ready lanes.
-func (s *session) pickAhead(l *openLease) *pickedLane {
+func (s *session) pickAhead(l *openLease) (p fair.Pick, ok bool) {
 	pl, allowed := l.leader, false
 	err := pl.partition.View(func(m *repository.View) error {
 		allowed = m.AllowsGrowth()
 		return nil
 	})
 	if err != nil || !allowed || s.g.isPaused() || s.laneChangedVariant(l) {
-		return nil
+		return p, false
 	}
 	pl.mu.Lock()
 	defer pl.mu.Unlock()
 	w := pl.windows[s.g.id]
 	if w == nil || !pl.serving || l.expiring || w.isLimited() {
-		return nil
+		return p, false
 	}
-	return &pickedLane{pl, w, &lease.ReadyLane{Repo: l.repo}, pl.term}
+	return fair.Pick{Window: w.Window, Lane: &fair.ReadyLane{Repo: l.repo}}, true
 }
 
 // finishGrowth adds the granted packets to their lease, and queues them for delivery. If the connection that asked

@@ -33,16 +33,9 @@ func (pl *partitionLeader) copyTenantHold(x *repository.TenantChange) {
 	})
 }
 
-func (d *Service) sendTenantHold(ctx context.Context, p repository.PartitionID, x *repository.TenantChange) (err error) {
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
-	defer cancel()
-	q, local := &peerv1.CopyTenantHoldRequest{Partition: uint32(p), Group: uint32(x.Group), Tenant: []byte(x.Tenant), AtMs: x.Hold.AtMs, UntilMs: x.Hold.UntilMs}, true
-	if d.cfg.CallLeader != nil {
-		local, err = d.cfg.CallLeader(ctx, p, peerv1.Peer_CopyTenantHold_FullMethodName, q, &peerv1.CopyTenantHoldResponse{})
-	}
-	if local {
-		_, err = d.CopyTenantHold(ctx, q)
-	}
+func (d *Service) sendTenantHold(ctx context.Context, p repository.PartitionID, x *repository.TenantChange) error {
+	q := &peerv1.CopyTenantHoldRequest{Partition: uint32(p), Group: uint32(x.Group), Tenant: []byte(x.Tenant), AtMs: x.Hold.AtMs, UntilMs: x.Hold.UntilMs}
+	_, err := callLeader(ctx, d, p, peerv1.Peer_CopyTenantHold_FullMethodName, q, d.CopyTenantHold)
 	return err
 }
 
@@ -65,15 +58,12 @@ func (d *Service) CopyTenantHold(ctx context.Context, q *peerv1.CopyTenantHoldRe
 // RecheckTenants lets a group's waiting tenants try again at once, because an operator has resumed one or reset its limits.
 func (d *Service) RecheckTenants(id repository.GroupID) {
 	if g := d.knownGroup(id); g != nil {
-		g.gate.recheckAll()
+		g.recheckTenants()
 	}
 }
 
-// restraintOf returns a tenant's hold and pause. If the state is unreadable it returns none, and Apply decides.
-func (pl *partitionLeader) restraintOf(id repository.GroupID, tenant string) (x repository.Restraint) {
-	_ = pl.partition.View(func(m *repository.View) (err error) {
-		x, err = m.TenantRestraint(id, tenant)
-		return err
-	})
-	return x
+func (g *consumerGroup) recheckTenants() {
+	g.lock()
+	defer g.unlock()
+	g.scheduler.RecheckTenants()
 }

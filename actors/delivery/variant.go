@@ -29,10 +29,9 @@ const (
 // A new leader still routes as the old one did: the share is computed from the repository's name,
 // and a match by a packet is stored in the lane (see repository.Variant).
 type variantRouter struct {
-	g             *consumerGroup
-	route         atomic.Pointer[variantRoute] // nil: stable workers get all lanes
-	readyLanes    atomic.Int64                 // queued for the variant, in all partitions
-	nextPartition atomic.Uint32                // the partition at which pickLanes starts
+	g          *consumerGroup
+	route      atomic.Pointer[variantRoute] // nil: stable workers get all lanes
+	readyLanes atomic.Int64                 // queued for the variant, in all partitions
 
 	waiting      []*session   // the variant's sessions without a lane, oldest first; guarded by g.mu
 	waitingCount atomic.Int32 // len(waiting)
@@ -70,9 +69,12 @@ func (r *variantRoute) inShare(repo string) bool {
 	return d.Sum64()%repository.HundredPercent < r.Share
 }
 
-// routes reports whether a repository belongs to the variant, by its name or the cache. It does not
+// Splits implements fair.Router.
+func (v *variantRouter) Splits() bool { return v.route.Load() != nil }
+
+// Routes implements fair.Router. It reports whether a repository belongs to the variant, by its name or the cache. It does not
 // read the lane.
-func (v *variantRouter) routes(repo string) bool {
+func (v *variantRouter) Routes(repo string) bool {
 	r := v.route.Load()
 	return r != nil && (r.inShare(repo) || r.MatchName != "" && v.isMatched(repo))
 }
@@ -138,9 +140,9 @@ func (v *variantRouter) refresh() {
 	}
 	v.route.Store(next)
 	v.mu.Unlock()
-	for _, pl := range v.g.service.liveLeaders() {
-		pl.rerouteLanes(v.g)
-	}
+	v.g.lock()
+	v.g.scheduler.Reroute(v.g.service.now())
+	v.g.unlock()
 	v.g.wake(wakeAll)
 }
 
@@ -187,17 +189,6 @@ func (v *variantRouter) disconnect(name string, away time.Duration) {
 	if p := v.presence[name]; p != nil {
 		p.connected--
 		p.until = max(p.until, v.g.service.mono()+away)
-	}
-}
-
-// pickLanes moves at most the requested number of the variant's lanes into cb.picked. Successive calls start at different partitions.
-func (v *variantRouter) pickLanes(cb *commandBatch, want int) {
-	first, leaders := int(v.nextPartition.Add(1)), v.g.service.liveLeaders()
-	for i := range leaders {
-		if len(cb.picked) >= want || v.readyLanes.Load() <= 0 {
-			return
-		}
-		leaders[(first+i)%len(leaders)].takeVariantLanes(v.g, want-len(cb.picked), cb)
 	}
 }
 

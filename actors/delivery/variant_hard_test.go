@@ -51,9 +51,9 @@ func TestVariantForgetsAShutWindow(t *testing.T) {
 		k.mu.Unlock()
 		d.proposer.Resign(d.partition("a").Group())
 		actorstest.Pass(time.Second)
-		k.mu.Lock()
-		w.addPage([]repository.LaneEvent{{Repo: "a"}})
-		k.mu.Unlock()
+		w.g.lock()
+		w.AddPage([]repository.LaneEvent{{Repo: "a"}}, d.service.now())
+		w.g.unlock()
 		if n := canary.s.g.variants.readyLanes.Load(); n != 0 {
 			t.Fatalf("%d lanes count as ready, of no partition", n)
 		}

@@ -3,6 +3,7 @@ package delivery
 import (
 	"time"
 
+	"github.com/waystation/waystation/actors/fair"
 	"github.com/waystation/waystation/actors/internal/nocopy"
 	"github.com/waystation/waystation/actors/repository"
 )
@@ -88,13 +89,12 @@ func (s *session) readyLanes() int64 {
 // pickLanes picks up to want lanes from the stable workers' lanes or the variant's.
 func (s *session) pickLanes(cb *commandBatch, want int) {
 	cb.picked = cb.picked[:0]
-	switch {
-	case s.g.isPaused():
-	case !s.inVariant():
-		s.g.pickLanes(cb, want)
-		s.g.variants.wake(1) // for the lanes that the pick diverted to the variant
-	case s.inActiveVariant():
-		s.g.variants.pickLanes(cb, want)
+	if s.readyLanes() > 0 {
+		now := s.g.service.now()
+		cb.want.Lanes, cb.want.Variant = want, s.inVariant()
+		s.g.lock()
+		defer s.g.unlock()
+		cb.picked = s.g.scheduler.Pick(cb.want, cb.picked, now)
 	}
 }
 
@@ -116,37 +116,26 @@ func (s *session) addWaiting() {
 	g.variants.waitingCount.Store(int32(len(g.variants.waiting)))
 }
 
-// returnTurn refunds the priority's turn for a lane that was picked and not granted. A variant's
-// lanes use no turns.
-func (s *session) returnTurn(r repository.Priority) {
-	if !s.inVariant() {
-		s.g.returnTurn(r)
-	}
-}
-
 // reroute checks a picked lane against its preview. If the lane is for the other kind of worker, it
 // hands the lane over and returns true.
-func (s *session) reroute(p *pickedLane, x *lanePreview) bool {
+func (s *session) reroute(p fair.Pick, x *fair.Preview) bool {
 	v := s.g.variants
 	if v.route.Load() == nil && !s.inVariant() {
 		return false
 	}
-	if x.matched {
-		v.addMatched(p.lane.Repo)
+	if x.Matched {
+		v.addMatched(p.Lane.Repo)
 	}
-	if v.routes(p.lane.Repo) == s.inVariant() {
+	if v.Routes(p.Lane.Repo) == s.inVariant() {
 		return false
 	}
+	s.g.lock()
+	defer s.g.unlock()
 	if s.inVariant() {
-		p.leader.finishLane(p.w, p.lane, keepLane, 0)
+		p.PutBack()
 		return true
 	}
-	p.leader.mu.Lock()
-	diverted := p.w.divertToVariant(p.lane)
-	grown := p.w.updateCounts()
-	p.leader.mu.Unlock()
-	s.g.wake(grown)
-	return diverted
+	return p.Divert()
 }
 
 // laneChangedVariant reports whether the lane of l now belongs to the other kind of worker.
@@ -169,5 +158,5 @@ func (s *session) laneChangedVariant(l *openLease) bool {
 			v.addMatched(l.repo)
 		}
 	}
-	return v.routes(l.repo) != s.inVariant()
+	return v.Routes(l.repo) != s.inVariant()
 }

@@ -2,14 +2,11 @@ package delivery
 
 import (
 	"context"
-	"fmt"
-	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/waystation/waystation/actors/internal/actorstest"
-	"github.com/waystation/waystation/actors/lease"
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/internal/protocol/wire"
 	"github.com/waystation/waystation/internal/testkit"
@@ -90,20 +87,6 @@ func TestVariantStopIsRepeated(t *testing.T) {
 		d.vary(v)
 		testkit.Equal(t, "the next run", seqs(canary.atOnce()), "[5]")
 	})
-}
-
-func TestAsideLanesTakeTurns(t *testing.T) {
-	var a variantLaneQueue
-	for i := range 30 {
-		a.push(lease.ReadyLane{Repo: fmt.Sprint(i), Priority: repository.Priority(i / 10)}, 30)
-	}
-	testkit.Equal(t, "known lane when full", fmt.Sprint(a.push(lease.ReadyLane{Repo: "0", Priority: 0}, 30)), "true false")
-	var got []string
-	for range 9 {
-		l, _ := a.pop()
-		got = append(got, l.Repo)
-	}
-	testkit.Equal(t, "order", strings.Join(got, " "), "0 1 2 10 3 4 5 20 6")
 }
 
 // A stable worker gets no lane that matched: neither its own next batch, nor one whose match the leader has forgotten.

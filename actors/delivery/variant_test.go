@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/waystation/waystation/actors/internal/actorstest"
-	"github.com/waystation/waystation/actors/lease"
 	"github.com/waystation/waystation/actors/query"
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/internal/protocol/wire"
@@ -344,29 +343,5 @@ func TestTrialSparesPackets(t *testing.T) {
 		if stopped != x.stops {
 			t.Errorf("%s: stopped %v", name, stopped)
 		}
-	}
-}
-
-func TestAsideLanesAreBounded(t *testing.T) {
-	var a variantLaneQueue
-	for i, repo := range []string{"low", "normal", "high", "high", "more"} {
-		priority := repository.Priority(max(2-i, 0))
-		there, added := a.push(lease.ReadyLane{Repo: repo, Priority: priority}, 3)
-		if there != (i < 4) || added != (i < 3) {
-			t.Errorf("push %d: there %v, added %v", i, there, added)
-		}
-	}
-	got := ""
-	for range 4 {
-		l, ok := a.pop()
-		got += fmt.Sprint(l.Repo, ok, " ")
-	}
-	if got != "hightrue normaltrue lowtrue false " {
-		t.Errorf("popped %s", got)
-	}
-	a.push(lease.ReadyLane{Repo: "low", Priority: repository.PriorityLow}, 3)
-	a.push(lease.ReadyLane{Repo: "high", Priority: repository.PriorityHigh}, 3)
-	if l, _ := a.pop(); l.Repo != "low" {
-		t.Errorf("popped %s in the low ones' turn", l.Repo)
 	}
 }

@@ -6,41 +6,35 @@ import (
 	"time"
 
 	"github.com/waystation/waystation/actors/diagnosis"
+	"github.com/waystation/waystation/actors/fair"
 	"github.com/waystation/waystation/actors/repository"
 )
 
-// whyWaiting returns the limit, hold or pause that delays a tenant's ready packets in this partition. The tenant may be empty.
-// Every view takes its reason from here: a lane's status, a position, the findings, the list of groups, and the demand for workers.
-func (pl *partitionLeader) whyWaiting(id repository.GroupID, tenant string) diagnosis.Limit {
-	x, a := pl.limitStatus(id)
-	x.Failing = a.Loan.Hold.Trials() > 0 && a.Loan.Hold.Answers == 0
-	if tenant == "" {
-		return x
+// whyWaiting asks fair.Why about a tenant's ready packets in this partition. The tenant may be empty. It also returns the group's use of its limits.
+func (pl *partitionLeader) whyWaiting(id repository.GroupID, tenant string) (x diagnosis.Limit, used repository.Amount) {
+	var window *fair.Window
+	var core *fair.Borrower
+	pl.mu.Lock()
+	w, b := pl.windows[id], pl.borrowers[id]
+	pl.mu.Unlock()
+	if b != nil {
+		core = b.core
 	}
-	nowMs, groupIsHeld := pl.service.cfg.NowMs(), x.Waits && x.Resource == repository.ResourceTrials
-	switch r := pl.restraintOf(id, tenant); {
-	case r.Paused:
-		return diagnosis.Limit{Waits: true, OfTenant: true, Paused: true, Resource: repository.ResourceTrials}
-	case groupIsHeld:
-		return x
-	case r.Hold.Lasts(nowMs):
-		x = diagnosis.Limit{Waits: true, OfTenant: true, Failing: true, Resource: repository.ResourceTrials}
-		if r.Stops(nowMs) {
-			x.UntilMs = r.Hold.UntilMs
-		}
-		return x
+	if w != nil {
+		window = w.Window
 	}
-	if g := pl.service.knownGroup(id); g != nil {
-		if own := g.gate.status(tenant, pl); own.Waits && own.Resource != repository.ResourceTrials {
-			return own
-		}
+	if paced := w != nil && w.g.limiter.exhausted(); b != nil || tenant != "" || paced {
+		_ = pl.withState(id, tenant, func(st *fair.State, now fair.Time) { // if the state is unreadable, report no limit
+			x, used = fair.Why(st, window, core, tenant, paced, now), st.Used
+		})
 	}
-	return x
+	return x, used
 }
 
 // WhyWaiting is whyWaiting for a partition that this node leads.
 func (d *Service) WhyWaiting(p repository.PartitionID, id repository.GroupID, tenant string) diagnosis.Limit {
-	return d.leaders.Get(p).whyWaiting(id, tenant)
+	x, _ := d.leaders.Get(p).whyWaiting(id, tenant)
+	return x
 }
 
 // heldBack describes the ready packets of a group that a partition must not deliver now.
@@ -54,18 +48,21 @@ type heldBack struct {
 const maxTenantsAsked = 8
 
 func (pl *partitionLeader) heldBack(id repository.GroupID) heldBack {
-	x := heldBack{Limit: pl.whyWaiting(id, "")}
-	if x.Waits {
+	var x heldBack
+	var parked []string
+	if x.Limit, _ = pl.whyWaiting(id, ""); x.Waits {
 		return x
 	}
-	var parked []string
 	pl.mu.Lock()
 	if w := pl.windows[id]; w != nil {
-		parked, x.freeLanes = w.ParkedTenants(maxTenantsAsked), w.total+len(w.variantLanes.names)
+		w.g.lock()
+		stable, variant := w.Pickable()
+		parked, x.freeLanes = w.ParkedTenants(maxTenantsAsked), stable+variant
+		w.g.schedulerMu.Unlock()
 	}
 	pl.mu.Unlock()
 	for _, tenant := range parked {
-		if own := pl.whyWaiting(id, tenant); own.Waits && (!x.Waits || own.UntilMs > x.UntilMs) {
+		if own, _ := pl.whyWaiting(id, tenant); own.Waits && (!x.Waits || own.UntilMs > x.UntilMs) {
 			x.Limit, x.tenant = own, tenant
 		}
 	}

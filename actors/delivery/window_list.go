@@ -1,45 +1,39 @@
 package delivery
 
-import "slices"
+import "sync"
 
 // busyWindows lists the windows of a partition that the leader's loop must look at: those with ready
 // or delayed lanes, and those that lack a page of the index. The loop runs for nearly every entry, so
-// it must not visit the windows of groups that get no packets. The partitionLeader's lock guards the
-// list.
+// it must not visit the windows of groups that get no packets.
 //
 // A window adds itself whenever it changes, and only the loop or the end of the term removes it.
-type busyWindows struct{ list []*readyWindow }
+type busyWindows struct {
+	mu    sync.Mutex
+	list  []*readyWindow
+	spare []*readyWindow // scratch space of visit
+}
 
-// markBusy adds w to its leader's list. The caller holds the leader's lock.
+// markBusy adds w to its leader's list. The caller holds the scheduler's lock.
 func (w *readyWindow) markBusy() {
-	if !w.listed && !w.closed {
-		w.listed = true
-		w.busy.list = append(w.busy.list, w)
+	if b := &w.leader.busy; !w.listed && !w.IsClosed() {
+		b.mu.Lock()
+		defer b.mu.Unlock()
+		w.listed, b.list = true, append(b.list, w)
 	}
 }
 
-// isQuiet reports whether only a new event can give the window work.
-func (w *readyWindow) isQuiet() bool {
-	return w.Idle() && w.NextMs() == 0 && !w.backfilling && len(w.variantLanes.names) == 0
-}
-
-// prune removes the closed and the quiet windows, and returns the others.
-func (b *busyWindows) prune() []*readyWindow {
-	b.list = slices.DeleteFunc(b.list, func(w *readyWindow) bool {
-		w.listed = !w.closed && !w.isQuiet()
-		return !w.listed
-	})
-	return b.list
-}
-
-// WakeAt is lease.ReadyWindow.WakeAt, and makes the leader's loop look at the window.
-func (w *readyWindow) WakeAt(readyMs int64) {
-	w.ReadyWindow.WakeAt(readyMs)
-	w.markBusy()
-}
-
-// Postpone is lease.ReadyWindow.Postpone, and makes the leader's loop look at the window.
-func (w *readyWindow) Postpone(atMs int64) {
-	w.ReadyWindow.Postpone(atMs)
-	w.markBusy()
+// visit removes the closed and the quiet windows, and calls f for each other, under its scheduler's lock. Only the leader's loop calls it.
+func (b *busyWindows) visit(f func(*readyWindow)) {
+	b.mu.Lock()
+	b.list, b.spare = b.spare[:0], b.list
+	b.mu.Unlock()
+	for _, w := range b.spare {
+		w.g.lock()
+		if w.listed = false; !w.IsClosed() && (w.backfilling || !w.IsQuiet()) {
+			w.markBusy()
+			f(w)
+		}
+		w.g.schedulerMu.Unlock()
+	}
+	clear(b.spare)
 }

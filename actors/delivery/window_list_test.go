@@ -15,11 +15,11 @@ import (
 func (d *deliveryHarness) busyGroups() map[string]int {
 	n := map[string]int{}
 	for _, pl := range d.service.liveLeaders() {
-		pl.mu.Lock()
+		pl.busy.mu.Lock()
 		for _, w := range pl.busy.list {
 			n[w.g.cfg.Load().Name]++
 		}
-		pl.mu.Unlock()
+		pl.busy.mu.Unlock()
 	}
 	return n
 }

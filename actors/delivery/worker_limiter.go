@@ -4,6 +4,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/waystation/waystation/actors/fair"
 	"github.com/waystation/waystation/actors/lease"
 )
 
@@ -15,7 +16,7 @@ const maxWorkerRateWait = time.Second
 type workerLimiter struct {
 	mu sync.Mutex // no session or group lock is taken under it
 	lease.AdaptiveRate
-	bucket    tokenBucket
+	bucket    fair.Pace
 	throttled *session
 	timer     *time.Timer
 }
@@ -62,7 +63,7 @@ func (t *workerLimiter) tokens(s *session, now time.Time) (n int, ok bool) {
 		return 0, false
 	}
 	t.SetBounds(float64(least), float64(most))
-	return t.bucket.tokens(now, t.Rate()*s.g.service.ledFraction()), true
+	return t.bucket.Available(now, t.Rate()*s.g.service.ledFraction()), true
 }
 
 // take takes up to the requested number of tokens from the worker's rate limit. If there is none, ok is false and s is woken later.
@@ -115,7 +116,7 @@ func (t *workerLimiter) throttle(s *session, now time.Time) {
 		return
 	}
 	t.throttled = s
-	wait := min(t.bucket.untilNextToken(now), maxWorkerRateWait)
+	wait := min(t.bucket.UntilNextToken(now), maxWorkerRateWait)
 	if t.timer == nil {
 		t.timer = time.AfterFunc(wait, t.onTimer)
 		return

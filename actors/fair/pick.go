@@ -161,18 +161,18 @@ func (w *Window) Continue(repo string) (p Pick, ok bool) {
 
 // PickAhead picks a lane that is about to become ready, unless another lane is ready.
 func (w *Window) PickAhead(repo string) (p Pick, ok bool) {
-	if !w.Idle() || w.Lane(repo) != nil {
-		return p, false
+	if !w.closed {
+		p.Lane, ok = w.ClaimAhead(repo, repository.PriorityNormal)
 	}
-	return w.Continue(repo)
+	return Pick{Window: w, Lane: p.Lane}, ok
 }
 
 // Skip ends the pick of a lane whose Preview is not ready.
-func (p Pick) Skip(x *Preview, now Time) {
+func (p Pick) Skip(x *Preview, nowMs int64) {
 	switch p.returnTurn(); {
 	case x.Err != nil:
-		p.delay(now.Ms + refusedGrantDelayMs)
-	case x.ReadyMs > now.Ms:
+		p.delay(nowMs + refusedGrantDelayMs)
+	case x.ReadyMs > nowMs:
 		p.delay(x.ReadyMs)
 	default:
 		p.Drop()

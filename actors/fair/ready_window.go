@@ -258,6 +258,15 @@ func (w *ReadyWindow) Idle() bool {
 	return !w.unindexed && !w.paging && !w.cut
 }
 
+// ClaimAhead claims a lane that is about to become ready. It succeeds only if the window is idle,
+// because ready lanes have precedence.
+func (w *ReadyWindow) ClaimAhead(repo string, priority repository.Priority) (*ReadyLane, bool) {
+	if !w.Idle() || w.lanes[repo] != nil {
+		return nil, false
+	}
+	return w.Claim(repo, priority)
+}
+
 // Put returns a taken lane that is still ready to the place that it had. Return several lanes in reverse order.
 // It reports whether there is one more lane to take.
 func (w *ReadyWindow) Put(l *ReadyLane) bool {

@@ -209,3 +209,41 @@ func TestWindowClaimsAheadOfNobody(t *testing.T) {
 		t.Error("claimed though one is ready beyond the window")
 	}
 }
+
+// TakePreferred returns preferred lanes out of order, but skips no lane for ever.
+func TestWindowTakeFor(t *testing.T) {
+	w := NewReadyWindow(100, nil)
+	for i := range 40 {
+		w.Add(event(fmt.Sprint(i), repository.PriorityNormal, 0), 0)
+	}
+	odd := func(repo string) bool { return repo[len(repo)-1]%2 == 1 }
+	var got []string
+	for w.Ready(repository.PriorityNormal) > 0 {
+		l, ok := w.TakePreferred(repository.PriorityNormal, odd)
+		if !ok {
+			t.Fatalf("nothing to take, and %d ready", w.Ready(repository.PriorityNormal))
+		}
+		got = append(got, l.Repo)
+		w.Drop(l)
+	}
+	at := map[string]int{}
+	for i, repo := range got {
+		at[repo] = i
+	}
+	if len(at) != 40 {
+		t.Fatalf("%d of 40 lanes were taken: %v", len(at), got)
+	}
+	for i := range 15 {
+		if got[i] != fmt.Sprint(2*i+1) {
+			t.Errorf("lane %d is %s, want the odd ones first: %v", i, got[i], got)
+			break
+		}
+	}
+	if at["0"] > maxSkips {
+		t.Errorf("the first lane came after %d others", at["0"])
+	}
+	if l, ok := w.TakePreferred(repository.PriorityNormal, odd); ok {
+		t.Errorf("took %s of none", l.Repo)
+	}
+}
+

@@ -60,7 +60,7 @@ func (a *variantLaneQueue) pop() (l ReadyLane, ok bool) {
 }
 
 // Router divides a group's lanes between its stable workers and those of its variant, such as a canary. Its answers may change at
-// any time. Call [Window.Reroute] afterwards.
+// any time. Call [Scheduler.Reroute] afterwards.
 type Router interface {
 	// Splits reports whether a variant gets lanes.
 	Splits() bool
@@ -100,8 +100,15 @@ func (p Pick) Divert() bool {
 	return true
 }
 
-// Reroute empties the variant's queue, and makes the window read the index again.
-func (w *Window) Reroute(now Time) {
+// Reroute routes all lanes anew.
+func (s *Scheduler) Reroute(now Time) {
+	for _, w := range s.windows {
+		w.reroute(now)
+	}
+}
+
+// reroute empties the variant's queue, and makes the window read the index again.
+func (w *Window) reroute(now Time) {
 	w.s.variantLanes -= len(w.variant.names)
 	w.variant = variantLaneQueue{}
 	w.rereadAt(now.Ms)

@@ -51,7 +51,7 @@ func (w *Window) Attach(b *Borrower) { w.borrower, b.window = b, w }
 // Close removes the window from its Scheduler. Its picks must still be ended.
 func (w *Window) Close() {
 	w.closed = true
-	w.Reroute(Time{})
+	w.reroute(Time{})
 	w.recount()
 	w.s.windows = slices.DeleteFunc(w.s.windows, func(x *Window) bool { return x == w })
 	if b := w.borrower; b != nil && b.window == w {
@@ -167,7 +167,7 @@ func (w *Window) followBorrower(now Time) {
 	w.blocked = b.book.waiting.Repo != ""
 	w.undecided = w.blocked && !queued && !b.held && now.Mono-b.waitSince < verdictWait
 	if was && !w.blocked && w.s.splits() { // the variant's lanes are reloaded from the ready index
-		if w.Reroute(now); b.book.served.Repo != "" {
+		if w.reroute(now); b.book.served.Repo != "" {
 			w.routeToVariant(b.book.served.Repo, "", repository.PriorityHigh) // so that it is picked first
 		}
 	}

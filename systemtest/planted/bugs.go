@@ -252,15 +252,15 @@ var bugs = []bug{
 	},
 	{
 		name: "a busy repository is leased ahead of those that wait", promise: "P5",
-		file: "actors/lease/ready_page.go",
+		file: "actors/fair/ready_page.go",
 		old:  "q.isFull() || q.overflow && !paged", new: "q.isFull()",
-		pkg: "actors/lease", test: "TestWindowServesInTurn",
+		pkg: "actors/fair", test: "TestWindowServesInTurn",
 	},
 	{
 		name: "a tenant's flood fills the queue of ready lanes", promise: "P5",
-		file: "actors/lease/lane_queue.go",
+		file: "actors/fair/lane_queue.go",
 		old:  "case t.front == nil:", new: "case t.front == nil || t.lanes > 0:",
-		pkg: "actors/lease", test: "TestFloodDelaysOthersByOneLane",
+		pkg: "actors/fair", test: "TestFloodDelaysOthersByOneLane",
 	},
 	{
 		name: "a full intake budget admits each repository's first packet", promise: "P6",

@@ -4,7 +4,7 @@ import (
 	"math"
 	"slices"
 
-	"github.com/waystation/waystation/actors/lease"
+	"github.com/waystation/waystation/actors/fair"
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/storage"
 )
