@@ -5,8 +5,8 @@
 // settlement. Then:
 //
 //	dispatch.go       which worker gets a repository
-//	tenants.go        which tenant's turn it is, and promoted repositories
-//	tenant_*.go       the limits of each tenant
+//	scheduler.go      the lock around package fair, which decides which lane is next
+//	tenant_*.go       its rounds for the tenants' limits, and the copies of their holds
 //	leader.go         the goroutine of a led partition
 //	leader_leases.go  deadlines, expiry, and loading leases after an election
 //	leader_pages.go   reading the ready index into memory
@@ -24,9 +24,8 @@
 //	confirmation.go   leases that expire before their entry node has answered
 //	revoke.go         leases that a cancel, seek or purge ends
 //	*_limiter.go      pacing of groups and workers
-//	borrower*.go      a partition's share of a group's limits, and holds
-//	lender.go         dividing those limits among the partitions
-//	lender_heirs.go   the loans of partitions that were split
+//	borrower*.go      the calls and commands for a partition's share of a group's limits, and holds
+//	lender.go         the same for the partition that lends
 //	variant*.go       routing repositories to a group's variant
 //
 // # When the leader changes

@@ -1,20 +1,12 @@
-// Package lease is the core of delivery on a partition's leader. It has no goroutine, clock, lock or IO: times and
+// Package lease is the core of leases on a partition's leader. It has no goroutine, clock, lock or IO: times and
 // random numbers are arguments. Read batch.go first.
 //
 // This package does not change the replicated state. Grants and settlements take effect only in Apply (package
-// repository; docs/internals/replication.md, "Leases and settlement"). If a Batch, ReadyWindow or Credit is lost,
+// repository; docs/internals/replication.md, "Leases and settlement"). If a Batch or a Credit is lost,
 // the result is at worst a redelivery or a useless proposal. No packet is lost.
 //
 // # Inputs and outputs
 //
-//   - [ReadyWindow] (ready_window.go) takes lane events and pages of the replicated ready index, and returns the
-//     next lane to grant.
-//   - [TenantClock] (tenant_clock.go) takes the costs of grants, and returns the turns of the tenants' next lanes.
-//   - [JudgeClaims] (tenant_claims.go) takes a tenant's use and claims in all partitions, and returns which claims
-//     fit into its limits.
-//   - [TrialRule] (trial.go) takes a window's lanes, and ranks them for the trial after a hold.
-//   - [PriorityScheduler] (priority_scheduler.go) and [PlanShares] (plan.go) take counts of ready lanes, and return
-//     how many to take from each priority and each partition.
 //   - [ChooseWorker] and [StickyOwner] (choose_worker.go) take the waiting workers, and return the one that gets a
 //     repository.
 //   - [Credit] (credit.go) takes a worker's reservations and releases, and returns how many more packets it may
@@ -26,19 +18,10 @@
 //     answers to the worker. A packet can be done before earlier ones. The first failure ends the lease.
 //   - [Deadlines] (deadlines.go) takes renewals and the time, and returns the expired leases.
 //   - [EndTimes] (end_times.go) takes the times that renewals give to single packets, and returns the lease's end.
-//   - [Borrower] (borrower.go) takes a partition's share of a group's limits. It returns the grants that fit, the
-//     share to give back, and the request to the partition that lends the limits.
-//   - [Reporter] (borrower_report.go) takes a partition's grants and unfinished work, and returns the [Report] for
-//     that request.
-//   - [Lender] (lender.go) takes those requests, and returns the loans to propose and the answers.
 //
 // # What the caller must do
 //
 //   - Guard each value with a lock: no type is safe for concurrent use.
 //   - Propose each Step from [Batch.NextStep]. Report its outcome with [Batch.StepApplied] or [Batch.StepFailed]
 //     before asking for the next Step. Do not report a Step that [Batch.Overtake] has abandoned.
-//   - Return each lane taken from a ReadyWindow with [ReadyWindow.Put], [ReadyWindow.Park], [ReadyWindow.Drop] or
-//     [ReadyWindow.DropUntil].
-//   - Call [ReadyWindow.BeginPage] before reading a page of the ready index, and [ReadyWindow.EndPage] after adding
-//     its lanes.
 package lease

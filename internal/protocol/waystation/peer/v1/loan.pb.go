@@ -21,7 +21,7 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// BorrowRequest is the wire form of lease.ShareRequest. Each repeated field has one element per repository.Resource.
+// BorrowRequest is the wire form of fair.ShareRequest. Each repeated field has one element per repository.Resource.
 type BorrowRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Group uint32                 `protobuf:"varint,1,opt,name=group,proto3" json:"group,omitempty"`
@@ -224,7 +224,7 @@ func (x *BorrowRequest) GetReport() *BorrowerReport {
 	return nil
 }
 
-// BorrowerReport is the wire form of lease.Report.
+// BorrowerReport is the wire form of fair.Report.
 type BorrowerReport struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Used          []uint64               `protobuf:"varint,1,rep,packed,name=used,proto3" json:"used,omitempty"`
@@ -277,7 +277,7 @@ func (x *BorrowerReport) GetTenants() []*TenantReport {
 	return nil
 }
 
-// TenantReport is the wire form of lease.TenantReport.
+// TenantReport is the wire form of fair.TenantReport.
 type TenantReport struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Tenant        []byte                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
@@ -378,7 +378,7 @@ func (x *TenantReport) GetOldestLeaseMs() int64 {
 	return 0
 }
 
-// BorrowResponse is the wire form of lease.ShareAnswer.
+// BorrowResponse is the wire form of fair.ShareAnswer.
 type BorrowResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Loan          []byte                 `protobuf:"bytes,1,opt,name=loan,proto3" json:"loan,omitempty"`
@@ -716,7 +716,7 @@ type TenantUse struct {
 	Claims    []*TenantClaim         `protobuf:"bytes,3,rep,name=claims,proto3" json:"claims,omitempty"`
 	// Holds counts the earlier holds that the callee was asked about.
 	Holds uint64 `protobuf:"varint,4,opt,name=holds,proto3" json:"holds,omitempty"`
-	// TrialRanks has the rank of the callee's best lane for each lease.TrialRule.
+	// TrialRanks has the rank of the callee's best lane for each rule in actors/fair/trial.go.
 	TrialRanks []uint64 `protobuf:"varint,5,rep,packed,name=trial_ranks,json=trialRanks,proto3" json:"trial_ranks,omitempty"`
 	// Expiries has three numbers for each repository.Expiry: the resource, the time and the amount. Nodes before 0.6.0 send none.
 	Expiries      []uint64 `protobuf:"varint,6,rep,packed,name=expiries,proto3" json:"expiries,omitempty"`
@@ -796,7 +796,7 @@ func (x *TenantUse) GetExpiries() []uint64 {
 	return nil
 }
 
-// TenantClaim is the wire form of lease.TenantClaim.
+// TenantClaim is the wire form of fair.TenantClaim.
 type TenantClaim struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Urgency       uint64                 `protobuf:"varint,1,opt,name=urgency,proto3" json:"urgency,omitempty"`
