@@ -88,3 +88,31 @@ func (d *deliveryHarness) changeTenant(x *repository.TenantChange) {
 	d.inAllPartitions(func(e *repository.EntryBuilder) { e.AddTenantChange(x) })
 	d.service.RecheckTenants(c.ID)
 }
+
+// Three tenants keep sending packets that hold the group. The good tenant's packets are neither the oldest nor the newest.
+func TestTrialsOfAHeldGroupRotateOverTenants(t *testing.T) {
+	withTenants(t, func(c *repository.GroupConfig) { c.FairBy, c.MaxAttempts, c.BackoffMaxMs = "owner", 0, 2000 }, func(t *testing.T, d *deliveryHarness) {
+		sendBad := func(round int) {
+			for _, tenant := range []string{"a", "b", "c"} {
+				d.sendEach(20, 1, wire.PacketFields{RepoID: fmt.Sprint(tenant, "/", round, "-")})
+			}
+			actorstest.Pass(time.Millisecond)
+		}
+		sendBad(0)
+		w, trials := d.open(SessionConfig{Credit: 1}), ""
+		for round := 1; len(trials) < 25; round++ {
+			x := &w.take(1)[0]
+			s := retry(x, "500")
+			s.HoldGroup, s.RetryAfterMs, trials = true, 1000, trials+x.Repo[:1]
+			if w.settle(s).want("OK"); round == 1 {
+				d.sendEach(23, 1, wire.PacketFields{RepoID: "good/"})
+			}
+			sendBad(round)
+		}
+		for i := 2; i+4 <= len(trials); i++ { // the second packet may be granted before the first hold has reached its partition
+			if got := slices.Sorted(slices.Values([]byte(trials[i : i+4]))); string(got) != "abcg" {
+				t.Fatalf("the tenants of the trials: %s", trials[1:])
+			}
+		}
+	})
+}
