@@ -18,7 +18,7 @@ type erasureOptions struct {
 func erasureFlags(cmd *command.Invocation, what string) *erasureOptions {
 	o := &erasureOptions{}
 	cmd.BoolVar(&o.wanted, "erase", false, "also remove "+what+" from all disks; exit code 1 unless all nodes confirm")
-	cmd.DurationVar(&o.wait, "wait", defaultEraseWait, "with --erase, wait up to `DURATION` for the confirmations, at most 1m; the removal continues afterwards")
+	cmd.DurationVar(&o.wait, "wait", defaultEraseWait, "with --erase, wait up to `DURATION` for the confirmations; the removal continues afterwards")
 	return o
 }
 
@@ -27,8 +27,8 @@ func (o *erasureOptions) check(cmd *command.Invocation) error {
 	switch {
 	case !o.wanted && cmd.Changed("wait"):
 		return command.Usagef("%s: --wait is only for an erase: add --erase, or leave it out", cmd.Name())
-	case o.wait < 0 || o.wait > time.Minute:
-		return command.Usagef("%s: --wait %v: want 0 to 1m", cmd.Name(), o.wait)
+	case o.wait < 0 || o.wait > 24*time.Hour:
+		return command.Usagef("%s: --wait %v: want 0 to 24h", cmd.Name(), o.wait)
 	case !o.wanted:
 		o.wait = 0
 	}
@@ -48,7 +48,7 @@ func reportErasure(cmd *command.Invocation, x *waystationv1.Erasure) error {
 	default:
 		fmt.Fprintf(cmd.Out, "it is not gone from all disks yet\nconfirmed: %s\n", confirmed)
 		printPendingNodes(cmd, x.GetPending(), x.GetReasons())
-		fmt.Fprintln(cmd.Out, "to get the confirmation, repeat this command")
+		fmt.Fprintln(cmd.Out, "to get the confirmation, repeat this command with a longer --wait")
 	}
 	for _, folder := range x.GetUnsearched() {
 		cmd.Warn("not searched, and may hold a copy: " + folder + ": remove the folder when you no longer need it")

@@ -47,7 +47,7 @@ func TestTimerCommands(t *testing.T) {
 	line(t, "", "result r p --group g").says(t, exitFailure, `the timer "payment"`, "until it fires")
 	line(t, "", "timer cancel r payment").says(t, exitOK, "cancelled timer payment of r")
 	line(t, "", "timer cancel r payment").says(t, exitFailure, "no such timer")
-	line(t, "", "timer cancel r payment --erase").says(t, exitOK, "erased from the disks")
+	line(t, "", "timer cancel r payment --erase --wait 1h").says(t, exitOK, "erased from the disks")
 	line(t, "", "timer list").says(t, exitOK, "found no timers")
 	line(t, "due", "send --repo r --at 2020-01-01T00:00:00Z").says(t, exitOK, "r timer")
 	line(t, "", "work --group g --max 1 -- cat").says(t, exitOK, "due")

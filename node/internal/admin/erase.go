@@ -21,7 +21,7 @@ import (
 	"github.com/waystation/waystation/node/internal/api"
 )
 
-// maxEraseWaitMs limits how long one call waits for the confirmations.
+// maxEraseWaitMs limits how long one call waits for the confirmations of a packet's erase.
 const maxEraseWaitMs = 60_000
 
 // collectTimeout is how long the nodes are asked about one partition, before the repository's partition is looked up again.
@@ -35,10 +35,10 @@ type erasedIn struct {
 // ErasePacket erases a packet in its partition, and then asks all nodes whether their files are free
 // of it. A repetition gets the first erase's index from the partition, so it starts no new scrub.
 func (a *Admin) ErasePacket(ctx context.Context, q *waystationv1.ErasePacketRequest) (*waystationv1.ErasePacketResponse, error) {
-	deadline, err := eraseDeadline(q.GetWaitMs())
-	if err != nil {
-		return nil, err
+	if q.GetWaitMs() > maxEraseWaitMs {
+		return nil, refuse.Invalid("wait_ms", fmt.Sprintf("must be at most %d: repeat the call to wait longer", maxEraseWaitMs))
 	}
+	deadline := eraseDeadline(q.GetWaitMs())
 	list, err := a.eraseEverywhere(ctx, q)
 	if err != nil {
 		return nil, adviseForgotten(err)
@@ -57,11 +57,8 @@ func (a *Admin) ErasePacket(ctx context.Context, q *waystationv1.ErasePacketRequ
 	return resp, ctx.Err()
 }
 
-func eraseDeadline(waitMs uint32) (time.Time, error) {
-	if waitMs > maxEraseWaitMs {
-		return time.Time{}, refuse.Invalid("wait_ms", fmt.Sprintf("must be at most %d: repeat the call to wait longer", maxEraseWaitMs))
-	}
-	return time.Now().Add(time.Duration(waitMs) * time.Millisecond), nil
+func eraseDeadline(waitMs uint32) time.Time {
+	return time.Now().Add(time.Duration(waitMs) * time.Millisecond)
 }
 
 // removalRequest is a request that removes a state or a timer, and may ask for an erase.
@@ -70,11 +67,12 @@ type removalRequest interface {
 	GetWaitMs() uint32
 }
 
+// erasureDeadline allows any wait. Nothing records which state or timer was erased, so a repeated call would start another rewrite.
 func erasureDeadline(q removalRequest) (time.Time, error) {
 	if q.GetWaitMs() != 0 && !q.GetErase() {
 		return time.Time{}, refuse.Invalid("wait_ms", "is only for an erase: add erase=true, or leave it out")
 	}
-	return eraseDeadline(q.GetWaitMs())
+	return eraseDeadline(q.GetWaitMs()), nil
 }
 
 // awaitErasure collects the confirmations for the erase of a state or a timer in the repository with the given stored name.

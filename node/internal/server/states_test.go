@@ -124,7 +124,6 @@ func TestWrongRequestsAboutStatesAndTimersAreRefused(t *testing.T) {
 			{"POST /v1/groups/g/state", `{"repo_id":"x","state":"eA=="}`, "is not taken by the group"},
 			{"POST /v1/groups/g/state", `{"repo_id":"r","state":"` + strings.Repeat("AAAA", 100_000) + `"}`, "the limit is 262144"},
 			{"DELETE /v1/groups/g/state?repo=r&wait_ms=5", "", "only for an erase"},
-			{"DELETE /v1/timers?repo=r&name=t&erase=true&wait_ms=60001", "", "at most 60000"},
 		} {
 			c.want(x[0], x[1], http.StatusBadRequest, x[2])
 		}
