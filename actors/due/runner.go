@@ -5,6 +5,7 @@ import (
 	"errors"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -12,7 +13,6 @@ import (
 	"github.com/waystation/waystation/actors"
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
-	"github.com/waystation/waystation/internal/cadence"
 	"github.com/waystation/waystation/internal/metric"
 )
 
@@ -29,6 +29,7 @@ type Config struct {
 type Runner struct {
 	cfg                  Config
 	fired, sent, refused prometheus.Counter
+	firing               atomic.Int64 // the partitions that are firing timers
 
 	mu      sync.Mutex
 	terms   map[*actors.Partition]context.CancelFunc
@@ -111,34 +112,4 @@ func (r *Runner) repeat(ctx context.Context, p *actors.Partition, changed <-chan
 			}
 		}
 	}
-}
-
-func (r *Runner) fireTimers(ctx context.Context, p *actors.Partition) (nextMs int64, err error) {
-	var list []repository.PendingTimer
-	lastErase := p.LastErase()
-	err = p.View(func(m *repository.View) (err error) {
-		list, nextMs, err = m.DueTimers(r.cfg.NowMs(), round)
-		return err
-	})
-	if len(list) == 0 || err != nil {
-		return nextMs, err
-	}
-	if refusal := p.WorkersRefusal(); refusal != nil {
-		return 0, refusal
-	}
-	return 0, cadence.Await(ctx, func(done func(error)) {
-		p.Command(func(e *repository.EntryBuilder) {
-			if p.LastErase() != lastErase { // erased bytes must not enter the log again
-				list = nil
-			}
-			for i := range list {
-				e.AddFire(&list[i])
-			}
-		}, func(res *repository.Results, err error) {
-			if err == nil {
-				r.fired.Add(float64(res.Fired))
-			}
-			done(err)
-		})
-	})
 }

@@ -2,6 +2,7 @@ package drive
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strconv"
 	"time"
@@ -16,6 +17,7 @@ import (
 type waitingScenario struct {
 	p                               options.DurableParams
 	creation, emptyRestart, restart time.Duration
+	emptyElection, election         time.Duration // 0 with fewer than three nodes
 	// The idle nodes without timers and states, after their creation, and after a restart.
 	without, created, restarted idleUse
 }
@@ -33,12 +35,20 @@ const (
 func measureWaiting(ctx context.Context, r *testRun) (_ *waitingScenario, err error) {
 	s, nodes, idle := &waitingScenario{p: r.o.Scenario.Durable}, r.cfg.Fleet, r.o.Scenario.Idle
 	r.display.printAbove(fmt.Sprintf("measuring the cost of %d waiting timers and %d states", s.p.Timers, s.p.States))
+	side, err := r.openSideLoad(ctx, client.GroupSettings{Stateful: new(true)})
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = side.Close() }()
 	if s.emptyRestart, err = nodes.WhileStopped(ctx, nil); err != nil {
 		return nil, fmt.Errorf("restart: %w", err)
 	}
 	s.without = measureIdle(ctx, nodes, idle)
+	if s.emptyElection, err = measureElection(ctx, r, side); err != nil {
+		return nil, fmt.Errorf("kill a node: %w", err)
+	}
 	begin := time.Now()
-	if err := s.fill(ctx, r); err != nil {
+	if err := s.fill(ctx, r, side); err != nil {
 		return nil, fmt.Errorf("store timers and states: %w", err)
 	}
 	s.creation = time.Since(begin)
@@ -47,16 +57,27 @@ func measureWaiting(ctx context.Context, r *testRun) (_ *waitingScenario, err er
 		return nil, fmt.Errorf("restart with timers and states: %w", err)
 	}
 	s.restarted = measureIdle(ctx, nodes, idle)
+	if s.election, err = measureElection(ctx, r, side); err != nil {
+		return nil, fmt.Errorf("kill a node with timers and states: %w", err)
+	}
 	return s, nil
 }
 
-// fill lets a handler set each state. The timers are spread over the same repositories, or over --repos if that is more.
-func (s *waitingScenario) fill(ctx context.Context, r *testRun) error {
-	side, err := r.openSideLoad(ctx, client.GroupSettings{Stateful: new(true)})
-	if err != nil {
-		return err
+// measureElection kills a node, and returns the time until 200 repositories have each given a receipt. It then restarts the node.
+func measureElection(ctx context.Context, r *testRun, side sideLoad) (time.Duration, error) {
+	if r.o.Nodes < 3 {
+		return 0, nil
 	}
-	defer func() { _ = side.Close() }()
+	r.cfg.Fleet.KillLast()
+	begin := time.Now()
+	err := side.publish(ctx, 200, func(i int) client.Packet {
+		return client.Packet{RepoID: "probe/" + strconv.Itoa(i), Timer: "probe", TimerIn: waitingTime}
+	})
+	return time.Since(begin), errors.Join(err, r.cfg.Fleet.RestartLast(ctx))
+}
+
+// fill lets a handler set each state. The timers are spread over the same repositories, or over --repos if that is more.
+func (s *waitingScenario) fill(ctx context.Context, r *testRun, side sideLoad) error {
 	content, repos := make([]byte, waitingBytes), max(s.p.States, r.o.Repos)
 	name := func(i int) string { return "waiting/" + strconv.Itoa(i%repos) }
 	store := func(_ context.Context, d *client.Delivery) error {
@@ -64,7 +85,7 @@ func (s *waitingScenario) fill(ctx context.Context, r *testRun) error {
 		return nil
 	}
 	stop := r.start(ctx, func(ctx context.Context) error { return side.work(ctx, store) })
-	err = side.publish(ctx, s.p.States, func(i int) client.Packet { return client.Packet{RepoID: name(i)} })
+	err := side.publish(ctx, s.p.States, func(i int) client.Packet { return client.Packet{RepoID: name(i)} })
 	if stop(); err != nil {
 		return err
 	}
@@ -94,5 +115,10 @@ func (s *waitingScenario) evaluate(out *report.Scenario, _ *verify.Totals) {
 	out.Set("restart_s", s.restart.Seconds())
 	out.Linef("%d timers and %d states: stored in %.1f s; a node restarts in %.2f s, and in %.2f s without them",
 		s.p.Timers, s.p.States, s.creation.Seconds(), s.restart.Seconds(), s.emptyRestart.Seconds())
+	if s.election > 0 {
+		out.Set("empty_election_s", s.emptyElection.Seconds())
+		out.Set("election_s", s.election.Seconds())
+		out.Linef("after a node is killed, all partitions give receipts within %.2f s, and within %.2f s without them", s.election.Seconds(), s.emptyElection.Seconds())
+	}
 	reportIdle(out, "the timers and states", waitingGoalMiB, s.without, s.created, s.restarted)
 }

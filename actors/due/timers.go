@@ -1,0 +1,68 @@
+package due
+
+import (
+	"context"
+	"runtime"
+
+	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/internal/cadence"
+)
+
+// A new packet waits for the timers in its entry, and for their delivery. So timers fire in small rounds, one directly after the other.
+// Two rules enlarge a round, so that timers keep up on a slow disk, over a long distance and on an overloaded node.
+const (
+	smallestRound = 8
+	// timersPerCoreMs is the least speed. If a round was slower than that, the next one makes up for it.
+	timersPerCoreMs = 6
+	// overdueMs is the lateness from which timers fire in full rounds.
+	overdueMs = 10_000
+)
+
+// fireTimers fires timers until none is due.
+func (r *Runner) fireTimers(ctx context.Context, p *actors.Partition) (nextMs int64, err error) {
+	r.firing.Add(1)
+	defer r.firing.Add(-1)
+	for size := smallestRound; ; {
+		beganMs := r.cfg.NowMs()
+		list, nextMs, err := r.fireRound(ctx, p, repository.Round{Packets: size, Bytes: round.Bytes})
+		if len(list) == 0 || err != nil {
+			return nextMs, err
+		}
+		nowMs := r.cfg.NowMs()
+		owed := (nowMs - beganMs) * timersPerCoreMs * int64(runtime.GOMAXPROCS(0)) / r.firing.Load()
+		if size = min(max(int(owed), smallestRound), round.Packets); nowMs-list[0].Due.AtMs > overdueMs {
+			size = round.Packets
+		}
+	}
+}
+
+// fireRound fires the earliest due timers in one entry, and returns them. If none is due, nextMs is when to look again.
+func (r *Runner) fireRound(ctx context.Context, p *actors.Partition, limit repository.Round) (list []repository.PendingTimer, nextMs int64, err error) {
+	lastErase := p.LastErase()
+	err = p.View(func(m *repository.View) (err error) {
+		list, nextMs, err = m.DueTimers(r.cfg.NowMs(), limit)
+		return err
+	})
+	if len(list) == 0 || err != nil {
+		return nil, nextMs, err
+	}
+	if refusal := p.WorkersRefusal(); refusal != nil {
+		return nil, 0, refusal
+	}
+	return list, 0, cadence.Await(ctx, func(done func(error)) {
+		p.Command(func(e *repository.EntryBuilder) {
+			if p.LastErase() != lastErase { // erased bytes must not enter the log again
+				return
+			}
+			for i := range list {
+				e.AddFire(&list[i])
+			}
+		}, func(res *repository.Results, err error) {
+			if err == nil {
+				r.fired.Add(float64(res.Fired))
+			}
+			done(err)
+		})
+	})
+}
