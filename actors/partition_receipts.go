@@ -176,10 +176,17 @@ func fillResult(res *PublishResult, repo, id []byte, index uint64, o *intake.Out
 // explainDuplicate records in res whether the original packet is a dead letter or was withdrawn. Without this
 // hint, a user who publishes the id again may wrongly expect the packet to run again.
 func (p *Partition) explainDuplicate(repo []byte, res *PublishResult) {
-	if !res.Duplicate || len(res.ID) == 0 || res.Seq == 0 {
-		return // without an id, a duplicate is the client's automatic resend; without a sequence, it is a timer
+	if !res.Duplicate || len(res.ID) == 0 {
+		return // without an id, a duplicate is the client's automatic resend
 	}
 	err := p.View(func(m *repository.View) (err error) {
+		if res.Seq == 0 { // a timer
+			if cancelled, err := m.TimerWasCancelled(string(repo), res.ID); !cancelled {
+				return err
+			}
+			res.Withdrawn = "cancelled: the timer with this id was cancelled, and a resend does not bring it back. To set it again, give it another id, or a name instead"
+			return nil
+		}
 		if res.DeadGroup, res.DeadSeq, err = m.FindDeadLetter(repo, res.Seq); err != nil {
 			return err
 		}

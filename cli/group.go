@@ -17,7 +17,7 @@ func groupCommands() []command.Command {
 	return []command.Command{
 		{Name: "create", Args: "GROUP", Summary: "create a group with the given settings", Run: runGroupPut},
 		{Name: "set", Args: "GROUP", Summary: "change the given settings of a group", Run: runGroupPut},
-		{Name: "delete", Args: "GROUP --yes", Summary: "delete a group, its dead letters and results, and the packets that only it still needs", Run: runGroupDelete},
+		{Name: "delete", Args: "GROUP --yes", Summary: "delete a group, its states, dead letters and results, and the packets that only it still needs", Run: runGroupDelete},
 		{Name: "list", Summary: "list the groups, with their waiting packets, dead letters and workers", Run: runGroupList},
 		{Name: "show", Args: "GROUP", Summary: "show a group's settings", Run: runGroupShow},
 		{Name: "pause", Args: "GROUP", Summary: "stop delivering a group's packets; new packets are still accepted", Run: runGroupPause},
@@ -90,7 +90,7 @@ func runGroupDelete(ctx context.Context, cmd *command.Invocation) error {
 		return err
 	}
 	if !*yes {
-		return command.Usagef("group delete: this deletes the group's dead letters, its results and the packets that only it still needs, and stops its workers: confirm with --yes")
+		return command.Usagef("group delete: this deletes the group's states, dead letters and results, and the packets that only it still needs, and stops its workers: confirm with --yes")
 	}
 	if _, err := cmd.Node.DeleteGroup(ctx, &waystationv1.DeleteGroupRequest{Name: cmd.Arg(0)}); err != nil {
 		return err

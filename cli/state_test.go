@@ -42,7 +42,11 @@ func TestApplyKnowsUnlimitedDepth(t *testing.T) {
 func TestTimerCommands(t *testing.T) {
 	startNode(t)
 	line(t, "", "group create g").says(t, exitOK)
-	testkit.Equal(t, "receipt", line(t, "x", "send --repo r --in 30d --timer payment --id p --kind timeout").out, "r timer p\n")
+	testkit.Equal(t, "receipt", line(t, "x", "send --repo r --in 30d --timer payment --kind timeout").out, "r timer\n")
+	line(t, "x", "send --repo r --in 1h --timer payment --id p").says(t, exitUsage, "leave out the id")
+	line(t, "x", "send --repo once --in 1h --id p").says(t, exitOK, "once timer p")
+	line(t, "", "timer cancel once ~id:p").says(t, exitOK)
+	line(t, "x", "send --repo once --in 1h --id p").says(t, exitOK, "was cancelled, and a resend does not bring it back")
 	wantOutput(t, "timer list r", exitOK, `\nr +payment +\S.* timeout +\d+\n`)
 	line(t, "", "result r p --group g").says(t, exitFailure, `the timer "payment"`, "until it fires")
 	line(t, "", "timer cancel r payment").says(t, exitOK, "cancelled timer payment of r")

@@ -80,7 +80,7 @@ type Packet struct {
 	// time, at most 366 days ahead. Until then it has no sequence, and delays nothing. Its content has at most 1 MiB.
 	TimerIn time.Duration
 	TimerAt time.Time
-	// Timer names the timer: at most 128 bytes. A later timer of that name in the same repository replaces it.
+	// Timer names the timer: at most 128 bytes. A later timer of that name in the same repository replaces it. It excludes an id.
 	Timer string
 	// CreatedAt is the sender's timestamp. The cluster stores it and does not interpret it. The zero
 	// time is not sent.
@@ -196,6 +196,8 @@ func (p *Packet) checkTimer() error {
 		return invalidArgument("timer_in", "is negative: use TimerAt for a time that may have passed")
 	case lacksUnit(p.TimerIn):
 		return invalidArgument("timer_in", fmt.Sprintf("%v is below 1ms; %s", p.TimerIn, unitHint))
+	case p.Timer != "" && (p.PacketID != "" || p.IDByContent):
+		return invalidArgument("timer", "cannot have both a name and an id, because a repeated id would keep it from being set again: leave out the id")
 	case (p.TimerIn == 0) == p.TimerAt.IsZero():
 		return invalidArgument("timer", "needs one time: set either TimerIn or TimerAt")
 	}

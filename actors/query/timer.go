@@ -66,32 +66,22 @@ func (x *heldPage) addTimers(ctx context.Context, m *repository.View, first stri
 // timerField marks a refusal for the id of a timer. The id is known, so callers must not try it as another packet's id or sequence.
 const timerField = "timer"
 
-// maxSearchedTimers bounds the search for an id among a repository's named timers, during which Apply waits.
-const maxSearchedTimers = 32
-
 // refuseTimerID returns the refusal for an id without a sequence, or nil if no timer has the id. known is true if the id is within the
 // dedup window. A timer may wait for much longer.
 func refuseTimerID(m *repository.View, repo, id string, known bool) error {
 	var message string
 	if known {
-		message = "the id belongs to a timer that has not fired, or was cancelled or replaced, so it has no packet: see `timer list`"
+		message = "the id belongs to a timer that was cancelled, so it has no packet: see `timer list`"
 	}
-	for _, from := range []string{wire.UnnamedTimerPrefix + "id:" + id, ""} {
-		left := maxSearchedTimers
-		err := visitTimers(m, repo, from, func(t *repository.PendingTimer) bool {
-			if string(t.Packet.ID) == id {
-				left, message = 0, fmt.Sprintf("the id belongs to the timer %q, which has no packet until it fires at %s: ask again then, or remove it with `timer cancel`",
-					t.Name, time.UnixMilli(t.Due.AtMs).UTC().Format(time.RFC3339))
-			}
-			left--
-			return left > 0
-		})
-		if err != nil {
-			return err
+	err := visitTimers(m, repo, wire.TimerNameForID(id), func(t *repository.PendingTimer) bool {
+		if string(t.Packet.ID) == id {
+			message = fmt.Sprintf("the id belongs to the timer %q, which has no packet until it fires at %s: ask again then, or remove it with `timer cancel`",
+				t.Name, time.UnixMilli(t.Due.AtMs).UTC().Format(time.RFC3339))
 		}
-	}
-	if message == "" {
-		return nil
+		return false
+	})
+	if message == "" || err != nil {
+		return err
 	}
 	return &refuse.Refusal{Code: refuse.CodeNotFound, Field: timerField, Message: message}
 }

@@ -70,7 +70,7 @@ func (b *repoPublish) storeTimer(name []byte, t *record.Timer) (PublishResult, e
 		name = fmt.Appendf(nil, "%s%[1]s%d.%d", wire.UnnamedTimerPrefix, t.Index, t.Number)
 	default:
 		var old record.Timer
-		name = append([]byte(wire.UnnamedTimerPrefix+"id:"), t.ID...)
+		name = []byte(wire.TimerNameForID(string(t.ID)))
 		if found, err := m.state.GetRecord(m.state.Keys.Timer(b.r.ID, name), old.Decode); found || err != nil {
 			return PublishResult{Code: Duplicate, ContentDiffers: old.ContentCRC != t.ContentCRC}, err
 		}

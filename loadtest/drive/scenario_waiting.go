@@ -52,6 +52,7 @@ func measureWaiting(ctx context.Context, r *testRun) (_ *waitingScenario, err er
 		return nil, fmt.Errorf("store timers and states: %w", err)
 	}
 	s.creation = time.Since(begin)
+	r.display.printAbove("the timers and states are stored")
 	s.created = measureIdle(ctx, nodes, idle)
 	if s.restart, err = nodes.WhileStopped(ctx, nil); err != nil {
 		return nil, fmt.Errorf("restart with timers and states: %w", err)

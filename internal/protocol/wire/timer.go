@@ -21,6 +21,9 @@ const (
 // UnnamedTimerPrefix starts the name that the cluster gives to a timer without one.
 const UnnamedTimerPrefix = "~"
 
+// TimerNameForID returns the name that the cluster gives to a timer with a packet id.
+func TimerNameForID(id string) string { return UnnamedTimerPrefix + "id:" + id }
+
 // Timer holds the fields of a CodePacket that make it a timer.
 type Timer struct {
 	Name []byte
@@ -73,6 +76,8 @@ func (p *Packet) validateTimer() *FieldError {
 		return fieldErrorf("deliver_after", "is not allowed for a timer: choose a later time instead")
 	case p.Unordered && len(x.Name) > 0:
 		return fieldErrorf("timer", "cannot replace an unordered packet, which has a repository of its own: leave out the name, or unordered")
+	case len(p.ID) > 0 && len(x.Name) > 0:
+		return fieldErrorf("timer", "cannot have both a name and an id, because a repeated id would keep it from being set again: leave out the id")
 	case fifoqueue.Has(p.Repo):
 		return fieldErrorf("timer", "is not allowed in a FIFO queue of SQS: use another repository")
 	}

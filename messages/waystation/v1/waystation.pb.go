@@ -7717,8 +7717,8 @@ type GroupSettings struct {
 	// Labels are notes about the group, which the cluster stores and does not interpret: at most 128 pairs and 64 KiB. The value
 	// "" removes a label. Labels that are not in the map stay unchanged.
 	Labels map[string]string `protobuf:"bytes,72,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// Stateful gives each repository of the group a state, which its handlers read and replace. It cannot change, and
-	// excludes late_done and newest_by.
+	// Stateful gives each repository of the group a state, which its handlers read and replace. It cannot change. It
+	// implies the order_policy block, and excludes kinds, late_done and newest_by.
 	Stateful *bool `protobuf:"varint,80,opt,name=stateful,proto3,oneof" json:"stateful,omitempty"`
 	// StateTTL deletes a repository's state once no packet was done for this long, and no packet or timer waits. 0 means
 	// never. A shorter time reaches the existing states within a day.
@@ -12354,7 +12354,7 @@ type DeleteStateRequest struct {
 	RepoId string                 `protobuf:"bytes,2,opt,name=repo_id,json=repoId,proto3" json:"repo_id,omitempty"`
 	// Erase also removes all versions of the state from the disks of all replicas.
 	Erase bool `protobuf:"varint,3,opt,name=erase,proto3" json:"erase,omitempty"`
-	// WaitMs is as in ErasePacketRequest.
+	// WaitMs is how long to wait for the replicas' confirmations; 0 means no wait. A repeated call starts the removal again.
 	WaitMs        uint32 `protobuf:"varint,4,opt,name=wait_ms,json=waitMs,proto3" json:"wait_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -12750,7 +12750,7 @@ type CancelTimerRequest struct {
 	Name   string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
 	// Erase also removes the timer's packet from the disks of all replicas, unless the timer has fired. Use ErasePacket then.
 	Erase bool `protobuf:"varint,3,opt,name=erase,proto3" json:"erase,omitempty"`
-	// WaitMs is as in ErasePacketRequest.
+	// WaitMs is how long to wait for the replicas' confirmations; 0 means no wait. A repeated call starts the removal again.
 	WaitMs        uint32 `protobuf:"varint,4,opt,name=wait_ms,json=waitMs,proto3" json:"wait_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -23646,7 +23646,7 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\tdiscarded\x18\x01 \x01(\x04R\tdiscarded\x12\x16\n" +
 	"\x06cursor\x18\x02 \x01(\tR\x06cursor\x12\x1e\n" +
 	"\x06looked\x18\x03 \x01(\x04B\x06\xe2\xf3\x18\x02\b\x05R\x06looked:z\xd2\xf3\x18v\n" +
-	"\x05scope\x12XScope is set if the request had no filter, and so covered all dead letters of the group.\x1a\x06string0\x03:\tdiscarded\"\xe1H\n" +
+	"\x05scope\x12XScope is set if the request had no filter, and so covered all dead letters of the group.\x1a\x06string0\x03:\tdiscarded\"\x8eI\n" +
 	"\rGroupSettings\x12\xbe\x01\n" +
 	"\x05start\x18\x01 \x01(\tB\xa2\x01\xe2\xf3\x18\x02\b\x01\xe2\xf9\x18\x97\x01\n" +
 	"\x8b\x01where the group starts: earliest (the default), latest, or at the packets accepted since a `TIME`, such as 2026-12-01T08:00:00Z, -2h or -7d\x1a\x05startX\x01H\x00R\x05start\x88\x01\x01\x12\x94\x01\n" +
@@ -23742,9 +23742,9 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\tlate_done\x18G \x01(\bB\x9d\x01\xe2\xf9\x18\x98\x01\n" +
 	"faccept a packet as done even if its lease has ended, so that a slow worker does not repeat it for ever\x1a\tlate done\"\x05lease`\x11j\x1aaccepting late settlementsH\x16R\blateDone\x88\x01\x01\x12\xb4\x01\n" +
 	"\x06labels\x18H \x03(\v2(.waystation.v1.GroupSettings.LabelsEntryBr\xe2\xf3\x18\x02\b\x03\xe2\xf9\x18h\n" +
-	"Hattach a note to the group, as `NAME=TEXT`; NAME= removes it; repeatable\x1a\x05label`\x11j\x13a group with labelsR\x06labels\x12\x9d\x01\n" +
-	"\bstateful\x18P \x01(\bB|\xe2\xf9\x18x\n" +
-	"Vkeep a state of up to 256 KiB for each repository, which changes when a packet is done\x1a\bstatefulX\x01`\x13j\x10a stateful groupH\x17R\bstateful\x88\x01\x01\x12\xc1\x01\n" +
+	"Hattach a note to the group, as `NAME=TEXT`; NAME= removes it; repeatable\x1a\x05label`\x11j\x13a group with labelsR\x06labels\x12\xca\x01\n" +
+	"\bstateful\x18P \x01(\bB\xa8\x01\xe2\xf9\x18\xa3\x01\n" +
+	"\x80\x01keep a state of up to 256 KiB for each repository, which changes when a packet is done; a dead letter then blocks its repository\x1a\bstatefulX\x01`\x13j\x10a stateful groupH\x17R\bstateful\x88\x01\x01\x12\xc1\x01\n" +
 	"\tstate_ttl\x18Q \x01(\v2\x19.google.protobuf.DurationB\x88\x01\xe2\xf3\x18\x02\b\x03\xe2\xf9\x18~\n" +
 	"Fdelete a repository's state after it was idle for `DURATION`; 0: never\x1a\tstate ttl*\x021s2\n" +
 	"87600h0m0sB\x05never`\x13j\x10a stateful groupR\bstateTtl\x12\xa6\x01\n" +

@@ -25,7 +25,7 @@ func applyGroupSettings(c *repository.GroupConfig, s *waystationv1.GroupSettings
 	if s == nil {
 		s = &waystationv1.GroupSettings{}
 	}
-	x := settingsUpdate{s: s}
+	x := settingsUpdate{s: s, stateful: c.Stateful}
 	x.start(c, creating)
 	x.patterns("repos", s.GetRepos(), api.RepoPatterns, creating, &c.Filter.Repos)
 	x.patterns("kinds", s.GetKinds(), api.KindPatterns, creating, &c.Filter.Kinds)
@@ -46,6 +46,9 @@ func applyGroupSettings(c *repository.GroupConfig, s *waystationv1.GroupSettings
 	x.tenantLimits(c)
 	x.variant(c)
 	x.checkConsistency(c)
+	if creating && c.Stateful && s.OrderPolicy == nil {
+		c.OrderPolicy = repository.OrderBlock
+	}
 	x.checkStateful(c)
 	if x.err == nil && c.BackoffMaxMs < c.BackoffBaseMs {
 		x.refuse("backoff_max", "must be at least backoff_base, which is %v", time.Duration(c.BackoffBaseMs)*time.Millisecond)
@@ -77,13 +80,20 @@ func (u *settingsUpdate) checkStateful(c *repository.GroupConfig) {
 		u.refuse("late_done", "is not allowed in a stateful group, because a late worker would store an outdated state: use a longer lease instead")
 	case c.Stateful && c.NewestBy != "":
 		u.refuse("newest_by", "is not allowed in a stateful group, whose state would miss the superseded packets: use a timer with a name to debounce")
+	case c.Stateful && c.OrderPolicy != repository.OrderBlock:
+		u.refuse("order_policy", "must be block in a stateful group, because later packets would run on a state that lacks the dead letter: "+
+			"let the handler finish a packet that it wants to ignore")
+	case c.Stateful && len(c.Filter.Kinds) > 0:
+		u.refuse("kinds", "is not allowed in a stateful group, because a new kind would need a new group, without the states: "+
+			"select by repos, and let the handler ignore other kinds")
 	}
 }
 
 // settingsUpdate validates and applies settings, and keeps the first error.
 type settingsUpdate struct {
-	s   *waystationv1.GroupSettings
-	err error
+	s        *waystationv1.GroupSettings
+	stateful bool // before the update
+	err      error
 }
 
 func (u *settingsUpdate) refuse(field, format string, args ...any) {
@@ -141,7 +151,11 @@ func (u *settingsUpdate) patterns(field string, given []string, normalize func([
 	case creating:
 		*into = list
 	case !slices.Equal(list, *into):
-		u.refuse(field, "cannot be changed (the group takes: %.200s): create another group, and delete this one once it is empty", setting.PatternsText(*into))
+		remedy := "create another group, and delete this one once it is empty"
+		if u.stateful {
+			remedy = "create a second group for further repositories, and keep this one, which holds the states"
+		}
+		u.refuse(field, "cannot be changed (the group takes: %.200s): %s", setting.PatternsText(*into), remedy)
 	}
 }
 

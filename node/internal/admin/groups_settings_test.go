@@ -89,10 +89,11 @@ func TestOldContradictionsStayUntilTouched(t *testing.T) {
 func TestStatefulSettings(t *testing.T) {
 	c := repository.DefaultGroupConfig("g")
 	testkit.Equal(t, "without state", refusedField(applyGroupSettings(new(c), settingsOf(t, `"state_ttl":"9s"`), true)), "state_ttl")
+	testkit.Equal(t, "with kinds", refusedField(applyGroupSettings(new(c), settingsOf(t, `"stateful":true,"kinds":["a"]`), true)), "kinds")
 	testkit.NoError(t, applyGroupSettings(&c, settingsOf(t, `"stateful":true,"state_ttl":"9s"`), true))
 	got := testkit.Must(groupToProto(meta.ConsumerGroup{Settings: c.Append(nil)})).GetSettings()
-	testkit.Prints(t, "settings", "true 9s", got.GetStateful(), got.GetStateTtl().AsDuration())
-	for change, want := range map[string]string{`"stateful":false`: "stateful", `"late_done":true`: "late_done", `"newest_by":"kind"`: "newest_by"} {
+	testkit.Prints(t, "settings", "true 9s block", got.GetStateful(), got.GetStateTtl().AsDuration(), got.GetOrderPolicy())
+	for change, want := range map[string]string{`"stateful":false`: "stateful", `"late_done":true`: "late_done", `"newest_by":"kind"`: "newest_by", `"order_policy":"skip"`: "order_policy"} {
 		testkit.Equal(t, change, refusedField(applyGroupSettings(new(c), settingsOf(t, change), false)), want)
 	}
 }

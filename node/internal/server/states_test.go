@@ -135,7 +135,7 @@ func TestTheIDOfAWaitingTimerNamesNoPacket(t *testing.T) {
 	withTimedFixture(t, func(t *testing.T, f *fixture) {
 		c := team{fixture: f}
 		c.do("POST /v1/groups", `{"name":"g"}`, nil)
-		c.send("r", 1, "Waystation-Timer", "t", "Waystation-Timer-In", "720h", "Waystation-Packet-Id", "1")
+		c.send("r", 1, "Waystation-Timer-In", "720h", "Waystation-Packet-Id", "1")
 		c.want("GET /v1/repos/r", "", http.StatusNotFound, "only timers")
 		c.send("r", 1) // its sequence looks like the timer's id
 		c.send("r", 1, "Waystation-Timer-In", "720h", "Waystation-Packet-Id", "u", "Waystation-Unordered", "true")
@@ -145,7 +145,7 @@ func TestTheIDOfAWaitingTimerNamesNoPacket(t *testing.T) {
 			}
 		}
 		testkit.Equal(t, "timers, with the unordered one", len(c.held("GET /v1/timers?repo=r&limit=1", nil)), 2)
-		c.do("DELETE /v1/timers?repo=r&name=t", "", nil)
+		c.do("DELETE /v1/timers?repo=r&name=~id:1", "", nil)
 		c.want("GET /v1/repos/r/results/1?group=g", "", http.StatusNotFound, "was cancelled")
 	})
 }

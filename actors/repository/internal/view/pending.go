@@ -110,6 +110,16 @@ func (m *View) Timers(id namespace.ID, repo, name string, visit func(*PendingTim
 	})
 }
 
+// TimerWasCancelled reports whether an id within the dedup window belongs to a timer that was cancelled before it fired.
+func (m *View) TimerWasCancelled(repo string, id []byte) (bool, error) {
+	known, found, err := m.state.FindID(repo, id, m.state.LogTimeMs)
+	if !found || known.Seq != 0 || err != nil {
+		return false, err
+	}
+	_, pending, err := m.state.Get(m.state.Keys.Timer(repo, []byte(wire.TimerNameForID(string(id)))))
+	return !pending && err == nil, err
+}
+
 // DueSends returns the sends to publish at the given log time. If there are none, nextMs is when to ask again. Ask earlier after an
 // entry with Results.SendQueued.
 func (m *View) DueSends(nowMs int64, round Round) (list []DueSends, nextMs int64, err error) {

@@ -32,6 +32,7 @@ class _Repository:
     entered: list[Any] = field(default_factory=list)  # the Delivery message of each packet, by sequence
     waiting: deque[Any] = field(default_factory=deque)
     retry_at: datetime = _LONG_AGO
+    blocked: bool = False  # by a dead letter
     timers: dict[str, tuple[datetime, Any]] = field(default_factory=dict)
     ids: set[str] = field(default_factory=set)
 
@@ -49,7 +50,7 @@ class SimulatedGroup:
     now: datetime
     """The simulated time. It starts at the real time, unless it is given."""
     dead: list[tuple[Packet, str]]
-    """The dead letters, each with its error."""
+    """The dead letters, each with its error. A dead letter blocks the later packets of its repository."""
 
     def __init__(
         self,
@@ -109,7 +110,7 @@ class SimulatedGroup:
         self._busy = {name: repo for name, repo in self._busy.items() if repo.timers or repo.waiting}
         events = [(due, repo, name) for repo in self._busy.values() for name, (due, _) in repo.timers.items()]
         for repo in self._busy.values():
-            if repo.waiting:
+            if repo.waiting and not repo.blocked:
                 first = repo.waiting[0]
                 due = first.accepted_at.ToDatetime(UTC) + first.packet.deliver_after.ToTimedelta()
                 events.append((max(due, repo.retry_at), repo, ""))
@@ -167,7 +168,7 @@ class SimulatedGroup:
         if verdict.outcome == DONE:
             self._apply(repo, packet, verdict)
         elif verdict.outcome == DEAD or (packet.attempt >= self._max_attempts and not verdict.fields["uncharged"]):
-            repo.waiting.popleft()
+            repo.blocked = True
             self.dead.append((packet, verdict.fields["error"]))
         else:
             delivery.attempt += not verdict.fields["uncharged"]

@@ -31,6 +31,9 @@ def check_timer(packet: Any) -> None:
         raise InvalidArgumentError("is not allowed for a timer: choose a later time instead", field="deliver_after")
     if packet.unordered and packet.timer:
         raise InvalidArgumentError("an unordered packet replaces no timer: leave out the name", field="timer")
+    if packet.timer and (packet.packet_id or packet.id_by_content):
+        cause = "cannot have both a name and an id, because a repeated id would keep it from being set again"
+        raise InvalidArgumentError(f"{cause}: leave out the id", field="timer")
     if (size := len(packet.content)) > _MAX_CONTENT:
         cause = f"has {size} bytes, and a timer may have {_MAX_CONTENT}"
         raise InvalidArgumentError(f"{cause}: send a reference to the data instead", field="content")

@@ -627,7 +627,7 @@ class CreateGroupResponse(TypedDict):
     64 KiB. The value "" removes a label. Labels that are not in the map stay unchanged."""
     stateful: NotRequired[bool]
     """Stateful gives each repository of the group a state, which its handlers read and replace. It cannot
-    change, and excludes late_done and newest_by."""
+    change. It implies the order_policy block, and excludes kinds, late_done and newest_by."""
     state_ttl: NotRequired[float]
     """StateTTL deletes a repository's state once no packet was done for this long, and no packet or timer
     waits. 0 means never. A shorter time reaches the existing states within a day."""
@@ -859,7 +859,7 @@ class UpdateGroupResponse(TypedDict):
     64 KiB. The value "" removes a label. Labels that are not in the map stay unchanged."""
     stateful: NotRequired[bool]
     """Stateful gives each repository of the group a state, which its handlers read and replace. It cannot
-    change, and excludes late_done and newest_by."""
+    change. It implies the order_policy block, and excludes kinds, late_done and newest_by."""
     state_ttl: NotRequired[float]
     """StateTTL deletes a repository's state once no packet was done for this long, and no packet or timer
     waits. 0 means never. A shorter time reaches the existing states within a day."""
@@ -1022,7 +1022,7 @@ class Group(TypedDict):
     64 KiB. The value "" removes a label. Labels that are not in the map stay unchanged."""
     stateful: NotRequired[bool]
     """Stateful gives each repository of the group a state, which its handlers read and replace. It cannot
-    change, and excludes late_done and newest_by."""
+    change. It implies the order_policy block, and excludes kinds, late_done and newest_by."""
     state_ttl: NotRequired[float]
     """StateTTL deletes a repository's state once no packet was done for this long, and no packet or timer
     waits. 0 means never. A shorter time reaches the existing states within a day."""
@@ -1154,7 +1154,7 @@ class ResolveGroupResponse(TypedDict):
     64 KiB. The value "" removes a label. Labels that are not in the map stay unchanged."""
     stateful: NotRequired[bool]
     """Stateful gives each repository of the group a state, which its handlers read and replace. It cannot
-    change, and excludes late_done and newest_by."""
+    change. It implies the order_policy block, and excludes kinds, late_done and newest_by."""
     state_ttl: NotRequired[float]
     """StateTTL deletes a repository's state once no packet was done for this long, and no packet or timer
     waits. 0 means never. A shorter time reaches the existing states within a day."""
@@ -3134,7 +3134,8 @@ class Admin:
             most 128 pairs and 64 KiB. The value "" removes a label. Labels that are not in the map stay
             unchanged.
         stateful: Stateful gives each repository of the group a state, which its handlers read and
-            replace. It cannot change, and excludes late_done and newest_by.
+            replace. It cannot change. It implies the order_policy block, and excludes kinds, late_done and
+            newest_by.
         state_ttl: StateTTL deletes a repository's state once no packet was done for this long, and no
             packet or timer waits. 0 means never. A shorter time reaches the existing states within a day.
         max_depth: MaxDepth is the depth at which the group's handlers can no longer publish next
@@ -3277,7 +3278,8 @@ class Admin:
             most 128 pairs and 64 KiB. The value "" removes a label. Labels that are not in the map stay
             unchanged.
         stateful: Stateful gives each repository of the group a state, which its handlers read and
-            replace. It cannot change, and excludes late_done and newest_by.
+            replace. It cannot change. It implies the order_policy block, and excludes kinds, late_done and
+            newest_by.
         state_ttl: StateTTL deletes a repository's state once no packet was done for this long, and no
             packet or timer waits. 0 means never. A shorter time reaches the existing states within a day.
         max_depth: MaxDepth is the depth at which the group's handlers can no longer publish next
@@ -3584,7 +3586,8 @@ class Admin:
         """DeleteState deletes a repository's state, and ends its lease as SetState does. It may be repeated.
 
         erase: Erase also removes all versions of the state from the disks of all replicas.
-        wait_ms: WaitMs is as in ErasePacketRequest.
+        wait_ms: WaitMs is how long to wait for the replicas' confirmations; 0 means no wait. A repeated
+            call starts the removal again.
         """
         request = Request("DELETE", "/v1/groups/{}/state", (group,), {"repo": repo, "erase": erase, "wait_ms": wait_ms}, None, "DeleteStateRequest", "DeleteStateResponse", False, True)
         return cast(DeleteStateResponse, self._send(request))
@@ -3618,7 +3621,8 @@ class Admin:
 
         erase: Erase also removes the timer's packet from the disks of all replicas, unless the timer has
             fired. Use ErasePacket then.
-        wait_ms: WaitMs is as in ErasePacketRequest.
+        wait_ms: WaitMs is how long to wait for the replicas' confirmations; 0 means no wait. A repeated
+            call starts the removal again.
         """
         request = Request("DELETE", "/v1/timers", (), {"repo": repo, "name": name, "erase": erase, "wait_ms": wait_ms}, None, "CancelTimerRequest", "CancelTimerResponse", True, True)
         return cast(CancelTimerResponse, self._send(request))
@@ -4764,7 +4768,8 @@ class AsyncAdmin:
             most 128 pairs and 64 KiB. The value "" removes a label. Labels that are not in the map stay
             unchanged.
         stateful: Stateful gives each repository of the group a state, which its handlers read and
-            replace. It cannot change, and excludes late_done and newest_by.
+            replace. It cannot change. It implies the order_policy block, and excludes kinds, late_done and
+            newest_by.
         state_ttl: StateTTL deletes a repository's state once no packet was done for this long, and no
             packet or timer waits. 0 means never. A shorter time reaches the existing states within a day.
         max_depth: MaxDepth is the depth at which the group's handlers can no longer publish next
@@ -4907,7 +4912,8 @@ class AsyncAdmin:
             most 128 pairs and 64 KiB. The value "" removes a label. Labels that are not in the map stay
             unchanged.
         stateful: Stateful gives each repository of the group a state, which its handlers read and
-            replace. It cannot change, and excludes late_done and newest_by.
+            replace. It cannot change. It implies the order_policy block, and excludes kinds, late_done and
+            newest_by.
         state_ttl: StateTTL deletes a repository's state once no packet was done for this long, and no
             packet or timer waits. 0 means never. A shorter time reaches the existing states within a day.
         max_depth: MaxDepth is the depth at which the group's handlers can no longer publish next
@@ -5214,7 +5220,8 @@ class AsyncAdmin:
         """DeleteState deletes a repository's state, and ends its lease as SetState does. It may be repeated.
 
         erase: Erase also removes all versions of the state from the disks of all replicas.
-        wait_ms: WaitMs is as in ErasePacketRequest.
+        wait_ms: WaitMs is how long to wait for the replicas' confirmations; 0 means no wait. A repeated
+            call starts the removal again.
         """
         request = Request("DELETE", "/v1/groups/{}/state", (group,), {"repo": repo, "erase": erase, "wait_ms": wait_ms}, None, "DeleteStateRequest", "DeleteStateResponse", False, True)
         return cast(DeleteStateResponse, await self._send(request))
@@ -5248,7 +5255,8 @@ class AsyncAdmin:
 
         erase: Erase also removes the timer's packet from the disks of all replicas, unless the timer has
             fired. Use ErasePacket then.
-        wait_ms: WaitMs is as in ErasePacketRequest.
+        wait_ms: WaitMs is how long to wait for the replicas' confirmations; 0 means no wait. A repeated
+            call starts the removal again.
         """
         request = Request("DELETE", "/v1/timers", (), {"repo": repo, "name": name, "erase": erase, "wait_ms": wait_ms}, None, "CancelTimerRequest", "CancelTimerResponse", True, True)
         return cast(CancelTimerResponse, await self._send(request))

@@ -21,13 +21,16 @@ def test_timers_fire_at_their_times():
     group = SimulatedGroup(handler, now=START)
     group.publish("a", "tick")
     group.publish("b", "replaced", timer="t", timer_in=10)
+    group.publish("b", "at", timer="t", timer_at=START + timedelta(seconds=50))
     for _ in range(2):
-        group.publish("b", "at", timer="t", timer_at=START + timedelta(seconds=50), id="once")
+        group.publish("b", "once", timer_in=60, id="once")
     group.advance(80)
-    assert seen == [("tick", 0), ("tick", 40), ("at", 50), ("tick", 80)]
+    assert seen == [("tick", 0), ("tick", 40), ("at", 50), ("once", 60), ("tick", 80)]
     assert group.timers("a") == {"tick": START + timedelta(seconds=120)}
     with pytest.raises(InvalidArgumentError, match="366 days"):
         group.publish("a", "", timer_in=timedelta(days=367))
+    with pytest.raises(InvalidArgumentError, match="leave out the id"):
+        group.publish("a", "", timer="t", timer_in=1, id="x")
 
 
 def test_a_fired_timer_is_withdrawn():
@@ -53,13 +56,14 @@ def test_a_failure_has_no_effects():
     group = SimulatedGroup(handler)
     with pytest.raises(KeyError):
         group.publish("r", "bug")
-    for text in "retry", "dead", "ok":
+    for text in "retry", "ok":
         group.publish("r", text)
     group.advance(19)
     assert (group.state("r"), group.dead) == (b"b", [])
     group.advance(1)
+    group.publish("s", "dead")
     assert [(packet.attempt, error) for packet, error in group.dead] == [(3, "later"), (1, "never")]
-    assert (group.state("r"), len(group.timers("other"))) == (b"bo", 2)
+    assert (group.state("r"), len(group.timers("other"))) == (b"b", 1)  # the dead letter blocks "ok"
 
 
 def test_a_chain_ends_at_the_limit():
