@@ -21,9 +21,12 @@ func TestCommandChangesTheStateInItsFile(t *testing.T) {
 	} {
 		line(t, script, "send --repo r").says(t, exitOK)
 	}
-	r := cli(t, "", workScript("--group g --max 8", `F=$WAYSTATION_STATE_FILE; printf '[%s]' "$(cat "$F")"; eval "$(cat)"`)...)
-	r.says(t, exitOK, "the state is too large")
-	testkit.Equal(t, "states", r.out, "[][a][a][ac][ac][ac][d][]")
+	for _, x := range []struct{ packets, states, says string }{{"2", "[][a]", ""}, {"3", "[a][ac][ac]", "the state is too large"}, {"3", "[ac][d][]", ""}} {
+		r := cli(t, "", workScript("--group g --max "+x.packets, `F=$WAYSTATION_STATE_FILE; printf '[%s]' "$(cat "$F")"; eval "$(cat)"`)...)
+		r.says(t, exitOK, x.says)
+		testkit.Equal(t, "states", r.out, x.states)
+		line(t, "", "dead discard --group g --repo r")
+	}
 }
 
 func TestServiceChangesTheStateInAHeader(t *testing.T) {
@@ -39,7 +42,10 @@ func TestServiceChangesTheStateInAHeader(t *testing.T) {
 	for _, answer := range []string{"YQ==", "keep", "not base64", strings.Repeat("YWFh", 3000), "", "keep"} {
 		line(t, answer, "send --repo r").says(t, exitOK)
 	}
-	line(t, "", "work --group g --max 6 --forward "+url).says(t, exitOK, "not one value in base64", "--max-headers")
+	for _, x := range [][2]string{{"3", "not one value in base64"}, {"1", "--max-headers"}, {"2", ""}} {
+		line(t, "", "work --group g --max "+x[0]+" --forward "+url).says(t, exitOK, x[1])
+		line(t, "", "dead discard --group g --repo r")
+	}
 	for _, want := range []string{"", "a", "a", "a", "a", ""} {
 		testkit.Equal(t, "state", <-seen, want)
 	}

@@ -20,7 +20,7 @@ func (b *repoPublish) findDuplicate(p *commandPacket, known *record.ID) (found b
 	if *known, found, err = m.state.FindID(b.r.ID, p.id, m.state.LogTimeMs); !found || !m.state.Has(feature.IDReuse) {
 		return found, err
 	}
-	if known.Seq == 0 { // a timer has the id, and passes it on to its packet
+	if known.Seq == 0 || b.by >= byTimer { // a timer passes its id on to its packet, even if another packet has taken the id since
 		return b.by < byTimer, nil
 	}
 	from := wire.ProvenanceOf(p.fields)

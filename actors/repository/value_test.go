@@ -136,15 +136,15 @@ func TestTimerReusesAnIDOnlyIfAPacketCould(t *testing.T) {
 	}
 }
 
-func TestTimerIsADuplicateOfAPacketThatHasTakenItsID(t *testing.T) {
+func TestTimerFiresAlthoughAPacketHasTakenItsID(t *testing.T) {
 	c := newCostlyCluster(t, nil)
 	fields := &wire.PacketFields{PacketID: "id", Content: []byte("x")}
 	c.publishOne("r", asTimer(packetWith(fields), "t", day))
 	c.now += day
 	testkit.Equal(t, "the packet", c.publishOne("r", packetWith(fields)), PublishResult{Code: OK, Seq: 1})
 	c.now++
-	testkit.Equal(t, "fired", c.do(fireOf(c.dueTimers(0)[0])).Fired, 0)
-	testkit.Equal(t, "records", c.records(record.TableTimer, record.TableTimerDue), []int{0, 0})
+	testkit.Equal(t, "fired", c.do(fireOf(c.dueTimers(0)[0])).Fired, 1)
+	testkit.Equal(t, "a resend", c.publishOne("r", packetWith(fields)), PublishResult{Code: Duplicate, Seq: 2})
 }
 
 // A backup may copy a target later than its source. The target then knows positions that the restored source has not used yet.

@@ -94,7 +94,9 @@ func TestStateIsWhatTheDonePacketsMadeOfIt(t *testing.T) {
 			}
 			return nil
 		})
-		a.after(time.Second, "a:", "flaky:a", "flaky:a", "dead:af", "b:af", "clear:afb", "c:")
+		a.after(time.Second, "a:", "flaky:a", "flaky:a", "dead:af")
+		testkit.NoError(a.t, a.c.DiscardDeadLetter(a.t.Context(), "g", "r", 3))
+		a.after(time.Second, "b:af", "clear:afb", "c:")
 		a.publish(kinds("other", "x")...)
 		a.after(time.Second, "x:")
 		a.publish(kinds("r", "d")...)
@@ -118,6 +120,7 @@ func TestBatchWithAFailureChangesNoState(t *testing.T) {
 		}
 		a.background(func(ctx context.Context) error { return a.c.WorkBatch(ctx, "g", count) })
 		a.after(time.Minute)
+		testkit.NoError(a.t, a.c.DiscardDeadLetter(a.t.Context(), "g", "r", 3))
 		a.publish(kinds("r", "read")...)
 		a.after(time.Second, "abcd")
 	})
