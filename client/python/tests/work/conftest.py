@@ -66,6 +66,13 @@ class Queue:
     def dead(self):
         return self.http("GET", "/v1/groups/g/dead")["dead"]
 
+    def discard(self, repo, sequence):
+        """Wait until a packet is a dead letter, and discard it. Return its last error."""
+        outcome = self.outcome(repo, sequence)
+        assert outcome["state"] == "dead", outcome
+        self.http("POST", "/v1/groups/g/dead/discard", {"repo_id": repo, "sequence": str(sequence)})
+        return outcome.get("last_error")
+
     def pull(self, wait_ms=10_000):
         """Act as another worker and pull the available packets. Return (repository, sequence, attempt) tuples."""
         answer = self.http("POST", "/v1/groups/g/pull", {"max": 1000, "wait_ms": wait_ms})

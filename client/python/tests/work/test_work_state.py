@@ -38,6 +38,7 @@ def test_the_state_is_what_the_done_packets_made_of_it(stateful, method):
 
     stateful.send("r", "a", "flaky", "dead", "b", "clear", "c")
     stateful.start(handler if method == "work" else lambda packets: [handler(p) for p in packets], method)
+    stateful.discard("r", 3)
     assert [stateful.result("r", n) for n in (1, 2, 4, 5, 6)] == [b"", b"a", b"af", b"afb", b""]
     stateful.send_all([("r", "d"), ("other", "x")])
     assert (stateful.result("r", 7), stateful.result("other")) == (b"c", b"")
@@ -78,7 +79,7 @@ def test_a_batch_with_a_failure_changes_no_state(stateful, marks, ending):
 
     stateful.send("r", "a", "b", "poison")
     stateful.start(handler, "work_batch")
-    assert stateful.outcome("r", 3)["state"] == "dead"
+    stateful.discard("r", 3)
     stateful.send("r", "c", "d", "read")
     assert stateful.result("r", 6) == b"abcd"
 
@@ -198,7 +199,7 @@ def test_a_refused_timer_fails_the_attempt_and_keeps_the_state(stateful):
 
     stateful.send("r", "a", "far", "b")
     stateful.start(handler)
-    assert "366 days" in stateful.outcome("r", 2)["last_error"]
+    assert "366 days" in stateful.discard("r", 2)
     assert stateful.result("r", 3) == b"a"
 
 

@@ -64,14 +64,14 @@ describe("state", () => {
     it(`is what the done packets have made of it, under ${name}`, LIMIT, async () => {
       const g = await newGroup();
       const many = Array.from({ length: 70 }, (_, i) => String(i));
-      await publish(`${g}/a`, ["a", "b", "c:flaky", "d", "x:dead", "e", "y:large", ...many]);
-      await publish(`${g}/b`, ["a", "x:forget", "b"]);
+      await publish(`${g}/a`, ["a", "b", "c:flaky", "d", "e", ...many, "x:dead"]);
+      await publish(`${g}/b`, ["a", "x:forget", "b", "y:large"]);
       await publish(`${g}/c`, ["a", "x:forget"]);
       await work(g, until(82));
       assert.deepEqual(await stateOf(g, `${g}/a`), ["a", "b", "c", "d", "e", ...many]);
       assert.deepEqual(await stateOf(g, `${g}/b`), ["b"]);
       assert.equal(await stateOf(g, `${g}/c`), "none");
-      assert.deepEqual((await client.admin.listDeadLetters(g)).dead.map(({ sequence }) => sequence), [5, 7]);
+      assert.deepEqual((await client.admin.listDeadLetters(g)).dead.map(({ sequence }) => sequence), [76, 4]);
     });
   }
 

@@ -757,7 +757,7 @@ export interface CreateGroupResponse {
     labels?: Record<string, string>;
     /**
      * Stateful gives each repository of the group a state, which its handlers read and replace. It cannot
-     * change, and excludes late_done and newest_by.
+     * change. It implies the order_policy block, and excludes kinds, late_done and newest_by.
      */
     stateful?: boolean;
     /**
@@ -1076,7 +1076,7 @@ export interface UpdateGroupResponse {
     labels?: Record<string, string>;
     /**
      * Stateful gives each repository of the group a state, which its handlers read and replace. It cannot
-     * change, and excludes late_done and newest_by.
+     * change. It implies the order_policy block, and excludes kinds, late_done and newest_by.
      */
     stateful?: boolean;
     /**
@@ -1299,7 +1299,7 @@ export interface Group {
     labels?: Record<string, string>;
     /**
      * Stateful gives each repository of the group a state, which its handlers read and replace. It cannot
-     * change, and excludes late_done and newest_by.
+     * change. It implies the order_policy block, and excludes kinds, late_done and newest_by.
      */
     stateful?: boolean;
     /**
@@ -1492,7 +1492,7 @@ export interface ResolveGroupResponse {
     labels?: Record<string, string>;
     /**
      * Stateful gives each repository of the group a state, which its handlers read and replace. It cannot
-     * change, and excludes late_done and newest_by.
+     * change. It implies the order_policy block, and excludes kinds, late_done and newest_by.
      */
     stateful?: boolean;
     /**
@@ -3441,7 +3441,7 @@ export interface CreateGroupRequest {
     labels?: Record<string, string> | undefined;
     /**
      * Stateful gives each repository of the group a state, which its handlers read and replace. It cannot
-     * change, and excludes late_done and newest_by.
+     * change. It implies the order_policy block, and excludes kinds, late_done and newest_by.
      */
     stateful?: boolean | undefined;
     /**
@@ -3622,7 +3622,7 @@ export interface UpdateGroupRequest {
     labels?: Record<string, string> | undefined;
     /**
      * Stateful gives each repository of the group a state, which its handlers read and replace. It cannot
-     * change, and excludes late_done and newest_by.
+     * change. It implies the order_policy block, and excludes kinds, late_done and newest_by.
      */
     stateful?: boolean | undefined;
     /**
@@ -3723,7 +3723,10 @@ export interface DeleteStateRequest {
     repo?: string | undefined;
     /** Erase also removes all versions of the state from the disks of all replicas. */
     erase?: boolean | undefined;
-    /** WaitMs is as in ErasePacketRequest. */
+    /**
+     * WaitMs is how long to wait for the replicas' confirmations; 0 means no wait. A repeated call starts the
+     * removal again.
+     */
     waitMs?: number | undefined;
 }
 export interface ListTimersRequest {
@@ -3741,7 +3744,10 @@ export interface CancelTimerRequest {
      * ErasePacket then.
      */
     erase?: boolean | undefined;
-    /** WaitMs is as in ErasePacketRequest. */
+    /**
+     * WaitMs is how long to wait for the replicas' confirmations; 0 means no wait. A repeated call starts the
+     * removal again.
+     */
     waitMs?: number | undefined;
 }
 export interface ListRepositoriesRequest {

@@ -70,6 +70,9 @@ function writeTimer(writer, o, contentBytes) {
         throw (0, errors_js_1.invalid)("deliverAfterMs", "is not allowed for a timer: choose a later time instead");
     if (name && o.unordered)
         throw (0, errors_js_1.invalid)("timer", "cannot replace an unordered packet, which has a repository of its own: leave out the name, or unordered");
+    if (name && (o.id || o.idByContent)) {
+        throw (0, errors_js_1.invalid)("timer", "cannot have both a name and an id, because a repeated id would keep it from being set again: leave out the id");
+    }
     if (contentBytes > MAX_TIMER_CONTENT) {
         throw (0, errors_js_1.invalid)("content", `has ${contentBytes} bytes, and a timer may have ${MAX_TIMER_CONTENT}: send a reference to the data instead`);
     }

@@ -62,6 +62,9 @@ function writeTimer(writer, o, contentBytes) {
         throw invalid("deliverAfterMs", "is not allowed for a timer: choose a later time instead");
     if (name && o.unordered)
         throw invalid("timer", "cannot replace an unordered packet, which has a repository of its own: leave out the name, or unordered");
+    if (name && (o.id || o.idByContent)) {
+        throw invalid("timer", "cannot have both a name and an id, because a repeated id would keep it from being set again: leave out the id");
+    }
     if (contentBytes > MAX_TIMER_CONTENT) {
         throw invalid("content", `has ${contentBytes} bytes, and a timer may have ${MAX_TIMER_CONTENT}: send a reference to the data instead`);
     }
