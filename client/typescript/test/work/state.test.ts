@@ -68,10 +68,11 @@ describe("state", () => {
       await publish(`${g}/b`, ["a", "x:forget", "b", "y:large"]);
       await publish(`${g}/c`, ["a", "x:forget"]);
       await work(g, until(82));
+      assert.deepEqual((await client.admin.listDeadLetters(g)).dead.map(({ sequence }) => sequence), [76, 4]);
+      await client.admin.discardDeadLetters(g);
       assert.deepEqual(await stateOf(g, `${g}/a`), ["a", "b", "c", "d", "e", ...many]);
       assert.deepEqual(await stateOf(g, `${g}/b`), ["b"]);
       assert.equal(await stateOf(g, `${g}/c`), "none");
-      assert.deepEqual((await client.admin.listDeadLetters(g)).dead.map(({ sequence }) => sequence), [76, 4]);
     });
   }
 
