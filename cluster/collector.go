@@ -10,6 +10,7 @@ import (
 	"github.com/waystation/waystation/internal/cadence"
 	"github.com/waystation/waystation/storage"
 	"github.com/waystation/waystation/storage/raftlog"
+	"github.com/waystation/waystation/storage/space"
 )
 
 // collector frees the files that hold detached entries (detach.go). While there are such files, it makes a pass over them
@@ -206,7 +207,7 @@ var errNoRoomToEmpty = fmt.Errorf("%w to copy the waiting packets out of a file"
 // emptyFile spills the entries of a file's ranges. live estimates the bytes to copy.
 func (c *collector) emptyFile(ranges []groupRange, live int64, forScrub bool) error {
 	e := c.engine
-	room := e.spareBytes()
+	room := e.room(space.SpillRest)
 	if forScrub {
 		room = max(room, e.scrubRoom())
 	}

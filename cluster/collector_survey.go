@@ -6,6 +6,7 @@ import (
 
 	"github.com/waystation/waystation/storage"
 	"github.com/waystation/waystation/storage/raftlog"
+	"github.com/waystation/waystation/storage/space"
 )
 
 const (
@@ -53,10 +54,10 @@ func (v *fileSurvey) begin(e *Engine, segments []raftlog.DetachedSegment, ranges
 	for _, s := range segments {
 		total += s.Bytes
 	}
-	switch free, known := e.freeBytes(); {
+	switch {
 	case roomWanted:
 		v.copyShare = starvedSparseShare
-	case known && free < total/4:
+	case e.room(space.Copy) < total/4:
 		v.copyShare = scarceSparseShare
 	case e.truncator.timed.draining.Load():
 		v.copyShare = 0

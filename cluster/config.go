@@ -13,6 +13,7 @@ import (
 	"github.com/waystation/waystation/internal/check"
 	"github.com/waystation/waystation/storage"
 	"github.com/waystation/waystation/storage/raftlog"
+	"github.com/waystation/waystation/storage/space"
 )
 
 // StateStore is the part of the state that the engine uses for truncation and snapshots.
@@ -110,12 +111,9 @@ type Config struct {
 	// MayDetach reports whether unsettled entries may be detached instead of spilled; see Detacher. Older programs refuse
 	// the log afterwards. It must be fast. nil means never.
 	MayDetach func() bool
-	// FreeBytes returns the bytes that may still be written, and whether that is known. One round
-	// of truncation spills at most half of them. It must be fast. nil means unknown.
-	FreeBytes func() (bytes int64, known bool)
-	// SpareBytes returns the bytes that a spill may write so that logs can be truncated, even when
-	// the disk is too full for other writes. It must be fast. nil means no limit.
-	SpareBytes func() int64
+	// Room returns how many bytes an operation may write now: see space.Room. Without room for space.Commit, followers on this
+	// node drop appends. It must be fast. nil means space.Unlimited.
+	Room func(space.Op) int64
 	// LogEntries is the number of entries in all logs together at which they are truncated
 	// regardless of size. Each entry costs memory, and time at startup.
 	LogEntries uint64
@@ -143,15 +141,7 @@ type Config struct {
 	// CheckSpace returns an error if the disk has no space for that many more bytes. It is called
 	// before and while a snapshot is received. nil means no limit.
 	CheckSpace func(bytes int64) error
-	// ReserveForSnapshot returns the size up to which a snapshot is received although CheckSpace refuses it. nil means 0.
-	ReserveForSnapshot func() int64
-	// ScrubBytes returns how many bytes a scrub may write now. It may include a part of the disk's reserve, because a scrub
-	// frees each file that it has copied. nil means no limit.
-	ScrubBytes func() int64
-	// DiskFull reports that the disk has reached its reserve. Followers on this node then drop
-	// appends, and so stop acknowledging entries. It must be fast. nil means never.
-	DiskFull func() bool
-	// ReplicaDiskFull reports that DiskFull is true on the node of another replica. It must be fast. nil means never.
+	// ReplicaDiskFull reports that the node of another replica has no room for space.Commit. It must be fast. nil means never.
 	ReplicaDiskFull func(g storage.RaftGroupID, r storage.ReplicaID) bool
 	// HandoverAfter is how long one write to the log may take before this node transfers its
 	// leaderships to other nodes.

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -15,6 +14,7 @@ import (
 	"github.com/waystation/waystation/cluster/replica"
 	"github.com/waystation/waystation/internal/cadence"
 	"github.com/waystation/waystation/storage"
+	"github.com/waystation/waystation/storage/space"
 )
 
 // Engine runs the raft groups of one node. It is safe for concurrent use.
@@ -286,7 +286,7 @@ func (e *Engine) readUncached(g *raftGroup, index uint64, off, n int, dst []byte
 // do not fit in the group's inbox are dropped; raft resends them.
 func (e *Engine) Receive(g storage.RaftGroupID, messages []*pb.Message) {
 	if gr := e.group(g); gr != nil {
-		if e.cfg.DiskFull != nil && e.cfg.DiskFull() {
+		if e.room(space.Commit) < 0 {
 			messages = withoutAppends(messages)
 		}
 		gr.post(func(in *groupInput) {
@@ -388,18 +388,10 @@ func (e *Engine) releaseFlush() bool {
 // sinceOpen returns the monotonic time since Open.
 func (e *Engine) sinceOpen() time.Duration { return time.Since(e.openedAt) }
 
-// freeBytes calls Config.FreeBytes. If that function is nil, the free space is unknown.
-func (e *Engine) freeBytes() (bytes int64, known bool) {
-	if e.cfg.FreeBytes == nil {
-		return 0, false
+// room returns how many bytes op may write now. It is negative if op must wait.
+func (e *Engine) room(op space.Op) int64 {
+	if e.cfg.Room == nil {
+		return space.Unlimited
 	}
-	return e.cfg.FreeBytes()
-}
-
-// spareBytes returns how many bytes a spill may write in order to free other space.
-func (e *Engine) spareBytes() int64 {
-	if e.cfg.SpareBytes == nil {
-		return math.MaxInt64
-	}
-	return e.cfg.SpareBytes()
+	return e.cfg.Room(op)
 }

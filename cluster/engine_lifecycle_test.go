@@ -56,7 +56,7 @@ func TestFullDiskDropsOnlyAppends(t *testing.T) {
 	withRig(t, func(r *engineRig) {
 		g := r.add(0)
 		for full, want := range map[bool]string{false: "[MsgApp MsgHeartbeat MsgAppResp MsgVote]", true: "[MsgHeartbeat MsgAppResp MsgVote]"} {
-			r.cfg.DiskFull = func() bool { return full }
+			r.cfg.Room = FullWhile(func() bool { return full })
 			r.Receive(0, []*pb.Message{{Type: pb.MsgApp.Enum()}, {Type: pb.MsgHeartbeat.Enum()}, {Type: pb.MsgAppResp.Enum()}, {Type: pb.MsgVote.Enum()}})
 			var types []pb.MessageType
 			for _, m := range g.inbox.take().messages {

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/waystation/waystation/storage"
+	"github.com/waystation/waystation/storage/space"
 )
 
 // A replica on a full disk accepts no entries. So it never learns that its packets were settled, and cannot free their files.
@@ -69,9 +70,9 @@ func (e *Engine) admitSnapshot(g *raftGroup) (bytes uint64, err error) {
 	if err = e.checkSpace(); err == nil {
 		return spaceCheckBytes, nil
 	}
-	if e.ctx.Err() != nil || e.cfg.ReserveForSnapshot == nil || time.Since(g.reserveUsedAt) < reserveSnapshotPause {
+	if e.ctx.Err() != nil || e.cfg.Room == nil || time.Since(g.reserveUsedAt) < reserveSnapshotPause {
 		return 0, err
 	}
 	g.reserveUsedAt = time.Now()
-	return uint64(min(e.cfg.ReserveForSnapshot(), spaceCheckBytes)), nil
+	return uint64(min(e.room(space.SmallSnapshot), spaceCheckBytes)), nil
 }

@@ -69,7 +69,7 @@ func TestStrainOfASnapshot(t *testing.T) {
 func TestFullFollower(t *testing.T) {
 	var full sync.Map // node → true
 	c := newTestCluster(t, func(cfg *cluster.Config) {
-		cfg.DiskFull = func() bool { _, ok := full.Load(cfg.Log); return ok }
+		cfg.Room = cluster.FullWhile(func() bool { _, ok := full.Load(cfg.Log); return ok })
 	}).growToThree()
 	c.propose(1)
 	k, _ := c.leader()
@@ -94,7 +94,7 @@ func TestFullFollower(t *testing.T) {
 func TestReadFailsAtALeaderThatCannotCommit(t *testing.T) {
 	var full sync.Map // node → true
 	c := newTestCluster(t, func(cfg *cluster.Config) {
-		cfg.DiskFull = func() bool { _, ok := full.Load(cfg.Log); return ok }
+		cfg.Room = cluster.FullWhile(func() bool { _, ok := full.Load(cfg.Log); return ok })
 	}).growToThree()
 	c.propose(1)
 	c.agree()

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/waystation/waystation/internal/cadence"
+	"github.com/waystation/waystation/storage/space"
 )
 
 const (
@@ -34,8 +35,7 @@ func (c logCleaner) loop() {
 // BeforeCopy implements storage.CleanupPacer. Copies need space before they free any, so none are
 // made while the disk is short of it.
 func (c logCleaner) BeforeCopy(bytes int) bool {
-	free, known := c.engine.freeBytes()
-	return (!known || free >= int64(bytes)) && c.engine.background.wait(bytes)
+	return c.engine.room(space.Copy) >= int64(bytes) && c.engine.background.wait(bytes)
 }
 
 // AfterRemoval implements storage.CleanupPacer. Removal does not share the rate of the other

@@ -25,7 +25,7 @@ func TestLogCleanerFreesAnIdleLog(t *testing.T) {
 			testkit.NoError(t, err)
 			e := &Engine{}
 			e.ctx, e.cancel = context.WithCancel(t.Context())
-			e.cfg.Log, e.cfg.FreeBytes = log, func() (int64, bool) { return free, true }
+			e.cfg.Log, e.cfg.Room = log, AboveReserve(func() int64 { return free })
 			start := time.Now()
 			e.background = newBackgroundPacer(e.ctx, func() time.Duration { return time.Since(start) })
 			e.collector = newCollector(e)

@@ -11,6 +11,7 @@ import (
 	"github.com/waystation/waystation/cluster/replica"
 	"github.com/waystation/waystation/internal/testkit"
 	"github.com/waystation/waystation/storage"
+	"github.com/waystation/waystation/storage/space"
 )
 
 func TestCallsNeedAGroupAndARunningEngine(t *testing.T) {
@@ -86,7 +87,7 @@ func TestOnlyDamageInASnapshotQuarantinesItsSender(t *testing.T) {
 
 func TestSpilledViewCopiesPayloadsIfTheFreeSpaceIsUnknown(t *testing.T) {
 	withRig(t, func(r *engineRig) {
-		r.cfg.FreeBytes = func() (int64, bool) { return 0, false }
+		r.cfg.Room = func(space.Op) int64 { return space.Unlimited }
 		m := r.planner(0)
 		index := m.publish(100, byteSpan{50, 52})
 		v, err := r.SpilledView(context.Background(), 0)

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"math"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -14,6 +13,7 @@ import (
 	"github.com/waystation/waystation/internal/cadence"
 	"github.com/waystation/waystation/storage"
 	"github.com/waystation/waystation/storage/raftlog"
+	"github.com/waystation/waystation/storage/space"
 )
 
 // scrubber removes erased content from this node's files. Apply has only removed it from the state's
@@ -303,12 +303,7 @@ func (t *truncator) scrubTruncations() (truncations []truncation, budget *int64)
 }
 
 // scrubRoom returns how many bytes a scrub may write now.
-func (e *Engine) scrubRoom() int64 {
-	if e.cfg.ScrubBytes == nil {
-		return math.MaxInt64
-	}
-	return e.cfg.ScrubBytes()
-}
+func (e *Engine) scrubRoom() int64 { return max(e.room(space.Erase), 0) }
 
 // scrubPacer implements storage.ScrubPacer.
 type scrubPacer struct{ logCleaner }

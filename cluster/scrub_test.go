@@ -15,6 +15,7 @@ import (
 	"github.com/waystation/waystation/internal/protocol/envelope"
 	"github.com/waystation/waystation/internal/testkit"
 	"github.com/waystation/waystation/storage"
+	"github.com/waystation/waystation/storage/space"
 )
 
 // The first 8 bytes of an entry, which the toy stores, mark it as a secret or as an erase.
@@ -148,8 +149,8 @@ func TestScrubOnAScarceDiskKeepsTheLogForAnAbsentReplica(t *testing.T) {
 	t.Parallel()
 	var free atomic.Int64
 	free.Store(1 << 40)
-	space := func(cfg *cluster.Config) { cfg.ScrubBytes = free.Load }
-	c := newErasingCluster(t, space)
+	room := func(cfg *cluster.Config) { cfg.Room = cluster.RoomFor(space.Erase, free.Load) }
+	c := newErasingCluster(t, room)
 	for range 6 {
 		c.proposeText(strings.Repeat("x", 1<<20))
 	}
@@ -169,8 +170,8 @@ func TestScrubWaitsForDiskSpaceAndResumesAfterARestart(t *testing.T) {
 	t.Parallel()
 	var free atomic.Int64
 	free.Store(1 << 40)
-	space := func(cfg *cluster.Config) { cfg.ScrubBytes = free.Load }
-	c := newErasingCluster(t, space)
+	room := func(cfg *cluster.Config) { cfg.Room = cluster.RoomFor(space.Erase, free.Load) }
+	c := newErasingCluster(t, room)
 	free.Store(0)
 	index := c.proposeText(eraseStamp)
 	c.awaitPending(1, index, storage.ErrNoRoom.Error())

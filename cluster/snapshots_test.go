@@ -136,7 +136,7 @@ func TestSnapshotSender(t *testing.T) {
 			withRig(t, func(r *engineRig) {
 				var free atomic.Int64
 				free.Store(1)
-				r.cfg.FreeBytes = func() (int64, bool) { return free.Load(), true }
+				r.cfg.Room = AboveReserve(free.Load)
 				g := r.leader()
 				g.sizes.add(6, 100)
 				if outcome == "state differs" {
@@ -177,7 +177,7 @@ func TestSnapshotSender(t *testing.T) {
 // The rig checks at the end that every snapshot of the state was closed.
 func TestPhotosAreBoundedAndReleased(t *testing.T) {
 	withRig(t, func(r *engineRig) {
-		r.cfg.FreeBytes = func() (int64, bool) { return 300_000, true }
+		r.cfg.Room = AboveReserve(func() int64 { return 300_000 })
 		g := r.leader()
 		arm := func(index uint64) *PendingView {
 			s, err := r.ViewAt(0, index)

@@ -14,6 +14,7 @@ import (
 	"github.com/waystation/waystation/cluster/replica"
 	"github.com/waystation/waystation/internal/cadence"
 	"github.com/waystation/waystation/storage"
+	"github.com/waystation/waystation/storage/space"
 )
 
 var (
@@ -90,7 +91,7 @@ func (t *snapshotTransfer) checkStillNeeded() error {
 	if g.status.Load().matchOf(t.req.to.replica) >= t.req.index {
 		return errSnapshotObsolete
 	}
-	if left, known := e.freeBytes(); known && left <= 0 {
+	if e.room(space.Copy) <= 0 {
 		return errNoSpaceToPinLog
 	}
 	return nil

@@ -14,6 +14,7 @@ import (
 	"github.com/waystation/waystation/cluster"
 	"github.com/waystation/waystation/internal/testkit"
 	"github.com/waystation/waystation/storage"
+	"github.com/waystation/waystation/storage/space"
 )
 
 // While logs are truncated under load, every referenced payload stays readable, from the log or the
@@ -77,7 +78,7 @@ func TestSettledLogIsCutSoon(t *testing.T) {
 // is truncated up to that point.
 func TestNoMoreIsCopiedThanIsSpare(t *testing.T) {
 	const size, spare = 40_000, 200_000
-	n := openStores(t, vfs.NewMem(), func(c *cluster.Config) { c.SpareBytes = func() int64 { return spare } })
+	n := openStores(t, vfs.NewMem(), func(c *cluster.Config) { c.Room = cluster.RoomFor(space.SpillRest, func() int64 { return spare }) })
 	testkit.NoError(t, n.add(0))
 	n.toys[0].keep = func(i uint64) bool { return i%2 == 0 }
 	n.toys[0].settled = func(uint64) uint64 { return n.engine.Status(0).Applied }
@@ -178,7 +179,7 @@ func TestLogRoom(t *testing.T) {
 	var free atomic.Int64
 	free.Store(4 << 20)
 	n := openNode(t, vfs.NewMem(), 1, smallLogs, func(c *cluster.Config) {
-		c.FreeBytes = func() (int64, bool) { return free.Load(), true }
+		c.Room = cluster.AboveReserve(free.Load)
 	})
 	term := n.leader(0)
 	for i := range 200 {
@@ -206,7 +207,7 @@ func TestLogTakesAQuarterOfASmallDisk(t *testing.T) {
 	const groups = 4
 	n := openNode(t, vfs.NewMem(), groups, func(c *cluster.Config) {
 		c.GroupLogBytes, c.TotalLogBytes, c.MayDetach = 100<<10, 800<<10, func() bool { return true }
-		c.FreeBytes = func() (int64, bool) { return 200 << 10, true }
+		c.Room = cluster.AboveReserve(func() int64 { return 200 << 10 })
 	})
 	for g := range storage.RaftGroupID(groups) {
 		term := n.leader(g)

@@ -12,6 +12,7 @@ import (
 	"github.com/waystation/waystation/internal/cadence"
 	"github.com/waystation/waystation/internal/distance"
 	"github.com/waystation/waystation/storage"
+	"github.com/waystation/waystation/storage/space"
 )
 
 // truncator keeps the logs short. It works in rounds that cover several groups, so that they share
@@ -311,8 +312,8 @@ func (e *Engine) maxHoldPressure() (most float64) {
 func (t *truncator) limits(retained int64) (group, total, maxSpill int64) {
 	cfg := &t.engine.cfg
 	group, total, maxSpill = cfg.GroupLogBytes, cfg.TotalLogBytes, math.MaxInt64
-	free, known := t.engine.freeBytes()
-	if !known {
+	free := t.engine.room(space.Copy)
+	if free == space.Unlimited {
 		return group, total, maxSpill
 	}
 	free = max(free, 0)
@@ -323,7 +324,7 @@ func (t *truncator) limits(retained int64) (group, total, maxSpill int64) {
 	case t.engine.mayDetach(): // detaching is free, and only then can the collector free the files that are partly settled
 		total = min(total, max(diskShare, group))
 	}
-	return group, total, free / 2
+	return group, total, max(t.engine.room(space.SpillBacklog), 0)
 }
 
 // The logs may use 1/freeSpaceDivisor of the free space plus their own size.
@@ -372,14 +373,14 @@ func (t *truncator) oversizeTruncations() []truncation {
 }
 
 // cheapSpillBudget returns how many bytes one round may copy out of mostly settled parts of the log, in order to
-// truncate them. A few unsettled packets can be large, so the budget is at most Config.SpareBytes. Unless the disk is
+// truncate them. A few unsettled packets can be large, so the budget is at most the room of space.SpillRest. Unless the disk is
 // full, the budget is also small compared with the truncated bytes. While a backlog shrinks, the budget is 0, because
 // the oldest packets will soon be settled, and copying them delays receipts.
 func (t *truncator) cheapSpillBudget(diskFull bool) *int64 {
 	if t.timed.draining.Load() && !diskFull {
 		return new(int64)
 	}
-	limit := t.engine.spareBytes()
+	limit := t.engine.room(space.SpillRest)
 	if !diskFull {
 		limit = min(limit, t.engine.cfg.SettledLogBytes/4)
 	}

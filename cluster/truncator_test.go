@@ -24,7 +24,7 @@ func grow(g *raftGroup, n int) {
 
 func TestDueCuts(t *testing.T) {
 	free := func(n int64) func(*engineRig) {
-		return func(r *engineRig) { r.cfg.FreeBytes = func() (int64, bool) { return n, true } }
+		return func(r *engineRig) { r.cfg.Room = AboveReserve(func() int64 { return n }) }
 	}
 	for name, c := range map[string]struct {
 		a, b   int // entries of two groups

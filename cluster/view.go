@@ -10,6 +10,7 @@ import (
 
 	"github.com/waystation/waystation/cluster/replica"
 	"github.com/waystation/waystation/storage"
+	"github.com/waystation/waystation/storage/space"
 )
 
 // StateView is a read-only view of a replica's state at one applied index, for long reads. The
@@ -155,8 +156,8 @@ func (e *Engine) SpilledView(ctx context.Context, g storage.RaftGroupID) (*State
 	gr.detachAll()
 	got := make(chan spillResult, 1)
 	req := &spillRequest{group: gr, forView: true, givesWay: true, done: got}
-	if left, known := e.freeBytes(); known {
-		req.bytesLeft = new(max(left, 0) / 2)
+	if left := e.room(space.SpillBacklog); left != space.Unlimited {
+		req.bytesLeft = new(max(left, 0))
 	}
 	e.spiller.requests.push(req)
 	var p spillResult

@@ -33,7 +33,7 @@ func TestViewWaitsForTheEndOfAnInstall(t *testing.T) {
 
 func TestSpilledViewGivesWayAndNamesALackOfSpace(t *testing.T) {
 	withRig(t, func(r *engineRig) {
-		r.cfg.FreeBytes = func() (int64, bool) { return -5, true }
+		r.cfg.Room = AboveReserve(func() int64 { return -5 })
 		m := r.planner(0)
 		m.publish(100, byteSpan{50, 100})
 		_, err := r.SpilledView(context.Background(), 0)

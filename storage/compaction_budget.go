@@ -6,12 +6,14 @@ import (
 	"sync/atomic"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/waystation/waystation/storage/space"
 )
 
 // compactionCategory is Pebble's write category for the tables of a compaction.
 const compactionCategory = "pebble-compaction"
 
-// budgetFS ends a compaction that has written two thirds of the space that was free at its start. Pebble (2.1.7) does
+// budgetFS ends a compaction that has used up the room that it had at its start. Pebble (2.1.7) does
 // not limit a compaction to the free space. A full disk would stop the node, and the next start would pick the same
 // compaction. After this error Pebble deletes the unfinished tables, and the state stays as it was.
 //
@@ -26,7 +28,7 @@ type budgetFS struct {
 func (f *budgetFS) begin() {
 	budget := int64(math.MaxInt64)
 	if usage, err := f.GetDiskUsage(f.dir); err == nil {
-		budget = int64(usage.AvailBytes / 3 * 2)
+		budget = space.Room(space.Compact, int64(min(usage.AvailBytes, math.MaxInt64)), 0)
 	}
 	f.left.Store(budget)
 }

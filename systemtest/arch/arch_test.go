@@ -137,7 +137,7 @@ var libraries = map[string][]string{
 }
 
 // cores are deterministic: no goroutine, clock, randomness, lock or IO.
-var cores = []string{"actors/repository", "actors/intake", "actors/lease", "actors/fair", "actors/diagnosis", "actors/schedule", "cluster/replica", "cluster/placement", "cluster/mover", "cluster/discovery/expect", "node/internal/admin/flow/forecast", "internal/check", "internal/decode", "internal/distance", "internal/enum", "internal/fifo", "internal/inflight"}
+var cores = []string{"actors/repository", "actors/intake", "actors/lease", "actors/fair", "actors/diagnosis", "actors/schedule", "cluster/replica", "cluster/placement", "cluster/mover", "cluster/discovery/expect", "storage/space", "node/internal/admin/flow/forecast", "internal/check", "internal/decode", "internal/distance", "internal/enum", "internal/fifo", "internal/inflight"}
 
 // impure lists the imports that a core must not have, with the reason.
 var impure = map[string]string{

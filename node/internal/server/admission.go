@@ -15,6 +15,7 @@ import (
 	"github.com/waystation/waystation/cluster/meta"
 	"github.com/waystation/waystation/internal/cadence"
 	"github.com/waystation/waystation/storage"
+	"github.com/waystation/waystation/storage/space"
 )
 
 const (
@@ -60,10 +61,9 @@ func (a *admissionControl) update() {
 	}
 }
 
-// refusalFor returns the function that decides whether a partition refuses packets. A worker's packets may use a third of
-// the reserve, because a worker that waits for room settles nothing, and so frees none.
+// refusalFor returns the function that decides whether a partition refuses packets.
 func (a *admissionControl) refusalFor(g storage.RaftGroupID) actors.PacketGate {
-	senders, workers := a.gate(g, 0), a.gate(g, a.reserve/3)
+	senders, workers := a.gate(g, space.Publish), a.gate(g, space.PublishAsWorker)
 	return func(bytes int, fromWorker bool) *refuse.Refusal {
 		if fromWorker {
 			return workers(bytes)
@@ -72,9 +72,9 @@ func (a *admissionControl) refusalFor(g storage.RaftGroupID) actors.PacketGate {
 	}
 }
 
-// gate decides on packets that may use the given bytes of the reserve.
-func (a *admissionControl) gate(g storage.RaftGroupID, ofReserve int64) func(bytes int) *refuse.Refusal {
-	voters := a.voters(g)
+// gate decides on the packets of senders or of workers.
+func (a *admissionControl) gate(g storage.RaftGroupID, op space.Op) func(bytes int) *refuse.Refusal {
+	voters, ofReserve := a.voters(g), a.reserve-space.Floor(op, a.reserve)
 	if majorityLacksDisk(voters, a.headroom, -ofReserve) {
 		r := refuse.DiskFull(diskFullRetryAfter, a.mostBackloggedGroup(g), a.votersLowOnDisk(g)...)
 		return func(int) *refuse.Refusal { return r }
@@ -167,7 +167,7 @@ func (n *node) startDiskTasks(ctx context.Context, h Hooks) {
 	n.admission = &admissionControl{partitions: n.relay.Partitions, voters: n.votersOf, headroom: n.headroom, logPressure: pressure, nodeName: n.member.NameOf}
 	n.admission.hidesGroups, n.admission.unwrittenBytes, n.admission.reserve = n.security.gate.Required, n.relay.IntakeBytes, n.disk.reserve
 	spill := newSpillReclaimer(n.stores.state, n.relay.Partitions, n.disk.free.Load, n.logger)
-	spill.pace, spill.room = n.engine.PaceBackground, n.disk.scrubAllowance
+	spill.pace, spill.room = n.engine.PaceBackground, func() int64 { return n.disk.room(space.Erase) }
 	n.reclaimer.Store(spill)
 	n.disk.reclaimSpace = func() { n.engine.ReclaimSpace(); spill.trigger() }
 	n.tasks.Go(func() { spill.watch(ctx) })
@@ -202,16 +202,18 @@ func bytesOfSmallPackets(m *repository.View) int64 {
 	return 0
 }
 
-// maintenanceRoom implements delivery.Config.Room. Room is short with less than three quarters of the reserve free, and exhausted
-// with less than a third. That leaves a margin above the hard reserve for the writes that are still in memory. Room is tight
-// if the spilled payloads would not fit again, because their dead letters copy them.
+// maintenanceRoom implements delivery.Config.Room. Room is tight if the spilled payloads would not fit again, because their dead letters copy them.
 func (n *node) maintenanceRoom(p repository.PartitionID) maintenance.Room {
-	switch voters, reserve := n.votersOf(meta.RaftGroupOf(p)), n.disk.reserve; {
-	case majorityLacksDisk(voters, n.headroom, reserve/3-reserve):
+	voters, reserve := n.votersOf(meta.RaftGroupOf(p)), n.disk.reserve
+	lacks := func(op space.Op, bytes int64) bool {
+		return majorityLacksDisk(voters, n.headroom, space.Floor(op, reserve)+bytes-reserve)
+	}
+	switch {
+	case lacks(space.Purge, 0):
 		return maintenance.Exhausted
-	case majorityLacksDisk(voters, n.headroom, -reserve/4):
+	case lacks(space.MakeDeadLetters, 0):
 		return maintenance.Short
-	case majorityLacksDisk(voters, n.headroom, n.copyBytes.Load()-reserve/4):
+	case lacks(space.MakeDeadLetters, n.copyBytes.Load()):
 		return maintenance.Tight
 	}
 	return maintenance.Ample

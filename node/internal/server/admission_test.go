@@ -94,13 +94,13 @@ func TestBallast(t *testing.T) {
 		t.Fatal(err)
 	}
 	info, err := os.Stat(filepath.Join(dir, ballastFile))
-	if err != nil || info.Size() <= reserve/hardReserveDivisor { // a start needs room above the hard reserve
+	if err != nil || info.Size() <= reserve/4 { // a start needs room above the hard reserve
 		t.Fatalf("the ballast: %v, %v", info, err)
 	}
 	for _, x := range []struct {
 		free      int64
 		low, full bool
-	}{{reserve - 1, true, false}, {reserve/hardReserveDivisor - 1, true, true}, {reserve, false, false}} {
+	}{{reserve - 1, true, false}, {reserve/4 - 1, true, true}, {reserve, false, false}} {
 		free = x.free
 		d.poll()
 		if d.belowReserve.Load() != x.low || d.full() != x.full || d.headroom() != x.free-reserve || (d.problem() == "") == x.low {
@@ -110,6 +110,7 @@ func TestBallast(t *testing.T) {
 	if d.checkSnapshotSpace(1) == nil {
 		t.Error("there is room for a snapshot in the reserve")
 	}
+	free = 16 << 20
 	removeBallastIfFull(dir, reserve, measure, d.logger)
 	if _, err := os.Stat(filepath.Join(dir, ballastFile)); err != nil {
 		t.Errorf("it was given up with room left: %v", err)

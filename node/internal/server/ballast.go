@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 
 	"github.com/waystation/waystation/internal/atomicfile"
+	"github.com/waystation/waystation/storage/space"
 )
 
 // ballastFile reserves disk space for emergencies. On a completely full disk the stores cannot be
@@ -14,18 +15,11 @@ import (
 // node and let it free more.
 const ballastFile = "BALLAST"
 
-// ballastBytes is the hard reserve and half as much again. A start writes a few MiB, and the node must stay above the hard
-// reserve afterwards, or it could not commit the settlements that free space.
-func ballastBytes(reserve int64) int64 { return reserve / hardReserveDivisor * 3 / 2 }
-
-// The ballast is created only while ballastFreeFactor times the reserve is free.
-const ballastFreeFactor = 3
-
 // ensureBallast creates the ballast file if it is missing and plenty of space is free.
-func (d *diskMonitor) ensureBallast(free int64) error {
-	size := ballastBytes(d.reserve)
+func (d *diskMonitor) ensureBallast() error {
+	size := space.Floor(space.KeepBallast, d.reserve)
 	path := filepath.Join(d.dir, ballastFile)
-	if size == 0 || free < ballastFreeFactor*d.reserve || d.quotaReached.Load() {
+	if d.reserve == 0 || d.room(space.MakeBallast) < 0 || d.quotaReached.Load() {
 		return nil
 	}
 	if info, err := os.Stat(path); err == nil && info.Size() == size {
@@ -41,7 +35,7 @@ func (d *diskMonitor) ensureBallast(free int64) error {
 // removeBallastIfFull removes the ballast file if the disk is too full to start on.
 func removeBallastIfFull(dir string, reserve int64, measure func(string) (int64, bool), logger *slog.Logger) {
 	free, known := measure(dir)
-	if !known || free >= ballastBytes(reserve) {
+	if !known || free >= space.Floor(space.KeepBallast, reserve) {
 		return
 	}
 	if err := os.Remove(filepath.Join(dir, ballastFile)); err == nil {

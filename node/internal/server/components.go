@@ -39,14 +39,13 @@ func (n *node) startEngine(b *member.Membership, in *instance) (err error) {
 	c.Log, c.State, c.Clock, c.Fatal = n.stores.log, n.stores.state, n.clock.NowMs, in.fail
 	c.OnLeaderChange, c.HoldAtStart = n.member.NotifyLeaderChanged, true
 	c.ReadOnFollowers = func(g storage.RaftGroupID) bool { return g == meta.MetaGroup }
-	c.CheckSpace, c.DiskFull, c.FreeBytes = n.disk.checkSnapshotSpace, n.disk.full, n.disk.knownHeadroom
-	c.ScrubBytes = n.disk.scrubAllowance
+	c.CheckSpace, c.Room = n.disk.checkSnapshotSpace, n.disk.room
 	c.IsUrgent = func(g storage.RaftGroupID) bool { return g == meta.MetaGroup }
-	c.SpareBytes, c.OnTimedCheck = n.disk.spillAllowance, n.reclaimInBackground
+	c.OnTimedCheck = n.reclaimInBackground
 	c.Transport, c.Logger, c.Registerer = n.member.Transport(), n.logger, in.registry
 	// Below this level, the node must be able to return to a version that does not know detached entries.
 	c.MayDetach = func() bool { return n.meta.View().Cluster.FeatureLevel >= feature.DetachedEntries }
-	c.Zone, c.ReplicaDiskFull, c.ReserveForSnapshot = n.member.ZoneOfReplica, n.member.ReplicaDiskFull, n.disk.reserveForSnapshot
+	c.Zone, c.ReplicaDiskFull = n.member.ZoneOfReplica, n.member.ReplicaDiskFull
 	c.PartitionNumber = func(g storage.RaftGroupID) int { return n.meta.View().Cluster.PartitionNumber(g) }
 	in.resources.configureEngine(&c, int(b.Partitions)+int(n.meta.View().Cluster.Splits)+1)
 	in.hooks.configureEngine(&c)

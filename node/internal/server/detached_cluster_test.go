@@ -84,7 +84,7 @@ func TestFullNodeFreesItsDiskOnceTheOthersHaveWorkedOffTheBacklog(t *testing.T) 
 				b := nodes[0].newBacklog("bulk", 8)
 				nodes[0].fill(backlogBytes, b)
 				advance(collectorPasses)
-				size.Store(nodes[2].folder().bytesIn("log") - idleLogBytes + reserve/hardReserveDivisor/2)
+				size.Store(nodes[2].folder().bytesIn("log") - idleLogBytes + reserve/4/2)
 				full.Store(nodes[2])
 				advanceUntil(t, "a full disk", func() bool { return nodes[2].disk.full() && len(nodes[2].led()) == 0 })
 				advance(5 * time.Second)
@@ -99,7 +99,7 @@ func TestFullNodeFreesItsDiskOnceTheOthersHaveWorkedOffTheBacklog(t *testing.T) 
 				in.cfg.Limits.DiskReserve = reserve
 				in.hooks.DiskFree = func() int64 {
 					if f := full.Load(); f != nil && f.cfg.Name == in.cfg.Name {
-						return max(size.Load()-f.folder().bytesIn("log"), reserve/hardReserveDivisor/2)
+						return max(size.Load()-f.folder().bytesIn("log"), reserve/4/2)
 					}
 					return 1 << 40
 				}

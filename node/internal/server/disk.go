@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
-	"math"
 	"sync/atomic"
 	"time"
 
@@ -15,6 +14,7 @@ import (
 	"github.com/waystation/waystation/internal/host/volume"
 	"github.com/waystation/waystation/internal/metric"
 	"github.com/waystation/waystation/node/internal/member"
+	"github.com/waystation/waystation/storage/space"
 )
 
 // Free space is measured once a second, and more often once a fast writer could reach the
@@ -25,18 +25,13 @@ const (
 	scarceHeadroomBytes    = 4 << 30
 )
 
-// The hard reserve is the reserve divided by hardReserveDivisor. Below it, the node acknowledges no
-// entries and leads no raft group.
-const hardReserveDivisor = 4
-
 // diskMonitor tracks the free space on the data folder's file system. Heartbeats carry it to the
-// other nodes: a partition accepts packets while a majority of its voters is above the reserve.
-// Settlements and deletions free space, so they may use the reserve. maintenanceRoom limits the rest.
+// other nodes. Package space says what may be written.
 type diskMonitor struct {
 	dir              string
 	reserve          int64 // bytes
 	measure          func(dir string) (free int64, known bool)
-	free             atomic.Int64 // bytes; -1: unknown
+	free             atomic.Int64 // bytes, or space.Unknown
 	size             atomic.Int64 // the size of the file system in bytes, or 0 if unknown
 	belowReserve     atomic.Bool
 	belowHardReserve atomic.Bool
@@ -83,13 +78,13 @@ func (d *diskMonitor) pollInterval() time.Duration {
 func (d *diskMonitor) poll() {
 	free, known := d.measure(d.dir)
 	if !known {
-		d.free.Store(-1)
+		d.free.Store(space.Unknown)
 		return
 	}
 	d.free.Store(free)
 	size, _ := volume.DiskSize(d.dir)
 	d.size.Store(size)
-	low, hard := free < d.reserve, free < d.reserve/hardReserveDivisor
+	low, hard := d.room(space.Publish) < 0, d.room(space.Commit) < 0
 	if wasLow, wasHard := d.belowReserve.Swap(low), d.belowHardReserve.Swap(hard); low != wasLow || hard != wasHard {
 		log := d.logger.Info
 		if low {
@@ -98,21 +93,21 @@ func (d *diskMonitor) poll() {
 		log("disk space", slog.Int64("free_bytes", free), slog.Int64("reserve_bytes", d.reserve), slog.Int64("free_inodes", volume.FreeInodes(d.dir)),
 			slog.Bool("publishing_stopped", low), slog.Bool("acknowledging_stopped", hard), d.event(free))
 	}
-	if err := d.ensureBallast(free); err != nil {
+	if err := d.ensureBallast(); err != nil {
 		d.logger.Warn("cannot create the ballast file: the disk may fill up completely", slog.Any("error", err))
 	}
 }
 
 // event describes the state that the disk has just entered.
 func (d *diskMonitor) event(free int64) slog.Attr {
-	space := fmt.Sprintf("%d MiB are free in %s, and --disk-reserve is %d MiB", free/mib, d.dir, d.reserve/mib)
+	text := fmt.Sprintf("%d MiB are free in %s, and --disk-reserve is %d MiB", free/mib, d.dir, d.reserve/mib)
 	switch {
 	case d.belowHardReserve.Load():
-		return event.DiskFull.Because(space + ": the node acknowledges nothing and hands its leaderships over; free disk space")
+		return event.DiskFull.Because(text + ": the node acknowledges nothing and hands its leaderships over; free disk space")
 	case d.belowReserve.Load():
-		return event.DiskLow.Because(space + ": packets are refused unless a majority of voters has space, and expiry may wait; free disk space")
+		return event.DiskLow.Because(text + ": packets are refused unless a majority of voters has space, and expiry may wait; free disk space")
 	}
-	return event.DiskOK.Because(space)
+	return event.DiskOK.Because(text)
 }
 
 // capacity returns the size of the file system and the reserve, in bytes.
@@ -130,37 +125,27 @@ func (d *diskMonitor) reportedHeadroom() int64 {
 
 // headroom returns the bytes that may be written before the reserve is reached. It is negative
 // below the reserve.
-func (d *diskMonitor) headroom() int64 {
-	if free := d.free.Load(); free >= 0 {
-		return free - d.reserve
-	}
-	return 1<<63 - 1
-}
+func (d *diskMonitor) headroom() int64 { return d.room(space.Publish) }
 
 // knownHeadroom returns headroom, and whether the free space can be measured.
 func (d *diskMonitor) knownHeadroom() (bytes int64, known bool) {
 	return d.headroom(), d.free.Load() >= 0
 }
 
-// spillAllowance returns how many bytes a spill may copy in order to free the log. It is a quarter
-// of the space above the hard reserve, because tables are written twice before the log can be
-// truncated. Below the hard reserve the allowance is small but never 0, because a single waiting
-// packet may block all truncation.
-func (d *diskMonitor) spillAllowance() int64 {
-	free, known := d.measure(d.dir)
-	if !known {
-		return math.MaxInt64
+// room returns how many bytes op may write. It uses the last measurement, except for the operations that write much within the reserve.
+func (d *diskMonitor) room(op space.Op) int64 {
+	if op == space.SpillRest || op == space.Erase {
+		return d.roomNow(op)
 	}
-	return max(free-d.reserve/hardReserveDivisor, free/4) / 4
+	return space.Room(op, d.free.Load(), d.reserve)
 }
 
-// scrubAllowance returns how many bytes an erase may write now. It leaves a third of the reserve, as purges do.
-func (d *diskMonitor) scrubAllowance() int64 {
-	free, known := d.measure(d.dir)
-	if !known {
-		return math.MaxInt64
+// roomNow is like room, but always measures.
+func (d *diskMonitor) roomNow(op space.Op) int64 {
+	if free, known := d.measure(d.dir); known {
+		return space.Room(op, free, d.reserve)
 	}
-	return max(free-d.reserve/3, 0)
+	return space.Unlimited
 }
 
 // full reports whether free space is below the hard reserve.
@@ -169,23 +154,19 @@ func (d *diskMonitor) full() bool { return d.belowHardReserve.Load() }
 // checkSnapshotSpace returns an error if writing that many more bytes of a snapshot would use the
 // reserve.
 func (d *diskMonitor) checkSnapshotSpace(bytes int64) error {
-	free, known := d.measure(d.dir)
-	if known && free-bytes < d.reserve {
-		return fmt.Errorf("no room for a snapshot: %d bytes are free, %d of them are the reserve", free, d.reserve)
+	if room := d.roomNow(space.Copy); room < bytes {
+		return fmt.Errorf("no room for a snapshot: %d bytes are free, %d of them are the reserve", room+d.reserve, d.reserve)
 	}
 	return nil
 }
 
 // checkSplitSpace returns an error if copying that many more bytes of a partition would use the reserve.
 func (d *diskMonitor) checkSplitSpace(bytes int64) error {
-	if free, known := d.measure(d.dir); known && free-bytes < d.reserve {
-		return fmt.Errorf("the copy needs %d MiB more, but only %d MiB are free above --disk-reserve: free disk space", bytes/mib+1, max(free-d.reserve, 0)/mib)
+	if room := d.roomNow(space.Copy); room < bytes {
+		return fmt.Errorf("the copy needs %d MiB more, but only %d MiB are free above --disk-reserve: free disk space", bytes/mib+1, max(room, 0)/mib)
 	}
 	return nil
 }
-
-// reserveForSnapshot returns how much of the reserve a snapshot may use, because it may let the node free its old files.
-func (d *diskMonitor) reserveForSnapshot() int64 { return max(d.free.Load()/2, 0) }
 
 // problem describes a lack of space for the node's state, or returns "".
 func (d *diskMonitor) problem() string {

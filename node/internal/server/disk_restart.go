@@ -13,14 +13,13 @@ import (
 	"github.com/waystation/waystation/internal/host/volume"
 	"github.com/waystation/waystation/node/config"
 	"github.com/waystation/waystation/storage"
+	"github.com/waystation/waystation/storage/space"
 )
 
 // A write that fails for lack of space stops the node, because its stores may then differ between
 // memory and disk. The data folder stays valid, so the program restarts itself once space is free.
 
 const (
-	// minRestartBytes must be free before a restart, however small the reserve is.
-	minRestartBytes   = 16 * mib
 	spacePollInterval = time.Second
 	// spaceLogInterval is how often a node logs that it is waiting for space.
 	spaceLogInterval = time.Minute
@@ -62,7 +61,7 @@ func AwaitDiskSpace(ctx context.Context, err error, cfg *config.Config, logger *
 // awaitFreeBytes waits until dir has enough space for a start, counting the ballast file as free.
 // It returns false if ctx ends first.
 func awaitFreeBytes(ctx context.Context, dir string, reserve int64, measure func(string) (int64, bool), logger *slog.Logger) bool {
-	need := max(reserve/hardReserveDivisor, minRestartBytes)
+	need := space.Floor(space.Restart, reserve)
 	for lastLogged := time.Now(); cadence.Sleep(ctx, spacePollInterval); {
 		free, known := measure(dir)
 		if info, err := os.Stat(filepath.Join(dir, ballastFile)); err == nil {

@@ -19,6 +19,7 @@ import (
 	"github.com/waystation/waystation/internal/testkit"
 	"github.com/waystation/waystation/node/config"
 	"github.com/waystation/waystation/node/internal/member"
+	"github.com/waystation/waystation/storage/space"
 )
 
 // testDisk has a reserve of 4,000 bytes. Negative free space cannot be measured.
@@ -50,13 +51,13 @@ func TestDiskThresholds(t *testing.T) {
 		d.poll()
 		left, known := d.knownHeadroom()
 		testkit.Equal(t, fmt.Sprint(x.free, " free"),
-			[]any{d.reportedHeadroom(), d.spillAllowance(), d.problem(), left, known, d.pollInterval() == time.Second, d.checkSnapshotSpace(0) == nil, d.checkSnapshotSpace(1) == nil},
+			[]any{d.reportedHeadroom(), d.room(space.SpillRest), d.problem(), left, known, d.pollInterval() == time.Second, d.checkSnapshotSpace(0) == nil, d.checkSnapshotSpace(1) == nil},
 			[]any{x.told, x.spare, x.trouble, x.free - 4000, true, x.free >= 4<<30+4000, x.free >= 4000, x.free > 4000})
 	}
 	free.Store(-1)
 	d.poll()
 	_, known := d.knownHeadroom()
-	testkit.Equal(t, "not measured", []any{d.reportedHeadroom(), d.spillAllowance(), d.problem(), known, d.pollInterval(), d.checkSnapshotSpace(1)}, []any{int64(math.MaxInt64), int64(math.MaxInt64), "", false, time.Second, nil})
+	testkit.Equal(t, "not measured", []any{d.reportedHeadroom(), d.room(space.SpillRest), d.problem(), known, d.pollInterval(), d.checkSnapshotSpace(1)}, []any{int64(math.MaxInt64), int64(math.MaxInt64), "", false, time.Second, nil})
 }
 
 func TestRoomIsMadeOnceASecondWhileLow(t *testing.T) {
@@ -79,8 +80,14 @@ func TestBallastThresholds(t *testing.T) {
 	var free atomic.Int64
 	d := testDisk(t, &free)
 	path := filepath.Join(d.dir, ballastFile)
-	size := func() int { data, _ := os.ReadFile(path); return len(data) }
-	for _, x := range [][2]int{{11999, 0}, {12000, 1500}, {-1, 1500}, {1500, 1500}, {1499, 0}, {12000, 1500}} {
+	size := func() int {
+		if info, err := os.Stat(path); err == nil {
+			return int(info.Size())
+		}
+		return 0
+	}
+	d.reserve = 48 * mib
+	for _, x := range [][2]int{{144*mib - 1, 0}, {144 * mib, 18 * mib}, {-1, 18 * mib}, {18 * mib, 18 * mib}, {18*mib - 1, 0}, {144 * mib, 18 * mib}} {
 		free.Store(int64(x[0]))
 		removeBallastIfFull(d.dir, d.reserve, d.measure, noLog())
 		d.poll()
@@ -88,7 +95,7 @@ func TestBallastThresholds(t *testing.T) {
 	}
 	d.reserve = 2000
 	d.poll()
-	testkit.Equal(t, "ballast of another reserve", size(), 750)
+	testkit.Equal(t, "ballast of a small reserve, which must still allow a restart", size(), 16*mib)
 	var log strings.Builder
 	d.logger = textLog(&log)
 	testkit.Equal(t, "dropped", d.removeBallastForQuota(errInjected), true)
@@ -159,9 +166,9 @@ func TestRoomIsAwaited(t *testing.T) {
 		begin := time.Now()
 		measure := func(string) (int64, bool) {
 			if time.Since(begin) < time.Hour {
-				return reserve/hardReserveDivisor - 1, true
+				return reserve/4 - 1, true
 			}
-			return reserve / hardReserveDivisor, true
+			return reserve / 4, true
 		}
 		if !awaitFreeBytes(t.Context(), dir, reserve, measure, logger) || time.Since(begin) < time.Hour {
 			t.Errorf("started after %v, without room", time.Since(begin))
@@ -172,7 +179,7 @@ func TestRoomIsAwaited(t *testing.T) {
 		if awaitFreeBytes(ctx, dir, reserve, none, logger) {
 			t.Error("started without room, after it was told to end")
 		}
-		if err := os.WriteFile(filepath.Join(dir, ballastFile), make([]byte, reserve/hardReserveDivisor), 0o600); err != nil {
+		if err := os.WriteFile(filepath.Join(dir, ballastFile), make([]byte, reserve/4), 0o600); err != nil {
 			t.Fatal(err)
 		}
 		if !awaitFreeBytes(t.Context(), dir, reserve, none, logger) {

@@ -18,6 +18,7 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 	"github.com/waystation/waystation/node/internal/admin/overview"
 	"github.com/waystation/waystation/node/internal/server/usage"
+	"github.com/waystation/waystation/storage/space"
 )
 
 // A node evaluates some of the alerts in deploy/prometheus/alerts.yaml itself. These thresholds are the same as in that file.
@@ -63,16 +64,16 @@ func (n *node) machineFindings() (list []*waystationv1.Finding) {
 	if lines, last := n.logOutput.Dropped(); time.Since(last) < 10*time.Minute {
 		add(overview.LogDropped, "", "the node has dropped %d lines, because nothing reads its standard error, or that is too slow", lines)
 	}
-	if free, reserve := n.disk.free.Load(), n.disk.reserve; free >= 0 && free < 2*reserve {
+	if free, reserve := n.disk.free.Load(), n.disk.reserve; space.Room(space.RunUnwarned, free, reserve) < 0 {
 		kind := overview.DiskFilling
-		if free < reserve {
+		if free < space.Floor(space.Publish, reserve) {
 			kind = overview.DiskFull
 		}
 		waits := ""
-		if free < reserve*3/4 {
+		if free < space.Floor(space.MakeDeadLetters, reserve) {
 			waits = ". With so little space, expiry waits, and so do the repositories whose next packet has expired. Purge such a group before you discard its dead letters: see docs/operate/disk.md"
 		}
-		if free < reserve/3 {
+		if free < space.Floor(space.Purge, reserve) {
 			waits += ". Purges, seeks and erases wait too: stop the senders, and delete the file BALLAST in the data folder. If that is not enough, enlarge the disk"
 		}
 		add(kind, shell.InNamespace("group list", namespace.Flag(n.largestNamespace())), "%d MiB are free. A partition refuses packets when most of its nodes have less free space than their --disk-reserve. This node's reserve is %d MiB%s", free/mib, reserve/mib, waits)

@@ -10,6 +10,7 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/internal/cadence"
 	"github.com/waystation/waystation/storage"
+	"github.com/waystation/waystation/storage/space"
 )
 
 const (
@@ -155,8 +156,7 @@ func (r *spillReclaimer) reclaim(ctx context.Context, diskFull bool) error {
 			candidates = append(candidates, s)
 		}
 	}
-	free := r.free()
-	copyFits := free == -1 || needed <= free/2
+	copyFits := needed <= space.Room(space.CompactState, r.free(), 0)
 	for i := 0; i < len(candidates) && (copyFits || diskFull); i++ {
 		if err := r.reclaimSpill(ctx, &candidates[i], diskFull, copyFits); err != nil {
 			return err

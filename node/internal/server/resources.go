@@ -13,6 +13,7 @@ import (
 	"github.com/waystation/waystation/node/internal/access/edge"
 	"github.com/waystation/waystation/storage"
 	"github.com/waystation/waystation/storage/raftlog"
+	"github.com/waystation/waystation/storage/space"
 )
 
 const (
@@ -99,7 +100,7 @@ func (p resourcePlan) maxActors(l *config.Limits) int {
 
 // configureLog keeps the log's files small enough for an erase to copy one within the disk's reserve.
 func (p resourcePlan) configureLog(c *raftlog.LogConfig, l *config.Limits) {
-	c.SegmentBytes = min(p.share(16, 16*mib, 64*mib), max(int64(l.DiskReserve)/4, 16*mib))
+	c.SegmentBytes = min(p.share(16, 16*mib, 64*mib), space.LogFileBytes(int64(l.DiskReserve)))
 }
 
 func (p resourcePlan) configureState(c *storage.StateConfig) {

@@ -39,8 +39,6 @@ const (
 	flushInterval = time.Second
 	// watchBytes limits the memory for the keys that have changed since the last round.
 	watchBytes = 64 << 20
-	// smallCopyBytes is how much Finish may copy into the disk reserve.
-	smallCopyBytes = 64 << 20
 )
 
 // errOutdated means that the prepared children cannot be brought up to date.

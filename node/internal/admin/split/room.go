@@ -4,6 +4,7 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/cluster"
 	"github.com/waystation/waystation/storage"
+	"github.com/waystation/waystation/storage/space"
 )
 
 // Room is the disk space in bytes that the split of one partition needs.
@@ -50,10 +51,9 @@ func (r *round) checkRest() error {
 	return r.checkRoom(total - copied + stepBytes)
 }
 
-// checkRoom returns an error unless that many further bytes fit on the disk. After the seal, a small copy may use the reserve: the
-// partition serves nobody until it is copied.
+// checkRoom returns an error unless that many further bytes fit on the disk.
 func (r *round) checkRoom(bytes int64) error {
-	if !r.background && bytes <= smallCopyBytes {
+	if !r.background && bytes <= space.SplitRestBytes {
 		return nil
 	}
 	err := r.cfg.CheckSpace(bytes)
