@@ -1,6 +1,7 @@
 package actors
 
 import (
+	"cmp"
 	"fmt"
 	"time"
 
@@ -18,23 +19,24 @@ const (
 // cachedMessage is the refusal message for one repository with a full backlog.
 type cachedMessage struct {
 	message string
+	stored  uint64 // the packets in the backlog
 	until   time.Duration
 }
 
 // backlogRefusal refuses packets of a repository whose backlog is full. The message names the
 // slowest group, because that may be a misspelt group without workers. Only the partition loop
 // calls it.
-func (p *Partition) backlogRefusal(repo []byte, now, wait time.Duration) *refuse.Refusal {
-	r := refusedBacklogFull.WithRetryAfter(wait)
+func (p *Partition) backlogRefusal(repo []byte, now time.Duration, drain *backlogDrain, refused int) *refuse.Refusal {
 	known, ok := p.loop.backlogMessages[string(repo)]
 	if !ok || now >= known.until {
-		known = cachedMessage{message: r.Message, until: now + backlogMessageTTL}
+		known = cachedMessage{message: refusedBacklogFull.Message, until: now + backlogMessageTTL}
 		var slowest string
 		err := p.View(func(m *repository.View) error {
 			group, err := m.SlowestGroup(repo)
 			known.message = backlogMessage(namespace.Plain(repo), namespace.Plain(group), backlogLimits(m, namespace.Of(repo)))
-			slowest = namespace.Plain(group)
-			return err
+			info, _, repoErr := m.Repo(repo)
+			slowest, known.stored = namespace.Plain(group), info.Backlog
+			return cmp.Or(err, repoErr)
 		})
 		if err != nil {
 			p.relay.logger.Error("the slowest group of a full backlog could not be read", "partition", p.id, "error", err)
@@ -43,8 +45,9 @@ func (p *Partition) backlogRefusal(repo []byte, now, wait time.Duration) *refuse
 			p.loop.backlogMessages = make(map[string]cachedMessage)
 		}
 		p.loop.backlogMessages[string(repo)] = known
-		p.relay.noteFull(repo, slowest, r.Reason)
+		p.relay.noteFull(repo, slowest, refusedBacklogFull.Reason)
 	}
+	r := refusedBacklogFull.WithRetryAfter(drain.retryAfter(now, refused, known.stored))
 	r.Message = known.message
 	return r
 }
@@ -93,12 +96,15 @@ const (
 	minDrainSample = 50 * time.Millisecond
 )
 
-// retryAfter estimates how long it takes until n refused packets fit.
-func (x *backlogDrain) retryAfter(now time.Duration, n int) time.Duration {
-	passed := now - x.fullAt
+// retryAfter estimates how long it takes until n refused packets fit, or until half of the stored packets have left.
+// The senders must return before the backlog is empty: otherwise the workers idle, and that time counts as slow draining.
+func (x *backlogDrain) retryAfter(now time.Duration, n int, stored uint64) time.Duration {
+	passed, size := now-x.fullAt, float64(max(stored, 1))
 	switch {
 	case x.fullAt == 0:
 		x.fullAt, x.accepted = now, 0
+	case float64(x.accepted) >= size: // it may have been empty for any part of that time, so assume that it drains fast
+		x.fullAt, x.accepted, x.rate = now, 0, size/minBacklogRetry.Seconds()
 	case passed >= minDrainSample:
 		rate := float64(x.accepted) / passed.Seconds()
 		if x.rate > 0 {
@@ -109,6 +115,6 @@ func (x *backlogDrain) retryAfter(now time.Duration, n int) time.Duration {
 	if x.rate == 0 {
 		return defaultBacklogRetry
 	}
-	wait := float64(n) / x.rate // seconds; would overflow a Duration at a very low rate
+	wait := min(float64(n), size/2) / x.rate // seconds; would overflow a Duration at a very low rate
 	return time.Duration(min(max(wait, minBacklogRetry.Seconds()), maxBacklogRetry.Seconds()) * float64(time.Second))
 }

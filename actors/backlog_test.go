@@ -17,7 +17,7 @@ func TestRoomFollowsTheDrain(t *testing.T) {
 		t.Helper()
 		at += passed
 		x.accepted += accepted
-		if got := x.retryAfter(at, refused); got != want {
+		if got := x.retryAfter(at, refused, 1_000_000); got != want {
 			t.Errorf("%v later, %d accepted, %d refused: wait %v, want %v", passed, accepted, refused, got, want)
 		}
 	}
@@ -30,13 +30,43 @@ func TestRoomFollowsTheDrain(t *testing.T) {
 	full(time.Second, 0, 1_000_000_000, 30*time.Second)
 }
 
+// A delay that outlasts the backlog must not count as slow draining, or it confirms itself.
+func TestSendersDoNotWaitBesideAnEmptyRepository(t *testing.T) {
+	for name, x := range map[string]struct {
+		sent  int
+		pause time.Duration // between the first refusal and the next send
+	}{
+		"many more packets than fit": {sent: 100},
+		"a few more than fit":        {sent: 8},
+		"after the sender's pause":   {sent: 5, pause: 20 * time.Second},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withRelay(t, nil, func(t *testing.T, h *relayHarness) {
+				h.configure(func(c *repository.Config) { c.BacklogPackets = 4 })
+				for round := range 4 {
+					raws := make([][]byte, x.sent)
+					for i := range raws {
+						raws[i] = actorstest.PlainPacket("r", "x")
+					}
+					wait := h.publish(raws...)[x.sent-1].refusal.RetryAfter
+					if round > 0 && wait != 100*time.Millisecond {
+						t.Errorf("round %d: wait %v, although the worker has emptied the repository at once", round, wait)
+					}
+					h.leaseAndSettle(repository.Settle{Through: repository.Seq(4 * (round + 1))})
+					actorstest.Pass(max(wait, x.pause))
+				}
+			})
+		})
+	}
+}
+
 func TestBacklogMessageNamesTheSlowestGroupOfNow(t *testing.T) {
 	withRelay(t, nil, func(t *testing.T, h *relayHarness) {
 		p := h.partition("r")
 		testkit.Equal(t, "group without packets", p.MostBackloggedGroup(), "")
 		p.loop.backlogMessages = map[string]cachedMessage{"r": {message: "long ago", until: time.Second}}
 		h.publish(actorstest.PlainPacket("r", "x"))
-		testkit.Equal(t, "message", p.backlogRefusal([]byte("r"), time.Minute, 1).Message,
+		testkit.Equal(t, "message", p.backlogRefusal([]byte("r"), time.Minute, &backlogDrain{}, 1).Message,
 			`r: the repository's backlog is full (the cluster has --backlog-packets 1000000, --backlog-bytes 1073741824): it waits for group "g", which has the most unsettled packets. `+
 				"Send again when the group's workers have caught up; if the group has no workers, delete it")
 	})

@@ -109,7 +109,7 @@ func (p *Partition) answerPackets(e *entry, failure intake.Failure, decided []re
 				if backlog == nil {
 					g.repo.backlogDrain.accepted += accepted
 					accepted = 0
-					backlog = p.backlogRefusal(g.repo.name, now, g.repo.backlogDrain.retryAfter(now, g.to-at))
+					backlog = p.backlogRefusal(g.repo.name, now, &g.repo.backlogDrain, g.to-at)
 				}
 				res.Refusal = backlog
 			}

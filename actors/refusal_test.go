@@ -89,7 +89,7 @@ func TestOverloadNamesRepositoryAndFlag(t *testing.T) {
 func TestBacklogMessagesAreBounded(t *testing.T) {
 	p := newPartition(&Relay{cfg: testConfig()}, 0)
 	for i := range 1025 {
-		_ = p.backlogRefusal(fmt.Append(nil, i), 1, 1)
+		_ = p.backlogRefusal(fmt.Append(nil, i), 1, &backlogDrain{}, 1)
 	}
 	testkit.Equal(t, "memory is bounded", len(p.loop.backlogMessages) <= 1024, true)
 }
