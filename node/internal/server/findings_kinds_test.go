@@ -29,7 +29,7 @@ func TestEachProblemHasItsFinding(t *testing.T) {
 			testkit.NoError(c.t, os.Mkdir(dir, 0o700))
 			testkit.NoError(c.t, os.WriteFile(filepath.Join(dir, "p0.packets-3.jsonl"), nil, 0o600))
 		}, 0},
-		{"namespace_full small", "used up the namespace's disk limit", func(c team) {
+		{"namespace_full small", "In the last minute, new packets were refused: waiting packets", func(c team) {
 			c.do("POST /v1/namespaces", `{"name":"small","disk_bytes":"64KiB"}`, nil)
 			team{fixture: c.fixture, ns: "small"}.do("POST /v1/groups", `{"name":"g","time_to_live":"0s"}`, nil)
 			q := request{route: "POST /v1/repos/r/packets", body: strings.Repeat("x", 15<<10), header: http.Header{"Waystation-Namespace": {"small"}, "Waystation-Deliver-After": {"1h"}}}

@@ -252,6 +252,7 @@ func TestFindingsOfAGroupThatIsHeldBehindOrFull(t *testing.T) {
 		testkit.Equal(t, "a third packet", f.post("/v1/repos/slow/packets", "x").Code, http.StatusTooManyRequests)
 		c.awaitFindings("backlog_full default g slow", "long_lease default g slow")
 		c.do("DELETE /v1/groups/g", "", nil)
+		wantParts(t, c.awaitFindings("backlog_full default g slow").Findings[0].Reason, "In the last minute, new packets were refused", `group "g" was behind`)
 		advance(time.Minute)
 		c.awaitFindings()
 

@@ -1,7 +1,6 @@
 package overview
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -12,6 +11,7 @@ import (
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	"github.com/waystation/waystation/internal/protocol/partition"
 	"github.com/waystation/waystation/internal/protocol/wire"
+	"github.com/waystation/waystation/internal/shell"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
@@ -139,13 +139,17 @@ func (o *Overview) localFindings() []*waystationv1.Finding {
 			list = append(list, f)
 		}
 	}
+	const refusedLately = "in the last minute, new packets were refused: " // they may be accepted again by now
 	for _, x := range o.cfg.Relay.FullRepositories() {
 		if x.Reason == refuse.ReasonNamespaceDisk {
-			add(NewFinding(namespaceFull, "new packets are refused, because waiting packets and dead letters have used up the namespace's disk limit", "group list"), x.Repo, "")
+			add(NewFinding(namespaceFull, refusedLately+"waiting packets and dead letters had used up the namespace's disk limit", "group list"), x.Repo, "")
 			continue
 		}
-		s := diagnosis.Of(&diagnosis.Facts{BacklogAtLimit: true, Slowest: x.Group})
-		add(NewFinding(backlogFull, s.Text, cmp.Or(s.Remedy, "group list")), x.Repo, x.Group)
+		cause, command := "the backlog was full of packets that no group takes. They are stored until their retention ends", "group list"
+		if x.Group != "" {
+			cause, command = fmt.Sprintf("the backlog was full, and group %q was behind", x.Group), "workers --group "+shell.Quote(x.Group)
+		}
+		add(NewFinding(backlogFull, refusedLately+cause, command), x.Repo, x.Group)
 	}
 	stopped := o.cfg.Relay.ParkedRepositories()
 	slices.Sort(stopped)
