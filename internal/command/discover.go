@@ -28,6 +28,9 @@ func FindNodes(ctx context.Context, s Streams, addr string) ([]string, error) {
 		c.Cluster = nearby.NewCluster("", func(text string) { WarnOfCluster(s, text) })
 	}
 	found, err := probeNodes(ctx, addr)
+	if CredentialsOf(ctx).AwaitReplacement(ctx, err) { // an HTTP port checks the token already
+		found, err = probeNodes(ctx, addr)
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -110,7 +110,7 @@ func (c *Credentials) checkToken(ctx context.Context, token string, nodes []stri
 		return n.InvokeWithCode(ctx, waystationv1.Waystation_ListNamespaces_FullMethodName, &waystationv1.ListNamespacesRequest{Limit: 1}, &waystationv1.ListNamespacesResponse{}, nil)
 	}
 	code, err := try()
-	if code == codes.Unauthenticated && c.AwaitReplacement(ctx) {
+	if c.AwaitReplacement(ctx, err) {
 		code, err = try()
 	}
 	if code == codes.Unauthenticated {

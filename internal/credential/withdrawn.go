@@ -21,28 +21,30 @@ func WithdrawnToken(ctx context.Context) string {
 	return token
 }
 
-// AwaitReplacement fetches a token again if a node has refused the current token for its signing key. It reports whether the
-// new token is different. It blocks during the fetch.
-func (c *Config) AwaitReplacement(ctx context.Context) bool {
+// AwaitReplacement fetches a token again if the error, which may be nil, refuses the current token for its signing key. It reports
+// whether the new token is different. It blocks during the fetch.
+func (c *Config) AwaitReplacement(ctx context.Context, refusal error) bool {
 	s := c.tokens
-	if s == nil {
+	if s == nil || !isWithdrawal(refusal) {
 		return false
 	}
 	s.mu.Lock()
-	withdrawn := s.withdrawn
-	if withdrawn != "" {
-		s.token, s.nextFrom = "", time.Time{}
-	}
+	withdrawn := s.token
+	s.withdrawn, s.token, s.nextFrom = withdrawn, "", time.Time{}
 	s.mu.Unlock()
 	token, err := s.get(ctx)
-	return withdrawn != "" && err == nil && token != withdrawn
+	return err == nil && token != withdrawn
+}
+
+func isWithdrawal(err error) bool {
+	return err != nil && strings.Contains(err.Error(), apikey.WithdrawnKey)
 }
 
 // refusalWatcher implements stats.Handler, which sees the end of streams as well as of single calls.
 type refusalWatcher struct{ *tokenSource }
 
 func (w refusalWatcher) HandleRPC(_ context.Context, event stats.RPCStats) {
-	if end, ok := event.(*stats.End); ok && end.Error != nil && strings.Contains(end.Error.Error(), apikey.WithdrawnKey) {
+	if end, ok := event.(*stats.End); ok && isWithdrawal(end.Error) {
 		w.mu.Lock()
 		defer w.mu.Unlock()
 		w.withdrawn = w.token

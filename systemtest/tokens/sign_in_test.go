@@ -228,7 +228,7 @@ func TestLoginIsRenewedIfItsSigningKeyIsWithdrawn(t *testing.T) {
 	t.Parallel()
 	x := newCompany(t, time.Hour)
 	x.issuer.SetPerson(claims{"iat": time.Now().Add(-time.Minute).Unix(), "groups": "viewers"}, time.Hour)
-	has(t, x.login(""), "exit 0")
+	has(t, x.login(" --addr "+x.admin.GRPC+","+x.admin.HTTP[0]), "exit 0")
 	saved := func() string { return strings.Fields(x.run("login --print"))[0] }
 	withdraw := func() string {
 		token := saved()
@@ -242,6 +242,8 @@ func TestLoginIsRenewedIfItsSigningKeyIsWithdrawn(t *testing.T) {
 		}
 		return token
 	}
+	withdraw()
+	has(t, x.run("group list", "WAYSTATION_ADDR="+x.admin.HTTP[0]), "exit 0")
 	withdraw()
 	has(t, x.run("send --repo r"), "exit 0")
 
