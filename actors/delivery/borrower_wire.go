@@ -52,13 +52,6 @@ func decodeAnswer(out *peerv1.BorrowResponse, err error) (*fair.ShareAnswer, err
 	return x, nil
 }
 
-func poolOf(q *peerv1.BorrowRequest) repository.Pool {
-	if q.GetSharedLimit() != 0 {
-		return repository.Pool{Shared: q.GetSharedLimit()}
-	}
-	return repository.Pool{Group: repository.GroupID(q.GetGroup())}
-}
-
 func encodeRequest(q *fair.ShareRequest, now time.Duration) *peerv1.BorrowRequest {
 	x := *q
 	var tenants [][]byte
@@ -105,11 +98,14 @@ func decodeReport(r *peerv1.BorrowerReport, now time.Duration) *fair.Report {
 
 func decodeRequest(q *peerv1.BorrowRequest, now time.Duration) (x fair.ShareRequest, err error) {
 	x = fair.ShareRequest{
-		Group: repository.GroupID(q.GetGroup()), Pool: poolOf(q),
+		Group: repository.GroupID(q.GetGroup()), Pool: repository.Pool{Shared: q.GetSharedLimit()},
 		Used: amountOf(q.GetUsed()), Need: amountOf(q.GetNeed()), Want: amountOf(q.GetWant()), Cap: amountOf(q.GetCap()),
 		Ticket: q.GetTicket(), Queued: q.GetQueued(), Lacks: repository.Resource(q.GetLacks()), Last: q.GetLast(),
 		Priority: repository.PriorityNormal, More: q.GetMore(), Packets: q.GetPackets(), Report: decodeReport(q.GetReport(), now),
 		Overdrawn: q.GetOverdrawn() || q.GetPriority() == 0, // older nodes send no priority and never confirm Overdrawn, but obey their cap
+	}
+	if x.Pool.Shared == 0 {
+		x.Pool.Group = x.Group
 	}
 	if p := q.GetPriority(); p > 0 && p <= repository.Priorities {
 		x.Priority = repository.Priority(p - 1)

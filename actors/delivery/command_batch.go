@@ -96,7 +96,8 @@ func (cb *commandBatch) submit() {
 	}
 	for i, op := range cb.grants {
 		if cb.grants[i] = nil; op.grant.Tenant != "" {
-			op.submitToRound()
+			op.grant.Owner = op
+			op.w.g.schedule(func() { op.grant.Submit(cb.service.now()) })
 		} else {
 			op.w.leader.partition.Grant(&op.cmd, op.onDone)
 		}

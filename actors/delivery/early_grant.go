@@ -103,7 +103,7 @@ func (pl *partitionLeader) grantEarly(cb *commandBatch, w *readyWindow, arrivals
 		}
 		s, requester, n, leaseMs := w.g.reserveForEarlyGrant(arrivals[i].Packets)
 		if s == nil {
-			w.g.endPick(p.Drop)
+			w.g.schedule(p.Drop)
 			return
 		}
 		s.addCountedGrant(cb, p, requester, grantSize{n, n}, leaseMs, n > 1)

@@ -25,11 +25,15 @@ func (g *consumerGroup) lock() { g.schedulerMu.Lock() }
 // unlock releases the scheduler's lock, and carries out the scheduler's effects.
 func (g *consumerGroup) unlock() { g.unlockAndWake(g.wake) }
 
-// flush carries out the effects of changes that were made under another lock too.
-func (g *consumerGroup) flush() {
+// schedule calls f between lock and unlock.
+func (g *consumerGroup) schedule(f func()) {
 	g.lock()
-	g.unlock()
+	defer g.unlock()
+	f()
 }
+
+// flush carries out the effects of changes that were made under another lock too.
+func (g *consumerGroup) flush() { g.schedule(func() {}) }
 
 func (g *consumerGroup) unlockAndWake(wake func(newLanes int)) {
 	borrowers, decided := make([]*borrower, 0, 4), []*readyWindow(nil)

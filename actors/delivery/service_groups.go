@@ -211,7 +211,7 @@ func (d *Service) ForgetGroup(id repository.GroupID, recreated bool) {
 	} else {
 		g.endSessions(refusedDeleted)
 	}
-	g.recheckTenants() // ends its waiting claims
+	g.schedule(g.scheduler.RecheckTenants) // ends its waiting claims
 	d.workers.removeGroup(id)
 	d.deleteSeries(g.cfg.Load().Name)
 }

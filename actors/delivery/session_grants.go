@@ -94,28 +94,29 @@ func (s *session) grantPicked(cb *commandBatch, picks []fair.Pick, requester *Co
 	cb.readPreviews(w, picks, nowMs)
 	next, limited := 0, w.isLimited()
 	for ; next < len(picks) && credit > 0; next++ {
-		p, x := picks[next], &cb.previews[next]
+		grant, x := fair.Grant{Pick: picks[next]}, &cb.previews[next]
+		checked := limited || x.Restrained != ""
+		if checked && x.IsReady(nowMs) {
+			grant.Read(s.g.cfg.Load(), x, nowMs)
+		}
 		if !x.IsReady(nowMs) {
-			s.g.endPick(func() { p.Skip(x, nowMs) })
+			s.g.schedule(func() { grant.Skip(x, nowMs) })
 			continue
 		}
-		if s.reroute(p, x) { // the lane is for other workers
+		if s.reroute(grant.Pick, x) { // the lane is for other workers
 			continue
 		}
 		n := size.Credit(x.Waiting, credit, len(picks)-next-1+laterPicks+max(int(s.readyLanes()), 0))
-		if !limited && x.Restrained == "" {
-			s.addGrant(cb, p, requester, grantSize{n, size.Packets(n)}, leaseMs, x.MixedPriorities)
-		} else if n = s.grantLimited(cb, p, x, requester, n, len(picks)-next-1, leaseMs); x.Err != nil {
-			s.g.endPick(func() { p.Skip(x, nowMs) })
-			continue
-		} else if n == 0 {
+		if !checked {
+			s.addGrant(cb, grant.Pick, requester, grantSize{n, size.Packets(n)}, leaseMs, x.MixedPriorities)
+		} else if n = s.grantLimited(cb, &grant, requester, n, len(picks)-next-1, leaseMs, x.MixedPriorities); n == 0 {
 			break
 		}
 		credit -= n
 		cb.averagePackets += n - cb.averagePackets>>4
 	}
 	for _, p := range slices.Backward(picks[next:]) { // backwards, because each goes to the front of the window
-		s.g.endPick(p.PutBack)
+		s.g.schedule(p.PutBack)
 	}
 	return credit
 }
@@ -134,13 +135,6 @@ func (cb *commandBatch) readPreviews(w *readyWindow, picks []fair.Pick, nowMs in
 	for i := 0; err != nil && i < len(picks); i++ {
 		cb.previews[i].Err = err
 	}
-}
-
-// endPick calls one of the methods that end a fair.Pick.
-func (g *consumerGroup) endPick(end func()) {
-	g.lock()
-	defer g.unlock()
-	end()
 }
 
 // continueLane requests the next grant of a lane whose lease ends with a settlement in cb, so that
@@ -167,9 +161,7 @@ func (s *session) continueLane(cb *commandBatch, l *openLease) {
 	}
 	w, p, ok := s.g.windows.Load(l.leader.id), fair.Pick{}, false
 	if w != nil {
-		s.g.lock()
-		p, ok = w.Continue(l.repo)
-		s.g.unlock()
+		s.g.schedule(func() { p, ok = w.Continue(l.repo) })
 	}
 	if !ok {
 		s.unreserve(requester, n)
@@ -246,7 +238,7 @@ func (op *grantOp) done(res *repository.GrantResult, err error) {
 	}
 	if g := op.w.g; op.grows == nil {
 		now := g.service.now()
-		g.endPick(func() { op.grant.End(res, op.cmd.Cost, now) })
+		g.schedule(func() { op.grant.End(res, op.cmd.Cost, now) })
 	}
 	op.s.post(op)
 }

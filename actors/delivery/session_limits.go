@@ -15,54 +15,38 @@ func (w *readyWindow) isLimited() bool {
 	return w.g.cfg.Load().HasLimits() || b != nil && b.inForce.Load()
 }
 
-// grantLimited adds a grant of up to n packets within the limits of the group and the tenant, and returns their number. later is the
-// number of the partition's later picks. If it returns 0, either x has an error, or the lane waits for share.
-func (s *session) grantLimited(cb *commandBatch, p fair.Pick, x *fair.Preview, requester *Connection, n, later int, leaseMs uint32) (admitted int) {
-	grant := fair.Grant{Pick: p}
-	if grant.Read(s.g.cfg.Load(), x, s.g.service.cfg.NowMs()); x.Err == nil {
-		x.Err = windowOf(p.Window).admit(func(st *fair.State, now fair.Time) { admitted = grant.Admit(st, n, later, now) })
+// grantLimited adds a grant of up to n packets within the group's limits, and returns their number. later is as in fair.Grant.Admit.
+func (s *session) grantLimited(cb *commandBatch, grant *fair.Grant, requester *Connection, n, later int, leaseMs uint32, inTurn bool) (admitted int) {
+	w := windowOf(grant.Window)
+	if w.borrower.Load() == nil {
+		w.leader.borrowerFor(s.g.id)
 	}
-	if admitted > 0 {
-		s.addAdmittedGrant(cb, &grant, requester, admitted, leaseMs, x.MixedPriorities)
+	_ = w.leader.withState(s.g.id, "", func(st *fair.State, now fair.Time) { // the lane's next preview gets the same error
+		s.g.limiter.setExact(st.Limit[repository.ResourcePackets] > 0 || s.g.cfg.Load().Further != nil)
+		w.leader.hasCharged.CompareAndSwap(false, st.InForce)
+		admitted = grant.Admit(st, n, later, now)
+	})
+	if admitted == 0 { // the caller ends the pick, and thereby carries out the effects
+		return 0
+	}
+	s.addGrant(cb, grant.Pick, requester, grantSize{admitted, admitted}, leaseMs, inTurn)
+	op := cb.grants[len(cb.grants)-1]
+	if op.grant = *grant; grant.Head.Cost > 0 {
+		op.cmd.Cost, op.cmd.CostOf = grant.Head.Cost, grant.Head.Seq
 	}
 	return admitted
 }
 
 // continueLimited grants a session up to n more packets of its lane, within the group's limits. Credit for n packets must be reserved.
 func (s *session) continueLimited(cb *commandBatch, p fair.Pick, requester *Connection, n int, leaseMs uint32, inTurn bool) {
-	grant, admitted := fair.Grant{Pick: p}, 0
-	_ = windowOf(p.Window).admit(func(st *fair.State, now fair.Time) { admitted = grant.AdmitNext(st, n, now) }) // the lane's next grant handles any error
-	if admitted > 0 {
-		s.addAdmittedGrant(cb, &grant, requester, admitted, leaseMs, inTurn)
-	} else {
-		s.g.endPick(p.Drop)
+	admitted := s.grantLimited(cb, &fair.Grant{Pick: p}, requester, n, 0, leaseMs, inTurn)
+	if admitted == 0 {
+		s.g.schedule(p.Drop)
 	}
 	if admitted < n {
 		s.unreserve(requester, n-admitted)
 		s.refundTokens(n - admitted)
 		s.wake()
-	}
-}
-
-// admit calls one of the methods that admit a fair.Grant.
-func (w *readyWindow) admit(admit func(*fair.State, fair.Time)) error {
-	if w.borrower.Load() == nil {
-		w.leader.borrowerFor(w.g.id)
-	}
-	defer w.g.flush()
-	return w.leader.withState(w.g.id, "", func(st *fair.State, now fair.Time) {
-		w.g.limiter.setExact(st.Limit[repository.ResourcePackets] > 0 || w.g.cfg.Load().Further != nil)
-		w.leader.hasCharged.CompareAndSwap(false, st.InForce)
-		admit(st, now)
-	})
-}
-
-// addAdmittedGrant adds a grant to cb, together with its reservation in the group's limits.
-func (s *session) addAdmittedGrant(cb *commandBatch, grant *fair.Grant, requester *Connection, n int, leaseMs uint32, inTurn bool) {
-	s.addGrant(cb, grant.Pick, requester, grantSize{n, n}, leaseMs, inTurn)
-	op := cb.grants[len(cb.grants)-1]
-	if op.grant = *grant; grant.Head.Cost > 0 {
-		op.cmd.Cost, op.cmd.CostOf = grant.Head.Cost, grant.Head.Seq
 	}
 }
 

@@ -25,18 +25,13 @@ func (pl *partitionLeader) copyTenantHold(x *repository.TenantChange) {
 		defer cancel()
 		others := slices.DeleteFunc(slices.Collect(d.layout().Live()), func(id repository.PartitionID) bool { return id == pl.id })
 		parallel.Each(others, func(id repository.PartitionID) (err error) {
+			q := &peerv1.CopyTenantHoldRequest{Partition: uint32(id), Group: uint32(x.Group), Tenant: []byte(x.Tenant), AtMs: x.Hold.AtMs, UntilMs: x.Hold.UntilMs}
 			for again := true; again; again = err != nil && cadence.Sleep(ctx, refuse.RetrySoon) {
-				err = d.sendTenantHold(ctx, id, x)
+				_, err = callLeader(ctx, d, id, peerv1.Peer_CopyTenantHold_FullMethodName, q, d.CopyTenantHold)
 			}
 			return err
 		})
 	})
-}
-
-func (d *Service) sendTenantHold(ctx context.Context, p repository.PartitionID, x *repository.TenantChange) error {
-	q := &peerv1.CopyTenantHoldRequest{Partition: uint32(p), Group: uint32(x.Group), Tenant: []byte(x.Tenant), AtMs: x.Hold.AtMs, UntilMs: x.Hold.UntilMs}
-	_, err := callLeader(ctx, d, p, peerv1.Peer_CopyTenantHold_FullMethodName, q, d.CopyTenantHold)
-	return err
 }
 
 // CopyTenantHold implements peerv1.PeerServer.
@@ -58,12 +53,6 @@ func (d *Service) CopyTenantHold(ctx context.Context, q *peerv1.CopyTenantHoldRe
 // RecheckTenants lets a group's waiting tenants try again at once, because an operator has resumed one or reset its limits.
 func (d *Service) RecheckTenants(id repository.GroupID) {
 	if g := d.knownGroup(id); g != nil {
-		g.recheckTenants()
+		g.schedule(g.scheduler.RecheckTenants)
 	}
-}
-
-func (g *consumerGroup) recheckTenants() {
-	g.lock()
-	defer g.unlock()
-	g.scheduler.RecheckTenants()
 }

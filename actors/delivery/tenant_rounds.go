@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/waystation/waystation/actors/fair"
-	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/internal/cadence"
 	"github.com/waystation/waystation/internal/parallel"
@@ -37,7 +36,9 @@ func (g *consumerGroup) runRounds() {
 		fit, refused := g.scheduler.EndRound(r, d.now())
 		g.unlock()
 		for _, x := range fit {
-			grantOpOf(x).proposeLate()
+			op := grantOpOf(x)
+			op.at = time.Now()
+			op.w.leader.partition.Grant(&op.cmd, op.onDone)
 		}
 		for _, x := range refused {
 			op := grantOpOf(x)
@@ -50,28 +51,6 @@ func (g *consumerGroup) runRounds() {
 func grantOpOf(x *fair.Grant) *grantOp {
 	op, _ := x.Owner.(*grantOp)
 	return op
-}
-
-// submitToRound lets the next round decide whether the grant's tenant has room.
-func (op *grantOp) submitToRound() {
-	g := op.w.g
-	g.lock()
-	defer g.unlock()
-	op.grant.Owner = op
-	op.grant.Submit(g.service.now())
-}
-
-// proposeLate proposes a grant that has waited for a round.
-func (op *grantOp) proposeLate() {
-	pl := op.w.leader
-	pl.mu.Lock()
-	current := pl.term == op.w.term
-	pl.mu.Unlock()
-	if op.at = time.Now(); current {
-		pl.partition.Grant(&op.cmd, op.onDone)
-	} else { // if this node leads again, it has already loaded its leases and would miss this one
-		op.done(nil, refuse.NotLeader)
-	}
 }
 
 // survey gets a round's answers from the leaders of all partitions. It returns the partitions for which each other node has answered.

@@ -140,9 +140,7 @@ func (v *variantRouter) refresh() {
 	}
 	v.route.Store(next)
 	v.mu.Unlock()
-	v.g.lock()
-	v.g.scheduler.Reroute(v.g.service.now())
-	v.g.unlock()
+	v.g.schedule(func() { v.g.scheduler.Reroute(v.g.service.now()) })
 	v.g.wake(wakeAll)
 }
 

@@ -92,9 +92,7 @@ func (s *session) pickLanes(cb *commandBatch, want int) {
 	if s.readyLanes() > 0 {
 		now := s.g.service.now()
 		cb.want.Lanes, cb.want.Variant = want, s.inVariant()
-		s.g.lock()
-		defer s.g.unlock()
-		cb.picked = s.g.scheduler.Pick(cb.want, cb.picked, now)
+		s.g.schedule(func() { cb.picked = s.g.scheduler.Pick(cb.want, cb.picked, now) })
 	}
 }
 

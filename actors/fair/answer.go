@@ -26,7 +26,11 @@ func (s *Scheduler) BeginAnswer(q *peerv1.TenantUseRequest, partitions []uint32,
 		}
 		for _, c := range s.gate.claims[string(tenant)] {
 			if (c.announced || c.isParked()) && (!own || !c.judged) && slices.Contains(partitions, uint32(c.w.partition)) {
-				x.Claims = append(x.Claims, c.encode(now))
+				y := c.at(now)
+				if c.announced {
+					y.Urgency = Announced
+				}
+				x.Claims = append(x.Claims, &peerv1.TenantClaim{Urgency: y.Urgency, Priority: uint32(y.Priority), Cost: y.Cost})
 			}
 		}
 		if i < len(q.GetHeldUntilMs()) && q.GetHeldUntilMs()[i] != 0 {
@@ -37,14 +41,6 @@ func (s *Scheduler) BeginAnswer(q *peerv1.TenantUseRequest, partitions []uint32,
 		s.gate.recheckTenant(string(q.GetChanged()[i]), now)
 	}
 	return a
-}
-
-func (c *claim) encode(now Time) *peerv1.TenantClaim {
-	x := c.at(now)
-	if c.announced {
-		x.Urgency = Announced
-	}
-	return &peerv1.TenantClaim{Urgency: x.Urgency, Priority: uint32(x.Priority), Cost: x.Cost}
 }
 
 // Read adds the tallies of the partitions. An unreadable tally counts as empty: its partition cannot grant either.

@@ -208,8 +208,8 @@ func (b *Borrower) checkWaiting(now Time) func() {
 // tenant is paused or held.
 func (b *Borrower) takeHead(x *borrowerRead, now Time) {
 	switch {
-	case x.head.Seq != 0 && !x.head.overBudget && !x.head.stopped:
-		b.book.SetCost(x.lane.repo, max(x.head.Cost, 1))
+	case x.head.Seq != 0 && !x.head.overBudget && !x.head.stopped: // only a step replaces the waiting lane
+		b.book.waiting.Cost = max(x.head.Cost, 1)
 	case b.chosen:
 		b.book.Pass(x.lane.repo)
 	default:
@@ -284,7 +284,7 @@ func (b *Borrower) Proposed(applied bool, now Time) {
 	c := &b.call
 	if c.unapplied == nil { // it has returned share
 		b.book.GaveBack()
-		if b.mustCall = true; b.book.LoansGoUnused() {
+		if b.mustCall = true; b.book.unused > maxUnusedLoans {
 			b.pausedUntil = now.Mono + repeatDelay
 		}
 	} else if applied {

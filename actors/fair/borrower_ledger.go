@@ -13,7 +13,8 @@ const (
 	// lanes are ready, it keeps the loan for the time keepReady, because those lanes will use it as soon as a worker is free.
 	keepIdle  = time.Second
 	keepReady = 10 * time.Second
-	// maxUnusedLoans is how many loans in a row may pass without a grant before LoansGoUnused reports it.
+	// After more than maxUnusedLoans in a row without a grant, the home is lending what this partition cannot use. That happens while only one
+	// of them has applied new limits. The Borrower then pauses after it has returned a loan, or the home would lend it again at once.
 	maxUnusedLoans = 3
 )
 
@@ -66,7 +67,7 @@ type Claim struct {
 	InTurn bool
 
 	free  bool // true if the lane needs no share; set by ledger.Pass
-	trial bool // set by ledger.WaitForTrial
+	trial bool // the lane has won a trial, so Choose does not replace it
 }
 
 // newLedger returns a ledger for one term. The argument is the current time.
@@ -158,9 +159,6 @@ func (b *ledger) advance(now time.Duration) {
 	}
 }
 
-// HasReserved reports whether a grant is in flight.
-func (b *ledger) HasReserved() bool { return b.reserved != repository.Amount{} }
-
 // Release frees the amount that Reserve has reserved for a grant.
 func (b *ledger) Release(charge repository.Amount) {
 	for r, n := range charge {
@@ -171,13 +169,6 @@ func (b *ledger) Release(charge repository.Amount) {
 // Queued reports whether the lending partition has answered that the waiting lane must wait longer, and which limit is exhausted.
 func (b *ledger) Queued() (lacks repository.Resource, ok bool) {
 	return b.lacks, b.queued && b.waiting.Repo != ""
-}
-
-// SetCost updates the waiting lane's cost, which can change when the lane's first packet is replaced. The lane keeps its ticket.
-func (b *ledger) SetCost(repo string, cost uint32) {
-	if b.waiting.Repo == repo {
-		b.waiting.Cost = cost
-	}
 }
 
 // Withdraw makes a lane stop waiting, and frees any amount set aside for it. Call it when the lane has no packet to grant.
@@ -272,10 +263,6 @@ func (b *ledger) GiveBack(a *repository.Allowance, ready bool, now time.Duration
 func outlastsGroup(a *repository.Allowance, r int) bool {
 	return a.OnePerLease && repository.Resource(r).IsShared() && repository.Resource(r).HasPeriod()
 }
-
-// LoansGoUnused reports whether the home keeps lending what this partition cannot use. That happens while only one of them has
-// applied new limits. The caller must then pause after it has returned a loan, or the home would lend it again at once.
-func (b *ledger) LoansGoUnused() bool { return b.unused > maxUnusedLoans }
 
 // GaveBack records that the command requested by GiveBack has ended.
 func (b *ledger) GaveBack() { b.returning = repository.Amount{} }

@@ -11,16 +11,13 @@ type Fronts struct {
 	// Repos holds, for each priority, the first ready lane or "". Lanes is the total number of ready lanes.
 	Repos [repository.Priorities]string
 	Lanes int
-	// Tenants holds, for each priority, the first ready lanes of up to ListedTenants tenants.
-	Tenants [repository.Priorities][]TenantFront
+	// Tenants holds, for each priority, the first ready lanes of up to ListedTenants tenants. A promoted lane has no tenant.
+	Tenants [repository.Priorities][]ReadyLane
 	// Named is the Tenant of a new ShareAnswer, or "".
 	Named string
 	// Split is true if the lanes are divided between the ordinary workers and those of a variant, such as a canary.
 	Split bool
 }
-
-// TenantFront is a tenant's first ready lane. A promoted lane has no tenant.
-type TenantFront struct{ Tenant, Repo string }
 
 // Choose selects the lane that goes first when the group's limits allow a grant: the first lane of the priority whose turn it is, or of
 // the tenant that the home has named. It reports whether the choice has changed. If so, the caller must set the new lane's cost.

@@ -1,6 +1,7 @@
 package fair
 
 import (
+	"maps"
 	"slices"
 	"time"
 
@@ -22,6 +23,56 @@ type Lease struct {
 	Since    time.Duration
 }
 
+// unseenLanes stands for the unknown number of lanes that are only in the ready index.
+const unseenLanes = 1 << 20
+
+// Backlog estimates some of a window's lanes. Repo is the first of them, and is empty if the lanes are not known by name.
+type Backlog struct {
+	Tenant, Repo string
+	Priority     repository.Priority
+	Lanes        int
+	Parked       bool
+}
+
+// Backlogs returns, for each priority, the backlogs of the next ListedTenants tenants, and one without a tenant for all
+// other ready lanes. It includes the parked tenants if there are at most ListedTenants of them.
+func (w *ReadyWindow) Backlogs(accept func(repo string) bool) (list []Backlog) {
+	for r := range repository.Priority(repository.Priorities) {
+		q := &w.queues[r]
+		rest := q.ready
+		for _, x := range w.TenantFronts(r, accept) {
+			if t := q.tenants[x.Tenant]; t != nil {
+				list, rest = append(list, t.backlog()), rest-t.lanes
+			} else {
+				list, rest = append(list, Backlog{Repo: x.Repo, Priority: r, Lanes: 1}), rest-1
+			}
+		}
+		if q.overflow {
+			rest += unseenLanes
+		}
+		if rest > 0 {
+			list = append(list, Backlog{Priority: r, Lanes: rest})
+		}
+		if len(w.parked) > ListedTenants {
+			continue
+		}
+		for _, tenant := range slices.Sorted(maps.Keys(w.parked)) {
+			if t := q.tenants[tenant]; t != nil && t.front != nil {
+				list = append(list, t.backlog())
+			}
+		}
+	}
+	return list
+}
+
+func (t *tenantQueue) backlog() Backlog {
+	x := Backlog{Tenant: t.name, Repo: t.front.Repo, Priority: t.front.Priority, Lanes: t.lanes, Parked: t.parked}
+	if t.firstMs != 0 || t.refillMs != 0 {
+		x.Lanes += unseenLanes
+	}
+	return x
+}
+
 // sharesWindows reports whether the group divides a rate limit or a budget among its tenants, or shares a limit with other groups.
 func sharesWindows(c *repository.GroupConfig) bool {
 	return c.Shared != nil || c.FairBy != "" && (c.Counts(repository.ResourcePackets) || c.Counts(repository.ResourceCost))
@@ -36,7 +87,7 @@ func (b *Borrower) addReport(q *ShareRequest, step *Step, st *State, workers Wor
 		for _, x := range read.work {
 			b.reporter.Add(x.Tenant, x.Work, now.Mono)
 		}
-		if q.Report, b.reportedAt = b.reporter.Report(st.Used, b.book.HasReserved(), now.Mono), now.Mono; q.Report != sent.Report {
+		if q.Report, b.reportedAt = b.reporter.Report(st.Used, b.book.reserved != repository.Amount{}, now.Mono), now.Mono; q.Report != sent.Report {
 			b.changedAt = now.Mono
 		}
 	case *q == *sent && now.Mono < b.reportedAt+reportEvery:
@@ -51,14 +102,17 @@ func (b *Borrower) addReport(q *ShareRequest, step *Step, st *State, workers Wor
 	q.Last = last && (!q.Report.HasWaiting() || !workers.Stable && !workers.Variant)
 }
 
-// readWork returns the read of the group's ready lanes and leases in this partition. A paused group has none. The lanes of a tenant that has
-// used up its own rate or budget are left out.
+// readWork returns the read of the group's ready lanes and leases in this partition. A paused group has none. The lanes of a tenant are left
+// out if it waits for its own rate or budget for longer than placeKept in all.
 func (b *Borrower) readWork(workers Workers, now Time) func() {
 	w, read := b.window, &borrowerRead{}
 	if b.reading = read; w == nil || w.s.cfg.Paused {
 		return func() {}
 	}
-	exhausted := func(x Backlog) bool { return x.Parked && w.s.gate.isExhausted(x.Tenant, w, now) }
+	exhausted := func(x Backlog) bool {
+		c := w.s.gate.waitingClaim(x.Tenant, w)
+		return x.Parked && c != nil && c.verdict.Lacks != repository.ResourceSlots && max(now.Mono, c.judgedAt+c.verdict.Wait)-c.since > placeKept
+	}
 	backlogs := slices.DeleteFunc(w.Backlogs(w.s.hasWorkerFor(workers)), exhausted)
 	return func() {
 		leases := b.replica.Leases(b.group)

@@ -9,7 +9,7 @@
 //  3. Promotion. A lane that an operator has promoted goes first (pick.go).
 //  4. Priority. High, normal and low share the lanes as 16 : 4 : 1 (priority_scheduler.go).
 //  5. Tenant. Within a priority the tenants take turns by weight and cost (tenant_clock.go), and a tenant's lanes go in the order
-//     of their arrival (lane_queue.go). Without tenants, the partitions get equal parts (plan.go).
+//     of their arrival (lane_queue.go). Without tenants, the partitions get equal parts.
 //  6. The group's limits and hold. A grant must fit into the share that its partition has borrowed. Otherwise its lane waits, no
 //     other lane of the partition passes it, and it goes first once the loan has come (borrower*.go).
 //  7. Loans. One partition lends each limit. It serves the requests by priority, then by the turns of groups and tenants, then in

@@ -1,6 +1,7 @@
 package fair
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"time"
@@ -24,6 +25,67 @@ type gate struct {
 	unanswered   bool                     // the last round decided nothing for that reason
 }
 
+// claim asks for room in a tenant's limits: for a grant, or for a partition in which the tenant is parked (a "waiting claim").
+type claim struct {
+	tenant    string
+	w         *Window
+	since     time.Duration // when the partition began to wait
+	passedAt  time.Duration // for a grant, its time from refusalTimes, or 0
+	priority  repository.Priority
+	promoted  bool
+	cost      uint64
+	grant     *Grant // nil for a waiting claim
+	announced bool   // other nodes must count the grant
+	judged    bool   // the current round decides it
+
+	// These fields are for a waiting claim.
+	check    lease.Deadline[*claim]
+	verdict  TenantVerdict
+	judgedAt time.Duration
+	outdated bool // something has changed since the last round began
+	unknown  bool // a partition did not answer in the last round
+	// An unparked claim only remembers `since`. Others do not count it, because its lane may wait long for a worker or
+	// for the group's limits.
+	unparked bool
+}
+
+// at returns the claim for JudgeClaims.
+func (c *claim) at(now Time) TenantClaim {
+	since := min(c.since, cmp.Or(c.passedAt, c.since))
+	x := TenantClaim{Urgency: UrgencyAfter(max(now.Mono-since, 0), c.priority), Priority: c.priority, Cost: c.cost}
+	if c.promoted {
+		x.Urgency = Promoted
+	}
+	return x
+}
+
+// isParked reports whether the claim stands for a parked tenant.
+func (c *claim) isParked() bool { return c.grant == nil && !c.unparked && !c.w.closed }
+
+func (c *claim) lacksBudget() bool {
+	return c.isParked() && c.verdict.Lacks.Kind() == repository.ResourceCost
+}
+
+// refusalTimes has, for each tenant, the time since which each of its queues has been refused. A queue's next grant counts as that old.
+// Otherwise the lower priorities in a partition would always lose against the lane that is picked first. A tenant's times are
+// deleted with its last claim.
+type refusalTimes map[string]map[refusedQueue]time.Duration
+
+// refusedQueue names a tenant's lanes of one priority in one partition.
+type refusedQueue struct {
+	w        *Window
+	priority repository.Priority
+}
+
+// record notes that a grant was refused.
+func (r refusalTimes) record(c *claim, now time.Duration) {
+	if r[c.tenant] == nil {
+		r[c.tenant] = map[refusedQueue]time.Duration{}
+	}
+	times, queue := r[c.tenant], refusedQueue{c.w, c.priority}
+	times[queue], c.passedAt = min(cmp.Or(times[queue], now), cmp.Or(c.passedAt, now)), 0
+}
+
 const (
 	// A claim that might fit at any moment is checked after 1/32 of the time for which it has waited, within these bounds.
 	minClaimPoll, maxClaimPoll = 10 * time.Millisecond, 160 * time.Millisecond
@@ -38,18 +100,16 @@ func (g *Grant) Submit(now Time) {
 	c := &claim{tenant: g.Tenant, w: g.Window, grant: g, since: now.Mono, priority: g.Lane.Priority, promoted: g.Lane.IsPromoted(), cost: g.Head.charge()}
 	g.claim, t.fresh, t.due = c, append(t.fresh, c), true
 	t.add(c)
-	t.passed.take(c)
-}
-
-// add adds a claim. It inherits the urgency of its partition's unparked claim.
-func (t *gate) add(c *claim) {
-	old := t.waitingClaim(c.tenant, c.w)
-	c.check.Value, t.claims[c.tenant] = c, append(t.claims[c.tenant], c)
-	if old != nil && old.unparked {
+	if old := t.waitingClaim(c.tenant, c.w); old != nil && old.unparked { // the grant inherits its urgency
 		c.since = old.since
 		t.remove(old)
 	}
+	queue := refusedQueue{c.w, c.priority}
+	c.passedAt = t.passed[c.tenant][queue]
+	delete(t.passed[c.tenant], queue)
 }
+
+func (t *gate) add(c *claim) { c.check.Value, t.claims[c.tenant] = c, append(t.claims[c.tenant], c) }
 
 func (t *gate) remove(c *claim) {
 	t.checks.Remove(&c.check)
@@ -145,10 +205,4 @@ func (t *gate) unpark(c *claim, now Time) {
 	c.unparked, c.verdict, c.unknown, c.outdated = true, TenantVerdict{Fits: true}, false, false
 	t.checks.Set(&c.check, now.Mono+maxClaimSleep)
 	c.w.unpark(c.tenant)
-}
-
-// isExhausted reports whether a parked tenant waits for longer than placeKept in all, and not merely for one of its leases to end.
-func (t *gate) isExhausted(tenant string, w *Window, now Time) bool {
-	c := t.waitingClaim(tenant, w)
-	return c != nil && c.verdict.Lacks != repository.ResourceSlots && max(now.Mono, c.judgedAt+c.verdict.Wait)-c.since > placeKept
 }

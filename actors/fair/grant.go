@@ -49,43 +49,32 @@ func hasLimits(cfg *repository.GroupConfig, tenant string) bool {
 
 // Admit reserves a part of the group's limits, and returns how many of the packets may be granted. If that is 0, the lane waits for
 // share. The caller must then put it back, together with the partition's later picks, whose number it passes.
+//
+// A pick from Continue needs no Read and never waits. After 0 the caller drops it, and the settlement makes the lane ready again.
 func (g *Grant) Admit(st *State, packets, later int, now Time) int {
-	w, l := g.Window, g.Lane
-	if g.Head.overBudget || g.Head.stopped {
+	w, l, b := g.Window, g.Lane, g.Window.borrower
+	switch {
+	case g.Head.overBudget, g.Head.stopped:
 		return 1
+	case b == nil, !st.InForce: // without a borrower the term has ended, so the grant will be refused
+		return packets
+	case g.continues && st.OnePerLease: // other lanes go next
+		return 0
 	}
 	ready, _ := w.Pickable()
 	c := Claim{Repo: l.Repo, Priority: l.Priority, Cost: max(g.Head.Cost, 1), Packets: packets, Lanes: later + ready, InTurn: g.inTurn}
 	if w.HasTenants() {
 		c.Tenant = l.Tenant
 	}
-	if packets = g.reserve(st, c, now); packets == 0 {
-		if w.borrower.book.Wait(c) {
-			w.borrower.waitSince = now.Mono
+	if packets, g.charge = b.book.Reserve(&st.Allowance, c, now.Mono); packets > 0 {
+		g.borrower = b
+	} else if !g.continues {
+		if b.book.Wait(c) {
+			b.waitSince = now.Mono
 		}
 		w.s.priorities.KeepTurn(l.Priority)
 		w.followBorrower(now)
 		w.touch().Step = true
-	}
-	return packets
-}
-
-// AdmitNext is Admit for a pick from Continue, which never waits. If a lease may have only one packet, other lanes go next.
-// After 0 the caller must call Drop: the settlement makes the lane ready again.
-func (g *Grant) AdmitNext(st *State, packets int, now Time) int {
-	if st.InForce && st.OnePerLease {
-		return 0
-	}
-	return g.reserve(st, Claim{Repo: g.Lane.Repo, Cost: 1, Packets: packets}, now)
-}
-
-func (g *Grant) reserve(st *State, c Claim, now Time) (packets int) {
-	b := g.Window.borrower
-	if b == nil || !st.InForce { // without a borrower the term has ended, so the grant will be refused
-		return c.Packets
-	}
-	if packets, g.charge = b.book.Reserve(&st.Allowance, c, now.Mono); packets > 0 {
-		g.borrower = b
 	}
 	return packets
 }

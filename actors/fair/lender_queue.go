@@ -136,14 +136,6 @@ func (l *loanQueue) Plan(now time.Duration, homes ...*Home) (lends []repository.
 	return append(lends, raises...), replies
 }
 
-// NextCheck returns the delay after which Plan may decide differently, even without a new request.
-func (l *loanQueue) NextCheck() time.Duration {
-	if l.holds {
-		return linger
-	}
-	return keepIdle
-}
-
 // account holds the intermediate results of Plan for one partition.
 type account struct {
 	*asker

@@ -52,9 +52,6 @@ func (w *ReadyWindow) highestOf(tenant string) (r repository.Priority) {
 	return r
 }
 
-// Lane returns a repository's lane, or nil if the window lacks it.
-func (w *ReadyWindow) Lane(repo string) *ReadyLane { return w.lanes[repo] }
-
 // followTenant moves a ready lane to its new tenant if its present tenant is parked. It could otherwise wait for hours
 // for a limit that no longer applies to it.
 func (w *ReadyWindow) followTenant(l *ReadyLane) {

@@ -20,9 +20,10 @@ type Want struct {
 
 // Pick is a lane that has been taken from its window.
 type Pick struct {
-	Window   *Window
-	Lane     *ReadyLane
-	usedTurn bool // of its priority
+	Window    *Window
+	Lane      *ReadyLane
+	usedTurn  bool // of its priority
+	continues bool // it is from Continue
 }
 
 // Pick appends the next lanes to dst. It divides them among the priorities, and then among the tenants or the partitions.
@@ -34,23 +35,13 @@ func (s *Scheduler) Pick(want Want, dst []Pick, now Time) []Pick {
 		return s.pickForVariant(want.Lanes, dst, now)
 	}
 	if s.promoted > 0 {
-		if picks := s.earliestTurn(repository.PriorityHigh).take(repository.PriorityHigh, 1, &want, dst, now); len(picks) > len(dst) {
-			return picks
-		}
+		return s.earliestTurn(repository.PriorityHigh, false).take(repository.PriorityHigh, 1, &want, dst, now)
 	}
 	for _, x := range s.splitByPriority(want.Lanes) {
 		if want.OldestFirst || s.cfg.FairBy != "" {
 			dst = s.pickInTurn(x, &want, dst, now)
-			continue
-		}
-		s.counts = s.counts[:0]
-		for _, w := range s.windows {
-			s.counts = append(s.counts, w.counted[x.Priority])
-		}
-		s.nextWindow[x.Priority]++ // a rotation shared by the priorities could skip the same partitions every time
-		s.partitionShares = PlanShares(s.counts, x.Lanes, s.nextWindow[x.Priority], s.partitionShares[:0])
-		for _, share := range s.partitionShares {
-			dst = s.windows[share.Partition].take(x.Priority, share.Lanes, &want, dst, now)
+		} else {
+			dst = s.pickEvenly(x, &want, dst, now)
 		}
 	}
 	return dst
@@ -69,54 +60,55 @@ func (s *Scheduler) splitByPriority(n int) []PriorityShare {
 	return s.priorityShares
 }
 
+// pickEvenly takes equal parts from the partitions that have lanes, and continues where the priority's last pick has ended.
+func (s *Scheduler) pickEvenly(x PriorityShare, want *Want, dst []Pick, now Time) []Pick {
+	r, active := x.Priority, 0
+	for _, w := range s.windows {
+		active += min(w.counted[r], 1)
+	}
+	for left := x.Lanes; left > 0 && s.ready[r] > 0; {
+		s.nextWindow[r] = (s.nextWindow[r] + 1) % len(s.windows)
+		if w := s.windows[s.nextWindow[r]]; w.counted[r] > 0 {
+			n := min(left, w.counted[r], (x.Lanes+active-1)/active)
+			dst, left = w.take(r, n, want, dst, now), left-n
+		}
+	}
+	return dst
+}
+
 // pickInTurn takes each lane from the partition that has the earliest turn.
 func (s *Scheduler) pickInTurn(x PriorityShare, want *Want, dst []Pick, now Time) []Pick {
 	from := len(dst)
 	for n := 0; n < x.Lanes && s.ready[x.Priority] > 0; n++ {
-		w := s.earliestTurn(x.Priority)
-		if want.OldestFirst {
-			w = cmp.Or(s.oldestOfSoleTenant(x.Priority), w)
-		}
-		dst = w.take(x.Priority, 1, want, dst, now)
+		dst = s.earliestTurn(x.Priority, want.OldestFirst).take(x.Priority, 1, want, dst, now)
 	}
 	// The grants of one partition are prepared together. Only the last few picks can lack credit, so their order hardly matters.
 	slices.SortStableFunc(dst[from:], func(a, b Pick) int { return cmp.Compare(a.Window.partition, b.Window.partition) })
 	return dst
 }
 
-// earliestTurn returns the window whose first lane of a priority has the lowest turn, or nil if no lane is ready.
-// Among equal turns, as those of new tenants are, the lane that has waited longest goes first.
-func (s *Scheduler) earliestTurn(r repository.Priority) (earliest *Window) {
-	var best *ReadyLane
-	for _, w := range s.windows {
-		if w.counted[r] == 0 {
-			continue
-		}
-		if l := w.queues[r].first(); best == nil || l.Turn < best.Turn || l.Turn == best.Turn && l.indexMs < best.indexMs {
-			earliest, best = w, l
-		}
-	}
-	return earliest
-}
-
-// oldestOfSoleTenant returns the window whose first lane of a priority has waited longest, if one tenant has all
-// ready lanes. Turns then have no purpose, and would mix that tenant's lanes. Otherwise it returns nil.
-func (s *Scheduler) oldestOfSoleTenant(r repository.Priority) (oldest *Window) {
-	var best *ReadyLane
+// earliestTurn returns the window whose first lane of a priority has the lowest turn. Among equal turns, as those of new tenants are, the
+// lane that has waited longest goes first. With oldestFirst it also does if one tenant has all lanes, which turns would only mix.
+func (s *Scheduler) earliestTurn(r repository.Priority, oldestFirst bool) *Window {
+	var earliest, oldest Pick
 	for _, w := range s.windows {
 		if w.counted[r] == 0 {
 			continue
 		}
 		q := &w.queues[r]
 		l := q.first()
-		if !w.HasTenants() || q.alone > 0 || len(q.tenants) > 1 || best != nil && l.Tenant != best.Tenant {
-			return nil
+		if best := earliest.Lane; best == nil || l.Turn < best.Turn || l.Turn == best.Turn && l.indexMs < best.indexMs {
+			earliest = Pick{Window: w, Lane: l}
 		}
-		if best == nil || l.indexMs < best.indexMs {
-			oldest, best = w, l
+		oldestFirst = oldestFirst && q.alone == 0 && len(q.tenants) == 1 && l.Tenant == cmp.Or(oldest.Lane, l).Tenant
+		if oldest.Lane == nil || l.indexMs < oldest.Lane.indexMs {
+			oldest = Pick{Window: w, Lane: l}
 		}
 	}
-	return oldest
+	if oldestFirst {
+		return oldest.Window
+	}
+	return earliest.Window
 }
 
 // take appends up to n lanes of a priority to dst. The lane that has waited for the group's limits goes first.
@@ -133,7 +125,7 @@ func (w *Window) take(r repository.Priority, n int, want *Want, dst []Pick, now 
 		if !ok {
 			break
 		}
-		if p := (Pick{w, l, true}); !p.Divert() {
+		if p := (Pick{Window: w, Lane: l, usedTurn: true}); !p.Divert() {
 			dst = append(dst, w.picked(l, true))
 		}
 	}
@@ -146,7 +138,7 @@ func (w *Window) picked(l *ReadyLane, usedTurn bool) Pick {
 	if b := w.borrower; b != nil && b.book.served.Repo == l.Repo {
 		b.book.picked = true
 	}
-	return Pick{w, l, usedTurn}
+	return Pick{Window: w, Lane: l, usedTurn: usedTurn}
 }
 
 // Continue picks the lane of a worker that is about to end its lease and wants the next one. Call it only if no other lane is ready.
@@ -156,7 +148,7 @@ func (w *Window) Continue(repo string) (p Pick, ok bool) {
 	}
 	l, ok := w.Claim(repo, repository.PriorityNormal)
 	w.recount()
-	return Pick{Window: w, Lane: l}, ok
+	return Pick{Window: w, Lane: l, continues: true}, ok
 }
 
 // PickAhead picks a lane that is about to become ready, unless another lane is ready.

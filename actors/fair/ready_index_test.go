@@ -266,7 +266,7 @@ func (n *node) grant(t *testing.T, count int) map[string]int {
 		for _, w := range n.windows {
 			w.readPage()
 		}
-		w := slices.MinFunc(n.windows, func(a, b *indexedWindow) int { return cmp.Compare(a.FirstTurn(1), b.FirstTurn(1)) })
+		w := slices.MinFunc(n.windows, func(a, b *indexedWindow) int { return cmp.Compare(firstTurn(a), firstTurn(b)) })
 		var surplus []*ReadyLane
 		for range min(i%4, w.Ready(1)) {
 			l, _ := w.Take(1)
@@ -337,4 +337,11 @@ func TestPromotedLaneGoesFirst(t *testing.T) {
 	if got := takeAll(w.ReadyWindow, repository.PriorityHigh); got != "flood/10flood/2urgent" {
 		t.Errorf("taken: %s", got)
 	}
+}
+
+func firstTurn(w *indexedWindow) float64 {
+	if fronts := w.TenantFronts(repository.PriorityNormal, func(string) bool { return true }); len(fronts) > 0 {
+		return fronts[0].Turn
+	}
+	return 0
 }

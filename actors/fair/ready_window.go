@@ -155,14 +155,6 @@ func (w *ReadyWindow) Take(priority repository.Priority) (*ReadyLane, bool) {
 	return l, l != nil
 }
 
-// FirstTurn returns the Turn of the lane that Take would return, or 0 if there is none. It is negative for a promoted lane.
-func (w *ReadyWindow) FirstTurn(priority repository.Priority) float64 {
-	if l := w.queues[priority].first(); l != nil {
-		return l.Turn
-	}
-	return 0
-}
-
 // First returns the first lane of the given priority that the callback accepts, or "". The lane stays in the window.
 func (w *ReadyWindow) First(priority repository.Priority, accept func(repo string) bool) string {
 	q := &w.queues[priority]
@@ -186,13 +178,13 @@ func (w *ReadyWindow) First(priority repository.Priority, accept func(repo strin
 }
 
 // TenantFronts returns the first lanes of the next ListedTenants tenants of a priority. It omits the lanes that the callback refuses.
-func (w *ReadyWindow) TenantFronts(priority repository.Priority, accept func(repo string) bool) (list []TenantFront) {
+func (w *ReadyWindow) TenantFronts(priority repository.Priority, accept func(repo string) bool) (list []ReadyLane) {
 	for _, p := range w.queues[priority].order.Items() {
 		if len(list) == ListedTenants {
 			break
 		}
 		if p.isReady() && accept(p.lane.Repo) {
-			list = append(list, TenantFront{p.lane.Tenant, p.lane.Repo})
+			list = append(list, *p.lane)
 		}
 	}
 	return list

@@ -246,4 +246,3 @@ func TestWindowTakeFor(t *testing.T) {
 		t.Errorf("took %s of none", l.Repo)
 	}
 }
-

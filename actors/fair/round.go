@@ -52,7 +52,8 @@ type roundTenant struct {
 	heldUntilMs int64 // the end of the hold whose trial is due, or 0
 	use         repository.Use
 	others      []TenantClaim
-	trialVotes
+	holds       uint64 // this field and the next are the highest values of any node; see trial.go
+	ranks       [trialRules]uint64
 }
 
 const (
@@ -127,6 +128,7 @@ func (r *Round) Read() {
 // Ask returns the request for the leaders. One layout serves the whole round, so that each range of hashes counts exactly once.
 func (s *Scheduler) Ask(r *Round, layout partition.Layout, now Time) *peerv1.TenantUseRequest {
 	q := &peerv1.TenantUseRequest{Group: uint32(r.cfg.ID)}
+	r.byName = map[string]*roundTenant{}
 	for id := range layout.Live() {
 		r.Open = append(r.Open, uint32(id))
 	}
@@ -154,9 +156,6 @@ func (s *Scheduler) Ask(r *Round, layout partition.Layout, now Time) *peerv1.Ten
 }
 
 func (r *Round) about(tenant string) *roundTenant {
-	if r.byName == nil {
-		r.byName = map[string]*roundTenant{}
-	}
 	if r.byName[tenant] == nil {
 		r.byName[tenant] = &roundTenant{name: tenant}
 		r.tenants = append(r.tenants, r.byName[tenant])
@@ -184,7 +183,10 @@ func (t *roundTenant) add(x *peerv1.TenantUse) {
 		use.Expiries = append(use.Expiries, repository.Expiry{Resource: repository.Resource(e[0]), InMs: e[1], Amount: e[2]})
 	}
 	t.use.Add(&use)
-	t.trialVotes.add(x)
+	t.holds = max(t.holds, x.GetHolds())
+	for rule, rank := range x.GetTrialRanks()[:min(len(x.GetTrialRanks()), trialRules)] {
+		t.ranks[rule] = max(t.ranks[rule], rank)
+	}
 	for _, c := range x.GetClaims() {
 		t.others = append(t.others, TenantClaim{Urgency: c.GetUrgency(), Priority: repository.Priority(c.GetPriority() % repository.Priorities), Cost: c.GetCost()})
 	}
@@ -220,7 +222,7 @@ func (s *Scheduler) EndRound(r *Round, now Time) (fit, refused []*Grant) {
 		switch c.judged = false; {
 		case c.result.Fits && c.grant == nil:
 			fitting = append(fitting, c.claim)
-		case c.result.Fits:
+		case c.result.Fits && !c.w.closed: // if this node leads again, it has already loaded its leases and would miss this one
 			fit = append(fit, c.grant)
 		case c.grant != nil:
 			refused = append(refused, c.grant)
@@ -236,7 +238,11 @@ func (s *Scheduler) EndRound(r *Round, now Time) (fit, refused []*Grant) {
 		t.unpark(c, now)
 	}
 	for i := range r.probes {
-		t.endProbe(&r.probes[i], r.screen(&r.probes[i], t.unanswered), now)
+		p, v := &r.probes[i], TenantVerdict{}
+		if limits := r.cfg.LimitsOf(p.tenant); !t.unanswered { // only the tenant's use counts, and no claim
+			v = JudgeClaims(&limits, &r.byName[p.tenant].use, []TenantClaim{{Cost: p.head.charge()}}, nil)[0]
+		}
+		t.endProbe(p, v, now)
 	}
 	if len(r.borrowers) > 0 { // a missing partition cannot send a trial
 		s.startGroupTrial(r.borrowers, r.byName[""], now)
@@ -264,13 +270,4 @@ func (s *Scheduler) judge(r *Round, x *roundTenant, now Time) {
 			c.result = TenantVerdict{Lacks: repository.ResourceTrials, Wait: time.Duration(c.restraint.Hold.UntilMs-r.nowMs) * time.Millisecond}
 		}
 	}
-}
-
-// screen judges a probe's packet by its tenant's use, without regard to any claim.
-func (r *Round) screen(p *probe, unanswered bool) TenantVerdict {
-	if unanswered {
-		return TenantVerdict{}
-	}
-	limits := r.cfg.LimitsOf(p.tenant)
-	return JudgeClaims(&limits, &r.byName[p.tenant].use, []TenantClaim{{Cost: p.head.charge()}}, nil)[0]
 }

@@ -50,7 +50,7 @@ type Scheduler struct {
 
 	priorities     PriorityScheduler
 	tenants        TenantClock
-	nextWindow     [repository.Priorities]int // where each priority's next pick starts
+	nextWindow     [repository.Priorities]int // where each priority's last pick has ended
 	nextForVariant int
 	gate           gate
 	trials         trials
@@ -58,9 +58,7 @@ type Scheduler struct {
 	newLanes int // this field and the next are for Flush
 	touched  []*Window
 
-	priorityShares  []PriorityShare // this field and the next two are scratch space of Pick
-	partitionShares []PartitionShare
-	counts          []int
+	priorityShares []PriorityShare // scratch space of Pick
 }
 
 // NewScheduler returns a Scheduler without windows. It keeps cfg. The router may be nil. The seed should differ from node to node.

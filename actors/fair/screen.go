@@ -85,13 +85,10 @@ func (t *gate) endProbe(p *probe, v TenantVerdict, now Time) {
 	} else if p.head.Seq == 0 || v.FitsIn == 0 && !t.unanswered {
 		return
 	}
-	c := &claim{tenant: p.tenant, w: p.w, since: now.Mono, cost: p.head.charge(), verdict: v, judgedAt: now.Mono, unknown: t.unanswered}
-	c.priority, c.promoted = p.w.ParkTenant(p.tenant, p.repo)
-	p.w.recount()
-	if old := t.waitingClaim(c.tenant, c.w); old != nil && !old.unparked {
-		old.promoted = old.promoted || c.promoted
-		return
+	c := &claim{tenant: p.tenant, w: p.w, since: now.Mono, cost: p.head.charge()}
+	if c.priority, c.promoted = p.w.ParkTenant(p.tenant, p.repo); t.waitingClaim(c.tenant, c.w) == nil {
+		t.add(c)
 	}
-	t.add(c)
-	t.checks.Set(&c.check, now.Mono) // the limits may have changed since the verdict
+	t.wait(c, v, now)
+	p.w.recount()
 }

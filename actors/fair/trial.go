@@ -78,19 +78,6 @@ type trialLane struct {
 	rank uint64
 }
 
-// trialVotes has the highest values in the answers of all nodes.
-type trialVotes struct {
-	holds uint64
-	ranks [trialRules]uint64
-}
-
-func (v *trialVotes) add(x *peerv1.TenantUse) {
-	v.holds = max(v.holds, x.GetHolds())
-	for rule, rank := range x.GetTrialRanks()[:min(len(x.GetTrialRanks()), trialRules)] {
-		v.ranks[rule] = max(v.ranks[rule], rank)
-	}
-}
-
 // offer returns the offer for a hold that has ended at untilMs.
 func (t *trials) offer(tenant string, untilMs int64, now Time) *trialOffer {
 	last := t.offers[tenant]
@@ -107,8 +94,8 @@ func (t *trials) offer(tenant string, untilMs int64, now Time) *trialOffer {
 	return x
 }
 
-// winner returns the rank of the lane that the votes have chosen, or 0. It also returns the lane if it is this node's.
-func (x *trialOffer) winner(v *trialVotes) (own trialLane, rank uint64) {
+// winner returns the rank of the lane that the answers have chosen, or 0. It also returns the lane if it is this node's.
+func (x *trialOffer) winner(v *roundTenant) (own trialLane, rank uint64) {
 	rule := trialCycle[v.holds%uint64(len(trialCycle))]
 	if x.best != nil && x.best[rule].rank == v.ranks[rule] {
 		own = x.best[rule]
@@ -120,7 +107,7 @@ func (x *trialOffer) winner(v *trialVotes) (own trialLane, rank uint64) {
 func (s *Scheduler) startGroupTrial(borrowers []*Borrower, group *roundTenant, now Time) {
 	t := &s.trials
 	x := t.offer("", group.heldUntilMs, now)
-	l, rank := x.winner(&group.trialVotes)
+	l, rank := x.winner(group)
 	if rank != 0 && !x.started {
 		x.started, t.winners = true, slices.Insert(t.winners[:min(len(t.winners), rememberedTrials-1)], 0, rank%(1<<tenantHashBits))
 	}
@@ -129,8 +116,8 @@ func (s *Scheduler) startGroupTrial(borrowers []*Borrower, group *roundTenant, n
 			continue
 		}
 		if b.window.touch().Step = true; b.window == l.w {
-			b.book.WaitForTrial(l.Repo)
-			b.chosen = true
+			b.chosen, b.book.waiting = true, Claim{}
+			b.book.Wait(Claim{Repo: l.Repo, Priority: repository.PriorityHigh, Cost: max(b.book.lastCost, 1), Packets: 1, trial: true})
 		} else if rank != 0 {
 			b.pausedUntil = now.Mono + groupHeadStart
 		}
@@ -140,7 +127,7 @@ func (s *Scheduler) startGroupTrial(borrowers []*Borrower, group *roundTenant, n
 // giveHeadStart refuses all claims of a held tenant but the winner's, while that has its head start.
 func (s *Scheduler) giveHeadStart(t *roundTenant, now Time) {
 	x := s.trials.offer(t.name, t.heldUntilMs, now)
-	l, rank := x.winner(&t.trialVotes)
+	l, rank := x.winner(t)
 	if l.w != nil && !x.started { // workers may pick the lane although its tenant is parked
 		x.started = true
 		l.w.promote(l.Repo)
@@ -162,12 +149,6 @@ func (w *Window) promote(repo string) {
 		w.insert(&repository.LaneEvent{Repo: repo, Promoted: true}, false)
 		w.recount()
 	}
-}
-
-// WaitForTrial makes a lane wait for share in place of any other. Choose does not replace it.
-func (b *ledger) WaitForTrial(repo string) {
-	b.waiting = Claim{}
-	b.Wait(Claim{Repo: repo, Priority: repository.PriorityHigh, Cost: max(b.lastCost, 1), Packets: 1, trial: true})
 }
 
 // trialSearch finds this node's best lanes for an Answer.

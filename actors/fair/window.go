@@ -88,7 +88,7 @@ func (w *Window) IsQuiet() bool { return w.Idle() && w.NextMs() == 0 && len(w.va
 // Add takes an event of Apply.
 func (w *Window) Add(e repository.LaneEvent, now Time) {
 	if e.Changed {
-		if l := w.Lane(e.Repo); l != nil && w.IsParked(l.Tenant) {
+		if l := w.lanes[e.Repo]; l != nil && w.IsParked(l.Tenant) {
 			w.s.gate.recheckTenant(l.Tenant, now)
 		}
 		return
@@ -154,7 +154,7 @@ func (w *Window) recount() *Effects {
 	if w.promoted {
 		s.promoted--
 	}
-	if w.promoted = w.counted[repository.PriorityHigh] > 0 && w.FirstTurn(repository.PriorityHigh) < 0; w.promoted {
+	if w.promoted = w.counted[repository.PriorityHigh] > 0 && w.queues[repository.PriorityHigh].first().IsPromoted(); w.promoted {
 		s.promoted++
 	}
 	return w.touch()
