@@ -56,6 +56,7 @@ type leasedLane struct {
 
 	state      []byte // the repository's state after the packets that were done under stateToken
 	stateToken uint64
+	stateUpTo  uint64 // the sequence of the last of those packets
 
 	handled     int           // packets of the newest grant that handlers have finished
 	handlerTime time.Duration // the time that they took
@@ -82,11 +83,14 @@ func (l *leasedLane) canBeReturned() bool {
 	return l.running == nil && len(l.settlements) == 0 && !l.dirty
 }
 
-// contains reports whether the newest grant's delivery with this sequence is queued, running or
-// being settled.
+// contains reports whether the newest grant's delivery with this sequence is queued, running,
+// being settled, or already part of the state.
 func (l *leasedLane) contains(sequence uint64) bool {
 	if sequence > l.highest {
 		return false // this is the usual case, and returning early avoids a search through thousands of packets
+	}
+	if l.stateToken == l.token && sequence <= l.stateUpTo {
+		return true
 	}
 	for _, d := range l.running {
 		if d.Sequence == sequence && d.LeaseToken == l.token {

@@ -132,7 +132,7 @@ func (l *leasedLane) shareState(batch []*Delivery) {
 		return
 	}
 	if !first.stateFollows {
-		l.state, l.stateToken = first.stored, first.LeaseToken
+		l.state, l.stateToken, l.stateUpTo = first.stored, first.LeaseToken, 0
 	}
 	shared := &callState{before: l.state}
 	for _, d := range batch {
@@ -153,9 +153,9 @@ func (l *leasedLane) joinSettlements(batch []*Delivery, list []settlement) []set
 	for i := range list[:len(list)-1] {
 		list[i].withFollowing = true
 	}
-	if last.outcome == outcomeDone && d.state.changed != nil {
+	if last.outcome == outcomeDone {
 		if last.newState = d.state.changed; l.stateToken == d.LeaseToken {
-			l.state = last.newState
+			l.state, l.stateUpTo = d.State(), d.Sequence
 		}
 	}
 	return list

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"os/signal"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -193,7 +194,7 @@ func handleEach(ctx context.Context, batch []*client.Delivery) (each []error, _ 
 func handle(ctx context.Context, d *client.Delivery) error {
 	name, outcome := string(d.Content), make(chan string, 1)
 	outcomes.Store(name, outcome)
-	fmt.Printf("handle %s sequence=%d attempt=%d token=%d\n", name, d.Sequence, d.Attempt, d.LeaseToken)
+	fmt.Printf("handle %s sequence=%d attempt=%d token=%d state=%s checkpoint=%s\n", name, d.Sequence, d.Attempt, d.LeaseToken, d.State(), d.Checkpoint)
 	var how string
 	select {
 	case <-ctx.Done():
@@ -204,7 +205,11 @@ func handle(ctx context.Context, d *client.Delivery) error {
 		how = <-outcome
 	case how = <-outcome:
 	}
-	if how == "done" {
+	steps := strings.Split(how, ",")
+	for _, step := range steps[:len(steps)-1] {
+		act(ctx, d, step)
+	}
+	if how = steps[len(steps)-1]; how == "done" {
 		d.SetResult([]byte("result-of-" + name))
 	}
 	failure := errors.New("scripted")
@@ -213,4 +218,21 @@ func handle(ctx context.Context, d *client.Delivery) error {
 		"dead": client.Dead(failure), "hold": client.HoldGroup(failure, time.Minute),
 		"hold-tenant": client.HoldTenant(failure, time.Minute), "unstarted": client.Unstarted(client.Uncharged(failure)),
 	}[how]
+}
+
+func act(ctx context.Context, d *client.Delivery, step string) {
+	switch step {
+	case "append":
+		d.SetState(slices.Concat(d.State(), d.Content))
+	case "clear":
+		d.SetState(nil)
+	case "send":
+		_ = d.Then(client.Packet{RepoID: "other"}) // the settlement shows whether it has worked
+	case "save":
+		if err := d.SaveCheckpoint(ctx, d.Content); err != nil {
+			fmt.Printf("unsaved %s\n", d.Content)
+		} else {
+			fmt.Printf("saved %s checkpoint=%s\n", d.Content, d.Checkpoint)
+		}
+	}
 }

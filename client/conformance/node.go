@@ -115,6 +115,7 @@ func (n *node) routes() http.Handler {
 	mux.HandleFunc("POST /v1/groups", n.serveCreateGroup)
 	mux.HandleFunc("GET /v1/groups/{group}/settings", n.serveGroup)
 	mux.HandleFunc("POST /v1/groups/{group}/work", n.serveWork)
+	mux.HandleFunc("POST /v1/groups/{group}/checkpoint", n.serveCheckpoint)
 	mux.HandleFunc("POST /v1/repos/{repo}/call", n.serveResult)
 	mux.HandleFunc("GET /v1/repos/{repo}/results/{packet}", n.serveResult)
 	mux.HandleFunc("POST /v1/streams/{id}", n.serveStream)

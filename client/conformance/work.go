@@ -43,8 +43,9 @@ func (c *cluster) openStream(at *node, first *pb.WorkRequest, compresses bool) *
 	s := &workStream{cluster: c, number: len(c.streams) + 1, at: at, lease: time.Minute, out: make(chan message, maxResponses)}
 	c.streams = append(c.streams, s)
 	s.send(&pb.WorkResponse{Ready: true})
-	c.events.add("open stream=%d workers=%d moved=%t node=%d reports_started=%t growing_leases=%t ranges=%t compression=%t", s.number, len(c.workers), moved, at.number,
-		first.GetOpen().GetReportsStarted(), first.GetOpen().GetLargeLeases() && first.GetOpen().GetGrowingLeases(), first.GetOpen().GetRanges(), compresses)
+	c.events.add("open stream=%d workers=%d moved=%t node=%d reports_started=%t growing_leases=%t ranges=%t compression=%t carries_state=%t",
+		s.number, len(c.workers), moved, at.number, first.GetOpen().GetReportsStarted(), first.GetOpen().GetLargeLeases() && first.GetOpen().GetGrowingLeases(),
+		first.GetOpen().GetRanges(), compresses, first.GetOpen().GetCarriesState())
 	c.mu.Unlock()
 	s.receive(first)
 	return s
@@ -94,21 +95,30 @@ func (s *workStream) receive(request *pb.WorkRequest) bool {
 // settle reports an event for each packet of a settlement. A range gets one answer, by the rule for its first packet.
 func (s *workStream) settle(st *pb.Settlement) {
 	c, count := s.cluster, max(st.GetCount(), 1)
+	state := "kept"
+	if st.State != nil {
+		state = string(st.GetState())
+	}
 	var first rule
 	for i := range uint64(count) {
-		name := "unknown"
-		if names, at := c.sequences[st.GetRepoId()], st.GetSequence()+i-1; at < uint64(len(names)) {
-			name = names[at]
-		}
-		r := c.observe("settle %s %s token=%d stream=%d count=%d result=%s error=%s retry_after_ms=%d uncharged=%t hold_group=%t hold_tenant=%t started=%t unstarted=%t",
-			name, st.GetOutcome(), st.GetLeaseToken(), s.number, count, st.GetResult(), st.GetError(), st.GetRetryAfterMs(), st.GetUncharged(), st.GetHoldGroup(),
-			st.GetHoldTenant(), st.GetStarted(), st.Started != nil && !st.GetStarted())
+		r := c.observe("settle %s %s token=%d stream=%d count=%d result=%s error=%s retry_after_ms=%d uncharged=%t hold_group=%t hold_tenant=%t started=%t unstarted=%t "+
+			"state=%s with_following=%t next=%d",
+			c.nameOf(st.GetRepoId(), st.GetSequence()+i), st.GetOutcome(), st.GetLeaseToken(), s.number, count, st.GetResult(), st.GetError(), st.GetRetryAfterMs(),
+			st.GetUncharged(), st.GetHoldGroup(), st.GetHoldTenant(), st.GetStarted(), st.Started != nil && !st.GetStarted(), state, st.GetWithFollowing(), len(st.GetNext()))
 		if i == 0 {
 			first = r
 		}
 	}
 	result := &pb.SettlementResult{RepoId: st.GetRepoId(), Sequence: st.GetSequence(), Count: st.GetCount(), Error: first.refusal}
 	s.answer(first, &pb.WorkResponse{Settlements: []*pb.SettlementResult{result}})
+}
+
+// nameOf returns the name of a stored packet. The caller holds c.mu.
+func (c *cluster) nameOf(repo string, sequence uint64) string {
+	if names := c.sequences[repo]; sequence-1 < uint64(len(names)) {
+		return names[sequence-1]
+	}
+	return "unknown"
 }
 
 func (s *workStream) answer(r rule, response *pb.WorkResponse) {
@@ -158,11 +168,13 @@ func (s *workStream) deliver(args words) {
 			Packet:   &pb.CodePacket{RepoId: repo, Content: []byte(name)},
 			Sequence: uint64(slices.Index(s.cluster.sequences[repo], name)) + 1, Attempt: uint32(args.number("attempt", 1)),
 			LeaseToken: args.number("token", 1), LeaseMs: uint32(s.lease.Milliseconds()), Redelivered: args.value("redelivered") == "true",
-			LeaseExpiresAt: timestamppb.New(expires), AcceptedAt: timestamppb.Now(),
+			LeaseExpiresAt: timestamppb.New(expires), AcceptedAt: timestamppb.Now(), StateFollows: args.value("state") != "",
 		})
 	}
-	if args.value("starts_first") == "true" {
-		response.Deliveries[0].StartsFirst = true
+	first := response.Deliveries[0]
+	first.StartsFirst, first.Checkpoint = args.value("starts_first") == "true", []byte(args.value("checkpoint"))
+	if state := args.value("state"); first.StateFollows && state != "follows" {
+		first.StateFollows, first.State = false, append([]byte{}, strings.TrimPrefix(state, "none")...)
 	}
 	s.sendMessage(message{response, args.value("compression")})
 }

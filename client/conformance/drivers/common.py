@@ -25,7 +25,8 @@ def report_receipt(name, pending):
 
 
 def report_handling(packet):
-    report(f"handle {packet.text} sequence={packet.sequence} attempt={packet.attempt} token={packet.lease_token}")
+    lease = f"sequence={packet.sequence} attempt={packet.attempt} token={packet.lease_token}"
+    report(f"handle {packet.text} {lease} state={packet.state.decode()} checkpoint={packet.checkpoint.decode()}")
 
 
 def report_batch(batch: list[Packet]) -> None:
@@ -71,8 +72,28 @@ def patterns(text: str) -> list[str]:
     return [] if text == "-" else text.split(",")
 
 
-def conclude(packet, how):
+def act(packet: Packet, step: str) -> None:
+    match step:
+        case "append":
+            packet.set_state(packet.state + packet.content)
+        case "clear":
+            packet.set_state(None)
+        case "send":
+            packet.then("", repo="other")
+        case "save":
+            try:
+                packet.save_checkpoint(packet.content)
+            except WaystationError:
+                report(f"unsaved {packet.text}")
+            else:
+                report(f"saved {packet.text} checkpoint={packet.checkpoint.decode()}")
+
+
+def conclude(packet, command):
     """Ends a handler as the command `finish` asks."""
+    *steps, how = command.split(",")
+    for step in steps:
+        act(packet, step)
     if how == "done":
         return f"result-of-{packet.text}"
     if how == "empty":

@@ -19,6 +19,13 @@ const failures = {
   "hold-tenant": new HoldTenant({ afterMs: 60_000 }),
   unstarted: new Retry({ uncharged: true, started: false }),
 };
+const textOf = (bytes) => new TextDecoder().decode(bytes);
+const actions = {
+  append: (packet, name) => packet.setState(textOf(packet.state) + name),
+  clear: (packet) => packet.setState(""),
+  send: (packet) => packet.next("", { repo: "other" }),
+  save: (packet, name) => packet.saveCheckpoint(name).then(() => report(`saved ${name} checkpoint=${textOf(packet.checkpoint)}`), () => report(`unsaved ${name}`)),
+};
 
 function report(event) {
   process.stdout.write(`${event}\n`);
@@ -26,11 +33,15 @@ function report(event) {
 
 async function handle(packet) {
   const name = packet.text;
-  const how = await new Promise((resolve) => {
+  const command = await new Promise((resolve) => {
     outcomes.set(name, resolve);
     packet.signal.addEventListener("abort", () => (name === "stubborn" ? report(`cancelled ${name}`) : resolve("cancelled")));
-    report(`handle ${name} sequence=${packet.sequence} attempt=${packet.attempt} token=${packet.leaseToken}`);
+    const stored = `state=${textOf(packet.state)} checkpoint=${textOf(packet.checkpoint)}`;
+    report(`handle ${name} sequence=${packet.sequence} attempt=${packet.attempt} token=${packet.leaseToken} ${stored}`);
   });
+  const steps = command.split(",");
+  const how = steps.pop();
+  for (const step of steps) await actions[step](packet, name);
   if (how === "done") return `result-of-${name}`;
   if (how === "empty") return undefined;
   if (how === "cancelled") report(`cancelled ${name}`);

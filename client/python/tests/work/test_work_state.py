@@ -24,8 +24,7 @@ def append(packet):
     return before
 
 
-@pytest.mark.parametrize("method", ["work", "work_across"])
-def test_the_state_is_what_the_done_packets_made_of_it(stateful, method):
+def test_the_state_is_what_the_done_packets_made_of_it(stateful):
     def handler(packet):
         before = append(packet)
         if packet.text == "flaky" and packet.attempt == 1:
@@ -37,7 +36,7 @@ def test_the_state_is_what_the_done_packets_made_of_it(stateful, method):
         return before
 
     stateful.send("r", "a", "flaky", "dead", "b", "clear", "c")
-    stateful.start(handler if method == "work" else lambda packets: [handler(p) for p in packets], method)
+    stateful.start(lambda packets: [handler(p) for p in packets], "work_across")
     stateful.discard("r", 3)
     assert [stateful.result("r", n) for n in (1, 2, 4, 5, 6)] == [b"", b"a", b"af", b"afb", b""]
     stateful.send_all([("r", "d"), ("other", "x")])
@@ -64,7 +63,7 @@ def test_a_counter_survives_a_crash_of_the_node(stateful, waystation_node):
     assert len(tokens) < 500  # a lease has many packets
 
 
-@pytest.mark.parametrize("ending", [Retry, Dead, "too large"])
+@pytest.mark.parametrize("ending", [Dead, "too large"])
 @pytest.mark.parametrize("marks", [False, True])
 def test_a_batch_with_a_failure_changes_no_state(stateful, marks, ending):
     def handler(packets):
@@ -189,18 +188,6 @@ def test_a_handler_never_gets_a_timer_that_it_cancelled(stateful):
     stateful.until(lambda: stateful.http("GET", "/v1/repos/r/packets")["head"] == "2")
     stateful.start(handler)
     assert stateful.until(lambda: "last" in seen and seen) == ["cancel", "last"]
-
-
-def test_a_refused_timer_fails_the_attempt_and_keeps_the_state(stateful):
-    def handler(packet):
-        if packet.text == "far":
-            packet.then("", timer_in=timedelta(days=400))
-        return append(packet)
-
-    stateful.send("r", "a", "far", "b")
-    stateful.start(handler)
-    assert "366 days" in stateful.discard("r", 2)
-    assert stateful.result("r", 3) == b"a"
 
 
 def test_a_thousand_sends_arrive_once_and_in_order(queue):

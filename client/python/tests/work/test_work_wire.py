@@ -6,12 +6,11 @@ from types import SimpleNamespace
 import pytest
 
 from waystation import _proto
-from waystation._work.calls import Batch, Single
+from waystation._work.calls import Single
 from waystation._work.checksum import crc32c
 from waystation._work.options import StreamOptions
-from waystation._work.outcomes import PLAIN_DONE, RELEASE, Retry
+from waystation._work.outcomes import PLAIN_DONE
 from waystation._work.response import Response
-from waystation._work.scheduler import Scheduler, Slot
 from waystation._work.session import Session
 
 
@@ -130,31 +129,3 @@ def test_packets_that_join_an_old_lease_wait_for_a_renewal_even_beside_a_new_lea
     assert session.pop_runnable(100) is None
     renewals = _proto.WorkRequest.FromString(session.next_request(100)).renewals
     assert [renewal.repo_id for renewal in renewals] == ["old"]
-
-
-def test_a_packet_whose_state_is_unknown_is_released():
-    session = Idle(StreamOptions("g"))
-    session.on_response(response(deliveries=[delivery("r", 2) | {"state_follows": True}]), 0)
-    assert session.pop_runnable(0) is None
-    settlements = _proto.WorkRequest.FromString(session.next_request(0)).settlements
-    assert [(entry.sequence, entry.outcome) for entry in settlements] == [(2, RELEASE)]
-
-
-@pytest.mark.parametrize("lost", [False, True])
-def test_the_marks_of_a_stateful_batch_are_sent_only_with_its_failure(lost):
-    def handler(packets):
-        packets[0].set_state("partial")
-        packets[0].done()
-        raise Retry
-
-    session, slot = Scheduler(StreamOptions("g"), form := Batch(handler, 2), {}), Slot()
-    deliveries = [delivery("r", 1) | {"state": b""}, delivery("r", 2) | {"state_follows": True}]
-    session.on_response(response(deliveries=deliveries), 0)
-    verdicts = form.call(session.advance(slot, None, 0))
-    if lost:
-        revoked = {"repo_id": "r", "lease_token": 1, "error": {"code": "STALE_LEASE", "field": "revoked"}}
-        session.on_response(response(renewals=[revoked]), 0)
-    session.advance(slot, verdicts, 0)
-    settlements = _proto.WorkRequest.FromString(session.next_request(0) or b"").settlements
-    sent = [(entry.sequence, entry.with_following, entry.HasField("state")) for entry in settlements]
-    assert sent == ([] if lost else [(1, True, False), (2, False, False)])

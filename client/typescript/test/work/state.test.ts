@@ -76,14 +76,6 @@ describe("state", () => {
     });
   }
 
-  it("is carried through a lease of many packets", LIMIT, async () => {
-    const g = await newGroup();
-    await publish(`${g}/a`, Array.from({ length: 40 }, () => ""));
-    const tokens = new Set<number>();
-    await client.work(g, (packet) => void tokens.add(packet.leaseToken), until(40));
-    assert.ok(tokens.size < 40);
-  });
-
   it("counts each packet once through a crash of the node", LIMIT, async () => {
     const g = await newGroup({ leaseMs: 3000, maxAttempts: 10 });
     await publish(`${g}/a`, Array.from({ length: 300 }, () => ""));
