@@ -108,7 +108,7 @@ export interface WorkContext {
 }
 
 export const MAX_LEASE_MS = 43_200_000;
-const DEFAULT_BATCH = 32;
+export const DEFAULT_BATCH = 32;
 const MAX_UINT32 = 2 ** 32 - 1;
 const MAX_PACKETS = 1 << 20;
 

@@ -10,9 +10,12 @@ import { Reader } from "../wire/reader.js";
 import { Writer } from "../wire/writer.js";
 import { Call } from "./call.js";
 import { Delivery, type DeliveryContext } from "./delivery.js";
+import type { Runner } from "./dispatcher.js";
 import { Outcome, type Settlement } from "./messages.js";
+import { DEFAULT_BATCH } from "./options.js";
 import { isDead, isRetry } from "./outcomes.js";
-import type { DeliveredPacket, Handler } from "./packet.js";
+import type { BatchHandler, BatchPacket, DeliveredPacket, Handler } from "./packet.js";
+import { batchRunner, singleRunner } from "./runners.js";
 import { doneSettlement, failedSettlement } from "./settlement.js";
 import { parseState, State } from "./state.js";
 
@@ -41,6 +44,8 @@ interface Entered extends Message {
   sequence: number;
   acceptedAt: number;
   attempt: number;
+  /** Whether a call has started with this packet, so that the next call is a retry. */
+  alone?: boolean;
   checkpoint: Uint8Array;
 }
 
@@ -75,7 +80,8 @@ class Repository {
 export class SimulatedGroup {
   /** The dead letters, each with its error. */
   readonly dead: { packet: DeliveredPacket; error: string }[] = [];
-  readonly #handler: Handler<DeliveredPacket>;
+  #runner: Runner;
+  #maxBatch = 1;
   readonly #maxAttempts: number;
   readonly #maxDepth: number;
   readonly #repos = new Map<string, Repository>();
@@ -85,10 +91,22 @@ export class SimulatedGroup {
 
   constructor(handler: Handler<DeliveredPacket>, options: SimulatedGroupOptions = {}) {
     checkOptions(options, GROUP_OPTIONS);
-    this.#handler = handler;
+    this.#runner = singleRunner(handler);
     this.#now = checkNumber("now", Number(options.now ?? Date.now()), 0, Infinity);
     this.#maxAttempts = checkInteger("maxAttempts", options.maxAttempts ?? 3, 1);
     this.#maxDepth = checkInteger("maxDepth", options.maxDepth ?? 16, 0, 0xffffffff);
+  }
+
+  /**
+   * Returns a group for a handler of `workBatch`. A batch has the packets of a repository that are due together, such as the sends of
+   * one settlement. With `maxBatch: 1`, it also runs a handler of `workAcross`.
+   */
+  static forBatches(handler: BatchHandler<DeliveredPacket & BatchPacket>, options: SimulatedGroupOptions & { maxBatch?: number } = {}): SimulatedGroup {
+    const { maxBatch = DEFAULT_BATCH, ...others } = options;
+    const group = new SimulatedGroup(ignore, others);
+    group.#runner = batchRunner(handler);
+    group.#maxBatch = checkInteger("maxBatch", maxBatch, 1);
+    return group;
   }
 
   /** The simulated time. */
@@ -114,7 +132,7 @@ export class SimulatedGroup {
       const { repo, message, timer } = event;
       this.#now = Math.max(this.#now, message.dueAt);
       if (timer === undefined) {
-        await this.#run(repo, repo.waiting[0]!);
+        await this.#run(repo);
       } else {
         repo.timers.delete(timer);
         repo.enter(message, this.#now);
@@ -140,7 +158,7 @@ export class SimulatedGroup {
 
   /** Returns all packets that have entered a repository, in order. */
   packets(repo: string): DeliveredPacket[] {
-    return this.#repository(repo).entered.map((entered) => this.#deliver(entered, undefined));
+    return this.#repository(repo).entered.map((entered) => this.#deliver([entered], undefined).packets[0]);
   }
 
   #repository(name: string): Repository {
@@ -179,53 +197,79 @@ export class SimulatedGroup {
     else repo.enter(message, this.#now);
   }
 
-  async #run(repo: Repository, entered: Entered): Promise<void> {
-    const state = entered.fields.unordered ? undefined : new State(repo.state);
-    const packet = this.#deliver(entered, state);
-    const settlement = await this.#call(packet, entered);
-    if (settlement.outcome === Outcome.Done) {
-      // A refusal must precede all effects.
-      const next = (settlement.next ?? []).map((encoded) => this.#messageOf(encoded, packet.repo, packet.depth + 1));
+  /** Returns the packets of the next call. A retry runs alone. A timer's packet starts a new call, because an earlier packet may cancel it. */
+  #nextBatch({ waiting }: Repository): Entered[] {
+    const batch = waiting.slice(0, waiting[0]!.alone ? 1 : this.#maxBatch);
+    const end = batch.findIndex(({ dueAt, fields }, i) => i > 0 && (dueAt > this.#now || fields.timer !== ""));
+    return end < 0 ? batch : batch.slice(0, end);
+  }
+
+  async #run(repo: Repository): Promise<void> {
+    const batch = this.#nextBatch(repo);
+    const first = batch[0]!;
+    const call = this.#deliver(batch, first.fields.unordered ? undefined : new State(repo.state));
+    first.alone = true;
+    const settlements = await this.#call(call, batch);
+    const failure = settlements.find(({ outcome }) => outcome !== Outcome.Done);
+    if (failure === undefined) {
+      this.#apply(repo, call, settlements);
+    } else if (failure !== settlements[0]) {
+      return; // a later packet has failed, so none is done, and the first uses no attempt
+    } else if (failure.outcome === Outcome.Dead || (first.attempt >= this.#maxAttempts && !failure.uncharged)) {
       repo.waiting.shift();
-      repo.state = state?.current ?? NO_BYTES;
-      for (const timer of settlement.cancelTimers ?? []) repo.cancel(timer);
-      for (const message of next) this.#accept(message);
-    } else if (settlement.outcome === Outcome.Dead || (entered.attempt >= this.#maxAttempts && !settlement.uncharged)) {
-      repo.waiting.shift();
-      this.dead.push({ packet, error: settlement.error });
+      this.dead.push({ packet: call.packets[0], error: failure.error });
     } else {
-      if (!settlement.uncharged) entered.attempt++;
-      entered.dueAt = this.#now + Math.max(settlement.retryAfterMs, BACKOFF_MS);
+      if (!failure.uncharged) first.attempt++;
+      first.dueAt = this.#now + Math.max(failure.retryAfterMs, BACKOFF_MS);
     }
   }
 
-  async #call(packet: Delivery, entered: Entered): Promise<Settlement> {
+  #apply(repo: Repository, { packets, state }: Call, settlements: Settlement[]): void {
+    // A refusal must precede all effects.
+    const next = settlements.map((s, i) => (s.next ?? []).map((encoded) => this.#messageOf(encoded, s.repo, packets[i]!.depth + 1)));
+    repo.waiting.splice(0, settlements.length);
+    repo.state = state?.current ?? NO_BYTES;
+    settlements.forEach(({ cancelTimers = [] }, i) => {
+      for (const timer of cancelTimers) repo.cancel(timer);
+      for (const message of next[i]!) this.#accept(message);
+    });
+  }
+
+  /** Calls the handler, and returns the settlements of the call's first packets. */
+  async #call(call: Call, batch: Entered[]): Promise<Settlement[]> {
+    const { packets } = call;
     try {
-      const value = await this.#handler(packet);
+      const value = await this.#runner(call);
       if (value instanceof Error) throw value;
-      packet.done(value);
-      return doneSettlement(packet);
+      if (!packets[0].finished) packets[0].done(value);
+      return packets.filter(({ finished }) => finished).map(doneSettlement);
     } catch (error) {
-      if (isRetry(error) || isDead(error)) return failedSettlement(packet, error);
-      entered.attempt++;
+      const failed = packets.find(({ finished }) => !finished) ?? packets.at(-1)!;
+      if (isRetry(error) || isDead(error)) return [...packets.slice(0, packets.indexOf(failed)).map(doneSettlement), failedSettlement(failed, error)];
+      if (failed === packets[0]) batch[0]!.attempt++;
       throw error;
     } finally {
-      entered.checkpoint = packet.checkpoint;
+      batch.forEach((entered, i) => (entered.checkpoint = packets[i]!.checkpoint));
     }
   }
 
-  #deliver(entered: Entered, state: State | undefined): Delivery {
+  #deliver(batch: Entered[], state: State | undefined): Call {
+    const call = new Call(batch.map((entered) => this.#decode(entered)) as Call["packets"], () => true, 0, 0);
+    call.state = state;
+    for (const packet of call.packets) {
+      packet.join(call);
+      void packet.prepare(); // the codecs of Node.js are synchronous
+    }
+    return call;
+  }
+
+  #decode(entered: Entered): Delivery {
     const w = new Writer();
     const start = w.begin(1);
     w.bytes(1, entered.encoded).uint(2, entered.sequence).uint(3, entered.attempt).uint(4, 1).time(8, entered.acceptedAt);
     const reader = new Reader(w.bytes(19, entered.checkpoint).uint(20, this.#maxDepth).end(start).finish());
     reader.next();
-    const packet = new Delivery(reader, "", NO_NODE);
-    const call = new Call([packet], () => true, 0, 0);
-    call.state = state;
-    packet.join(call);
-    void packet.prepare(); // the codecs of Node.js are synchronous
-    return packet;
+    return new Delivery(reader, "", NO_NODE);
   }
 }
 

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { SimulatedGroup } from "../../src/testing.js";
-import { append, order, resume } from "./programs/stateful.js";
+import { append, appendAll, appendAndMark, order, resume } from "./programs/stateful.js";
 
 const WEEK = 7 * 24 * 3_600_000;
 const metadata = { ledger: "ledger" };
@@ -20,11 +20,12 @@ test("a simulated timer fires at its time, unless a handler has cancelled it", a
 });
 
 test("a simulated timer that has fired behind a packet can be cancelled", async () => {
-  const group = new SimulatedGroup(order);
-  await group.publish("a", "", { kind: "paid", metadata, deliverAfterMs: 20 });
-  await group.publish("a", "", { kind: "timeout", metadata, timer: "payment", timerInMs: 10 });
-  await group.advance(WEEK);
-  assert.deepEqual(group.stateJson("a"), ["paid"]);
+  for (const group of [new SimulatedGroup(order), SimulatedGroup.forBatches((packets) => packets.forEach(order))]) {
+    await group.publish("a", "", { kind: "paid", metadata, deliverAfterMs: 20 });
+    await group.publish("a", "", { kind: "timeout", metadata, timer: "payment", timerInMs: 10 });
+    await group.advance(WEEK);
+    assert.deepEqual(group.stateJson("a"), ["paid"]);
+  }
 });
 
 test("simulated failures change no state, and a duplicate does not run", async () => {
@@ -35,6 +36,21 @@ test("simulated failures change no state, and a duplicate does not run", async (
   assert.deepEqual(group.stateJson("a"), ["flaky", "plain"]);
   assert.deepEqual(group.dead.map(({ packet }) => packet.kind), ["dead", "large"]);
 });
+
+for (const handler of [appendAll, appendAndMark]) {
+  test(`a simulated batch with a failure changes no state, under ${handler.name}`, async () => {
+    const calls: string[] = [];
+    const group = SimulatedGroup.forBatches((packets) => {
+      calls.push(packets.map(({ text }) => text).join());
+      handler(packets);
+    }, { maxBatch: 4 });
+    for (const kind of ["a", "b", "dead", "c", "d"]) await group.publish("r", kind, { kind, deliverAfterMs: 1 });
+    await group.advance(1);
+    assert.equal(calls[0], "a,b,dead,c");
+    assert.deepEqual(group.stateJson("r"), ["a", "b", "c", "d"]);
+    assert.deepEqual(group.dead.map(({ packet }) => [packet.text, packet.attempt]), [["dead", 1]]);
+  });
+}
 
 test("a simulated retry gets the checkpoint", async () => {
   const seen: string[] = [];
