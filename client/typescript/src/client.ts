@@ -22,7 +22,7 @@ import { type JsonContent, splitJson, takeJson } from "./wire/json.js";
 import { isTimer, PACKET_OPTIONS, type Content, type PacketOptions } from "./wire/packet.js";
 import type { Receipt } from "./wire/publish.js";
 import type { AcrossOptions, WorkOptions } from "./work/options.js";
-import type { AcrossHandler, BatchHandler, BatchPacket, DeliveredPacket, Handler } from "./work/packet.js";
+import type { AcrossHandler, BatchHandler, Delivered, Given, Handler } from "./work/packet.js";
 import { Workers } from "./work/work.js";
 
 export interface ClientOptions extends AccessOptions, CompressionOptions, TracingOptions {
@@ -202,10 +202,8 @@ export class Client {
    * dead, cancelled or superseded, or still pending after `timeoutMs`. Repeating a call with the same `id` returns the stored
    * result. It first waits until this client's earlier packets of the repository are stored or have failed.
    */
-  call(repo: string, packet: JsonPacket & GroupOptions): Promise<Result>;
-  call(repo: string, content: Content | JsonPacket, options: PacketOptions & GroupOptions): Promise<Result>;
-  async call(repo: string, body: Content | JsonPacket, given?: PacketOptions & GroupOptions): Promise<Result> {
-    const [content, options] = splitJson(body, given!);
+  async call(repo: string, body: Content | JsonPacket, given: PacketOptions & GroupOptions): Promise<Result> {
+    const [content, options] = splitJson(body, given);
     checkGroupCall(options, PUBLISH_TO_GROUP_OPTIONS);
     if (isTimer(options)) throw invalid("timer", "is not allowed in a call, which needs the sequence at once: use publish");
     const packet = this.#encode(repo, content, options.id || options.idByContent ? options : { ...options, id: randomName() });
@@ -265,17 +263,17 @@ export class Client {
    * reconnects automatically. The promise resolves once the worker has finished its packets. The promise rejects only
    * if a node refuses the worker permanently, or if the worker stops before the node has answered.
    */
-  work(group: string, handler: Handler<DeliveredPacket>, options: WorkOptions = {}): Promise<void> {
+  work<T extends Given = Delivered>(group: string, handler: Handler<T["packet"]>, options: WorkOptions = {}): Promise<void> {
     return this.#workers.work(group, handler, options);
   }
 
   /** Runs a worker whose handler gets up to `maxBatch` consecutive packets of one repository in each call. */
-  workBatch(group: string, handler: BatchHandler<DeliveredPacket & BatchPacket>, options: WorkOptions = {}): Promise<void> {
+  workBatch<T extends Given = Delivered>(group: string, handler: BatchHandler<T["inBatch"]>, options: WorkOptions = {}): Promise<void> {
     return this.#workers.workBatch(group, handler, options);
   }
 
   /** Runs a worker whose handler gets up to `size` packets of different repositories in each call. */
-  workAcross(group: string, handler: AcrossHandler<DeliveredPacket>, options: AcrossOptions = {}): Promise<void> {
+  workAcross<T extends Given = Delivered>(group: string, handler: AcrossHandler<T["packet"]>, options: AcrossOptions = {}): Promise<void> {
     return this.#workers.workAcross(group, handler, options);
   }
 

@@ -24778,13 +24778,13 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\x04keys\x18\a \x01(\tB\x06\xe2\xf3\x18\x02\b\x03R\x04keys\x12<\n" +
 	"\x16terminal_client_secret\x18\b \x01(\tB\x06\xe2\xf3\x18\x02\b\x03R\x14terminalClientSecret\x12'\n" +
 	"\vauth_params\x18\t \x03(\tB\x06\xe2\xf3\x18\x02\b\x03R\n" +
-	"authParams\"\xdb\x01\n" +
+	"authParams\"\xe3\x01\n" +
 	"\x06Issuer\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12A\n" +
 	"\bsettings\x18\x02 \x01(\v2\x1d.waystation.v1.IssuerSettingsB\x06\xe2\xf3\x18\x02 \x01R\bsettings\x12*\n" +
 	"\x11has_client_secret\x18\x03 \x01(\bR\x0fhasClientSecret\x12\x17\n" +
-	"\akey_ids\x18\x04 \x03(\tR\x06keyIds\x125\n" +
-	"\aoutages\x18\x05 \x03(\v2\x1b.waystation.v1.IssuerOutageR\aoutages\"j\n" +
+	"\akey_ids\x18\x04 \x03(\tR\x06keyIds\x12=\n" +
+	"\aoutages\x18\x05 \x03(\v2\x1b.waystation.v1.IssuerOutageB\x06\xe2\xf3\x18\x02\b\x03R\aoutages\"j\n" +
 	"\fIssuerOutage\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x120\n" +
 	"\x05since\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x12\x14\n" +

@@ -2600,7 +2600,7 @@ class Issuer(TypedDict):
     has_client_secret: bool
     key_ids: list[str]
     """KeyIDs are the ids of the signing keys that the cluster has stored."""
-    outages: list[IssuerOutage]
+    outages: NotRequired[list[IssuerOutage]]
     """Outages lists the nodes whose last fetch of the signing keys has failed, by name. They keep using the
     stored keys."""
 

@@ -104,6 +104,20 @@ export interface BatchPacket extends Packet {
   done(result?: unknown): void;
 }
 
+/**
+ * The packets that a test's own `work` must give to a handler. The real client gives those of `Delivered`. The methods name their packet
+ * as `T["packet"]`, from which the compiler infers nothing. So a caller gets the default type, and an implementation only needs this one.
+ */
+export interface Given {
+  packet: Packet;
+  inBatch: BatchPacket;
+}
+
+export interface Delivered extends Given {
+  packet: DeliveredPacket;
+  inBatch: DeliveredPacket & BatchPacket;
+}
+
 /** Handles one packet and returns its result. Values other than text and bytes are stored as JSON. Throwing or returning an `Error` fails the attempt. */
 export type Handler<P = Packet> = (packet: P) => unknown;
 

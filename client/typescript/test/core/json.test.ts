@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { after, before, describe, it, type TestContext } from "node:test";
-import type { Client, Handler, Packet, Result } from "../../src/node.js";
+import type { Client, DeliveredPacket, Handler, Packet, Result } from "../../src/node.js";
 import { processes, threads } from "../../src/pool.js";
 import { temporaryNode } from "../../src/testing.js";
 import { double } from "../work/programs/json.js";
@@ -18,7 +18,7 @@ describe("JSON", () => {
   });
   after(() => node.stop());
 
-  async function serve(t: TestContext, name: string, handler: Parameters<Client["work"]>[1]): Promise<void> {
+  async function serve(t: TestContext, name: string, handler: Handler<DeliveredPacket>): Promise<void> {
     await client.admin.createGroup({ name, repos: [name] });
     const stop = new AbortController();
     const worker = client.work(name, handler, { signal: stop.signal });
@@ -43,7 +43,7 @@ describe("JSON", () => {
     it(`is taken by calls, next packets and results: ${group}`, LIMIT, async (t) => {
       await serve(t, group, handler);
       /* eslint-disable @typescript-eslint/no-unsafe-call -- see Result.json */
-      assert.deepEqual((await client.call(group, { json: { n: 1 }, group })).json(), { n: 2 });
+      assert.deepEqual((await client.call(group, { json: { n: 1 } }, { group })).json(), { n: 2 });
       assert.deepEqual((await client.result(group, "next", { group, waitMs: 60_000 })).json(), { n: 20 });
       assert.equal((await client.call(group, { json: null }, { group })).json(), undefined);
       /* eslint-enable @typescript-eslint/no-unsafe-call */
