@@ -20,6 +20,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/waystation/waystation/internal/protocol/codec"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	pb "github.com/waystation/waystation/messages/waystation/v1"
 )
 
@@ -61,6 +62,12 @@ func startNode(t *testing.T, c *cluster, number int) *node {
 
 func (n *node) OpenProducer(_ context.Context, r *pb.OpenProducerRequest) (*pb.OpenProducerResponse, error) {
 	return n.cluster.openProducer(r.GetProducer()), nil
+}
+
+// DescribeCluster states only the feature level, which the Go client checks before its first next packet.
+func (n *node) DescribeCluster(context.Context, *pb.DescribeClusterRequest) (*pb.DescribeClusterResponse, error) {
+	id, _ := n.identity.check(nil)
+	return &pb.DescribeClusterResponse{ClusterId: id, FeatureLevel: feature.Newest}, nil
 }
 
 func (n *node) PublishStream(stream pb.Waystation_PublishStreamServer) error {
