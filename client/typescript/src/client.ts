@@ -22,7 +22,7 @@ import { type JsonContent, splitJson, takeJson } from "./wire/json.js";
 import { isTimer, PACKET_OPTIONS, type Content, type PacketOptions } from "./wire/packet.js";
 import type { Receipt } from "./wire/publish.js";
 import type { AcrossOptions, WorkOptions } from "./work/options.js";
-import type { AcrossHandler, BatchHandler, Delivered, Given, Handler } from "./work/packet.js";
+import type { AcrossHandler, BatchHandler, DeliveredPackets, GivenPackets, Handler } from "./work/packet.js";
 import { Workers } from "./work/work.js";
 
 export interface ClientOptions extends AccessOptions, CompressionOptions, TracingOptions {
@@ -263,17 +263,17 @@ export class Client {
    * reconnects automatically. The promise resolves once the worker has finished its packets. The promise rejects only
    * if a node refuses the worker permanently, or if the worker stops before the node has answered.
    */
-  work<T extends Given = Delivered>(group: string, handler: Handler<T["packet"]>, options: WorkOptions = {}): Promise<void> {
+  work<T extends GivenPackets = DeliveredPackets>(group: string, handler: Handler<T["packet"]>, options: WorkOptions = {}): Promise<void> {
     return this.#workers.work(group, handler, options);
   }
 
   /** Runs a worker whose handler gets up to `maxBatch` consecutive packets of one repository in each call. */
-  workBatch<T extends Given = Delivered>(group: string, handler: BatchHandler<T["inBatch"]>, options: WorkOptions = {}): Promise<void> {
+  workBatch<T extends GivenPackets = DeliveredPackets>(group: string, handler: BatchHandler<T["inBatch"]>, options: WorkOptions = {}): Promise<void> {
     return this.#workers.workBatch(group, handler, options);
   }
 
   /** Runs a worker whose handler gets up to `size` packets of different repositories in each call. */
-  workAcross<T extends Given = Delivered>(group: string, handler: AcrossHandler<T["packet"]>, options: AcrossOptions = {}): Promise<void> {
+  workAcross<T extends GivenPackets = DeliveredPackets>(group: string, handler: AcrossHandler<T["packet"]>, options: AcrossOptions = {}): Promise<void> {
     return this.#workers.workAcross(group, handler, options);
   }
 

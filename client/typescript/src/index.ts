@@ -28,4 +28,4 @@ export type { BreakerOptions, BreakerState } from "./work/breaker.js";
 export { extendLease } from "./work/extension.js";
 export type { AcrossOptions, Settled, WorkOptions } from "./work/options.js";
 export { Dead, DrainTimedOut, HoldGroup, HoldTenant, LeaseLost, Retry, type RetryOptions, TimeLimitExceeded } from "./work/outcomes.js";
-export type { AcrossHandler, BatchHandler, BatchPacket, DeliveredPacket, Handler, NextOptions, Output, Packet, PacketData, WithState } from "./work/packet.js";
+export type { AcrossHandler, BatchHandler, BatchPacket, DeliveredPacket, DeliveredPackets, GivenPackets, Handler, NextOptions, Output, Packet, PacketData, WithState } from "./work/packet.js";

@@ -11,7 +11,7 @@ import { type JsonContent } from "./wire/json.js";
 import { type Content, type PacketOptions } from "./wire/packet.js";
 import type { Receipt } from "./wire/publish.js";
 import type { AcrossOptions, WorkOptions } from "./work/options.js";
-import type { AcrossHandler, BatchHandler, BatchPacket, DeliveredPacket, Handler } from "./work/packet.js";
+import type { AcrossHandler, BatchHandler, DeliveredPackets, GivenPackets, Handler } from "./work/packet.js";
 export interface ClientOptions extends AccessOptions, CompressionOptions, TracingOptions {
     /** How long a publish or another call keeps trying. Default: 60 s. Pass `Infinity` to retry without a limit. */
     timeoutMs?: number | undefined;
@@ -88,8 +88,7 @@ export declare class Client {
      * dead, cancelled or superseded, or still pending after `timeoutMs`. Repeating a call with the same `id` returns the stored
      * result. It first waits until this client's earlier packets of the repository are stored or have failed.
      */
-    call(repo: string, packet: JsonPacket & GroupOptions): Promise<Result>;
-    call(repo: string, content: Content | JsonPacket, options: PacketOptions & GroupOptions): Promise<Result>;
+    call(repo: string, body: Content | JsonPacket, given: PacketOptions & GroupOptions): Promise<Result>;
     /**
      * Returns a packet's state in a group, and its result. It waits up to `waitMs` while the packet is pending. It rejects with
      * a NotFoundError if there is no such packet or group.
@@ -116,11 +115,11 @@ export declare class Client {
      * reconnects automatically. The promise resolves once the worker has finished its packets. The promise rejects only
      * if a node refuses the worker permanently, or if the worker stops before the node has answered.
      */
-    work(group: string, handler: Handler<DeliveredPacket>, options?: WorkOptions): Promise<void>;
+    work<T extends GivenPackets = DeliveredPackets>(group: string, handler: Handler<T["packet"]>, options?: WorkOptions): Promise<void>;
     /** Runs a worker whose handler gets up to `maxBatch` consecutive packets of one repository in each call. */
-    workBatch(group: string, handler: BatchHandler<DeliveredPacket & BatchPacket>, options?: WorkOptions): Promise<void>;
+    workBatch<T extends GivenPackets = DeliveredPackets>(group: string, handler: BatchHandler<T["inBatch"]>, options?: WorkOptions): Promise<void>;
     /** Runs a worker whose handler gets up to `size` packets of different repositories in each call. */
-    workAcross(group: string, handler: AcrossHandler<DeliveredPacket>, options?: AcrossOptions): Promise<void>;
+    workAcross<T extends GivenPackets = DeliveredPackets>(group: string, handler: AcrossHandler<T["packet"]>, options?: AcrossOptions): Promise<void>;
     /**
      * Drains the workers, sends the queued packets, and ends all other calls. A packet fails if it has no receipt after
      * `timeoutMs`. A program needs to call this method only if the program ends with `process.exit`.

@@ -153,6 +153,11 @@ class Client {
         checkCall(options, WAIT_OPTIONS);
         await this.#window.flush(options.signal);
     }
+    /**
+     * Publishes a packet, and resolves with the result of a group's worker. It rejects with a NoResultError if the packet is
+     * dead, cancelled or superseded, or still pending after `timeoutMs`. Repeating a call with the same `id` returns the stored
+     * result. It first waits until this client's earlier packets of the repository are stored or have failed.
+     */
     async call(repo, body, given) {
         const [content, options] = (0, json_js_1.splitJson)(body, given);
         checkGroupCall(options, PUBLISH_TO_GROUP_OPTIONS);

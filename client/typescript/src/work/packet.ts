@@ -105,15 +105,16 @@ export interface BatchPacket extends Packet {
 }
 
 /**
- * The packets that a test's own `work` must give to a handler. The real client gives those of `Delivered`. The methods name their packet
- * as `T["packet"]`, from which the compiler infers nothing. So a caller gets the default type, and an implementation only needs this one.
+ * The packets that a test's own `work` must give to a handler. The real client gives those of `DeliveredPackets`.
+ * The methods name their packet as `T["packet"]`, from which the compiler infers nothing. So a caller gets the default type, and an
+ * implementation needs only this one.
  */
-export interface Given {
+export interface GivenPackets {
   packet: Packet;
   inBatch: BatchPacket;
 }
 
-export interface Delivered extends Given {
+export interface DeliveredPackets extends GivenPackets {
   packet: DeliveredPacket;
   inBatch: DeliveredPacket & BatchPacket;
 }

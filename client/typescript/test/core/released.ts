@@ -7,23 +7,23 @@ const packet: Packet = {
   repo: "r", baseRepo: "r", content: new Uint8Array(), text: "", sequence: 1, key: "r#1", attempt: 1, leaseToken: 1, id: "", kind: "",
   metadata: {}, priority: "normal", traceparent: "", createdAt: undefined, acceptedAt: new Date(), cost: 1, depth: 0, tenant: "",
   superseded: 0, supersededMetadata: {}, redriveOf: 0, suspect: false, signal: new AbortController().signal,
-  output: { write: () => undefined }, setCost: () => undefined, next: (content) => void content.length,
+  output: { write: () => undefined }, setCost: () => undefined, next: (content) => content.length,
 };
 const inBatch: BatchPacket = { ...packet, done: () => undefined };
 
 type Faked = Pick<Client, "work" | "workBatch" | "workAcross" | "call">;
 
 export const withInferredTypes: Faked = {
-  work: async (_, handler) => void (await handler(packet)),
-  workBatch: async (_, handler) => void (await handler([inBatch])),
-  workAcross: async (_, handler) => void (await handler([packet])),
+  work: async (_, handler) => { await handler(packet); },
+  workBatch: async (_, handler) => { await handler([inBatch]); },
+  workAcross: async (_, handler) => { await handler([packet]); },
   call: (repo, _, { group }) => Promise.resolve({ ...result, repo, group }),
 };
 
 export const withWrittenTypes: Faked = {
-  work: async (_: string, handler: Handler) => void (await handler(packet)),
-  workBatch: async (_: string, handler: BatchHandler) => void (await handler([inBatch])),
-  workAcross: async (_: string, handler: AcrossHandler) => void (await handler([packet])),
+  work: async (_: string, handler: Handler) => { await handler(packet); },
+  workBatch: async (_: string, handler: BatchHandler) => { await handler([inBatch]); },
+  workAcross: async (_: string, handler: AcrossHandler) => { await handler([packet]); },
   call: (repo: string, _: Content, { group }: PacketOptions & GroupOptions) => Promise.resolve({ ...result, repo, group }),
 };
 

@@ -2982,7 +2982,7 @@ export interface Issuer {
      * Outages lists the nodes whose last fetch of the signing keys has failed, by name. They keep using the
      * stored keys.
      */
-    outages: IssuerOutage[];
+    outages?: IssuerOutage[];
 }
 /** IssuerOutage says since when and why a node cannot fetch an issuer's signing keys. */
 export interface IssuerOutage {

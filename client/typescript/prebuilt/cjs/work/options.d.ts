@@ -99,4 +99,5 @@ export interface WorkContext {
     config: WorkConfig;
 }
 export declare const MAX_LEASE_MS = 43200000;
+export declare const DEFAULT_BATCH = 32;
 export declare function configure(group: string, options: WorkOptions, batches: boolean, processName?: string): WorkConfig;

@@ -1,13 +1,13 @@
 "use strict";
 Object.defineProperty(exports, "__esModule", { value: true });
-exports.MAX_LEASE_MS = void 0;
+exports.DEFAULT_BATCH = exports.MAX_LEASE_MS = void 0;
 exports.configure = configure;
 const check_js_1 = require("../check.js");
 const errors_js_1 = require("../errors.js");
 const bytes_js_1 = require("../wire/bytes.js");
 const outcomes_js_1 = require("./outcomes.js");
 exports.MAX_LEASE_MS = 43_200_000;
-const DEFAULT_BATCH = 32;
+exports.DEFAULT_BATCH = 32;
 const MAX_UINT32 = 2 ** 32 - 1;
 const MAX_PACKETS = 1 << 20;
 const whole = (least, most = MAX_UINT32) => (field, value) => (0, check_js_1.checkInteger)(field, value, least, most);
@@ -63,9 +63,9 @@ const BREAKER_CHECKS = {
 function configure(group, options, batches, processName) {
     check(group, options);
     const concurrency = options.concurrency ?? 1;
-    const callSize = batches ? (options.maxBatch ?? DEFAULT_BATCH) : 1;
+    const callSize = batches ? (options.maxBatch ?? exports.DEFAULT_BATCH) : 1;
     const credit = options.credit ?? Math.min(concurrency * (batches ? 2 * callSize : 4), MAX_PACKETS);
-    const share = Math.min(Math.max(Math.floor(credit / concurrency), 1), DEFAULT_BATCH);
+    const share = Math.min(Math.max(Math.floor(credit / concurrency), 1), exports.DEFAULT_BATCH);
     const largeLeases = !batches && options.maxBatch === undefined;
     const limitsByCredit = options.credit !== undefined || Boolean(options.slowStart) || Boolean(options.breaker);
     // Shorten the name so that the worker id fits into 128 bytes. 24 UTF-16 units take at most 72 bytes.

@@ -95,6 +95,19 @@ export interface BatchPacket extends Packet {
     /** Marks the packet as done, with an optional result. If the handler then throws, the first unmarked packet fails. */
     done(result?: unknown): void;
 }
+/**
+ * The packets that a test's own `work` must give to a handler. The real client gives those of `DeliveredPackets`.
+ * The methods name their packet as `T["packet"]`, from which the compiler infers nothing. So a caller gets the default type, and an
+ * implementation needs only this one.
+ */
+export interface GivenPackets {
+    packet: Packet;
+    inBatch: BatchPacket;
+}
+export interface DeliveredPackets extends GivenPackets {
+    packet: DeliveredPacket;
+    inBatch: DeliveredPacket & BatchPacket;
+}
 /** Handles one packet and returns its result. Values other than text and bytes are stored as JSON. Throwing or returning an `Error` fails the attempt. */
 export type Handler<P = Packet> = (packet: P) => unknown;
 /** Handles consecutive packets of one repository. If the handler returns normally, all packets are done. The return value is ignored. */

@@ -1,6 +1,6 @@
 import { type JsonContent } from "../wire/json.js";
 import { type Content, type PacketOptions } from "../wire/packet.js";
-import type { DeliveredPacket, Handler } from "./packet.js";
+import type { BatchHandler, BatchPacket, DeliveredPacket, Handler } from "./packet.js";
 export interface SimulatedGroupOptions {
     /** The time at which the simulated clock starts. Default: the real time. */
     now?: Date | undefined;
@@ -25,6 +25,13 @@ export declare class SimulatedGroup {
         error: string;
     }[];
     constructor(handler: Handler<DeliveredPacket>, options?: SimulatedGroupOptions);
+    /**
+     * Returns a group for a handler of `workBatch`. A batch has the packets of a repository that are due together, such as the sends of
+     * one settlement. With `maxBatch: 1`, it also runs a handler of `workAcross`.
+     */
+    static forBatches(handler: BatchHandler<DeliveredPacket & BatchPacket>, options?: SimulatedGroupOptions & {
+        maxBatch?: number;
+    }): SimulatedGroup;
     /** The simulated time. */
     get now(): Date;
     /** Publishes a packet or sets a timer, and runs all packets that are due. */

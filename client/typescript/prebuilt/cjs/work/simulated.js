@@ -14,7 +14,9 @@ const writer_js_1 = require("../wire/writer.js");
 const call_js_1 = require("./call.js");
 const delivery_js_1 = require("./delivery.js");
 const messages_js_1 = require("./messages.js");
+const options_js_1 = require("./options.js");
 const outcomes_js_1 = require("./outcomes.js");
+const runners_js_1 = require("./runners.js");
 const settlement_js_1 = require("./settlement.js");
 const state_js_1 = require("./state.js");
 const GROUP_OPTIONS = new Set(["now", "maxAttempts", "maxDepth"]);
@@ -49,7 +51,8 @@ class Repository {
 class SimulatedGroup {
     /** The dead letters, each with its error. */
     dead = [];
-    #handler;
+    #runner;
+    #maxBatch = 1;
     #maxAttempts;
     #maxDepth;
     #repos = new Map();
@@ -58,10 +61,21 @@ class SimulatedGroup {
     #now;
     constructor(handler, options = {}) {
         (0, check_js_1.checkOptions)(options, GROUP_OPTIONS);
-        this.#handler = handler;
+        this.#runner = (0, runners_js_1.singleRunner)(handler);
         this.#now = (0, check_js_1.checkNumber)("now", Number(options.now ?? Date.now()), 0, Infinity);
         this.#maxAttempts = (0, check_js_1.checkInteger)("maxAttempts", options.maxAttempts ?? 3, 1);
         this.#maxDepth = (0, check_js_1.checkInteger)("maxDepth", options.maxDepth ?? 16, 0, 0xffffffff);
+    }
+    /**
+     * Returns a group for a handler of `workBatch`. A batch has the packets of a repository that are due together, such as the sends of
+     * one settlement. With `maxBatch: 1`, it also runs a handler of `workAcross`.
+     */
+    static forBatches(handler, options = {}) {
+        const { maxBatch = options_js_1.DEFAULT_BATCH, ...others } = options;
+        const group = new SimulatedGroup(ignore, others);
+        group.#runner = (0, runners_js_1.batchRunner)(handler);
+        group.#maxBatch = (0, check_js_1.checkInteger)("maxBatch", maxBatch, 1);
+        return group;
     }
     /** The simulated time. */
     get now() {
@@ -84,7 +98,7 @@ class SimulatedGroup {
             const { repo, message, timer } = event;
             this.#now = Math.max(this.#now, message.dueAt);
             if (timer === undefined) {
-                await this.#run(repo, repo.waiting[0]);
+                await this.#run(repo);
             }
             else {
                 repo.timers.delete(timer);
@@ -107,7 +121,7 @@ class SimulatedGroup {
     }
     /** Returns all packets that have entered a repository, in order. */
     packets(repo) {
-        return this.#repository(repo).entered.map((entered) => this.#deliver(entered, undefined));
+        return this.#repository(repo).entered.map((entered) => this.#deliver([entered], undefined).packets[0]);
     }
     #repository(name) {
         const key = name.normalize("NFC");
@@ -149,60 +163,86 @@ class SimulatedGroup {
         else
             repo.enter(message, this.#now);
     }
-    async #run(repo, entered) {
-        const state = entered.fields.unordered ? undefined : new state_js_1.State(repo.state);
-        const packet = this.#deliver(entered, state);
-        const settlement = await this.#call(packet, entered);
-        if (settlement.outcome === messages_js_1.Outcome.Done) {
-            // A refusal must precede all effects.
-            const next = (settlement.next ?? []).map((encoded) => this.#messageOf(encoded, packet.repo, packet.depth + 1));
-            repo.waiting.shift();
-            repo.state = state?.current ?? NO_BYTES;
-            for (const timer of settlement.cancelTimers ?? [])
-                repo.cancel(timer);
-            for (const message of next)
-                this.#accept(message);
+    /** Returns the packets of the next call. A retry runs alone. A timer's packet starts a new call, because an earlier packet may cancel it. */
+    #nextBatch({ waiting }) {
+        const batch = waiting.slice(0, waiting[0].alone ? 1 : this.#maxBatch);
+        const end = batch.findIndex(({ dueAt, fields }, i) => i > 0 && (dueAt > this.#now || fields.timer !== ""));
+        return end < 0 ? batch : batch.slice(0, end);
+    }
+    async #run(repo) {
+        const batch = this.#nextBatch(repo);
+        const first = batch[0];
+        const call = this.#deliver(batch, first.fields.unordered ? undefined : new state_js_1.State(repo.state));
+        first.alone = true;
+        const settlements = await this.#call(call, batch);
+        const failure = settlements.find(({ outcome }) => outcome !== messages_js_1.Outcome.Done);
+        if (failure === undefined) {
+            this.#apply(repo, call, settlements);
         }
-        else if (settlement.outcome === messages_js_1.Outcome.Dead || (entered.attempt >= this.#maxAttempts && !settlement.uncharged)) {
+        else if (failure !== settlements[0]) {
+            return; // a later packet has failed, so none is done, and the first uses no attempt
+        }
+        else if (failure.outcome === messages_js_1.Outcome.Dead || (first.attempt >= this.#maxAttempts && !failure.uncharged)) {
             repo.waiting.shift();
-            this.dead.push({ packet, error: settlement.error });
+            this.dead.push({ packet: call.packets[0], error: failure.error });
         }
         else {
-            if (!settlement.uncharged)
-                entered.attempt++;
-            entered.dueAt = this.#now + Math.max(settlement.retryAfterMs, BACKOFF_MS);
+            if (!failure.uncharged)
+                first.attempt++;
+            first.dueAt = this.#now + Math.max(failure.retryAfterMs, BACKOFF_MS);
         }
     }
-    async #call(packet, entered) {
+    #apply(repo, { packets, state }, settlements) {
+        // A refusal must precede all effects.
+        const next = settlements.map((s, i) => (s.next ?? []).map((encoded) => this.#messageOf(encoded, s.repo, packets[i].depth + 1)));
+        repo.waiting.splice(0, settlements.length);
+        repo.state = state?.current ?? NO_BYTES;
+        settlements.forEach(({ cancelTimers = [] }, i) => {
+            for (const timer of cancelTimers)
+                repo.cancel(timer);
+            for (const message of next[i])
+                this.#accept(message);
+        });
+    }
+    /** Calls the handler, and returns the settlements of the call's first packets. */
+    async #call(call, batch) {
+        const { packets } = call;
         try {
-            const value = await this.#handler(packet);
+            const value = await this.#runner(call);
             if (value instanceof Error)
                 throw value;
-            packet.done(value);
-            return (0, settlement_js_1.doneSettlement)(packet);
+            if (!packets[0].finished)
+                packets[0].done(value);
+            return packets.filter(({ finished }) => finished).map(settlement_js_1.doneSettlement);
         }
         catch (error) {
+            const failed = packets.find(({ finished }) => !finished) ?? packets.at(-1);
             if ((0, outcomes_js_1.isRetry)(error) || (0, outcomes_js_1.isDead)(error))
-                return (0, settlement_js_1.failedSettlement)(packet, error);
-            entered.attempt++;
+                return [...packets.slice(0, packets.indexOf(failed)).map(settlement_js_1.doneSettlement), (0, settlement_js_1.failedSettlement)(failed, error)];
+            if (failed === packets[0])
+                batch[0].attempt++;
             throw error;
         }
         finally {
-            entered.checkpoint = packet.checkpoint;
+            batch.forEach((entered, i) => (entered.checkpoint = packets[i].checkpoint));
         }
     }
-    #deliver(entered, state) {
+    #deliver(batch, state) {
+        const call = new call_js_1.Call(batch.map((entered) => this.#decode(entered)), () => true, 0, 0);
+        call.state = state;
+        for (const packet of call.packets) {
+            packet.join(call);
+            void packet.prepare(); // the codecs of Node.js are synchronous
+        }
+        return call;
+    }
+    #decode(entered) {
         const w = new writer_js_1.Writer();
         const start = w.begin(1);
         w.bytes(1, entered.encoded).uint(2, entered.sequence).uint(3, entered.attempt).uint(4, 1).time(8, entered.acceptedAt);
         const reader = new reader_js_1.Reader(w.bytes(19, entered.checkpoint).uint(20, this.#maxDepth).end(start).finish());
         reader.next();
-        const packet = new delivery_js_1.Delivery(reader, "", NO_NODE);
-        const call = new call_js_1.Call([packet], () => true, 0, 0);
-        call.state = state;
-        packet.join(call);
-        void packet.prepare(); // the codecs of Node.js are synchronous
-        return packet;
+        return new delivery_js_1.Delivery(reader, "", NO_NODE);
     }
 }
 exports.SimulatedGroup = SimulatedGroup;

@@ -3,7 +3,7 @@ import { invalid, WaystationError } from "../errors.js";
 import { randomName } from "../wire/bytes.js";
 import { describe, isDead } from "./outcomes.js";
 export const MAX_LEASE_MS = 43_200_000;
-const DEFAULT_BATCH = 32;
+export const DEFAULT_BATCH = 32;
 const MAX_UINT32 = 2 ** 32 - 1;
 const MAX_PACKETS = 1 << 20;
 const whole = (least, most = MAX_UINT32) => (field, value) => checkInteger(field, value, least, most);

@@ -11,7 +11,9 @@ import { Writer } from "../wire/writer.js";
 import { Call } from "./call.js";
 import { Delivery } from "./delivery.js";
 import { Outcome } from "./messages.js";
+import { DEFAULT_BATCH } from "./options.js";
 import { isDead, isRetry } from "./outcomes.js";
+import { batchRunner, singleRunner } from "./runners.js";
 import { doneSettlement, failedSettlement } from "./settlement.js";
 import { parseState, State } from "./state.js";
 const GROUP_OPTIONS = new Set(["now", "maxAttempts", "maxDepth"]);
@@ -46,7 +48,8 @@ class Repository {
 export class SimulatedGroup {
     /** The dead letters, each with its error. */
     dead = [];
-    #handler;
+    #runner;
+    #maxBatch = 1;
     #maxAttempts;
     #maxDepth;
     #repos = new Map();
@@ -55,10 +58,21 @@ export class SimulatedGroup {
     #now;
     constructor(handler, options = {}) {
         checkOptions(options, GROUP_OPTIONS);
-        this.#handler = handler;
+        this.#runner = singleRunner(handler);
         this.#now = checkNumber("now", Number(options.now ?? Date.now()), 0, Infinity);
         this.#maxAttempts = checkInteger("maxAttempts", options.maxAttempts ?? 3, 1);
         this.#maxDepth = checkInteger("maxDepth", options.maxDepth ?? 16, 0, 0xffffffff);
+    }
+    /**
+     * Returns a group for a handler of `workBatch`. A batch has the packets of a repository that are due together, such as the sends of
+     * one settlement. With `maxBatch: 1`, it also runs a handler of `workAcross`.
+     */
+    static forBatches(handler, options = {}) {
+        const { maxBatch = DEFAULT_BATCH, ...others } = options;
+        const group = new SimulatedGroup(ignore, others);
+        group.#runner = batchRunner(handler);
+        group.#maxBatch = checkInteger("maxBatch", maxBatch, 1);
+        return group;
     }
     /** The simulated time. */
     get now() {
@@ -81,7 +95,7 @@ export class SimulatedGroup {
             const { repo, message, timer } = event;
             this.#now = Math.max(this.#now, message.dueAt);
             if (timer === undefined) {
-                await this.#run(repo, repo.waiting[0]);
+                await this.#run(repo);
             }
             else {
                 repo.timers.delete(timer);
@@ -104,7 +118,7 @@ export class SimulatedGroup {
     }
     /** Returns all packets that have entered a repository, in order. */
     packets(repo) {
-        return this.#repository(repo).entered.map((entered) => this.#deliver(entered, undefined));
+        return this.#repository(repo).entered.map((entered) => this.#deliver([entered], undefined).packets[0]);
     }
     #repository(name) {
         const key = name.normalize("NFC");
@@ -146,60 +160,86 @@ export class SimulatedGroup {
         else
             repo.enter(message, this.#now);
     }
-    async #run(repo, entered) {
-        const state = entered.fields.unordered ? undefined : new State(repo.state);
-        const packet = this.#deliver(entered, state);
-        const settlement = await this.#call(packet, entered);
-        if (settlement.outcome === Outcome.Done) {
-            // A refusal must precede all effects.
-            const next = (settlement.next ?? []).map((encoded) => this.#messageOf(encoded, packet.repo, packet.depth + 1));
-            repo.waiting.shift();
-            repo.state = state?.current ?? NO_BYTES;
-            for (const timer of settlement.cancelTimers ?? [])
-                repo.cancel(timer);
-            for (const message of next)
-                this.#accept(message);
+    /** Returns the packets of the next call. A retry runs alone. A timer's packet starts a new call, because an earlier packet may cancel it. */
+    #nextBatch({ waiting }) {
+        const batch = waiting.slice(0, waiting[0].alone ? 1 : this.#maxBatch);
+        const end = batch.findIndex(({ dueAt, fields }, i) => i > 0 && (dueAt > this.#now || fields.timer !== ""));
+        return end < 0 ? batch : batch.slice(0, end);
+    }
+    async #run(repo) {
+        const batch = this.#nextBatch(repo);
+        const first = batch[0];
+        const call = this.#deliver(batch, first.fields.unordered ? undefined : new State(repo.state));
+        first.alone = true;
+        const settlements = await this.#call(call, batch);
+        const failure = settlements.find(({ outcome }) => outcome !== Outcome.Done);
+        if (failure === undefined) {
+            this.#apply(repo, call, settlements);
         }
-        else if (settlement.outcome === Outcome.Dead || (entered.attempt >= this.#maxAttempts && !settlement.uncharged)) {
+        else if (failure !== settlements[0]) {
+            return; // a later packet has failed, so none is done, and the first uses no attempt
+        }
+        else if (failure.outcome === Outcome.Dead || (first.attempt >= this.#maxAttempts && !failure.uncharged)) {
             repo.waiting.shift();
-            this.dead.push({ packet, error: settlement.error });
+            this.dead.push({ packet: call.packets[0], error: failure.error });
         }
         else {
-            if (!settlement.uncharged)
-                entered.attempt++;
-            entered.dueAt = this.#now + Math.max(settlement.retryAfterMs, BACKOFF_MS);
+            if (!failure.uncharged)
+                first.attempt++;
+            first.dueAt = this.#now + Math.max(failure.retryAfterMs, BACKOFF_MS);
         }
     }
-    async #call(packet, entered) {
+    #apply(repo, { packets, state }, settlements) {
+        // A refusal must precede all effects.
+        const next = settlements.map((s, i) => (s.next ?? []).map((encoded) => this.#messageOf(encoded, s.repo, packets[i].depth + 1)));
+        repo.waiting.splice(0, settlements.length);
+        repo.state = state?.current ?? NO_BYTES;
+        settlements.forEach(({ cancelTimers = [] }, i) => {
+            for (const timer of cancelTimers)
+                repo.cancel(timer);
+            for (const message of next[i])
+                this.#accept(message);
+        });
+    }
+    /** Calls the handler, and returns the settlements of the call's first packets. */
+    async #call(call, batch) {
+        const { packets } = call;
         try {
-            const value = await this.#handler(packet);
+            const value = await this.#runner(call);
             if (value instanceof Error)
                 throw value;
-            packet.done(value);
-            return doneSettlement(packet);
+            if (!packets[0].finished)
+                packets[0].done(value);
+            return packets.filter(({ finished }) => finished).map(doneSettlement);
         }
         catch (error) {
+            const failed = packets.find(({ finished }) => !finished) ?? packets.at(-1);
             if (isRetry(error) || isDead(error))
-                return failedSettlement(packet, error);
-            entered.attempt++;
+                return [...packets.slice(0, packets.indexOf(failed)).map(doneSettlement), failedSettlement(failed, error)];
+            if (failed === packets[0])
+                batch[0].attempt++;
             throw error;
         }
         finally {
-            entered.checkpoint = packet.checkpoint;
+            batch.forEach((entered, i) => (entered.checkpoint = packets[i].checkpoint));
         }
     }
-    #deliver(entered, state) {
+    #deliver(batch, state) {
+        const call = new Call(batch.map((entered) => this.#decode(entered)), () => true, 0, 0);
+        call.state = state;
+        for (const packet of call.packets) {
+            packet.join(call);
+            void packet.prepare(); // the codecs of Node.js are synchronous
+        }
+        return call;
+    }
+    #decode(entered) {
         const w = new Writer();
         const start = w.begin(1);
         w.bytes(1, entered.encoded).uint(2, entered.sequence).uint(3, entered.attempt).uint(4, 1).time(8, entered.acceptedAt);
         const reader = new Reader(w.bytes(19, entered.checkpoint).uint(20, this.#maxDepth).end(start).finish());
         reader.next();
-        const packet = new Delivery(reader, "", NO_NODE);
-        const call = new Call([packet], () => true, 0, 0);
-        call.state = state;
-        packet.join(call);
-        void packet.prepare(); // the codecs of Node.js are synchronous
-        return packet;
+        return new Delivery(reader, "", NO_NODE);
     }
 }
 function hasTime(packet) {
