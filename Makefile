@@ -135,7 +135,7 @@ powerloss: ## Cut the power of three nodes under load, and verify every packet
 .PHONY: performance compare compare-clients compare-sqs versus engine compare-test
 performance: ## Measure the tables of docs/reference/performance.md; ROUNDS=1, DURATION=30s
 	@$(MAKE) --no-print-directory compare ARGS="--page --rounds $(or $(ROUNDS),1) --warmup 2s --duration $(or $(DURATION),30s)"
-	@$(MAKE) --no-print-directory compare-clients ARGS="--rounds $(or $(ROUNDS),1) --count 10000000 --duration $(or $(DURATION),30s) --only 'Waystation|JetStream'"
+	@$(MAKE) --no-print-directory compare-clients ARGS="--rounds $(or $(ROUNDS),1) --count 10000000 --duration $(or $(DURATION),30s) --only 'Waystation|JetStream|Restate'"
 	@go test -pgo=$(PROFILE) ./systemtest/production -run '^$$' -bench UnorderedCost -benchtime 3000x -count $(or $(ROUNDS),1) -timeout 0
 
 compare: ## Compare Waystation with NATS JetStream at 1 KiB, 10 KiB and with source files; BASE=<release or commit> also measures that build; ARGS="--goals" runs the loads that have a goal
@@ -145,14 +145,14 @@ compare: ## Compare Waystation with NATS JetStream at 1 KiB, 10 KiB and with sou
 	"$$dir/compare" --loadtest "$$dir/loadtest" $(if $(BASE),--before "$$dir/before") --build "$(VERSION)" $(ARGS)
 
 PEERS := loadtest/compare/clients
-compare-clients: $(PEERS)/.venv/installed $(PEERS)/typescript/node_modules/.installed ## Compare the Python and TypeScript clients with those of NATS JetStream and RabbitMQ; needs micromamba; ARGS="--only Python/"
+compare-clients: $(PEERS)/.venv/installed $(PEERS)/typescript/node_modules/.installed ## Compare the Python and TypeScript clients with those of NATS JetStream, RabbitMQ and Restate; needs micromamba; ARGS="--only Python/"
 	@dir=$$(mktemp -d) && trap 'rm -rf "$$dir"' EXIT && \
 	go build -pgo=$(PROFILE) -o "$$dir/waystation" . && go build -C $(PEERS) -o "$$dir/clients" . && \
 	"$$dir/clients" --waystation "$$dir/waystation" --build "$(VERSION)" $(ARGS)
 
-# The fastest Python clients of JetStream need Python 3.13.
+# The fastest Python clients of JetStream need Python 3.13, and Restate's SDK needs Node.js 22 or later.
 $(PEERS)/.venv/installed: $(PEERS)/python/requirements.txt
-	micromamba create --yes --quiet --prefix "$(CURDIR)/$(@D)" --override-channels --channel conda-forge rabbitmq-server=4.2.5 python=3.13 pip
+	micromamba create --yes --quiet --prefix "$(CURDIR)/$(@D)" --override-channels --channel conda-forge rabbitmq-server=4.2.5 python=3.13 pip nodejs=24
 	$(@D)/bin/python -m pip install --quiet --requirement $<
 	touch $@
 

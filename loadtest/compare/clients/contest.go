@@ -24,10 +24,13 @@ const (
 
 // job describes one measurement. It is passed as the argument to contest.py or contest.mjs.
 type job struct {
-	// Publisher and Worker are the names of functions, in the form "module.function".
+	// Publisher and Worker are the names of functions, in the form "module.function". If Worker is empty, Publisher also
+	// runs the handler, and the result has that time for both phases.
 	Publisher string `json:"publisher"`
 	Worker    string `json:"worker"`
 	Address   string `json:"address"`
+	// Admin is the address of Restate's admin API.
+	Admin string `json:"admin"`
 	// Queue is the name of Waystation's group, JetStream's consumers or RabbitMQ's queue. QueueType applies only to RabbitMQ.
 	Queue     string `json:"queue"`
 	QueueType string `json:"queue_type"`
@@ -70,6 +73,9 @@ func (c *contest) path(names ...string) string {
 	return filepath.Join(c.root, "loadtest", "compare", "clients", filepath.Join(names...))
 }
 
+// node returns the path of the installed Node.js. The peers' clients need a newer one than Waystation's does.
+func (c *contest) node() string { return c.path(".venv", "bin", "node") }
+
 // measureTimeout limits a measurement, so that a worker does not wait forever for a lost packet.
 const measureTimeout = 3 * time.Minute
 
@@ -99,7 +105,7 @@ func (c *contest) runClient(ctx context.Context, language string, j *job) (got r
 	if err != nil {
 		return got, fmt.Errorf("encode job: %w", err)
 	}
-	cmd := exec.CommandContext(ctx, "node", c.path("typescript", "contest.mjs"), string(argument))
+	cmd := exec.CommandContext(ctx, c.node(), c.path("typescript", "contest.mjs"), string(argument))
 	if language == python {
 		cmd = exec.CommandContext(ctx, c.path(".venv", "bin", "python"), c.path("python", "contest.py"), string(argument))
 	}
@@ -118,7 +124,7 @@ func (c *contest) runClient(ctx context.Context, language string, j *job) (got r
 // environment returns this process's environment, without the variables that configure the clients and servers.
 func environment() []string {
 	return slices.DeleteFunc(os.Environ(), func(v string) bool {
-		return strings.HasPrefix(v, "WAYSTATION_") || strings.HasPrefix(v, "RABBITMQ_")
+		return strings.HasPrefix(v, "WAYSTATION_") || strings.HasPrefix(v, "RABBITMQ_") || strings.HasPrefix(v, "RESTATE_")
 	})
 }
 

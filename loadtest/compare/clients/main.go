@@ -1,5 +1,6 @@
-// Command clients compares Waystation's Python and TypeScript clients with the fastest clients of NATS JetStream and RabbitMQ. It
-// writes the results as Markdown. `make compare-clients` installs the dependencies, and runs the command at the root of the checkout.
+// Command clients compares Waystation's Python and TypeScript clients with the fastest clients of NATS JetStream and RabbitMQ, and
+// its state with Restate's. It writes the results as Markdown. `make compare-clients` installs the dependencies, and runs the command
+// at the root of the checkout.
 //
 // docs/internals/other-loads.md explains the method. Start with rows.go, which lists the contestants. The contestants' code is in
 // the folders python and typescript.

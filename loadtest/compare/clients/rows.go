@@ -24,6 +24,7 @@ const (
 	waystation = "Waystation"
 	jetStream  = "NATS JetStream"
 	rabbitMQ   = "RabbitMQ"
+	restate    = "Restate"
 )
 
 const beforeReceipt = "before each receipt"
@@ -32,6 +33,7 @@ const beforeReceipt = "before each receipt"
 type way struct {
 	library string
 	// publisher and worker are function names in the form "module.function". The modules are in the language's folder.
+	// A way without a worker runs the counters: one function sends the packets, and counts them in their repositories' states.
 	publisher, worker string
 	streams           int
 }
@@ -57,8 +59,13 @@ func (s *system) title() string {
 	return s.product + ", " + s.variant
 }
 
+func (r *row) counts() bool { return r.worker == "" }
+
 func (r *row) settles() string {
-	if r.cumulative {
+	switch {
+	case r.counts():
+		return "with a counter"
+	case r.cumulative:
 		return "in batches"
 	}
 	return "one by one"
@@ -73,6 +80,7 @@ func rows() []*row {
 		synced  = system{jetStream, "sync always", beforeReceipt, startJetStream(true)}
 		classic = system{rabbitMQ, "classic queue", "not before the receipt", startRabbitMQ("classic")}
 		quorum  = system{rabbitMQ, "quorum queue", beforeReceipt, startRabbitMQ("quorum")}
+		objects = system{restate, "", beforeReceipt, (*contest).startRestate}
 
 		client   = way{"waystation", "ours.publish", "ours.work", 1}
 		pyBulk   = way{"waystation, publish_many", "ours.publish_many", "ours.work", 1}
@@ -103,5 +111,7 @@ func rows() []*row {
 		{typescript, synced, jsAtomic, inBatches, nil},
 		{typescript, classic, amqplib, inBatches, nil},
 		{typescript, quorum, amqplib, inBatches, nil},
+		{typescript, ours, way{"waystation, publishMany", "ours.count", "", 1}, oneByOne, nil},
+		{typescript, objects, way{"restate-sdk, the ingestion API", "restate.count", "", 1}, oneByOne, nil},
 	}
 }

@@ -18,6 +18,7 @@ func (c *contest) report(all []*row, sync time.Duration) string {
 	fmt.Fprintf(&b, "One server, one client process, %d repositories, packets of %d bytes, a window of %d. Medians of %d rounds, each of %s packets or %v of publishing.\n",
 		repos, size, window, c.rounds, report.Count(float64(c.count)), c.duration)
 	writeRatios(&b, all)
+	writeCounters(&b, all)
 	b.WriteString("\n| language | system | fsync | client | settles | published/s | settled/s | client CPU per packet, µs: publish | work |\n|---|---|---|---|---|---|---|---|---|\n")
 	for _, r := range all {
 		if len(r.results) > 0 {
@@ -44,7 +45,7 @@ func writeRatios(b *strings.Builder, all []*row) {
 		} {
 			best := map[string]float64{}
 			for _, r := range all {
-				if r.language == language && len(r.results) > 0 && (!load.oneByOne || !r.cumulative) {
+				if r.language == language && len(r.results) > 0 && !r.counts() && (!load.oneByOne || !r.cumulative) {
 					best[r.product] = max(best[r.product], report.MedianOf(r.results, load.figure))
 				}
 			}
@@ -53,6 +54,20 @@ func writeRatios(b *strings.Builder, all []*row) {
 					against(best[waystation], best[jetStream]), against(best[waystation], best[rabbitMQ]))
 			}
 		}
+	}
+}
+
+// writeCounters compares the rows that send packets and count them in a state at the same time.
+func writeCounters(b *strings.Builder, all []*row) {
+	rates := map[string]float64{}
+	for _, r := range all {
+		if r.counts() && len(r.results) > 0 {
+			rates[r.product] = report.MedianOf(r.results, result.settled)
+		}
+	}
+	if rates[waystation] > 0 {
+		b.WriteString("\n| load | Waystation | Restate | ratio |\n|---|---|---|---|\n")
+		fmt.Fprintf(b, "| sent and counted in a state | %s | %s |\n", report.Count(rates[waystation]), against(rates[waystation], rates[restate]))
 	}
 }
 

@@ -18,11 +18,17 @@ func (c *contest) startWaystation(ctx context.Context, j *job) (finish func(int)
 		return nil, err
 	}
 	j.Address = s.addresses[0]
-	groups := "http://" + j.Address + "/v1/groups"
+	groups, settings := "http://"+j.Address+"/v1/groups", ""
+	if j.Worker == "" {
+		settings = `, "stateful": true`
+	} else if j.Cumulative {
+		settings = fmt.Sprintf(`, "max_batch": %d`, j.AckEvery) // the default would limit a batch to 32 packets
+	}
+	group := fmt.Sprintf(`{"name": %q%s}`, j.Queue, settings)
 	err = s.start(nil, c.waystation, "--data-dir", filepath.Join(s.dir, "data"), "--join", "none",
 		"--http", j.Address, "--listen", s.addresses[1], "--gossip", s.addresses[2], "--peer", s.addresses[3])
 	if err == nil {
-		err = s.await(ctx, func() error { return call(ctx, http.MethodPost, groups, `{"name": "`+j.Queue+`"}`, &struct{}{}) })
+		err = s.await(ctx, func() error { return call(ctx, http.MethodPost, groups, group, &struct{}{}) })
 	}
 	if err != nil {
 		return nil, errors.Join(err, s.stop())

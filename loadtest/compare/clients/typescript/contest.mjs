@@ -18,7 +18,7 @@ async function measure(name, count) {
 async function pass(count) {
   const before = load.sent;
   const publish = await measure(job.publisher, count);
-  const work = await measure(job.worker);
+  const work = job.worker ? await measure(job.worker) : publish;
   return { sent: load.sent, handled: load.handled, timed: load.sent - before, publish, work };
 }
 

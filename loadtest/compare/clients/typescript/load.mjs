@@ -67,6 +67,16 @@ export class Load {
     this.#expected[repo] += this.job.repos;
     return ++this.handled === this.sent;
   }
+
+  /** Checks that each repository's stored counter equals the number of its packets. */
+  async checkCounters(read) {
+    this.handled = 0;
+    for (let repo = 0; repo < this.job.repos; repo++) {
+      const counter = await read(repo);
+      if (counter !== this.#sweeps[0]) throw new Error(`repository ${repo} has counted ${counter} of ${this.#sweeps[0]} packets`);
+      this.handled += counter;
+    }
+  }
 }
 
 /**

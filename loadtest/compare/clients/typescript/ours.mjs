@@ -5,14 +5,15 @@ import { pipeline } from "./load.mjs";
 
 const { Client } = createRequire(new URL("../../../../client/typescript/package.json", import.meta.url))("waystation");
 
+function* packetsOf(load) {
+  const repos = Array.from({ length: load.job.repos }, (_, i) => `repo-${i}`);
+  for (const { repo, content } of load.packets()) yield { repo: repos[repo], content };
+}
+
 /** One call for all packets. It checks the node's receipt for each of them. */
 export async function publishMany(load) {
-  const repos = Array.from({ length: load.job.repos }, (_, i) => `repo-${i}`);
   const relay = new Client(load.job.address, { window: load.job.window });
-  function* packets() {
-    for (const { repo, content } of load.packets()) yield { repo: repos[repo], content };
-  }
-  await relay.publishMany(packets());
+  await relay.publishMany(packetsOf(load));
   load.end();
   await relay.close();
 }
@@ -38,5 +39,25 @@ export async function work(load) {
   if (cumulative) await relay.workBatch(queue, (packets) => packets.forEach(handle), { ...options, maxBatch: ack_every, verifyChecksums: false });
   else await relay.work(queue, handle, options);
   load.end();
+  await relay.close();
+}
+
+/** Sends the packets, and meanwhile counts them in their repositories' states. */
+export async function count(load) {
+  const { address, queue, window } = load.job;
+  const relay = new Client(address, { window });
+  const stop = new AbortController();
+  let sending = true;
+  const handle = (packet) => {
+    packet.setState({ json: packet.stateJson(0) + 1 });
+    if (load.handle(packet.content) && !sending) stop.abort();
+  };
+  const worker = relay.work(queue, handle, { credit: window, signal: stop.signal });
+  await relay.publishMany(packetsOf(load));
+  sending = false;
+  if (load.handled === load.sent) stop.abort();
+  await worker;
+  load.end();
+  await load.checkCounters(async (repo) => Number(new TextDecoder().decode((await relay.admin.getState(queue, { repo: `repo-${repo}` })).state)));
   await relay.close();
 }
