@@ -53,6 +53,8 @@ class Repository {
   state = NO_BYTES;
   readonly entered: Entered[] = [];
   waiting: Entered[] = [];
+  /** Whether a dead letter holds back the later packets. */
+  blocked = false;
   readonly timers = new Map<string, Message>();
   readonly ids = new Set<string>();
 
@@ -78,7 +80,7 @@ class Repository {
  * Filters, priorities, expiry, limits on rates and permissions are not simulated: use `temporaryNode` for those.
  */
 export class SimulatedGroup {
-  /** The dead letters, each with its error. */
+  /** The dead letters, each with its error. A dead letter blocks the later packets of its repository. */
   readonly dead: { packet: DeliveredPacket; error: string }[] = [];
   #runner: Runner;
   #maxBatch = 1;
@@ -172,7 +174,7 @@ export class SimulatedGroup {
     for (const repo of this.#busy) if (repo.timers.size + repo.waiting.length === 0) this.#busy.delete(repo);
     const busy = [...this.#busy];
     const timers = busy.flatMap((repo) => [...repo.timers].map(([timer, message]) => ({ repo, message, timer })));
-    const packets = busy.flatMap((repo) => repo.waiting.slice(0, 1).map((message) => ({ repo, message })));
+    const packets = busy.flatMap((repo) => repo.waiting.slice(0, repo.blocked ? 0 : 1).map((message) => ({ repo, message })));
     return [...timers, ...packets].sort((a, b) => a.message.dueAt - b.message.dueAt)[0];
   }
 
@@ -216,7 +218,7 @@ export class SimulatedGroup {
     } else if (failure !== settlements[0]) {
       return; // a later packet has failed, so none is done, and the first uses no attempt
     } else if (failure.outcome === Outcome.Dead || (first.attempt >= this.#maxAttempts && !failure.uncharged)) {
-      repo.waiting.shift();
+      repo.blocked = true;
       this.dead.push({ packet: call.packets[0], error: failure.error });
     } else {
       if (!failure.uncharged) first.attempt++;

@@ -30,9 +30,10 @@ test("a simulated timer that has fired behind a packet can be cancelled", async 
 
 test("simulated failures change no state, and a duplicate does not run", async () => {
   const group = new SimulatedGroup(append);
-  for (const kind of ["flaky", "dead", "large", "plain", "plain"]) await group.publish("a", kind, { kind, id: kind });
+  for (const kind of ["flaky", "plain", "plain", "dead", "blocked"]) await group.publish("a", kind, { kind, id: kind });
   assert.equal(group.stateJson("a"), undefined);
   await group.advance(1000);
+  await group.publish("b", "", { kind: "large" });
   assert.deepEqual(group.stateJson("a"), ["flaky", "plain"]);
   assert.deepEqual(group.dead.map(({ packet }) => packet.kind), ["dead", "large"]);
 });
@@ -47,7 +48,7 @@ for (const handler of [appendAll, appendAndMark]) {
     for (const kind of ["a", "b", "dead", "c", "d"]) await group.publish("r", kind, { kind, deliverAfterMs: 1 });
     await group.advance(1);
     assert.equal(calls[0], "a,b,dead,c");
-    assert.deepEqual(group.stateJson("r"), ["a", "b", "c", "d"]);
+    assert.deepEqual(group.stateJson("r"), ["a", "b"]);
     assert.deepEqual(group.dead.map(({ packet }) => [packet.text, packet.attempt]), [["dead", 1]]);
   });
 }
