@@ -19,7 +19,7 @@ export interface SimulatedGroupOptions {
  */
 export declare class SimulatedGroup {
     #private;
-    /** The dead letters, each with its error. */
+    /** The dead letters, each with its error. A dead letter blocks the later packets of its repository. */
     readonly dead: {
         packet: DeliveredPacket;
         error: string;

@@ -24,6 +24,8 @@ class Repository {
     state = NO_BYTES;
     entered = [];
     waiting = [];
+    /** Whether a dead letter holds back the later packets. */
+    blocked = false;
     timers = new Map();
     ids = new Set();
     cancel(timer) {
@@ -46,7 +48,7 @@ class Repository {
  * Filters, priorities, expiry, limits on rates and permissions are not simulated: use `temporaryNode` for those.
  */
 export class SimulatedGroup {
-    /** The dead letters, each with its error. */
+    /** The dead letters, each with its error. A dead letter blocks the later packets of its repository. */
     dead = [];
     #runner;
     #maxBatch = 1;
@@ -133,7 +135,7 @@ export class SimulatedGroup {
                 this.#busy.delete(repo);
         const busy = [...this.#busy];
         const timers = busy.flatMap((repo) => [...repo.timers].map(([timer, message]) => ({ repo, message, timer })));
-        const packets = busy.flatMap((repo) => repo.waiting.slice(0, 1).map((message) => ({ repo, message })));
+        const packets = busy.flatMap((repo) => repo.waiting.slice(0, repo.blocked ? 0 : 1).map((message) => ({ repo, message })));
         return [...timers, ...packets].sort((a, b) => a.message.dueAt - b.message.dueAt)[0];
     }
     /** Checks and completes a packet as the node does. `source` is used if the packet names no repository. */
@@ -180,7 +182,7 @@ export class SimulatedGroup {
             return; // a later packet has failed, so none is done, and the first uses no attempt
         }
         else if (failure.outcome === Outcome.Dead || (first.attempt >= this.#maxAttempts && !failure.uncharged)) {
-            repo.waiting.shift();
+            repo.blocked = true;
             this.dead.push({ packet: call.packets[0], error: failure.error });
         }
         else {
