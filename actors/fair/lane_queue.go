@@ -27,7 +27,7 @@ type laneQueue struct {
 
 	indexProgress
 	skipped     bool                 // the index may begin with many lanes that the caller skips
-	lastRefused repository.LaneEvent // the last arrival that found the queue full; see TrialLanes
+	lastRefused repository.LaneEvent // the last arrival that found the queue full; see trialLanes
 }
 
 // tenantQueue holds a tenant's lanes. It exists only while the tenant has lanes in the window, or has left some behind.
