@@ -167,7 +167,7 @@ func (t *Transport) servePeer(raw, conn net.Conn) {
 		t.serveSnapshots(conn, h)
 		return
 	}
-	if h.Kind == ConnAppends {
+	if h.Kind == ConnAppends || h.Kind.isReceiver() {
 		t.serveAppends(conn, h)
 		return
 	}

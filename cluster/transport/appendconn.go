@@ -26,12 +26,15 @@ const (
 
 var errOverwritten = errors.New("the entries were overwritten")
 
-// startAppends starts appendLoop for the lifetime of a raft connection. The returned function stops the loop and does
-// not wait for it to end. Otherwise a handshake that hangs on a broken link would delay the next raft connection.
-func (p *peer) startAppends() (stop func()) {
+// startAppends starts appendLoop and the receivers' loops for the lifetime of a raft connection. The returned function stops
+// them and does not wait. Otherwise a handshake that hangs on a broken link would delay the next raft connection.
+func (p *peer) startAppends(receivers int) (stop func()) {
 	ctx, stop := context.WithCancel(p.ctx)
 	p.t.running.Go(func() { p.appendLoop(ctx) })
 	cadence.Wake(p.outbox.farWakeup)
+	for _, r := range p.outbox.setReceivers(receivers) {
+		p.t.running.Go(func() { p.receiverLoop(ctx, r) })
+	}
 	return stop
 }
 
@@ -44,9 +47,16 @@ func (p *peer) appendLoop(ctx context.Context) {
 		}
 		if err := p.sendAppends(ctx); err != nil && ctx.Err() == nil {
 			p.dropAll(p.outbox.drainFarQueue(false), dropBroken)
-			p.t.logThrottle.loggerFor("appends "+p.node.String()).Info("connection for appends ended", "node", p.node, "err", err)
+			p.logAppends(ctx, "connection for appends ended", err)
 			cadence.Sleep(ctx, p.t.cfg.BackoffMin)
 		}
+	}
+}
+
+// logAppends logs the failure of an append connection, unless the raft connection has ended too.
+func (p *peer) logAppends(ctx context.Context, what string, err error) {
+	if ctx.Err() == nil {
+		p.t.logThrottle.loggerFor("appends "+p.node.String()).Info(what, "node", p.node, "err", err)
 	}
 }
 
@@ -64,7 +74,7 @@ func (p *peer) dialAppends(ctx context.Context) (net.Conn, error) {
 		}
 		p.farness.undialable.Store(true)
 		p.dropAll(p.outbox.drainFarQueue(true), dropBroken)
-		p.t.logThrottle.loggerFor("appends "+p.node.String()).Info("no connection for appends", "node", p.node, "err", err)
+		p.logAppends(ctx, "no connection for appends", err)
 		if err := cadence.Wait(ctx, pause.Next()); err != nil {
 			return nil, err
 		}
@@ -75,7 +85,10 @@ func (p *peer) dialAppends(ctx context.Context) (net.Conn, error) {
 // message may take any time on a narrow link. The receiver's keepalives show that bytes arrive.
 type appendWriter struct {
 	frameWriter
-	p *peer
+	p        *peer
+	wakeup   chan struct{}
+	far      bool // the connection ends when the peer is no longer far; a receiver's ends when the peer becomes far
+	messages []queuedMessage
 }
 
 // sendAppends opens an append connection, and sends the messages of the far queue until the peer is near again or the connection fails.
@@ -85,23 +98,28 @@ func (p *peer) sendAppends(ctx context.Context) error {
 		return err
 	}
 	p.routeAppends()
-	w := &appendWriter{frameWriter: frameWriter{conn: conn}, p: p}
+	w := &appendWriter{frameWriter: frameWriter{conn: conn}, p: p, wakeup: p.outbox.farWakeup, far: true}
 	limitUnsent(w.conn, appendFrameBytes)
-	p.appendLink.begin(func() (tcpInfo, bool) { return readTCPInfo(w.conn) })
+	return w.run(ctx, &p.appendLinks[0], w.drain)
+}
+
+// run calls drain after each wake-up, until the connection fails or is no longer needed. It then closes the connection.
+func (w *appendWriter) run(ctx context.Context, link *linkMeter, drain func() error) error {
+	link.begin(func() (tcpInfo, bool) { return readTCPInfo(w.conn) })
 	ctx, cancel := context.WithCancelCause(ctx)
 	var helpers sync.WaitGroup
 	defer helpers.Wait()
 	defer cancel(nil)
 	helpers.Go(func() {
 		<-ctx.Done()
-		p.appendLink.end()
-		p.t.closeConn(w.conn)
+		link.end()
+		w.p.t.closeConn(w.conn)
 	})
 	if err := w.conn.SetDeadline(time.Time{}); err != nil {
 		return err
 	}
 	helpers.Go(func() { cancel(w.readKeepalives()) })
-	if err := w.writeLoop(ctx); err != nil {
+	if err := w.writeLoop(ctx, drain); err != nil {
 		cancel(err)
 	}
 	return context.Cause(ctx)
@@ -118,18 +136,18 @@ func (w *appendWriter) readKeepalives() error {
 	}
 }
 
-func (w *appendWriter) writeLoop(ctx context.Context) error {
+func (w *appendWriter) writeLoop(ctx context.Context, drain func() error) error {
 	idle := time.NewTicker(w.p.t.cfg.WriteTimeout / appendKeepalives)
 	defer idle.Stop()
 	for ctx.Err() == nil {
-		if err := w.drain(); err != nil {
+		if err := drain(); err != nil {
 			return err
 		}
 		select {
 		case <-ctx.Done():
-		case <-w.p.outbox.farWakeup:
+		case <-w.wakeup:
 		case <-idle.C:
-			if !w.p.outbox.usesFarQueue() {
+			if w.p.outbox.usesFarQueue() != w.far {
 				return nil
 			}
 			if _, err := w.conn.Write(appendFrame(nil, frameKeepalive)); err != nil {
@@ -148,19 +166,27 @@ func (w *appendWriter) drain() error {
 		if len(messages) == 0 {
 			return nil
 		}
-		pieces, size, err := w.encode(messages)
-		if err == nil {
-			err = w.writePieces(pieces, size)
+		if _, err := w.writeFrame(messages); err != nil {
+			return err
 		}
-		if err != nil {
-			w.p.dropAll(messages, dropBroken)
-			return fmt.Errorf("write %d appends: %w", len(messages), err)
-		}
-		t.metrics.countSent(len(messages), size)
 		if t.now()-began >= narrowDelay {
 			w.p.markFar()
 		}
 	}
+}
+
+// writeFrame writes the messages as one frame, or drops them.
+func (w *appendWriter) writeFrame(messages []queuedMessage) (size int, err error) {
+	pieces, size, err := w.encode(messages)
+	if err == nil {
+		err = w.writePieces(pieces, size)
+	}
+	if err != nil {
+		w.p.dropAll(messages, dropBroken)
+		return 0, fmt.Errorf("write %d appends: %w", len(messages), err)
+	}
+	w.p.t.metrics.countSent(len(messages), size)
+	return size, nil
 }
 
 // nextFrame takes the messages of one frame from the far queue.

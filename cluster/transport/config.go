@@ -95,6 +95,9 @@ type Config struct {
 	// ControlMessages and ControlBytes limit all other messages.
 	QueuedMessages, QueuedBytes   int
 	ControlMessages, ControlBytes int
+	// Receivers is the number of connections, up to 8, among which a near peer divides its appends for this node.
+	// One goroutine reads each. Zero means one.
+	Receivers int
 	// FrameBytes is the size at which no more messages are added to a network frame.
 	FrameBytes int
 	// MessageBytes is the size limit of one message. The largest accepted network frame has

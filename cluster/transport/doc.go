@@ -8,6 +8,7 @@
 //	A ◄────── raft connection, dialled by B ─── B
 //	A ── snapshot connection, one for each ───► B   header, chunks, end; B returns the turn and the result
 //	A ── append connection, if B is far ──────► B   the partitions' appends; B returns keepalives
+//	A ── receivers' connections, if B is near ► B   some partitions' appends each; B returns keepalives
 //
 // A connection carries messages in one direction, from the node that dialled it. Only small control frames go back: the
 // reply to the hello, pongs, the permission to send a snapshot (its turn), and the snapshot's result. Both ends can
@@ -24,6 +25,12 @@
 // announces the rest, so that the acceptor keeps waiting. A rest does not count as silence. It ends early when a message is
 // sent, when [Transport.MarkUsed] is called, when the peer connects anew, or when a ping to any other peer has had no pong. A detour
 // never rests, and neither does a connection to an older build.
+//
+// # Receivers
+//
+// A node with many cores announces several receivers in its hello. A near peer then divides the groups among that many
+// connections, of which the first is the raft connection (receivers.go). A group keeps its connection, and so its order.
+// If a receiver's connection cannot be opened, its groups use the raft connection until that ends.
 //
 // # Far peers
 //
@@ -62,7 +69,7 @@
 //
 // # Coalescing
 //
-// One goroutine per peer writes the queued messages in one frame. A routine heartbeat or its response does not wake
+// One goroutine per connection writes the queued messages in one frame. A routine heartbeat or its response does not wake
 // that goroutine. Such a message waits for [Transport.Flush], so that the heartbeats of all groups share a frame. Any
 // other message, and any ping, causes a write at once, and that write includes the waiting heartbeats.
 //

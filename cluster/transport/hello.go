@@ -49,12 +49,19 @@ const (
 	// ConnAppends and ConnSnapshotSeries are extra connections to a distant peer. They are dialled only if it has set Hello.FarLinks.
 	ConnAppends        ConnKind = 3
 	ConnSnapshotSeries ConnKind = 5
+	// connReceiver plus a receiver's number is the kind of that receiver's connection. See Hello.Receivers.
+	connReceiver ConnKind = 16
 )
 
 // String returns the kind's name.
 func (l ConnKind) String() string {
+	if l.isReceiver() {
+		return "receiver"
+	}
 	return enum.Name(l, "connection kind", []string{ConnRaft: "raft", ConnSnapshot: "snapshot", ConnAppends: "append", ConnRelay: "relay", ConnSnapshotSeries: "snapshot series"})
 }
+
+func (l ConnKind) isReceiver() bool { return l > connReceiver && l < connReceiver+maxReceivers }
 
 func (l ConnKind) carriesSnapshots() bool { return l == ConnSnapshot || l == ConnSnapshotSeries }
 
@@ -82,6 +89,8 @@ type Hello struct {
 	FarLinks bool
 	// Rests is true in the hello of a raft connection if the sender's build accepts frameRestPing.
 	Rests bool
+	// Receivers is the sender's Config.Receivers, in the hello of a raft connection. Builds with one receiver may leave it out.
+	Receivers uint8
 
 	// Remote and TLS come from the connection and are not sent. TLS is nil on a plain connection.
 	Remote net.Addr
@@ -107,6 +116,7 @@ const (
 	helloSnapshotTurns
 	helloFarLinks
 	helloRests
+	helloReceivers
 )
 
 // errHello means that the received bytes are not a valid hello.
@@ -144,6 +154,9 @@ func (h *Hello) append(b []byte) []byte {
 	}
 	if h.Rests {
 		b = appendNumber(b, helloRests, 1)
+	}
+	if h.Receivers > 0 {
+		b = appendNumber(b, helloReceivers, uint64(h.Receivers))
 	}
 	return b
 }
@@ -185,6 +198,8 @@ func parseHello(b []byte) (h Hello, err error) {
 			h.FarLinks = v != 0
 		case helloRests:
 			h.Rests = v != 0
+		case helloReceivers:
+			h.Receivers = uint8(min(v, maxReceivers))
 		}
 		return true
 	})

@@ -25,7 +25,7 @@ func testHello() Hello {
 
 func TestHelloRoundTrip(t *testing.T) {
 	h := testHello()
-	h.Acked, h.SnapshotTurns, h.Rests = "what the receiver's replicas acknowledged", true, true
+	h.Acked, h.SnapshotTurns, h.Rests, h.Receivers = "what the receiver's replicas acknowledged", true, true, 4
 	later := appendBytes(appendNumber(h.append(nil), 90, 1), 91, []byte("of a later build"))
 	got, err := parseHello(later)
 	if err != nil || got != h {

@@ -20,10 +20,14 @@ func (t *Transport) ownHello(kind ConnKind, to identity.NodeID, dials bool) Hell
 	if dials {
 		dialled = to
 	}
+	var receivers uint8
+	if kind == ConnRaft && t.cfg.Receivers > 1 {
+		receivers = uint8(min(t.cfg.Receivers, maxReceivers))
+	}
 	return Hello{
 		Acked: acked, Version: Version, Oldest: OldestVersion, Cluster: *t.cluster.Load(), Node: t.cfg.Self,
 		Boot: t.cfg.Boot, Life: t.cfg.Life, Name: t.cfg.Name, Feature: t.cfg.Feature, Format: t.cfg.Format,
-		SnapshotTurns: kind.carriesSnapshots(), FarLinks: kind == ConnRaft, Rests: kind == ConnRaft,
+		SnapshotTurns: kind.carriesSnapshots(), FarLinks: kind == ConnRaft, Rests: kind == ConnRaft, Receivers: receivers,
 		Wall: t.cfg.Wall(), Dialled: dialled, Kind: kind,
 	}
 }
@@ -65,7 +69,7 @@ func (t *Transport) checkInboundHello(h Hello) error {
 	if h.Dialled != t.cfg.Self {
 		return fmt.Errorf("%w: this is %s, not %s", ErrWrongNode, t.cfg.Self, h.Dialled)
 	}
-	if h.Kind < ConnRaft || h.Kind > ConnSnapshotSeries {
+	if h.Kind < ConnRaft || h.Kind > ConnSnapshotSeries && !h.Kind.isReceiver() {
 		return fmt.Errorf("%w: %s", ErrIncompatible, h.Kind)
 	}
 	return nil

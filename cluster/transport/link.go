@@ -24,8 +24,11 @@ func (t *Transport) Link(n identity.NodeID) (s LinkStats, ok bool) {
 	if p == nil || !hasTCPInfo {
 		return LinkStats{}, false
 	}
-	s, appends := p.link.stats(), p.appendLink.stats()
-	s.Sent, s.Retransmitted = s.Sent+appends.Sent, s.Retransmitted+appends.Retransmitted
+	s = p.link.stats()
+	for i := range p.appendLinks {
+		appends := p.appendLinks[i].stats()
+		s.Sent, s.Retransmitted = s.Sent+appends.Sent, s.Retransmitted+appends.Retransmitted
+	}
 	return s, true
 }
 

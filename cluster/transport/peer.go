@@ -21,18 +21,19 @@ const stableConnTime = time.Second
 // peer is another node: its outgoing queues, and the goroutine that keeps a connection to it and
 // writes them.
 type peer struct {
-	t          *Transport
-	node       identity.NodeID
-	outbox     *outbox
-	snapshots  *handoff[snapshotJob] // the queued snapshots, which are sent one at a time
-	clock      peerClock
-	link       linkMeter
-	appendLink linkMeter
-	farness    farness
-	wake       chan struct{} // interrupts the back-off
-	forgotten  bool          // re-created by a message after Forget
-	ctx        context.Context
-	cancel     context.CancelFunc
+	t         *Transport
+	node      identity.NodeID
+	outbox    *outbox
+	snapshots *handoff[snapshotJob] // the queued snapshots, which are sent one at a time
+	clock     peerClock
+	link      linkMeter
+	farness   farness
+	wake      chan struct{} // interrupts the back-off
+	forgotten bool          // re-created by a message after Forget
+	ctx       context.Context
+	cancel    context.CancelFunc
+
+	appendLinks [maxReceivers]linkMeter // of a far peer's append connection, and then of the extra receivers
 
 	canRelay  atomic.Bool  // true if the peer's build accepts ConnRelay
 	lastHeard atomic.Int64 // monotonic time of the last frame from the peer; 0 if none
@@ -133,7 +134,7 @@ func (p *peer) connectAndSend(via identity.NodeID) (connected bool, err error) {
 	if via != direct {
 		defer p.closeOnceLinkWorks(conn)()
 	}
-	stopAppends := p.startAppends()
+	stopAppends := p.startAppends(int(dialled.hello.Receivers))
 	w := newConnWriter(p, conn)
 	w.pings.mayRest = dialled.hello.Rests && via == direct // awaitDirectLink needs a detour's pongs
 	err = w.run()

@@ -44,6 +44,16 @@ func (f *messageQueue) pop() queuedMessage {
 	return it
 }
 
+// take moves about limit bytes of messages to items, and returns what is left of the limit.
+func (f *messageQueue) take(items []queuedMessage, limit int) (taken []queuedMessage, left int) {
+	for f.len() > 0 && limit > 0 && len(items) < maxMessages {
+		it := f.pop()
+		limit -= it.size
+		items = append(items, it)
+	}
+	return items, limit
+}
+
 func (f *messageQueue) drain() []queuedMessage {
 	f.bytes = 0
 	return f.items.TakeAll()
@@ -55,6 +65,8 @@ type outbox struct {
 	mu      sync.Mutex
 	control messageQueue
 	appends messageQueue
+	// receivers holds the appends that a near peer receives on other connections than the raft connection.
+	receivers []*receiver
 	// down is set while the peer is unreachable. Appends, which may be large, are then dropped.
 	down   bool
 	closed bool
@@ -108,19 +120,32 @@ func (o *outbox) enqueue(it queuedMessage) (wake chan struct{}, ok bool) {
 		return o.wakeup, o.control.push(it)
 	case o.down:
 		return nil, false
-	default:
-		return o.enqueueAppend(it)
 	}
+	if n, bytes := o.nearSize(); !o.goesFar(it) && n > 0 && (n >= o.appends.maxLen || bytes+it.size > o.appends.maxBytes) {
+		return nil, false
+	}
+	return o.enqueueAppend(it)
 }
 
-// enqueueAppend queues an append. Meta's appends always use the raft connection, because they are small, and
-// because a node whose partitions lag must still learn of changes to the cluster.
+// goesFar reports whether an append belongs in the far queue. Meta's appends always use the raft connection, because they
+// are small, and because a node whose partitions lag must still learn of changes to the cluster.
+func (o *outbox) goesFar(it queuedMessage) bool { return o.far && it.group != meta.MetaGroup }
+
 func (o *outbox) enqueueAppend(it queuedMessage) (wake chan struct{}, ok bool) {
-	if !o.far || it.group == meta.MetaGroup {
-		return o.wakeup, o.appends.push(it)
+	if !o.goesFar(it) {
+		queue, wake := o.nearQueue(it.group)
+		return wake, queue.push(it)
 	}
 	o.farQueue.push(it, time.Since(o.createdAt))
 	return o.farWakeup, true
+}
+
+// requeue queues drained appends again, after their way to the peer has changed.
+func (o *outbox) requeue(items []queuedMessage) {
+	for _, it := range items {
+		wake, _ := o.enqueueAppend(it) // cannot fail, because the message was already queued
+		cadence.Wake(wake)
+	}
 }
 
 // setFar switches appends to or from the separate queue for a distant peer. Appends that are already queued move into
@@ -132,9 +157,7 @@ func (o *outbox) setFar(far bool) {
 		return
 	}
 	o.far = far
-	for _, it := range o.appends.drain() {
-		o.enqueueAppend(it) // cannot fail, because the message was already queued
-	}
+	o.requeue(o.drainNear())
 	cadence.Wake(o.farWakeup)
 }
 
@@ -177,15 +200,9 @@ func (o *outbox) drainFarQueue(fallBack bool) (dropped []queuedMessage) {
 func (o *outbox) take(items []queuedMessage, limit int) (taken []queuedMessage, more bool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	bytes := 0
 	o.awaitingFlush = false
-	for _, f := range []*messageQueue{&o.control, &o.appends} {
-		for f.len() > 0 && bytes < limit && len(items) < maxMessages {
-			it := f.pop()
-			bytes += it.size
-			items = append(items, it)
-		}
-	}
+	items, limit = o.control.take(items, limit)
+	items, _ = o.appends.take(items, limit)
 	return items, o.control.len()+o.appends.len() > 0
 }
 
@@ -197,7 +214,7 @@ func (o *outbox) setDown(down bool) (dropped []queuedMessage) {
 	defer o.mu.Unlock()
 	o.down = down
 	if down {
-		dropped = append(o.appends.drain(), o.farQueue.drain()...)
+		dropped = append(o.drainNear(), o.farQueue.drain()...)
 		for _, it := range o.control.drain() {
 			if t := it.m.GetType(); t == pb.MsgPreVote || t == pb.MsgVote {
 				dropped = append(dropped, it)
@@ -214,14 +231,15 @@ func (o *outbox) close() (dropped []queuedMessage) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.closed = true
-	return slices.Concat(o.control.drain(), o.appends.drain(), o.farQueue.drain())
+	return slices.Concat(o.control.drain(), o.drainNear(), o.farQueue.drain())
 }
 
-// queued returns the number of messages queued for the raft connection, and the bytes in all queues.
+// queued returns the number of messages outside the far queue, and the bytes in all queues.
 func (o *outbox) queued() (messages, bytes int) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return o.control.len() + o.appends.len(), o.control.bytes + o.appends.bytes + o.farQueue.bytes
+	messages, bytes = o.nearSize()
+	return o.control.len() + messages, o.control.bytes + bytes + o.farQueue.bytes
 }
 
 func isAppend(m *pb.Message) bool { return m.GetType() == pb.MsgApp }

@@ -2,6 +2,7 @@ package member
 
 import (
 	"fmt"
+	"runtime"
 
 	"github.com/waystation/waystation/cluster"
 	"github.com/waystation/waystation/cluster/identity"
@@ -9,6 +10,9 @@ import (
 	"github.com/waystation/waystation/cluster/transport"
 	"github.com/waystation/waystation/storage"
 )
+
+// coresPerReceiver is the number of cores for which a node has one receiver from each leader (ADR 0065).
+const coresPerReceiver = 4
 
 // createTransport creates the raft transport, which Open starts. It carries no messages until
 // Attach.
@@ -24,6 +28,7 @@ func (m *Member) createTransport(id meta.ClusterID) (err error) {
 	c.OnPathChange = m.dropCalls
 	c.Acked, c.OnHello = m.ackedForHello, m.onHello
 	c.BeginBatch, c.Headroom = m.gate.BeginBatch, m.cfg.Headroom
+	c.Receivers = runtime.GOMAXPROCS(0) / coresPerReceiver
 	c.Logger, c.Registerer = m.log, m.cfg.Registerer
 	if m.transport, err = transport.New(c); err != nil {
 		return err
