@@ -4,6 +4,8 @@ import (
 	"runtime"
 	"sync"
 	"time"
+
+	"github.com/waystation/waystation/internal/cadence"
 )
 
 const (
@@ -13,6 +15,8 @@ const (
 	backlogTurnBytes = 128 << 10
 	// maxBacklogWait limits the wait for a turn, because that wait also delays the replies to the worker.
 	maxBacklogWait = 100 * time.Millisecond
+	// maxUnsettledWait limits the wait for a worker's settlements before its next turn.
+	maxUnsettledWait = 10 * time.Millisecond
 	// publishingGap is the time without new packets after which backlogs no longer take turns.
 	publishingGap = time.Second
 )
@@ -39,8 +43,9 @@ func (b *backlogTurns) notePublished(p Partition, now time.Duration) (bytes int6
 }
 
 // awaitBacklogTurn waits for a turn if the next packets are a backlog, and returns the byte limit for the Take. If
-// inTurn is true, the caller must call endTurn. A turn also has twice the bytes that were published since the previous
-// one, so that a backlog shrinks on a busy node too.
+// inTurn is true, the caller must call endBacklogTurn. A turn also has twice the bytes that were published since the previous
+// one, so that a backlog shrinks on a busy node too. A stream first waits until its worker has less than two turns for
+// each core unsettled. Otherwise the pieces would queue up again behind the turn, in sockets and in the worker's process.
 //
 // The packets stay queued during the wait. So they count as undelivered after a drain, a revocation or a disconnect, and
 // the wait does not count as the worker's processing time.
@@ -55,6 +60,9 @@ func (h *Connection) awaitBacklogTurn(maxBytes int) (limit int, inTurn bool) {
 	}
 	began, timer := time.Now(), time.NewTimer(maxBacklogWait)
 	defer timer.Stop()
+	if !h.pull {
+		h.unsettled.awaitRoom(2 * cap(d.backlog.turn) * backlogTurnBytes)
+	}
 	select {
 	case d.backlog.turn <- struct{}{}:
 		inTurn = true
@@ -68,7 +76,66 @@ func (h *Connection) awaitBacklogTurn(maxBytes int) (limit int, inTurn bool) {
 	return int(min(int64(maxBytes), backlogTurnBytes+2*published)), inTurn
 }
 
-func (b *backlogTurns) endTurn() { <-b.turn }
+// endBacklogTurn ends the turn in which the packets were taken.
+func (h *Connection) endBacklogTurn(taken []handout) {
+	h.unsettled.add(taken)
+	<-h.s.g.service.backlog.turn
+}
+
+// unsettledBacklog estimates how much of a backlog is on its way to a worker, or waits there. It is safe for concurrent use.
+type unsettledBacklog struct {
+	mu             sync.Mutex
+	packets, bytes int
+	settles        bool          // a settlement has arrived on this connection
+	settled        chan struct{} // wakes awaitRoom; nil before the first wait
+}
+
+func (u *unsettledBacklog) add(taken []handout) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	u.packets += len(taken)
+	for i := range taken {
+		u.bytes += int(taken[i].item.Ref.Size())
+	}
+}
+
+// remove counts settlements. It assumes that their packets had the average size.
+func (u *unsettledBacklog) remove(packets int) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	u.settles = true
+	if packets = min(packets, u.packets); packets > 0 {
+		u.bytes -= u.bytes / u.packets * packets
+		u.packets -= packets
+		cadence.Wake(u.settled)
+	}
+}
+
+// awaitRoom waits until fewer bytes than the limit are unsettled. After maxUnsettledWait it forgets the unsettled packets
+// instead, because the worker is slow or far away, or will never settle them. Until its first settlement a connection
+// waits only once, because it may serve a pull that another node has forwarded.
+func (u *unsettledBacklog) awaitRoom(limit int) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	if u.bytes < limit || u.settled != nil && !u.settles {
+		return
+	}
+	if u.settled == nil {
+		u.settled = make(chan struct{}, 1)
+	}
+	timer := time.NewTimer(maxUnsettledWait)
+	defer timer.Stop()
+	for u.bytes >= limit {
+		u.mu.Unlock()
+		select {
+		case <-u.settled:
+			u.mu.Lock()
+		case <-timer.C:
+			u.mu.Lock()
+			u.packets, u.bytes = 0, 0
+		}
+	}
+}
 
 // nextBacklogLease returns the lease of the next queued packet, or nil unless that packet is part of a backlog. It also
 // returns nil after the first quarter of the lease's length, because the worker cannot renew leases that are still queued.

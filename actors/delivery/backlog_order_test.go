@@ -53,6 +53,26 @@ func TestBacklogWaitsForAnotherWorkersTurn(t *testing.T) {
 	}
 }
 
+// One turn for the node lets a worker have 256 KiB unsettled, which 13 packets exceed.
+func TestBacklogWaitsBrieflyForItsWorkersSettlements(t *testing.T) {
+	for work, want := range map[time.Duration]time.Duration{
+		3 * time.Millisecond: 13 * time.Millisecond, // until the settlements arrive, and then in vain
+		time.Second:          10 * time.Millisecond, // only once, as for a forwarded pull
+	} {
+		withDelivery(t, func(s *harnessSettings) { s.delivery.BacklogTurns = 1 }, func(t *testing.T, d *deliveryHarness) {
+			w := d.backlogWorker(3*time.Second, "r")[0]
+			d.send("new", 1)
+			first, began := w.Take(13, nil), time.Now() // this turn also has twice the bytes that were published before
+			time.AfterFunc(work, func() { w.settle(dones(first)...) })
+			for _, n := range []int{7, 7, 5} {
+				testkit.Equal(t, "packets", len(w.Take(n, nil)), n)
+			}
+			testkit.Equal(t, "wait", time.Since(began), want)
+			actorstest.Pass(2 * time.Second)
+		})
+	}
+}
+
 // backlogWorker returns one worker for each repository, with a queued lease of 32 packets of 20 KiB and the given age.
 func (d *deliveryHarness) backlogWorker(age time.Duration, repos ...string) (workers []*testWorker) {
 	for _, repo := range repos {

@@ -32,7 +32,8 @@ type Connection struct {
 	handouts    *Handouts // copied from SessionConfig.Handouts
 	untaken     int       // packets that were granted for this connection, and that Take has not returned; guarded by s.mu
 
-	taken atomic.Uint64 // deliveries that Take has returned
+	taken     atomic.Uint64 // deliveries that Take has returned
+	unsettled unsettledBacklog
 }
 
 // Name is the session's name: the worker's, or a random one.
@@ -131,6 +132,7 @@ func (h *Connection) Held() int {
 // A connection that was replaced cannot give back unstarted packets, such as a pull's surplus. Its successor
 // delivers them again, so the worker may have started them by now.
 func (h *Connection) Settle(list []Settlement, done func([]SettleReply)) {
+	h.unsettled.remove(len(list))
 	h.s.g.settle(h, list, done)
 }
 

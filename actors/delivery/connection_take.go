@@ -62,7 +62,7 @@ func (h *Connection) takeUpTo(limit, maxBytes int, dst []Delivery) []Delivery {
 	defer r.reset()
 	maxBytes, inTurn := h.awaitBacklogTurn(maxBytes)
 	if inTurn {
-		defer d.backlog.endTurn()
+		defer func() { h.endBacklogTurn(r.list) }()
 	}
 	if r.list = h.dequeue(limit, maxBytes, r.list); len(r.list) == 0 {
 		return dst
