@@ -114,14 +114,21 @@ func countedPackets(x *waystationv1.PurgeGroupResponse) string {
 	return text
 }
 
+const statefulSeekWarning = "packets that run again repeat their sends and timers, so other repositories can get them twice. " +
+	"A reset deletes all states for good, and only the packets that the namespace's --keep has stored can build them again."
+
 func runGroupSeek(ctx context.Context, cmd *command.Invocation) error {
 	to := cmd.String("to", "", "continue with the stored packets that were accepted since `TIME`: -2h, -7d, 2026-12-01T08:00:00Z, now or earliest (required)")
 	state := cmd.String("state", "", "`MODE` for a stateful group: keep its states, or reset them, which deletes them all; a terminal asks for it")
+	yes := cmd.Bool("yes", false, "confirm a seek with --state")
 	if err := parseGroupArgs(cmd, "--to TIME"); err != nil {
 		return err
 	}
 	if *to == "" {
 		return command.Usagef("group seek: --to is required, as in --to -2h")
+	}
+	if *state != "" && !*yes {
+		return command.Usagef("group seek: %s Confirm with --yes", statefulSeekWarning)
 	}
 	req := &waystationv1.SeekGroupRequest{Group: cmd.Arg(0), State: *state}
 	if err := apijson.ParseSeekTime(*to, req); err != nil {
@@ -157,7 +164,8 @@ func isStateful(ctx context.Context, cmd *command.Invocation, group string) bool
 // askAboutState asks at a terminal whether a seek keeps or resets a group's states. Without an answer, it returns a usage error.
 func askAboutState(ctx context.Context, cmd *command.Invocation, group string) (string, error) {
 	if in, ok := cmd.In.(*os.File); ok && host.IsTerminal(in) {
-		fmt.Fprintf(cmd.Err, "Group %s is stateful. Apply the packets to its present states (keep), or delete all states first (reset)? ", command.Printable(group))
+		fmt.Fprintf(cmd.Err, "Group %s is stateful: %s\nApply the packets to its present states (keep), or delete all states first (reset)? ",
+			command.Printable(group), statefulSeekWarning)
 		answer := make(chan string, 1)
 		go func() { // a signal does not interrupt the read
 			line, _ := bufio.NewReader(in).ReadString('\n')

@@ -120,7 +120,7 @@ func runStateDelete(ctx context.Context, cmd *command.Invocation) error {
 	}
 	format := "%s has no state\n"
 	if resp.GetDeleted() {
-		format = "deleted the state of %s\n"
+		format = "deleted the state of %s; its timers stay\n"
 	}
 	return cmp.Or(cmd.Printf(resp, format, command.Printable(repo)), reportErasure(cmd, resp.GetErasure()))
 }

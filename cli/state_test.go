@@ -26,9 +26,10 @@ func TestStateCommands(t *testing.T) {
 	line(t, strings.Repeat("x", 300_000), "state set a --group g").says(t, exitUsage, "at most 262144 bytes")
 
 	line(t, "", "group seek g --to now").says(t, exitUsage, "--state keep", "--state reset")
-	line(t, "", "group seek g --to now --state keep").says(t, exitOK)
+	line(t, "", "group seek g --to now --state keep --yes").says(t, exitOK)
 	line(t, "", "state get b --group g").says(t, exitOK, "x")
-	line(t, "", "group seek g --to now --state reset").says(t, exitOK)
+	line(t, "", "group seek g --to now --state reset").says(t, exitUsage, "repeat their sends", "deletes all states for good", "--yes")
+	line(t, "", "group seek g --to now --state reset --yes").says(t, exitOK)
 	line(t, "", "state list --group g").says(t, exitOK, "found no states")
 }
 

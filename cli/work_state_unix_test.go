@@ -49,4 +49,7 @@ func TestServiceChangesTheStateInAHeader(t *testing.T) {
 	for _, want := range []string{"", "a", "a", "a", "a", ""} {
 		testkit.Equal(t, "state", <-seen, want)
 	}
+	line(t, "", "group create plain --max-attempts 1 --repos p").says(t, exitOK)
+	line(t, "YQ==", "send --repo p").says(t, exitOK)
+	line(t, "", "work --group plain --max 1 --forward "+url).says(t, exitOK, "group create --stateful")
 }

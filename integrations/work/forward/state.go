@@ -22,11 +22,13 @@ func setStateHeader(h http.Header, d *client.Delivery) {
 // that would block the repository.
 func (c *Config) takeState(h http.Header, d *client.Delivery) error {
 	values := h.Values(stateHeader)
-	if len(values) == 0 || !d.Stateful() {
+	if len(values) == 0 {
 		return nil
 	}
 	state, err := base64.StdEncoding.DecodeString(values[0])
 	switch {
+	case !d.Stateful():
+		return fmt.Errorf("the response has %s, but the packet is unordered or its group is not stateful: use `group create --stateful`", stateHeader)
 	case err != nil || len(values) > 1:
 		return fmt.Errorf("the response's %s is not one value in base64: use the standard alphabet, with padding", stateHeader)
 	case len(values[0]) > c.MaxHeaders/2:
