@@ -73,10 +73,10 @@ func TestFullBacklogSaysWhenThereIsRoom(t *testing.T) {
 			}
 		}
 		full(true)
-		w.allDone(w.take(4))
-		actorstest.Pass(2 * time.Second)
+		w.allDone(w.take(4)[:2])
+		actorstest.Pass(time.Second)
 		full(false)
-		d.send("acme/api", 4) // as many as have left in two seconds
+		d.send("acme/api", 2) // as many as have left in one second
 		refused(500 * time.Millisecond)
 	})
 }
