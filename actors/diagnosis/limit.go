@@ -15,7 +15,8 @@ type Limit struct {
 	Resource repository.Resource
 	// OfTenant is true if the limit is that of the lane's tenant.
 	OfTenant bool
-	// UntilMs is the time at which the hold ends, or at which the limit has room again. It is 0 if unknown.
+	// UntilMs is the time at which the hold ends, at which a tenant's limit has room again, or by which a part of a group's
+	// limit frees. It is 0 if unknown.
 	UntilMs int64
 	// Cost is that of the first packet that waits for the limit. It is 0 if unknown.
 	Cost uint64
@@ -141,11 +142,11 @@ func (x *Limit) costText(nowMs int64) (text string) {
 	if x.UntilMs <= nowMs {
 		return text
 	}
-	text += "; that packet can start in " + formatDuration(max(x.UntilMs-nowMs, 1000))
-	if !x.OfTenant { // a partition knows only when its next charge ends
-		text += " at the earliest"
+	when := "; that packet can start in "
+	if !x.OfTenant { // a partition knows only when its own next charge ends, and another's may end earlier
+		when = "; a part of the budget frees within "
 	}
-	return text
+	return text + when + formatDuration(max(x.UntilMs-nowMs, 1000))
 }
 
 // isHeld reports whether the group or the tenant is on hold: a worker has stopped its deliveries until a time that is still in the future.

@@ -52,7 +52,7 @@ func whyGroupWaits(st *State, w *Window, b *Borrower, paced bool, now Time) (x d
 			x.Unanswered = now.Mono-b.waitSince >= verdictWait
 		}
 		if x.Waits && x.Resource.HasPeriod() {
-			x.UntilMs, x.Cost = st.FreesAtMs, cost
+			x.UntilMs, x.Cost = st.view.FreesAtMs(b.group, x.Resource, now.Ms), cost
 		}
 	}
 	if !x.Waits && paced && w != nil && w.counted != [repository.Priorities]int{} {

@@ -20,6 +20,14 @@ func (m *View) Allowance(id record.GroupID, now int64) (a state.Allowance, limit
 	return a, a.Applies()
 }
 
+// FreesAtMs returns when this partition's oldest charge to one of a group's windows expires, or 0 if it has none.
+func (m *View) FreesAtMs(id record.GroupID, r record.Resource, now int64) (atMs int64) {
+	if g := m.state.Group(id); g != nil && g.Account != nil {
+		_, atMs = g.Account.Windows[r].Sum(g.Cfg.AllLimits()[r].Period, now)
+	}
+	return atMs
+}
+
 // TenantUse returns how much of its limits a tenant has used in this partition, at the given time or at the log time if that is later.
 func (m *View) TenantUse(id record.GroupID, tenant string, now int64) (record.Use, error) {
 	g := m.state.Group(id)
