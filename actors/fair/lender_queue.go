@@ -58,6 +58,9 @@ func (l *loanQueue) Put(p repository.PartitionID, q *ShareRequest) {
 		l.askers[i] = x
 		return
 	}
+	if i >= 0 {
+		l.chargeReusedSlot(&l.askers[i])
+	}
 	l.Remove(q.Group, p)
 	l.askers = append(l.askers, x)
 }

@@ -190,6 +190,15 @@ func (l *loanQueue) chargeTurns(accounts []account) {
 	}
 }
 
+// chargeReusedSlot counts a wait for a slot that has ended without a loan: the partition has reused a slot of its own. Otherwise the
+// turns would stand still, and each answer would name the same tenants.
+func (l *loanQueue) chargeReusedSlot(x *asker) {
+	o := l.orders[contest{group: x.Group, priority: x.Priority}]
+	if o != nil && x.Ticket != 0 && !x.charged && x.Tenants[0] != "" && x.Queued && x.Lacks.Kind() == repository.ResourceSlots {
+		o.charge(x.Tenants[0], slices.Max(x.Need[:]))
+	}
+}
+
 // lentCost returns the cost of the waiting lane's packets that the loan covers, in the resources from the given one on. Without a
 // budget, each packet costs 1.
 func (x *account) lentCost(from int) (cost uint64) {
