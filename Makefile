@@ -101,12 +101,15 @@ agent-hook-time: ## Time the installed hook of a coding agent, RUNS=500 times a 
 	$(if $(WAYSTATION_BIN),,CGO_ENABLED=0 go build -pgo=$(PROFILE) -o "$$dir/waystation" . &&) \
 	WAYSTATION_BIN="$(or $(abspath $(WAYSTATION_BIN)),$$dir/waystation)" go test -run '^$$' -bench InstalledHook -benchtime $(or $(RUNS),500)x ./integrations/agent/agenthook
 
-.PHONY: sim sim-time sim-placement sim-gossip sim-traffic sim-planted
+.PHONY: sim sim-fair sim-time sim-placement sim-gossip sim-traffic sim-planted
 MINUTES ?= 5
 EVENTS  ?= 8000
 
 sim: ## Simulate clusters on all cores; SEEDS=1000, random unless FIRST=N; MANAGED=1 uses namespaces, seeks and schedules in every seed; COSTLY=1 also newest only, limits and live output; STATEFUL=1 also states, timers and sends; FLIPS=1 adds bit flips; POLICIES=1 adds block, park, redrive and discard; ZONES=1 puts the nodes into distant zones; SPLITS=1 splits partitions in every seed
 	go test ./systemtest/sim -run '^TestSeeds$$' -v -timeout 0 -seeds $(or $(SEEDS),1000) -first $(or $(FIRST),0) -events $(EVENTS) $(if $(MANAGED),-managed) $(if $(COSTLY),-costly) $(if $(STATEFUL),-stateful) $(if $(FLIPS),-flips) $(if $(POLICIES),-policies) $(if $(ZONES),-zones) $(if $(SPLITS),-splits)
+
+sim-fair: ## Compare the real scheduler with an ideal one in SEEDS=540 workloads from FIRST=0, and print each result as a part of its bound
+	go test ./systemtest/sim/fairness -v -timeout 0 -seeds $(or $(SEEDS),540) -first $(or $(FIRST),0)
 
 sim-time: ## Simulate clusters with random seeds for MINUTES=5
 	go test ./systemtest/sim -run '^TestSeeds$$' -v -timeout 0 -for $(MINUTES)m -events $(EVENTS) $(if $(MANAGED),-managed) $(if $(COSTLY),-costly) $(if $(STATEFUL),-stateful) $(if $(FLIPS),-flips) $(if $(POLICIES),-policies) $(if $(ZONES),-zones) $(if $(SPLITS),-splits)

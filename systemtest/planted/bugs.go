@@ -334,4 +334,40 @@ var bugs = []bug{
 		old:  "m.extendID(r.ID, x.ID, seq, record.FingerprintOf(x.ContentCRC, x.Kind), x.Origin, until)", new: "m.extendID(r.ID, x.ID, seq, record.FingerprintOf(x.ContentCRC, x.Kind), x.Origin, m.state.LogTimeMs)",
 		pkg: "actors/repository", test: "TestResultKeepsItsID",
 	},
+	{
+		name: "fairness: a tenant's turns ignore its weight", promise: "fair",
+		file: "actors/fair/tenant_clock.go",
+		old:  "return int(c.Fairness.WeightOf(tenant))", new: "return 1",
+		pkg: "systemtest/sim/fairness", test: "TestAgainstTheIdeal/workers",
+	},
+	{
+		name: "fairness: an idle tenant saves up turns", promise: "fair",
+		file: "actors/fair/tenant_clock.go",
+		old:  "v.advance(tenant, v.now, 1/float64", new: "v.advance(tenant, 0, 1/float64",
+		pkg: "systemtest/sim/fairness", test: "TestAgainstTheIdeal/workers",
+	},
+	{
+		name: "fairness: nothing stays free for a busy tenant", promise: "fair",
+		file: "actors/fair/lender_reserves.go",
+		old:  "return min(all, minus(", new: "return min(all, 0, minus(",
+		pkg: "systemtest/sim/fairness", test: "TestAgainstTheIdeal/budget/narrow",
+	},
+	{
+		name: "fairness: trials do not rotate over tenants", promise: "fair",
+		file: "actors/fair/trial.go",
+		old:  "rotates: tenant ==", new: "rotates: false && tenant ==",
+		pkg: "systemtest/sim/fairness", test: "TestGoodPacketsGetTrials/tenants",
+	},
+	{
+		name: "fairness: other leaders' grants in flight do not count", promise: "limits",
+		file: "actors/fair/answer.go",
+		old:  "(c.announced || c.isParked())", new: "c.isParked()",
+		pkg: "systemtest/sim/fairness", test: "TestAgainstTheIdeal/tenant-slots",
+	},
+	{
+		name: "fairness: a tenant's stated wait never gets shorter", promise: "fair",
+		file: "actors/fair/why.go",
+		old:  "c.judgedAt + c.verdict.FitsIn - now.Mono", new: "c.verdict.FitsIn",
+		pkg: "systemtest/sim/fairness", test: "TestAgainstTheIdeal/tenant-budget",
+	},
 }

@@ -74,6 +74,8 @@ const (
 	sharedLimitReached
 	formerMemberCounted
 	tenantLimitReached
+	grantScheduled
+	loanScheduled
 	runSplit
 	partitionSplit
 	sealedAmidFaults
@@ -180,6 +182,8 @@ var actionNames = [actionCount]string{
 	furtherWindowReached: "grants that used up a further window",
 	sharedLimitReached:   "grants that used up a shared limit together with another group",
 	formerMemberCounted:  "grants in a window with those of a former member",
+	grantScheduled:       "grants chosen by the real scheduler",
+	loanScheduled:        "loans to another partition decided by the real scheduler",
 	tenantLimitReached:   "grants that used up a tenant's limit",
 
 	runSplit:          "seeds that split a partition",

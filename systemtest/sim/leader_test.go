@@ -27,6 +27,7 @@ type partitionLeader struct {
 	sealing        bool       // a seal is pending
 	raising        bool       // a command to raise the level is pending
 	sendRound      *sendRound // or nil
+	core           *scheduler // nil if the leader is careless
 	leaseTable
 	managedLeader
 }
@@ -78,7 +79,9 @@ func newLeader(g *raftGroup, term uint64) *partitionLeader {
 	d.reported = map[heirReport]bool{}
 	// An earlier leader's clock may have been ahead, and log time must not decrease.
 	g.proc.clock.Raise(g.part.machine.LogTime() * int64(time.Millisecond))
-	d.loadLeases()
+	if d.loadLeases(); g.w.settings.Scheduled > 0 {
+		d.startScheduler()
+	}
 	return d
 }
 
@@ -251,6 +254,9 @@ func (d *partitionLeader) maintain(limit uint32) bool {
 // stop ends the leadership and refuses all queued work. The entry in flight answers its own packets
 // and commands.
 func (d *partitionLeader) stop() {
+	if d.core != nil {
+		d.core.leader.End()
+	}
 	d.batcher.DrainAll(func(items []intake.FlowItem[queuedPacket]) {
 		for _, it := range items {
 			it.Value.onReply(publishReply{p: it.Value.p, failure: notLeader})
@@ -333,6 +339,9 @@ func (e *proposedEntry) decided(index, term uint64, res *repository.Results) {
 	}
 	for _, o := range e.commands {
 		o.done(res, true)
+	}
+	if !e.leadershipEnded() && e.leader.core != nil {
+		e.leader.core.leader.Applied(res)
 	}
 	e.end()
 }

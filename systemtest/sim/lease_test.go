@@ -31,6 +31,7 @@ type openLease struct {
 	key       laneKey
 	token     repository.Token
 	session   string
+	since     time.Duration
 	deadline  lease.Deadline[*openLease]
 	expiring  bool
 	inherited bool                        // an earlier leader has granted it
@@ -99,7 +100,7 @@ func (d *partitionLeader) trackLease(key laneKey, token repository.Token, sessio
 	if old := d.leases[key]; old != nil {
 		d.deadlines.Remove(&old.deadline)
 	}
-	l := &openLease{key: key, token: token, session: session}
+	l := &openLease{key: key, token: token, session: session, since: d.g.w.now}
 	l.deadline.Value = l
 	l.batch.Reset(items)
 	d.leases[key] = l
@@ -156,7 +157,10 @@ func (d *partitionLeader) pull(x *worker, id repository.GroupID, q asker) {
 			done: func(*repository.Results, bool) { d.groupBusy[id] = false },
 		})
 	}
-	d.growLeases(id, q)
+	if d.growLeases(id, q); d.core != nil {
+		d.core.serve(id, q)
+		return
+	}
 	lanes, _, ready, err := m.ReadyLanes(id, nil, w.logNow(d.g), 5, nil)
 	w.trace("%s finds %d lanes at %d, next at %d, log time %d", x.name, len(lanes), w.logNow(d.g), ready, m.LogTime())
 	w.must(err)
@@ -187,31 +191,45 @@ func (d *partitionLeader) createGroup(id repository.GroupID) {
 	})
 }
 
+// grant proposes a grant without asking the scheduler.
 func (d *partitionLeader) grant(key laneKey, q asker) {
-	d.granting[key] = true
+	cmd := repository.Grant{Group: key.group, Repo: []byte(key.repo), MaxPackets: 4}
+	cmd.Cost, cmd.CostOf = d.nextCost(key)
+	d.countAsk(q, 1)
+	d.proposeGrant(cmd, d.claims[key].tenant, q, func(res *repository.GrantResult) {
+		if delete(d.claims, key); res != nil && res.Code == repository.Limited && d.core == nil {
+			d.askHome(key.group, 1+d.g.w.hash%4, uint64(cmd.Cost))
+		}
+	})
+}
+
+// countAsk counts the grants that are under way for an anonymous pull.
+func (d *partitionLeader) countAsk(q asker, n int) {
 	if q.receive != nil {
-		q.receive.asked++
-		d.asking[q.receive]++
+		if q.receive.asked, d.asking[q.receive] = q.receive.asked+n, d.asking[q.receive]+n; d.asking[q.receive] == 0 {
+			delete(d.asking, q.receive)
+		}
 	}
-	cost, costOf := d.nextCost(key)
+}
+
+func (d *partitionLeader) endAsk(q asker, known bool) {
+	if d.asking[q.receive]--; d.asking[q.receive] <= 0 {
+		delete(d.asking, q.receive)
+	}
+	q.receive.onDecided(known)
+}
+
+func (d *partitionLeader) proposeGrant(cmd repository.Grant, claim string, q asker, ended func(*repository.GrantResult)) {
+	key := laneKey{cmd.Group, string(cmd.Repo)}
+	d.granting[key] = true
+	cmd.Session, cmd.MaxBytes, cmd.LeaseMs = []byte(q.session), 200, uint32(d.g.w.settings.LeaseMs)
 	open := d.leases[key] // non-nil if this grant extends an existing lease
 	d.grants = append(d.grants, grantCommand{
-		asker: q,
-		claim: d.claims[key].tenant,
-		cmd: repository.Grant{
-			Group: key.group, Repo: []byte(key.repo), Session: []byte(q.session),
-			MaxPackets: 4, MaxBytes: 200, LeaseMs: uint32(d.g.w.settings.LeaseMs), Cost: cost, CostOf: costOf,
-		},
+		asker: q, claim: claim, cmd: cmd,
 		done: func(res *repository.GrantResult) {
 			delete(d.granting, key)
-			delete(d.claims, key)
-			if d.asking[q.receive]--; d.asking[q.receive] <= 0 {
-				delete(d.asking, q.receive)
-			}
-			defer q.receive.onDecided(res != nil)
-			if res != nil && res.Code == repository.Limited {
-				d.askHome(key.group, 1+d.g.w.hash%4, uint64(cost))
-			}
+			defer d.endAsk(q, res != nil)
+			ended(res)
 			if res == nil || res.Code != repository.OK {
 				return
 			}
@@ -329,6 +347,9 @@ func (l *openLease) expiry() repository.Settle {
 
 // tick queues the releases that are not stored yet, and an expiry for each lease whose deadline has passed.
 func (d *partitionLeader) tick() {
+	if d.core != nil {
+		d.core.tick()
+	}
 	if d.releases {
 		d.releases = false
 		d.eachLease(func(l *openLease) {

@@ -7,10 +7,12 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/internal/protocol/wire"
 	"github.com/waystation/waystation/storage"
+	"github.com/waystation/waystation/systemtest/sim/shell"
 )
 
-// One partition, a group's "home", owns the group's limits and lends parts of them to all partitions. The simulated leaders misbehave on
-// purpose: they lease packets without borrowing first, and borrow and return random amounts. The state machine must still enforce the limits.
+// One partition, a group's "home", owns the group's limits and lends parts of them to all partitions. In three seeds of four the real
+// scheduler does that (scheduler_test.go). In the fourth the leaders are careless on purpose: they lease packets without borrowing first, and
+// borrow and return random amounts. The state machine must still enforce the limits.
 
 // loanMessage is a message between partitions about a group's limits. If the field lend is set, the message asks to borrow part of the limits
 // from the partition that owns them. Otherwise the message is the answer to such a request, or announces that a worker has paused the group.
@@ -19,6 +21,10 @@ type loanMessage struct {
 	lend   *repository.Lend
 	borrow repository.Borrow
 	audit  bool // the home asks for a report about borrow.Group
+
+	// A message of the real scheduler has one of these instead.
+	request func(*shell.Leader)
+	reply   func()
 }
 
 // These are the possible fates of a message that borrows or lends a part of a group's limits.
@@ -32,7 +38,8 @@ const (
 const maxLoanMessages = 24
 
 func (w *world) sendLoan(x loanMessage) {
-	w.loans = append(w.loans[max(len(w.loans)+1-maxLoanMessages, 0):], x)
+	most := maxLoanMessages << (3 * w.settings.Scheduled)
+	w.loans = append(w.loans[max(len(w.loans)+1-most, 0):], x)
 }
 
 // deliverLoan delivers a message about group limits. It goes to the given node if that node acts as leader, or else to the newest leader.
@@ -49,7 +56,11 @@ func (w *world) deliverLoan(at, fate, node int) bool {
 		g = w.newestLeader(int(x.to))
 	}
 	switch {
+	case x.reply != nil && fate != loanLost:
+		x.reply()
 	case g == nil || fate == loanLost || !g.leader.costlyLevel():
+	case x.request != nil:
+		x.request(g.leader.core.leader)
 	case x.audit:
 		g.leader.askHome(x.borrow.Group, 0, 0)
 	case x.lend != nil && !g.proc.layout().IsLive(x.lend.Partition): // the home refuses it
@@ -96,14 +107,19 @@ func (d *partitionLeader) askHome(id repository.GroupID, packets, cost uint64) {
 	if !limited {
 		return
 	}
-	if t := w.oracle.groups[d.g.id].managed; int(d.g.id) > w.settings.Groups { // a child reports its debt as of this time
-		t.surveyedMs = max(t.surveyedMs, w.logNow(d.g))
-	}
+	d.noteReport()
 	x := &repository.Lend{Group: id, Partition: partitionOf(d.g.id), Loan: a.Loan, Used: a.Used}
 	for r := range w.resources(id) {
 		x.Want[r] = min(packets, 1)*a.Used[r] + packets*r.Need(cost)
 	}
 	w.sendLoan(loanMessage{to: w.homeOf(a.Pool), lend: x})
+}
+
+// noteReport tells the oracle that a child may report its debt as of this time.
+func (d *partitionLeader) noteReport() {
+	if w, t := d.g.w, d.g.w.oracle.groups[d.g.id].managed; int(d.g.id) > w.settings.Groups {
+		t.surveyedMs = max(t.surveyedMs, w.logNow(d.g))
+	}
 }
 
 // giveBack picks groups at random. For each, this partition gives up the part of the limits that it has borrowed but not used.
@@ -165,6 +181,9 @@ func (d *partitionLeader) clearRetiredLoans() {
 
 // spreadHolds tells the other partitions that a worker has asked to pause deliveries to the given groups.
 func (d *partitionLeader) spreadHolds(groups []repository.GroupID) {
+	if d.core != nil {
+		return
+	}
 	for _, id := range groups {
 		a, _ := d.g.part.machine.Allowance(id, 0)
 		for _, to := range d.g.w.partitions() {

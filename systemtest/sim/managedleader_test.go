@@ -44,7 +44,7 @@ func (d *partitionLeader) maintainManaged(limit uint32) bool {
 	before, now := len(d.commands), d.g.w.now
 	d.syncCatalog()
 	d.sendMarks()
-	if d.costlyLevel() {
+	if d.costlyLevel() && d.core == nil {
 		d.giveBack()
 		d.clearRetiredLoans()
 	}

@@ -122,8 +122,8 @@ func (w *world) watchProgress(p *progressWatch) error {
 	return nil
 }
 
-// dueIn returns a packet of a lane that nothing holds back for long, or 0. A limit or a hold excuses a lane without a lease,
-// because the simulated leaders borrow at random.
+// dueIn returns a packet of a lane that nothing holds back for long, or 0. A limit or a hold excuses a lane without a lease.
+// Package fairness checks those waits.
 func (t *groupModel) dueIn(w *world, k laneKey) repository.Seq {
 	l, r, c := t.lane(k.group, k.repo), t.repos[k.repo], t.consumers[k.group]
 	if open := l.openItems(); len(open) > 0 {

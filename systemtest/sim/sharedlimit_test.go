@@ -120,14 +120,13 @@ func (d *partitionLeader) claimTenant(key laneKey) bool {
 	var use repository.Use
 	var others []fair.TenantClaim
 	for _, id := range w.partitions() {
-		g, t := w.newestLeader(int(id)), w.oracle.groups[id]
-		if g == nil || g.applied+1 < t.first+uint64(len(t.applied)) { // a deposed leader may have missed grants
+		g := w.newestLeader(int(id))
+		if g == nil || !g.noteSurvey() {
 			return false
 		}
 		part, err := g.part.machine.TenantUse(key.group, own.tenant, w.logNow(g))
 		w.must(err)
 		use.Add(&part)
-		t.managed.surveyedMs = max(t.managed.surveyedMs, w.logNow(g))
 		for k, x := range g.leader.claims { // the order does not matter, because all these claims are announced
 			if k.group == key.group && x.tenant == own.tenant {
 				others = append(others, x.TenantClaim)
@@ -139,6 +138,16 @@ func (d *partitionLeader) claimTenant(key laneKey) bool {
 	}
 	own.Urgency = fair.Announced
 	d.claims[key] = own
+	return true
+}
+
+// noteSurvey tells the oracle that a leader reads its tenants' use. It returns false for one that may have missed grants, because it is deposed.
+func (g *raftGroup) noteSurvey() bool {
+	t := g.w.oracle.groups[g.id]
+	if g.applied+1 < t.first+uint64(len(t.applied)) {
+		return false
+	}
+	t.managed.surveyedMs = max(t.managed.surveyedMs, g.w.logNow(g))
 	return true
 }
 

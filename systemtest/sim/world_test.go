@@ -50,6 +50,7 @@ type settings struct {
 	Timed       int // 1: some consumer groups start at a time
 	Restores    int // 1: data folders are rolled back
 	Fetches     int // 1: fetch jobs wait for an op; 0: they run at once
+	Scheduled   int // 1: the leaders run the real scheduler; 0: they grant and lend carelessly
 	StartLevel  int // the level at which an update starts; 0: the newest level
 	Managed     int // 1: an operator manages namespaces, groups and packets
 	Costly      int // 1: a managed run also has limits, superseding, live output and next packets
@@ -97,6 +98,7 @@ func newSettings(seed uint64) settings {
 	if rand.New(rand.NewPCG(seed, 10)).IntN(4) > 0 {
 		s.Fetches = 1
 	}
+	s.Scheduled = min(rand.New(rand.NewPCG(seed, 61)).IntN(4), 1)
 	s.Pipelined = []int{0, 0, 1, 15}[rand.New(rand.NewPCG(seed, 49)).IntN(4)]
 	if *policyFlag {
 		s.Policies = 1
