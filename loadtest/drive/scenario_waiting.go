@@ -2,7 +2,6 @@ package drive
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"strconv"
 	"time"
@@ -54,27 +53,31 @@ func measureWaiting(ctx context.Context, r *testRun) (_ *waitingScenario, err er
 	s.creation = time.Since(begin)
 	r.display.printAbove("the timers and states are stored")
 	s.created = measureIdle(ctx, nodes, idle)
+	if s.election, err = measureElection(ctx, r, side); err != nil {
+		return nil, fmt.Errorf("kill a node with timers and states: %w", err)
+	}
 	if s.restart, err = nodes.WhileStopped(ctx, nil); err != nil {
 		return nil, fmt.Errorf("restart with timers and states: %w", err)
 	}
 	s.restarted = measureIdle(ctx, nodes, idle)
-	if s.election, err = measureElection(ctx, r, side); err != nil {
-		return nil, fmt.Errorf("kill a node with timers and states: %w", err)
-	}
 	return s, nil
 }
 
-// measureElection kills a node, and returns the time until 200 repositories have each given a receipt. It then restarts the node.
-func measureElection(ctx context.Context, r *testRun, side sideLoad) (time.Duration, error) {
+// measureElection kills each node in turn, because one may lead all partitions. It returns the longest time until 200 repositories
+// have each given a receipt.
+func measureElection(ctx context.Context, r *testRun, side sideLoad) (longest time.Duration, err error) {
 	if r.o.Nodes < 3 {
 		return 0, nil
 	}
-	r.cfg.Fleet.KillLast()
-	begin := time.Now()
-	err := side.publish(ctx, 200, func(i int) client.Packet {
-		return client.Packet{RepoID: "probe/" + strconv.Itoa(i), Timer: "probe", TimerIn: waitingTime}
+	err = r.cfg.Fleet.WhileEachIsKilled(ctx, func() error {
+		begin := time.Now()
+		err := side.publish(ctx, 200, func(i int) client.Packet {
+			return client.Packet{RepoID: "probe/" + strconv.Itoa(i), Timer: "probe", TimerIn: waitingTime}
+		})
+		longest = max(longest, time.Since(begin))
+		return err
 	})
-	return time.Since(begin), errors.Join(err, r.cfg.Fleet.RestartLast(ctx))
+	return longest, err
 }
 
 // fill lets a handler set each state. The timers are spread over the same repositories, or over --repos if that is more.

@@ -29,6 +29,18 @@ func (f *Fleet) RestartLast(ctx context.Context) error {
 	return n.start(ctx)
 }
 
+// WhileEachIsKilled kills one node after the other, and calls the function while it is down. Every partition is fully replicated
+// again before the next kill.
+func (f *Fleet) WhileEachIsKilled(ctx context.Context, while func() error) error {
+	for _, n := range f.list() {
+		_ = n.ifUp(func() error { n.kill(); return nil })
+		if err := cmp.Or(while(), f.RestartKilled(ctx)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // KillAll kills all nodes. They stay down until RestartKilled is called.
 func (f *Fleet) KillAll() {
 	parallel.Each(f.list(), func(n *Node) error { return n.ifUp(func() error { n.kill(); return nil }) })
