@@ -3,16 +3,18 @@ package due
 import (
 	"context"
 	"runtime"
+	"time"
 
 	"github.com/waystation/waystation/actors"
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/internal/cadence"
 )
 
-// A new packet waits for the timers in its entry, and for their delivery. So timers fire in small rounds, one directly after the other.
+// A new packet waits for the timers in its entry, and for their delivery. So timers fire in small rounds, with a short rest after each full one.
 // Two rules enlarge a round, so that timers keep up on a slow disk, over a long distance and on an overloaded node.
 const (
 	smallestRound = 8
+	rest          = time.Millisecond
 	// timersPerCoreMs is the least speed. If a round was slower than that, the next one makes up for it.
 	timersPerCoreMs = 6
 	// overdueMs is the lateness from which timers fire in full rounds.
@@ -28,6 +30,9 @@ func (r *Runner) fireTimers(ctx context.Context, p *actors.Partition) (nextMs in
 		list, nextMs, err := r.fireRound(ctx, p, repository.Round{Packets: size, Bytes: round.Bytes})
 		if len(list) == 0 || err != nil {
 			return nextMs, err
+		}
+		if len(list) == size {
+			cadence.Sleep(ctx, rest)
 		}
 		nowMs := r.cfg.NowMs()
 		owed := (nowMs - beganMs) * timersPerCoreMs * int64(runtime.GOMAXPROCS(0)) / r.firing.Load()

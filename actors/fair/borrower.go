@@ -73,8 +73,9 @@ type homeCall struct {
 }
 
 const (
-	// pollWait is how long the Lender keeps a call open while its answer is unchanged. CallTimeout is the caller's limit.
-	pollWait    = 2 * time.Second
+	// pollWait is how long the Lender keeps a call open while its answer is unchanged.
+	pollWait = 2 * time.Second
+	// CallTimeout is how long a caller waits for the Lender's answer.
 	CallTimeout = pollWait + time.Second
 	// repeatDelay is the minimum time between two identical requests. A request is repeated after an error, and also while only one of the
 	// two partitions has applied new settings.

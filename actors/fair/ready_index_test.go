@@ -97,7 +97,7 @@ func TestWindowLosesNoLane(t *testing.T) {
 	}
 	anyPriority := rapid.SampledFrom([]repository.Priority{0, 1, 1, 1, 2})
 	rapid.Check(t, func(t *rapid.T) {
-		w := newIndexedWindow(rapid.IntRange(1, 4).Draw(t, "limit"), rapid.SampledFrom([]*TenantClock{nil, &TenantClock{}}).Draw(t, "turns"))
+		w := newIndexedWindow(rapid.IntRange(1, 4).Draw(t, "limit"), rapid.SampledFrom([]*TenantClock{nil, {}}).Draw(t, "turns"))
 		var taken []decidedLane
 		decide := func(x *decidedLane, refused bool) {
 			e, found := w.delete(x.Repo)

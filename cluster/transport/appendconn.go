@@ -47,16 +47,16 @@ func (p *peer) appendLoop(ctx context.Context) {
 		}
 		if err := p.sendAppends(ctx); err != nil && ctx.Err() == nil {
 			p.dropAll(p.outbox.drainFarQueue(false), dropBroken)
-			p.logAppends(ctx, "connection for appends ended", err)
+			p.logAppends(ctx, err)
 			cadence.Sleep(ctx, p.t.cfg.BackoffMin)
 		}
 	}
 }
 
 // logAppends logs the failure of an append connection, unless the raft connection has ended too.
-func (p *peer) logAppends(ctx context.Context, what string, err error) {
+func (p *peer) logAppends(ctx context.Context, err error) {
 	if ctx.Err() == nil {
-		p.t.logThrottle.loggerFor("appends "+p.node.String()).Info(what, "node", p.node, "err", err)
+		p.t.logThrottle.loggerFor("appends "+p.node.String()).Info("no connection for appends", "node", p.node, "err", err)
 	}
 }
 
@@ -74,7 +74,7 @@ func (p *peer) dialAppends(ctx context.Context) (net.Conn, error) {
 		}
 		p.farness.undialable.Store(true)
 		p.dropAll(p.outbox.drainFarQueue(true), dropBroken)
-		p.logAppends(ctx, "no connection for appends", err)
+		p.logAppends(ctx, err)
 		if err := cadence.Wait(ctx, pause.Next()); err != nil {
 			return nil, err
 		}

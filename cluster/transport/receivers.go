@@ -87,12 +87,12 @@ func (p *peer) receiverLoop(ctx context.Context, r *receiver) {
 		dialled, _, err := p.t.dial(ctx, p.node, connReceiver+ConnKind(r.number))
 		if err != nil {
 			p.outbox.giveUp(r)
-			p.logAppends(ctx, "no connection for appends", err)
+			p.logAppends(ctx, err)
 			return
 		}
 		w := &appendWriter{frameWriter: frameWriter{conn: dialled.conn}, p: p, wakeup: r.wakeup}
 		if err := w.run(ctx, &p.appendLinks[r.number], func() error { return w.drainReceiver(r) }); err != nil {
-			p.logAppends(ctx, "connection for appends ended", err)
+			p.logAppends(ctx, err)
 			cadence.Sleep(ctx, p.t.cfg.BackoffMin)
 			cadence.Wake(r.wakeup) // appends may still be queued
 		}
