@@ -243,15 +243,15 @@ func (m *Mirror) firstPacketWaits(ctx context.Context, d *client.Delivery) bool 
 	return err == nil && first.State == client.ResultPending
 }
 
-// invalidKeyDelay is the pause before a packet is retried after the target has refused the mirror's key.
-const invalidKeyDelay = 5 * time.Second
+// noTargetDelay is the pause before a packet is retried after the target has refused the mirror's key, or has lost its namespace.
+const noTargetDelay = 5 * time.Second
 
 // settlementError returns the error to settle a packet with after the target did not accept it.
 func (m *Mirror) settlementError(d *client.Delivery, err error) error {
-	if client.ErrorCode(err) == client.CodeUnauthenticated {
-		return client.Uncharged(client.RetryAfter(err, invalidKeyDelay))
-	}
-	if client.ErrorCode(err) != client.CodeInvalidArgument {
+	switch code := client.ErrorCode(err); {
+	case code == client.CodeUnauthenticated, code == client.CodeNotFound, code == client.CodeUnknown:
+		return client.Uncharged(client.RetryAfter(err, noTargetDelay))
+	case code != client.CodeInvalidArgument:
 		return err
 	}
 	m.refused.Add(1)

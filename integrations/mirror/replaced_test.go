@@ -75,7 +75,7 @@ func checkPending(t *testing.T, source *client.Client, sequence uint64) {
 	t.Helper()
 	x, err := source.Result(t.Context(), "r", sequence, "m")
 	testkit.NoError(t, err)
-	testkit.Equal(t, "the new packet", x.State, client.ResultPending)
+	testkit.Equal(t, "the new packet, with the last error "+x.LastError, x.State, client.ResultPending)
 }
 
 func TestMirrorStopsAtARecreatedSource(t *testing.T) {
