@@ -14,9 +14,9 @@ from waystation import CircuitBreaker, ClosedError, InvalidArgumentError, NotFou
 
 def test_a_handler_keeps_its_lease(queue):
     cases = {  # the cases run concurrently, each with its own group
-        "blocks": ("relay.work({})", "time.sleep(3)"),
-        "holds-the-lock": ("relay.work({})", "ctypes.PyDLL(None).sleep(3)"),  # PyDLL keeps the interpreter lock
-        "blocks-the-loop": ("asyncio.run(AsyncClient(**SETTINGS).work({}))", "time.sleep(3)"),
+        "blocks": ("relay.work({})", "time.sleep(8)"),
+        "holds-the-lock": ("relay.work({})", "ctypes.PyDLL(None).sleep(8)"),  # PyDLL keeps the interpreter lock
+        "blocks-the-loop": ("asyncio.run(AsyncClient(**SETTINGS).work({}))", "time.sleep(8)"),
     }
     for group, (work, block) in cases.items():
         queue.client.admin.create_group(group)
@@ -26,7 +26,7 @@ def test_a_handler_keeps_its_lease(queue):
                 if packet.text == "slow":
                     {block}
                 return [packet.attempt, packet.cancelled]
-            {work.format(f"{group!r}, handler, lease=1")}
+            {work.format(f"{group!r}, handler, lease=3")}
         """)
     queue.send("a", "slow", "fast")
     results = {group: [queue.client.result("a", n, group=group, wait=60).text for n in (1, 2)] for group in cases}

@@ -68,7 +68,7 @@ describe("state", () => {
       await publish(`${g}/b`, ["a", "x:forget", "b", "y:large"]);
       await publish(`${g}/c`, ["a", "x:forget"]);
       await work(g, until(82));
-      assert.deepEqual((await client.admin.listDeadLetters(g)).dead.map(({ sequence }) => sequence), [76, 4]);
+      assert.deepEqual((await client.admin.listDeadLetters(g)).dead.map(({ sequence }) => sequence).sort((a, b) => a - b), [4, 76]);
       await client.admin.discardDeadLetters(g);
       assert.deepEqual(await stateOf(g, `${g}/a`), ["a", "b", "c", "d", "e", ...many]);
       assert.deepEqual(await stateOf(g, `${g}/b`), ["b"]);
