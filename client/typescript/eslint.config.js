@@ -8,7 +8,7 @@ export default defineConfig(
   {
     // The web's globals that scripts and drivers use. They import what only Node.js has.
     files: ["**/*.{js,mjs}"],
-    languageOptions: { globals: { AbortController: "readonly", fetch: "readonly", TextDecoder: "readonly", URL: "readonly" } },
+    languageOptions: { globals: { AbortController: "readonly", TextDecoder: "readonly", URL: "readonly" } },
   },
   {
     files: ["**/*.ts"],

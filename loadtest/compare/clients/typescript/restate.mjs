@@ -1,4 +1,5 @@
 // Restate, with a virtual object for each repository. This process serves the handler, and sends the invocations.
+/* global fetch */
 import { Buffer } from "node:buffer";
 import { once } from "node:events";
 import { connect, createServer } from "node:http2";
