@@ -112,8 +112,8 @@ func (c *cluster) probe() {
 	for _, j := range jobs[:min(len(jobs), 4)] {
 		p := &probe{job: j}
 		c.probes = append(c.probes, p)
-		for i := range time.Duration(probeAsks) {
-			c.after(i*outdatedFor/(probeAsks-1), func() {
+		for i := range probeAsks {
+			c.after(time.Duration(i)*outdatedFor/(probeAsks-1), func() {
 				if c.isReady(j) {
 					why := c.partitions[c.w.partitionOf[j.repo]].leader.Why(c.w.groups[j.group].ID, j.tenant)
 					p.answers = append(p.answers, answer{why, c.now, c.idleHandlers(j.group)})
