@@ -35,7 +35,7 @@ func TestReferenceOfSettings(t *testing.T) {
 	})
 	checkPage(t, "settings.md", strings.ReplaceAll(settingsIntroduction, "'", "`")+
 		settingsTable("Groups", "`group create` and `group set` take these flags.", group)+
-		settingsTable("Namespaces", "`namespace create` and `namespace set` take these flags. `max_packet_bytes` is at most the nodes' `--max-content-bytes`.", space)+
+		settingsTable("Namespaces", "`namespace create` and `namespace set` take these flags. `max_packet_bytes` is at most the nodes' `--max-content-bytes`. Instead of 0, a flag also takes the word for its meaning: `cluster` or `none`.", space)+
 		settingsTable("Limits", "The same commands take these flags, and so do `key create` and `key set`, except `--max-groups`. The settings stand below `limits`.", &waystationv1.Limits{}))
 }
 

@@ -5,11 +5,14 @@ import (
 	"fmt"
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/waystation/waystation/internal/command"
+	"github.com/waystation/waystation/internal/protocol/setting"
 	"github.com/waystation/waystation/internal/testkit"
+	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 	"github.com/waystation/waystation/node/config"
 )
 
@@ -18,10 +21,10 @@ var update = flag.Bool("update", false, "write the generated pages of docs/refer
 // reference builds docs/reference/commands.md from the commands' --help output.
 func reference(t *testing.T) string {
 	t.Helper()
-	var b strings.Builder
+	var b, sections strings.Builder
 	b.WriteString(`# Commands and flags
 
-The ` + "`--help`" + ` output of every command, without its examples and with each flag described once. A test compares this page with the program, and
+The ` + "`--help`" + ` output of every command, without its examples and with each flag described once. The flags for the settings of groups, namespaces and keys are described in [settings.md](settings.md). A test compares this page with the program, and
 ` + "`go test ./cli -run TestReference -update`" + ` regenerates it. ` + "`waystation`" + ` is the installed program, or
 ` + "`go run ./node`" + ` in the source tree. [The manual](../README.md) explains how to use the commands. The load test has
 its own help: ` + "`go run ./loadtest --help`" + `.
@@ -36,20 +39,23 @@ A ` + "`DURATION`" + ` has a unit: 500ms, 30s, 12h or 7d. A ` + "`SIZE`" + ` is 
 An ` + "`ADDR`" + ` is a host and a port: 127.0.0.1:7400.
 
 `)
-	section := func(title, text string) {
-		fmt.Fprintf(&b, "## %s\n\n```text\n%s\n```\n\n", title, strings.TrimSpace(text))
+	section := func(title, text string) string {
+		return fmt.Sprintf("## %s\n\n```text\n%s\n```\n\n", title, strings.TrimSpace(text))
 	}
-	section("waystation: without a command, run a node", "Usage: waystation [flags]\n\n"+config.Usage())
-	section("Flags for connecting", cli(t, "", "help", "connection").out)
 	connecting := regexp.MustCompile(`(?m)^Connection flags: .*`)
+	var withoutConnection []string
 	described := map[string]string{}
 	help := func(c command.Command, args ...string) {
 		r := cli(t, "", append(args, "--help")...)
 		if r.code != 0 {
 			t.Fatalf("%v --help: %+v", args, r)
 		}
-		text := connecting.ReplaceAllString(r.out[strings.Index(r.out, "Usage: "):], "Also the flags for connecting.")
-		section(strings.Join(args, " ")+": "+c.Summary, withoutRepeats(strings.Replace(text, "Flags:\n", "", 1), strings.Join(args, " "), described))
+		name, text := strings.Join(args, " "), r.out[strings.Index(r.out, "Usage: "):]
+		if !connecting.MatchString(text) {
+			withoutConnection = append(withoutConnection, "`"+name+"`")
+		}
+		text = strings.Replace(connecting.ReplaceAllString(text, ""), "Flags:\n", "", 1)
+		sections.WriteString(section(name+": "+c.Summary, withoutRepeats(text, name, described)))
 	}
 	for _, c := range commands() {
 		if c.Subs == nil {
@@ -59,32 +65,47 @@ An ` + "`ADDR`" + ` is a host and a port: 127.0.0.1:7400.
 			help(sub, c.Name, sub.Name)
 		}
 	}
-	return strings.TrimSpace(b.String()) + "\n"
+	b.WriteString(section("waystation: without a command, run a node", "Usage: waystation [flags]\n\n"+config.Usage()))
+	b.WriteString(section("Flags for connecting", cli(t, "", "help", "connection").out))
+	b.WriteString("These are the only commands without these flags: " + strings.Join(withoutConnection, ", ") + ".\n\n")
+	return strings.TrimSpace(b.String()+sections.String()) + "\n"
 }
 
-// withoutRepeats removes the usual --output from a command's help, and only names the flags that an earlier command has with the
-// same text. The map has the first command for each text.
+// isInSettings reports whether settings.md has a flag with this help text.
+func isInSettings(flag, text string) bool {
+	return slices.ContainsFunc(slices.Concat(
+		setting.Listed(&waystationv1.GroupSettings{}), setting.Listed(&waystationv1.NamespaceSettings{}), setting.Listed(&waystationv1.Limits{}),
+	), func(s setting.Setting) bool {
+		return flag == "--"+s.FlagName() && strings.Contains(text, strings.ReplaceAll(s.GetHelp(), "`", ""))
+	})
+}
+
+// withoutRepeats removes the usual --output from a command's help, and only names the flags that settings.md or an earlier command
+// has with the same text. The map has the first command for each text.
 func withoutRepeats(help, name string, described map[string]string) string {
 	var earlier []string
 	flags := map[string][]string{}
 	help = regexp.MustCompile(`(?m)^(?:  -\w, | {6})(--\S+).*\n?(?: {10,}.*\n?)*`).ReplaceAllStringFunc(help, func(lines string) string {
 		text := strings.Join(strings.Fields(lines), " ")
-		first := described[text]
+		flag, first := regexp.MustCompile(`--\S+`).FindString(text), described[text]
+		if isInSettings(flag, text) {
+			first = "in settings.md"
+		}
 		switch {
 		case text == `-o, --output FORMAT output FORMAT: text or json; --json means -o json (default "text")`:
 			return ""
 		case first == "":
-			described[text] = name
+			described[text] = "for '" + name + "'"
 			return lines
 		case flags[first] == nil:
 			earlier = append(earlier, first)
 		}
-		flags[first] = append(flags[first], regexp.MustCompile(`--\S+`).FindString(text))
+		flags[first] = append(flags[first], flag)
 		return ""
 	})
 	help = strings.TrimSpace(regexp.MustCompile(`\n{3,}`).ReplaceAllString(help, "\n\n"))
 	for _, first := range earlier {
-		help += fmt.Sprintf("\nAs for '%s': %s", first, strings.Join(flags[first], ", "))
+		help += fmt.Sprintf("\nAs %s: %s", first, strings.Join(flags[first], ", "))
 	}
 	return help
 }

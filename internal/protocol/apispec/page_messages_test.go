@@ -32,7 +32,17 @@ A field has the same name in JSON and in protobuf. Its number and its type are t
 
 A message that is named after a route is the request of that route, or its answer with the status 200: 'Pull' takes a 'PullRequest', and returns a 'PullResponse'.
 A URL sets the fields that it names, and a body has the other fields of the request. '{repo}' sets 'repo_id', and '{packet}' sets 'packet_id' or 'sequence'.
-Any other variable of a path sets the field of its name, or else the field 'name'.`, "'", "`")
+Any other variable of a path sets the field of its name, or else the field 'name'.
+
+A list comes in pages. Its request's 'cursor' continues a previous call, and is empty in the first. The answer's 'cursor' selects the next page, and is empty after the last.
+Unless its description says otherwise, a list's 'limit' is the page size: at most 1,000, and 0 means 100.`, "'", "`")
+
+// statedByNotation has the comments that the notation states once for all lists.
+var statedByNotation = []string{
+	"Cursor continues a previous call; empty starts at the beginning.",
+	"Cursor selects the next page. It is empty after the last page.",
+	"The page size: at most 1,000; 0 means 100.",
+}
 
 // place makes a page the home of a type, and of the types of its fields, unless they have a home. It returns the types that the page must list.
 func (p *reference) place(file string, d protoreflect.Descriptor) (types []protoreflect.Descriptor) {
@@ -146,7 +156,11 @@ func (p *reference) members(d protoreflect.Descriptor) (members []member) {
 				name += "?"
 			}
 		}
-		members = append(members, member{name, fmt.Sprint(f.Number()), form, withoutSubject(string(f.Name()), docOf(f))})
+		doc := withoutSubject(string(f.Name()), docOf(f))
+		if p.file == httpFile && slices.Contains(statedByNotation, doc) {
+			doc = ""
+		}
+		members = append(members, member{name, fmt.Sprint(f.Number()), form, doc})
 	}
 	if p.file == httpFile {
 		members = slices.Concat(members, p.extraKeys(apijson.ResponseKeys(m), false), p.extraKeys(apijson.RequestKeys(m), true))
