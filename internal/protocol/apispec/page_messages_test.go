@@ -37,10 +37,10 @@ Any other variable of a path sets the field of its name, or else the field 'name
 A list comes in pages. Its request's 'cursor' continues a previous call, and is empty in the first. The answer's 'cursor' selects the next page, and is empty after the last.
 Unless its description says otherwise, a list's 'limit' is the page size: at most 1,000, and 0 means 100.`, "'", "`")
 
-// statedByNotation has the comments that the notation states once for all lists.
+// statedByNotation has the descriptions that the notation states once for all lists.
 var statedByNotation = []string{
-	"Cursor continues a previous call; empty starts at the beginning.",
-	"Cursor selects the next page. It is empty after the last page.",
+	"Continues a previous call; empty starts at the beginning.",
+	"Selects the next page. It is empty after the last page.",
 	"The page size: at most 1,000; 0 means 100.",
 }
 
@@ -188,15 +188,19 @@ func (p *reference) extraKeys(keys []*apijson.Key, inRequest bool) (members []me
 	return members
 }
 
-// withoutSubject removes the start of a comment such as "Limit is the page size" or "The field `limit` is the page size", because the row has the name already.
+// withoutSubject removes the start of a comment such as "Limit is the page size" or "InFlight counts the packets", because the row has the name already.
 func withoutSubject(name, doc string) string {
-	if start := regexp.MustCompile("(?i)^(?:The field `)?" + strings.ReplaceAll(name, "_", "_?") + "`? (?:is|are) ").FindString(doc); start != "" {
-		if rest := doc[len(start):]; regexp.MustCompile(`^(?:the|an?|true|how|when|why|what|as|set|one of) `).MatchString(rest) {
-			return strings.ToUpper(rest[:1]) + rest[1:]
-		}
+	subject := "^(?i:(?:The field `)?" + strings.ReplaceAll(name, "_", "_?") + "`?) "
+	rest := regexp.MustCompile(subject + `(?:(?:is|are) ((?:the|an?|true|how|when|why|what|as|set|one of) .*)|(` + leadingVerb + ` .*))`).FindStringSubmatch(doc)
+	if first, _, _ := strings.Cut(doc, ". "); rest == nil || rest[2] != "" && strings.Contains(first, ", and ") { // it may go on with another field
+		return doc
 	}
-	return doc
+	text := rest[1] + rest[2]
+	return strings.ToUpper(text[:1]) + text[1:]
 }
+
+// leadingVerb matches the verbs with which a field's description can begin.
+const leadingVerb = `(?:counts|lists|limits|selects|names|identifies|describes|explains|says|gives|makes|delays|stops|replaces|overrides|continues|requests|chooses|covers)`
 
 func (p *reference) fieldType(f protoreflect.FieldDescriptor) string {
 	text := f.Kind().String()
