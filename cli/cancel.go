@@ -70,7 +70,6 @@ func showCancellation(ctx context.Context, cmd *command.Invocation, repo, group 
 	fmt.Fprintf(cmd.Out, "cancelled %s of %s%s\n", what, repo, text)
 	if leased := x.GetLeased(); len(leased) > 0 {
 		fmt.Fprintf(cmd.Out, "it was in flight in %s: the worker lost its lease, but may already have processed it\n", strings.Join(leased, ", "))
-		fmt.Fprintln(cmd.Out, "if its handler hangs, restart the worker, because the repository's next packet can wait for that handler")
 	}
 	return nil
 }

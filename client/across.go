@@ -169,8 +169,12 @@ func (b *batcher) run(members []*batchMember) {
 			if ended.Add(1) < int64(len(starting)) {
 				return
 			}
-			if cancel(context.Cause(m.ctx)); errors.Is(context.Cause(ctx), ErrPacketTimeout) {
-				free() // free the slot now, because the worker may abandon a handler that has timed out
+			// If the worker abandons the handler, the next batch needs its slot.
+			switch cancel(context.Cause(m.ctx)); {
+			case errors.Is(context.Cause(ctx), ErrPacketTimeout):
+				free()
+			case errors.Is(context.Cause(ctx), ErrLeaseRevoked):
+				time.AfterFunc(m.delivery.worker.timeToStop(m.delivery.lease), free)
 			}
 		})()
 	}

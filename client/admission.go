@@ -18,6 +18,8 @@ type handlerCall struct {
 	// is the handler's error.
 	done       int
 	primaryErr error
+	// abandoned is set once the worker no longer waits for the call. worker.mu guards it.
+	abandoned bool
 }
 
 // admit returns how many packets, up to most, a handler may start with now. After 0, no handler

@@ -184,6 +184,9 @@ func (w *worker) recordHandlerResult(ctx context.Context, c *handlerCall, err er
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	if c.abandoned {
+		return
+	}
 	failures := 0
 	if len(c.batch) > 0 && c.batch[0].Tenant != "" {
 		failures = w.breaker.countForTenant(c.batch[0].Tenant, err)

@@ -52,7 +52,8 @@ var (
 	ErrLeaseLost = errors.New("lease lost")
 	// ErrLeaseRevoked means that the cluster has ended a handler's lease early, because the packet was
 	// cancelled, replaced by a newer packet, or removed by a seek or purge. The cause of the handler's
-	// context then wraps this error, which wraps ErrLeaseLost. The attempt does not count.
+	// context then wraps this error, which wraps ErrLeaseLost. The attempt does not count. If the handler
+	// does not return within the longer of one lease and [WithDrainTimeout], the worker abandons it.
 	ErrLeaseRevoked = fmt.Errorf("%w: revoked", ErrLeaseLost)
 	// ErrDrainTimeout is the cause of a handler's context when Work is ending and the handler did
 	// not return within [WithDrainTimeout]. The packet returns to the cluster and is not charged an

@@ -145,12 +145,15 @@ func (w *worker) callWithTimeout(ctx context.Context, h BatchHandler, batch []*D
 		d.ensureOutput() // create d.output now, so that an abandoned handler cannot set it while the fallback reads d
 	}
 	w.mu.Unlock()
-	d := batch[0]
+	w.reportAbandoned(batch[0])
+	return 0, timeoutErr
+}
+
+func (w *worker) reportAbandoned(d *Delivery) {
 	w.c.cfg.logger.Error("handler does not return", "group", w.cfg.group, "repo", d.RepoID, "sequence", d.Sequence, "timeout", w.cfg.packetTimeout)
 	if f := w.c.cfg.observer.OnAbandoned; f != nil {
 		f(d, time.Now())
 	}
-	return 0, timeoutErr
 }
 
 // copyDeliveries returns shallow copies without results.

@@ -69,17 +69,27 @@ func (w *worker) scheduleOthers(l *leasedLane) {
 
 func (w *worker) startHandlerLoop() {
 	w.goroutines++
-	w.handlers.Go(w.handlerLoop)
+	w.handlers.Add(1)
+	go w.handlerLoop()
 }
 
-// handlerLoop is a handler goroutine. It runs one lane at a time until the worker stops.
+// retireHandlerLoop stops counting a goroutine that ends or is abandoned, and replaces it if lanes are waiting.
+func (w *worker) retireHandlerLoop() {
+	w.goroutines--
+	if w.runnable.Len() > 0 && !w.stopped {
+		w.startHandlerLoop()
+	}
+	w.handlers.Done()
+}
+
+// handlerLoop is a handler goroutine. It runs one lane at a time until the worker stops, or abandons its call.
 func (w *worker) handlerLoop() {
+	c := new(handlerCall)
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	defer func() {
-		w.goroutines--
-		if w.runnable.Len() > 0 && !w.stopped { // a handler called runtime.Goexit: replace the goroutine
-			w.startHandlerLoop()
+	defer func() { // deferred, because a handler may call runtime.Goexit
+		if !c.abandoned {
+			w.retireHandlerLoop()
 		}
 	}()
 	for {
@@ -91,7 +101,9 @@ func (w *worker) handlerLoop() {
 		}
 		l := w.runnable.pop()
 		l.waitingSince = 0
-		w.runLane(l)
+		if w.runLane(l, c); c.abandoned {
+			return
+		}
 		w.schedule(l)
 		w.ledger.dropIfUnused(l)
 	}
@@ -101,8 +113,8 @@ func (w *worker) handlerLoop() {
 const maxCallsPerTurn = 32
 
 // runLane calls the handler for l's packets. The caller holds w.mu, which is released during each
-// call.
-func (w *worker) runLane(l *leasedLane) {
+// call. c is reused for each call.
+func (w *worker) runLane(l *leasedLane, c *handlerCall) {
 	now := w.observe(time.Now())
 	for range maxCallsPerTurn {
 		w.ledger.expireIfDue(now) // the expiry timer may be late, for example after the process was paused
@@ -126,11 +138,11 @@ func (w *worker) runLane(l *leasedLane) {
 		} else if w.cfg.maxPackets > 0 {
 			n = min(n, w.cfg.maxPackets-w.packetsStarted)
 		}
-		c := handlerCall{startedAt: now}
-		if n = w.admit(&c, n); n == 0 {
+		*c = handlerCall{startedAt: now}
+		if n = w.admit(c, n); n == 0 {
 			return
 		}
-		c.batch = l.take(n)
+		c.batch, l.call = l.take(n), c
 		l.shareState(c.batch)
 		if c.suspect = c.batch[0].Suspect; c.suspect {
 			w.readAhead.runningSuspects++
@@ -146,7 +158,9 @@ func (w *worker) runLane(l *leasedLane) {
 		if (w.hasAdmissionLimits() || w.readAhead.holdsSuspect) && w.runnable.Len() > 0 {
 			w.handlerCond.Signal() // unblockHandlers wakes one goroutine, and each wakes the next
 		}
-		w.runHandler(l.ctx, l, &c)
+		if w.runHandler(l.ctx, l, c); c.abandoned {
+			return
+		}
 		now = w.lastActive // reuse the end time of the handler call, because reading the clock is expensive here
 	}
 }
@@ -168,6 +182,10 @@ func (w *worker) runHandler(ctx context.Context, l *leasedLane, c *handlerCall) 
 		list := w.settleCall(ctx, one[:0], c, err)
 		n, good := len(list), err == nil && list[len(list)-1].outcome == outcomeDone
 		w.mu.Lock()
+		if c.abandoned {
+			return
+		}
+		l.call = nil
 		if n > 0 && list[n-1].holdGroup {
 			w.onHold(list[n-1].retryAfter)
 		}

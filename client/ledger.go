@@ -73,6 +73,7 @@ type leasedLane struct {
 	runnable     bool
 	waitingSince time.Duration // when it began to wait with all handlers busy; 0 if it is not waiting
 
+	call   *handlerCall    // the call that has the running deliveries, until its handler returns
 	ctx    context.Context // for the handlers of the newest grant; nil until the first one starts
 	cancel context.CancelCauseFunc
 }

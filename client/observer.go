@@ -24,8 +24,8 @@ type Observer struct {
 	// OnRefused is called when the node temporarily refuses a packet, because of load or a missing
 	// leader. The client resends the packet, no sooner than after err.RetryAfter.
 	OnRefused func(repo string, err *Error, at time.Time)
-	// OnAbandoned is called when a handler did not return after its timeout (see
-	// [WithPacketTimeout]). The worker continues, and the handler's goroutine keeps running.
+	// OnAbandoned is called when a handler did not return after its timeout (see [WithPacketTimeout]), or after
+	// [ErrLeaseRevoked]. The worker continues, and the handler's goroutine keeps running.
 	OnAbandoned func(d *Delivery, at time.Time)
 }
 

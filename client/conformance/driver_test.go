@@ -77,7 +77,9 @@ func drive(addresses string, producer []string) error {
 				return nil
 			})
 		case "work-across":
-			go work(ctx, func(ctx context.Context) error { return c.WorkAcross(ctx, "workers", 2, 0, handleEach) })
+			go work(ctx, func(ctx context.Context) error {
+				return c.WorkAcross(ctx, "workers", 2, 0, handleEach, client.WithDrainTimeout(100*time.Millisecond))
+			})
 		case "work-batch":
 			go work(ctx, func(ctx context.Context) error { return c.WorkBatch(ctx, "workers", batchHandler(len(words) > 1)) })
 		case "call":

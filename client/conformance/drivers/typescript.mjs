@@ -86,7 +86,7 @@ for await (const line of createInterface({ input: process.stdin })) {
     const [repos, kinds] = [first, rest[0]].map((text) => (text === "-" ? [] : text.split(",")));
     relay.work("workers", handle, { repos, kinds }).catch((error) => report(`refused ${error.code} ${error.message}`)).then(() => report("stopped"));
   } else if (command === "work-across") {
-    relay.workAcross("workers", handleEach, { size: 2, waitMs: 0 }).then(() => report("stopped"));
+    relay.workAcross("workers", handleEach, { size: 2, waitMs: 0, drainTimeoutMs: 100 }).then(() => report("stopped"));
   } else if (command === "work-batch") {
     relay.workBatch("workers", (batch) => handleBatch(batch, first === "whole")).then(() => report("stopped"));
   } else if (command === "call") {

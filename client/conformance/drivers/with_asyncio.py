@@ -50,7 +50,7 @@ async def work_across(relay: AsyncClient) -> None:
     async def handle_each(batch: list[Packet]) -> list[str]:
         return [await handle(packet) for packet in batch]
 
-    await relay.work_across("workers", handle_each, size=2, wait=0)
+    await relay.work_across("workers", handle_each, size=2, wait=0, drain_timeout=0.1)
     report("stopped")
 
 

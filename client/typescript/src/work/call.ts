@@ -16,6 +16,8 @@ export class Call {
   reason: Error | undefined;
   /** Whether the call's outcome is decided. An abandoned handler may still be running, but can no longer change the outcome. */
   ended = false;
+  /** When the node revoked the call's lease. */
+  revokedAt = Infinity;
   /** Whether the handler has taken the packet's signal. */
   watched = false;
   /** Whether packets of other repositories share the time limit, so that reaching it does not show a fault of this packet. */

@@ -241,8 +241,9 @@ export class Ledger {
   }
 
   /** Ends a lease that the node has revoked. The revocation may arrive before the lease's packets. */
-  revoke({ repo, token }: LeaseRef, error: WaystationError): void {
+  revoke({ repo, token }: LeaseRef, error: WaystationError, now: number): void {
     const lane = this.lanes.get(repo);
+    if (lane?.call !== undefined && token >= lane.call.packets[0].leaseToken) lane.call.revokedAt = Math.min(lane.call.revokedAt, now);
     if (lane !== undefined && token >= lane.token) this.lose(lane, LeaseLost.from(error));
     this.markEnded(repo, token);
   }

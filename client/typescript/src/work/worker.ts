@@ -286,7 +286,7 @@ export class Worker implements DispatcherHost {
 
   private onRenewed(result: RenewResult, now: number, wallClock: number): void {
     if (result.error?.code === "STALE_LEASE" && result.error.field === "revoked") {
-      this.ledger.revoke(result, result.error);
+      this.ledger.revoke(result, result.error, now);
       return;
     }
     const lane = this.ledger.lanes.get(result.repo);

@@ -12,6 +12,7 @@
 
 from __future__ import annotations
 
+import math
 from collections import deque
 from collections.abc import Callable
 
@@ -45,6 +46,7 @@ class Lane:
     may_regain = False  # the lease has ended only by the worker's clock, so the next stream may deliver it again
     runnable = False  # whether the lane is listed in Session.runnable
     waiting_since = 0.0
+    revoked_at = math.inf  # when the node revoked the lease of the running packets
     handled = 0  # the number of packets that handlers have finished
     handler_time = 0.0
     state = b""  # the repository's state after the packets that were done under `state_token`
@@ -214,6 +216,8 @@ class Ledger:
         lane = self.lanes.get(repo)
         if error is not None and error.field == "revoked":
             self._mark_ended(repo, token)  # the revocation may arrive before the grant's deliveries
+            if lane is not None and lane.running and token >= lane.running[0].lease_token:
+                lane.revoked_at = min(lane.revoked_at, now)
             if lane is not None and token >= lane.token:
                 self.lose(lane)
             return None

@@ -319,6 +319,14 @@ class Scheduler(Session):
                 self.abandon(slot, None, now)
             elif slot.packets and now - slot.started >= self._abandon_after:
                 self.time_out(slot, now)
+            elif slot.packets and all(self._outlasts_revocation(packet, now) for packet in slot.packets):
+                first = slot.packets[0]
+                log.warning("packet %d of %r was cancelled, but its handler does not return", first.sequence, first.repo)
+                self.abandon(slot, None, now)
+
+    def _outlasts_revocation(self, packet: Packet, now: float) -> bool:
+        lane = self.ledger.lanes[packet.repo]
+        return now - lane.revoked_at >= max(lane.lease, self.drain_timeout)
 
     def time_out(self, slot: Slot, now: float) -> None:
         """Abandon a call that has reached the time limit."""

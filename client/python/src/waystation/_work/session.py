@@ -223,7 +223,7 @@ class Session:
 
     def finish(self, lane: Lane, verdicts: list[Verdict]) -> None:
         """Settle the first running packets, one for each verdict. Queue the others again if the lease is open."""
-        packets, lane.running = lane.running, []
+        packets, lane.running, lane.revoked_at = lane.running, [], math.inf
         self.running -= 1
         if packets[0]._state and verdicts:
             verdicts = self._carry_state(lane, packets[0].lease_token, join(verdicts))

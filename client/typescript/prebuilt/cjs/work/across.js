@@ -80,7 +80,8 @@ class Batcher {
                 call.onAbandon = () => {
                     if (call.sharesLimit && call.reason instanceof outcomes_js_1.TimeLimitExceeded)
                         this.singleOut(packet, call.reason);
-                    resolve();
+                    if (members.every((other) => other.call === call || other.call.ended))
+                        resolve();
                 };
             }
             void this.call(members).then(resolve);

@@ -64,7 +64,7 @@ export declare class Dispatcher {
     /** Reports whether a call failed through no known fault of its packet, as when the worker stops. The attempt then does not count. */
     private isInterrupted;
     private onHold;
-    /** Abandons the calls that have reached the time limit. */
+    /** Abandons the calls that have reached the time limit, or that do not return although their lease was revoked. */
     enforceTimeLimit(now: number): void;
     /** Aborts a lane's call. The call stops counting against the concurrency, even if the handler never returns. */
     abandon(lane: Lane, reason: Error): void;

@@ -104,7 +104,7 @@ export declare class Ledger {
     /** Processes the answer to a renewal. If the lease was extended, returns the time at which the renewal was sent. */
     onRenewed(lane: Lane, token: number, error: WaystationError | undefined, now: number): number | undefined;
     /** Ends a lease that the node has revoked. The revocation may arrive before the lease's packets. */
-    revoke({ repo, token }: LeaseRef, error: WaystationError): void;
+    revoke({ repo, token }: LeaseRef, error: WaystationError, now: number): void;
     /**
      * Takes the wall clock minus the monotonic clock. The latter stops while a machine is suspended. So if the difference has
      * jumped, the leases have that much less time left, and are renewed at once.

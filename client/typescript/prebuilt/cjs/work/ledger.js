@@ -250,8 +250,10 @@ class Ledger {
         return undefined;
     }
     /** Ends a lease that the node has revoked. The revocation may arrive before the lease's packets. */
-    revoke({ repo, token }, error) {
+    revoke({ repo, token }, error, now) {
         const lane = this.lanes.get(repo);
+        if (lane?.call !== undefined && token >= lane.call.packets[0].leaseToken)
+            lane.call.revokedAt = Math.min(lane.call.revokedAt, now);
         if (lane !== undefined && token >= lane.token)
             this.lose(lane, outcomes_js_1.LeaseLost.from(error));
         this.markEnded(repo, token);

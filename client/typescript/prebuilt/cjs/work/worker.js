@@ -287,7 +287,7 @@ class Worker {
     }
     onRenewed(result, now, wallClock) {
         if (result.error?.code === "STALE_LEASE" && result.error.field === "revoked") {
-            this.ledger.revoke(result, result.error);
+            this.ledger.revoke(result, result.error, now);
             return;
         }
         const lane = this.ledger.lanes.get(result.repo);

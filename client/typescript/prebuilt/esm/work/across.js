@@ -77,7 +77,8 @@ export class Batcher {
                 call.onAbandon = () => {
                     if (call.sharesLimit && call.reason instanceof TimeLimitExceeded)
                         this.singleOut(packet, call.reason);
-                    resolve();
+                    if (members.every((other) => other.call === call || other.call.ended))
+                        resolve();
                 };
             }
             void this.call(members).then(resolve);

@@ -278,12 +278,20 @@ export class Dispatcher {
         for (const lane of this.ledger.lanes.values())
             lane.heldToken = lane.token;
     }
-    /** Abandons the calls that have reached the time limit. */
+    /** Abandons the calls that have reached the time limit, or that do not return although their lease was revoked. */
     enforceTimeLimit(now) {
-        const { timeLimitMs } = this.config;
+        const { timeLimitMs, drainTimeoutMs } = this.config;
         for (const lane of this.ledger.lanes.values()) {
-            if (lane.call !== undefined && now - lane.call.limitFrom >= timeLimitMs)
+            const { call } = lane;
+            if (call === undefined || call.ended)
+                continue;
+            if (now - call.limitFrom >= timeLimitMs) {
                 this.abandon(lane, new TimeLimitExceeded(timeLimitMs));
+            }
+            else if (call.reason !== undefined && now - call.revokedAt >= Math.max(lane.leaseMs, drainTimeoutMs)) {
+                this.config.onWarning(`packet ${call.packets[0].key} was cancelled, but its handler does not return`, call.reason);
+                this.abandon(lane, call.reason);
+            }
         }
     }
     /** Aborts a lane's call. The call stops counting against the concurrency, even if the handler never returns. */
