@@ -87,7 +87,9 @@ def main():
                 with reporting_refusal():
                     relay.work("workers", handle, repos=patterns(repos), kinds=patterns(kinds))
             case ["work-across"]:
-                relay.work_across("workers", lambda batch: [handle(packet) for packet in batch], size=2, wait=0, drain_timeout=0.1)
+                relay.work_across(
+                    "workers", lambda batch: [handle(packet) for packet in batch], size=2, wait=0, drain_timeout=0.1
+                )
                 report("stopped")
             case ["work-batch", *whole]:
                 relay.work_batch("workers", partial(handle_batch, bool(whole)))

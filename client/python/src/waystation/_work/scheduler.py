@@ -320,8 +320,7 @@ class Scheduler(Session):
             elif slot.packets and now - slot.started >= self._abandon_after:
                 self.time_out(slot, now)
             elif slot.packets and all(self._outlasts_revocation(packet, now) for packet in slot.packets):
-                first = slot.packets[0]
-                log.warning("packet %d of %r was cancelled, but its handler does not return", first.sequence, first.repo)
+                log.warning("%r was cancelled, but its handler does not return", slot.packets[0])
                 self.abandon(slot, None, now)
 
     def _outlasts_revocation(self, packet: Packet, now: float) -> bool:
