@@ -75,14 +75,15 @@ func extendsRetention(m *repository.View, id repository.GroupID) bool {
 	return g.OnExpiry == repository.ExpiryDelete && g.TimeToLiveMs != 0
 }
 
-// retentionUsage compares the age of each group's oldest watched packet with the retention. It ignores packets that are not due yet.
+// retentionUsage compares the age of each group's oldest watched packet with the retention. It ignores packets that are not
+// due yet, and blocked repositories, which the retention spares.
 func retentionUsage(m *repository.View, w *WatchedPartition, nowMs int64) (list []Usage) {
 	for _, g := range w.Groups {
 		_, limits, _ := m.Namespace(namespace.Of(g.Name))
 		oldest := Usage{Limit: "retention", Group: namespace.Plain(g.Name), Most: limits.RetentionMs}
 		for i := range g.Lanes {
 			l := &g.Lanes[i]
-			if age := nowMs - earlier(l.DueMs, l.Next.AcceptedMs); l.DueMs != 0 && l.DueMs <= nowMs && uint64(age) > oldest.Used {
+			if age := nowMs - earlier(l.DueMs, l.Next.AcceptedMs); l.Blocked == 0 && l.DueMs != 0 && l.DueMs <= nowMs && uint64(age) > oldest.Used {
 				oldest.Subject, oldest.Used = l.Repo, uint64(age)
 			}
 		}
@@ -96,14 +97,15 @@ func retentionUsage(m *repository.View, w *WatchedPartition, nowMs int64) (list 
 // minWarnedLifeMs is the shortest time to live that gets a warning. Nobody could act in less time, so a shorter one is meant to drop stale work.
 const minWarnedLifeMs = 10 * 60_000
 
-// timeToLiveUsage returns, for each group, the watched packet that has used the largest part of its time to live. A leased packet does not expire.
+// timeToLiveUsage returns, for each group, the watched packet that has used the largest part of its time to live. A leased or blocking packet
+// does not expire.
 func timeToLiveUsage(w *WatchedPartition, nowMs int64) (list []Usage) {
 	for _, g := range w.Groups {
 		oldest, most := Usage{}, 0.0
 		for i := range g.Lanes {
 			l := &g.Lanes[i]
 			age, life := nowMs-l.LivesFromMs, l.ExpiresMs-l.LivesFromMs
-			if part := float64(age) / float64(life); l.Token == 0 && life >= minWarnedLifeMs && part > most {
+			if part := float64(age) / float64(life); l.Token == 0 && l.Blocked == 0 && life >= minWarnedLifeMs && part > most {
 				oldest, most = Usage{Limit: "time_to_live", Subject: l.Repo, Group: namespace.Plain(g.Name), Used: uint64(age), Most: uint64(life)}, part
 			}
 		}

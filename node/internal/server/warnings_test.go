@@ -141,6 +141,17 @@ func TestTimeToLiveAndOldDeadLettersWarn(t *testing.T) {
 	}, func(in *instance) { in.cfg.Seed.DeadRetention = 10 * time.Minute })
 }
 
+func TestBlockedRepositoryGetsNoWarningOfExpiry(t *testing.T) {
+	withTimedFixture(t, func(t *testing.T, f *fixture) {
+		c := team{fixture: f}
+		c.do("POST /v1/groups", `{"name":"g","time_to_live":"10m","order_policy":"block"}`, nil)
+		c.send("r", 2)
+		c.attempt("g", `"outcome":"dead","error":"bad"`)
+		advance(20 * time.Minute)
+		c.wantFinding("limit_near")
+	}, func(in *instance) { in.cfg.Seed.Retention = 15 * time.Minute })
+}
+
 func TestOnlyWaitingPacketsFillALimit(t *testing.T) {
 	withTimedFixture(t, func(t *testing.T, f *fixture) {
 		team{fixture: f}.do("POST /v1/namespaces", `{"name":"small","keep":"1h","backlog_packets":10}`, nil)

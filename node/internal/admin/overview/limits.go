@@ -25,8 +25,9 @@ const exportedShare, nearShare = 0.5, 0.8
 type limitText struct{ what, remedy, command string }
 
 const (
-	catchUp  = "Add workers to the group that is behind, or delete that group if it is unused. Or raise the limit with `namespace set "
-	morePort = "Find the clients that hold the connections. Or add nodes, or raise --memory-limit and `ulimit -n`."
+	catchUp    = "Add workers to the group that is behind, or delete that group if it is unused. Or raise the limit with `namespace set "
+	whyItWaits = "Remove the cause that `repo` shows, such as a pause or too few workers. "
+	morePort   = "Find the clients that hold the connections. Or add nodes, or raise --memory-limit and `ulimit -n`."
 )
 
 // limitTexts has all values of the label `limit`. docs/reference/findings.md lists them.
@@ -34,8 +35,8 @@ var limitTexts = map[string]limitText{
 	"disk_bytes":        {"bytes of --disk-bytes", "Let the namespace's workers catch up, or discard dead letters. Or raise the limit with `namespace set --disk-bytes`.", "group list"},
 	"backlog_packets":   {"packets of --backlog-packets", catchUp + "--backlog-packets`.", "repos --by backlog"},
 	"backlog_bytes":     {"bytes of --backlog-bytes", catchUp + "--backlog-bytes`.", "repos --by backlog"},
-	"retention":         {"a packet has waited for %.0f%% of the --retention. It expires in %v", catchUp + "--retention`.", "repos --by age"},
-	"time_to_live":      {"a packet has waited for %.0f%% of its time to live. It expires in %v", "Add workers to the group, or raise its --time-to-live. A packet's own time to live cannot be raised.", "repos --by age"},
+	"retention":         {"a packet has waited for %.0f%% of the --retention. It expires in %v", whyItWaits + "Or raise the limit with `namespace set --retention`, or delete the group if it is unused.", "repos --by age"},
+	"time_to_live":      {"a packet has waited for %.0f%% of its time to live. It expires in %v", whyItWaits + "Or raise the group's --time-to-live. A packet's own time to live cannot be raised.", "repos --by age"},
 	"dead_retention":    {"a dead letter has been kept for %.0f%% of the --dead-retention. It is deleted in %v", "Redrive the dead letters that you need, and discard the others.", "group list"},
 	"retention_bytes":   {"bytes of a partition's share of --retention-bytes", "Let workers process the backlog, or delete unused groups. At the limit, the oldest waiting packets become dead letters.", "namespace list"},
 	"groups":            {"groups", "Delete unused groups. If the limit is the namespace's own, raise it with `namespace set --max-groups`.", "group list"},
