@@ -37,7 +37,7 @@ func runCancel(ctx context.Context, cmd *command.Invocation) error {
 		return err
 	}
 	if *chain && !x.GetCancelled() && !cmd.JSON() {
-		return fmt.Errorf("cancel: no step of the chain of packet %d waits any more: the chain is finished, or was cancelled earlier", x.GetSequence())
+		return fmt.Errorf("cancel: no step of the chain of packet %d waits any more: it is finished, or was cancelled earlier. Cancel its timers, and what it sent to other repositories, separately", x.GetSequence())
 	}
 	return showCancellation(ctx, cmd, p.repo, *group, x)
 }
