@@ -49,6 +49,9 @@ func applyGroupSettings(c *repository.GroupConfig, s *waystationv1.GroupSettings
 	if creating && c.Stateful && s.OrderPolicy == nil {
 		c.OrderPolicy = repository.OrderBlock
 	}
+	if creating && c.Stateful && s.MaxDepth == nil {
+		c.MaxDepth = statefulMaxDepth
+	}
 	x.checkStateful(c)
 	if x.err == nil && c.BackoffMaxMs < c.BackoffBaseMs {
 		x.refuse("backoff_max", "must be at least backoff_base, which is %v", time.Duration(c.BackoffBaseMs)*time.Millisecond)
@@ -70,6 +73,10 @@ func (u *settingsUpdate) checkConsistency(c *repository.GroupConfig) {
 			time.Duration(c.TimeToLiveMs)*time.Millisecond, time.Duration(c.BackoffBaseMs)*time.Millisecond)
 	}
 }
+
+// statefulMaxDepth is the limit on depth of a new stateful group. Its repositories answer each other many times, and the dead letter at
+// the limit blocks one of them. So only an endless loop should reach it.
+const statefulMaxDepth = 10_000
 
 // checkStateful refuses the settings under which a state would not be the result of the done packets, each once and in order.
 func (u *settingsUpdate) checkStateful(c *repository.GroupConfig) {

@@ -233,3 +233,15 @@ func TestTwoFullRepositoriesThatSendToEachOtherDoNotDeadlock(t *testing.T) {
 		testkit.Equal(t, "handled packets", handled, map[string]int{"a": backlog * (1 + sends), "b": backlog * (1 + sends)})
 	})
 }
+
+func TestStatefulGroupAllowsALongExchange(t *testing.T) {
+	withTimedFixture(t, func(t *testing.T, f *fixture) {
+		c := team{fixture: f}
+		c.do("POST /v1/groups", `{"name":"g","stateful":true}`, nil)
+		c.send("stock", 1)
+		for range 20 {
+			c.attempt("g", `"outcome":"done","next":[{"repo_id":"order"}]`)
+			c.attempt("g", `"outcome":"done","next":[{"repo_id":"stock"}]`)
+		}
+	})
+}

@@ -24,7 +24,7 @@ export interface SimulatedGroupOptions {
   now?: Date | undefined;
   /** Default: 3. */
   maxAttempts?: number | undefined;
-  /** Default: 16. */
+  /** Default: 10,000, as in a stateful group. */
   maxDepth?: number | undefined;
 }
 
@@ -96,7 +96,7 @@ export class SimulatedGroup {
     this.#runner = singleRunner(handler);
     this.#now = checkNumber("now", Number(options.now ?? Date.now()), 0, Infinity);
     this.#maxAttempts = checkInteger("maxAttempts", options.maxAttempts ?? 3, 1);
-    this.#maxDepth = checkInteger("maxDepth", options.maxDepth ?? 16, 0, 0xffffffff);
+    this.#maxDepth = checkInteger("maxDepth", options.maxDepth ?? 10_000, 0, 0xffffffff);
   }
 
   /**

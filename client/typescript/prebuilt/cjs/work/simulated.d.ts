@@ -6,7 +6,7 @@ export interface SimulatedGroupOptions {
     now?: Date | undefined;
     /** Default: 3. */
     maxAttempts?: number | undefined;
-    /** Default: 16. */
+    /** Default: 10,000, as in a stateful group. */
     maxDepth?: number | undefined;
 }
 /**

@@ -66,7 +66,7 @@ class SimulatedGroup {
         this.#runner = (0, runners_js_1.singleRunner)(handler);
         this.#now = (0, check_js_1.checkNumber)("now", Number(options.now ?? Date.now()), 0, Infinity);
         this.#maxAttempts = (0, check_js_1.checkInteger)("maxAttempts", options.maxAttempts ?? 3, 1);
-        this.#maxDepth = (0, check_js_1.checkInteger)("maxDepth", options.maxDepth ?? 16, 0, 0xffffffff);
+        this.#maxDepth = (0, check_js_1.checkInteger)("maxDepth", options.maxDepth ?? 10_000, 0, 0xffffffff);
     }
     /**
      * Returns a group for a handler of `workBatch`. A batch has the packets of a repository that are due together, such as the sends of

@@ -63,7 +63,7 @@ export class SimulatedGroup {
         this.#runner = singleRunner(handler);
         this.#now = checkNumber("now", Number(options.now ?? Date.now()), 0, Infinity);
         this.#maxAttempts = checkInteger("maxAttempts", options.maxAttempts ?? 3, 1);
-        this.#maxDepth = checkInteger("maxDepth", options.maxDepth ?? 16, 0, 0xffffffff);
+        this.#maxDepth = checkInteger("maxDepth", options.maxDepth ?? 10_000, 0, 0xffffffff);
     }
     /**
      * Returns a group for a handler of `workBatch`. A batch has the packets of a repository that are due together, such as the sends of
