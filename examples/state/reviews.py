@@ -1,31 +1,34 @@
 from waystation import Client, Packet
 
+PAGE, MAX_COMMENTS = 500, 50  # these keep a settlement and the state below their limits
 
-def review(text: str) -> list[str]:  # ask a model here
-    return [line for line in text.splitlines() if "TODO" in line]
+
+def review(commit: str, path: str) -> list[str]:  # fetch the file and ask a model here
+    return [f"{path} has no test in {commit}"] if path.endswith(".py") else []
 
 
 def handle(packet: Packet) -> None:
-    if packet.kind == "file":  # each file has its own repository, so files run in parallel
+    push = packet.state_json({"waiting": 0, "comments": []})
+    if packet.kind in ("push", "more"):
+        commit, paths = packet.json()["commit"], packet.json()["paths"]
+        push["waiting"] += len(paths) if packet.kind == "push" else 0
+        for number, path in enumerate(paths[:PAGE]):  # a repository for each file, so files run in parallel
+            job = {"commit": commit, "path": path, "reply_to": packet.repo}
+            packet.then(json=job, repo=f"{packet.repo}/{number}", kind="file", forget_idle=True)
+        if paths[PAGE:]:
+            packet.then(json={"commit": commit, "paths": paths[PAGE:]}, kind="more")
+    elif packet.kind == "file":
         job = packet.json()
-        answer = {"push": job["push"], "path": job["path"], "comments": review(job["text"])}
-        packet.then(json=answer, repo=job["reply_to"], kind="reviewed")
+        packet.then(json=review(job["commit"], job["path"]), repo=job["reply_to"], kind="reviewed")
         return
-    pushes = packet.state_json({})  # the unfinished pushes of this repository
-    if packet.kind == "push":
-        push, files = packet.key, packet.json()["files"]
-        pushes[push] = {"commit": packet.json()["commit"], "files": len(files), "comments": {}}
-        for path, text in files.items():
-            job = {"push": push, "path": path, "text": text, "reply_to": packet.repo}
-            packet.then(json=job, repo=f"{packet.repo}/{path}", kind="file", forget_idle=True)
     elif packet.kind == "reviewed":
-        answer = packet.json()
-        pushes[push := answer["push"]]["comments"][answer["path"]] = answer["comments"]
+        push["waiting"] -= 1
+        push["comments"] = (push["comments"] + [text[:400] for text in packet.json()])[:MAX_COMMENTS]
     else:
         return
-    if len(pushes[push]["comments"]) == pushes[push]["files"]:
-        packet.then(json=pushes.pop(push), kind="review")
-    packet.set_state(json=pushes or None)
+    packet.set_state(json=push if push["waiting"] else None)
+    if not push["waiting"]:
+        packet.then(json={"push": packet.repo, "comments": push["comments"]}, repo="chat", kind="review")
 
 
 if __name__ == "__main__":

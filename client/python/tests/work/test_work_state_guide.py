@@ -12,8 +12,8 @@ from waystation import Retry
 from waystation.testing import SimulatedGroup
 
 ROOT = Path(__file__).parents[4]
-PUSH = {"commit": "c1", "files": {"a.py": "x = 1\n# TODO: test", "b.py": "y = 2"}}
-REVIEW = {"commit": "c1", "files": 2, "comments": {"a.py": ["# TODO: test"], "b.py": []}}
+PUSH = {"commit": "c1", "paths": ["a.py", "Icon\r"]}
+COMMENTS = ["a.py has no test in c1"]
 
 
 def load(name):
@@ -90,18 +90,28 @@ def test_order_is_shipped_or_refunded(stateful, serve):
 
 def test_simulated_review_joins_its_files():
     group = SimulatedGroup(load("reviews").handle)
-    group.publish("acme/api", json=PUSH, kind="push")
-    group.publish("acme/api", json={"commit": "c2", "files": {}}, kind="push")
-    reviews = [packet.json() for packet in group.packets("acme/api") if packet.kind == "review"]
-    assert reviews == [REVIEW, {"commit": "c2", "files": 0, "comments": {}}]
-    assert group.state("acme/api") == b""
+    group.publish("api/c1", json=PUSH, kind="push")
+    group.publish("api/c2", json={"commit": "c2", "paths": []}, kind="push")
+    reviews = [packet.json() for packet in group.packets("chat")]
+    assert reviews == [{"push": "api/c1", "comments": COMMENTS}, {"push": "api/c2", "comments": []}]
+    assert group.state("api/c1") == b""
+
+
+def test_simulated_review_takes_a_huge_push_with_long_comments():
+    reviews = load("reviews")
+    reviews.review = lambda commit, path: ["\N{FIRE}" * 3000]
+    group = SimulatedGroup(reviews.handle)
+    group.publish("api/c1", json={"commit": "c1", "paths": [str(n) for n in range(1001)]}, kind="push")
+    assert sum(packet.kind == "reviewed" for packet in group.packets("api/c1")) == 1001
+    assert (len(group.packets("chat")), group.dead) == (1, [])
 
 
 def test_review_joins_the_files_of_overlapping_pushes(stateful, serve):
-    stateful.client.publish_batch("acme/api", [{"json": PUSH, "kind": "push"}] * 2)
+    for push in "api/1", "api/2":
+        stateful.client.publish(push, json=PUSH, kind="push")
     expect = serve(load("reviews"))
-    first, second = expect("review"), expect("review")
-    assert (first.json(), second.json(), second.state) == (REVIEW, REVIEW, b"")
+    reviews = [expect("review").json() for _ in range(2)]
+    assert {review["push"]: review["comments"] for review in reviews} == {"api/1": COMMENTS, "api/2": COMMENTS}
 
 
 def test_simulated_deployment_waits_for_a_week():
