@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/waystation/waystation/integrations/sqs/awswire"
-	"github.com/waystation/waystation/internal/cadence"
 	"github.com/waystation/waystation/internal/protocol/apikey"
 	"github.com/waystation/waystation/node/plug"
 )
@@ -20,8 +19,6 @@ const (
 	bodyCopies = 3
 	// minBodyBytes admits the largest request that SQS allows: 1 MiB, with every byte escaped.
 	minBodyBytes = 4 << 20
-	// startingPause delays a starting node's empty answer, because receivers ask again at once.
-	startingPause = time.Second
 )
 
 var errNoKey = awswire.Errorf(awswire.MissingAuthenticationToken, "This cluster requires a key. Sign the request with SigV4, with the pair that `key create --sqs` prints.")
@@ -182,7 +179,6 @@ func (x *httpRequest) endsEmpty() bool {
 	}
 	if unread {
 		x.call.Request = awswire.NewJSON(x.target(), nil)
-		cadence.Sleep(x.r.Context(), startingPause)
 	}
 	x.answer = &receiveAnswer{}
 	return true

@@ -36,6 +36,8 @@ type Config struct {
 	Logger  *slog.Logger
 	// ClusterID returns the id of the node's cluster, or "" while it has none. It must not block, and may be nil.
 	ClusterID func() string
+	// AwaitStart blocks for a few seconds at most. It returns the handler of the serving node, or nil if the node still starts. It may be nil.
+	AwaitStart func(context.Context) http.Handler
 	// Registerer gets the integrations' metrics. It may be nil.
 	Registerer prometheus.Registerer
 	// GroupMetrics returns the handler for the metrics of a group's remaining work, by its stored name.
@@ -102,7 +104,7 @@ type Handler struct {
 }
 
 // New returns the HTTP interface for the given Calls. A starting node passes nil, and then serves only health checks,
-// metrics, profiles and the console's files.
+// metrics, profiles and the console's files. Other requests wait in Config.AwaitStart.
 func New(calls *api.Calls, cfg Config) *Handler {
 	unverifiedBytes := max(cfg.BodyBytes/2, minUnverifiedBytes)
 	h := &Handler{
@@ -150,6 +152,11 @@ func overConnectionLimit(ctx context.Context) bool { return ctx.Value(overLimitK
 func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if overConnectionLimit(r.Context()) {
 		w.Header().Set("Connection", "close")
+	} else if h.calls == nil && h.cfg.AwaitStart != nil && h.needsStartedNode(r) {
+		if serving := h.cfg.AwaitStart(r.Context()); serving != nil {
+			serving.ServeHTTP(w, r)
+			return
+		}
 	}
 	if p := h.protocolOf(r); p != nil {
 		h.serveProtocol(w, r, p)
@@ -168,6 +175,13 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		h.beginError(w, e)
 		h.writeMessage(w, api.HTTPStatus(e), apijson.Options{Error: api.ErrorProto(e)}, nil)
 	}
+}
+
+// needsStartedNode reports whether a starting node cannot serve a request. Such a request waits before it is refused, because a proxy
+// passes a refusal on, and may send all of a client's quick retries to the same node.
+func (h *Handler) needsStartedNode(r *http.Request) bool {
+	m, _, err := h.match(r.URL.EscapedPath())
+	return err == nil && !m.alwaysServed || h.protocolOf(r) != nil
 }
 
 func (h *Handler) serve(w http.ResponseWriter, r *http.Request) error {

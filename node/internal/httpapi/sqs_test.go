@@ -210,7 +210,8 @@ func TestDrainEndsALongPollOfSQS(t *testing.T) {
 func TestStartingNodeHasNoMessagesForSQS(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		f, begin := newFixture(), time.Now()
-		header := wantAnswer(t, newHandler(nil, Config{Health: f.health}), jsonRequest(t, "ReceiveMessage", `{"QueueUrl":"q"}`), "200 {}$")
+		starting := newHandler(nil, Config{Health: f.health, AwaitStart: func(context.Context) http.Handler { <-time.After(time.Second); return nil }})
+		header := wantAnswer(t, starting, jsonRequest(t, "ReceiveMessage", `{"QueueUrl":"q"}`), "200 {}$")
 		testkit.Prints(t, "time, connection", "1s close", time.Since(begin), header.Get("Connection"))
 		wantAnswer(t, f.http, jsonRequest(t, "ReceiveMessage", "").WithContext(WithOverLimit(t.Context())), "503 .*connection limit")
 	})

@@ -136,6 +136,14 @@ func (s *apiServers) openAPI(pages http.Handler) {
 	s.start.end()
 }
 
+// awaitHandler implements httpapi.Config.AwaitStart.
+func (s *apiServers) awaitHandler(ctx context.Context) http.Handler {
+	if s.start.wait(ctx, httpStartPatience); !s.start.serving.Load() {
+		return nil
+	}
+	return *s.handler.Load()
+}
+
 // livenessService is the service name for gRPC health checks that succeed even if the node is not ready.
 const livenessService = "liveness"
 

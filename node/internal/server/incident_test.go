@@ -122,6 +122,32 @@ func TestNodeWithoutAMajorityExplainsItsStart(t *testing.T) {
 	})
 }
 
+func TestRequestsOverHTTPWaitForTheStart(t *testing.T) {
+	withTimedCluster(t, func(t *testing.T, nodes []*fixture) {
+		for _, f := range nodes {
+			f.shutDown()
+		}
+		var running sync.WaitGroup
+		first, before := make(chan *instance, 1), nodes[0]
+		running.Go(func() { nodes[0] = before.startAgain(func(in *instance) { first <- in }) })
+		f := &fixture{t: t, ctx: t.Context(), run: <-first}
+		advance(time.Second)
+		began := time.Now()
+		testkit.Prints(t, "probes, time", "200 503 0s", f.get("/healthz").Code, f.get("/readyz").Code, time.Since(began))
+		testkit.Prints(t, "a start that does not end, time", "503 4s", f.get("/v1/groups").Code, time.Since(began))
+
+		running.Go(func() { nodes[1] = nodes[1].startAgain() })
+		running.Go(func() { nodes[2] = nodes[2].startAgain() })
+		var sent, listed int
+		running.Go(func() { sent = f.post("/v1/repos/r/packets", `{"text":"a"}`).Code })
+		running.Go(func() {
+			listed = f.serve(request{route: "POST /", body: "{}", header: http.Header{"X-Amz-Target": {"AmazonSQS.ListQueues"}}}).Code
+		})
+		running.Wait()
+		testkit.Prints(t, "a send, and a call of SQS", "200 200", sent, listed)
+	})
+}
+
 func TestHealthChecksFailWhileALoopStandsStill(t *testing.T) {
 	withTimedFixture(t, func(t *testing.T, f *fixture) {
 		advance(5 * time.Minute)

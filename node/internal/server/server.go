@@ -277,7 +277,7 @@ func (in *instance) httpHandler(calls *api.Calls) http.Handler {
 		Integrations: in.hooks.Integrations, WebhookSecrets: in.cfg.WebhookSecretNames(),
 		Metrics: metricsHandler(in.registry, in.node, in.logger), GroupMetrics: in.groupMetrics, MetricsTargets: in.metricsTargets,
 		Cluster: in.endpoints.Cluster, Node: in.endpoints.Name, Advertise: in.cfg.Advertise, TraceURL: in.cfg.TraceURL,
-		ClusterID: in.bootstrap.ownClusterID,
+		ClusterID: in.bootstrap.ownClusterID, AwaitStart: in.servers.awaitHandler,
 	}
 	c.TrustedOrigins, _ = in.cfg.Security.Origins() // Validate has checked them
 	if calls != nil {

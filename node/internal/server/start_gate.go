@@ -19,6 +19,8 @@ const (
 	longStart = 5 * time.Second
 	// startPatience is how long any other gRPC call waits. It is shorter than the time limit of a command.
 	startPatience = 10 * time.Second
+	// httpStartPatience is how long a request over HTTP waits. It is shorter, so that a long poll of SQS still ends within 25 s.
+	httpStartPatience = 4 * time.Second
 )
 
 // startGate holds back the calls that arrive while the node starts.
