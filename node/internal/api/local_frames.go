@@ -17,7 +17,8 @@ func (c *Calls) publishOneFrame(_ any, stream grpc.ServerStream) error {
 	if err := receive(stream, f); err != nil {
 		return GRPCError(err)
 	}
-	outcomes, err := c.PublishPackets(stream.Context(), f.Packets, f.Bytes(), f.Free)
+	// A drain refuses sends to make clients change to another node. An integration's client knows one address, and would only lose a try.
+	outcomes, err := c.publishPackets(stream.Context(), f.Packets, f.Bytes(), f.Free)
 	if err != nil {
 		return GRPCError(err)
 	}

@@ -60,6 +60,11 @@ func (c *Calls) PublishPackets(ctx context.Context, packets []wire.Packet, size 
 		release()
 		return nil, err
 	}
+	return c.publishPackets(ctx, packets, size, release)
+}
+
+// publishPackets is like PublishPackets, but also serves while the node drains.
+func (c *Calls) publishPackets(ctx context.Context, packets []wire.Packet, size int, release func()) ([]PublishOutcome, error) {
 	w := &outcomeCollector{outcomes: make([]PublishOutcome, len(packets)), missing: len(packets), done: make(chan struct{})}
 	if err := c.offerRequest(ctx, &actors.Frame{Namespace: namespace.FromContext(ctx).ID, Packets: packets, Bytes: size, Release: release}, w); err != nil {
 		return nil, err

@@ -203,7 +203,7 @@ func TestDrainEndsALongPollOfSQS(t *testing.T) {
 		header = wantAnswer(t, h, formRequest(t, "/", "Action=ReceiveMessage&QueueUrl=q"), "200 .*<ReceiveMessageResult")
 		testkit.Prints(t, "time, connection of a later receive", "1s close", time.Since(begin), header.Get("Connection"))
 		wantAnswer(t, h, jsonRequest(t, "ReceiveMessage", `{"QueueUrl":"q","WaitTimeSeconds":21}`), "400 InvalidParameterValue")
-		wantAnswer(t, h, jsonRequest(t, "SendMessage", `{"QueueUrl":"q","MessageBody":"a"}`), "503 ServiceUnavailable;Receiver.*draining")
+		wantAnswer(t, h, jsonRequest(t, "SendMessage", `{"QueueUrl":"q","MessageBody":"a"}`), "200 .*MessageId")
 	})
 }
 
