@@ -11,7 +11,7 @@
 //	a message group      is a repository
 //	a visibility timeout is a lease (receive.go), and a receipt handle has the lease's token (handle.go, settle.go)
 //	a dead-letter queue  gets a copy of the packet, and then the original is settled (redrive.go, move.go)
-//	a move task          runs on the node that started it (task_run.go), and writes its state to a label (task.go)
+//	a move task          runs on one node (task_run.go), writes its state to a label (task.go), and is resumed by any node (task_resume.go)
 //
 // metrics.go has the counters of each queue.
 //

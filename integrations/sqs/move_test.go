@@ -158,14 +158,54 @@ func TestTaskIsCancelledAtAnyNodeAndStartedAgain(t *testing.T) {
 
 		other.do("StartMessageMoveTask", start)
 		service.Close()
-		c.want(c.awaitTask("dead", "FAILED"), "FailureReason", "NodeStopped")
+		c.do("CancelMessageMoveTask", args{"TaskHandle": c.awaitTask("dead", "RUNNING").at("TaskHandle")})
+		c.want(c.awaitTask("dead", "CANCELLED"), "ApproximateNumberOfMessagesMoved", "0")
 		c.do("StartMessageMoveTask", start)
 		c.awaitTask("dead", "COMPLETED")
 		c.counts(to, "10", "0", "0")
 	})
 }
 
-func TestTaskOfADeadNodeFailsAndLosesNothing(t *testing.T) {
+func TestTaskContinuesAfterItsNodeStopsOrFreezes(t *testing.T) {
+	withNode(t, func(c *client) {
+		for _, fault := range []string{"stop", "freeze"} {
+			dead, to := c.create(fault+".fifo"), c.create("to-"+fault+".fifo", "RedrivePolicy", redrive(fault+".fifo", 1))
+			const bodies = "a0 a1 a2 a3 a4 a5 a6 a7 a8 a9"
+			c.send(dead, strings.Fields(bodies)...)
+			var frozen atomic.Bool
+			other, service := c.through(faulty{c.conn, func(method string, _ any, call func() error) error {
+				if method == "ResolveGroup" && frozen.CompareAndSwap(true, false) {
+					pass(37 * time.Second)
+				}
+				return call()
+			}})
+			other.do("StartMessageMoveTask", args{"SourceArn": arn(fault + ".fifo"), "DestinationArn": arn("to-" + fault + ".fifo"), "MaxNumberOfMessagesPerSecond": 1})
+			pass(3500 * time.Millisecond)
+			if frozen.Store(fault == "freeze"); fault == "stop" {
+				service.Close()
+			}
+			c.want(c.awaitTask(fault+".fifo", "COMPLETED"), "ApproximateNumberOfMessagesMoved", "10")
+			c.receive(to, bodies)
+			c.counts(dead, "0", "0", "0")
+		}
+	})
+}
+
+// Somebody may have seen such a task as failed long ago, and have left the messages where they are on purpose.
+func TestSilentTaskOfAnEarlierVersionIsNotResumed(t *testing.T) {
+	withNode(t, func(c *client) {
+		dead := c.create("dead")
+		c.create("to")
+		c.send(dead, "a")
+		now := time.Now().UnixMilli()
+		label := fmt.Sprintf(`{"status":"RUNNING","destination":"to","moved":0,"to_move":1,"started":%d,"reported":%d}`, now+1, now)
+		testkit.Must(c.native.UpdateGroup(c.admin, &waystationv1.UpdateGroupRequest{Name: "dead", Settings: &waystationv1.GroupSettings{Labels: texts{"sqs.task.1": label}}}))
+		c.want(c.awaitTask("dead", "FAILED"), "FailureReason", "NodeStopped")
+		c.counts(dead, "1", "0", "0")
+	})
+}
+
+func TestTaskOfADeadNodeIsResumedAndDoublesNothing(t *testing.T) {
 	withNode(t, func(c *client) {
 		dead, to := c.create("dead"), c.create("to")
 		c.create("jobs", "RedrivePolicy", redrive("dead", 1))
@@ -178,8 +218,6 @@ func TestTaskOfADeadNodeFailsAndLosesNothing(t *testing.T) {
 			return call()
 		}})
 		other.do("StartMessageMoveTask", start)
-		c.want(c.awaitTask("dead", "FAILED"), "FailureReason", "NodeStopped")
-		c.do("StartMessageMoveTask", start)
 		c.awaitTask("dead", "COMPLETED")
 		c.counts(dead, "0", "0", "0")
 		c.counts(to, "2", "0", "0")

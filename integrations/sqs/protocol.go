@@ -23,6 +23,7 @@ type Protocol struct {
 
 	node     plug.Node
 	requests *prometheus.CounterVec
+	resumer  *Service    // nil while the node starts
 	used     atomic.Bool // a request has been admitted, so Service may be called
 }
 
@@ -44,6 +45,9 @@ func NewProtocol(node plug.Node) plug.Protocol {
 			queues = newQueueMetrics(node)
 			node.Registerer.MustRegister(queues)
 		}
+	}
+	if node.Labelled != nil {
+		p.resumer = newResumer(node)
 	}
 	p.Service = sync.OnceValue(func() Performer {
 		cfg := ConfigFor(node)
@@ -80,8 +84,11 @@ func (*Protocol) Recognises(r *http.Request) bool {
 		strings.HasPrefix(r.Header.Get("Content-Type"), "application/x-www-form-urlencoded")
 }
 
-// Close ends the move tasks.
+// Close stops running move tasks.
 func (p *Protocol) Close() {
+	if p.resumer != nil {
+		p.resumer.Close()
+	}
 	if p.used.Load() {
 		p.Service().Close()
 	}

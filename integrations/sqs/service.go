@@ -43,7 +43,7 @@ func New(cfg Config) *Service {
 	return s
 }
 
-// Close ends the move tasks, and waits for them.
+// Close stops running move tasks, and waits until they have stopped.
 func (s *Service) Close() {
 	s.mu.Lock()
 	s.stop()

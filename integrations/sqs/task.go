@@ -14,12 +14,12 @@ import (
 )
 
 // A move task is stored in a label of its source queue, so that every node can list it. After the start, only the node
-// that runs the task writes that label. A cancellation has a label of its own, so the two writes cannot undo each other.
+// that runs or resumes the task writes that label. A cancellation has a label of its own, so the two writes cannot undo each other.
 const (
 	taskPrefix  = labelPrefix + "task."  // followed by the task's id
 	cancelLabel = labelPrefix + "cancel" // has the id of the task that was cancelled last
 	keptTasks   = 10
-	// taskSilence is the time without a report after which a task's node counts as dead.
+	// taskSilence is the time without a report after which a task without a Runner counts as failed.
 	taskSilence = time.Minute
 )
 
@@ -43,6 +43,7 @@ type task struct {
 	ToMove      int64  `json:"to_move"`
 	Started     int64  `json:"started"`
 	Reported    int64  `json:"reported"`
+	Runner      string `json:"runner,omitempty"` // random for each run; empty in the tasks of 0.5.0, which are not resumed
 }
 
 func (t *task) isActive() bool { return t.Status == running || t.Status == cancelling }
@@ -63,8 +64,8 @@ func (q *queue) tasks() (list []*task) {
 		}
 		switch {
 		case t.Status != running:
-		case time.Since(time.UnixMilli(t.Reported)) > taskSilence:
-			t.Status, t.Reason = failed, errTaskStopped.Code
+		case t.Runner == "" && time.Since(time.UnixMilli(t.Reported)) > taskSilence:
+			t.Status, t.Reason = failed, "NodeStopped"
 		case q.settings.GetLabels()[cancelLabel] == id:
 			t.Status = cancelling
 		}
@@ -146,8 +147,8 @@ func (o *op) startTask(in *taskRequest) (any, error) {
 		_, undo := o.update(o.cfg.Node, q, &waystationv1.GroupSettings{Labels: map[string]string{taskPrefix + t.ID: ""}})
 		return nil, cmp.Or(undo, err)
 	}
-	handle := taskHandle{t.ID, o.arnOf(q.name)}
-	return &startAnswer{handle.String()}, o.launch(q, t)
+	o.launch(q, t)
+	return &startAnswer{taskHandle{t.ID, o.arnOf(q.name)}.String()}, nil
 }
 
 func (o *op) newTask(q *queue, in *taskRequest) (*task, error) {
@@ -161,7 +162,7 @@ func (o *op) newTask(q *queue, in *taskRequest) (*task, error) {
 	case len(sources) == 0:
 		return nil, invalid("Source queue must be configured as a Dead Letter Queue.")
 	}
-	t := &task{ID: deriveID(rand.Text()), Status: running, Rate: rate}
+	t := &task{ID: deriveID(rand.Text()), Status: running, Rate: rate, Runner: rand.Text()}
 	if in.DestinationARN != "" {
 		to, err := o.neighbour(in.DestinationARN)
 		if err != nil {

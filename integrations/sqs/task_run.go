@@ -3,6 +3,7 @@ package sqs
 import (
 	"cmp"
 	"context"
+	"errors"
 	"log/slog"
 	"time"
 
@@ -23,25 +24,24 @@ const (
 	asideFor = 5 * time.Second
 )
 
-// The codes of these errors are shown as a task's FailureReason.
 var (
-	errTaskStopped = awswire.Errorf("NodeStopped", "")
-	errNoSource    = awswire.Errorf("CouldNotDetermineMessageSource", "")
+	errNoSource  = awswire.Errorf("CouldNotDetermineMessageSource", "") // the code is shown as a task's FailureReason
+	errTakenOver = errors.New("another node has resumed the task")
 )
 
-// taskRun is a move task on the node that runs it. It moves messages with the rights of the task's caller.
+// taskRun is a move task on the node that runs it. It moves messages with the rights of Config.API.
 type taskRun struct {
 	*task
 	source        *queue
 	reportedMoved int64
 }
 
-// launch runs a stored task in the background.
-func (o *op) launch(source *queue, t *task) error {
+// launch runs a stored task in the background. A node that stops leaves the task to be resumed.
+func (o *op) launch(source *queue, t *task) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if o.life.Err() != nil {
-		return awswire.Errorf(awswire.ServiceUnavailable, "The node is shutting down.")
+		return
 	}
 	background, call := o.detached(), *o.Call
 	call.Request = &awswire.Request{Action: o.Request.Action} // frees the request's body
@@ -53,7 +53,6 @@ func (o *op) launch(source *queue, t *task) error {
 		defer context.AfterFunc(o.life, cancel)()
 		(&taskRun{task: t, source: source}).run(background)
 	})
-	return nil
 }
 
 // run takes steps until the task ends. The rate counts what a step has moved, because a pull returns only ten messages of a message group.
@@ -98,8 +97,6 @@ func (r *taskRun) step(o *op, batch int) error {
 	case stored.Status == cancelling:
 		r.Status = cancelled
 		return nil
-	case stored.Status != running: // this node was silent for too long, and another task may run by now
-		return errTaskStopped
 	}
 	list, err := r.pull(o, batch)
 	if err == nil && len(list) > 0 {
@@ -135,16 +132,20 @@ func setAside(s *waystationv1.Settlement) {
 	s.Error, s.RetryAfterMs, s.Uncharged, s.Started = "it has arrived after the start of a move task", uint32(asideFor.Milliseconds()), true, new(false)
 }
 
-// stored returns the task as the source queue has it. It fails if that queue was deleted.
+// stored returns the task as the source queue has it. It fails if that queue was deleted, or if the task has another runner.
 func (r *taskRun) stored(o *op) (*task, error) {
 	q, err := o.resolve(o.cfg.Node, r.source.name, recent)
 	if err != nil {
 		return nil, err
 	}
-	if t := q.task(r.ID); t != nil {
+	switch t := q.task(r.ID); {
+	case t == nil:
+		return nil, errNoQueue
+	case t.Runner != r.Runner:
+		return nil, errTakenOver
+	default:
 		return t, nil
 	}
-	return nil, errNoQueue
 }
 
 // completeIfNoneIsLeft ends the task if the source has no message from before the task's start. An empty pull does not show that,
@@ -215,16 +216,17 @@ func (r *taskRun) store(o *op, limit time.Duration) error {
 	return err
 }
 
-// finish stores the task's outcome. If that fails, the task shows as failed after taskSilence.
+// finish stores the task's outcome. Only a refusal makes the task fail. If the node stops, the cluster does not answer, or the
+// outcome cannot be stored, the task stays active and is resumed.
 func (r *taskRun) finish(o *op, cause error) {
-	if cause != nil {
-		if o.life.Err() != nil {
-			cause = errTaskStopped
-		}
+	if errors.Is(cause, errTakenOver) {
+		return
+	}
+	if cause != nil && o.life.Err() == nil && o.awsError(cause).Code != awswire.ServiceUnavailable {
 		r.Status, r.Reason = failed, o.awsError(cause).QueryCode()
 		o.cfg.Logger.Warn("a move task of SQS has failed", slog.String("queue", r.source.name), slog.String("namespace", o.space), slog.Any("error", cause))
 	}
 	if err := r.store(o.detached(), releaseLimit); err != nil && !hasCode(err, codeNotFound) {
-		o.cfg.Logger.Warn("the end of a move task of SQS was not stored", slog.String("queue", r.source.name), slog.Any("error", err))
+		o.cfg.Logger.Warn("the state of a move task of SQS was not stored", slog.String("queue", r.source.name), slog.Any("error", err))
 	}
 }

@@ -28,13 +28,14 @@ type Integrations struct {
 }
 
 // Node is what an integration gets from the server. A starting node refuses every request, so call API and OwnAPI only
-// once a request has been admitted.
+// once a request has been admitted, or Ready has returned true.
 type Node struct {
 	// API connects to the public API, as the caller whose request a call's context belongs to. It has the unary calls, and a
 	// PublishStream of one frame. While the node drains, a call fails with the error that draining returns. That should not be
 	// a gRPC status, because retries of the call would delay the node's shutdown.
 	API func(draining func(message string) error) grpc.ClientConnInterface
 	// OwnAPI is like API, but its calls have the node's own authority: they need no key, and have no limits and no audit.
+	// Its pulls create no group.
 	OwnAPI func(draining func(message string) error) grpc.ClientConnInterface
 	// TrackAnswer returns a context for a part of a request. The part's leases are taken back if finish gets false.
 	TrackAnswer func(context.Context) (_ context.Context, finish func(sent bool))
@@ -44,9 +45,11 @@ type Node struct {
 	ContentLimit func(namespace string) int
 	// Restarting reports whether the node is starting or draining. The server then closes each connection after its response.
 	Restarting func() bool
-	// Labelled yields the groups of all namespaces that have a label, with the label's value. It reads this node's copy of the
-	// groups, and does not block. It may be nil.
-	Labelled func(label string) iter.Seq2[Group, string]
+	// Ready reports whether the node passes its readiness check. It does not block.
+	Ready func() bool
+	// Labelled yields the value of each label whose name has the prefix, with its group, for all namespaces. It reads this node's
+	// copy of the groups, and does not block. It is nil while the node starts.
+	Labelled func(prefix string) iter.Seq2[Group, string]
 	Logger   *slog.Logger
 	// Registerer gets the integration's metrics. It is nil while the node starts.
 	Registerer prometheus.Registerer

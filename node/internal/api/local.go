@@ -60,7 +60,7 @@ func (l *Local) Invoke(ctx context.Context, method string, request, response any
 		return ErrNoRule()
 	}
 	if l.asNode {
-		ctx = context.WithValue(access.NewContext(ctx, nil), asNodeKey{}, true)
+		ctx = context.WithValue(access.NewContext(WithExistingGroups(ctx), nil), asNodeKey{}, true)
 	}
 	return GRPCError(handler(nil, &localStream{ctx: ctx, codec: l.codec, request: request, response: response, options: options}))
 }

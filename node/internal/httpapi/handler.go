@@ -52,7 +52,7 @@ type Config struct {
 	// ContentLimit returns the size of the largest content that a namespace accepts. It must not block, and may be nil.
 	ContentLimit func(namespace string) int
 	// Labelled is passed to the integrations: see plug.Node. It may be nil.
-	Labelled func(label string) iter.Seq2[plug.Group, string]
+	Labelled func(prefix string) iter.Seq2[plug.Group, string]
 	// AddCause may return a copy of an error that also names its probable cause. It must not block, and may be nil.
 	AddCause func(*refuse.Refusal) *refuse.Refusal
 	// Integrations serve on this port, beside the node's own API.

@@ -57,7 +57,7 @@ func (h *Handler) forIntegrations() plug.Node {
 			return plugRefusal(e)
 		},
 		TrackAnswer: api.TrackAnswer, ContentLimit: h.cfg.ContentLimit, Logger: h.cfg.Logger, Registerer: h.cfg.Registerer,
-		Restarting: h.isRestarting, Labelled: h.cfg.Labelled,
+		Restarting: h.isRestarting, Labelled: h.cfg.Labelled, Ready: func() bool { return h.cfg.Health.UnreadyReason() == "" },
 	}
 }
 

@@ -5,8 +5,8 @@ import (
 	"log/slog"
 	"net/http"
 	"runtime"
-	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -101,17 +101,18 @@ func (n *node) hasGroup(name string) bool {
 }
 
 // labelledGroups implements plug.Node.Labelled.
-func (n *node) labelledGroups(label string) iter.Seq2[plug.Group, string] {
+func (n *node) labelledGroups(prefix string) iter.Seq2[plug.Group, string] {
 	return func(yield func(plug.Group, string) bool) {
 		v := n.meta.View()
 		for i := range v.Groups {
 			g := &v.Groups[i]
-			at := slices.IndexFunc(g.Labels, func(l meta.Label) bool { return l.Name == label })
-			if at < 0 {
-				continue
-			}
-			if space, name, ok := namespace.Names(n.namespaceName).Split(g.Name); ok && !yield(plug.Group{Namespace: space, Name: name}, g.Labels[at].Value) {
-				return
+			for _, l := range g.Labels {
+				if !strings.HasPrefix(l.Name, prefix) {
+					continue
+				}
+				if space, name, ok := namespace.Names(n.namespaceName).Split(g.Name); ok && !yield(plug.Group{Namespace: space, Name: name}, l.Value) {
+					return
+				}
 			}
 		}
 	}
