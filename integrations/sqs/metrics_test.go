@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/waystation/waystation/internal/testkit"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
@@ -83,5 +84,20 @@ func TestMoveToTheDeadLetterQueueCountsAsADeadLetter(t *testing.T) {
 			c.wantSeries("dead_letters_total", "default", dead)
 			c.wantSeries("queue_depth", "default", dead)
 		}
+	})
+}
+
+func TestFindingForADeadLetterQueueRecommendsAMoveTask(t *testing.T) {
+	withNode(t, func(c *client) {
+		c.create("dead")
+		c.bury(c.create("jobs", "RedrivePolicy", redrive("dead", 1)), "a")
+		pass(10 * time.Minute)
+		var advice []string
+		for _, f := range testkit.Must(c.native.ListFindings(c.admin, &waystationv1.ListFindingsRequest{})).GetFindings() {
+			if f.GetGroup() == "dead" {
+				advice = append(advice, f.GetCommand(), f.GetRemedy()[strings.LastIndex(f.GetRemedy(), " ")+1:])
+			}
+		}
+		testkit.Equal(c.t, "command, last word", advice, []string{"", "StartMessageMoveTask."})
 	})
 }

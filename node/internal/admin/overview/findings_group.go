@@ -49,7 +49,10 @@ func (c groupCheck) run() {
 		explained := outage && (cause == diagnosis.CauseFailing || cause == diagnosis.CauseNoWorker && c.seen.GetOpenBreakers() > 0)
 		if l := withCause(lanes, cause); l != nil && !explained {
 			if f := c.reportLane(kind, l, c.extent(l, counts[cause])); kind == noWorker {
-				f.Tenant = "" // the finding counts the packets of all tenants
+				f.Tenant = ""                                                  // the finding counts the packets of all tenants
+				if strings.HasPrefix(f.GetRepoId(), "sqs/"+f.GetGroup()+"/") { // `work` would delete the messages of a dead-letter queue
+					f.Remedy, f.Command = "Start a receiver for this queue of SQS. If it is a dead-letter queue, move its messages back with StartMessageMoveTask.", ""
+				}
 			}
 		}
 	}
