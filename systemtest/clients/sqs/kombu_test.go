@@ -12,7 +12,8 @@ import (
 )
 
 // TestCeleryThroughRestarts checks what the manual says about kombu. After a failed receive, a worker with kombu 5.7.0 never
-// receives again. So a rolling restart must fail no receive, behind nginx or a balancer without health checks. Kombu 5.6.2 also survives crashes.
+// receives again. So a rolling restart must fail no receive, behind nginx or a balancer without health checks. It survives crashes only
+// behind the manual's nginx, and kombu 5.6.2 survives them anywhere.
 func TestCeleryThroughRestarts(t *testing.T) {
 	if !*enabled {
 		t.Skip("run `make sqs-clients`")
@@ -27,7 +28,7 @@ func TestCeleryThroughRestarts(t *testing.T) {
 	start := func(name string, env []string) {
 		tr.startFramework(name, env, p.python, "-m", "celery", "--workdir", "python", "--app", "tasks", "worker", "--concurrency", "1")
 	}
-	start("kombu-5.6.2", withEarlierKombu(nginx.admin))
+	start("kombu-5.6.2-behind-tcp", withEarlierKombu(tcp.admin))
 	start("kombu-5.7.0-behind-nginx", nginx.admin)
 	start("kombu-5.7.0-behind-tcp", tcp.admin)
 	tr.awaitProgress("before the restarts")
@@ -38,7 +39,7 @@ func TestCeleryThroughRestarts(t *testing.T) {
 	}
 	tr.awaitProgress("after a rolling restart")
 
-	tr.workers = tr.workers[:1]
+	tr.workers = tr.workers[:2]
 	for _, n := range nodes {
 		testkit.NoError(t, c.Node(n.Name).KillAndRestart(tr.ctx, 0))
 	}

@@ -68,13 +68,16 @@ func TestRecipesThroughFaults(t *testing.T) {
 	testkit.Equal(t, "recipes with a request", len(requests), len(at))
 	tr.useAll("before the faults", requests)
 
-	polls := web.startPolls(tr.ctx, at["sqs"], idle)
-	tr.useAll("beside long polls", requests) // by now each node has its poll
+	testkit.NoError(t, web.want(tr.ctx, "GET", at["api"]+"/readyz", ""))
+
+	pollsOfSDK, pollsOfKombu := web.startPolls(tr.ctx, at["sqs"], idle, "Amz-Sdk-Request", "attempt=1"), web.startPolls(tr.ctx, at["sqs"], idle)
+	tr.useAll("beside long polls", requests) // by now each node has its polls
 	for i, n := range nodesOf(t, c) {
 		thaw := web.silence(t, n, c.Node(n.Name).Pause)
 		tr.useAll("while "+n.Name+" is frozen", requests)
 		if i == 0 {
-			testkit.Equal(t, "answers to the long polls", polls(), []int{http.StatusOK, http.StatusOK, http.StatusGatewayTimeout})
+			testkit.Equal(t, "answers to an SDK's long polls", pollsOfSDK(), []int{http.StatusOK, http.StatusOK, http.StatusGatewayTimeout})
+			testkit.Equal(t, "answers to kombu's long polls", pollsOfKombu(), []int{http.StatusOK, http.StatusOK, http.StatusOK})
 		}
 		thaw()
 	}
@@ -195,15 +198,16 @@ func (u webUser) want(ctx context.Context, method, url, body string) error {
 }
 
 // startPolls sends as many long polls as there are nodes. The returned function waits for their statuses, and sorts them.
-func (u webUser) startPolls(ctx context.Context, proxy, queue string) func() []int {
+func (u webUser) startPolls(ctx context.Context, proxy, queue string, headers ...string) func() []int {
 	statuses := make([]int, production.Nodes)
+	headers = append(headers, "X-Amz-Target", "AmazonSQS.ReceiveMessage")
 	var polls sync.WaitGroup
 	for i := range statuses {
 		sending, sent := context.WithCancel(ctx)
 		polls.Go(func() {
 			defer sent()
 			traced := httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{WroteRequest: func(httptrace.WroteRequestInfo) { sent() }})
-			statuses[i], _ = u.send(traced, "POST", proxy, fmt.Sprintf(`{"QueueUrl":%q,"WaitTimeSeconds":20}`, queue), "X-Amz-Target", "AmazonSQS.ReceiveMessage")
+			statuses[i], _ = u.send(traced, "POST", proxy, fmt.Sprintf(`{"QueueUrl":%q,"WaitTimeSeconds":20}`, queue), headers...)
 		})
 		<-sending.Done()
 	}
