@@ -58,6 +58,7 @@ func TestTimerCommands(t *testing.T) {
 	line(t, "", "work --group g --max 1 -- cat").says(t, exitOK, "due")
 	for flags, want := range map[string]string{
 		"--timer t": "add --in or --at", "--in 1h --at 2030-01-01T00:00:00Z": "not both", "--in 0s": "above 0", "--at 1h": "use --in",
+		"--at 0": "with its zone", "--at 1900000000": "with its zone", "--at 2030-01-01T00:00:00": "with its zone", "--at 1970-01-22T23:46:40Z": "after 1970",
 		"--in 1h --deliver-after 1h": "cannot have --deliver-after", "--in 1h --timer t a b": "each would replace",
 	} {
 		line(t, "x", "send --repo r "+flags).says(t, exitUsage, want)

@@ -25,7 +25,7 @@ func TestNothingIsSentThatAnOlderNodeWouldIgnore(t *testing.T) {
 		s.describe.Store(true)
 		for name, call := range map[string]func() error{
 			"unordered":     func() error { return testkit.ErrorOf(s.Publish(ctx, &Packet{RepoID: "r", Unordered: true})) },
-			"timer":         func() error { return testkit.ErrorOf(s.Publish(ctx, &Packet{RepoID: "r", TimerAt: unix(7)})) },
+			"timer":         func() error { return testkit.ErrorOf(s.Publish(ctx, &Packet{RepoID: "r", TimerAt: unix(1e9)})) },
 			"id by content": func() error { return testkit.ErrorOf(s.Call(ctx, &Packet{RepoID: "r", IDByContent: true}, "g")) },
 			"forget idle":   func() error { return testkit.ErrorOf(s.Publish(ctx, &Packet{RepoID: "r", ForgetIdle: true})) },
 			"cancel":        func() error { return testkit.ErrorOf(s.CancelInGroup(ctx, "r", 1, "g")) },

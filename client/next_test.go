@@ -76,6 +76,7 @@ func TestThenRefusesWhatTheRelayWould(t *testing.T) {
 		"set either TimerIn or TimerAt":    {{}, {Timer: "t"}},
 		"is not allowed for a next packet": {{Unordered: true}},
 		"time_to_live: is negative":        {{TimeToLive: -1}},
+		"timer_at: is before 1971":         {{TimerAt: time.UnixMilli(1_900_000_000)}},
 		"1001 packets":                     make([]Packet, 1001),
 		"store large content elsewhere":    {{Content: make([]byte, 4<<20)}},
 	} {

@@ -78,6 +78,7 @@ type Packet struct {
 	DeliverAfter time.Duration
 	// TimerIn or TimerAt makes the packet a timer: it enters its repository only that long after its acceptance, or at that
 	// time, at most 366 days ahead. Until then it has no sequence, and delays nothing. Its content has at most 1 MiB.
+	// A TimerAt before 1971 is refused, except for the zero time, which means that it is not set.
 	TimerIn time.Duration
 	TimerAt time.Time
 	// Timer names the timer: at most 128 bytes. A later timer of that name in the same repository replaces it. It excludes an id.
@@ -200,6 +201,8 @@ func (p *Packet) checkTimer() error {
 		return invalidArgument("timer", "cannot have both a name and an id, because a repeated id would keep it from being set again: leave out the id")
 	case (p.TimerIn == 0) == p.TimerAt.IsZero():
 		return invalidArgument("timer", "needs one time: set either TimerIn or TimerAt")
+	case p.TimerIn == 0 && p.TimerAt.Before(time.UnixMilli(wire.MinTimerAtMs)):
+		return invalidArgument("timer_at", "is before 1971: check that it was set, and its unit")
 	}
 	return checkText("timer", p.Timer, wire.MaxTimerName)
 }

@@ -18,6 +18,10 @@ const (
 	MaxTimerAhead   = 366 * 24 * time.Hour
 )
 
+// MinTimerAtMs is the start of 1971. An earlier time is a mistake, such as zero, or seconds that were taken for milliseconds.
+// It would fire at once.
+const MinTimerAtMs = 365 * 24 * 3600 * 1000
+
 // UnnamedTimerPrefix starts the name that the cluster gives to a timer without one.
 const UnnamedTimerPrefix = "~"
 
@@ -68,8 +72,8 @@ func (p *Packet) validateTimer() *FieldError {
 		return fieldErrorf("timer", "needs a time: give timer_in above 0, or timer_at")
 	case x.InMs != 0 && x.AtMs != 0:
 		return fieldErrorf("timer_at", "excludes timer_in: give one of them")
-	case x.AtMs < 0 || x.AtMs > maxTimestampMs:
-		return fieldErrorf("timer_at", "is not a time in the years 1970 to 9999")
+	case x.AtMs != 0 && x.AtMs < MinTimerAtMs || x.AtMs > maxTimestampMs:
+		return fieldErrorf("timer_at", "is not a time in the years 1971 to 9999: check that it was set, and its unit")
 	case len(p.Content) > MaxTimerContent:
 		return fieldErrorf("content", "has %d bytes, and a timer may have %d: send a reference to the data instead", len(p.Content), MaxTimerContent)
 	case p.DeliverAfterMs != 0:

@@ -53,6 +53,10 @@ func TestValidate(t *testing.T) {
 		{"longest traceparent", func(p *packet) { p.Traceparent = strings.Repeat("0", 128) }, ""},
 		{"long traceparent", func(p *packet) { p.Traceparent = strings.Repeat("0", 129) }, "traceparent: has 129 bytes, at most 128"},
 
+		{"earliest timer", func(p *packet) { p.TimerAt = &timestamppb.Timestamp{Seconds: 365 * day} }, ""},
+		{"timer in 1970", func(p *packet) { p.TimerAt = &timestamppb.Timestamp{Seconds: 365*day - 1} }, "timer_at: is not a time in the years 1971"},
+		{"timer at zero", func(p *packet) { p.TimerAt = &timestamppb.Timestamp{} }, "timer: needs a time"},
+
 		{"position", func(p *packet) { p.Position = position(strings.Repeat("p", 128), 1, 1) }, ""},
 		{"empty position", func(p *packet) { p.Position = &waystationv1.Position{} }, "position.producer: is empty"},
 		{"long producer", func(p *packet) { p.Position = position(strings.Repeat("p", 129), 1, 1) }, "position.producer: has 129 bytes, at most 128"},

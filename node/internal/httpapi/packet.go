@@ -26,9 +26,12 @@ var (
 	encodingNames = wire.EncodingNames()
 )
 
+// noTime refuses a field that should have a timer's time, and has none. The packet would be no timer, and be delivered at once.
+const noTime = "is null, empty or zero: give a time, or leave it out to send the packet now"
+
 // packet reads a CodePacket.
 func (r *jsonReader) packet(p *wire.PacketFields, l *wire.Limits) {
-	content := bytesField{textKey: "text"}
+	content, timeKey := bytesField{textKey: "text"}, ""
 	r.object(func(key string) {
 		switch key {
 		case "repo_id":
@@ -68,9 +71,9 @@ func (r *jsonReader) packet(p *wire.PacketFields, l *wire.Limits) {
 		case "timer":
 			p.Timer = r.text()
 		case "timer_in":
-			p.TimerIn = r.duration()
+			p.TimerIn, timeKey = r.duration(), "timer_in"
 		case "timer_at":
-			p.TimerAt = r.time()
+			p.TimerAt, timeKey = r.time(), "timer_at"
 		case "depth":
 			r.uint32() // the depth is accepted but ignored, so that a delivered packet can be published again unchanged
 		case "content_crc32c":
@@ -84,6 +87,9 @@ func (r *jsonReader) packet(p *wire.PacketFields, l *wire.Limits) {
 	})
 	if r.err != nil {
 		return
+	}
+	if timeKey != "" && p.TimerIn == 0 && p.TimerAt.IsZero() {
+		r.failAt(timeKey, noTime)
 	}
 	if err := wire.CheckEncoding(p.Encoding, p.Content); err != nil {
 		fault := api.ErrorOf(err)
@@ -189,10 +195,15 @@ func parsePacketHeader(name, value string, p *wire.PacketFields) (err error) {
 	case "Timer":
 		p.Timer = value
 	case "Timer-In":
-		p.TimerIn, err = durationHeader("timer_in", value)
+		if p.TimerIn, err = durationHeader("timer_in", value); err == nil && p.TimerIn == 0 {
+			return refuse.Invalid("timer_in", noTime)
+		}
 	case "Timer-At":
 		if p.TimerAt, err = time.Parse(time.RFC3339Nano, value); err != nil {
 			return refuse.Invalid("timer_at", fmt.Sprintf("%.40q: want a time such as 2027-03-01T08:00:00Z", value))
+		}
+		if p.TimerAt.IsZero() {
+			return refuse.Invalid("timer_at", noTime)
 		}
 	case "Content-Crc32c":
 		var crc uint64

@@ -28,6 +28,7 @@ _PRIORITIES = {"normal": 0, "high": 1, "low": 2}
 _PLAIN_OPTIONS = {"id": "packet_id", "timer": "timer"} | {
     name: name for name in ("kind", "cost", "unordered", "id_by_content", "forget_idle", "traceparent", "from_worker")
 }
+_MIN_TIMER_AT = 365 * 86_400  # a time in 1970 comes from a zero or a wrong unit, and would fire at once
 _WANTED = {"cost": "an int"} | dict.fromkeys(("unordered", "id_by_content", "forget_idle"), "True or False")
 
 
@@ -47,9 +48,12 @@ class PacketOptions(TypedDict, total=False):
     deliver_after: Duration | None
     """The packet waits for this long, and the repository's later packets wait behind it."""
     timer_in: Duration | None
-    """The packet is a timer: it enters its repository only after this time, and delays nothing until then."""
+    """The packet is a timer: it enters its repository only after this time, and delays nothing until then.
+
+    If this or `timer_at` is passed, one of them must not be None.
+    """
     timer_at: datetime | None
-    """Like `timer_in`, with a time that is at most 366 days ahead. Without a time zone, it is local."""
+    """Like `timer_in`, with a time that is at most 366 days ahead. It needs a time zone."""
     timer: str | None
     """The timer's name. A later timer of that name in the same repository replaces it."""
     cost: int | None
@@ -195,9 +199,11 @@ def _set_option(packet: Any, name: str, value: Any) -> None:
             raise ValueError(f"{value!r} is not a priority: use 'normal', 'high' or 'low'")
         packet.priority = _PRIORITIES[value]
     elif name == "timer_at":
-        if not isinstance(value, datetime) or value.timestamp() < 1:
-            raise TypeError(f"{value!r} is not a datetime after 1970: for a duration, pass timer_in")
-        packet.timer_at.FromDatetime(value.astimezone())
+        if isinstance(value, datetime) and value.utcoffset() is None:  # it may be meant as local time, or as UTC
+            raise ValueError(f"{value} has no time zone: use datetime.now(UTC), or astimezone() for a local time")
+        if not isinstance(value, datetime) or value.timestamp() < _MIN_TIMER_AT:
+            raise ValueError(f"{value!r} is not a datetime after 1970: for a duration, pass timer_in")
+        packet.timer_at.FromDatetime(value)
     elif not isinstance(value := to_seconds(value), int | float) or not 0 <= value <= _MAX_DURATION:
         raise ValueError(f"{value!r} is not a duration: pass seconds or a timedelta, 0 or more")
     elif name == "timer_in":  # rounded up, so that the timer is not early; the node would read 0 as "no timer"

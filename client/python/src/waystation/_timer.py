@@ -13,7 +13,8 @@ _MAX_CONTENT = 1 << 20
 
 
 def is_timer(options: Mapping[str, Any]) -> bool:
-    return options.get("timer_in") is not None or options.get("timer_at") is not None
+    """Report whether a packet is meant as a timer. A time of None counts, so that the packet is not sent at once."""
+    return "timer_in" in options or "timer_at" in options
 
 
 def has_time(packet: Any) -> bool:
@@ -24,7 +25,7 @@ def has_time(packet: Any) -> bool:
 def check_timer(packet: Any) -> None:
     """Check a CodePacket's timer, so that a handler learns of a mistake before it returns. The node checks the time."""
     if packet.HasField("timer_in") == packet.HasField("timer_at"):
-        raise InvalidArgumentError("needs one time: pass either timer_in or timer_at", field="timer")
+        raise InvalidArgumentError("needs one time that is not None: pass timer_in or timer_at", field="timer")
     if len(packet.timer.encode()) > _MAX_NAME or packet.timer.startswith("~"):
         raise InvalidArgumentError(f"a name has at most {_MAX_NAME} bytes, and does not start with ~", field="timer")
     if packet.HasField("deliver_after"):

@@ -32,7 +32,7 @@ export interface PacketOptions {
    * sequence, and delays nothing. Its content has at most 1 MiB.
    */
   timerInMs?: number | undefined;
-  /** Replaces `timerInMs` with a time on the cluster's clock. A time in the past means at once. */
+  /** Replaces `timerInMs` with a time on the cluster's clock. A time in the past means at once, but one before 1971 is refused. */
   timerAt?: Date | undefined;
   /** The timer's name, of at most 128 bytes. A later timer of that name in the same repository replaces it. */
   timer?: string | undefined;
@@ -139,9 +139,14 @@ function writeTimer(writer: Writer, o: PacketOptions, contentBytes: number): voi
     throw invalid("content", `has ${contentBytes} bytes, and a timer may have ${MAX_TIMER_CONTENT}: send a reference to the data instead`);
   }
   writer.string(25, name);
-  // A time of 0 would mean that the packet is no timer.
-  if (o.timerAt !== undefined) writer.time(27, checkDate("timerAt", o.timerAt) || 1);
-  else writer.time(26, Math.ceil(checkNumber("timerInMs", o.timerInMs, 0, MAX_TIMER_MS)) || 1);
+  if (o.timerAt !== undefined) writer.time(27, checkTimerAt(o.timerAt));
+  else writer.time(26, Math.ceil(checkNumber("timerInMs", o.timerInMs, 0, MAX_TIMER_MS)) || 1); // 0 would mean that the packet is no timer
+}
+
+/** Refuses what would fire at once by mistake. A Date in 1970 comes from null, or from seconds that were taken for milliseconds. */
+function checkTimerAt(date: Date): number {
+  const isDate = Object.prototype.toString.call(date) === "[object Date]"; // also true for a Date of another realm
+  return checkDate("timerAt", isDate ? date : new Date(NaN), 1971);
 }
 
 /** Returns the size of a field's value. `fieldSize` also includes the one-byte tag and the length prefix. */
@@ -195,9 +200,9 @@ function wholeMs(field: string, ms: number): number {
   return Math.ceil(checkNumber(field, ms, 0, MAX_DURATION_MS));
 }
 
-function checkDate(field: string, date: Date): number {
+function checkDate(field: string, date: Date, firstYear = 1970): number {
   const ms = Number(date);
-  if (!(ms >= 0 && ms < Date.UTC(10000))) throw invalid(field, "must be a Date in the years 1970 to 9999");
+  if (!(ms >= Date.UTC(firstYear) && ms < Date.UTC(10000))) throw invalid(field, `must be a Date in the years ${firstYear} to 9999`);
   return Math.floor(ms);
 }
 
