@@ -11,7 +11,8 @@ import (
 // Delivery is one packet handed to a [Handler] under a lease.
 //
 // The handler may keep a Delivery after it returns. Deliveries that arrived together share memory,
-// so keeping one, or its Content, keeps all of them in memory.
+// so keeping one, or its Content, keeps all of them in memory. Once the handler has returned, [Delivery.Then],
+// [Delivery.SetState] and [Delivery.CancelTimer] do nothing and return no error. The first such call logs a warning.
 type Delivery struct {
 	RepoID   string
 	PacketID string
@@ -81,7 +82,8 @@ type Delivery struct {
 	stateFollows bool   // the state is what the lease's earlier packets have made of it
 	maxDepth     uint32 // the group's limit; 0 for the default
 
-	startsFirst bool // the lease goes before those that the worker has read ahead
+	startsFirst bool   // the lease goes before those that the worker has read ahead
+	lateEffects uint32 // see isLate; it is not an atomic.Uint32, because a Delivery may be copied
 
 	processTraceparent string // the traceparent that Tracer.StartProcess returned; may be empty
 }

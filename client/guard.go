@@ -187,10 +187,13 @@ func (w *worker) callWithRecover(ctx context.Context, h BatchHandler, batch []*D
 			done, err = 0, w.panicError(batch[0], v)
 		}
 	}()
+	acceptEffects(batch)
 	done, err = h(ctx, batch)
 	if err != nil && done == len(batch) && done > 1 {
 		w.c.cfg.logger.Warn("batch handler returned an error with all packets done: only the last one fails; use AllOrNothing for a transaction",
 			"group", w.cfg.group, "repo", batch[0].RepoID, "from", batch[0].Sequence, "to", batch[done-1].Sequence)
 	}
-	return checkBatchResult(len(batch), done, err)
+	done, err = checkBatchResult(len(batch), done, err)
+	closeEffects(ctx, batch[:done])
+	return done, err
 }

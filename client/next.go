@@ -27,6 +27,9 @@ const levelTimeout = 10 * time.Second
 // the cluster is too old for this feature, the method returns an error that does not use up an attempt. A client's first call
 // blocks while the client asks whether the cluster supports the feature. The method is not safe for concurrent use.
 func (d *Delivery) Then(packets ...Packet) error {
+	if d.isLate("Then") {
+		return nil
+	}
 	next, size := slices.Clip(d.next), 0
 	for _, p := range packets {
 		encoded, err := d.encodeNext(&p)
@@ -62,6 +65,9 @@ func (d *Delivery) Then(packets ...Packet) error {
 // packet afterwards, even if the timer has already fired. It also removes a timer of that name that this handler call has set with
 // [Delivery.Then]. A timer that does not exist is not an error. Errors and blocking are as for Then.
 func (d *Delivery) CancelTimer(name string) error {
+	if d.isLate("CancelTimer") {
+		return nil
+	}
 	if err := wire.CheckTimerName("timer", name); err != nil {
 		return fmt.Errorf("cancel timer: %w", invalidArgument("timer", fmt.Sprintf("%.80q is not the name of a timer", name)))
 	}

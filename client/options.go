@@ -139,8 +139,8 @@ func WithoutPosition() Option { return func(c *config) { c.usePositions = false 
 func WithRetry(p RetryPolicy) Option { return func(c *config) { c.retry = p.withDefaults() } }
 
 // WithLogger sets the logger. Failed handlers and unreachable nodes are logged as warnings; dead letters,
-// panics and abandoned handlers as errors. Without a logger, only the warnings about another cluster, a new group and a reused id are
-// logged, with [slog.Default].
+// panics and abandoned handlers as errors. Without a logger, only the warnings about another cluster, a new group, a reused id
+// and an effect after its handler has returned are logged, with [slog.Default].
 func WithLogger(l *slog.Logger) Option { return func(c *config) { c.logger, c.ownLogger = l, true } }
 
 // WithTransportCredentials sets gRPC's credentials, instead of [WithTLS]. Without either, and without

@@ -47,6 +47,9 @@ func (d *Delivery) State() []byte {
 //
 // The slice must not be changed afterwards. SetState is not safe for concurrent use.
 func (d *Delivery) SetState(state []byte) {
+	if d.isLate("SetState") {
+		return
+	}
 	if state == nil {
 		state = []byte{}
 	}

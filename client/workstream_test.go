@@ -120,7 +120,7 @@ func TestWorkMessagesKeepEveryField(t *testing.T) {
 			map[string]string{"base": "a"},
 			[]byte("half"),
 			reply{},
-			h.worker, nil, 0xe3069283, true, time.Minute, 0, true, nil, false, 11, true, "",
+			h.worker, nil, 0xe3069283, true, time.Minute, 0, true, nil, false, 11, true, 0, "",
 		})
 		elapse(2 * time.Second)
 		w.says(`renewals{repo_id:"r" lease_token:3}`) // the age of a redelivered lease is unknown

@@ -90,7 +90,7 @@ class Pool {
   }
 
   private async load(signal?: AbortSignal): Promise<Member> {
-    const member = new Member(this.start());
+    const member = new Member(this.start(), (message, cause) => this.warn?.(message, cause));
     this.members.add(member);
     void member.ended.then(() => this.members.delete(member));
     const giveUp = (): void => member.kill(signal?.reason);

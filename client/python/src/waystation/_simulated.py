@@ -6,7 +6,7 @@ import asyncio
 import inspect
 import unicodedata
 from collections import defaultdict, deque
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
 from typing import Any, Unpack
@@ -157,7 +157,8 @@ class SimulatedGroup:
         packet = _packet_of(delivery)
         try:
             value = self._handler(packet)
-            verdict = join([success(packet, asyncio.run(value) if inspect.iscoroutine(value) else value)])[0]
+            done = asyncio.run(_finish(packet, value)) if inspect.iscoroutine(value) else success(packet, value)
+            verdict = join([done])[0]
         except (Retry, Dead) as error:
             verdict = failure(error, None)
         except BaseException:
@@ -203,6 +204,11 @@ class _NoNode(Output):
     def require_timers(self, packet: Packet) -> None: ...
 
     def _append(self, data: bytes) -> None: ...
+
+
+async def _finish(packet: Packet, call: Awaitable[object]) -> Verdict:
+    """Take the verdict before the loop runs the tasks that the handler has not awaited, as a worker does."""
+    return success(packet, await call)
 
 
 def _packet_of(delivery: Any) -> Packet:

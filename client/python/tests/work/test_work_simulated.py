@@ -1,5 +1,6 @@
 """Tests of the test helper SimulatedGroup."""
 
+import asyncio
 from datetime import UTC, datetime, timedelta
 
 import pytest
@@ -70,3 +71,13 @@ def test_a_chain_ends_at_the_limit():
     group = SimulatedGroup(lambda packet: packet.then("", repo=packet.repo + "+"), max_depth=3)
     group.publish("r", "")
     assert [(packet.repo, packet.depth) for packet, _ in group.dead] == [("r+++", 3)]
+
+
+def test_the_effect_of_a_forgotten_task_is_dropped_with_a_warning(caplog):
+    async def handler(packet):
+        asyncio.get_running_loop().call_soon(packet.set_state, "late")
+
+    group = SimulatedGroup(handler)
+    group.publish("r", "")
+    assert group.state("r") == b""
+    assert "set_state was called on <Packet 1 of 'r'" in caplog.text

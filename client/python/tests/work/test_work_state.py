@@ -147,7 +147,7 @@ def test_a_checkpoint_needs_the_lease(queue):
 
 def test_a_timer_delays_nothing_and_replaces_its_namesake(queue):
     seen, client = [], queue.client
-    assert client.publish("r", "far", timer_at=datetime.now() + timedelta(hours=1)).sequence == 0
+    assert client.publish("r", "far", timer_at=datetime.now().astimezone() + timedelta(hours=1)).sequence == 0
     client.publish_batch("r", [("replaced", {"timer": "t", "timer_in": 3600}), "now"])
     client.publish_many([("r", "named", {"timer": "t", "timer_in": 0})])
     queue.start(lambda packet: seen.append(packet.text))
@@ -160,10 +160,15 @@ def test_a_timer_delays_nothing_and_replaces_its_namesake(queue):
     ("options", "field"),
     [
         ({"timer": "t"}, "timer"),
-        ({"timer_in": 1, "timer_at": datetime(2030, 1, 1)}, "timer"),
+        ({"timer_in": 1, "timer_at": datetime(2030, 1, 1, tzinfo=UTC)}, "timer"),
         ({"timer_in": -1}, "timer_in"),
         ({"timer_in": timedelta(days=400)}, "timer_in"),
         ({"timer_at": 1_900_000_000}, "timer_at"),
+        ({"timer_at": None}, "timer"),
+        ({"timer_in": None}, "timer"),
+        ({"timer_in": float("nan")}, "timer_in"),
+        ({"timer_at": datetime(2020, 1, 1)}, "timer_at"),
+        ({"timer_at": datetime.fromtimestamp(1_900_000, UTC)}, "timer_at"),
         ({"timer_in": 1, "deliver_after": 1}, "deliver_after"),
     ],
 )
@@ -171,6 +176,54 @@ def test_a_wrong_timer_is_refused(queue, options, field):
     with pytest.raises(InvalidArgumentError) as refused:
         queue.client.publish("r", "", **options)
     assert refused.value.field.endswith(field)
+
+
+@pytest.mark.parametrize(
+    "work",
+    [
+        'relay.work("g", handler, concurrency=1)',
+        'relay.work("g", handler, concurrency=1, processes="spawn")',
+        'relay.work_batch("g", lambda packets: (handler(p) for p in packets), concurrency=1, max_batch=1)',
+        'asyncio.run(AsyncClient(**SETTINGS).work("g", handler, concurrency=1))',
+    ],
+)
+def test_an_effect_after_the_handler_is_dropped_with_one_warning(stateful, work):
+    stateful.send("r", "then", "set_state", "cancel_timer", "last")
+    program = stateful.program(f"""
+        import logging
+        logging.basicConfig(stream=sys.stdout, format="%(message)s")
+        earlier = []
+        def handler(packet):
+            for late in earlier:
+                for method in late.text, "then", "set_state", "cancel_timer":
+                    getattr(late, method)("late")
+            earlier.append(packet)
+            packet.set_state(packet.state + b".")
+            if packet.text == "last":
+                say(packet.state.decode())
+        if __name__ == "__main__":
+            {work}
+    """)
+    for sequence, method in enumerate(("then", "set_state", "cancel_timer"), 1):
+        assert re.match(f"{method} was called on <Packet {sequence} of 'r'.* before returning", program.line())
+    assert program.line() == "...."
+
+
+def test_a_cancelled_handler_gets_no_warning_of_a_late_effect(stateful, caplog):
+    packets = []
+
+    def handler(packet):
+        if packet.text == "abandoned":
+            packets.append((packet, threading.current_thread()))
+            stateful.until(lambda: stateful.dead())
+
+    stateful.set(max_attempts=1)
+    stateful.send("r", "abandoned")
+    stateful.start(handler, time_limit=0.05)
+    packet, thread = stateful.until(lambda: packets)[0]
+    thread.join()
+    packet.then("late")
+    assert "after the handler returned" not in caplog.text
 
 
 def test_a_handler_never_gets_a_timer_that_it_cancelled(stateful):
@@ -213,7 +266,7 @@ def test_the_group_limits_the_depth_except_for_timers(queue):
 
     def handler(packet):
         depths.append(packet.depth)
-        packet.then("", timer_in=0 if len(depths) == 21 else None)
+        packet.then("", **({"timer_in": 0} if len(depths) == 21 else {}))
 
     queue.set(max_depth=20)
     queue.send("r", "")
@@ -251,7 +304,7 @@ def older_node(waystation_node):
 
 def test_an_older_cluster_gets_no_timer(queue, older_node):
     with older_node.client() as client:
-        queued = [client.publish_nowait("r", "", timer_in=delay) for delay in (None, 60, None)]
+        queued = [client.publish_nowait("r", "", **options) for options in ({}, {"timer_in": 60}, {})]
         with pytest.raises(WaystationError, match="UNIMPLEMENTED: a timer needs the cluster's feature level 19"):
             queued[1].result()
         assert [queued[0].result().sequence, queued[2].result().sequence] == [1, 2]

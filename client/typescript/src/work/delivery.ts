@@ -6,6 +6,7 @@ import { type JsonContent, splitJson } from "../wire/json.js";
 import { type Content, type ContentEncoding, type Priority, readPacket, type WirePacket } from "../wire/packet.js";
 import { decodeText, malformed, Reader } from "../wire/reader.js";
 import { Effects } from "./effects.js";
+import { lateWarning } from "./late.js";
 import type { WorkConfig } from "./options.js";
 import { Retry } from "./outcomes.js";
 import { AWAITS_RENEWAL, type BatchPacket, type CallState, type DeliveredPacket, EXTEND_LEASE, type Extendable, type Limited, type NextOptions, type Output, RESTART_LIMIT, TRACE, type Traced } from "./packet.js";
@@ -187,14 +188,14 @@ export class Delivery implements BatchPacket, Extendable, Limited, DeliveredPack
   }
 
   next(body: Content | JsonContent, given: NextOptions = {}): void {
+    if (this.#isLate("next")) return;
     const [content, options] = splitJson(body, given);
     const inherited = (this as Traced)[TRACE]?.next;
-    if (this.#call?.ended) return;
     (this.effects ??= new Effects(this)).add(content, inherited && !options.traceparent ? { ...options, traceparent: inherited } : options);
   }
 
   cancelTimer(name: string): void {
-    if (!this.#call?.ended) (this.effects ??= new Effects(this)).cancelTimer(name);
+    if (!this.#isLate("cancelTimer")) (this.effects ??= new Effects(this)).cancelTimer(name);
   }
 
   stateJson<T>(fallback?: T): T {
@@ -202,7 +203,15 @@ export class Delivery implements BatchPacket, Extendable, Limited, DeliveredPack
   }
 
   setState(state: Content | JsonContent): void {
-    if (!this.#call?.ended) writeState(this.#call?.state, state);
+    if (!this.#isLate("setState")) writeState(this.#call?.state, state);
+  }
+
+  /** Reports whether the call has ended. A packet that has failed or was aborted loses its effects anyway, and gets no warning. */
+  #isLate(method: string): boolean {
+    if (!this.#call?.ended) return false;
+    const warning = this.finished && this.#call.reason === undefined ? lateWarning(this, method) : undefined;
+    if (warning !== undefined) this.#context.config.onWarning(warning, undefined);
+    return true;
   }
 
   async saveCheckpoint(value: Content | JsonContent): Promise<void> {

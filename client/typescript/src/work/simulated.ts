@@ -241,7 +241,9 @@ export class SimulatedGroup {
   async #call(call: Call, batch: Entered[]): Promise<Settlement[]> {
     const { packets } = call;
     try {
-      const value = await this.#runner(call);
+      let value = this.#runner(call);
+      // As in a worker, a synchronous handler's call ends before the promises that it has left behind continue.
+      if (typeof (value as Partial<PromiseLike<unknown>> | null | undefined)?.then === "function") value = await value;
       if (value instanceof Error) throw value;
       if (!packets[0].finished) packets[0].done(value);
       return packets.filter(({ finished }) => finished).map(doneSettlement);
@@ -251,6 +253,7 @@ export class SimulatedGroup {
       if (failed === packets[0]) batch[0]!.attempt++;
       throw error;
     } finally {
+      call.ended = true;
       batch.forEach((entered, i) => (entered.checkpoint = packets[i]!.checkpoint));
     }
   }
@@ -284,7 +287,7 @@ const ignore = (): undefined => undefined;
 /** The origin of simulated packets. It accepts everything, and keeps nothing. */
 const NO_NODE: DeliveryContext = {
   compression: new Compression({}, nodePlatform),
-  config: { onWarning: ignore },
+  config: { onWarning: (message) => console.warn(`waystation: ${message}`) },
   openOutput: () => ({ write: ignore, flush: ignore }),
   extendLease: ignore,
   saveCheckpoint: () => Promise.resolve(),

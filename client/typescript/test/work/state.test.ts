@@ -3,7 +3,7 @@ import { request as forward } from "node:http";
 import { after, before, describe, it } from "node:test";
 import { Client, type DeliveredPacket, type PacketOptions, type WorkOptions } from "../../src/node.js";
 import { processes, threads } from "../../src/pool.js";
-import { type TemporaryNode, temporaryNode } from "../../src/testing.js";
+import { SimulatedGroup, type TemporaryNode, temporaryNode } from "../../src/testing.js";
 import { listen } from "../core/support.js";
 import * as handlers from "./programs/stateful.js";
 import { eventually, LIMIT } from "./support.js";
@@ -142,13 +142,52 @@ for (const [name, handlerOf] of Object.entries({
       const g = await newGroup();
       const metadata = { ledger: `${g}/ledger` };
       await publish(`${g}/a`, [":paid"], { metadata });
-      await publish(`${g}/a`, [":timeout"], { metadata, timer: "payment", timerAt: new Date(0) });
+      await publish(`${g}/a`, [":timeout"], { metadata, timer: "payment", timerAt: new Date("2020-01-01") });
       await eventually(async () => (await client.admin.getRepository(`${g}/a`)).head === 2);
       await client.work(g, handlerOf("order"), until(2));
       assert.deepEqual(await stateOf(g, `${g}/a`), ["paid"]);
     });
   });
 }
+
+describe("an effect after the handler has returned", () => {
+  const workers: Record<string, (group: string, options: WorkOptions) => Promise<void>> = {
+    work: (group, options) => client.work(group, handlers.late, options),
+    workBatch: (group, options) => client.workBatch(group, handlers.late, { ...options, maxBatch: 1 }),
+    workAcross: (group, options) => client.workAcross(group, handlers.late, { ...options, waitMs: 1 }),
+    threads: (group, options) => client.work(group, threads(MODULE, { export: "late" }), options),
+    processes: (group, options) => client.work(group, processes(MODULE, { export: "late" }), options),
+  };
+  for (const [name, work] of Object.entries(workers)) {
+    it(`is dropped with one warning, under ${name}`, LIMIT, async () => {
+      const g = await newGroup();
+      await publish(`${g}/a`, ["next", "setState", "cancelTimer:flaky", "last"]);
+      const warnings: string[] = [];
+      await work(g, until(4, { concurrency: 1, onWarning: (message) => warnings.push(message) }));
+      assert.deepEqual(warnings, ["next", "setState", "cancelTimer"].map((method, i) =>
+        `${method} was called on packet ${g}/a#${i + 1} after the handler returned, and has no effect: await all work before returning`));
+      assert.equal(await stateOf(g, `${g}/a`), "none");
+    });
+  }
+
+  it("gets no warning if the handler was abandoned", LIMIT, async () => {
+    const g = await newGroup({ maxAttempts: 1 });
+    await publish(`${g}/a`, ["a"]);
+    const packets: DeliveredPacket[] = [];
+    const warnings: string[] = [];
+    await client.work(g, (packet) => new Promise(() => packets.push(packet)), until(1, { timeLimitMs: 10, onWarning: (message) => warnings.push(message) }));
+    packets[0]!.next("");
+    assert.deepEqual(warnings, [`packet ${g}/a#1 has failed`]);
+  });
+
+  it("gets a warning in a simulated group", async (t) => {
+    const warn = t.mock.method(console, "warn", () => undefined);
+    const group = new SimulatedGroup((packet) => void Promise.resolve().then(() => packet.setState("late")));
+    await group.publish("a", "");
+    assert.equal(group.state("a").length, 0);
+    assert.match(String(warn.mock.calls[0]?.arguments[0]), /setState was called on packet a#1 after the handler returned/);
+  });
+});
 
 describe("a next packet", () => {
   it("sets no timer in an old cluster, and uses no attempt", LIMIT, async (t) => {
@@ -212,10 +251,15 @@ describe("a published timer", () => {
       [{ timerInMs: 1, timer: "~t" }, "timer"],
       [{ timerInMs: 1, timer: "t", unordered: true }, "timer"],
       [{ timerInMs: 367 * 24 * HOUR }, "timerInMs"],
-      [{ timerAt: new Date(NaN) }, "timerAt"],
+      [{ timerInMs: null as never }, "timerInMs"],
       [{ timerInMs: 1, deliverAfterMs: 1 }, "deliverAfterMs"],
     ];
     for (const [options, field] of refused) await assert.rejects(client.publish("a", "", options), { field });
+    for (const timerAt of [null, 0, 1.9e9, Date.now(), "2030-01-01", new Date(NaN), new Date(0), new Date(1.9e9)] as Date[]) {
+      const refusal = { field: "timerAt", message: /must be a Date/ };
+      await assert.rejects(client.publish("a", "", { timerAt }), refusal);
+      await assert.rejects(new SimulatedGroup((packet) => packet.next("", { timerAt, repo: "b" })).publish("a", ""), refusal);
+    }
     await assert.rejects(client.publish("a", new Uint8Array((1 << 20) + 1), { timerInMs: 1 }), { field: "content" });
     await assert.rejects(client.call("a", "", { group: "g", timerInMs: 1 }), { field: "timer" });
   });

@@ -84,8 +84,8 @@ class Batch(Single):
 
     def argument(self, packets: list[Packet]) -> Any:
         for packet in packets:
-            if packet._next or packet._done or packet._state or packet._cancelled_timers:  # from an earlier call
-                packet._discard_effects()
+            if packet._finished or packet._next or packet._done or packet._state or packet._cancelled_timers:
+                packet._discard_effects()  # those of an earlier call
         return packets.copy()
 
     def returned(self, packets: list[Packet], value: object) -> Verdicts:

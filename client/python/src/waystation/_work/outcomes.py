@@ -102,9 +102,14 @@ RELEASED = Verdict(RELEASE, {"started": True}, tried=False)
 UNSTARTED = Verdict(RELEASE, {}, tried=False)  # releases a packet without charging its group's limits
 
 
-def success(packet: Packet, value: object) -> Verdict:
+def success(packet: Packet, value: object, final: bool = True) -> Verdict:
     """Return the verdict for a handler that returned `value`. If the result cannot be stored, the packet becomes a
-    dead letter, because another attempt would repeat the work and fail again."""
+    dead letter, because another attempt would repeat the work and fail again.
+
+    Unless `final` is false, the packet accepts no more effects.
+    """
+    if final:
+        packet._finished = True
     state, timers = packet._state.changed if packet._state else None, packet._cancelled_timers
     if value is None and packet._cost is None and state is None and not packet._next and not timers:
         return PLAIN_DONE

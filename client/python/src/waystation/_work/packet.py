@@ -3,6 +3,7 @@ from __future__ import annotations
 import asyncio
 import concurrent.futures
 import json
+import logging
 import re
 import threading
 import unicodedata
@@ -18,6 +19,8 @@ from .._packet import Content, PacketOptions, build_packet, content_of, encode_r
 from .._timer import is_timer
 from .checksum import crc32c
 from .durations import MAX_LEASE, check_seconds
+
+log = logging.getLogger("waystation")
 
 MAX_STATE = 256 << 10  # also the limit of a checkpoint
 _MAX_NEXT_PACKETS = 1000  # also the most timers that one settlement cancels
@@ -115,6 +118,7 @@ class Packet:
     _unpacked = True
     _cancelled = False
     _heeded = False  # the handler has learnt of the cancellation, so its return does not show that it has finished
+    _finished = False  # the handler has returned and the effects were read, so further ones are late
     _cancellation: threading.Event | None = None
     _output: Output | None = None
     _metadata: dict[str, str] | None = None
@@ -286,6 +290,8 @@ class Packet:
 
         A state above 256 KiB makes the packet a dead letter. The packets of a `work_batch` call share the state.
         """
+        if self._is_late("set_state"):
+            return
         if self._state is None:
             cause = "the packet is unordered, or its group is not stateful"
             raise InvalidArgumentError(f"{cause}: create a group with `group create --stateful`", field="state")
@@ -321,6 +327,8 @@ class Packet:
         `repo` is any repository of the namespace, and by default this packet's. Unless the packet has a state, a
         client's first timer blocks while the client asks whether the cluster supports timers.
         """
+        if self._is_late("then"):
+            return
         if options.get("unordered"):
             raise InvalidArgumentError("is not allowed for a next packet: use publish", field="unordered")
         target = "" if repo is None else unicodedata.normalize("NFC", encode_repo(repo).decode())
@@ -348,6 +356,8 @@ class Packet:
 
         The group never gets the timer's packet afterwards, even if the timer has already fired.
         """
+        if self._is_late("cancel_timer"):
+            return
         if not isinstance(name, str) or not to_bytes(name, "timer"):
             raise InvalidArgumentError(f"{name!r} is not the name of a timer", field="timer")
         if len(self._cancelled_timers) == _MAX_NEXT_PACKETS:
@@ -359,6 +369,16 @@ class Packet:
         messages = zip(self._next, map(_proto.CodePacket.FromString, self._next), strict=True)
         self._next = tuple(data for data, message in messages if message.repo_id or message.timer != name)
         self._report_mark()
+
+    def _is_late(self, method: str) -> bool:
+        """Report whether the handler has already finished this packet, and log the first such call."""
+        if not self._finished:
+            return False
+        first = object()
+        if not self._cancelled and vars(self).setdefault("_late_call", first) is first:  # setdefault is atomic
+            remedy = "wait for the handler's threads and tasks before returning"
+            log.warning("%s was called on %r after the handler returned, and has no effect: %s", method, self, remedy)
+        return True
 
     def _require_timers(self) -> None:
         if self._state is None:  # a cluster with a stateful group has timers too
@@ -373,7 +393,7 @@ class Packet:
         self._report_mark()
 
     def _discard_effects(self) -> None:
-        self._next, self._cancelled_timers, self._done = (), (), None
+        self._next, self._cancelled_timers, self._done, self._finished = (), (), None, False
         if self._state is not None:
             self._state.changed = None
 

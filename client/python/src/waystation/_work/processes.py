@@ -249,7 +249,7 @@ class _Parent:
 
     def send_mark(self, packet: Packet) -> None:
         """Report a `done` mark at once, because this process may be killed before the handler returns."""
-        self.send("mark", success(packet, packet._done and packet._done[0]), packet)
+        self.send("mark", success(packet, packet._done and packet._done[0], final=False), packet)
 
     def send(self, kind: str, detail: object, about: Packet | None = None) -> bool:
         """Send a message, unless it is about a packet whose call has ended. Report whether it was sent."""

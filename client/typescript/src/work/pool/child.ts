@@ -5,6 +5,7 @@ import { isOpenTelemetry } from "../../tracing/api.js";
 import { contextOf, parseTraceparent } from "../../tracing/traceparent.js";
 import { splitJson } from "../../wire/json.js";
 import { isolate } from "../context.js";
+import { lateWarning } from "../late.js";
 import { type BatchPacket, type DeliveredPacket, EXTEND_LEASE, type Extendable } from "../packet.js";
 import { encodeResult, refuseGenerator } from "../settlement.js";
 import { encodeCheckpoint, parseState, readState, State, writeState } from "../state.js";
@@ -40,10 +41,18 @@ async function load(url: string, name: string): Promise<ModuleHandler> {
   return (input, span) => (api && span ? api.context.with(contextOf(api, parseTraceparent(span)), () => handler(input)) : handler(input));
 }
 
-function remotePacket(sent: SentPacket, state: State | undefined, index: number, controller: AbortController): BatchPacket & DeliveredPacket & Extendable {
+/** `finished` tells whether the handler has finished the call's packet at an index. */
+function remotePacket(sent: SentPacket, state: State | undefined, index: number, finished: boolean[]): BatchPacket & DeliveredPacket & Extendable {
   const { data } = sent;
+  const controller = (controllers[index] = new AbortController());
   const send = (message: Report): void => {
     if (controllers[index] === controller) report(message); // messages from a call that has ended are dropped
+  };
+  const isLate = (method: string): boolean => {
+    if (controllers[index] === controller) return false;
+    const text = finished[index] && !controller.signal.aborted ? lateWarning(data, method) : undefined;
+    if (text !== undefined) report({ type: "warning", text });
+    return true;
   };
   return {
     ...data,
@@ -66,11 +75,12 @@ function remotePacket(sent: SentPacket, state: State | undefined, index: number,
       send({ type: "extend", index, ms });
     },
     next(body, given) {
+      if (isLate("next")) return;
       const [content, options] = splitJson(body, given); // before the message is cloned, which would lose a method toJSON
       send({ type: "next", index, content, options });
     },
     cancelTimer(timer) {
-      send({ type: "cancel", index, timer });
+      if (!isLate("cancelTimer")) send({ type: "cancel", index, timer });
     },
     stateful: state !== undefined,
     get state() {
@@ -78,7 +88,7 @@ function remotePacket(sent: SentPacket, state: State | undefined, index: number,
     },
     stateJson: <T>(fallback?: T) => parseState(state?.current, fallback) as T,
     setState(value) {
-      send({ type: "state", index, state: writeState(state, value) });
+      if (!isLate("setState")) send({ type: "state", index, state: writeState(state, value) });
     },
     get checkpoint() {
       return sent.checkpoint;
@@ -95,6 +105,7 @@ function remotePacket(sent: SentPacket, state: State | undefined, index: number,
     },
     done(result) {
       send({ type: "done", index, result: encodeResult(result) });
+      finished[index] = true;
     },
   };
 }
@@ -111,10 +122,12 @@ async function call(handler: ModuleHandler, sent: SentPacket[], batch: boolean, 
   controllers = [];
   const states = new Map<string, State>();
   for (const { data, state } of sent) if (state !== undefined) states.set(data.repo, new State(state));
-  const packets = sent.map((one, index) => remotePacket(one, states.get(one.data.repo), index, (controllers[index] = new AbortController())));
+  const finished = sent.map(() => false);
+  const packets = sent.map((one, index) => remotePacket(one, states.get(one.data.repo), index, finished));
   try {
     const value = await handler(batch ? packets : (packets[0] ?? []), span);
     refuseGenerator(value);
+    if (!(value instanceof Error)) finished.fill(true);
     report({ type: "returned", value: batch && Array.isArray(value) ? value.map(packValue) : packValue(value) });
   } catch (error) {
     report({ type: "threw", error: packError(error) });

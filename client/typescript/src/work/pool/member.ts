@@ -4,7 +4,7 @@ import { fileURLToPath } from "node:url";
 import { Worker } from "node:worker_threads";
 import { invalid } from "../../errors.js";
 import { extendLease } from "../extension.js";
-import { type BatchPacket, type PacketData, TRACE, type Traced, type WithState } from "../packet.js";
+import { type BatchPacket, type PacketData, TRACE, type Traced, type Warn, type WithState } from "../packet.js";
 import { descendants, killAll } from "./descendants.js";
 import { ownUrl } from "./native.js";
 import { type Command, packError, type Report, type SentError, type SentPacket, type SentValue, unpackError } from "./protocol.js";
@@ -64,7 +64,7 @@ export class Member {
   alive = true;
   private pending: Pending | undefined;
 
-  constructor(private readonly child: Child) {
+  constructor(private readonly child: Child, private readonly warn: Warn) {
     this.loaded = this.expect([]);
     child.events.on("message", (report: Report) => this.onReport(report));
     this.ended = new Promise((resolve) => {
@@ -115,6 +115,10 @@ export class Member {
   }
 
   private onReport(report: Report): void {
+    if (report.type === "warning") {
+      this.warn(report.text, undefined);
+      return;
+    }
     const { pending } = this;
     if (pending === undefined) return;
     if (report.type === "returned" || report.type === "threw") {

@@ -18,6 +18,7 @@ export type Command =
 export type Report =
   | { type: "returned"; value: SentValue | SentValue[] }
   | { type: "threw"; error: SentError }
+  | { type: "warning"; text: string } // may arrive after its call has ended
   | { type: "cost"; index: number; cost: number }
   | { type: "extend"; index: number; ms: number }
   | { type: "output"; index: number; data: Uint8Array | string }

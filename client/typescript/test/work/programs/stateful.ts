@@ -38,3 +38,15 @@ export function order(packet: DeliveredPacket): void {
   }
   packet.setState({ json: [...packet.stateJson<string[]>([]), packet.kind || packet.text] });
 }
+
+let previous: DeliveredPacket | undefined;
+
+/** Asks for effects on the packet of the previous call: first the one that its text names, and then all, with wrong arguments. */
+export function late(input: DeliveredPacket | DeliveredPacket[]): undefined {
+  const packet = [input].flat()[0]!;
+  const earlier = previous;
+  previous = packet.text === "last" ? undefined : packet;
+  earlier?.[earlier.text as "next" | "setState" | "cancelTimer"]("late");
+  for (const method of ["next", "setState", "cancelTimer"] as const) earlier?.[method]({ json: 1n } as never);
+  if (packet.kind === "flaky" && packet.attempt === 1) throw new Retry();
+}
