@@ -88,7 +88,7 @@ class Pool {
         }
     }
     async load(signal) {
-        const member = new member_js_1.Member(this.start());
+        const member = new member_js_1.Member(this.start(), (message, cause) => this.warn?.(message, cause));
         this.members.add(member);
         void member.ended.then(() => this.members.delete(member));
         const giveUp = () => member.kill(signal?.reason);

@@ -84,7 +84,7 @@ class Pool {
         }
     }
     async load(signal) {
-        const member = new Member(this.start());
+        const member = new Member(this.start(), (message, cause) => this.warn?.(message, cause));
         this.members.add(member);
         void member.ended.then(() => this.members.delete(member));
         const giveUp = () => member.kill(signal?.reason);

@@ -25,7 +25,7 @@ export interface PacketOptions {
      * sequence, and delays nothing. Its content has at most 1 MiB.
      */
     timerInMs?: number | undefined;
-    /** Replaces `timerInMs` with a time on the cluster's clock. A time in the past means at once. */
+    /** Replaces `timerInMs` with a time on the cluster's clock. A time in the past means at once, but one before 1971 is refused. */
     timerAt?: Date | undefined;
     /** The timer's name, of at most 128 bytes. A later timer of that name in the same repository replaces it. */
     timer?: string | undefined;

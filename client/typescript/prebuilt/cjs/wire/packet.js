@@ -77,11 +77,15 @@ function writeTimer(writer, o, contentBytes) {
         throw (0, errors_js_1.invalid)("content", `has ${contentBytes} bytes, and a timer may have ${MAX_TIMER_CONTENT}: send a reference to the data instead`);
     }
     writer.string(25, name);
-    // A time of 0 would mean that the packet is no timer.
     if (o.timerAt !== undefined)
-        writer.time(27, checkDate("timerAt", o.timerAt) || 1);
+        writer.time(27, checkTimerAt(o.timerAt));
     else
-        writer.time(26, Math.ceil((0, check_js_1.checkNumber)("timerInMs", o.timerInMs, 0, exports.MAX_TIMER_MS)) || 1);
+        writer.time(26, Math.ceil((0, check_js_1.checkNumber)("timerInMs", o.timerInMs, 0, exports.MAX_TIMER_MS)) || 1); // 0 would mean that the packet is no timer
+}
+/** Refuses what would fire at once by mistake. A Date in 1970 comes from null, or from seconds that were taken for milliseconds. */
+function checkTimerAt(date) {
+    const isDate = Object.prototype.toString.call(date) === "[object Date]"; // also true for a Date of another realm
+    return checkDate("timerAt", isDate ? date : new Date(NaN), 1971);
 }
 /** Returns the size of a field's value. `fieldSize` also includes the one-byte tag and the length prefix. */
 function payloadSize(fieldSize) {
@@ -149,10 +153,10 @@ function indexIn(names, field, name) {
 function wholeMs(field, ms) {
     return Math.ceil((0, check_js_1.checkNumber)(field, ms, 0, MAX_DURATION_MS));
 }
-function checkDate(field, date) {
+function checkDate(field, date, firstYear = 1970) {
     const ms = Number(date);
-    if (!(ms >= 0 && ms < Date.UTC(10000)))
-        throw (0, errors_js_1.invalid)(field, "must be a Date in the years 1970 to 9999");
+    if (!(ms >= Date.UTC(firstYear) && ms < Date.UTC(10000)))
+        throw (0, errors_js_1.invalid)(field, `must be a Date in the years ${firstYear} to 9999`);
     return Math.floor(ms);
 }
 /** Reads a packet. If its repository equals `repoGuess`, that string is reused instead of decoding the name. */

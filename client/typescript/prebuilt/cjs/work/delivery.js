@@ -8,6 +8,7 @@ const json_js_1 = require("../wire/json.js");
 const packet_js_1 = require("../wire/packet.js");
 const reader_js_1 = require("../wire/reader.js");
 const effects_js_1 = require("./effects.js");
+const late_js_1 = require("./late.js");
 const outcomes_js_1 = require("./outcomes.js");
 const packet_js_2 = require("./packet.js");
 const state_js_1 = require("./state.js");
@@ -204,22 +205,31 @@ class Delivery {
         this.reportedCost = (0, check_js_1.checkInteger)("cost", cost, 0, 0xffffffff);
     }
     next(body, given = {}) {
+        if (this.#isLate("next"))
+            return;
         const [content, options] = (0, json_js_1.splitJson)(body, given);
         const inherited = this[packet_js_2.TRACE]?.next;
-        if (this.#call?.ended)
-            return;
         (this.effects ??= new effects_js_1.Effects(this)).add(content, inherited && !options.traceparent ? { ...options, traceparent: inherited } : options);
     }
     cancelTimer(name) {
-        if (!this.#call?.ended)
+        if (!this.#isLate("cancelTimer"))
             (this.effects ??= new effects_js_1.Effects(this)).cancelTimer(name);
     }
     stateJson(fallback) {
         return (0, state_js_1.parseState)(this.#call?.state?.current, fallback);
     }
     setState(state) {
-        if (!this.#call?.ended)
+        if (!this.#isLate("setState"))
             (0, state_js_1.writeState)(this.#call?.state, state);
+    }
+    /** Reports whether the call has ended. A packet that has failed or was aborted loses its effects anyway, and gets no warning. */
+    #isLate(method) {
+        if (!this.#call?.ended)
+            return false;
+        const warning = this.finished && this.#call.reason === undefined ? (0, late_js_1.lateWarning)(this, method) : undefined;
+        if (warning !== undefined)
+            this.#context.config.onWarning(warning, undefined);
+        return true;
     }
     async saveCheckpoint(value) {
         const data = (0, state_js_1.encodeCheckpoint)(value);

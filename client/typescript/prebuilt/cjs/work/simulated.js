@@ -210,7 +210,10 @@ class SimulatedGroup {
     async #call(call, batch) {
         const { packets } = call;
         try {
-            const value = await this.#runner(call);
+            let value = this.#runner(call);
+            // As in a worker, a synchronous handler's call ends before the promises that it has left behind continue.
+            if (typeof value?.then === "function")
+                value = await value;
             if (value instanceof Error)
                 throw value;
             if (!packets[0].finished)
@@ -226,6 +229,7 @@ class SimulatedGroup {
             throw error;
         }
         finally {
+            call.ended = true;
             batch.forEach((entered, i) => (entered.checkpoint = packets[i].checkpoint));
         }
     }
@@ -255,7 +259,7 @@ const ignore = () => undefined;
 /** The origin of simulated packets. It accepts everything, and keeps nothing. */
 const NO_NODE = {
     compression: new compression_js_1.Compression({}, node_platform_js_1.nodePlatform),
-    config: { onWarning: ignore },
+    config: { onWarning: (message) => console.warn(`waystation: ${message}`) },
     openOutput: () => ({ write: ignore, flush: ignore }),
     extendLease: ignore,
     saveCheckpoint: () => Promise.resolve(),

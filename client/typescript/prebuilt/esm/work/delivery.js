@@ -5,6 +5,7 @@ import { splitJson } from "../wire/json.js";
 import { readPacket } from "../wire/packet.js";
 import { decodeText, malformed, Reader } from "../wire/reader.js";
 import { Effects } from "./effects.js";
+import { lateWarning } from "./late.js";
 import { Retry } from "./outcomes.js";
 import { AWAITS_RENEWAL, EXTEND_LEASE, RESTART_LIMIT, TRACE } from "./packet.js";
 import { encodeCheckpoint, parseState, readState, writeState } from "./state.js";
@@ -201,22 +202,31 @@ export class Delivery {
         this.reportedCost = checkInteger("cost", cost, 0, 0xffffffff);
     }
     next(body, given = {}) {
+        if (this.#isLate("next"))
+            return;
         const [content, options] = splitJson(body, given);
         const inherited = this[TRACE]?.next;
-        if (this.#call?.ended)
-            return;
         (this.effects ??= new Effects(this)).add(content, inherited && !options.traceparent ? { ...options, traceparent: inherited } : options);
     }
     cancelTimer(name) {
-        if (!this.#call?.ended)
+        if (!this.#isLate("cancelTimer"))
             (this.effects ??= new Effects(this)).cancelTimer(name);
     }
     stateJson(fallback) {
         return parseState(this.#call?.state?.current, fallback);
     }
     setState(state) {
-        if (!this.#call?.ended)
+        if (!this.#isLate("setState"))
             writeState(this.#call?.state, state);
+    }
+    /** Reports whether the call has ended. A packet that has failed or was aborted loses its effects anyway, and gets no warning. */
+    #isLate(method) {
+        if (!this.#call?.ended)
+            return false;
+        const warning = this.finished && this.#call.reason === undefined ? lateWarning(this, method) : undefined;
+        if (warning !== undefined)
+            this.#context.config.onWarning(warning, undefined);
+        return true;
     }
     async saveCheckpoint(value) {
         const data = encodeCheckpoint(value);

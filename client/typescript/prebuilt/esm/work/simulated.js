@@ -207,7 +207,10 @@ export class SimulatedGroup {
     async #call(call, batch) {
         const { packets } = call;
         try {
-            const value = await this.#runner(call);
+            let value = this.#runner(call);
+            // As in a worker, a synchronous handler's call ends before the promises that it has left behind continue.
+            if (typeof value?.then === "function")
+                value = await value;
             if (value instanceof Error)
                 throw value;
             if (!packets[0].finished)
@@ -223,6 +226,7 @@ export class SimulatedGroup {
             throw error;
         }
         finally {
+            call.ended = true;
             batch.forEach((entered, i) => (entered.checkpoint = packets[i].checkpoint));
         }
     }
@@ -251,7 +255,7 @@ const ignore = () => undefined;
 /** The origin of simulated packets. It accepts everything, and keeps nothing. */
 const NO_NODE = {
     compression: new Compression({}, nodePlatform),
-    config: { onWarning: ignore },
+    config: { onWarning: (message) => console.warn(`waystation: ${message}`) },
     openOutput: () => ({ write: ignore, flush: ignore }),
     extendLease: ignore,
     saveCheckpoint: () => Promise.resolve(),

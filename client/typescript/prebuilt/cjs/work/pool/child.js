@@ -6,6 +6,7 @@ const api_js_1 = require("../../tracing/api.js");
 const traceparent_js_1 = require("../../tracing/traceparent.js");
 const json_js_1 = require("../../wire/json.js");
 const context_js_1 = require("../context.js");
+const late_js_1 = require("../late.js");
 const packet_js_1 = require("../packet.js");
 const settlement_js_1 = require("../settlement.js");
 const state_js_1 = require("../state.js");
@@ -35,11 +36,21 @@ async function load(url, name) {
     const api = exported("tracing").find(api_js_1.isOpenTelemetry);
     return (input, span) => (api && span ? api.context.with((0, traceparent_js_1.contextOf)(api, (0, traceparent_js_1.parseTraceparent)(span)), () => handler(input)) : handler(input));
 }
-function remotePacket(sent, state, index, controller) {
+/** `finished` tells whether the handler has finished the call's packet at an index. */
+function remotePacket(sent, state, index, finished) {
     const { data } = sent;
+    const controller = (controllers[index] = new AbortController());
     const send = (message) => {
         if (controllers[index] === controller)
             report(message); // messages from a call that has ended are dropped
+    };
+    const isLate = (method) => {
+        if (controllers[index] === controller)
+            return false;
+        const text = finished[index] && !controller.signal.aborted ? (0, late_js_1.lateWarning)(data, method) : undefined;
+        if (text !== undefined)
+            report({ type: "warning", text });
+        return true;
     };
     return {
         ...data,
@@ -62,11 +73,14 @@ function remotePacket(sent, state, index, controller) {
             send({ type: "extend", index, ms });
         },
         next(body, given) {
+            if (isLate("next"))
+                return;
             const [content, options] = (0, json_js_1.splitJson)(body, given); // before the message is cloned, which would lose a method toJSON
             send({ type: "next", index, content, options });
         },
         cancelTimer(timer) {
-            send({ type: "cancel", index, timer });
+            if (!isLate("cancelTimer"))
+                send({ type: "cancel", index, timer });
         },
         stateful: state !== undefined,
         get state() {
@@ -74,7 +88,8 @@ function remotePacket(sent, state, index, controller) {
         },
         stateJson: (fallback) => (0, state_js_1.parseState)(state?.current, fallback),
         setState(value) {
-            send({ type: "state", index, state: (0, state_js_1.writeState)(state, value) });
+            if (!isLate("setState"))
+                send({ type: "state", index, state: (0, state_js_1.writeState)(state, value) });
         },
         get checkpoint() {
             return sent.checkpoint;
@@ -93,6 +108,7 @@ function remotePacket(sent, state, index, controller) {
         },
         done(result) {
             send({ type: "done", index, result: (0, settlement_js_1.encodeResult)(result) });
+            finished[index] = true;
         },
     };
 }
@@ -110,10 +126,13 @@ async function call(handler, sent, batch, span) {
     for (const { data, state } of sent)
         if (state !== undefined)
             states.set(data.repo, new state_js_1.State(state));
-    const packets = sent.map((one, index) => remotePacket(one, states.get(one.data.repo), index, (controllers[index] = new AbortController())));
+    const finished = sent.map(() => false);
+    const packets = sent.map((one, index) => remotePacket(one, states.get(one.data.repo), index, finished));
     try {
         const value = await handler(batch ? packets : (packets[0] ?? []), span);
         (0, settlement_js_1.refuseGenerator)(value);
+        if (!(value instanceof Error))
+            finished.fill(true);
         report({ type: "returned", value: batch && Array.isArray(value) ? value.map(packValue) : packValue(value) });
     }
     catch (error) {

@@ -1,5 +1,5 @@
 import type { EventEmitter } from "node:events";
-import { type BatchPacket, type Traced, type WithState } from "../packet.js";
+import { type BatchPacket, type Traced, type Warn, type WithState } from "../packet.js";
 import { type Command } from "./protocol.js";
 export interface Child {
     kind: string;
@@ -17,11 +17,12 @@ export type PooledPacket = BatchPacket & WithState;
 /** One thread or process of a pool. It runs one call at a time. */
 export declare class Member {
     private readonly child;
+    private readonly warn;
     readonly loaded: Promise<unknown>;
     readonly ended: Promise<void>;
     alive: boolean;
     private pending;
-    constructor(child: Child);
+    constructor(child: Child, warn: Warn);
     call(packets: (PooledPacket & Traced)[], batch: boolean): Promise<unknown>;
     /** Ends the thread or process, and fails its call. */
     kill(reason: unknown): void;

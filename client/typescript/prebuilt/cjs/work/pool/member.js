@@ -42,12 +42,14 @@ function startProcess(program, argv) {
 /** One thread or process of a pool. It runs one call at a time. */
 class Member {
     child;
+    warn;
     loaded;
     ended;
     alive = true;
     pending;
-    constructor(child) {
+    constructor(child, warn) {
         this.child = child;
+        this.warn = warn;
         this.loaded = this.expect([]);
         child.events.on("message", (report) => this.onReport(report));
         this.ended = new Promise((resolve) => {
@@ -101,6 +103,10 @@ class Member {
         return new Promise((resolve, reject) => (this.pending = { packets, resolve, reject }));
     }
     onReport(report) {
+        if (report.type === "warning") {
+            this.warn(report.text, undefined);
+            return;
+        }
         const { pending } = this;
         if (pending === undefined)
             return;

@@ -28,6 +28,9 @@ export type Report = {
     type: "threw";
     error: SentError;
 } | {
+    type: "warning";
+    text: string;
+} | {
     type: "cost";
     index: number;
     cost: number;

@@ -4,6 +4,7 @@ import { isOpenTelemetry } from "../../tracing/api.js";
 import { contextOf, parseTraceparent } from "../../tracing/traceparent.js";
 import { splitJson } from "../../wire/json.js";
 import { isolate } from "../context.js";
+import { lateWarning } from "../late.js";
 import { EXTEND_LEASE } from "../packet.js";
 import { encodeResult, refuseGenerator } from "../settlement.js";
 import { encodeCheckpoint, parseState, readState, State, writeState } from "../state.js";
@@ -33,11 +34,21 @@ async function load(url, name) {
     const api = exported("tracing").find(isOpenTelemetry);
     return (input, span) => (api && span ? api.context.with(contextOf(api, parseTraceparent(span)), () => handler(input)) : handler(input));
 }
-function remotePacket(sent, state, index, controller) {
+/** `finished` tells whether the handler has finished the call's packet at an index. */
+function remotePacket(sent, state, index, finished) {
     const { data } = sent;
+    const controller = (controllers[index] = new AbortController());
     const send = (message) => {
         if (controllers[index] === controller)
             report(message); // messages from a call that has ended are dropped
+    };
+    const isLate = (method) => {
+        if (controllers[index] === controller)
+            return false;
+        const text = finished[index] && !controller.signal.aborted ? lateWarning(data, method) : undefined;
+        if (text !== undefined)
+            report({ type: "warning", text });
+        return true;
     };
     return {
         ...data,
@@ -60,11 +71,14 @@ function remotePacket(sent, state, index, controller) {
             send({ type: "extend", index, ms });
         },
         next(body, given) {
+            if (isLate("next"))
+                return;
             const [content, options] = splitJson(body, given); // before the message is cloned, which would lose a method toJSON
             send({ type: "next", index, content, options });
         },
         cancelTimer(timer) {
-            send({ type: "cancel", index, timer });
+            if (!isLate("cancelTimer"))
+                send({ type: "cancel", index, timer });
         },
         stateful: state !== undefined,
         get state() {
@@ -72,7 +86,8 @@ function remotePacket(sent, state, index, controller) {
         },
         stateJson: (fallback) => parseState(state?.current, fallback),
         setState(value) {
-            send({ type: "state", index, state: writeState(state, value) });
+            if (!isLate("setState"))
+                send({ type: "state", index, state: writeState(state, value) });
         },
         get checkpoint() {
             return sent.checkpoint;
@@ -91,6 +106,7 @@ function remotePacket(sent, state, index, controller) {
         },
         done(result) {
             send({ type: "done", index, result: encodeResult(result) });
+            finished[index] = true;
         },
     };
 }
@@ -108,10 +124,13 @@ async function call(handler, sent, batch, span) {
     for (const { data, state } of sent)
         if (state !== undefined)
             states.set(data.repo, new State(state));
-    const packets = sent.map((one, index) => remotePacket(one, states.get(one.data.repo), index, (controllers[index] = new AbortController())));
+    const finished = sent.map(() => false);
+    const packets = sent.map((one, index) => remotePacket(one, states.get(one.data.repo), index, finished));
     try {
         const value = await handler(batch ? packets : (packets[0] ?? []), span);
         refuseGenerator(value);
+        if (!(value instanceof Error))
+            finished.fill(true);
         report({ type: "returned", value: batch && Array.isArray(value) ? value.map(packValue) : packValue(value) });
     }
     catch (error) {
