@@ -36,7 +36,7 @@ func (d *Service) DescribeWorkers(ctx context.Context, lanes []diagnosis.Facts) 
 			f.Workers = slices.Clone(everywhere()[f.Group.Name])
 		}
 		if g != nil {
-			f.VariantServes, f.GroupLimited = g.variants.route.Load() != nil, g.limiter.exhausted()
+			f.VariantServes = g.variants.route.Load() != nil
 			g.describeSessions(f)
 		}
 	}

@@ -52,8 +52,9 @@ func TestLaneIsDescribedWithItsVariantAndItsLimit(t *testing.T) {
 		d.update(func(c *repository.GroupConfig) { c.Variant, c.RateLimit = all, 1 })
 		testkit.Equal(t, "served without a worker", d.describe("r").VariantServes, false)
 		d.open(SessionConfig{Variant: "canary"})
+		d.send("first", 1)
 		d.send("r", 2)
 		f := d.describe("r")
-		testkit.Equal(t, "served, in the variant, limited", []bool{f.VariantServes, f.InVariant, f.GroupLimited}, []bool{true, true, true})
+		testkit.Equal(t, "served, in the variant, limited", []bool{f.VariantServes, f.InVariant, f.Limit.Waits}, []bool{true, true, true})
 	})
 }

@@ -70,9 +70,8 @@ type Facts struct {
 	// InVariant is true if the repository is in the share of the group's variant or has matched it.
 	// VariantServes is true if the variant currently gets its repositories.
 	InVariant, VariantServes bool
-	// GroupLimited is true if the group's rate limit is used up, and WorkerLimited if a worker
-	// waits for its own limit.
-	GroupLimited, WorkerLimited bool
+	// WorkerLimited is true if a worker waits for its own rate limit.
+	WorkerLimited bool
 	// NoRoom is true if the lane waits for free disk space: for its packet's expiry, or for a seek or a purge.
 	NoRoom bool
 	// DisksFull is true if so many nodes have full disks that the partition commits nothing.

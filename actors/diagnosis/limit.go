@@ -59,9 +59,6 @@ func OfLimit(f *Facts) (s Status, ok bool) {
 // limitStatus returns the status of a lane that is ready but is delayed by a limit or a group hold.
 func (f *Facts) limitStatus() (s Status, ok bool) {
 	g, x := &f.Group, &f.Limit
-	if f.GroupLimited && !x.Waits {
-		x = new(Paced(g))
-	}
 	switch s.UntilMs = x.UntilMs; {
 	case !x.Waits && f.WorkerLimited:
 		s.Reason, s.Text = RateLimited, fmt.Sprintf("each worker is limited to %d/s, and that limit is lowered while the worker is slow or fails", g.WorkerRate)
@@ -79,12 +76,6 @@ func (f *Facts) limitStatus() (s Status, ok bool) {
 		s.Text, s.Remedy = "the partition that manages the group's limits does not answer", "status"
 	}
 	return s, true
-}
-
-// Paced returns the Limit of a group whose deliveries are being spread evenly over each second.
-func Paced(g *repository.GroupConfig) Limit {
-	own := g.OwnLimits()
-	return Limit{Waits: true, Resource: own.Shortest(repository.ResourcePackets)}
 }
 
 // limitOwner describes the group, tenant or shared limit to which an exhausted limit belongs.

@@ -9,6 +9,8 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 )
 
+var rateLimited = Limit{Waits: true, Resource: repository.ResourcePackets}
+
 func TestStatus(t *testing.T) {
 	type change = func(*Facts)
 	ci := repository.Worker{Name: "ci-4", Version: "7"}
@@ -37,7 +39,7 @@ func TestStatus(t *testing.T) {
 		expired = func(f *Facts) { f.Lane.DeadLetter.Reason = repository.ReasonExpired }
 		paused  = func(f *Facts) { f.Group.Paused = true }
 		stopped = func(f *Facts) { f.RepoParked = true }
-		limited = func(f *Facts) { f.GroupLimited, f.Group.RateLimit = true, 5 }
+		limited = func(f *Facts) { f.Limit, f.Group.RateLimit = rateLimited, 5 }
 		free    = Worker{Connected: true, HeartbeatMs: 1000, SilentMs: 2999}
 		hung    = Worker{Connected: true, HeartbeatMs: 1000, SilentMs: 3000}
 		killed  = Worker{Known: true, HeartbeatMs: 1000, Held: 1}
@@ -197,7 +199,7 @@ func TestWholeText(t *testing.T) {
 			variant(f, true, false, "why")
 		}},
 		{"the group's rate limit of 5/s is used up", func(f *Facts) {
-			f.Workers, f.GroupLimited, f.WorkerLimited, f.Group.RateLimit = []Worker{{Held: 1}}, true, true, 5
+			f.Workers, f.Limit, f.WorkerLimited, f.Group.RateLimit = []Worker{{Held: 1}}, rateLimited, true, 5
 		}},
 	} {
 		f := &Facts{NowMs: 100, Group: repository.DefaultGroupConfig("g")}
@@ -211,7 +213,7 @@ func TestWholeText(t *testing.T) {
 
 // The lane starts with every cause of waiting. Each step removes the cause that the status reported.
 func TestReasonIsTheCauseToResolveFirst(t *testing.T) {
-	f := &Facts{NowMs: 100, RepoParked: true, BacklogAtLimit: true, InVariant: true, GroupLimited: true}
+	f := &Facts{NowMs: 100, RepoParked: true, BacklogAtLimit: true, InVariant: true, Limit: rateLimited}
 	f.Group.Variant = repository.Variant{Name: "v", Stopped: "why"}
 	f.Workers = []Worker{{Connected: true, Variant: "v"}, {Connected: true, HeartbeatMs: 10, SilentMs: 99}}
 	l := &f.Lane
@@ -229,7 +231,7 @@ func TestReasonIsTheCauseToResolveFirst(t *testing.T) {
 		{Unresponsive, func() { f.Workers = f.Workers[:1] }},
 		{VariantStopped, func() { f.InVariant = false }},
 		{NoWorker, func() { f.Workers = []Worker{{Known: true, Held: 1}} }},
-		{RateLimited, func() { f.GroupLimited = false }},
+		{RateLimited, func() { f.Limit = Limit{} }},
 		{WorkersBusy, func() { f.Workers[0].Held = 0 }},
 		{Ready, func() { l.Next = repository.NextPacket{} }},
 		{Stopped, func() { f.RepoParked = false }},

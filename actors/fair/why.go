@@ -55,8 +55,9 @@ func whyGroupWaits(st *State, w *Window, b *Borrower, paced bool, now Time) (x d
 			x.UntilMs, x.Cost = st.view.FreesAtMs(b.group, x.Resource, now.Ms), cost
 		}
 	}
-	if !x.Waits && paced && w != nil && w.counted != [repository.Priorities]int{} {
-		return diagnosis.Paced(w.s.cfg)
+	if !x.Waits && paced && w != nil && (w.counted != [repository.Priorities]int{} || len(w.variant.names) > 0) {
+		own := w.s.cfg.OwnLimits()
+		return diagnosis.Limit{Waits: true, Resource: own.Shortest(repository.ResourcePackets)}
 	}
 	return x
 }
