@@ -116,3 +116,26 @@ func TestTrialsOfAHeldGroupRotateOverTenants(t *testing.T) {
 		}
 	})
 }
+
+// The promoted packet is neither the oldest nor the newest, and one of hundreds.
+func TestPromotedRepositoryGetsATrialOfAHeldGroup(t *testing.T) {
+	withTenants(t, func(c *repository.GroupConfig) { c.FairBy, c.MaxAttempts, c.BackoffMaxMs = "", 0, 2000 }, func(t *testing.T, d *deliveryHarness) {
+		for _, name := range []string{"before/", "good/", "later/"} {
+			d.sendEach(100, 1, wire.PacketFields{RepoID: name})
+			actorstest.Pass(time.Millisecond)
+		}
+		w, good := d.open(SessionConfig{Credit: 1}), "good/"+numbered(100)[50]
+		for trial := range 8 {
+			x := &w.take(1)[0]
+			if x.Repo == good {
+				return
+			}
+			s := retry(x, "500")
+			s.HoldGroup, s.RetryAfterMs = true, 1000
+			if w.settle(s).want("OK"); trial == 1 {
+				d.promote(good)
+			}
+		}
+		t.Error("the promoted repository got none of six trials")
+	})
+}

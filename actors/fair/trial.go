@@ -27,7 +27,7 @@ import (
 type trialRule uint8
 
 const (
-	trialUsual  trialRule = iota // the lane that would be next without a hold; if tenants rotate, the same as trialOldest
+	trialUsual  trialRule = iota // the lane that would be next without a hold, such as a promoted one; if tenants rotate, as trialOldest
 	trialNewest                  // the newest lane whose packet was never tried
 	trialOldest                  // the lane that has waited longest since its arrival or its last failure
 	trialRandom                  // any lane whose packet was never tried
