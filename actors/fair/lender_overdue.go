@@ -9,11 +9,12 @@ import (
 // After an expensive packet, a tenant's next turn is far ahead, and only the others' use brings it closer. If they use little, their
 // cheap packets would interrupt the saving for its next expensive packet for many periods, while much of the budget stays unused.
 //
-// So the Lender measures how long a tenant or a group is the first that waits for budget. After one period in total, it is "overdue": its
+// So the Lender measures how long a tenant or a group is the first that waits for budget. After half a period in total, it is "overdue": its
 // next loan precedes all turns, and leaves no reserves. While others use up the budget, one of them is first, so the shares stay as they are.
 
-// isOverdue reports whether the tenant or group has been first for a whole period since its last turn.
-func (o *turnOrder) isOverdue(name string) bool { return o.waited[name] >= 1 }
+// isOverdue reports whether the tenant or group has been first for half a period since its last turn. A whole period is too long: cheap
+// packets would then interrupt the saving until its very end, and each interruption costs another period.
+func (o *turnOrder) isOverdue(name string) bool { return o.waited[name] >= 0.5 }
 
 // countWaits adds the time since the last Plan to the waits of those that were first in it.
 func (l *loanQueue) countWaits(now time.Duration) {

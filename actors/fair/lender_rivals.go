@@ -23,6 +23,7 @@ type rivalry struct {
 	rivals   map[string]*rival
 	periods  [repository.Resources]time.Duration // 0 for the resources that these rivals do not share
 	limit    repository.Amount
+	ofGroups bool
 	byCost   bool    // use is measured by cost, and not in packets
 	loose    float64 // unused loans that any rival may use; each must assume that it will be the one
 	openedAt time.Duration
@@ -34,14 +35,11 @@ type rival struct {
 	cost   float64 // of a recent packet
 	// level is the rival's use divided by its weight. It differs by window, because a rival can be at most one window behind.
 	level [repository.Resources]float64
-	// start is the level at which the rival has arrived. It leaves no reserve for what others had fallen behind until then.
-	start [repository.Resources]float64
 	// recent approximates the packets that each window counts. Their share will become free again, so they need no reserve.
 	recent [repository.Resources]float64
 
 	backlog, lastBacklog uint64 // the highest Waiting of an active rival, in this interval of the length linger and in the one before
 	intervalEnd          time.Duration
-	age, took            time.Duration // of the oldest lease, and of the one before it
 	priority             repository.Priority
 
 	rivalNow
@@ -57,7 +55,7 @@ type rivalNow struct {
 
 // begin starts a Plan. The rivals share the limits from the given resource on.
 func (v *rivalry) begin(h *Home, from int, now time.Duration) {
-	v.limit, v.byCost, v.loose, v.periods = h.Limit, false, 0, [repository.Resources]time.Duration{}
+	v.limit, v.byCost, v.loose, v.periods, v.ofGroups = h.Limit, false, 0, [repository.Resources]time.Duration{}, from > 0
 	for r := from; r < repository.Resources; r++ {
 		if v.periods[r] = h.Periods[r]; v.periods[r] > 0 && repository.Resource(r).Kind() == repository.ResourceCost {
 			v.byCost = true
@@ -95,12 +93,13 @@ func (v *rivalry) rival(name string, weight uint64) *rival {
 // contends reports whether anything may be reserved for the rival.
 func (x *rival) contends() bool { return x.backlog+x.lastBacklog > 0 }
 
-// topLevels returns the highest levels of the rivals that contend.
+// topLevels returns the highest levels at which the contending rivals got their latest packets. The levels after those
+// packets would put a newcomer behind all who have yet to take their turn in this round.
 func (v *rivalry) topLevels() (top [repository.Resources]float64) {
 	for _, x := range v.rivals {
 		for r, level := range x.level {
 			if x.contends() {
-				top[r] = max(top[r], level)
+				top[r] = max(top[r], level-v.measure(x)/x.weight)
 			}
 		}
 	}
@@ -157,7 +156,7 @@ func (v *rivalry) review() {
 	top := v.topLevels()
 	maps.DeleteFunc(v.rivals, func(_ string, x *rival) bool {
 		if !x.contends() && !v.isOpening() {
-			x.start, x.level = top, top
+			x.level = top
 		}
 		x.review(v.now)
 		return x.Work == Work{} && !x.contends()
@@ -176,24 +175,20 @@ func (x *rival) review(now time.Duration) {
 	if x.Waiting > 0 && (x.Ready || x.asks || x.Leases > 0) {
 		x.backlog, x.priority = max(x.backlog, x.Waiting), x.Priority
 	}
-	age := time.Duration(0)
-	if x.Leases > 0 {
-		age = now - x.Since
-	}
-	if age < x.age/2 {
-		x.took = x.age
-	}
-	x.age = age
 }
 
 // need returns how much of resource r one of the rival's packets uses.
 func need(r int, x *rival) float64 { return float64(repository.Resource(r).Need(uint64(x.cost))) }
 
-// couldUse returns how many more packets of a window the rival has work and time for.
+// couldUse returns how many more packets of a window the rival has work and time for. A tenant that has not started yet is left
+// to its turn. A reserve for each of many such tenants would fill the window, and hold back the one whose turn it is.
 func (v *rivalry) couldUse(x *rival, r int) float64 {
+	if !v.ofGroups && x.Leases == 0 && x.recent[r]+x.unused == 0 {
+		return 0
+	}
 	perPeriod := max(x.partitions, 1) * float64(v.periods[r]/loanTime)
 	if x.Leases > 0 && !x.asks {
-		perPeriod = min(perPeriod, float64(x.Leases)*float64(v.periods[r]/max(x.age, x.took, time.Millisecond)))
+		perPeriod = min(perPeriod, float64(x.Leases)*float64(v.periods[r]/max(v.now-x.Since, time.Millisecond)))
 	}
 	return min(float64(max(x.backlog, x.lastBacklog)), math.Ceil(perPeriod-x.recent[r]-x.unused/v.measure(x)))
 }
@@ -208,7 +203,7 @@ func (v *rivalry) reserve(x *rival, r int, priority repository.Priority, ahead u
 	}
 	level := x.position(r) + (v.loose+float64(ahead)/need(r, x)*v.measure(x))/x.weight
 	for _, y := range v.rivals {
-		behind := (level - max(y.position(r), x.start[r])) * y.weight / v.measure(y)
+		behind := (level - y.position(r)) * y.weight / v.measure(y)
 		if packets := min(behind+0.001, v.couldUse(y, r)); y != x && y.priority <= priority && packets >= 1 { // 0.001 absorbs rounding errors
 			sum += uint64(math.Floor(packets) * need(r, y))
 		}
@@ -216,16 +211,12 @@ func (v *rivalry) reserve(x *rival, r int, priority repository.Priority, ahead u
 	return sum
 }
 
-// leader returns the rival that has the largest lead over another one in resource r, or nil.
+// leader returns the rival that is furthest ahead in resource r, or nil.
 func (v *rivalry) leader(r int) (leader *rival) {
-	last, most := math.Inf(1), -1.0
-	for _, x := range v.rivals {
-		last = min(last, x.position(r))
-	}
 	first := ""
 	for name, x := range v.rivals {
-		if lead := x.position(r) - max(last, x.start[r]); lead > most || lead == most && name < first {
-			leader, most, first = x, lead, name
+		if leader == nil || x.position(r) > leader.position(r) || x.position(r) == leader.position(r) && name < first {
+			leader, first = x, name
 		}
 	}
 	return leader

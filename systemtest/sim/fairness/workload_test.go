@@ -92,9 +92,7 @@ func newWorkload(seed uint64) *workload {
 	case handlers && (mix == "many" || mix == "narrow" && w.nodes > 1):
 		w.miss = knownMiss{"waits shares", "a tenant with few repositories misses turns while they are leased, and on the nodes that lead none"}
 	case w.crowded && w.partitions > 1:
-		w.miss = knownMiss{"waits shares", "a partition lists only 16 of its tenants to the lender"}
-	case mix == "lumpy":
-		w.miss = knownMiss{"throughput", "cheap packets interrupt the saving for one that needs most of the budget"}
+		w.miss = knownMiss{"waits", "a partition lists only 16 of its tenants to the lender"}
 	}
 	return w.sorted()
 }
