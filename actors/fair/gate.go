@@ -87,7 +87,7 @@ func (r refusalTimes) record(c *claim, now time.Duration) {
 }
 
 const (
-	// A claim that might fit at any moment is checked after 1/32 of the time for which it has waited, within these bounds.
+	// A claim that might fit at any moment is checked after 1/64 of the time for which it has waited, within these bounds.
 	minClaimPoll, maxClaimPoll = 10 * time.Millisecond, 160 * time.Millisecond
 	// maxClaimSleep bounds the effect of a wrong verdict. That can occur while changed limits reach the partitions, or if
 	// another leader's notice is lost. Such a check only reads: the tenant stays parked.
@@ -195,7 +195,7 @@ func (t *gate) wait(c *claim, v TenantVerdict, now Time) {
 // checkDelay returns the time until the next check of a refused claim. Its jitter separates two nodes whose claims have refused each other.
 func (t *gate) checkDelay(v TenantVerdict, waited time.Duration) time.Duration {
 	t.seed = t.seed*6364136223846793005 + 1442695040888963407 // Knuth's linear congruential generator
-	poll := min(max(waited/32, minClaimPoll), maxClaimPoll)
+	poll := min(max(waited/64, minClaimPoll), maxClaimPoll)
 	poll += time.Duration(t.seed>>32) % (poll / 4)
 	return min(max(poll, v.Wait), maxClaimSleep)
 }
