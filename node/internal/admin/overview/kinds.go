@@ -106,7 +106,7 @@ var kinds = []kindInfo{
 	{nodeProblem, warning, "A node reports a problem", "Read the node's log."},
 	{issuerUnreachable, warning, "An issuer of tokens cannot be reached", "Repair the issuer, or the network to it. Keys and valid tokens keep working meanwhile, but people cannot sign in, and tokens may not be renewed."},
 	{Refusals, warning, "Packets or requests are refused", "Raise the limit that the refusal names, free disk space or add memory if it names those, or limit the sender."},
-	{serviceFailing, warning, "The service that the workers call is failing", "Repair that service, or wait for its provider. The packets are not at fault, and are retried automatically."},
+	{serviceFailing, warning, "The service that the workers call is failing", "Repair that service, or wait for its provider. The packets are retried automatically. If only one packet fails, it may be the cause: check it, and cancel it if it is faulty."},
 	{groupHeld, notice, "A group is held, because its service is failing", "Repair the service that the workers call, or wait for its provider. The group resumes by itself once a trial packet succeeds. After a repair, resume it to skip the wait."},
 	{tenantHeld, notice, "One tenant's requests fail, so it is held", "Fix what the error names for this tenant, such as its key, its quota or its requests. It resumes by itself once a trial packet succeeds. If its packets are invalid, purge the tenant."},
 	{sendsRefused, warning, "A repository's sends are refused", "Let the target's workers catch up, or remove the other cause that the refusal names. No send is lost: they are repeated automatically, in order."},
