@@ -2,6 +2,7 @@ package cli
 
 import (
 	"fmt"
+	"io"
 	"net/http"
 	"strings"
 	"sync/atomic"
@@ -78,13 +79,36 @@ func TestUsageIsTheCost(t *testing.T) {
 }
 
 func TestRequestsThatRanNoModelCostNoTokens(t *testing.T) {
-	for status, free := range map[int]bool{200: true, 400: true, 429: true, 504: false} {
+	for status, free := range map[int]bool{200: true, 400: true, 429: true, 500: true, 502: true, 504: false} {
 		url, n := serveForward(t, fakemodel.Response{Status: status, Body: `{"data":[]}`}.ServeHTTP), fakenode.Start(t)
 		sent := n.Deliver("r")
 		cli(t, "", "work", "--group", "g", "--max", "1", "--addr", n.Addr, "--forward", url, "--usage-cost")
 		_, settled := sent.Read()
 		testkit.Equal(t, http.StatusText(status), settled[0].Cost != nil && settled[0].GetCost() == 0, free)
 	}
+}
+
+func TestFallbacksAnswerWithoutUsageCostsTheEstimate(t *testing.T) {
+	down := serveForward(t, fakemodel.Response{Status: 500}.ServeHTTP)
+	spare := serveForward(t, fakemodel.Response{Status: 200, Body: `{"choices":[{"finish_reason":"stop"}]}`}.ServeHTTP)
+	n := fakenode.Start(t)
+	sent := n.Deliver("r")
+	mustRun(t, "", "work", "--group", "g", "--max", "1", "--addr", n.Addr, "--forward", down, "--fallback", spare, "--usage-cost")
+	_, settled := sent.Read()
+	testkit.Equal(t, "cost", settled[0].GetCost(), 1)
+}
+
+func TestRequestThatTimesOutReportsItsEstimate(t *testing.T) {
+	url := serveForward(t, func(_ http.ResponseWriter, r *http.Request) {
+		if _, _ = io.Copy(io.Discard, r.Body); r.Method == http.MethodPost {
+			<-r.Context().Done()
+		}
+	})
+	n := fakenode.Start(t)
+	sent := n.Deliver("r")
+	cli(t, "", "work", "--group", "g", "--max", "1", "--addr", n.Addr, "--forward", url, "--timeout", "1s")
+	_, settled := sent.Read()
+	testkit.Equal(t, "cost", settled[0].GetCost(), 1)
 }
 
 func TestFailedPacketsKeepNoOthersOut(t *testing.T) {

@@ -3,6 +3,7 @@ package forward
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"sync"
@@ -98,7 +99,12 @@ func (f *Forwarder) post(ctx context.Context, p *connPool, to *Config, d *client
 		provider.Decompress(resp)
 		defer resp.Body.Close()
 		body, failure = f.readBody(resp, d, cancel)
+		if p == f.fallback && f.cfg.UsageCost && resp.StatusCode/100 == 2 {
+			d.SetCost(max(d.Cost, 1)) // replace the 0 of the first service's error, in case this answer states no usage
+		}
 		f.reportCost(d, resp, body, failure != nil)
+	} else if failure.Cause != provider.Unreachable && errors.Is(ctx.Err(), context.DeadlineExceeded) {
+		d.SetCost(max(d.Cost, 1)) // the service may still work on the request, so even a free retry must count against the budgets
 	}
 	if failure != nil && failure.Status == 0 {
 		failure.Err = cmp.Or(context.Cause(ctx), failure.Err)

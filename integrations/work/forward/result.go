@@ -7,7 +7,6 @@ import (
 	"strconv"
 
 	"github.com/waystation/waystation/client"
-	"github.com/waystation/waystation/client/provider"
 )
 
 // finish stores the body of a successful response as the packet's result, and passes the body to Config.Next if that is set.
@@ -37,7 +36,7 @@ func (f *Forwarder) reportCost(d *client.Delivery, resp *http.Response, r *reply
 	switch {
 	case err == nil:
 		d.SetCost(uint32(stated))
-	case tokens == 0 && f.cfg.UsageCost && (isRefusal(resp.StatusCode) || !failed && !model && d.Cost <= 1):
+	case tokens == 0 && f.cfg.UsageCost && (ranNoModel(resp.StatusCode) || !failed && !model && d.Cost <= 1):
 		d.SetCost(0)
 	case tokens == 0 && (failed || !model || !f.cfg.UsageCost):
 	case tokens == 0: // set no cost, so that the node charges the estimate and counts the packet in a metric
@@ -55,7 +54,7 @@ func (f *Forwarder) reportCost(d *client.Delivery, resp *http.Response, r *reply
 	}
 }
 
-// isRefusal reports whether an HTTP status proves that the language model did not run. After any other 5xx status it may have run.
-func isRefusal(status int) bool {
-	return status/100 == 4 && status != http.StatusRequestTimeout || status == http.StatusServiceUnavailable || status == provider.StatusOverloaded
+// ranNoModel reports whether an HTTP status is an error that providers do not bill. After a timeout, the model may have run to its end.
+func ranNoModel(status int) bool {
+	return status/100 != 2 && status != http.StatusRequestTimeout && status != http.StatusGatewayTimeout
 }
