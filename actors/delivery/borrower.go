@@ -198,7 +198,7 @@ func (pl *partitionLeader) holdStarted(id repository.GroupID) {
 	pl.service.spawn(func() { pl.announceSharedHold(id) }) // the caller is the partition's loop, which must not wait for a read
 }
 
-// announceSharedHold wakes the borrowers of the groups that share a limit with a held group. Apply has put them on hold too.
+// announceSharedHold wakes the borrowers of the groups that share a limit with a held group. Apply may have put them on hold too.
 func (pl *partitionLeader) announceSharedHold(id repository.GroupID) {
 	var members []repository.Home
 	_ = pl.partition.View(func(m *repository.View) (err error) { // after an error, each group's next grant here finds the hold

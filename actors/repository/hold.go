@@ -28,6 +28,20 @@ func (m *Machine) startHold(g *state.Group, forMs uint64) {
 // failure may belong to a new outage.
 const lateTrialMs = minute
 
+// isOutageTrial reports whether a lease is a trial in an outage that still lasts: no packet has finished since the group's latest hold.
+func isOutageTrial(charge *record.Charge, h *Hold) bool {
+	return charge.HoldEpoch != 0 && h.Answers == 0 && charge.AtMs < h.UntilMs+lateTrialMs
+}
+
+// heldWith returns the groups that a hold of g stops, including g. An outage's first hold stops all groups of a shared limit. Each of them
+// then learns from its own trials whether the outage concerns it, so a group that keeps failing does not starve the others.
+func (m *Machine) heldWith(g *state.Group, failedTrial bool) []*state.Group {
+	if failedTrial && m.state.Has(feature.OwnTrials) {
+		return []*state.Group{g}
+	}
+	return g.PoolMembers()
+}
+
 // holdLength returns the length of a new hold. If a trial packet has failed, failedAfterMs is the length of the hold before that trial,
 // and otherwise 0. Each hold is then a quarter longer. So trials become rarer, and a recovery is noticed within a quarter of the outage's length.
 func holdLength(g *state.Group, askedMs uint64, failedAfterMs int64) uint64 {

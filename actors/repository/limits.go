@@ -1,6 +1,7 @@
 package repository
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 
@@ -124,9 +125,10 @@ func (m *Machine) endTooCostly(g *state.Group, r *state.Repo, l *state.Lane, pri
 }
 
 // dischargeLease updates the group's use of its limits when a lease ends. The lease no longer counts as in flight, unstarted packets are
-// refunded, and the reported cost replaces the estimate. If the settlement asks for a hold, it holds all groups that share the group's limit.
+// refunded, and the reported cost replaces the estimate. The hold that a settlement asks for starts here too.
 func (m *Machine) dischargeLease(g *state.Group, r *state.Repo, l *state.Lane, s *Settle) (err error) {
 	a, charge, failedAfterMs := g.Account, l.Charge, int64(0)
+	inOutage := charge != nil && isOutageTrial(charge, &a.Loan.Hold)
 	a.Leases -= min(a.Leases, 1)
 	l.Charge = nil
 	m.touchGroup(g)
@@ -134,7 +136,7 @@ func (m *Machine) dischargeLease(g *state.Group, r *state.Repo, l *state.Lane, s
 		a.Trials -= min(a.Trials, 1)
 		if s.Kind == SettleDone || s.Kind == SettleDead {
 			a.Loan.Hold.Answers++
-		} else if h := &a.Loan.Hold; h.Answers == 0 && charge.AtMs < h.UntilMs+lateTrialMs && m.state.Has(feature.LateTrials) {
+		} else if h := &a.Loan.Hold; inOutage && m.state.Has(feature.LateTrials) {
 			failedAfterMs = h.UntilMs - int64(h.Epoch)
 		}
 	}
@@ -142,7 +144,7 @@ func (m *Machine) dischargeLease(g *state.Group, r *state.Repo, l *state.Lane, s
 		err = m.correctCharge(g, charge, s)
 	}
 	if s.HoldGroup {
-		for _, member := range g.PoolMembers() {
+		for _, member := range m.heldWith(g, inOutage) {
 			m.startHold(member, holdLength(g, s.RetryAfterMs, failedAfterMs))
 		}
 	}
@@ -157,23 +159,31 @@ func (m *Machine) correctCharge(g *state.Group, charge *record.Charge, s *Settle
 	if err != nil {
 		return err
 	}
-	paying := &t
-	if s.Uncharged && m.state.Has(feature.TenantRefunds) { // an attempt that is free for the packet is free for its tenant
+	// The tenant does not pay for an uncharged retry, so that an outage does not use up its quota.
+	free := s.Uncharged && m.state.Has(feature.TenantRefunds)
+	paysPackets, paysCost, reported := &t, &t, s.Cost
+	if free {
 		t.Meters.Refund(ResourcePackets, charge.AtMs, charge.Packets)
-		t.Meters.Refund(ResourceCost, charge.AtMs, charge.Cost)
-		paying = &tally{}
+		paysPackets = &tally{}
 	}
-	meters := m.metersOf(g, paying, charge.Windows)
+	switch {
+	case free && g.Cfg.HasTenantBudget() && m.state.Has(feature.EqualCosts):
+		// A tenant's budget must cap what it takes from the group's. So both pay the reported cost, and neither pays the estimate.
+		reported = cmp.Or(reported, new(uint32))
+	case free:
+		t.Meters.Refund(ResourceCost, charge.AtMs, charge.Cost)
+		paysCost = &tally{}
+	}
 	if s.Unstarted != 0 {
-		meters.Refund(ResourcePackets, charge.AtMs, min(uint64(s.Unstarted), charge.Packets))
-		if s.Cost == nil { // refund the whole cost, because a lease with a cost has only one packet
-			meters.Refund(ResourceCost, charge.AtMs, charge.Cost)
+		m.metersOf(g, paysPackets, charge.Windows).Refund(ResourcePackets, charge.AtMs, min(uint64(s.Unstarted), charge.Packets))
+		if reported == nil { // refund the whole cost, because a lease with a cost has only one packet
+			m.metersOf(g, paysCost, charge.Windows).Refund(ResourceCost, charge.AtMs, charge.Cost)
 		}
 	}
-	if charge.Cost != 0 && s.Cost != nil {
-		cost := uint64(*s.Cost)
-		meters.Refund(ResourceCost, charge.AtMs, charge.Cost-min(cost, charge.Cost))
-		m.metersOf(g, paying, g.Cfg.WindowSet()).Charge(ResourceCost, m.state.LogTimeMs, cost-min(cost, charge.Cost))
+	if charge.Cost != 0 && reported != nil {
+		cost := uint64(*reported)
+		m.metersOf(g, paysCost, charge.Windows).Refund(ResourceCost, charge.AtMs, charge.Cost-min(cost, charge.Cost))
+		m.metersOf(g, paysCost, g.Cfg.WindowSet()).Charge(ResourceCost, m.state.LogTimeMs, cost-min(cost, charge.Cost))
 	}
 	t.Leases -= min(t.Leases, 1)
 	m.storeTally(&t)

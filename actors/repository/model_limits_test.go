@@ -201,11 +201,14 @@ func (m *referenceModel) endTooCostly(r *modelRepo, l *modelLane, p *modelPacket
 
 // discharge updates the group's charges and hold after a settlement has ended the lane's lease.
 func (m *referenceModel) discharge(l *modelLane, s *Settle) {
-	g, c := l.group, l.charges
+	g, c, reported := l.group, l.charges, s.Cost
+	ownTrial := c.trialOf != 0 && g.hold.Answers == 0 && c.packets.at < g.hold.UntilMs+minute && m.level() >= feature.OwnTrials
 	if c.trialOf != 0 && c.trialOf == g.hold.Epoch && (s.Kind == SettleDone || s.Kind == SettleDead) {
 		g.hold.Answers++
 	}
-	if s.Uncharged && c.tenant && m.level() >= feature.TenantRefunds {
+	if s.Uncharged && g.cfg.HasTenantBudget() && m.level() >= feature.EqualCosts {
+		c.packets.freeForTenant, reported = true, cmp.Or(reported, new(uint32))
+	} else if s.Uncharged && c.tenant && m.level() >= feature.TenantRefunds {
 		c.packets.freeForTenant, c.cost.freeForTenant, c.tenant = true, true, false
 	}
 	if s.Unstarted > 0 && m.first().state.Has(feature.UnstartedRefund) {
@@ -213,14 +216,14 @@ func (m *referenceModel) discharge(l *modelLane, s *Settle) {
 			c.cost.n = 0
 		}
 	}
-	if s.Cost != nil && c.cost.n > 0 {
-		cost := uint64(*s.Cost)
+	if reported != nil && c.cost.n > 0 {
+		cost := uint64(*reported)
 		g.add(ResourceCost, c.tenant, m.now, cost-min(cost, c.cost.n))
 		c.cost.n = min(cost, c.cost.n)
 	}
 	until := m.now + int64(cmp.Or(s.RetryAfterMs, g.cfg.BackoffBaseMs))
 	for _, x := range m.groups {
-		if s.HoldGroup && x.cfg.Pool() == g.cfg.Pool() {
+		if s.HoldGroup && (x == g || x.cfg.Pool() == g.cfg.Pool() && !ownTrial) {
 			x.hold, x.trialsFunded = Hold{Epoch: max(x.hold.Epoch+1, uint64(m.now)), UntilMs: max(x.hold.UntilMs, until)}, false
 			m.sel.seen[map[bool]string{true: "held", false: "held by another group"}[x == g]]++
 		}

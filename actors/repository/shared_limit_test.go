@@ -172,6 +172,22 @@ func TestHoldStopsAllGroupsOfASharedLimit(t *testing.T) {
 	testkit.Equal(t, "after one group was resumed", grants("b/2"), answer(Limited, OK, OK))
 }
 
+func TestOnlyAnOutagesFirstHoldIsShared(t *testing.T) {
+	c := tenantsCluster(t, sharing(LimitSet{}), sharing(LimitSet{}), nil)
+	attempt := func(afterMs int64, repo string, s Settle) []GroupID {
+		c.now += afterMs
+		c.borrowAll(1)
+		c.mustGrant(1, repo, 1)
+		return c.settleLease(repo, s).Held
+	}
+	hold := Settle{Kind: SettleRetry, HoldGroup: true, RetryAfterMs: second}
+	testkit.Equal(t, "the first failure", attempt(0, "a/1", hold), []GroupID{1, 2})
+	testkit.Equal(t, "a failed trial", attempt(10*second, "a/1", hold), []GroupID{1})
+	testkit.Equal(t, "a failure after an idle time", attempt(2*minute, "a/1", hold), []GroupID{1, 2})
+	attempt(10*second, "a/1", Settle{})
+	testkit.Equal(t, "a failure after a success", attempt(0, "b/1", hold), []GroupID{1, 2})
+}
+
 func TestTenantHasItsOwnLimitOrTheDefault(t *testing.T) {
 	c := tenantsCluster(t, limitingTenants(
 		tenantLimit(EveryTenant, ResourcePackets, per(2, minute)), tenantLimit("b", ResourcePackets, per(3, minute)), tenantLimit("c", ResourcePackets),

@@ -100,7 +100,8 @@ func (e *entryCheck) checkCharges() {
 			e.w.must(err)
 			for r, limit := range c.LimitsOf(tenant) {
 				e.balance(&c, "a tenant's", repository.Resource(r), limit, use.Used[r], charges, func(x *chargeModel) (may, must bool) {
-					return !x.free && cmp.Or(x.tenant, tenant) == tenant, !x.free && x.tenant == tenant
+					pays := !x.isFreeOf(repository.Resource(r))
+					return pays && cmp.Or(x.tenant, tenant) == tenant, pays && x.tenant == tenant
 				})
 			}
 		}

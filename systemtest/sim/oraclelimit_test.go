@@ -33,11 +33,17 @@ type chargeModel struct {
 	answered bool
 	tenant   string // "" if the oracle cannot tell
 	free     bool   // the attempt was not counted, so the tenant does not pay for it
+	paysCost bool   // the tenant pays the cost even of a free attempt
 	claimed  bool   // the leader has checked the tenant's limits in all partitions
 	deleted  bool   // the group was already deleted in the catalog
 	// A child has no loan for a charge that it has inherited. The home counts it as a debt, which lapses by the home's own log time.
 	inherited bool
 	homeMs    int64 // the home's log time at the split
+}
+
+// isFreeOf reports whether the tenant's limit on a resource ignores the charge.
+func (x *chargeModel) isFreeOf(r repository.Resource) bool {
+	return x.free && (!x.paysCost || r.Kind() != repository.ResourceCost)
 }
 
 // keeper returns the partition that counts the charge against a resource.
@@ -171,6 +177,9 @@ func oneIf(b bool) uint64 {
 func (e *entryCheck) discharge(s *repository.Settle, x *chargeModel) {
 	x.answered = s.Kind == repository.SettleDone || s.Kind == repository.SettleDead
 	x.free = (s.Uncharged || s.HoldGroup) && e.level >= feature.TenantRefunds
+	if x.paysCost = e.level >= feature.EqualCosts && new(e.consumers[s.Group]).HasTenantBudget(); x.free && x.paysCost && s.Cost == nil {
+		x.cost = 0
+	}
 	e.w.count(refundedAfterSplit, x.inherited && (s.Unstarted > 0 || s.Cost != nil))
 	if s.Unstarted > 0 && e.correctsLimits() {
 		if x.packets -= min(x.packets, uint64(s.Unstarted)); s.Cost == nil {
@@ -188,10 +197,22 @@ func (e *entryCheck) discharge(s *repository.Settle, x *chargeModel) {
 		e.w.count(costCorrected, cost != x.cost)
 		x.cost = min(x.cost, cost)
 	}
+	mayBeTrial := x.epoch != 0 && e.level >= feature.OwnTrials // learnStartedHolds then finds out whether the other groups are held
 	for id, g := range e.managed.groups {
-		if s.HoldGroup && new(e.consumers[id]).Pool() == new(e.consumers[s.Group]).Pool() {
+		if s.HoldGroup && (id == s.Group || !mayBeTrial && new(e.consumers[id]).Pool() == new(e.consumers[s.Group]).Pool()) {
 			g.holdEpoch, g.heldUntilMs = max(g.holdEpoch+1, uint64(e.timeMs)), max(g.heldUntilMs, e.timeMs+int64(s.RetryAfterMs))
 			e.w.count(holdStarted, id == s.Group)
+		}
+	}
+}
+
+// learnStartedHolds records the holds that the entry has started. The oracle cannot always predict those of a shared limit, because
+// it does not know how many answers to trials the partition has heard of.
+func (e *entryCheck) learnStartedHolds() {
+	for _, id := range e.res.Held {
+		a, _ := e.m.Allowance(id, 0)
+		if g, h := e.managed.groups[id], a.Loan.Hold; g != nil && h.Resumes == g.holdResumes {
+			g.holdEpoch, g.heldUntilMs = max(g.holdEpoch, h.Epoch), max(g.heldUntilMs, h.UntilMs)
 		}
 	}
 }

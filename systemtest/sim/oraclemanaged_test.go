@@ -184,6 +184,7 @@ func (o *oracle) checkManaged(g *raftGroup, index uint64, x *proposedEntry, eff 
 	e.checkStored()
 	e.checkGroups()
 	e.checkFinished()
+	e.learnStartedHolds()
 	if e.w.settings.Costly > 0 && len(x.settles)+len(x.grants) > 0 {
 		e.checkCharges()
 	}

@@ -175,9 +175,9 @@ func (e *entryCheck) checkTenantLimits(c *repository.GroupConfig, x *chargeModel
 	if x.tenant == "" {
 		return
 	}
-	ofTenant := func(y *chargeModel) bool { return y.group == x.group && y.tenant == x.tenant && !y.free }
 	for i, limit := range c.LimitsOf(x.tenant) {
 		r := repository.Resource(i)
+		ofTenant := func(y *chargeModel) bool { return y.group == x.group && y.tenant == x.tenant && !y.isFreeOf(r) }
 		full, _ := e.checkLimit("in one partition the tenant's", x, r, limit, func(y *chargeModel) bool { return ofTenant(y) && y.keeper(r) == x.partition })
 		e.w.count(tenantLimitReached, full)
 		e.checkLimit("the tenant's", x, r, limit, func(y *chargeModel) bool {

@@ -29,7 +29,7 @@ func (s *shift) limitRequests(room map[string]int) (group, shared map[string]any
 		var value any = n
 		used := s.charged
 		if strings.HasPrefix(limit, "tenant_") {
-			used = charges{used.packets - s.waived.packets, used.cost - s.waived.cost}
+			used.packets -= s.waived
 		}
 		if strings.HasSuffix(limit, "rate_limit") {
 			value = fmt.Sprint(used.packets+n, "/d")

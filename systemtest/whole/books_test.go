@@ -28,8 +28,8 @@ type books struct {
 	packets  map[string]*bookedPacket
 	lanes    map[string][]*bookedPacket // the packets that are not done, in order
 	charged  charges
-	waived   charges // the part of charged that is free for the tenant
-	lastPull error   // the latest error of a pull, for reports
+	waived   int   // the charged packets that the tenant's rate limit does not count
+	lastPull error // the latest error of a pull, for reports
 }
 
 // charges is what counts against a rate limit and a budget.
@@ -174,7 +174,7 @@ func (b *books) beginEnding(p *bookedPacket, how ending, rest ...*bookedPacket) 
 	case endUnstarted:
 		b.charged.packets, b.charged.cost = b.charged.packets-1, b.charged.cost-p.cost
 	case endPostponed:
-		b.waived.packets, b.waived.cost = b.waived.packets+1, b.waived.cost+p.cost
+		b.waived, b.charged.cost = b.waived+1, b.charged.cost-p.cost // the audited groups have a budget for tenants
 	case endFailed, endExpired:
 		p.failures++
 	default:

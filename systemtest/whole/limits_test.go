@@ -174,25 +174,41 @@ func describeCalls(calls []countedCall) (text string) {
 }
 
 // checkHolds checks that no packet was leased while a worker had paused the group (client.HoldGroup). That includes the other
-// groups of its shared limit. The caller holds g.mu.
+// groups of its shared limit, unless the packet was a trial. The caller holds g.mu.
 func (u *randomUser) checkHolds(g *groupLedger) {
 	for _, h := range g.calls {
 		if h.hold == 0 || h.answered.IsZero() {
 			continue
 		}
 		u.count("hold")
+		shared := !u.mayBeTrial(g, h)
 		for _, held := range u.groups {
-			u.countIf(held != g && g.sharesWith(held, h.ended, h.answered), "shared hold")
+			u.countIf(held != g && shared && g.sharesWith(held, h.ended, h.answered), "shared hold")
 			for _, r := range held.calls {
 				during := !r.redelivered && r.leasedFrom.After(h.answered) && r.begun.Before(h.ended.Add(h.hold-logTimeUnit))
 				known := r.d.RepoID == h.d.RepoID || r.leasedFrom.After(h.answered.Add(spreadTime)) && u.calm(r.leasedFrom.Add(-spreadTime), r.leasedFrom)
 				resumed := g.resumes.overlaps(h.ended, r.begun) || held.resumes.overlaps(h.ended, r.begun)
-				if during && known && !resumed && (held == g || g.sharesWith(held, h.ended, r.begun)) {
+				if during && known && !resumed && (held == g || shared && g.sharesWith(held, h.ended, r.begun)) {
 					u.violate("%s: %s was leased at %v, although %s held %s for %v at %v", held.name, r.packet, r.leasedFrom, h.packet, g.name, h.hold, h.ended)
 				}
 			}
 		}
 	}
+}
+
+// mayBeTrial reports whether a hold may have stopped the group before the call began.
+func (u *randomUser) mayBeTrial(g *groupLedger, r *handlerCall) bool {
+	for _, other := range slices.Concat(u.groups, u.deletedGroups) {
+		if other != g && !slices.ContainsFunc(other.sharing, func(x applied[bool]) bool { return x.value }) {
+			continue
+		}
+		for _, h := range other.calls {
+			if h != r && h.hold != 0 && !h.ended.After(r.begun) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // checkNotBlockedByCost checks that a packet does not block its repository merely because it costs more than the group's budget.

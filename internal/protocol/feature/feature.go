@@ -97,4 +97,6 @@ const (
 	OwnComparePass   = 19 // a pass that supersedes does not hide the packets that it has passed
 	TakenCleanup     = 19 // erasing and eviction also handle the packets that a deleted group took by kind
 	NamedPlaces      = 19 // the operations log names partitions and nodes
+	OwnTrials        = 19 // a failed trial holds only its own group, and not those that share its limit
+	EqualCosts       = 19 // an uncharged retry costs a tenant's budget as much as its group's
 )

@@ -38,6 +38,11 @@ func (x *Fairness) LimitsOf(tenant string) (s LimitSet) {
 	return s
 }
 
+// HasTenantBudget reports whether any tenant has a budget.
+func (x *Fairness) HasTenantBudget() bool {
+	return slices.ContainsFunc(x.TenantLimits, func(l TenantLimit) bool { return l.Kind == ResourceCost && len(l.Windows) > 0 })
+}
+
 // SetTenantLimit adds or replaces a limit. It copies the list first, because copies of x share it.
 func (x *Fairness) SetTenantLimit(l TenantLimit) {
 	x.RemoveTenantLimit(l.Tenant, l.Kind)
