@@ -30,6 +30,7 @@ type Runner struct {
 	cfg                  Config
 	fired, sent, refused prometheus.Counter
 	firing               atomic.Int64 // the partitions that are firing timers
+	sending, holds       atomic.Int64 // the rounds of sends that are running, and the calls of HoldSends that are in force
 
 	mu      sync.Mutex
 	terms   map[*actors.Partition]context.CancelFunc

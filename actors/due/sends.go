@@ -18,7 +18,28 @@ const receiptWait = time.Second
 
 var refusedUnanswered = &refuse.Refusal{Code: refuse.CodeUnknown, Message: "the leader of the target's partition has not answered"}
 
+// heldCheckMs is how often a partition with sends checks whether a hold has ended.
+const heldCheckMs = 10
+
+// HoldSends keeps this node from publishing sends until ctx ends, which must have a deadline. It blocks until the running rounds have
+// ended, and returns ctx's error if that ends first. Settlements continue, and their sends wait at the source.
+func (r *Runner) HoldSends(ctx context.Context) error {
+	r.holds.Add(1)
+	context.AfterFunc(ctx, func() { r.holds.Add(-1) })
+	for r.sending.Load() > 0 {
+		if err := cadence.Wait(ctx, time.Millisecond); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 func (r *Runner) publishSends(ctx context.Context, p *actors.Partition) (nextMs int64, err error) {
+	r.sending.Add(1) // before the check, so that HoldSends waits for each round that has passed it
+	defer r.sending.Add(-1)
+	if r.holds.Load() > 0 {
+		return r.cfg.NowMs() + heldCheckMs, nil
+	}
 	var list []repository.DueSends
 	err = p.View(func(m *repository.View) (err error) {
 		list, nextMs, err = m.DueSends(r.cfg.NowMs(), round)

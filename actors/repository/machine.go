@@ -145,6 +145,7 @@ func (m *Machine) loadMeta() (err error) {
 		{record.MetaLastErase, &m.state.LastErase},
 		{record.MetaForgottenSeq, &m.state.ForgottenSeq},
 		{record.MetaFinishedSeq, &m.state.FinishedSeq},
+		{record.MetaUsesSends, &m.state.UsesSends},
 	} {
 		if *x.index, err = m.state.GetIndex(m.state.Keys.Meta(x.kind)); err != nil {
 			return err

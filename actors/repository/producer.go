@@ -94,6 +94,7 @@ func (m *Machine) advancePosition(r *state.Repo, p *commandPacket, prod **record
 	x.Advance(seq)
 	if x.SeenMs = m.state.LogTimeMs; wire.IsSendProducer(p.producer) && m.state.Has(feature.Sends) {
 		x.SeenMs += max(minSendMemoryMs-int64(m.state.Cfg.ProducerIdleMs), 0)
+		m.markUsesSends()
 	}
 	if !x.Dirty {
 		x.Dirty = true

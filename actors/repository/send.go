@@ -52,6 +52,7 @@ func (e *EntryBuilder) addSends(x *SettleResult) {
 func (m *Machine) applySends(d *decode.Decoder) error {
 	ns, source := m.settledIn.Namespace, string(m.settledRepo)
 	var added record.SendTotals
+	m.markUsesSends()
 	for d.More() {
 		target, packet := d.Bytes(), d.Bytes()
 		if d.Err() != nil || len(target) == 0 || len(packet) == 0 {
@@ -65,6 +66,15 @@ func (m *Machine) applySends(d *decode.Decoder) error {
 		added.Bytes += m.replaceHeld(ns, m.state.Keys.Send(source, target, number), packet, 0)
 	}
 	return m.countSends(ns, source, added)
+}
+
+// markUsesSends records that the partition is the source or the target of a send. A backup in which no partition has this mark is
+// consistent, although each partition was copied at its own moment.
+func (m *Machine) markUsesSends() {
+	if m.state.UsesSends == 0 {
+		m.state.UsesSends = 1
+		m.eff.set(m.state.Keys.Meta(record.MetaUsesSends), record.AppendU64(nil, 1))
+	}
 }
 
 // extendSendQueue returns the number of a queue's next packet.

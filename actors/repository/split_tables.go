@@ -49,7 +49,8 @@ func splitRuleOfMeta(name []byte) splitRule {
 		return unclassified
 	}
 	switch name[0] {
-	case record.MetaFence, record.MetaLastErase, record.MetaErasedIDs, record.MetaNewRetention, record.MetaForgottenSeq, record.MetaFinishedSeq:
+	case record.MetaFence, record.MetaLastErase, record.MetaErasedIDs, record.MetaNewRetention, record.MetaForgottenSeq, record.MetaFinishedSeq,
+		record.MetaUsesSends:
 		return toBoth
 	case record.MetaApplied, record.MetaConfig, record.MetaStats, record.MetaCarry:
 		return asSummary

@@ -116,8 +116,8 @@ func (d DirStore) remove(_ context.Context, folder string, files []string) error
 		}
 	}
 	dir := d.Path(folder, "")
-	if left, err := os.ReadDir(dir); err != nil || len(left) > 0 {
-		return nil //nolint:nilerr // the folder does not exist, or has other files
+	if left, err := os.ReadDir(dir); err != nil || len(left) > 0 || folder == "" {
+		return nil //nolint:nilerr // the folder does not exist, has other files, or is the user's own
 	}
 	return os.Remove(dir)
 }

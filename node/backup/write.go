@@ -12,6 +12,7 @@ import (
 	"hash"
 	"hash/crc32"
 	"io"
+	"math"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -21,8 +22,14 @@ import (
 )
 
 // Source streams one raft group of a cluster: the header first, then the records. For a partition that has been split, it streams the
-// lowest heir.
+// lowest heir. For AllPartitions, it streams one partition after the other.
 type Source func(ctx context.Context, group uint32, each func(*waystationv1.ExportGroupResponse) error) error
+
+// AllPartitions stands for a raft group in a request for all partitions, as they were at one cut that no send has crossed.
+const AllPartitions = math.MaxUint32
+
+// errNeedsCut means that the files written so far must be replaced by those of AllPartitions.
+var errNeedsCut = errors.New("the partitions must be copied at one cut")
 
 // ErrRetry is returned by a Source to make Write request the group again from the start.
 var ErrRetry = errors.New("ask again")
@@ -33,7 +40,7 @@ const headMagic = "wsbackup\x01"
 
 // Write creates a backup in dir, which must be absent or empty. It writes the partitions first and
 // meta last, so that meta knows everything that the partitions refer to. It calls onFile after each
-// group.
+// group, and again if it has to replace the group's file.
 func Write(ctx context.Context, dir string, from Source, onFile func(File)) (*Manifest, error) {
 	if err := ensureEmptyDir(dir); err != nil {
 		return nil, fmt.Errorf("back up: %w", err)
@@ -48,39 +55,124 @@ func Write(ctx context.Context, dir string, from Source, onFile func(File)) (*Ma
 	return m, nil
 }
 
-// writeGroups writes all files but the manifest, and returns the manifest.
+// writeGroups writes all files but the manifest, and returns the manifest. It copies each partition at its own moment, which costs
+// the cluster least, unless it meets one that uses sends. Then it starts again, with all partitions at one cut.
 func (l location) writeGroups(ctx context.Context, from Source, onFile func(File)) (*Manifest, error) {
-	m := &Manifest{Format: Format, CreatedAt: time.Now().UTC().Truncate(time.Second), Files: make([]File, 1)}
-	var walk rangeWalk
-	for {
-		group := walk.group()
-		f, head, err := l.writeGroup(ctx, group, from)
-		for errors.Is(err, ErrRetry) && ctx.Err() == nil {
-			f, head, err = l.writeGroup(ctx, group, from)
-		}
-		if err != nil {
-			return nil, fmt.Errorf("back up group %d: %w", group, err)
-		}
-		id, initial := hex.EncodeToString(head.GetClusterId()), int(head.GetPartitions())
-		if m.Partitions == 0 {
-			m.ClusterID, walk.layout.Initial = id, min(max(initial, 1), partition.MaxCount)
-		}
-		if initial != walk.layout.Initial || group == 0 && f.Group != 0 || group != 0 && !walk.advance(f.Group) {
-			return nil, fmt.Errorf("back up group %d: the node answered with group %d of %d partitions", group, f.Group, initial)
-		}
-		if id != m.ClusterID {
-			return nil, fmt.Errorf("back up group %d: cluster %s answered in place of cluster %s: check --addr", group, id, m.ClusterID)
-		}
-		onFile(f)
-		if group == 0 {
-			m.Files[0], m.Cluster = f, head.GetClusterName()
+	for atCut := false; ; atCut = true {
+		m := &Manifest{Format: Format, CreatedAt: time.Now().UTC().Truncate(time.Second), Files: make([]File, 1)}
+		w := &groupWriter{to: l, from: from, onFile: onFile, atCut: atCut, manifest: m}
+		err := w.writeAll(ctx)
+		if err == nil {
 			return m, nil
 		}
-		m.Files, m.Partitions = append(m.Files, f), m.Partitions+1
-		if int(f.Group) > initial {
-			m.Format, m.Initial = splitFormat, initial
+		if !errors.Is(err, errNeedsCut) || ctx.Err() != nil {
+			return nil, err
+		}
+		var written []string
+		for _, f := range m.Files[1:] {
+			written = append(written, f.Name)
+		}
+		if err := l.store.remove(ctx, l.folder, written); err != nil {
+			return nil, fmt.Errorf("back up: %w", err)
 		}
 	}
+}
+
+// groupWriter writes the files of one attempt, and lists them in the manifest.
+type groupWriter struct {
+	to       location
+	from     Source
+	onFile   func(File)
+	atCut    bool
+	manifest *Manifest
+	walk     rangeWalk
+}
+
+func (w *groupWriter) writeAll(ctx context.Context) error {
+	if w.atCut {
+		err := w.request(ctx, AllPartitions)
+		if errors.Is(err, ErrRetry) { // a cut cannot be resumed
+			err = errors.Join(err, errNeedsCut)
+		}
+		if err == nil && !w.walk.ended {
+			err = io.ErrUnexpectedEOF
+		}
+		if err != nil {
+			return fmt.Errorf("back up the partitions: %w", err)
+		}
+	}
+	for w.manifest.Files[0].Name == "" {
+		group := w.walk.group()
+		if err := w.request(ctx, group); err != nil && (!errors.Is(err, ErrRetry) || ctx.Err() != nil) {
+			return fmt.Errorf("back up group %d: %w", group, err)
+		}
+	}
+	return nil
+}
+
+// request writes a file for each group that the source answers with.
+func (w *groupWriter) request(ctx context.Context, group uint32) error {
+	var file *groupFile
+	finish := func() error {
+		head := file.head
+		f, err := file.commit()
+		if file = nil; err != nil {
+			return err
+		}
+		return w.add(f, head)
+	}
+	err := w.from(ctx, group, func(r *waystationv1.ExportGroupResponse) (err error) {
+		head := r.GetHead()
+		switch {
+		case file == nil && head == nil:
+			return errors.New("the node sent no head")
+		case head == nil:
+			_, err = file.out.Write(r.GetData())
+			return err
+		case head.GetUsesSends() && !w.atCut:
+			return errNeedsCut
+		case file != nil:
+			if err := finish(); err != nil {
+				return err
+			}
+		}
+		if file, err = w.to.createGroupFile(ctx, head); err != nil {
+			return err
+		}
+		return writeHead(&file.out, head)
+	})
+	switch {
+	case file == nil:
+		return cmp.Or(err, io.ErrUnexpectedEOF)
+	case err != nil:
+		return errors.Join(err, file.file.Abort())
+	}
+	return finish()
+}
+
+// add lists a file in the manifest, if it is the one that must follow.
+func (w *groupWriter) add(f File, head *waystationv1.GroupHead) error {
+	m, group := w.manifest, w.walk.group()
+	id, initial := hex.EncodeToString(head.GetClusterId()), int(head.GetPartitions())
+	if m.Partitions == 0 {
+		m.ClusterID, w.walk.layout.Initial = id, min(max(initial, 1), partition.MaxCount)
+	}
+	if initial != w.walk.layout.Initial || group == 0 && f.Group != 0 || group != 0 && !w.walk.advance(f.Group) {
+		return fmt.Errorf("the node answered with group %d of %d partitions", f.Group, initial)
+	}
+	if id != m.ClusterID {
+		return fmt.Errorf("cluster %s answered in place of cluster %s: check --addr", id, m.ClusterID)
+	}
+	w.onFile(f)
+	if group == 0 {
+		m.Files[0], m.Cluster = f, head.GetClusterName()
+		return nil
+	}
+	m.Files, m.Partitions = append(m.Files, f), m.Partitions+1
+	if int(f.Group) > initial {
+		m.Format, m.Initial = splitFormat, initial
+	}
+	return nil
 }
 
 // hashingWriter counts and hashes the bytes that it writes.
@@ -97,39 +189,29 @@ func (s *hashingWriter) Write(b []byte) (int, error) {
 	return n, err
 }
 
-// writeGroup writes the file of the group that the source answers with.
-func (l location) writeGroup(ctx context.Context, group uint32, from Source) (_ File, head *waystationv1.GroupHead, _ error) {
-	var file fileWriter
-	buf := bufio.NewWriterSize(nil, 1<<20)
-	w := &hashingWriter{w: buf, sum: sha256.New()}
-	err := from(ctx, group, func(r *waystationv1.ExportGroupResponse) error {
-		if file != nil {
-			_, err := w.Write(r.GetData())
-			return err
-		}
-		if head = r.GetHead(); head == nil {
-			return errors.New("the node sent no head")
-		}
-		created, err := l.store.create(ctx, l.folder, fileName(head.GetGroup()))
-		if err != nil {
-			return err
-		}
-		file = created
-		buf.Reset(file)
-		return writeHead(w, head)
-	})
-	if file == nil {
-		return File{}, nil, cmp.Or(err, io.ErrUnexpectedEOF)
+// groupFile is the file of one group, while it is written.
+type groupFile struct {
+	head *waystationv1.GroupHead
+	file fileWriter
+	buf  *bufio.Writer
+	out  hashingWriter
+}
+
+func (l location) createGroupFile(ctx context.Context, head *waystationv1.GroupHead) (*groupFile, error) {
+	file, err := l.store.create(ctx, l.folder, fileName(head.GetGroup()))
+	if err != nil {
+		return nil, err
 	}
-	if err == nil {
-		err = buf.Flush()
+	buf := bufio.NewWriterSize(file, 1<<20)
+	return &groupFile{head, file, buf, hashingWriter{w: buf, sum: sha256.New()}}, nil
+}
+
+func (f *groupFile) commit() (File, error) {
+	if err := f.buf.Flush(); err != nil {
+		return File{}, errors.Join(err, f.file.Abort())
 	}
-	if err == nil {
-		err = file.Commit()
-	} else {
-		err = errors.Join(err, file.Abort())
-	}
-	return File{Name: fileName(head.GetGroup()), Group: head.GetGroup(), Index: head.GetIndex(), Bytes: w.bytes, SHA256: hex.EncodeToString(w.sum.Sum(nil))}, head, err
+	group := f.head.GetGroup()
+	return File{Name: fileName(group), Group: group, Index: f.head.GetIndex(), Bytes: f.out.bytes, SHA256: hex.EncodeToString(f.out.sum.Sum(nil))}, f.file.Commit()
 }
 
 func writeHead(w io.Writer, head *waystationv1.GroupHead) error {

@@ -17994,7 +17994,8 @@ func (x *VerifiedReplica) GetDamaged() bool {
 
 type ExportGroupRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Group is the raft group: 0 for the meta group, or a partition's id plus 1.
+	// Group is the raft group: 0 for the meta group, or a partition's id plus 1. From feature level 19, 4294967295
+	// streams all partitions, each after its head, as they were at one cut that no send has crossed.
 	Group         uint32 `protobuf:"varint,1,opt,name=group,proto3" json:"group,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -18187,7 +18188,9 @@ type GroupHead struct {
 	Conf      []byte `protobuf:"bytes,8,opt,name=conf,proto3" json:"conf,omitempty"`
 	LogTimeMs int64  `protobuf:"varint,9,opt,name=log_time_ms,json=logTimeMs,proto3" json:"log_time_ms,omitempty"`
 	// Format is the storage format version of the state's records.
-	Format        uint32 `protobuf:"varint,10,opt,name=format,proto3" json:"format,omitempty"`
+	Format uint32 `protobuf:"varint,10,opt,name=format,proto3" json:"format,omitempty"`
+	// UsesSends is true if the partition has ever stored or accepted a send. A backup must then export all partitions at once.
+	UsesSends     bool `protobuf:"varint,11,opt,name=uses_sends,json=usesSends,proto3" json:"uses_sends,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -18290,6 +18293,13 @@ func (x *GroupHead) GetFormat() uint32 {
 		return x.Format
 	}
 	return 0
+}
+
+func (x *GroupHead) GetUsesSends() bool {
+	if x != nil {
+		return x.UsesSends
+	}
+	return false
 }
 
 type ListWorkersRequest struct {
@@ -24587,7 +24597,7 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\x13RecordBackupRequest\x129\n" +
 	"\n" +
 	"started_at\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\tstartedAt\"\x16\n" +
-	"\x14RecordBackupResponse\"\x96\x02\n" +
+	"\x14RecordBackupResponse\"\xb5\x02\n" +
 	"\tGroupHead\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\fR\tclusterId\x12!\n" +
@@ -24602,7 +24612,9 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\x04conf\x18\b \x01(\fR\x04conf\x12\x1e\n" +
 	"\vlog_time_ms\x18\t \x01(\x03R\tlogTimeMs\x12\x16\n" +
 	"\x06format\x18\n" +
-	" \x01(\rR\x06format\"X\n" +
+	" \x01(\rR\x06format\x12\x1d\n" +
+	"\n" +
+	"uses_sends\x18\v \x01(\bR\tusesSends\"X\n" +
 	"\x12ListWorkersRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x14\n" +
 	"\x05limit\x18\x02 \x01(\rR\x05limit\x12\x16\n" +

@@ -39,6 +39,8 @@ type Config struct {
 	Partition func(partition.ID) *actors.Partition
 	// OnDamage is called for a damaged replica, and reports whether the replica was quarantined.
 	OnDamage func(g storage.RaftGroupID, err error) bool
+	// HoldSends keeps this node from publishing sends until the context ends. It returns once none is under way.
+	HoldSends func(context.Context) error
 	// BytesPerSecond limits the total rate at which this node's replicas are read.
 	BytesPerSecond int
 	Logger         *slog.Logger

@@ -13,11 +13,13 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/cluster"
 	"github.com/waystation/waystation/cluster/identity"
 	"github.com/waystation/waystation/cluster/meta"
 	"github.com/waystation/waystation/internal/cadence"
 	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
+	"github.com/waystation/waystation/node/backup"
 	"github.com/waystation/waystation/storage"
 )
 
@@ -49,7 +51,11 @@ func withPatience(send func(*waystationv1.ExportGroupResponse) error) func(*ways
 // apply backpressure, for up to five minutes. A chunk is valid only during the call of send.
 //
 // For a partition that has been split, Export streams its lowest heir. The header names that group.
+// For backup.AllPartitions, it streams all partitions at one cut, each after its header.
 func (c *Copies) Export(ctx context.Context, g storage.RaftGroupID, send func(*waystationv1.ExportGroupResponse) error) error {
+	if g == backup.AllPartitions {
+		return c.exportCut(ctx, withPatience(send))
+	}
 	if !c.awaitGroup(ctx, g) {
 		return fmt.Errorf("export group %d: %w", g, errNoGroup)
 	}
@@ -138,15 +144,29 @@ func (c *Copies) exportLocal(ctx context.Context, g storage.RaftGroupID, send fu
 		return err
 	}
 	defer end()
-	// The export must contain everything that was acknowledged before this call.
-	if err := c.awaitReadIndex(ctx, g); err != nil {
-		return fmt.Errorf("export group %d: %w", g, err)
-	}
-	snapshot, err := c.cfg.Engine.SpilledView(ctx, g)
+	p, err := c.pin(ctx, g)
 	if err != nil {
 		return err
 	}
-	defer snapshot.Close()
+	defer p.view.Close()
+	return c.stream(ctx, p, send)
+}
+
+// pinned is a view of a group that is ready to be exported.
+type pinned struct {
+	head *waystationv1.GroupHead
+	view *cluster.StateView
+}
+
+// pin opens a view that contains everything that was acknowledged before this call. The caller must close it.
+func (c *Copies) pin(ctx context.Context, g storage.RaftGroupID) (pinned, error) {
+	if err := c.awaitReadIndex(ctx, g); err != nil {
+		return pinned{}, fmt.Errorf("export group %d: %w", g, err)
+	}
+	snapshot, err := c.cfg.Engine.SpilledView(ctx, g)
+	if err != nil {
+		return pinned{}, err
+	}
 	view := c.cfg.Meta.View()
 	head := &waystationv1.GroupHead{
 		ClusterId: slices.Clone(view.Cluster.ID[:]), ClusterName: view.Cluster.Name, Partitions: uint32(view.Cluster.Partitions),
@@ -155,19 +175,25 @@ func (c *Copies) exportLocal(ctx context.Context, g storage.RaftGroupID, send fu
 	level := uint64(view.Cluster.FeatureLevel)
 	if p := c.partition(g); p != nil {
 		if _, sealed := p.Sealed(); sealed { // its children may have acknowledged packets already
-			return fmt.Errorf("export group %d: %w", g, errSplit)
+			snapshot.Close()
+			return pinned{}, fmt.Errorf("export group %d: %w", g, errSplit)
 		}
-		head.LogTimeMs = repository.Read(p, (*repository.View).LogTime)
+		head.LogTimeMs, head.UsesSends = repository.Read(p, (*repository.View).LogTime), repository.Read(p, (*repository.View).UsesSends)
 		level = repository.Read(p, func(m *repository.View) uint64 { return m.Config().FeatureLevel })
 	}
 	head.Format = storage.ExportFormatOf(uint32(level)) // so that older versions refuse records that they would misread
-	if err := send(&waystationv1.ExportGroupResponse{Head: head}); err != nil {
+	return pinned{head, snapshot}, nil
+}
+
+// stream sends the header of a view, and then its records.
+func (c *Copies) stream(ctx context.Context, p pinned, send func(*waystationv1.ExportGroupResponse) error) error {
+	if err := send(&waystationv1.ExportGroupResponse{Head: p.head}); err != nil {
 		return err
 	}
 	out := bufio.NewWriterSize(chunkWriter{send, newRateLimiter(ctx, c.cfg.BytesPerSecond)}, exportChunkBytes)
-	if _, err := storage.ExportRange(out, snapshot.Records(), snapshot.Lower, snapshot.Upper); err != nil {
+	if _, err := storage.ExportRange(out, p.view.Records(), p.view.Lower, p.view.Upper); err != nil {
 		if errors.Is(err, storage.ErrCorrupt) {
-			return errors.New(c.failureResponse(g, err).GetError())
+			return errors.New(c.failureResponse(storage.RaftGroupID(p.head.GetGroup()), err).GetError())
 		}
 		return err
 	}

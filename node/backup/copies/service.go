@@ -41,9 +41,35 @@ func (s *Service) Advance(ctx context.Context, q *peerv1.AdvanceRequest) (*peerv
 
 // Export implements peerv1.PeerServer.
 func (s *Service) Export(q *peerv1.ExportRequest, stream grpc.ServerStreamingServer[peerv1.ExportResponse]) error {
-	err := s.c.exportLocal(stream.Context(), storage.RaftGroupID(q.GetGroup()), withPatience(func(r *waystationv1.ExportGroupResponse) error {
-		return stream.Send(&peerv1.ExportResponse{Head: r.GetHead(), Data: r.GetData()})
-	}))
+	return exportStatus(s.c.exportLocal(stream.Context(), storage.RaftGroupID(q.GetGroup()), toPeer(stream.Send)))
+}
+
+// Cut implements peerv1.PeerServer.
+func (s *Service) Cut(stream grpc.BidiStreamingServer[peerv1.CutRequest, peerv1.ExportResponse]) error {
+	share, send := &cutShare{c: s.c}, toPeer(stream.Send)
+	defer share.close()
+	for {
+		q, err := stream.Recv()
+		if err == nil {
+			err = share.step(stream.Context(), q, send)
+		}
+		if err == nil {
+			err = send(&waystationv1.ExportGroupResponse{})
+		}
+		if err != nil {
+			return exportStatus(err)
+		}
+	}
+}
+
+func toPeer(send func(*peerv1.ExportResponse) error) func(*waystationv1.ExportGroupResponse) error {
+	return withPatience(func(r *waystationv1.ExportGroupResponse) error {
+		return send(&peerv1.ExportResponse{Head: r.GetHead(), Data: r.GetData()})
+	})
+}
+
+// exportStatus converts the error of an export for the node that has requested it.
+func exportStatus(err error) error {
 	if errors.Is(err, storage.ErrNoRoom) {
 		return status.Error(codes.ResourceExhausted, err.Error())
 	}

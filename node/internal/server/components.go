@@ -169,6 +169,7 @@ func (n *node) startAdmin(b *member.Membership, in *instance) (err error) {
 		Copies: copies.New(copies.Config{
 			Self: n.stores.id.Node, Nodes: n.member, Engine: n.engine, Meta: n.meta, Calls: n.calls, Partition: n.relay.Partition,
 			Log: n.stores.log, State: n.stores.state, OnDamage: n.stores.quarantineIfReplaceable, BytesPerSecond: copies.DefaultBytesPerSecond, Logger: n.logger,
+			HoldSends: func(ctx context.Context) error { return n.due.HoldSends(ctx) }, // n.due is created later
 		}),
 		State: n.stores.state, DiskHeadroom: n.disk.knownHeadroom, SplitProgress: n.splitter.Ask,
 		Gate: n.security.gate, Audit: n.security.audit, Health: in.health, PortUsage: in.ports.usage, Webhooks: in.hooks.Integrations.Webhooks,

@@ -1,15 +1,27 @@
 package server
 
 import (
+	"context"
 	"fmt"
 	"testing"
 	"time"
 
 	"github.com/waystation/waystation/internal/testkit"
+	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 	"github.com/waystation/waystation/node/backup"
 )
 
-// A backup copies each partition at its own moment, so the restored target knows more or fewer sends than its source. Either way
+// exportEachAlone is the source of a command that knows no cuts, like that of 0.5.0.
+func (f *fixture) exportEachAlone(ctx context.Context, group uint32, each func(*waystationv1.ExportGroupResponse) error) error {
+	return f.admin.Export(ctx, group, func(r *waystationv1.ExportGroupResponse) error {
+		if head := r.GetHead(); head != nil {
+			head.UsesSends = false
+		}
+		return each(r)
+	})
+}
+
+// If each partition is copied at its own moment, the restored target knows more or fewer sends than its source. Either way
 // the waiting sends must leave, and new sends must arrive.
 func TestSendsContinueAfterARestore(t *testing.T) {
 	const sends, room = 20, 8 // the target has room for twice its backlog
@@ -37,7 +49,7 @@ func TestSendsContinueAfterARestore(t *testing.T) {
 				}
 				send(c, sends)
 				copied := 0
-				testkit.Must(backup.Write(f.ctx, dir, f.admin.Export, func(backup.File) {
+				testkit.Must(backup.Write(f.ctx, dir, f.exportEachAlone, func(backup.File) {
 					if copied++; copied > 1 {
 						return
 					}

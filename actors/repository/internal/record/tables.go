@@ -78,6 +78,7 @@ const (
 	MetaNewRetention = 'r'
 	MetaForgottenSeq = 'u'
 	MetaFinishedSeq  = 'w'
+	MetaUsesSends    = 'n' // requires feature.Sends
 	MetaSealed       = 'z' // requires feature.Splits
 )
 

@@ -49,6 +49,7 @@ type Partition struct {
 	Forgotten         uint64 // the number of repositories forgotten since the Machine was loaded
 	ForgottenSeq      uint64 // an upper bound on the sequences of forgotten repositories
 	FinishedSeq       uint64 // the highest sequence of any repository that was finished
+	UsesSends         uint64 // 1 once the partition has stored or accepted a send
 	SpillSurvey       SpillSurvey
 	LastDetached      storage.DetachedRange // the range that the next detached entry may extend, or zero
 	Released          ReleasedEntries

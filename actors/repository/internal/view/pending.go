@@ -145,6 +145,9 @@ func (m *View) DueSends(nowMs int64, round Round) (list []DueSends, nextMs int64
 	return list, nextMs, err
 }
 
+// UsesSends reports whether the partition, or one from which it was split, has ever stored or accepted a send.
+func (m *View) UsesSends() bool { return m.state.UsesSends != 0 }
+
 // WaitingSends describes the sends that wait at a repository.
 type WaitingSends struct {
 	record.SendTotals

@@ -21,6 +21,69 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+type CutRequest_Step int32
+
+const (
+	CutRequest_STEP_UNSPECIFIED CutRequest_Step = 0
+	// Spill the groups' payloads, so that little is left to spill while sends are held.
+	CutRequest_STEP_SPILL CutRequest_Step = 1
+	// Stop publishing sends, for at most hold_ms.
+	CutRequest_STEP_HOLD CutRequest_Step = 2
+	// Open a view of each group.
+	CutRequest_STEP_PIN CutRequest_Step = 3
+	// Publish sends again. This step fails unless the callee has held them, and has led the groups, since STEP_HOLD.
+	CutRequest_STEP_RELEASE CutRequest_Step = 4
+	// Stream the groups' views, and close them.
+	CutRequest_STEP_READ CutRequest_Step = 5
+)
+
+// Enum value maps for CutRequest_Step.
+var (
+	CutRequest_Step_name = map[int32]string{
+		0: "STEP_UNSPECIFIED",
+		1: "STEP_SPILL",
+		2: "STEP_HOLD",
+		3: "STEP_PIN",
+		4: "STEP_RELEASE",
+		5: "STEP_READ",
+	}
+	CutRequest_Step_value = map[string]int32{
+		"STEP_UNSPECIFIED": 0,
+		"STEP_SPILL":       1,
+		"STEP_HOLD":        2,
+		"STEP_PIN":         3,
+		"STEP_RELEASE":     4,
+		"STEP_READ":        5,
+	}
+)
+
+func (x CutRequest_Step) Enum() *CutRequest_Step {
+	p := new(CutRequest_Step)
+	*p = x
+	return p
+}
+
+func (x CutRequest_Step) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (CutRequest_Step) Descriptor() protoreflect.EnumDescriptor {
+	return file_waystation_peer_v1_backup_proto_enumTypes[0].Descriptor()
+}
+
+func (CutRequest_Step) Type() protoreflect.EnumType {
+	return &file_waystation_peer_v1_backup_proto_enumTypes[0]
+}
+
+func (x CutRequest_Step) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use CutRequest_Step.Descriptor instead.
+func (CutRequest_Step) EnumDescriptor() ([]byte, []int) {
+	return file_waystation_peer_v1_backup_proto_rawDescGZIP(), []int{2, 0}
+}
+
 type NoteBackupRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// StartedMs is in milliseconds since the Unix epoch.
@@ -102,6 +165,68 @@ func (*NoteBackupResponse) Descriptor() ([]byte, []int) {
 	return file_waystation_peer_v1_backup_proto_rawDescGZIP(), []int{1}
 }
 
+// CutRequest is one step of a cut. The steps come in the order of their numbers.
+type CutRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Step  CutRequest_Step        `protobuf:"varint,1,opt,name=step,proto3,enum=waystation.peer.v1.CutRequest_Step" json:"step,omitempty"`
+	// Groups are raft groups that the callee leads.
+	Groups        []uint32 `protobuf:"varint,2,rep,packed,name=groups,proto3" json:"groups,omitempty"`
+	HoldMs        int64    `protobuf:"varint,3,opt,name=hold_ms,json=holdMs,proto3" json:"hold_ms,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CutRequest) Reset() {
+	*x = CutRequest{}
+	mi := &file_waystation_peer_v1_backup_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CutRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CutRequest) ProtoMessage() {}
+
+func (x *CutRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_waystation_peer_v1_backup_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CutRequest.ProtoReflect.Descriptor instead.
+func (*CutRequest) Descriptor() ([]byte, []int) {
+	return file_waystation_peer_v1_backup_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *CutRequest) GetStep() CutRequest_Step {
+	if x != nil {
+		return x.Step
+	}
+	return CutRequest_STEP_UNSPECIFIED
+}
+
+func (x *CutRequest) GetGroups() []uint32 {
+	if x != nil {
+		return x.Groups
+	}
+	return nil
+}
+
+func (x *CutRequest) GetHoldMs() int64 {
+	if x != nil {
+		return x.HoldMs
+	}
+	return 0
+}
+
 var File_waystation_peer_v1_backup_proto protoreflect.FileDescriptor
 
 const file_waystation_peer_v1_backup_proto_rawDesc = "" +
@@ -110,7 +235,20 @@ const file_waystation_peer_v1_backup_proto_rawDesc = "" +
 	"\x11NoteBackupRequest\x12\x1d\n" +
 	"\n" +
 	"started_ms\x18\x01 \x01(\x03R\tstartedMs\"\x14\n" +
-	"\x12NoteBackupResponseBNZLgithub.com/waystation/waystation/internal/protocol/waystation/peer/v1;peerv1b\x06proto3"
+	"\x12NoteBackupResponse\"\xe2\x01\n" +
+	"\n" +
+	"CutRequest\x127\n" +
+	"\x04step\x18\x01 \x01(\x0e2#.waystation.peer.v1.CutRequest.StepR\x04step\x12\x16\n" +
+	"\x06groups\x18\x02 \x03(\rR\x06groups\x12\x17\n" +
+	"\ahold_ms\x18\x03 \x01(\x03R\x06holdMs\"j\n" +
+	"\x04Step\x12\x14\n" +
+	"\x10STEP_UNSPECIFIED\x10\x00\x12\x0e\n" +
+	"\n" +
+	"STEP_SPILL\x10\x01\x12\r\n" +
+	"\tSTEP_HOLD\x10\x02\x12\f\n" +
+	"\bSTEP_PIN\x10\x03\x12\x10\n" +
+	"\fSTEP_RELEASE\x10\x04\x12\r\n" +
+	"\tSTEP_READ\x10\x05BNZLgithub.com/waystation/waystation/internal/protocol/waystation/peer/v1;peerv1b\x06proto3"
 
 var (
 	file_waystation_peer_v1_backup_proto_rawDescOnce sync.Once
@@ -124,17 +262,21 @@ func file_waystation_peer_v1_backup_proto_rawDescGZIP() []byte {
 	return file_waystation_peer_v1_backup_proto_rawDescData
 }
 
-var file_waystation_peer_v1_backup_proto_msgTypes = make([]protoimpl.MessageInfo, 2)
+var file_waystation_peer_v1_backup_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
+var file_waystation_peer_v1_backup_proto_msgTypes = make([]protoimpl.MessageInfo, 3)
 var file_waystation_peer_v1_backup_proto_goTypes = []any{
-	(*NoteBackupRequest)(nil),  // 0: waystation.peer.v1.NoteBackupRequest
-	(*NoteBackupResponse)(nil), // 1: waystation.peer.v1.NoteBackupResponse
+	(CutRequest_Step)(0),       // 0: waystation.peer.v1.CutRequest.Step
+	(*NoteBackupRequest)(nil),  // 1: waystation.peer.v1.NoteBackupRequest
+	(*NoteBackupResponse)(nil), // 2: waystation.peer.v1.NoteBackupResponse
+	(*CutRequest)(nil),         // 3: waystation.peer.v1.CutRequest
 }
 var file_waystation_peer_v1_backup_proto_depIdxs = []int32{
-	0, // [0:0] is the sub-list for method output_type
-	0, // [0:0] is the sub-list for method input_type
-	0, // [0:0] is the sub-list for extension type_name
-	0, // [0:0] is the sub-list for extension extendee
-	0, // [0:0] is the sub-list for field type_name
+	0, // 0: waystation.peer.v1.CutRequest.step:type_name -> waystation.peer.v1.CutRequest.Step
+	1, // [1:1] is the sub-list for method output_type
+	1, // [1:1] is the sub-list for method input_type
+	1, // [1:1] is the sub-list for extension type_name
+	1, // [1:1] is the sub-list for extension extendee
+	0, // [0:1] is the sub-list for field type_name
 }
 
 func init() { file_waystation_peer_v1_backup_proto_init() }
@@ -147,13 +289,14 @@ func file_waystation_peer_v1_backup_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_waystation_peer_v1_backup_proto_rawDesc), len(file_waystation_peer_v1_backup_proto_rawDesc)),
-			NumEnums:      0,
-			NumMessages:   2,
+			NumEnums:      1,
+			NumMessages:   3,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
 		GoTypes:           file_waystation_peer_v1_backup_proto_goTypes,
 		DependencyIndexes: file_waystation_peer_v1_backup_proto_depIdxs,
+		EnumInfos:         file_waystation_peer_v1_backup_proto_enumTypes,
 		MessageInfos:      file_waystation_peer_v1_backup_proto_msgTypes,
 	}.Build()
 	File_waystation_peer_v1_backup_proto = out.File

@@ -41,6 +41,7 @@ const (
 	Peer_Verify_FullMethodName         = "/waystation.peer.v1.Peer/Verify"
 	Peer_Advance_FullMethodName        = "/waystation.peer.v1.Peer/Advance"
 	Peer_Export_FullMethodName         = "/waystation.peer.v1.Peer/Export"
+	Peer_Cut_FullMethodName            = "/waystation.peer.v1.Peer/Cut"
 	Peer_AwaitAccess_FullMethodName    = "/waystation.peer.v1.Peer/AwaitAccess"
 	Peer_ShareUsage_FullMethodName     = "/waystation.peer.v1.Peer/ShareUsage"
 	Peer_LastOperation_FullMethodName  = "/waystation.peer.v1.Peer/LastOperation"
@@ -142,6 +143,9 @@ type PeerClient interface {
 	Advance(ctx context.Context, in *AdvanceRequest, opts ...grpc.CallOption) (*AdvanceResponse, error)
 	// Export streams the state and payloads of a raft group that the callee leads.
 	Export(ctx context.Context, in *ExportRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ExportResponse], error)
+	// Cut runs the callee's part of an export of all partitions. An empty response ends the answer to each request. The end of the
+	// stream releases everything. It requires feature level 19.
+	Cut(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[CutRequest, ExportResponse], error)
 	// AwaitAccess returns once the callee enforces a revision of the access records.
 	AwaitAccess(ctx context.Context, in *AwaitAccessRequest, opts ...grpc.CallOption) (*AwaitAccessResponse, error)
 	// ShareUsage tells the callee what the caller's clients have used.
@@ -473,6 +477,19 @@ func (c *peerClient) Export(ctx context.Context, in *ExportRequest, opts ...grpc
 
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type Peer_ExportClient = grpc.ServerStreamingClient[ExportResponse]
+
+func (c *peerClient) Cut(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[CutRequest, ExportResponse], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &Peer_ServiceDesc.Streams[4], Peer_Cut_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[CutRequest, ExportResponse]{ClientStream: stream}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type Peer_CutClient = grpc.BidiStreamingClient[CutRequest, ExportResponse]
 
 func (c *peerClient) AwaitAccess(ctx context.Context, in *AwaitAccessRequest, opts ...grpc.CallOption) (*AwaitAccessResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
@@ -879,6 +896,9 @@ type PeerServer interface {
 	Advance(context.Context, *AdvanceRequest) (*AdvanceResponse, error)
 	// Export streams the state and payloads of a raft group that the callee leads.
 	Export(*ExportRequest, grpc.ServerStreamingServer[ExportResponse]) error
+	// Cut runs the callee's part of an export of all partitions. An empty response ends the answer to each request. The end of the
+	// stream releases everything. It requires feature level 19.
+	Cut(grpc.BidiStreamingServer[CutRequest, ExportResponse]) error
 	// AwaitAccess returns once the callee enforces a revision of the access records.
 	AwaitAccess(context.Context, *AwaitAccessRequest) (*AwaitAccessResponse, error)
 	// ShareUsage tells the callee what the caller's clients have used.
@@ -1026,6 +1046,9 @@ func (UnimplementedPeerServer) Advance(context.Context, *AdvanceRequest) (*Advan
 }
 func (UnimplementedPeerServer) Export(*ExportRequest, grpc.ServerStreamingServer[ExportResponse]) error {
 	return status.Error(codes.Unimplemented, "method Export not implemented")
+}
+func (UnimplementedPeerServer) Cut(grpc.BidiStreamingServer[CutRequest, ExportResponse]) error {
+	return status.Error(codes.Unimplemented, "method Cut not implemented")
 }
 func (UnimplementedPeerServer) AwaitAccess(context.Context, *AwaitAccessRequest) (*AwaitAccessResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method AwaitAccess not implemented")
@@ -1513,6 +1536,13 @@ func _Peer_Export_Handler(srv interface{}, stream grpc.ServerStream) error {
 
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type Peer_ExportServer = grpc.ServerStreamingServer[ExportResponse]
+
+func _Peer_Cut_Handler(srv interface{}, stream grpc.ServerStream) error {
+	return srv.(PeerServer).Cut(&grpc.GenericServerStream[CutRequest, ExportResponse]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type Peer_CutServer = grpc.BidiStreamingServer[CutRequest, ExportResponse]
 
 func _Peer_AwaitAccess_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(AwaitAccessRequest)
@@ -2363,6 +2393,12 @@ var Peer_ServiceDesc = grpc.ServiceDesc{
 			StreamName:    "Export",
 			Handler:       _Peer_Export_Handler,
 			ServerStreams: true,
+		},
+		{
+			StreamName:    "Cut",
+			Handler:       _Peer_Cut_Handler,
+			ServerStreams: true,
+			ClientStreams: true,
 		},
 	},
 	Metadata: "waystation/peer/v1/service.proto",
