@@ -12,12 +12,12 @@ import (
 )
 
 // EachPacket unpacks and visits each packet in an entry's publish commands. It also visits packets that Apply refuses
-// or finds to be duplicates. A packet is valid only during the visit. EachPacket returns the number of other commands
-// in the entry. If the entry is damaged, it visits the intact packets and returns an error.
+// or finds to be duplicates. It visits a timer where it is set, and not again where it fires. A packet is valid only during the visit.
+// EachPacket returns the number of other commands in the entry. If the entry is damaged, it visits the intact packets and returns an error.
 func EachPacket(entry []byte, visit func(ns namespace.ID, offset int, packet []byte) error) (others int, err error) {
 	damaged := 0
 	err = eachCommand(entry, func(kind byte, body []byte, off int) error {
-		if kind != cmdPublish && kind != cmdScheduled && kind != cmdNext && kind != cmdFire {
+		if kind != cmdPublish && kind != cmdScheduled && kind != cmdNext {
 			others++
 			return nil
 		}
@@ -25,8 +25,6 @@ func EachPacket(entry []byte, visit func(ns namespace.ID, offset int, packet []b
 		switch kind {
 		case cmdScheduled:
 			readScheduledHeader(&d)
-		case cmdFire:
-			readFireHeader(&d)
 		case cmdNext:
 			d.Uvarint() // skip the sequence of the settled packet
 		}

@@ -114,14 +114,9 @@ func (e *EntryBuilder) AddFire(t *PendingTimer) {
 	e.endCommand()
 }
 
-// readFireHeader reads the header of a fire command. The rest of the command is a publish body with one packet.
-func readFireHeader(d *decode.Decoder) (due record.Due, name []byte) {
-	return record.ReadDue(d), d.Bytes()
-}
-
 func (m *Machine) applyFire(body []byte, off int) error {
 	d := decode.New(body)
-	due, name := readFireHeader(&d)
+	due, name := record.ReadDue(&d), d.Bytes() // the rest is a publish body with one packet
 	at := d.Offset()
 	repo := string(d.Bytes())
 	if d.Err() != nil {

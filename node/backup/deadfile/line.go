@@ -40,6 +40,9 @@ type Line struct {
 	IDWindow        string            `json:"id_window,omitempty"`     // an import uses this field only if the packet keeps its id
 	ForgetIdle      bool              `json:"forget_idle,omitempty"`
 	Depth           uint32            `json:"depth,omitempty"` // an imported packet starts at depth 0
+	// Only a lost timer has these two. A dead letter's timer has fired already.
+	Timer   string    `json:"timer,omitempty"`
+	TimerAt time.Time `json:"timer_at,omitzero"`
 
 	ClusterID string    `json:"cluster_id,omitempty"`
 	Group     string    `json:"group,omitempty"`
@@ -93,6 +96,7 @@ func (l *Line) Packet() (client.Packet, error) {
 		ContentEncoding: client.ContentEncoding(encoding), Priority: client.Priority(priority),
 		Kind: l.Kind, CreatedAt: l.CreatedAt, Traceparent: l.Traceparent,
 		Cost: l.Cost, Unordered: l.Unordered, IDByContent: l.IDByContent && l.PacketID == "", IDWindow: window, ForgetIdle: l.ForgetIdle,
+		Timer: l.Timer, TimerAt: l.TimerAt,
 	}, cmp.Or(priorityErr, encodingErr, windowErr)
 }
 

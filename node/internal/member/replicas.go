@@ -139,6 +139,9 @@ func (m *Member) ensureReplica(p *Components, r meta.Replica) {
 			m.log.Error("replica does not start", slog.Any("group", r.Group), slog.Any("replica", r.ID), slog.Any("err", err), cluster.StopEvent(r.Group, m.cfg.View().Cluster.PartitionNumber, err))
 		}
 	case st.Replica == r.ID && errors.Is(st.Err, cluster.ErrQuarantined) && m.startRecorded.Load():
+		if self, _ := p.Meta.View().Node(m.cfg.Identity.Node); r.Group != meta.MetaGroup && self.Life != m.cfg.Identity.Life {
+			return // the meta replica may have been replaced too, and the saved packets need its names of the namespaces
+		}
 		if err := p.SaveLostEntries(r.Group); err != nil {
 			m.log.Error("replica is not replaced yet", "group", r.Group, "replica", r.ID, "err", err)
 			return

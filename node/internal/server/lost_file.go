@@ -209,7 +209,7 @@ func (lw *lostPacketWriter) namespaceName(id namespace.ID) string {
 }
 
 // packetLine converts a packet to a line. A packet without an id gets a deterministic one, so that
-// importing it twice stores it once.
+// importing it twice stores it once. A named timer cannot have an id, and replaces itself.
 func (lw *lostPacketWriter) packetLine(p *waystationv1.CodePacket, where string, at time.Time) *deadfile.Line {
 	id := p.GetPacketId()
 	if pos := p.GetPosition(); id == "" && pos != nil {
@@ -218,5 +218,13 @@ func (lw *lostPacketWriter) packetLine(p *waystationv1.CodePacket, where string,
 	id = cmp.Or(id, "lost/"+lw.cluster+"/"+where)
 	l := deadfile.LineOf(p)
 	l.PacketID, l.ClusterID, l.Reason, l.At = id, lw.cluster, deadfile.ReasonLost, at
+	if l.Timer = p.GetTimer(); l.Timer != "" {
+		l.PacketID = ""
+	}
+	if in := p.GetTimerIn().AsDuration(); in > 0 {
+		l.TimerAt = at.Add(in + time.Millisecond) // as in Apply, because log time is rounded down
+	} else if p.GetTimerAt() != nil {
+		l.TimerAt = p.GetTimerAt().AsTime()
+	}
 	return &l
 }

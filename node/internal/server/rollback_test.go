@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/waystation/waystation/cli"
 	"github.com/waystation/waystation/internal/command"
@@ -176,6 +177,47 @@ func TestForgottenPacketsAreKept(t *testing.T) {
 		}
 		return len(sent) == 0
 	})
+}
+
+// The returning node's replica of meta is replaced too, so for a while it knows no namespace.
+func TestForgottenTimersKeepTheirTimeNameAndNamespace(t *testing.T) {
+	t.Parallel()
+	nodes, shop := startCluster(t), []string{"Waystation-Namespace", "shop"}
+	nodes[0].must("POST /v1/namespaces", `{"name":"shop"}`, nil)
+	nodes[0].awaitWhole()
+	nodes[2].stop()
+	nodes[0].publish("fired", "x", append(shop, "Waystation-Timer-In", "1s")...) // only its firing is forgotten, so it is not lost
+	photo := snapshotDataDir(t, nodes[1].dir)
+	nodes[0].must("POST /v1/groups", `{"name":"forgotten"}`, nil, shop...)
+	nodes[0].must("POST /v1/repos/named/packets", "x", nil, append(shop, "Waystation-Timer", "reminder", "Waystation-Timer-In", "1h")...)
+	nodes[0].publish("unnamed", "x", append(shop, "Waystation-Timer-At", time.Now().Add(time.Hour).Format(time.RFC3339))...)
+	await(t, "the first timer", func() bool {
+		return nodes[0].http("GET", "/v1/repos/fired/packets/1", "", nil, shop...) == http.StatusOK
+	})
+	type timer struct {
+		Repo  string    `json:"repo_id"`
+		Name  string    `json:"name"`
+		DueAt time.Time `json:"due_at"`
+	}
+	var before, after struct{ Timers []timer }
+	nodes[0].must("GET /v1/timers", "", &before, shop...)
+	_, third := goOnFromCopy(t, nodes, photo)
+	first := start(t, nodes[0].dir, joining(third, "test"))
+	await(t, "the alarm", func() bool { return strings.Contains(third.state("test"), "lost 2 acknowledged packets") })
+	first.awaitWhole()
+	for _, file := range testkit.Must(filepath.Glob(filepath.Join(nodes[0].dir, "lost", "partition-*"))) {
+		var said bytes.Buffer
+		s := command.Streams{Out: &said, Err: &said}
+		if code := new(cli.Program).Main(t.Context(), s, []string{"dead", "import", "--same-ids", "--addr", first.Addresses.GRPC, file}); code != 0 {
+			t.Fatalf("import %s: %d: %s", file, code, &said)
+		}
+	}
+	first.must("GET /v1/timers", "", &after, shop...)
+	if len(before.Timers) != 2 || len(after.Timers) != 2 || before.Timers[0].DueAt.IsZero() {
+		t.Fatalf("timers before: %v; after the import: %v", before, after)
+	}
+	after.Timers[1].Name = before.Timers[1].Name // the cluster has chosen both
+	testkit.Equal(t, "timers", after, before)
 }
 
 // A copy of a data folder has run instead of the original and has stopped. The original is told
