@@ -38,10 +38,10 @@ func (r ring) pass(from int) {
 	r.attempt(fmt.Sprint("g", from), fmt.Sprintf(`"outcome":"done","next":[{"repo_id":%q,"timer_at":"2000-01-01T00:00:00Z"}]`, r.repos[(from+1)%3]))
 }
 
-// wantRestored restores a backup, and checks that it has the ring's three packets.
+// wantRestored restores a backup into six partitions, and checks that it has the ring's three packets.
 func (r ring) wantRestored(dir string) {
 	r.t.Helper()
-	data, _, err := restoreWith(r.t, dir, 6) // this ends any doubling, which cannot continue on a real disk with a fake clock
+	data, _, err := restoreWith(r.t, dir, 6)
 	testkit.NoError(r.t, err)
 	c, packets := team{fixture: startFixture(r.t, useMemoryNetwork, onRealDisk, func(in *instance) { in.cfg.DataDir = data })}, 0
 	advance(time.Minute) // for the sends, and for leases to expire
@@ -81,7 +81,7 @@ func TestABackupNeitherLosesNorDoublesASend(t *testing.T) {
 	}
 }
 
-func TestBackupsOfABusyRingSurviveElectionsAndADoubling(t *testing.T) {
+func TestBackupsOfABusyRingSurviveElections(t *testing.T) {
 	withTimedCluster(t, func(t *testing.T, nodes []*fixture) {
 		r := newRing(nodes[1])
 		ctx, stop := context.WithCancel(r.ctx)
@@ -93,10 +93,7 @@ func TestBackupsOfABusyRingSurviveElectionsAndADoubling(t *testing.T) {
 				time.Sleep(time.Millisecond)
 			}
 		})
-		for i := range 8 {
-			if i == 6 {
-				nodes[0].splitUpTo(6)
-			}
+		for i := range 6 {
 			for _, f := range nodes {
 				if now := f.engine.Status(1); now.Leads && i%2 == 1 {
 					_ = f.engine.TransferLeader(1, nodes[(slices.Index(nodes, f)+1)%3].engine.Status(1).Replica) // it may be moving already
@@ -110,6 +107,23 @@ func TestBackupsOfABusyRingSurviveElectionsAndADoubling(t *testing.T) {
 		for _, dir := range dirs {
 			r.wantRestored(dir)
 		}
+	})
+}
+
+func TestCutsDuringADoubling(t *testing.T) {
+	withTimedCluster(t, func(t *testing.T, nodes []*fixture) {
+		r := newRing(nodes[1])
+		r.pass(0)
+		advance(time.Minute)
+		r.splitUpTo(6)
+		var dirs []string
+		for done := false; !done; {
+			done, dirs = r.relay.Layout().Count() == 6, append(dirs, t.TempDir())
+			testkit.Must(backup.Write(r.ctx, dirs[len(dirs)-1], r.admin.Export, func(backup.File) { advance(20 * time.Millisecond) }))
+		}
+		awaitPartitions(t, nodes, 6)
+		r.wantRestored(dirs[len(dirs)/2])
+		r.wantRestored(dirs[len(dirs)-1])
 	})
 }
 
