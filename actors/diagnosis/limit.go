@@ -117,7 +117,9 @@ func (f *Facts) exhaustedStatus(x *Limit) Status {
 		s.Remedy = o.command("max-in-flight", fmt.Sprint(o.limits[at].Most))
 	case repository.ResourceCost:
 		s.Reason, s.Text = OverBudget, fmt.Sprintf("%s budget of %s has no room for the next packet's cost", o.possessive, present)+x.costText(f.NowMs)
-		s.Remedy = o.command("budget", doubled)
+		if s.Remedy = o.command("budget", doubled); !x.OfTenant {
+			s.Text += "; whatever is left of it is saved for the earliest packet"
+		}
 	default:
 		s.Reason, s.Text = RateLimited, fmt.Sprintf("%s rate limit of %s is used up", o.possessive, present)
 		s.Remedy = o.command("rate-limit", strings.TrimSuffix(doubled, "/s"))

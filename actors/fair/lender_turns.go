@@ -20,7 +20,7 @@ import (
 // Before that, the groups of a shared limit take turns in the same way, like tenants with equal weights.
 
 // ListedTenants is the most tenants that a ShareRequest lists. Further tenants wait for their turns in the partition.
-const ListedTenants = 16
+const ListedTenants = 64
 
 // maxAbsentTenants is how many tenants keep their next turn while no request lists them. A tenant with a single repository is absent
 // during each of its leases, and would otherwise lose every other turn.

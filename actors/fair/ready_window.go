@@ -2,6 +2,8 @@ package fair
 
 import (
 	"github.com/waystation/waystation/actors/repository"
+	"slices"
+	"sort"
 )
 
 // ReadyLane is a ready lane in a ReadyWindow. Its exported fields do not change while it is taken.
@@ -177,14 +179,23 @@ func (w *ReadyWindow) First(priority repository.Priority, accept func(repo strin
 	return ""
 }
 
-// TenantFronts returns the first lanes of the next ListedTenants tenants of a priority. It omits the lanes that the callback refuses.
+// TenantFronts returns the first lanes of up to ListedTenants tenants of a priority: the lane whose turn it is, and those of the tenants
+// that this node has served least. A lane's own turn does not show that, because it stays the same while its tenant is served in other
+// partitions. The result omits the lanes that the callback refuses.
 func (w *ReadyWindow) TenantFronts(priority repository.Priority, accept func(repo string) bool) (list []ReadyLane) {
-	for _, p := range w.queues[priority].order.Items() {
-		if len(list) == ListedTenants {
-			break
+	q := &w.queues[priority]
+	var turns []float64
+	for _, p := range q.order.Items() {
+		if !p.isReady() {
+			continue
 		}
-		if p.isReady() && accept(p.lane.Repo) {
-			list = append(list, *p.lane)
+		turn := 0.0
+		if len(list) > 0 && q.turns != nil {
+			turn = q.turns.latest(p.lane.Tenant, priority)
+		}
+		if at := sort.Search(len(turns), func(i int) bool { return turns[i] > turn }); at < ListedTenants && accept(p.lane.Repo) {
+			keep := min(len(list), ListedTenants-1)
+			list, turns = slices.Insert(list[:keep], at, *p.lane), slices.Insert(turns[:keep], at, turn)
 		}
 	}
 	return list

@@ -52,6 +52,12 @@ func (c *TenantClock) Charge(l *ReadyLane, cost uint64) {
 	v.advance(l.Tenant, v.now, float64(cost-1)/float64(c.Weight(l.Tenant)))
 }
 
+// latest returns the tenant's latest turn, or the virtual time if that is later.
+func (c *TenantClock) latest(tenant string, priority repository.Priority) float64 {
+	v := &c.priorities[priority]
+	return max(v.last[tenant], v.now)
+}
+
 // advance moves a tenant's latest turn by step, starting no earlier than from, and returns the result.
 func (v *virtualTime) advance(tenant string, from, step float64) float64 {
 	if len(v.last) >= v.sweepAt {

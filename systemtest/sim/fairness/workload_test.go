@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/waystation/waystation/actors/fair"
 	"github.com/waystation/waystation/actors/repository"
 )
 
@@ -29,7 +30,7 @@ type workload struct {
 	end                         time.Duration
 
 	rand        *rand.Rand
-	crowded     bool // a partition has more than 16 tenants with a backlog
+	crowded     bool // a partition has more than 64 tenants with a backlog
 	partitionOf map[string]repository.PartitionID
 	period      time.Duration // of the limits; 0 if none has a period
 	takes       time.Duration // the mean time in a handler; the longest is half as long again
@@ -59,6 +60,7 @@ var (
 	bottlenecks = []string{"workers", "rate", "budget", "slots", "shared", "tenant-rate", "tenant-budget", "tenant-slots"}
 	mixes       = []string{"floods", "narrow", "costly", "priorities", "stopped"}
 	kinds       = slices.Concat(combine(bottlenecks, mixes...), combine([]string{"budget"}, "lumpy"), combine(bottlenecks[:5], "many"),
+		combine(bottlenecks[1:3], "weights"),
 		combine([]string{"workers", "tenant-rate", "rate", "budget", "slots", "shared", "tenant-budget", "tenant-slots"}, "crowd"))
 	quickKinds = len(kinds) - 6 // the last crowds take too long for `go test`
 )
@@ -92,7 +94,7 @@ func newWorkload(seed uint64) *workload {
 	case handlers && (mix == "many" || mix == "narrow" && w.nodes > 1):
 		w.miss = knownMiss{"waits shares", "a tenant with few repositories misses turns while they are leased, and on the nodes that lead none"}
 	case w.crowded && w.partitions > 1:
-		w.miss = knownMiss{"waits", "a partition lists only 16 of its tenants to the lender"}
+		w.miss = knownMiss{"waits", "a partition lists only 64 of its tenants to the lender"}
 	}
 	return w.sorted()
 }
@@ -173,9 +175,14 @@ func (w *workload) addTenants(mix string) {
 		w.flood(w.weigh("few", oneOf[uint64](w.rand, 1, 3)), oneOf(w.rand, 1, 3, 8), 1, x)
 	case "many": // each tenant is in few partitions
 		n := oneOf(w.rand, 10, 10, 150)
-		w.crowded = n > 16
+		w.crowded = n > fair.ListedTenants
 		for i := range n {
 			w.flood(w.weigh(fmt.Sprint("t", i), oneOf[uint64](w.rand, 1, 1, 3)), 1+w.rand.IntN(4), 3/float64(n), x)
+		}
+	case "weights": // each tenant is in all partitions
+		w.flood(w.weigh("heavy", 10), wide, 0.5, x)
+		for i := range 50 {
+			w.flood(fmt.Sprint("t", i), 20, 0.05, x)
 		}
 	case "costly":
 		part := 1.0
