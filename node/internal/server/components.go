@@ -21,6 +21,7 @@ import (
 	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	"github.com/waystation/waystation/node/backup/copies"
+	"github.com/waystation/waystation/node/internal/access"
 	"github.com/waystation/waystation/node/internal/admin"
 	"github.com/waystation/waystation/node/internal/admin/listing"
 	"github.com/waystation/waystation/node/internal/admin/split"
@@ -209,7 +210,12 @@ func (n *node) startRouter(b *member.Membership, in *instance) (err error) {
 	}
 	n.spellings = naming.New(n.router.Spelling, n.cfg.Limits.RepoIDBytes)
 	n.admin.Attach(n.delivery, n.queries, n.router, n.spellings)
-	if n.due, err = due.New(due.Config{Offer: n.spellings.Relay(n.router).Offer, NowMs: n.clock.NowMs, Logger: n.logger}, in.registry); err != nil {
+	relay := n.spellings.Relay(n.router)
+	offerSends := func(f *actors.Frame, sink actors.Sink) {
+		f.Key = access.NodeKey // the worker's key was checked with the settlement, and may have ended since
+		relay.Offer(f, sink)
+	}
+	if n.due, err = due.New(due.Config{Offer: offerSends, NowMs: n.clock.NowMs, Logger: n.logger}, in.registry); err != nil {
 		return err
 	}
 	return in.registry.Register(n.admin.ForecastCollector())

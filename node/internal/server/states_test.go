@@ -3,11 +3,14 @@ package server
 import (
 	"fmt"
 	"net/http"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/waystation/waystation/internal/protocol/apikey"
 	"github.com/waystation/waystation/internal/testkit"
 )
 
@@ -243,5 +246,22 @@ func TestStatefulGroupAllowsALongExchange(t *testing.T) {
 			c.attempt("g", `"outcome":"done","next":[{"repo_id":"order"}]`)
 			c.attempt("g", `"outcome":"done","next":[{"repo_id":"stock"}]`)
 		}
+	})
+}
+
+func TestSendsReachOtherNodesWhileKeysAreRequired(t *testing.T) {
+	key, file := apikey.New(), filepath.Join(t.TempDir(), "key")
+	testkit.NoError(t, os.WriteFile(file, []byte(key), 0o600))
+	inBubble(t, func(t *testing.T) {
+		// Three nodes would gather their leaders.
+		nodes := startTimedCluster(t, 4, func(in *instance) { in.cfg.Security.AdminKeyFile, in.cfg.Security.RequireKeys = file, true })
+		advance(time.Minute)
+		advanceUntil(t, "leaders on several nodes", func() bool { return !slices.ContainsFunc(nodes, func(f *fixture) bool { return len(f.led()) > 1 }) })
+		c := team{fixture: nodes[0], key: key}
+		c.do("POST /v1/groups", `{"name":"g","stateful":true}`, nil)
+		c.send(c.repoIn(0), 1)
+		c.attempt("g", fmt.Sprintf(`"outcome":"done","next":[{"repo_id":%q},{"repo_id":%q}]`, c.repoIn(1), c.repoIn(2)))
+		c.attempt("g", `"outcome":"done"`)
+		c.attempt("g", `"outcome":"done"`)
 	})
 }
