@@ -145,12 +145,12 @@ func (w *worker) callWithTimeout(ctx context.Context, h BatchHandler, batch []*D
 		d.ensureOutput() // create d.output now, so that an abandoned handler cannot set it while the fallback reads d
 	}
 	w.mu.Unlock()
-	w.reportAbandoned(batch[0])
+	w.reportAbandoned(batch[0], "timeout", w.cfg.packetTimeout)
 	return 0, timeoutErr
 }
 
-func (w *worker) reportAbandoned(d *Delivery) {
-	w.c.cfg.logger.Error("handler does not return", "group", w.cfg.group, "repo", d.RepoID, "sequence", d.Sequence, "timeout", w.cfg.packetTimeout)
+func (w *worker) reportAbandoned(d *Delivery, limit string, length time.Duration) {
+	w.c.cfg.logger.Error("handler does not return", "group", w.cfg.group, "repo", d.RepoID, "sequence", d.Sequence, limit, length)
 	if f := w.c.cfg.observer.OnAbandoned; f != nil {
 		f(d, time.Now())
 	}

@@ -25,7 +25,7 @@ type Observer struct {
 	// leader. The client resends the packet, no sooner than after err.RetryAfter.
 	OnRefused func(repo string, err *Error, at time.Time)
 	// OnAbandoned is called when a handler did not return after its timeout (see [WithPacketTimeout]), or after
-	// [ErrLeaseRevoked]. The worker continues, and the handler's goroutine keeps running.
+	// [ErrLeaseRevoked] or [ErrDrainTimeout]. The worker continues, and the handler's goroutine keeps running.
 	OnAbandoned func(d *Delivery, at time.Time)
 }
 

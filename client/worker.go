@@ -184,7 +184,7 @@ var errDrained = errors.New("drained")
 func (w *worker) run(ctx context.Context) error {
 	defer w.cancelHandlers(nil)
 	defer context.AfterFunc(ctx, w.drain)()
-	defer context.AfterFunc(w.c.ctx, func() { w.cancelHandlers(ErrClosed) })()
+	defer context.AfterFunc(w.c.ctx, func() { w.stopHandlers(ErrClosed) })()
 	var err, last error
 	var outage outageLog
 	for failures := 1; ; failures++ {
@@ -199,7 +199,7 @@ func (w *worker) run(ctx context.Context) error {
 		}
 		if done, exitErr := w.shouldExit(ready, err); done {
 			if ErrorCode(exitErr) == CodeNotFound {
-				w.cancelHandlers(ErrLeaseLost) // the leases were deleted with the group
+				w.stopHandlers(ErrLeaseLost) // the leases were deleted with the group
 			}
 			err = exitErr
 			break
@@ -322,7 +322,7 @@ func (w *worker) startDrain() {
 		return
 	}
 	w.draining, w.drainSince = true, w.now()
-	w.drainTimer = time.AfterFunc(w.cfg.drainTimeout, func() { w.cancelHandlers(ErrDrainTimeout) })
+	w.drainTimer = time.AfterFunc(w.cfg.drainTimeout, func() { w.stopHandlers(ErrDrainTimeout) })
 	for _, l := range w.ledger.lanes {
 		w.schedule(l)
 	}

@@ -181,7 +181,8 @@ func WithExitIf(f func(since time.Time) bool) WorkOption {
 
 // WithDrainTimeout sets how long running handlers may continue once Work is ending. The default is
 // 25 s. After that their contexts end with the cause [ErrDrainTimeout]. When they return, their
-// packets go back to the cluster and are not charged an attempt.
+// packets go back to the cluster and are not charged an attempt. A handler that does not return
+// within another drain timeout, or one lease if that is longer, is abandoned.
 //
 // Leave the process a few more seconds for that, because the packets of a killed worker are
 // charged. Kubernetes kills a process after 30 s by default.

@@ -130,7 +130,7 @@ func (w *worker) handleResponse(resp *workResponse) {
 	for i := range resp.Renewals {
 		a := &resp.Renewals[i]
 		if refusal := errorFromView(a.Error); refusal.isRevocation() {
-			w.limitRevokedCall(string(a.Repo), a.LeaseToken)
+			w.limitCall(w.ledger.lanes[string(a.Repo)], a.LeaseToken)
 			w.ledger.revoke(string(a.Repo), a.LeaseToken, refusal)
 			continue
 		}
