@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from waystation import Retry
+from waystation import Dead, Retry
 from waystation.testing import SimulatedGroup
 
 ROOT = Path(__file__).parents[4]
@@ -92,9 +92,24 @@ def test_simulated_review_joins_its_files():
     group = SimulatedGroup(load("reviews").handle)
     group.publish("api/c1", json=PUSH, kind="push")
     group.publish("api/c2", json={"commit": "c2", "paths": []}, kind="push")
+    group.advance(timedelta(days=1))
     reviews = [packet.json() for packet in group.packets("chat")]
-    assert reviews == [{"push": "api/c1", "comments": COMMENTS}, {"push": "api/c2", "comments": []}]
+    assert [(review["push"], review["comments"]) for review in reviews] == [("api/c1", COMMENTS), ("api/c2", [])]
     assert group.state("api/c1") == b""
+
+
+def test_simulated_review_ends_without_a_file_that_fails():
+    def review(commit, path):
+        if path == "a.py":
+            return ["fine"]
+        raise Dead("the file is too long")
+
+    reviews = load("reviews")
+    reviews.review = review
+    group = SimulatedGroup(reviews.handle)
+    group.publish("api/c1", json=PUSH, kind="push")
+    group.advance(timedelta(hours=1))
+    assert [packet.json() for packet in group.packets("chat")] == [{"push": "api/c1", "waiting": 1, "comments": ["fine"]}]
 
 
 def test_simulated_review_takes_a_huge_push_with_long_comments():
