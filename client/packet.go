@@ -111,6 +111,14 @@ type Packet struct {
 	Origin, Root string
 }
 
+// timerIn lets a time that has passed mean at once, as in TimerAt.
+func (p *Packet) timerIn() time.Duration {
+	if p.TimerIn < 0 {
+		return time.Millisecond
+	}
+	return p.TimerIn
+}
+
 func (p *Packet) isTimer() bool { return p.TimerIn != 0 || !p.TimerAt.IsZero() || p.Timer != "" }
 
 // copyTo copies the packet's fields to f, and sets f's checksum. f shares the memory of Content and Metadata with p.
@@ -123,7 +131,7 @@ func (p *Packet) copyTo(f *wire.PacketFields) {
 		CreatedAt:    p.CreatedAt, Traceparent: p.Traceparent,
 		Cost: p.Cost, Unordered: p.Unordered, IDByContent: p.IDByContent, Origin: p.Origin, Root: p.Root,
 		IDWindow: p.IDWindow.Truncate(time.Millisecond), ForgetIdle: p.ForgetIdle,
-		Timer: p.Timer, TimerIn: p.TimerIn, TimerAt: p.TimerAt,
+		Timer: p.Timer, TimerIn: p.timerIn(), TimerAt: p.TimerAt,
 		HasCRC: true, CRC: crc32.Checksum(p.Content, castagnoli),
 	}
 }
@@ -193,8 +201,6 @@ func (p *Packet) check() error {
 // checkTimer finds the mistakes that a handler must learn of before it returns. The node checks the rest.
 func (p *Packet) checkTimer() error {
 	switch {
-	case p.TimerIn < 0:
-		return invalidArgument("timer_in", "is negative: use TimerAt for a time that may have passed")
 	case lacksUnit(p.TimerIn):
 		return invalidArgument("timer_in", fmt.Sprintf("%v is below 1ms; %s", p.TimerIn, unitHint))
 	case p.Timer != "" && (p.PacketID != "" || p.IDByContent):

@@ -180,6 +180,8 @@ func TestTimerDelaysNothingAndFiresOnce(t *testing.T) {
 		a.after(9*time.Second, "now#1")
 		a.after(1100*time.Millisecond, "at#2")
 		a.after(time.Minute, "named#3")
+		a.publish(client.Packet{RepoID: "r", Kind: "overdue", TimerIn: -time.Hour})
+		a.after(time.Second, "overdue#4")
 	})
 }
 

@@ -204,9 +204,11 @@ def _set_option(packet: Any, name: str, value: Any) -> None:
         if not isinstance(value, datetime) or value.timestamp() < _MIN_TIMER_AT:
             raise ValueError(f"{value!r} is not a datetime after 1970: for a duration, pass timer_in")
         packet.timer_at.FromDatetime(value)
-    elif not isinstance(value := to_seconds(value), int | float) or not 0 <= value <= _MAX_DURATION:
+    elif not isinstance(value := to_seconds(value), int | float) or not abs(value) <= _MAX_DURATION:
         raise ValueError(f"{value!r} is not a duration: pass seconds or a timedelta, 0 or more")
     elif name == "timer_in":  # rounded up, so that the timer is not early; the node would read 0 as "no timer"
         packet.timer_in.FromMilliseconds(max(math.ceil(round(value * 1000, 3)), 1))
+    elif value < 0:
+        raise ValueError(f"{value!r} is not a duration: pass seconds or a timedelta, 0 or more")
     elif value:
         getattr(packet, name).FromMilliseconds(max(round(value * 1000), 1))

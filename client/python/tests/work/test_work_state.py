@@ -149,7 +149,7 @@ def test_a_timer_delays_nothing_and_replaces_its_namesake(queue):
     seen, client = [], queue.client
     assert client.publish("r", "far", timer_at=datetime.now().astimezone() + timedelta(hours=1)).sequence == 0
     client.publish_batch("r", [("replaced", {"timer": "t", "timer_in": 3600}), "now"])
-    client.publish_many([("r", "named", {"timer": "t", "timer_in": 0})])
+    client.publish_many([("r", "named", {"timer": "t", "timer_in": -5})])
     queue.start(lambda packet: seen.append(packet.text))
     queue.until(lambda: len(seen) == 2)
     client.publish_nowait("r", "past", timer_at=datetime(2020, 1, 1, tzinfo=UTC)).result()
@@ -161,7 +161,6 @@ def test_a_timer_delays_nothing_and_replaces_its_namesake(queue):
     [
         ({"timer": "t"}, "timer"),
         ({"timer_in": 1, "timer_at": datetime(2030, 1, 1, tzinfo=UTC)}, "timer"),
-        ({"timer_in": -1}, "timer_in"),
         ({"timer_in": timedelta(days=400)}, "timer_in"),
         ({"timer_at": 1_900_000_000}, "timer_at"),
         ({"timer_at": None}, "timer"),

@@ -214,7 +214,7 @@ describe("a next packet", () => {
     const depths: number[] = [];
     await client.work(g, (packet) => {
       depths.push(packet.depth);
-      if (packet.depth === 20 && packet.text === "chain") packet.next("again", { timerInMs: 0 });
+      if (packet.depth === 20 && packet.text === "chain") packet.next("again", { timerInMs: -5000 });
       else packet.next(packet.text);
     }, until(42));
     assert.deepEqual(depths, [...Array(42).keys()].map((i) => i % 21));

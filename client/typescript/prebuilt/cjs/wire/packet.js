@@ -80,7 +80,7 @@ function writeTimer(writer, o, contentBytes) {
     if (o.timerAt !== undefined)
         writer.time(27, checkTimerAt(o.timerAt));
     else
-        writer.time(26, Math.ceil((0, check_js_1.checkNumber)("timerInMs", o.timerInMs, 0, exports.MAX_TIMER_MS)) || 1); // 0 would mean that the packet is no timer
+        writer.time(26, Math.max(Math.ceil((0, check_js_1.checkNumber)("timerInMs", o.timerInMs, -exports.MAX_TIMER_MS, exports.MAX_TIMER_MS)), 1)); // 0 would mean that the packet is no timer
 }
 /** Refuses what would fire at once by mistake. A Date in 1970 comes from null, or from seconds that were taken for milliseconds. */
 function checkTimerAt(date) {
