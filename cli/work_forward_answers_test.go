@@ -88,6 +88,16 @@ func TestRequestsThatRanNoModelCostNoTokens(t *testing.T) {
 	}
 }
 
+func TestRefusalCostsNothingWithoutUsageCost(t *testing.T) {
+	for status, free := range map[int]bool{429: true, 503: true, 500: false} {
+		url, n := serveForward(t, fakemodel.Response{Status: status}.ServeHTTP), fakenode.Start(t)
+		sent := n.Deliver("r")
+		cli(t, "", "work", "--group", "g", "--max", "1", "--addr", n.Addr, "--forward", url)
+		_, settled := sent.Read()
+		testkit.Equal(t, http.StatusText(status), settled[0].Cost != nil && settled[0].GetCost() == 0, free)
+	}
+}
+
 func TestFallbacksAnswerWithoutUsageCostsTheEstimate(t *testing.T) {
 	down := serveForward(t, fakemodel.Response{Status: 500}.ServeHTTP)
 	spare := serveForward(t, fakemodel.Response{Status: 200, Body: `{"choices":[{"finish_reason":"stop"}]}`}.ServeHTTP)

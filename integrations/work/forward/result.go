@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"net/http"
+	"slices"
 	"strconv"
 
 	"github.com/waystation/waystation/client"
@@ -36,7 +37,7 @@ func (f *Forwarder) reportCost(d *client.Delivery, resp *http.Response, r *reply
 	switch {
 	case err == nil:
 		d.SetCost(uint32(stated))
-	case tokens == 0 && f.cfg.UsageCost && (ranNoModel(resp.StatusCode) || !failed && !model && d.Cost <= 1):
+	case tokens == 0 && isRefusal(resp.StatusCode), tokens == 0 && f.cfg.UsageCost && (ranNoModel(resp.StatusCode) || !failed && !model && d.Cost <= 1):
 		d.SetCost(0)
 	case tokens == 0 && (failed || !model || !f.cfg.UsageCost):
 	case tokens == 0: // set no cost, so that the node charges the estimate and counts the packet in a metric
@@ -53,6 +54,9 @@ func (f *Forwarder) reportCost(d *client.Delivery, resp *http.Response, r *reply
 		d.SetCost(tokens)
 	}
 }
+
+// isRefusal reports whether an HTTP status says that the service has done no work, whatever the budget measures.
+func isRefusal(status int) bool { return slices.Contains([]int{402, 429, 498, 503, 529}, status) }
 
 // ranNoModel reports whether an HTTP status is an error that providers do not bill. After a timeout, the model may have run to its end.
 func ranNoModel(status int) bool {
