@@ -253,11 +253,8 @@ func (g *stallGuard) Return(list []delivery.LeaseRef) {
 	g.Session.Return(list)
 }
 
-// forget drops leases that the worker need not renew any more. g may be nil.
+// forget drops leases that the worker need not renew any more.
 func (g *stallGuard) forget(list ...delivery.LeaseRef) {
-	if g == nil {
-		return
-	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for _, x := range list {
@@ -284,15 +281,44 @@ func (g *stallGuard) check() {
 		g.paused = false
 		g.Session.SetCredit(g.credit)
 	}
-	// Drain the session of an idle, unresponsive worker. Otherwise it would get another packet, because its credit cannot be set to 0. Skip a
-	// variant's worker (such as a canary). It must get that packet, because only an expired lease moves its repositories to the stable workers.
-	if state == unresponsive && !g.withdrawn && !g.pinged && !g.inVariant && g.worker.limit > 0 && g.Held() == 0 {
-		g.withdrawn = true
-		g.Drain()
+	if g.paused && g.Held() == 0 && (state == unresponsive || g.isIdle()) {
+		g.withdraw()
 	}
 	if len(due) > 0 {
 		g.Session.Renew(due, func(replies []delivery.RenewReply) { g.noteRenewals(replies, now, false) })
 	}
+}
+
+// withdraw drains the session of a paused worker that holds no lease. Otherwise the worker would get another packet, because its credit
+// cannot be set to 0. It skips a variant's worker (such as a canary). That worker must get the packet, because only an expired lease moves
+// its repositories to the stable workers. The caller holds creditMu.
+func (g *stallGuard) withdraw() {
+	if !g.withdrawn && !g.pinged && !g.inVariant && g.worker.limit > 0 {
+		g.withdrawn = true
+		g.Drain()
+	}
+}
+
+// noteRevocation forgets a revoked lease. It must be called before the session frees the lease's credit. g may be nil.
+//
+// The guard keeps renewing the worker's other leases, because the handler that blocks the worker may belong to any of them.
+func (g *stallGuard) noteRevocation(x delivery.LeaseRef) {
+	if g == nil {
+		return
+	}
+	g.forget(x)
+	g.creditMu.Lock()
+	defer g.creditMu.Unlock()
+	if g.paused && g.isIdle() {
+		g.withdraw()
+	}
+}
+
+// isIdle reports whether the stream is open and has no lease to renew.
+func (g *stallGuard) isIdle() bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return len(g.leases) == 0 && !g.closed
 }
 
 // takeDue returns the leases that must be renewed now, and the worker's state. It also forgets the expired leases and schedules the next check.

@@ -417,10 +417,12 @@ func (w *workStream) onRenewed(outcomes []delivery.RenewReply) {
 
 // onRevoked notifies the worker of a revoked lease, with a renewal's answer that it did not ask for.
 func (w *workStream) onRevoked(x delivery.RenewReply) {
-	w.handouts.Forget(delivery.LeaseRef{Repo: x.Repo, Token: x.Token})
+	lease := delivery.LeaseRef{Repo: x.Repo, Token: x.Token}
+	w.handouts.Forget(lease)
 	w.Lock()
+	guard := w.guard
 	w.renewals = append(w.renewals, renewResult(&x))
-	w.guard.forget(delivery.LeaseRef{Repo: x.Repo, Token: x.Token})
 	w.unanswered++
 	w.AnsweredAndUnlock(1)
+	guard.noteRevocation(lease)
 }

@@ -113,6 +113,55 @@ func TestWorkerThatFrozeWhileIdleGetsNoPacket(t *testing.T) {
 	})
 }
 
+func TestBusyWorkerGetsNoPacketAfterItsLastLeaseIsRevoked(t *testing.T) {
+	for name, node := range map[string]int{"remote leader": 0, "local leader": 1} {
+		t.Run(name, func(t *testing.T) {
+			withShortLeases(t, func(c team, leader *fixture, repo string) {
+				at := []*fixture{c.fixture, leader}[node]
+				w := openSilentWorker(at, leader)
+				defer w.kill()
+				c.send(repo, 1)
+				w.pulseFor(9 * time.Second)
+				c.send(repo, 1)
+				c.cancelFirst(repo)
+				w.pulseFor(10 * time.Second)
+				leader.wantWorker("busy for 20s, holds 0, failed 0")
+				c.attempt("g", `"outcome":"done"`)
+			})
+		})
+	}
+}
+
+func TestBusyWorkerKeepsItsOtherLeasesWhenOneIsRevoked(t *testing.T) {
+	withShortLeases(t, func(c team, leader *fixture, repo string) {
+		w := openSilentWorker(c.fixture, leader)
+		defer w.kill()
+		c.send(repo, 1)
+		c.send("other", 1)
+		w.pulseFor(9 * time.Second)
+		c.cancelFirst(repo)
+		w.pulseFor(10 * time.Second)
+		w.send(&waystationv1.WorkRequest{})
+		w.pulseFor(10 * time.Second)
+		leader.wantWorker("busy for 10s, holds 1, failed 0")
+	})
+}
+
+func TestWorkerThatIsBusyWithoutALeaseGetsNoPacket(t *testing.T) {
+	withShortLeases(t, func(c team, leader *fixture, repo string) {
+		w := openSilentWorker(c.fixture, leader)
+		defer w.kill()
+		w.pulseFor(24 * time.Second)
+		c.send(repo, 1)
+		w.pulseFor(time.Second)
+		leader.wantWorker("busy for 26s, holds 0, failed 0")
+	})
+}
+
+func (c team) cancelFirst(repo string) {
+	testkit.Must(c.rpc.CancelPacket(c.ctx, &waystationv1.CancelPacketRequest{Group: "g", RepoId: repo, Sequence: 1}))
+}
+
 func TestFrozenGRPCWorkerCostsItsPacketOneAttempt(t *testing.T) {
 	withShortLeases(t, func(c team, leader *fixture, repo string) {
 		ctx, disconnect := context.WithCancel(c.ctx)
