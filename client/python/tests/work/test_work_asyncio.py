@@ -2,6 +2,7 @@
 
 import asyncio
 import threading
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
@@ -136,6 +137,69 @@ def test_a_packet_does_not_start_if_its_lease_ends_while_the_loop_is_blocked(que
 
     asyncio.run(main())
     assert started == ["first", "last"]
+
+
+def test_a_worker_with_a_blocked_loop_keeps_only_the_packet_that_blocks_it(queue):
+    queue.send_all([(repo, "") for repo in "abcd"])
+    started, blocking, unblock, stop = [], threading.Event(), threading.Event(), threading.Event()
+
+    async def handler(packet):
+        started.append(packet.repo)
+        if len(started) == 2:
+            blocking.set()
+            unblock.wait()
+
+    work = queue.async_client().work("g", handler, concurrency=4, stop=stop)
+    with ThreadPoolExecutor() as pool:
+        worker = pool.submit(asyncio.run, work)
+        try:
+            assert blocking.wait(60)
+            finished, hung = started
+            assert queue.outcome(finished)["state"] == "done"
+            pulled = []
+            queue.until(lambda: pulled.extend(queue.pull(100)) or len(pulled) == 2)
+            assert sorted(pulled) == [(repo, 1, 1) for repo in "abcd" if repo not in started]
+
+            queue.send(hung, "next")
+            queue.client.cancel(hung, 1, group="g")
+            queue.until(lambda: "healthy" not in [worker["state"] for worker in queue.workers()])
+            assert queue.pull() == [(hung, 2, 1)]
+
+            unblock.set()
+            queue.send("e", "")
+            queue.result("e")
+        finally:
+            unblock.set()
+            stop.set()
+        worker.result()
+    assert started == [finished, hung, "e"]
+
+
+def test_a_handler_that_blocks_the_loop_for_longer_than_its_lease_keeps_it(queue):
+    queue.send_all([("a", ""), ("b", "")])
+    worker = queue.program("""
+        async def handler(packet):
+            say(packet.repo, packet.attempt)
+            time.sleep(3)
+        asyncio.run(AsyncClient(**SETTINGS).work("g", handler, lease=2, concurrency=2))
+    """)
+    assert sorted([worker.line(), worker.line()]) == ["a 1", "b 1"]
+    assert [queue.outcome(repo)["state"] for repo in "ab"] == ["done", "done"]
+
+
+def test_a_worker_gets_work_done_on_a_loop_that_is_always_slow(queue):
+    queue.program("""
+        async def handler(packet):
+            if packet.repo == "first":
+                asyncio.get_running_loop().call_soon(hog)
+        def hog():
+            time.sleep(1.5)
+            asyncio.get_running_loop().call_soon(hog)
+        asyncio.run(AsyncClient(**SETTINGS).work("g", handler))
+    """)
+    for repo in "first", "second":
+        queue.send(repo, "")
+        queue.result(repo)
 
 
 def test_a_panic_of_a_library_counts_as_an_attempt(queue):

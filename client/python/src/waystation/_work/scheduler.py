@@ -5,6 +5,8 @@ A slot is a thread, task or process. The rules for prefetching packets:
 - The worker asks for the sum of three amounts: the packets of the repositories that are being handled, enough packets
   for one call of each free slot, and some packets to prefetch.
 - A lease that has waited a second for a slot is returned, because another worker may be free. No attempt is counted.
+- If the handlers' event loop has not run for a second, the worker asks for nothing, and keeps only the leases of the
+  calls that are in their handler. The node cannot notice such a worker, because the IO thread still answers.
 - Some packets may have crashed earlier workers. Such a packet starts only when no other packet waits and all
   settlements are answered. Otherwise another crash would use up the attempts of harmless packets.
 - If a batch of several repositories reaches the time limit, the packet at fault is unknown. The packets are released,
@@ -46,6 +48,8 @@ class Slot:
         self.packets: list[Packet] = []  # the packets of the current call
         self.halves: list[list[Packet]] = []  # the parts of a split `work_across` batch that have yet to run
         self.started = 0.0
+        # Set while a call waits for the event loop outside its handler: empty before the handler, its verdicts after.
+        self.parked: Verdicts | None = None
         self.timeout: float | None = None  # how long to wait for `wake` if there are no packets
         self.retired = False  # if true, the slot must end, and the result of its running call is ignored
 
@@ -83,6 +87,17 @@ class Scheduler(Session):
         self._isolated: Lane | None = None  # the lane whose suspect packet is waiting to run alone
         self._after_suspect = False  # whether the last packet was suspect, in which case more suspects may follow
         self._singled_out: set[tuple[str, int]] = set()  # the repositories and sequences of batches that have hung
+        self.uses_loop = False  # true if the handlers run on the caller's event loop
+        self._loop_silence = 0.0  # the ticks since that loop last ran, in seconds
+        self._loop_patience = _MAX_SLOT_WAIT
+
+    @property
+    def _blocked(self) -> bool:
+        return self._loop_silence >= self._loop_patience
+
+    def note_loop(self) -> None:
+        """Record that the event loop runs. Delays like this one are now tolerated, or a slow loop would get no work."""
+        self._loop_patience, self._loop_silence = max(self._loop_patience, 2 * self._loop_silence), 0.0
 
     def advance(self, slot: Slot, verdicts: Verdicts | None, now: float) -> list[Packet]:
         """Record the end of the slot's call, if any, and return the packets for its next call. Acquires the lock.
@@ -93,11 +108,14 @@ class Scheduler(Session):
         try:
             if slot.retired:
                 return []
+            slot.parked = None
+            if self._loop_silence:
+                self.note_loop()
             if verdicts is None:
                 self._idle.pop(slot, None)
                 if self._woken is slot:
                     self._woken = None
-            else:
+            elif slot.packets:  # otherwise `_unpark` has ended the call
                 self._conclude(slot, verdicts, now)
             if self.stop is not None and self.stop.is_set():
                 self.draining = True
@@ -122,6 +140,7 @@ class Scheduler(Session):
         """Return the packets of a delayed call that may still start. Acquires the lock."""
         self._acquire()
         try:
+            slot.parked = None
             slot.packets = self._keep_leased(slot.packets, now)
             return slot.packets
         finally:
@@ -140,10 +159,13 @@ class Scheduler(Session):
             if self.may_start(packet, now):
                 kept.append(packet)
             else:
-                self.finish(lane := self.ledger.lanes[packet.repo], [])
-                self.schedule(lane, now)
-                self.notify_sender()
+                self._requeue(packet, now)
         return packets if kept and not self._across else kept
+
+    def _requeue(self, packet: Packet, now: float) -> None:
+        self.finish(lane := self.ledger.lanes[packet.repo], [])
+        self.schedule(lane, now)
+        self.notify_sender()
 
     def _conclude(self, slot: Slot, verdicts: Verdicts, now: float) -> None:
         packets, lanes = slot.packets, self.ledger.lanes
@@ -278,6 +300,8 @@ class Scheduler(Session):
             self._woken.wake()
 
     def credit(self) -> int:
+        if self._blocked:
+            return 0
         lanes, size = self.ledger.lanes, self.form.size
         calls = [call for slot in self._busy for call in (slot.packets, *slot.halves)]
         running = {lanes[packet.repo] for call in calls for packet in call}
@@ -295,6 +319,8 @@ class Scheduler(Session):
         return credit
 
     def paused_for(self, now: float) -> float:
+        if self._blocked and all(packet._cancelled for slot in self._busy for packet in slot.packets):
+            return math.inf  # a stream's credit is at least 1, and no running packet uses it up
         return max(self._breaker.open_until - now, 0.0) if self._breaker else 0.0
 
     def awaits_answers(self, now: float) -> bool:
@@ -307,11 +333,29 @@ class Scheduler(Session):
         if self.draining or (self.stop is not None and self.stop.is_set()):
             self.draining, self._draining_since = True, min(self._draining_since, now)
         self._enforce_limits(now)
+        if self.uses_loop:
+            self._loop_silence += self.tick_interval
+        if self._blocked:
+            for slot in self._busy:
+                self._unpark(slot, now)
+            for lane in list(self.ledger.lanes.values()):
+                self.try_return(lane)
         patience = _MAX_SLOT_WAIT + (self._across.wait if self._across else 0.0)
         for lane in self.runnable:
             if now - lane.waiting_since >= patience and lane is not self._isolated and self.try_return(lane):
                 self._read_ahead.stalled = True
         super().tick(now)
+
+    def _unpark(self, slot: Slot, now: float) -> None:
+        """End a call that only waits for the blocked event loop: settle it if it has run, or else queue it again."""
+        if slot.parked is None or slot.halves:
+            return
+        if slot.parked:
+            self._conclude(slot, slot.parked, now)
+        else:
+            for packet in slot.packets if self._across else slot.packets[:1]:
+                self._requeue(packet, now)
+        slot.packets, slot.parked = [], None
 
     def _enforce_limits(self, now: float) -> None:
         for slot in list(self._busy):

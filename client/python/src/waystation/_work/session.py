@@ -295,7 +295,8 @@ class Session:
 
     def try_return(self, lane: Lane) -> bool:
         """Give a lease back if none of its packets is running or being settled. Return whether that was possible."""
-        if self.draining or not self.returnable or not lane.queue or lane.running or lane.unanswered:
+        started = lane.running and lane.running[0].lease_token == lane.token
+        if self.draining or not self.returnable or not lane.queue or started or lane.unanswered:
             return False
         self._returns.append((lane.repo, lane.token))
         self.unconfirmed_returns += 1

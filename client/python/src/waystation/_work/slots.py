@@ -137,6 +137,7 @@ class TaskSlot(Runner):
                 verdicts = None
                 await self._idle()
                 continue
+            self.parked = []
             if now >= yield_at:
                 await asyncio.sleep(0)
                 yield_at = monotonic() + _YIELD_INTERVAL
@@ -152,9 +153,12 @@ class TaskSlot(Runner):
         if not (packets := self.scheduler.confirm(self, monotonic())):
             return None
         if (spans := self.scheduler.form.spans) is None:
-            return await self._call(packets)
-        with spans.process(packets) as verdicts:
-            verdicts += await self._call(packets)
+            verdicts = await self._call(packets)
+        else:
+            with spans.process(packets) as verdicts:
+                verdicts += await self._call(packets)
+        if verdicts and not any(packet._output for packet in packets):  # output is stored before the settlement
+            self.parked = verdicts
         return verdicts
 
     async def _call(self, packets: list[Packet]) -> Verdicts:

@@ -87,11 +87,13 @@ class Worker:
         if self._use_processes():
             self._refuse_coroutines("with processes, pass a plain function")
         else:
-            self._slot_type = TaskSlot
+            self._slot_type, self._scheduler.uses_loop = TaskSlot, True
             if (warm_up := self._options.get("warm_up")) and inspect.isawaitable(warming := warm_up()):
                 await warming
         with self._running():
             while self._supervise():
+                with self._scheduler.lock:
+                    self._scheduler.note_loop()
                 try:
                     await asyncio.sleep(_POLL_INTERVAL)
                 except asyncio.CancelledError as error:
