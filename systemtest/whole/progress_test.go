@@ -122,7 +122,11 @@ func (s *spender) work() {
 			if g.absent {
 				continue
 			}
-			for _, d := range s.pullFrom(g.name, 10, time.Second) {
+			list := s.pullFrom(g.name, 10, time.Second)
+			for _, d := range list { // all were leased before any refund
+				s.charge(&d)
+			}
+			for _, d := range list {
 				s.take(&d)
 				since = time.Now()
 			}
@@ -139,19 +143,32 @@ func (s *spender) work() {
 	}
 }
 
-// take charges a delivery. It then finishes the packet, keeps its lease, or holds its tenant.
-func (s *spender) take(d *jsonDelivery) {
+// indexOf returns the place of a delivered packet in s.waiting. It ends the episode if the packet does not wait.
+func (s *spender) indexOf(d *jsonDelivery) int {
 	at := slices.IndexFunc(s.waiting, func(p *costlyPacket) bool { return p.repo == d.RepoID })
-	if s.require(at >= 0, "%s is delivered, but does not wait", d.RepoID); s.ended {
+	s.require(at >= 0, "%s is delivered, but does not wait", d.RepoID)
+	return at
+}
+
+func (s *spender) charge(d *jsonDelivery) {
+	if at := s.indexOf(d); !s.ended {
+		s.budget -= s.waiting[at].cost
+		s.require(s.budget >= 0, "%s exceeds the budget", d.RepoID)
+	}
+}
+
+// take finishes a delivered packet, keeps its lease, or holds its tenant.
+func (s *spender) take(d *jsonDelivery) {
+	at := s.indexOf(d)
+	if s.ended {
 		return
 	}
 	p, t := s.waiting[at], s.waiting[at].tenant
-	s.budget -= p.cost
-	s.require(s.budget >= 0, "%s exceeds the budget", p.repo)
 	how := pick(s.w.rng, "done", "done", "kept", "kept", "held")
 	if s.note("%s: %s", p.repo, how); how == "held" {
 		s.settleAs(t.group.name, d, jsonSettlement{Outcome: "retry", HoldTenant: true, Uncharged: true, RetryAfterMs: longLease.Milliseconds()})
 		t.stopped = true
+		s.budget += p.cost // in a group with a tenant budget, an uncharged retry costs only what the worker reports
 		return
 	}
 	if how == "done" {
