@@ -117,7 +117,8 @@ func (m *Machine) endTooCostly(g *state.Group, r *state.Repo, l *state.Lane, pri
 	if err := m.addDeadLetter(g, r, priority, &head, ReasonBudget, &attempts); err != nil {
 		return err
 	}
-	if m.state.Has(feature.OverBudgetSkips) { // skip the order policy, which applies only to packets that failed in a worker
+	// The order policy is for packets that failed in a worker. But a state must come from every packet, in order.
+	if m.state.Has(feature.OverBudgetSkips) && !g.Cfg.Stateful {
 		return m.advanceCursor(g, r, l, priority, head.Info.Seq)
 	}
 	l.LeasePriority = priority // the priority that the order policy acts on

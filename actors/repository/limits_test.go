@@ -113,6 +113,16 @@ func TestPacketAboveTheWholeBudgetIsDead(t *testing.T) {
 	}
 }
 
+func TestPacketAboveTheWholeBudgetBlocksOnlyAStatefulGroup(t *testing.T) {
+	for stateful, want := range map[bool]Code{false: OK, true: Halted} {
+		c := newCostlyCluster(t, func(g *GroupConfig) { g.Budget, g.OrderPolicy, g.Stateful = 100, OrderBlock, stateful })
+		c.do(publishOf("a", prioritized(PriorityLow), prioritized(PriorityLow)))
+		c.grantAtCost("a", 101)
+		c.borrowAll(1)
+		testkit.Equal(t, "dead letters, next grant", answer(len(c.deadSeqs(1)), c.grantAtCost("a", 100)), answer(1, want))
+	}
+}
+
 func TestRechargeMovesTheCharge(t *testing.T) {
 	c := limitedCluster(t, budgetOf(100))
 	c.grantAtCost("a", 70)

@@ -192,7 +192,7 @@ func (m *referenceModel) endTooCostly(r *modelRepo, l *modelLane, p *modelPacket
 		h = modelHead{}
 	}
 	policy := l.group.cfg.OrderPolicy
-	if m.first().state.Has(feature.ResumeEndsHold) {
+	if m.first().state.Has(feature.ResumeEndsHold) && !l.group.cfg.Stateful {
 		policy = OrderSkip
 	}
 	m.applyOrderPolicy(r, l, p, ReasonBudget, policy)
