@@ -3,6 +3,8 @@ package delivery
 // An entry node that is frozen cannot take anything back before the lease expires. So an expiry counts an attempt only if
 // the entry node has confirmed the delivery (ADR 0064). If a confirmation is lost, one attempt too few is counted. The
 // opposite mistake could make a dead letter of a packet that no worker has seen.
+//
+// A client's renewal also confirms the delivery. It may arrive through another node, while the entry node is frozen or dead.
 
 // confirmation names a delivery that the entry node must confirm. The zero value needs no confirmation.
 type confirmation struct {
@@ -11,6 +13,13 @@ type confirmation struct {
 }
 
 func (c confirmation) isMissing() bool { return c.from != nil && c.from.confirmed.Load() < c.number }
+
+// waiveConfirmation makes the lease's expiry count, whether or not the entry node confirms the last delivery.
+func (l *openLease) waiveConfirmation() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.confirmation = confirmation{}
+}
 
 // ExpectConfirmations promises calls of Confirm. It must be called before the session is opened.
 func (x *Handouts) ExpectConfirmations() { x.confirms = true }

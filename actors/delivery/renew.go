@@ -82,7 +82,9 @@ func (pl *partitionLeader) queueRenewal(g repository.GroupID, x *LeaseRef, r ren
 		return pl.notServingRefusal()
 	}
 	if l := pl.leases[r.lane]; l != nil && l.token == x.Token && !l.expiring {
-		r.l = l
+		if r.l = l; x.Received {
+			l.waiveConfirmation()
+		}
 	} else if !r.separate {
 		r.refusal = pl.staleRefusalLocked(r.lane, x.Token) // needs a round too, because a newer leader may know the lease
 	}

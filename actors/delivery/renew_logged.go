@@ -132,9 +132,7 @@ func (pl *partitionLeader) prepareLocked(x *loggedRenewal, now time.Duration) {
 		return
 	}
 	pl.deadlines.Remove(&l.deadline)
-	l.mu.Lock()
-	l.confirmation = confirmation{} // the worker's request may have overtaken it
-	l.mu.Unlock()
+	l.waiveConfirmation() // a receive of SQS with the visibility 0 ends its lease before it answers
 	x.expiry = pl.beginExpiryLocked(l)
 	x.expiry.requested, x.expiry.cmd.Kind = true, repository.SettleExpire
 	x.cmd.Received, x.cmd.Unstarted = x.expiry.cmd.Failed, x.expiry.cmd.Unstarted

@@ -227,6 +227,8 @@ type LeaseRef struct {
 	LeaseMs *uint32
 	// Seq, if not 0, gives that time to one packet. The lease ends when the times of all its unsettled packets have passed.
 	Seq repository.Seq
+	// Received says that a client has sent the renewal, which proves that the lease was handed out. See confirmation.go.
+	Received bool
 }
 
 func (x *LeaseRef) check() *refuse.Refusal {

@@ -4,6 +4,8 @@ import (
 	"context"
 	"sync"
 
+	"google.golang.org/grpc/metadata"
+
 	"github.com/waystation/waystation/actors/delivery"
 )
 
@@ -52,6 +54,33 @@ func AfterAnswer(ctx context.Context, then func(sent bool)) {
 	if late {
 		then(ctx.Err() == nil)
 	}
+}
+
+// awaitsAnswer reports whether the request of ctx has leased packets, and has not sent them yet.
+func awaitsAnswer(ctx context.Context) bool {
+	a, ok := ctx.Value(answerKey{}).(*answer)
+	if !ok {
+		return false
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return len(a.waiting) > 0
+}
+
+// forwardedReceived is the gRPC metadata key for delivery.LeaseRef.Received in a call between nodes. The public port ignores it.
+const forwardedReceived = "waystation-received"
+
+// ForwardingReceived returns the context for forwarding renewals that have delivery.LeaseRef.Received.
+func ForwardingReceived(ctx context.Context) context.Context {
+	return metadata.AppendToOutgoingContext(ctx, forwardedReceived, "1")
+}
+
+// clientHasLeases reports whether the renewals in ctx are a client's. An integration may also renew leases before it hands them out.
+func (c *Calls) clientHasLeases(ctx context.Context) bool {
+	if c.forPeers {
+		return len(metadata.ValueFromIncomingContext(ctx, forwardedReceived)) > 0
+	}
+	return !awaitsAnswer(ctx)
 }
 
 type tryKey struct{}

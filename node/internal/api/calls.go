@@ -163,7 +163,10 @@ func (c *Calls) Renew(ctx context.Context, q *waystationv1.RenewRequest) (*wayst
 	if err := access.FromContext(ctx).CheckGroup(q.GetGroup()); err != nil {
 		return nil, err
 	}
-	list := renewalsOf(q.GetLeases())
+	list, received := renewalsOf(q.GetLeases()), c.clientHasLeases(ctx)
+	for i := range list {
+		list[i].Received = received
+	}
 	if err := c.enableLengths(ctx, list); err != nil {
 		return nil, err
 	}

@@ -383,7 +383,9 @@ func TestWorkTakesLeasesBack(t *testing.T) {
 	if resp, err := s.Recv(); err != nil || resp.GetReturned() != 1 {
 		t.Errorf("answered: %v, %v", resp, err)
 	}
-	if !session.is(func(s *fakeSession) bool { return len(s.returned) == 1 && s.returned[0] == "[{a 11 <nil> 0}] credit 1" }) {
+	if !session.is(func(s *fakeSession) bool {
+		return len(s.returned) == 1 && s.returned[0] == "[{a 11 <nil> 0 false}] credit 1"
+	}) {
 		t.Errorf("returned: %v", session.returned)
 	}
 }

@@ -96,6 +96,9 @@ func (r *Router) renewAt(ctx context.Context, group string, p *leaderBatch[deliv
 	for i := range p.list {
 		req.Leases = append(req.Leases, leaseProto(&p.list[i]))
 	}
+	if p.list[0].Received { // the renewals of one call have the same sender
+		ctx = api.ForwardingReceived(ctx)
+	}
 	var resp waystationv1.RenewResponse
 	if err := r.invoke(ctx, p.leader, waystationv1.Waystation_Renew_FullMethodName, req, &resp); err != nil {
 		return nil, err
