@@ -56,6 +56,8 @@ const (
 	spreadTime = time.Second
 	// hugeCost is a packet cost that exceeds every budget in these tests.
 	hugeCost = 1000
+	// ofTenant is the kind of a tenant's limits.
+	ofTenant = "tenant's "
 )
 
 // featureLoop changes a group's limits, tenants and superseding settings at random, and resumes the group if a worker has
@@ -132,7 +134,7 @@ func (g *groupLedger) callsWithin(s span) (calls []countedCall) {
 	return calls
 }
 
-// checkLimits checks the limits in every time window that starts at a grant. kind is "", "shared " or "tenant's ".
+// checkLimits checks the limits in every time window that starts at a grant. kind is "", "shared " or ofTenant.
 func (u *randomUser) checkLimits(owner, kind string, l limits, calls []countedCall) {
 	check := func(name string, used, limit int, counted []countedCall) bool {
 		u.countIf(limit > 0 && used == limit, kind+name+" reached")
@@ -143,14 +145,17 @@ func (u *randomUser) checkLimits(owner, kind string, l limits, calls []countedCa
 	}
 	for _, first := range calls {
 		for _, x := range l.windows {
-			cost := 0
+			packets, cost := 0, 0
 			var window []countedCall
 			for _, r := range calls {
 				if !r.leasedFrom.Before(first.leasedFrom) && r.begun.Before(first.leasedFrom.Add(x.period)) {
 					window, cost = append(window, r), cost+int(r.packet.realCost())
+					if kind != ofTenant || r.hold == 0 { // a tenant pays only the reported cost of an attempt that holds the group
+						packets++
+					}
 				}
 			}
-			reached := check("rate limit", len(window), x.rate, window)
+			reached := check("rate limit", packets, x.rate, window)
 			u.countIf(reached && slices.ContainsFunc(l.windows, func(y limitWindow) bool { return y.rate > 0 && y.period < x.period }), kind+"longer window reached")
 			check("budget", cost, x.budget, window)
 		}

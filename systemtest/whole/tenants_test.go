@@ -58,9 +58,11 @@ func (u *randomUser) checkTenants(g *groupLedger, x applied[tenants]) {
 		if !ok {
 			l = x.value.limits["*"]
 		}
-		// An attempt that holds the group is free for its tenant. A grant may exceed the limits while a partition has no leader for a long time.
-		u.checkLimits(g.name+", "+owner, "tenant's ", l, slices.DeleteFunc(g.callsWithin(x.span), func(r countedCall) bool {
-			return !strings.HasPrefix(r.d.RepoID, owner+"/") || r.hold > 0 || u.outages.overlaps(r.leasedFrom.Add(-recoveryTime), r.begun)
+		// Before feature level 19, an attempt that holds the group is free for its tenant. A grant may exceed the limits while a
+		// partition has no leader for a long time.
+		u.checkLimits(g.name+", "+owner, ofTenant, l, slices.DeleteFunc(g.callsWithin(x.span), func(r countedCall) bool {
+			from := r.leasedFrom.Add(-recoveryTime)
+			return !strings.HasPrefix(r.d.RepoID, owner+"/") || r.hold > 0 && u.oldRules.overlaps(from, r.begun) || u.outages.overlaps(from, r.begun)
 		}))
 	}
 }
