@@ -206,7 +206,7 @@ func (p *Packet) checkTimer() error {
 	case p.Timer != "" && (p.PacketID != "" || p.IDByContent):
 		return invalidArgument("timer", "cannot have both a name and an id, because a repeated id would keep it from being set again: leave out the id")
 	case (p.TimerIn == 0) == p.TimerAt.IsZero():
-		return invalidArgument("timer", "needs one time: set either TimerIn or TimerAt")
+		return invalidArgument("timer", "needs one time: set either TimerIn or TimerAt. A TimerIn of 0 is not set, and a negative one means at once")
 	case p.TimerIn == 0 && p.TimerAt.Before(time.UnixMilli(wire.MinTimerAtMs)):
 		return invalidArgument("timer_at", "is before 1971: check that it was set, and its unit")
 	}

@@ -1,9 +1,10 @@
 package fair
 
 import (
-	"github.com/waystation/waystation/actors/repository"
 	"slices"
 	"sort"
+
+	"github.com/waystation/waystation/actors/repository"
 )
 
 // ReadyLane is a ready lane in a ReadyWindow. Its exported fields do not change while it is taken.

@@ -109,7 +109,8 @@ def test_simulated_review_ends_without_a_file_that_fails():
     group = SimulatedGroup(reviews.handle)
     group.publish("api/c1", json=PUSH, kind="push")
     group.advance(timedelta(hours=1))
-    assert [packet.json() for packet in group.packets("chat")] == [{"push": "api/c1", "waiting": 1, "comments": ["fine"]}]
+    published = [packet.json() for packet in group.packets("chat")]
+    assert published == [{"push": "api/c1", "waiting": 1, "comments": ["fine"]}]
 
 
 def test_simulated_review_takes_a_huge_push_with_long_comments():
