@@ -92,7 +92,8 @@ func (t truth) refuteHold(j job, x answer) string {
 }
 
 // refuteLimit requires that the limit is nine tenths full. A group's window may also be kept for other tenants, who must then fill it
-// within its period. At the stated time a tenant's limit must have room, and a part of a group's must have become free.
+// within its period, or be saved for a packet that does not fit, which must then start within its period. At the stated time
+// a tenant's limit must have room, and a part of a group's must have become free.
 func (t truth) refuteLimit(j job, x answer) string {
 	tenant, within := "", t.w.period
 	if x.OfTenant {
@@ -110,6 +111,9 @@ func (t truth) refuteLimit(j job, x answer) string {
 	if _, frees := m.used(x.at, timeOf(x.UntilMs)-late); !x.OfTenant && x.UntilMs != 0 && frees > timeOf(x.UntilMs) {
 		return fmt.Sprintf("a part of %v is said to free at %v, but none does", m, timeOf(x.UntilMs))
 	}
+	if used, _ := m.used(x.at, x.at); used+t.largestNeed(m, x.at, within) > m.most {
+		return ""
+	}
 	fullest := uint64(0)
 	for at := x.at - late; at <= x.at+within; at += 5 * tick {
 		used, _ := m.used(at, at)
@@ -118,4 +122,14 @@ func (t truth) refuteLimit(j job, x answer) string {
 		}
 	}
 	return fmt.Sprintf("it is said to wait for %v, of which at most %d are used", m, fullest)
+}
+
+// largestNeed returns the highest need among the packets that wait at a time, and start within the given time after it.
+func (t truth) largestNeed(m *meter, at, within time.Duration) (need uint64) {
+	for _, d := range t.history {
+		if d.at <= at && at < d.from && d.from <= at+within && scopeOf(d.group, "", m.resource) == m.scope {
+			need = max(need, m.need(d.packet))
+		}
+	}
+	return need
 }
