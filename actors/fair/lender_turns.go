@@ -155,8 +155,7 @@ func (o *turnOrder) collectBids(c contest, askers []asker, places []int) (bids [
 }
 
 func (o *turnOrder) charge(name string, cost uint64) {
-	o.clock.Charge(&ReadyLane{Tenant: name, Turn: o.turns[name]}, cost)
-	o.turns[name] = o.clock.Draw(name, 0)
+	o.turns[name] = o.clock.following(name, o.turns[name], cost)
 	if name != o.first || o.isOverdue(name) { // a cheap packet that passes the first request does not restart its wait
 		delete(o.waited, name)
 	}

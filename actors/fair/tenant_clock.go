@@ -52,6 +52,17 @@ func (c *TenantClock) Charge(l *ReadyLane, cost uint64) {
 	v.advance(l.Tenant, v.now, float64(cost-1)/float64(c.Weight(l.Tenant)))
 }
 
+// following charges a turn of the Lender, and returns the tenant's next one. Loans are not served strictly in turn, because a
+// partition is missing from the queue during each grant. So a tenant keeps its place if others have passed it by at most one round.
+// Otherwise a single early loan would cost a tenant of weight 10 up to ten turns.
+func (c *TenantClock) following(tenant string, turn float64, cost uint64) float64 {
+	v := &c.priorities[0]
+	if v.now = max(v.now, turn); v.now-turn > float64(cost) {
+		turn = v.now
+	}
+	return v.advance(tenant, turn, float64(cost)/float64(c.Weight(tenant)))
+}
+
 // latest returns the tenant's latest turn, or the virtual time if that is later.
 func (c *TenantClock) latest(tenant string, priority repository.Priority) float64 {
 	v := &c.priorities[priority]

@@ -23,18 +23,25 @@ func TestMain(m *testing.M) {
 
 func TestAgainstTheIdeal(t *testing.T) {
 	for seed := *firstFlag; seed < *firstFlag+*seedsFlag; seed++ {
-		w := newWorkload(seed)
-		t.Run(w.name, func(t *testing.T) {
-			t.Parallel()
-			c := runCluster(w)
-			ledger, limits := checkLimits(w, c.history)
-			delivered, possible := totals(serviceOf(w, c.history, runIdeal(w, c.history, 1)))
-			// Who is served is compared with an ideal that delivers as much. A flood that only gets what the others leave would
-			// otherwise seem unfairly treated, because it bears all of the loss.
-			list := serviceOf(w, c.history, runIdeal(w, c.history, max(possible/delivered, 1)))
-			report(t, w, limits, checkThroughput(delivered, possible), checkWaits(w, list), checkShares(list), checkReasons(truth{w, ledger, c.history}, c.probes))
-		})
+		compareWithIdeal(t, seed)
 	}
+}
+
+func TestHeavyTenantKeepsItsTurnsAmongManyOthers(t *testing.T) { compareWithIdeal(t, 214) }
+
+func compareWithIdeal(t *testing.T, seed uint64) {
+	t.Helper()
+	w := newWorkload(seed)
+	t.Run(w.name, func(t *testing.T) {
+		t.Parallel()
+		c := runCluster(w)
+		ledger, limits := checkLimits(w, c.history)
+		delivered, possible := totals(serviceOf(w, c.history, runIdeal(w, c.history, 1)))
+		// Who is served is compared with an ideal that delivers as much. A flood that only gets what the others leave would
+		// otherwise seem unfairly treated, because it bears all of the loss.
+		list := serviceOf(w, c.history, runIdeal(w, c.history, max(possible/delivered, 1)))
+		report(t, w, limits, checkThroughput(delivered, possible), checkWaits(w, list), checkShares(list), checkReasons(truth{w, ledger, c.history}, c.probes))
+	})
 }
 
 func TestSameSeedSameHistory(t *testing.T) {
