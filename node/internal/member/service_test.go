@@ -235,6 +235,7 @@ func TestRefusalsSayWhatToDo(t *testing.T) {
 		code   codes.Code
 	}{
 		{meta.ErrNameTaken, "--name", codes.AlreadyExists},
+		{meta.ErrNameTaken, "first check that --data-dir", codes.AlreadyExists},
 		{meta.ErrRemoved, "--data-dir", codes.FailedPrecondition},
 		{meta.ErrCopy, "stop the copy for good and start this one again", codes.FailedPrecondition},
 		{meta.ErrFeature, "update", codes.FailedPrecondition},
