@@ -41,7 +41,7 @@ func runBackup(ctx context.Context, cmd *command.Invocation) error {
 		defer done()
 	}
 	p := cmd.WithFailover(ctx, time.Minute)
-	d, err := cmd.Node.DescribeCluster(ctx, &waystationv1.DescribeClusterRequest{})
+	d, err := p.DescribeCluster(ctx, &waystationv1.DescribeClusterRequest{})
 	if err != nil {
 		return err
 	}

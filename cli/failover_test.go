@@ -65,6 +65,28 @@ func TestExportErrors(t *testing.T) {
 	}
 }
 
+// A node stops after it has answered the probe: before the connection's first call, or before the command's own.
+func TestBackupStartsAlthoughItsFirstNodeStops(t *testing.T) {
+	for failing := range int32(2) {
+		var calls atomic.Int32
+		var addrs []string
+		for range 2 {
+			n := fakenode.Start(t)
+			n.Script(0, "ExportGroup head{partitions:1 group:1}", "ExportGroup head{partitions:1}")
+			var stopped atomic.Bool
+			n.ServeStream("DescribeCluster", func(s grpc.ServerStream) error {
+				if calls.Add(1) == failing+1 || stopped.Load() {
+					stopped.Store(true)
+					return status.Error(codes.Unavailable, "connection refused")
+				}
+				return s.SendMsg(&waystationv1.DescribeClusterResponse{})
+			})
+			addrs = append(addrs, n.Addr)
+		}
+		cli(t, "", "backup", t.TempDir(), "--addr", strings.Join(addrs, ",")).says(t, exitOK, "1 partitions")
+	}
+}
+
 // The node that is asked for the key's namespace stops after it has answered the probe.
 func TestWorkerStartsAlthoughItsFirstNodeStops(t *testing.T) {
 	isolate(t)

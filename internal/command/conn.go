@@ -89,10 +89,17 @@ func (n *Conn) chooseNode(ctx context.Context) error {
 		n.nodes.Await(ctx, n.Addr)
 		return nil
 	}
-	if err = n.connectFastest(ctx, found); err == nil && n.watched {
-		n.learnAddrs(ctx, n.conns[n.Addr])
+	// A node may stop between the probe and the first call. The other addresses then get one try each, within ProbeTimeout.
+	for start := time.Now(); ; {
+		if err := n.connectFastest(ctx, found); err != nil || !n.watched {
+			return err
+		}
+		if n.learnAddrs(ctx, n.conns[n.Addr]) != codes.Unavailable || len(found) == 1 || time.Since(start) >= ProbeTimeout {
+			return nil
+		}
+		at := slices.Index(found, n.Addr)
+		found = slices.Concat(found[:at], found[at+1:])
 	}
-	return err
 }
 
 // connectFastest switches to the node that answers first, and closes the previous connection. It must not run concurrently with a call.

@@ -137,8 +137,8 @@ func (n *Conn) SharedClient() waystationv1.WaystationClient {
 	}))
 }
 
-// learnAddrs adds the advertised addresses of all nodes to the monitor.
-func (n *Conn) learnAddrs(ctx context.Context, conn *grpc.ClientConn) {
+// learnAddrs adds the advertised addresses of all nodes to the monitor. It returns the status code of its call.
+func (n *Conn) learnAddrs(ctx context.Context, conn *grpc.ClientConn) codes.Code {
 	limit := CallTimeout
 	if n.shared { // use a short limit, because lease renewals may be waiting for this connection
 		limit = probeGrace + 4*n.nodes.RoundTrip(n.Addr)
@@ -152,6 +152,7 @@ func (n *Conn) learnAddrs(ctx context.Context, conn *grpc.ClientConn) {
 			n.nodes.Add(addr)
 		}
 	}
+	return status.Code(err)
 }
 
 // abandon closes the connection, unless ctx has ended or the connection is already closed. Calls that still use it fail with codes.Canceled.
