@@ -71,6 +71,29 @@ func TestSecondRestoreOfABackupContinuesAboveTheFirst(t *testing.T) {
 	cli(t, "", "work", "--group", "g", "--max", "2", "--addr", addr, "--", "cat").says(t, exitOK)
 }
 
+// The command of 0.5.0 keeps the mark of sends in each file's head, but records no cut in the manifest.
+func TestRestoreWarnsOfSendsWithoutACut(t *testing.T) {
+	e := serveFolder(t, t.TempDir(), "n")
+	c := testkit.Must(client.Dial(t.Context(), e.Addresses.GRPC))
+	defer c.Close()
+	testkit.Must(c.Publish(t.Context(), &client.Packet{RepoID: "source"}))
+	send := func(_ context.Context, d *client.Delivery) error {
+		return d.Then(client.Packet{RepoID: "target"})
+	}
+	testkit.NoError(t, c.Work(t.Context(), "g", send, client.WithMaxPackets(1)))
+	saved := t.TempDir()
+	cli(t, "", "backup", saved, "--addr", e.Addresses.GRPC).says(t, exitOK)
+	if r := cli(t, "", "restore", saved, "--data-dir", t.TempDir()); r.code != exitOK || r.err != "" {
+		t.Errorf("restore of a cut: %+v", r)
+	}
+	manifest := filepath.Join(saved, "manifest.json")
+	old := strings.Replace(string(testkit.Must(os.ReadFile(manifest))), `"cut": true,`, "", 1)
+	testkit.NoError(t, os.WriteFile(manifest, []byte(old), 0o600))
+	const warning = "WARNING: sends may be lost or repeated"
+	cli(t, "", "restore", saved, "--data-dir", t.TempDir()).says(t, exitOK, warning, "update the command")
+	cli(t, "", "restore", saved, "--data-dir", t.TempDir(), "--json").says(t, exitOK, warning)
+}
+
 func TestBackupReportsWhatItWrote(t *testing.T) {
 	n := fakenode.Start(t)
 	const head = `ExportGroup head{cluster_id:"\x0a" cluster_name:"c" partitions:1 group:%d}`

@@ -167,6 +167,10 @@ func (c *restoreCommand) reasonToSkip(ctx context.Context) (string, error) {
 
 // report prints the result. more has further fields for JSON.
 func (c *restoreCommand) report(r *backup.Restored, more map[string]any) error {
+	if r.SendsWithoutCut {
+		fmt.Fprintln(c.Err, "waystation: restore: WARNING: sends may be lost or repeated, because a `backup` command of 0.5.0 or earlier copied each partition at its own moment. "+
+			"Restore a backup from a newer command, or check sums across repositories. Then update the command that takes your backups")
+	}
 	if c.JSON() {
 		fields := map[string]any{
 			"cluster": r.Name, "cluster_id": r.ID.String(), "node": c.RestoreOptions.Node, "data_dir": c.DataDir,

@@ -41,6 +41,8 @@ type Manifest struct {
 	// Initial is the number of partitions with which the cluster was created. It is set only in splitFormat.
 	Initial   int       `json:"initial_partitions,omitempty"`
 	CreatedAt time.Time `json:"created_at"`
+	// Cut is true if all partitions were copied at one cut. A command before 0.6.0 takes none, even if the cluster uses sends.
+	Cut bool `json:"cut,omitempty"`
 	// Files has meta and then the partitions, in the order of their ranges. Each hash is in exactly one file. A partition may have been
 	// split after its file was written, so the files need not be those of one partition.Layout.
 	Files []File `json:"files"`

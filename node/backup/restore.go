@@ -43,6 +43,8 @@ type Restored struct {
 	Keys []*waystationv1.Key
 	// Rules may have been deleted or changed since the backup.
 	Rules []*waystationv1.Rule
+	// SendsWithoutCut is true if the cluster used sends, but each partition was copied at its own moment. A send may be lost or repeated.
+	SendsWithoutCut bool
 }
 
 // RestoreOptions describes the first node of the new cluster.
@@ -115,9 +117,12 @@ func (t *restoreTarget) build(ctx context.Context, m *Manifest, node meta.Node) 
 	}
 	for _, f := range m.Files[1:] {
 		counter := newOverdueCounter(t.options.Retention)
-		if parts.at[partition.ID(f.Group-1)], err = t.restorePartition(ctx, f, counter); err != nil {
+		head, err := t.restorePartition(ctx, f, counter)
+		if err != nil {
 			return c, err
 		}
+		parts.at[partition.ID(f.Group-1)] = t.restoredPosition(head)
+		c.SendsWithoutCut = c.SendsWithoutCut || head.GetUsesSends() && !m.Cut
 		c.add(counter)
 	}
 	if err := parts.divide(); err != nil {
@@ -244,12 +249,12 @@ func (t *restoreTarget) restoredPosition(head *waystationv1.GroupHead) storage.L
 	return storage.LogPosition{Index: jumps*Jump + head.GetIndex()%Jump, Term: head.GetTerm() + 1}
 }
 
-// restorePartition installs the records of a file, and returns the position at which they continue.
-func (t *restoreTarget) restorePartition(ctx context.Context, f File, old *repository.RetentionPreview) (at storage.LogPosition, _ error) {
+// restorePartition installs the records of a file, and returns the file's header.
+func (t *restoreTarget) restorePartition(ctx context.Context, f File, old *repository.RetentionPreview) (*waystationv1.GroupHead, error) {
 	g := storage.RaftGroupID(f.Group)
 	stage, err := t.state.NewStage(g)
 	if err != nil {
-		return at, err
+		return nil, err
 	}
 	head, err := t.forEachRecord(ctx, f, func(head *waystationv1.GroupHead, k, v []byte) error {
 		v, keep := repository.RebaseRecord(k, v, t.restoredPosition(head).Index)
@@ -262,7 +267,7 @@ func (t *restoreTarget) restorePartition(ctx context.Context, f File, old *repos
 		return stage.Add(k, v)
 	})
 	if err != nil {
-		return at, errors.Join(err, stage.Discard())
+		return nil, errors.Join(err, stage.Discard())
 	}
-	return t.restoredPosition(head), t.installRecords(g, stage)
+	return head, t.installRecords(g, stage)
 }

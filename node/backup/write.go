@@ -59,7 +59,7 @@ func Write(ctx context.Context, dir string, from Source, onFile func(File)) (*Ma
 // the cluster least, unless it meets one that uses sends. Then it starts again, with all partitions at one cut.
 func (l location) writeGroups(ctx context.Context, from Source, onFile func(File)) (*Manifest, error) {
 	for atCut := false; ; atCut = true {
-		m := &Manifest{Format: Format, CreatedAt: time.Now().UTC().Truncate(time.Second), Files: make([]File, 1)}
+		m := &Manifest{Format: Format, CreatedAt: time.Now().UTC().Truncate(time.Second), Cut: atCut, Files: make([]File, 1)}
 		w := &groupWriter{to: l, from: from, onFile: onFile, atCut: atCut, manifest: m}
 		err := w.writeAll(ctx)
 		if err == nil {
