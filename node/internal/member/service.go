@@ -105,7 +105,7 @@ func permanentRefusal(err error) error {
 	for cause, remedy := range map[error]string{
 		meta.ErrNameTaken: "first check that --data-dir is the folder that belongs to this --name. " +
 			"If that node's data is lost, add --replace to take its place; otherwise give this one another --name",
-		meta.ErrRemoved:   removedRemedy,
+		meta.ErrRemoved: removedRemedy,
 		meta.ErrCopy: "a copy of this --data-dir was started in its place. If this is the original, stop the copy for good and start this one again: " +
 			"what it lacks is taken from the other nodes. If this is the copy, start it on a new --data-dir",
 		meta.ErrFeature: "update the older build",
