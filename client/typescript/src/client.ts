@@ -113,7 +113,7 @@ export class Client {
       // Cancelling a packet that is already settled gets the status 409. Return that as a result, not as an error.
       const accept = request.method === "DELETE" && request.path.includes("/packets/") ? 409 : undefined;
       const patience = lasts ? { silenceMs: given.timeoutMs ?? Infinity } : {};
-      return this.#connection.json({ ...(request as Request), accept, ...patience }, { ...given, repeatable: idempotent });
+      return this.#connection.json({ ...(request as Request), accept, ...patience }, { ...given, repeatable: idempotent, lasts });
     });
     this.#workers = new Workers(this.#connection, this.#compression, () => this.flush(), tracing);
   }

@@ -105,6 +105,13 @@ export function errorOf(code: string, message: string, details?: ErrorDetails): 
   return new (CLASSES.get(code) ?? WaystationError)(code, message, details);
 }
 
+/** A node refused a secret that the key file no longer has. The next try sends the new one. */
+export class KeyReplacedError extends UnavailableError {
+  constructor(refusal: string) {
+    super("UNAVAILABLE", `the key file has changed, and its previous key is refused: ${refusal}`);
+  }
+}
+
 export function invalid(field: string, message: string): WaystationError {
   return errorOf("INVALID_ARGUMENT", message, { field });
 }

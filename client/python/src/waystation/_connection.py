@@ -36,6 +36,7 @@ class Connection(asyncio.Protocol):
         self.response = ResponseParser()
         self.failure = ""
         self.node: Node | None = None  # the Node in which traffic is recorded; None during a probe
+        self.access: dict[str, str] = {}  # the result of `Settings.headers` that the last request carried
         self._loop = asyncio.get_running_loop()
         self._parts: list[memoryview] = []
         self._buffered = 0

@@ -65,6 +65,10 @@ class UnavailableError(WaystationError):
     code = "UNAVAILABLE"
 
 
+class KeyReplacedError(UnavailableError):
+    """A node refused a secret that the key file no longer has. The next try sends the new one."""
+
+
 class OutcomeUnknownError(WaystationError):
     """The request may or may not have taken effect. Resending a packet under the same id is safe."""
 

@@ -42,7 +42,7 @@ from ._lane import Ended, Lane, Refusal
 from ._packet import Receipt, random_name
 from ._router import Router
 from ._timer import check_support
-from ._transport import Transport
+from ._transport import Stream, Transport
 from ._window import Failure, Pending, Window
 
 _HEADERS = {"Content-Type": _proto.CONTENT_TYPE}
@@ -344,7 +344,8 @@ class Publisher:
         headers = ROUTES_HEADERS if self._router.wants_routes(address) else _HEADERS
         request = frame.encode()
         try:
-            body = await self._post(address, request, headers)
+            answer = await self._post(address, request, headers)
+            body = await answer.read_all(_REQUEST_TIMEOUT)
         except InvalidArgumentError as error:
             if error.field == "Waystation-Routes":
                 raise UnavailableError(f"the node at {address} is too old for this client: update it") from None
@@ -362,7 +363,7 @@ class Publisher:
             self._warn_of_reused_id(request, response.results)
         if not columns.error:
             return response.results, False
-        return [_refusal(result.error) if result.HasField("error") else result for result in response.results], True
+        return [_refusal(r.error, answer) if r.HasField("error") else r for r in response.results], True
 
     def _warn_of_reused_id(self, request: bytes, results: Sequence[Any]) -> None:
         """Read the names from the request, because `publish_many` keeps no object for each packet."""
@@ -385,9 +386,9 @@ class Publisher:
         self._transport.cluster.supports_timers = True
         return []
 
-    async def _post(self, address: str, body: bytes, headers: dict[str, str]) -> bytes:
+    async def _post(self, address: str, body: bytes, headers: dict[str, str]) -> Stream:
         transport = self._transport
-        post = functools.partial(transport.request, address, "POST", "/v1/packets", timeout=_REQUEST_TIMEOUT)
+        post = functools.partial(transport.open, address, "POST", "/v1/packets", timeout=_REQUEST_TIMEOUT)
         if compressed := await transport.compression.compress(address, body):
             try:
                 return await post(compressed, {**headers, "Content-Encoding": "gzip"})
@@ -400,8 +401,8 @@ class Publisher:
         return await post(body, headers)
 
 
-def _refusal(error: Any) -> Refusal:
-    return Refusal(error_from_proto(error), error.expected_sequence, error.leader_http)
+def _refusal(error: Any, answer: Stream) -> Refusal:
+    return Refusal(answer.reconsider(error_from_proto(error)), error.expected_sequence, error.leader_http)
 
 
 def _cause(packets: list[Pending]) -> str:

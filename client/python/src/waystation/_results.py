@@ -227,5 +227,6 @@ class Follower:
         if kind == "outcome":
             return OutputEvent("outcome", self._attempt, result=_result_from(fields))
         if kind == "interrupted":
-            raise error_from_json(fields)
+            error = error_from_json(fields)
+            raise self._stream.reconsider(error) if self._stream else error
         return None

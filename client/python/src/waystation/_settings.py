@@ -8,10 +8,17 @@ import os
 import re
 import ssl
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 
-from ._errors import InvalidArgumentError, check_type, wrong_type
+from ._errors import (
+    InvalidArgumentError,
+    KeyReplacedError,
+    UnauthenticatedError,
+    WaystationError,
+    check_type,
+    wrong_type,
+)
 from ._files import read_lines, tls_context
 from ._tokens import Tokens, check_successor
 
@@ -92,13 +99,8 @@ class Settings:
 
     def headers(self) -> dict[str, str]:
         """Return the headers that every request must carry."""
-        if self._key_file and self._rereads_key and time.monotonic() - self._key_read_at > _KEY_REREAD_INTERVAL:
-            self._key_read_at = time.monotonic()
-            try:
-                self._key = check_successor(self._key, _read_key(self._key_file))
-                self._kept.discard("key")
-            except InvalidArgumentError as error:
-                self._keep("key", error)
+        if time.monotonic() - self._key_read_at > _KEY_REREAD_INTERVAL:
+            self.reread_key()
         key = self.tokens.current if self.tokens else self._key
         headers = {"Authorization": "Bearer " + key} if key else {}
         if key.startswith("e") and (self.tokens or self._key_file):  # a token: a refusal may pass with the next one
@@ -106,6 +108,28 @@ class Settings:
         if self.namespace:
             headers["Waystation-Namespace"] = self.namespace
         return headers
+
+    def reread_key(self) -> None:
+        """Read the key file now, if there is one. If it is unusable, the previous key stays in use."""
+        if self._key_file and self._rereads_key:
+            self._key_read_at = time.monotonic()
+            try:
+                self._key = check_successor(self._key, _read_key(self._key_file))
+                self._kept.discard("key")
+            except InvalidArgumentError as error:
+                self._keep("key", error)
+
+    def reconsider(self, error: WaystationError, sent: Mapping[str, str]) -> WaystationError:
+        """Return the error to act on, for a node's answer to a request that had the headers `sent`.
+
+        The refusal of a secret is final only if the key file, read again now, still has that secret.
+        """
+        if not self._key_file or not isinstance(error, UnauthenticatedError):
+            return error
+        self.reread_key()
+        if self.headers()["Authorization"] == sent["Authorization"]:
+            return error
+        return KeyReplacedError(f"the key file has changed, and its previous key is refused: {error.message}")
 
     def tls_files(self) -> TLS | None:
         """Return the paths of the TLS certificates and key, or None if the application passed its own SSL context."""

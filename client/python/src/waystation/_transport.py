@@ -23,6 +23,7 @@ from ._discovery import Discovery
 from ._errors import (
     ClosedError,
     InvalidArgumentError,
+    KeyReplacedError,
     OutcomeUnknownError,
     UnauthenticatedError,
     UnavailableError,
@@ -59,6 +60,7 @@ class Stream:
         self.address = connection.address
         self.status = connection.response.status
         self.headers = connection.response.headers  # header names are in lower case
+        self._access = connection.access
         self._transport = transport
         self._connection: Connection | None = connection
 
@@ -79,6 +81,10 @@ class Stream:
         finally:
             self.close()
         return b"".join(parts)
+
+    def reconsider(self, error: WaystationError) -> WaystationError:
+        """Apply `Settings.reconsider` to an error that this response carries."""
+        return self._transport.settings.reconsider(error, self._access)
 
     def close(self) -> None:
         connection, self._connection = self._connection, None
@@ -147,7 +153,7 @@ class Transport:
         stream = Stream(self, connection)
         self._check_cluster(stream)
         if stream.status >= 300:
-            raise error_from_response(address, stream.status, await stream.read_all(timeout))
+            raise stream.reconsider(error_from_response(address, stream.status, await stream.read_all(timeout)))
         return stream
 
     def _check_cluster(self, answer: Stream) -> None:
@@ -198,11 +204,17 @@ class Transport:
         """
         deadline = None if timeout is None or lasts else time.monotonic() + timeout
         worst: WaystationError | None = None
+        # A revocation ends a lasting call midway, with the same error as for a call that never began.
+        may_end_midway = lasts and not idempotent
         for failures in itertools.count(1):
+            if may_end_midway:
+                self.settings.reread_key()
             limit = None if deadline is None or lasts else max(deadline - time.monotonic(), _MIN_TRY_TIME)
             try:
                 return await self.call_once(method, path if isinstance(path, str) else path(), body, limit)
             except WaystationError as error:
+                if may_end_midway and isinstance(error, KeyReplacedError):
+                    raise OutcomeUnknownError(error.message) from None
                 if not error.retriable or (error.code == "UNKNOWN" and not idempotent):
                     raise
                 worst = worst if worst and worst.code == "UNKNOWN" else error
@@ -264,7 +276,8 @@ class Transport:
         if self.settings.tokens:
             await self.settings.tokens.refresh()
         self.cluster.choose()
-        fields = {"Host": address, **self.settings.headers(), **self.cluster.headers(), **headers}
+        access = self.settings.headers()
+        fields = {"Host": address, **access, **self.cluster.headers(), **headers}
         if method == "POST" or body:
             fields["Content-Length"] = str(len(body))
         head = request_head(method, path, fields)
@@ -272,6 +285,7 @@ class Transport:
         node.sent = True
         self.nodes.watch(self)
         connection = self._take_idle(address) or await self._connect_unless_silent(address)
+        connection.access = access
         self._start(connection, node, head, body)
         return connection
 

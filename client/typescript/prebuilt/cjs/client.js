@@ -70,7 +70,7 @@ class Client {
             // Cancelling a packet that is already settled gets the status 409. Return that as a result, not as an error.
             const accept = request.method === "DELETE" && request.path.includes("/packets/") ? 409 : undefined;
             const patience = lasts ? { silenceMs: given.timeoutMs ?? Infinity } : {};
-            return this.#connection.json({ ...request, accept, ...patience }, { ...given, repeatable: idempotent });
+            return this.#connection.json({ ...request, accept, ...patience }, { ...given, repeatable: idempotent, lasts });
         });
         this.#workers = new work_js_1.Workers(this.#connection, this.#compression, () => this.flush(), tracing);
     }

@@ -64,6 +64,10 @@ export declare class ClosedError extends WaystationError {
     name: string;
 }
 export declare function errorOf(code: string, message: string, details?: ErrorDetails): WaystationError;
+/** A node refused a secret that the key file no longer has. The next try sends the new one. */
+export declare class KeyReplacedError extends UnavailableError {
+    constructor(refusal: string);
+}
 export declare function invalid(field: string, message: string): WaystationError;
 export declare function closedError(): WaystationError;
 export declare function messageOf(error: unknown): string;

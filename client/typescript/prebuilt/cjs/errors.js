@@ -1,6 +1,6 @@
 "use strict";
 Object.defineProperty(exports, "__esModule", { value: true });
-exports.ClosedError = exports.PermissionDeniedError = exports.UnauthenticatedError = exports.StaleLeaseError = exports.FencedError = exports.OutcomeUnknownError = exports.UnavailableError = exports.ResourceExhaustedError = exports.NotFoundError = exports.InvalidArgumentError = exports.WaystationError = void 0;
+exports.KeyReplacedError = exports.ClosedError = exports.PermissionDeniedError = exports.UnauthenticatedError = exports.StaleLeaseError = exports.FencedError = exports.OutcomeUnknownError = exports.UnavailableError = exports.ResourceExhaustedError = exports.NotFoundError = exports.InvalidArgumentError = exports.WaystationError = void 0;
 exports.errorOf = errorOf;
 exports.invalid = invalid;
 exports.closedError = closedError;
@@ -98,6 +98,13 @@ const CLASSES = new Map([
 function errorOf(code, message, details) {
     return new (CLASSES.get(code) ?? WaystationError)(code, message, details);
 }
+/** A node refused a secret that the key file no longer has. The next try sends the new one. */
+class KeyReplacedError extends UnavailableError {
+    constructor(refusal) {
+        super("UNAVAILABLE", `the key file has changed, and its previous key is refused: ${refusal}`);
+    }
+}
+exports.KeyReplacedError = KeyReplacedError;
 function invalid(field, message) {
     return errorOf("INVALID_ARGUMENT", message, { field });
 }

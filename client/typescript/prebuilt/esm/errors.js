@@ -80,6 +80,12 @@ const CLASSES = new Map([
 export function errorOf(code, message, details) {
     return new (CLASSES.get(code) ?? WaystationError)(code, message, details);
 }
+/** A node refused a secret that the key file no longer has. The next try sends the new one. */
+export class KeyReplacedError extends UnavailableError {
+    constructor(refusal) {
+        super("UNAVAILABLE", `the key file has changed, and its previous key is refused: ${refusal}`);
+    }
+}
 export function invalid(field, message) {
     return errorOf("INVALID_ARGUMENT", message, { field });
 }

@@ -1,5 +1,5 @@
 import { isBytes } from "../check.js";
-import { closedError, WaystationError } from "../errors.js";
+import { closedError, errorOf, KeyReplacedError, WaystationError } from "../errors.js";
 import { IdWarning } from "../id-warning.js";
 import { backoffMs, onAbort, sleep, throwIfAborted, watchdog } from "../timing.js";
 import { readAll, toBytes } from "../wire/bytes.js";
@@ -29,6 +29,11 @@ export interface Request {
   accept?: number | undefined;
 }
 
+export interface Answer extends HttpResponse {
+  /** The request's headers. Pass them to `Settings.reconsider` with any error that the body carries. */
+  sent: Record<string, string>;
+}
+
 /** Options that end a call early. */
 export interface CallOptions {
   /** If this signal aborts, the call rejects with the signal's reason. A request that was already sent may still take effect. */
@@ -40,6 +45,8 @@ export interface CallOptions {
 export interface RetryOptions extends CallOptions {
   /** Whether the request is safe to repeat when its outcome is unknown. */
   repeatable?: boolean;
+  /** Whether the node may take unlimited time for the request. */
+  lasts?: boolean;
   tries?: number;
 }
 
@@ -53,7 +60,7 @@ const MAX_ADDRESSES = 64;
 export const SILENCE_MS = 10_000;
 /** From this size on, a body gets more time on a slow link. */
 const LARGE_BODY = 16 << 10;
-const MAX_ANSWER = 256 << 20;
+export const MAX_ANSWER = 256 << 20;
 const PROBE: Request = { method: "GET", path: "/readyz", accept: 503, silenceMs: 3000, background: true };
 
 /** The client's connection to its cluster. It sends requests to a chosen node, and can retry them at other nodes. */
@@ -148,7 +155,7 @@ export class Connection {
    * Sends a request once, and resolves when the headers of a successful answer have arrived. The caller must read the
    * body. Both this method and reading the body can throw a WaystationError, or the reason of the request's signal.
    */
-  async stream(address: string, request: Request): Promise<HttpResponse> {
+  async stream(address: string, request: Request): Promise<Answer> {
     const { method, path, body, signal, silenceMs = SILENCE_MS, headMs = silenceMs } = request;
     if (this.settings.tokens) await this.settings.tokens.refresh();
     throwIfAborted(signal);
@@ -233,8 +240,8 @@ export class Connection {
       if (node) node.heard = true;
       take(chunk);
     })).then(unlisten);
-    if ((response.status >= 200 && response.status < 300) || response.status === request.accept) return response;
-    throw errorFromResponse(address, response, await readAll(response.body, MAX_ANSWER));
+    if ((response.status >= 200 && response.status < 300) || response.status === request.accept) return Object.assign(response, { sent: headers });
+    throw this.settings.reconsider(errorFromResponse(address, response, await readAll(response.body, MAX_ANSWER)), headers);
   }
 
   /** If another cluster has answered, finds out in the background whether the client must change to it. */
@@ -262,12 +269,16 @@ export class Connection {
     let unknown: WaystationError | undefined;
     const measuring = this.nodes.measure();
     if (measuring) await measuring;
+    // A revocation ends a lasting call midway, with the same error as for a call that never began.
+    const mayEndMidway = options.lasts && !options.repeatable;
     for (let failures = 1; ; failures++) {
+      if (mayEndMidway) this.settings.rereadKey();
       const { address } = this;
       try {
         return await attempt(address, Math.max(deadline - performance.now(), 1));
       } catch (error) {
         if (!(error instanceof WaystationError) || options.signal?.aborted) throw error;
+        if (mayEndMidway && error instanceof KeyReplacedError) throw errorOf("UNKNOWN", error.message);
         const ofNode = error.cause !== undefined; // a network error, such as a bad certificate, may affect only this node
         if (ofNode || error.code === "UNAVAILABLE" || error.code === "UNKNOWN") this.failed(address);
         if (!error.retriable && !(ofNode && failures < this.addresses.length)) throw error;

@@ -1,6 +1,6 @@
 // The settings for addresses, key, TLS and namespace. The client reads the same environment variables as the command line.
 import { checkOptions, checkText } from "../check.js";
-import { invalid, messageOf } from "../errors.js";
+import { invalid, KeyReplacedError, messageOf } from "../errors.js";
 import { linesOf } from "./files.js";
 import type { Platform, TlsOptions } from "./platform.js";
 import { checkSuccessor, Tokens, type TokenFunction } from "./tokens.js";
@@ -38,6 +38,8 @@ export class Settings {
   /** Whether to use TLS. If undefined, this is decided separately for each address. */
   private readonly tls: boolean | undefined;
   private readonly keyFile: string | undefined;
+  /** False for a pipe, which can be read only once. */
+  private readonly rereadsKey: boolean;
   private key: string;
   private keyReadAt = performance.now();
   private keyFileFails = false;
@@ -51,7 +53,7 @@ export class Settings {
     this.tokens = token && new Tokens(token, (text) => checkKey("token", text));
     this.keyFile = options.keyFile ?? (key === undefined ? env("KEY_FILE") : undefined);
     this.key = this.keyFile ? this.readKey(this.keyFile) : checkKey("key", key ?? env("KEY") ?? "");
-    if (this.keyFile && platform.isPipe?.(this.keyFile)) this.keyReadAt = Infinity;
+    this.rereadsKey = !(this.keyFile && platform.isPipe?.(this.keyFile));
     this.namespace = checkNamespace(options.namespace ?? env("NAMESPACE") ?? "");
 
     const { tls = parseSwitch(env("TLS")) } = options;
@@ -87,17 +89,7 @@ export class Settings {
 
   /** Returns a new object with the headers that every request must carry. */
   headers(): Record<string, string> {
-    if (this.keyFile && performance.now() - this.keyReadAt > KEY_FILE_TTL_MS) {
-      this.keyReadAt = performance.now();
-      try {
-        this.key = checkSuccessor(this.key, this.readKey(this.keyFile));
-        this.keyFileFails = false;
-      } catch (error) {
-        // The key file may be in the middle of an update. Keep the previous key, which stays valid for a while after a rotation.
-        if (!this.keyFileFails) console.warn(`waystation: the key file cannot be used, so the previous key stays in use: ${messageOf(error)}`);
-        this.keyFileFails = true;
-      }
-    }
+    if (this.keyFile && performance.now() - this.keyReadAt > KEY_FILE_TTL_MS) this.rereadKey();
     const headers: Record<string, string> = {};
     const key = this.tokens?.current ?? this.key;
     if (key) headers.authorization = `Bearer ${key}`;
@@ -105,6 +97,30 @@ export class Settings {
     if ((this.tokens ?? this.keyFile) && key.startsWith("e")) headers["waystation-token-renews"] = "true";
     if (this.namespace) headers["waystation-namespace"] = this.namespace;
     return headers;
+  }
+
+  /** Reads the key file now, if there is one. */
+  rereadKey(): void {
+    if (!this.keyFile || !this.rereadsKey) return;
+    this.keyReadAt = performance.now();
+    try {
+      this.key = checkSuccessor(this.key, this.readKey(this.keyFile));
+      this.keyFileFails = false;
+    } catch (error) {
+      // The key file may be in the middle of an update. Keep the previous key, which stays valid for a while after a rotation.
+      if (!this.keyFileFails) console.warn(`waystation: the key file cannot be used, so the previous key stays in use: ${messageOf(error)}`);
+      this.keyFileFails = true;
+    }
+  }
+
+  /**
+   * Returns the error to act on, for a node's answer to a request that had the headers `sent`. The refusal of a secret
+   * is final only if the key file, read again now, still has that secret.
+   */
+  reconsider<E extends { code: string; detail: string }>(error: E, sent: Record<string, string>): E | KeyReplacedError {
+    if (!this.keyFile || error.code !== "UNAUTHENTICATED") return error;
+    this.rereadKey();
+    return this.headers().authorization === sent.authorization ? error : new KeyReplacedError(error.detail);
   }
 
   private readKey(path: string): string {

@@ -1,5 +1,6 @@
 import { errorOf, InvalidArgumentError, messageOf, PermissionDeniedError, WaystationError } from "../errors.js";
-import type { Connection, Request } from "../net/connection.js";
+import { MAX_ANSWER, type Answer, type Connection, type Request } from "../net/connection.js";
+import { readAll } from "../wire/bytes.js";
 import { readAnswer, writeFrame, type Receipt } from "../wire/publish.js";
 import type { Refusal } from "../wire/refusal.js";
 import { Writer } from "../wire/writer.js";
@@ -36,13 +37,13 @@ export class Sender {
     try {
       const headers = this.router.stale ? ASK_FOR_ROUTES : {};
       const answer = await this.post(address, { method: "POST", path: "/v1/packets", body, headers, signal, silenceMs });
-      const { results, routes } = readAnswer(answer, frame);
+      const { results, routes } = readAnswer(await readAll(answer.body, MAX_ANSWER), frame);
       this.recycle(writer);
       this.unanswered = 0;
       this.maxPackets = Math.min(this.maxPackets + 1, MAX_IN_FLIGHT);
       if (routes) this.router.learn(address, routes);
       if (results.some((result) => "code" in result && (result.code === "UNAVAILABLE" || result.code === "UNKNOWN"))) this.router.doubt(address);
-      return results;
+      return results.map((result) => ("code" in result ? this.connection.settings.reconsider(result, answer.sent) : result));
     } catch (failure) {
       if (performance.now() - startedAt >= silenceMs) this.unanswered++;
       const error = failure instanceof WaystationError ? failure : errorOf("UNKNOWN", messageOf(failure));
@@ -53,13 +54,13 @@ export class Sender {
     }
   }
 
-  private async post(address: string, request: Request & { body: Uint8Array }): Promise<Uint8Array> {
+  private async post(address: string, request: Request & { body: Uint8Array }): Promise<Answer> {
     const { connection } = this;
     const compressing = connection.compression.compress(address, request.body);
     const body = compressing && (await compressing);
     if (body && body.length < request.body.length) {
       try {
-        return await connection.send(address, { ...request, body, headers: { ...request.headers, "content-encoding": "gzip" } });
+        return await connection.stream(address, { ...request, body, headers: { ...request.headers, "content-encoding": "gzip" } });
       } catch (error) {
         // An older node, or a proxy, may refuse the encoding.
         const refused = error instanceof InvalidArgumentError || error instanceof PermissionDeniedError;
@@ -68,7 +69,7 @@ export class Sender {
         if (!refused) throw error;
       }
     }
-    return connection.send(address, request);
+    return connection.stream(address, request);
   }
 
   /** Keeps a writer for reuse. Call it only after an answer, because until then the transport may still read the buffer. */

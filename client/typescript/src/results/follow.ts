@@ -32,7 +32,7 @@ export async function* follow(connection: Connection, path: string, options: Cal
   connection.discover();
   for (let failures = 1; ; failures++) {
     const headers: Record<string, string> = lastId ? { "last-event-id": lastId } : {};
-    const { address, body } = await connection.retry({ ...options, repeatable: true }, async (address, leftMs) => {
+    const { address, body, sent } = await connection.retry({ ...options, repeatable: true }, async (address, leftMs) => {
       const headMs = Math.min(Math.max(leftMs, MIN_HEAD_MS), SILENCE_MS);
       return { address, ...(await connection.stream(address, { method: "GET", path, headers, signal, headMs, silenceMs: SILENCE_MS })) };
     });
@@ -56,7 +56,7 @@ export async function* follow(connection: Connection, path: string, options: Cal
           yield { type: name, attempt, result: resultOf(parseJson(data) as ResultJson) };
           return;
         } else if (name === "interrupted") {
-          throw errorFromJson(parseJson(data) as JsonError);
+          throw connection.settings.reconsider(errorFromJson(parseJson(data) as JsonError), sent);
         }
       }
     } catch (error) {

@@ -31,6 +31,8 @@ export class WorkStream {
   /** The reason why the stream has ended, or undefined while it is open. */
   failure: Error | undefined;
   private path = "";
+  /** The headers with which the stream was opened. */
+  private sent: Record<string, string> = {};
   private closing = false;
   private readonly aborter = new AbortController();
   private cancelDeadline: () => void = () => undefined;
@@ -72,6 +74,7 @@ export class WorkStream {
     const id = response.header("waystation-stream");
     if (!id) throw malformed("it has no header Waystation-Stream");
     this.cancelDeadline();
+    this.sent = response.sent;
     this.path = `/v1/streams/${encodeURIComponent(id)}`;
     this.idle = this.failure === undefined;
     this.listener.wake();
@@ -102,7 +105,7 @@ export class WorkStream {
     if (this.failure !== undefined) return;
     if (type === FRAME_RESPONSE && !this.closing) this.listener.onResponse(payload);
     else if (type === FRAME_GZIP) this.onFrame(FRAME_RESPONSE, this.connection.compression.expandFrame(payload, MAX_FRAME_BYTES));
-    else if (type === FRAME_END && payload.length > 0) this.end(readError(new Reader(payload)));
+    else if (type === FRAME_END && payload.length > 0) this.end(this.connection.settings.reconsider(readError(new Reader(payload)), this.sent));
     else if (type === FRAME_END) this.break("has ended the stream");
   }
 

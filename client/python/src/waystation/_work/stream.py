@@ -266,7 +266,7 @@ class WorkStream:
             while data := await stream.read(_SILENCE_LIMIT):
                 for kind, payload in parser.feed(data):
                     if kind == _LAST_FRAME and payload:
-                        return error_from_proto(_proto.Error.FromString(payload))
+                        return stream.reconsider(error_from_proto(_proto.Error.FromString(payload)))
                     if kind == _LAST_FRAME:
                         return UnavailableError(f"{stream.address} ended the stream")
                     if kind == _GZIP_FRAME:

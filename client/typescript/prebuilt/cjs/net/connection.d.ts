@@ -21,6 +21,10 @@ export interface Request {
     /** An HTTP status of 300 or higher that is treated as a success. */
     accept?: number | undefined;
 }
+export interface Answer extends HttpResponse {
+    /** The request's headers. Pass them to `Settings.reconsider` with any error that the body carries. */
+    sent: Record<string, string>;
+}
 /** Options that end a call early. */
 export interface CallOptions {
     /** If this signal aborts, the call rejects with the signal's reason. A request that was already sent may still take effect. */
@@ -31,9 +35,12 @@ export interface CallOptions {
 export interface RetryOptions extends CallOptions {
     /** Whether the request is safe to repeat when its outcome is unknown. */
     repeatable?: boolean;
+    /** Whether the node may take unlimited time for the request. */
+    lasts?: boolean;
     tries?: number;
 }
 export declare const SILENCE_MS = 10000;
+export declare const MAX_ANSWER: number;
 /** The client's connection to its cluster. It sends requests to a chosen node, and can retry them at other nodes. */
 export declare class Connection {
     readonly settings: Settings;
@@ -70,7 +77,7 @@ export declare class Connection {
      * Sends a request once, and resolves when the headers of a successful answer have arrived. The caller must read the
      * body. Both this method and reading the body can throw a WaystationError, or the reason of the request's signal.
      */
-    stream(address: string, request: Request): Promise<HttpResponse>;
+    stream(address: string, request: Request): Promise<Answer>;
     /** If another cluster has answered, finds out in the background whether the client must change to it. */
     private checkCluster;
     /** Sends one request to one node, and returns the whole response body. */

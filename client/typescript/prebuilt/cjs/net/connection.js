@@ -1,6 +1,6 @@
 "use strict";
 Object.defineProperty(exports, "__esModule", { value: true });
-exports.Connection = exports.SILENCE_MS = void 0;
+exports.Connection = exports.MAX_ANSWER = exports.SILENCE_MS = void 0;
 exports.route = route;
 exports.parseJson = parseJson;
 const check_js_1 = require("../check.js");
@@ -19,7 +19,7 @@ const MAX_ADDRESSES = 64;
 exports.SILENCE_MS = 10_000;
 /** From this size on, a body gets more time on a slow link. */
 const LARGE_BODY = 16 << 10;
-const MAX_ANSWER = 256 << 20;
+exports.MAX_ANSWER = 256 << 20;
 const PROBE = { method: "GET", path: "/readyz", accept: 503, silenceMs: 3000, background: true };
 /** The client's connection to its cluster. It sends requests to a chosen node, and can retry them at other nodes. */
 class Connection {
@@ -68,7 +68,7 @@ class Connection {
     async probe(address, signal) {
         try {
             const response = await this.stream(address, { ...PROBE, signal });
-            await (0, bytes_js_1.readAll)(response.body, MAX_ANSWER);
+            await (0, bytes_js_1.readAll)(response.body, exports.MAX_ANSWER);
             return { state: response.status === PROBE.accept ? "unready" : "serving", stated: response.header(cluster_js_1.CLUSTER_HEADER) };
         }
         catch (error) {
@@ -218,8 +218,8 @@ class Connection {
             take(chunk);
         })).then(unlisten);
         if ((response.status >= 200 && response.status < 300) || response.status === request.accept)
-            return response;
-        throw (0, failures_js_1.errorFromResponse)(address, response, await (0, bytes_js_1.readAll)(response.body, MAX_ANSWER));
+            return Object.assign(response, { sent: headers });
+        throw this.settings.reconsider((0, failures_js_1.errorFromResponse)(address, response, await (0, bytes_js_1.readAll)(response.body, exports.MAX_ANSWER)), headers);
     }
     /** If another cluster has answered, finds out in the background whether the client must change to it. */
     checkCluster(stated) {
@@ -229,7 +229,7 @@ class Connection {
     }
     /** Sends one request to one node, and returns the whole response body. */
     async send(address, request) {
-        return (0, bytes_js_1.readAll)((await this.stream(address, request)).body, MAX_ANSWER);
+        return (0, bytes_js_1.readAll)((await this.stream(address, request)).body, exports.MAX_ANSWER);
     }
     /** Sends one request to one node, and parses the response as JSON. */
     async jsonAt(address, request) {
@@ -245,7 +245,11 @@ class Connection {
         const measuring = this.nodes.measure();
         if (measuring)
             await measuring;
+        // A revocation ends a lasting call midway, with the same error as for a call that never began.
+        const mayEndMidway = options.lasts && !options.repeatable;
         for (let failures = 1;; failures++) {
+            if (mayEndMidway)
+                this.settings.rereadKey();
             const { address } = this;
             try {
                 return await attempt(address, Math.max(deadline - performance.now(), 1));
@@ -253,6 +257,8 @@ class Connection {
             catch (error) {
                 if (!(error instanceof errors_js_1.WaystationError) || options.signal?.aborted)
                     throw error;
+                if (mayEndMidway && error instanceof errors_js_1.KeyReplacedError)
+                    throw (0, errors_js_1.errorOf)("UNKNOWN", error.message);
                 const ofNode = error.cause !== undefined; // a network error, such as a bad certificate, may affect only this node
                 if (ofNode || error.code === "UNAVAILABLE" || error.code === "UNKNOWN")
                     this.failed(address);

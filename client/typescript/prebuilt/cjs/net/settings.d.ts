@@ -1,3 +1,4 @@
+import { KeyReplacedError } from "../errors.js";
 import type { Platform, TlsOptions } from "./platform.js";
 import { Tokens, type TokenFunction } from "./tokens.js";
 export interface AccessOptions {
@@ -29,6 +30,8 @@ export declare class Settings {
     /** Whether to use TLS. If undefined, this is decided separately for each address. */
     private readonly tls;
     private readonly keyFile;
+    /** False for a pipe, which can be read only once. */
+    private readonly rereadsKey;
     private key;
     private keyReadAt;
     private keyFileFails;
@@ -37,6 +40,16 @@ export declare class Settings {
     origin(address: string): string;
     /** Returns a new object with the headers that every request must carry. */
     headers(): Record<string, string>;
+    /** Reads the key file now, if there is one. */
+    rereadKey(): void;
+    /**
+     * Returns the error to act on, for a node's answer to a request that had the headers `sent`. The refusal of a secret
+     * is final only if the key file, read again now, still has that secret.
+     */
+    reconsider<E extends {
+        code: string;
+        detail: string;
+    }>(error: E, sent: Record<string, string>): E | KeyReplacedError;
     private readKey;
 }
 export declare function isLoopback(origin: string): boolean;

@@ -21,6 +21,8 @@ class Settings {
     /** Whether to use TLS. If undefined, this is decided separately for each address. */
     tls;
     keyFile;
+    /** False for a pipe, which can be read only once. */
+    rereadsKey;
     key;
     keyReadAt = performance.now();
     keyFileFails = false;
@@ -37,8 +39,7 @@ class Settings {
         this.tokens = token && new tokens_js_1.Tokens(token, (text) => checkKey("token", text));
         this.keyFile = options.keyFile ?? (key === undefined ? env("KEY_FILE") : undefined);
         this.key = this.keyFile ? this.readKey(this.keyFile) : checkKey("key", key ?? env("KEY") ?? "");
-        if (this.keyFile && platform.isPipe?.(this.keyFile))
-            this.keyReadAt = Infinity;
+        this.rereadsKey = !(this.keyFile && platform.isPipe?.(this.keyFile));
         this.namespace = checkNamespace(options.namespace ?? env("NAMESPACE") ?? "");
         const { tls = parseSwitch(env("TLS")) } = options;
         if (typeof tls === "boolean" || tls === undefined) {
@@ -72,19 +73,8 @@ class Settings {
     }
     /** Returns a new object with the headers that every request must carry. */
     headers() {
-        if (this.keyFile && performance.now() - this.keyReadAt > KEY_FILE_TTL_MS) {
-            this.keyReadAt = performance.now();
-            try {
-                this.key = (0, tokens_js_1.checkSuccessor)(this.key, this.readKey(this.keyFile));
-                this.keyFileFails = false;
-            }
-            catch (error) {
-                // The key file may be in the middle of an update. Keep the previous key, which stays valid for a while after a rotation.
-                if (!this.keyFileFails)
-                    console.warn(`waystation: the key file cannot be used, so the previous key stays in use: ${(0, errors_js_1.messageOf)(error)}`);
-                this.keyFileFails = true;
-            }
-        }
+        if (this.keyFile && performance.now() - this.keyReadAt > KEY_FILE_TTL_MS)
+            this.rereadKey();
         const headers = {};
         const key = this.tokens?.current ?? this.key;
         if (key)
@@ -95,6 +85,32 @@ class Settings {
         if (this.namespace)
             headers["waystation-namespace"] = this.namespace;
         return headers;
+    }
+    /** Reads the key file now, if there is one. */
+    rereadKey() {
+        if (!this.keyFile || !this.rereadsKey)
+            return;
+        this.keyReadAt = performance.now();
+        try {
+            this.key = (0, tokens_js_1.checkSuccessor)(this.key, this.readKey(this.keyFile));
+            this.keyFileFails = false;
+        }
+        catch (error) {
+            // The key file may be in the middle of an update. Keep the previous key, which stays valid for a while after a rotation.
+            if (!this.keyFileFails)
+                console.warn(`waystation: the key file cannot be used, so the previous key stays in use: ${(0, errors_js_1.messageOf)(error)}`);
+            this.keyFileFails = true;
+        }
+    }
+    /**
+     * Returns the error to act on, for a node's answer to a request that had the headers `sent`. The refusal of a secret
+     * is final only if the key file, read again now, still has that secret.
+     */
+    reconsider(error, sent) {
+        if (!this.keyFile || error.code !== "UNAUTHENTICATED")
+            return error;
+        this.rereadKey();
+        return this.headers().authorization === sent.authorization ? error : new errors_js_1.KeyReplacedError(error.detail);
     }
     readKey(path) {
         let bytes;

@@ -1,4 +1,4 @@
-import type { Connection } from "../net/connection.js";
+import { type Connection } from "../net/connection.js";
 import { type Receipt } from "../wire/publish.js";
 import type { Refusal } from "../wire/refusal.js";
 import { type Entry } from "./lane.js";

@@ -2,6 +2,8 @@
 Object.defineProperty(exports, "__esModule", { value: true });
 exports.Sender = void 0;
 const errors_js_1 = require("../errors.js");
+const connection_js_1 = require("../net/connection.js");
+const bytes_js_1 = require("../wire/bytes.js");
 const publish_js_1 = require("../wire/publish.js");
 const writer_js_1 = require("../wire/writer.js");
 const lane_js_1 = require("./lane.js");
@@ -37,7 +39,7 @@ class Sender {
         try {
             const headers = this.router.stale ? router_js_1.ASK_FOR_ROUTES : {};
             const answer = await this.post(address, { method: "POST", path: "/v1/packets", body, headers, signal, silenceMs });
-            const { results, routes } = (0, publish_js_1.readAnswer)(answer, frame);
+            const { results, routes } = (0, publish_js_1.readAnswer)(await (0, bytes_js_1.readAll)(answer.body, connection_js_1.MAX_ANSWER), frame);
             this.recycle(writer);
             this.unanswered = 0;
             this.maxPackets = Math.min(this.maxPackets + 1, lane_js_1.MAX_IN_FLIGHT);
@@ -45,7 +47,7 @@ class Sender {
                 this.router.learn(address, routes);
             if (results.some((result) => "code" in result && (result.code === "UNAVAILABLE" || result.code === "UNKNOWN")))
                 this.router.doubt(address);
-            return results;
+            return results.map((result) => ("code" in result ? this.connection.settings.reconsider(result, answer.sent) : result));
         }
         catch (failure) {
             if (performance.now() - startedAt >= silenceMs)
@@ -63,7 +65,7 @@ class Sender {
         const body = compressing && (await compressing);
         if (body && body.length < request.body.length) {
             try {
-                return await connection.send(address, { ...request, body, headers: { ...request.headers, "content-encoding": "gzip" } });
+                return await connection.stream(address, { ...request, body, headers: { ...request.headers, "content-encoding": "gzip" } });
             }
             catch (error) {
                 // An older node, or a proxy, may refuse the encoding.
@@ -75,7 +77,7 @@ class Sender {
                     throw error;
             }
         }
-        return connection.send(address, request);
+        return connection.stream(address, request);
     }
     /** Keeps a writer for reuse. Call it only after an answer, because until then the transport may still read the buffer. */
     recycle(writer) {

@@ -22,7 +22,7 @@ async function* follow(connection, path, options) {
     connection.discover();
     for (let failures = 1;; failures++) {
         const headers = lastId ? { "last-event-id": lastId } : {};
-        const { address, body } = await connection.retry({ ...options, repeatable: true }, async (address, leftMs) => {
+        const { address, body, sent } = await connection.retry({ ...options, repeatable: true }, async (address, leftMs) => {
             const headMs = Math.min(Math.max(leftMs, MIN_HEAD_MS), SILENCE_MS);
             return { address, ...(await connection.stream(address, { method: "GET", path, headers, signal, headMs, silenceMs: SILENCE_MS })) };
         });
@@ -51,7 +51,7 @@ async function* follow(connection, path, options) {
                     return;
                 }
                 else if (name === "interrupted") {
-                    throw (0, failures_js_1.errorFromJson)((0, connection_js_1.parseJson)(data));
+                    throw connection.settings.reconsider((0, failures_js_1.errorFromJson)((0, connection_js_1.parseJson)(data)), sent);
                 }
             }
         }

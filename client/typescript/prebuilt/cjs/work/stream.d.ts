@@ -16,6 +16,8 @@ export declare class WorkStream {
     /** The reason why the stream has ended, or undefined while it is open. */
     failure: Error | undefined;
     private path;
+    /** The headers with which the stream was opened. */
+    private sent;
     private closing;
     private readonly aborter;
     private cancelDeadline;

@@ -26,6 +26,8 @@ class WorkStream {
     /** The reason why the stream has ended, or undefined while it is open. */
     failure;
     path = "";
+    /** The headers with which the stream was opened. */
+    sent = {};
     closing = false;
     aborter = new AbortController();
     cancelDeadline = () => undefined;
@@ -60,6 +62,7 @@ class WorkStream {
         if (!id)
             throw (0, reader_js_1.malformed)("it has no header Waystation-Stream");
         this.cancelDeadline();
+        this.sent = response.sent;
         this.path = `/v1/streams/${encodeURIComponent(id)}`;
         this.idle = this.failure === undefined;
         this.listener.wake();
@@ -95,7 +98,7 @@ class WorkStream {
         else if (type === FRAME_GZIP)
             this.onFrame(FRAME_RESPONSE, this.connection.compression.expandFrame(payload, messages_js_1.MAX_FRAME_BYTES));
         else if (type === FRAME_END && payload.length > 0)
-            this.end((0, refusal_js_1.readError)(new reader_js_1.Reader(payload)));
+            this.end(this.connection.settings.reconsider((0, refusal_js_1.readError)(new reader_js_1.Reader(payload)), this.sent));
         else if (type === FRAME_END)
             this.break("has ended the stream");
     }

@@ -1,5 +1,5 @@
 import { isBytes } from "../check.js";
-import { closedError, WaystationError } from "../errors.js";
+import { closedError, errorOf, KeyReplacedError, WaystationError } from "../errors.js";
 import { IdWarning } from "../id-warning.js";
 import { backoffMs, onAbort, sleep, throwIfAborted, watchdog } from "../timing.js";
 import { readAll, toBytes } from "../wire/bytes.js";
@@ -14,7 +14,7 @@ const MAX_ADDRESSES = 64;
 export const SILENCE_MS = 10_000;
 /** From this size on, a body gets more time on a slow link. */
 const LARGE_BODY = 16 << 10;
-const MAX_ANSWER = 256 << 20;
+export const MAX_ANSWER = 256 << 20;
 const PROBE = { method: "GET", path: "/readyz", accept: 503, silenceMs: 3000, background: true };
 /** The client's connection to its cluster. It sends requests to a chosen node, and can retry them at other nodes. */
 export class Connection {
@@ -213,8 +213,8 @@ export class Connection {
             take(chunk);
         })).then(unlisten);
         if ((response.status >= 200 && response.status < 300) || response.status === request.accept)
-            return response;
-        throw errorFromResponse(address, response, await readAll(response.body, MAX_ANSWER));
+            return Object.assign(response, { sent: headers });
+        throw this.settings.reconsider(errorFromResponse(address, response, await readAll(response.body, MAX_ANSWER)), headers);
     }
     /** If another cluster has answered, finds out in the background whether the client must change to it. */
     checkCluster(stated) {
@@ -240,7 +240,11 @@ export class Connection {
         const measuring = this.nodes.measure();
         if (measuring)
             await measuring;
+        // A revocation ends a lasting call midway, with the same error as for a call that never began.
+        const mayEndMidway = options.lasts && !options.repeatable;
         for (let failures = 1;; failures++) {
+            if (mayEndMidway)
+                this.settings.rereadKey();
             const { address } = this;
             try {
                 return await attempt(address, Math.max(deadline - performance.now(), 1));
@@ -248,6 +252,8 @@ export class Connection {
             catch (error) {
                 if (!(error instanceof WaystationError) || options.signal?.aborted)
                     throw error;
+                if (mayEndMidway && error instanceof KeyReplacedError)
+                    throw errorOf("UNKNOWN", error.message);
                 const ofNode = error.cause !== undefined; // a network error, such as a bad certificate, may affect only this node
                 if (ofNode || error.code === "UNAVAILABLE" || error.code === "UNKNOWN")
                     this.failed(address);

@@ -1,4 +1,6 @@
 import { errorOf, InvalidArgumentError, messageOf, PermissionDeniedError, WaystationError } from "../errors.js";
+import { MAX_ANSWER } from "../net/connection.js";
+import { readAll } from "../wire/bytes.js";
 import { readAnswer, writeFrame } from "../wire/publish.js";
 import { Writer } from "../wire/writer.js";
 import { MAX_IN_FLIGHT } from "./lane.js";
@@ -34,7 +36,7 @@ export class Sender {
         try {
             const headers = this.router.stale ? ASK_FOR_ROUTES : {};
             const answer = await this.post(address, { method: "POST", path: "/v1/packets", body, headers, signal, silenceMs });
-            const { results, routes } = readAnswer(answer, frame);
+            const { results, routes } = readAnswer(await readAll(answer.body, MAX_ANSWER), frame);
             this.recycle(writer);
             this.unanswered = 0;
             this.maxPackets = Math.min(this.maxPackets + 1, MAX_IN_FLIGHT);
@@ -42,7 +44,7 @@ export class Sender {
                 this.router.learn(address, routes);
             if (results.some((result) => "code" in result && (result.code === "UNAVAILABLE" || result.code === "UNKNOWN")))
                 this.router.doubt(address);
-            return results;
+            return results.map((result) => ("code" in result ? this.connection.settings.reconsider(result, answer.sent) : result));
         }
         catch (failure) {
             if (performance.now() - startedAt >= silenceMs)
@@ -60,7 +62,7 @@ export class Sender {
         const body = compressing && (await compressing);
         if (body && body.length < request.body.length) {
             try {
-                return await connection.send(address, { ...request, body, headers: { ...request.headers, "content-encoding": "gzip" } });
+                return await connection.stream(address, { ...request, body, headers: { ...request.headers, "content-encoding": "gzip" } });
             }
             catch (error) {
                 // An older node, or a proxy, may refuse the encoding.
@@ -72,7 +74,7 @@ export class Sender {
                     throw error;
             }
         }
-        return connection.send(address, request);
+        return connection.stream(address, request);
     }
     /** Keeps a writer for reuse. Call it only after an answer, because until then the transport may still read the buffer. */
     recycle(writer) {

@@ -19,7 +19,7 @@ export async function* follow(connection, path, options) {
     connection.discover();
     for (let failures = 1;; failures++) {
         const headers = lastId ? { "last-event-id": lastId } : {};
-        const { address, body } = await connection.retry({ ...options, repeatable: true }, async (address, leftMs) => {
+        const { address, body, sent } = await connection.retry({ ...options, repeatable: true }, async (address, leftMs) => {
             const headMs = Math.min(Math.max(leftMs, MIN_HEAD_MS), SILENCE_MS);
             return { address, ...(await connection.stream(address, { method: "GET", path, headers, signal, headMs, silenceMs: SILENCE_MS })) };
         });
@@ -48,7 +48,7 @@ export async function* follow(connection, path, options) {
                     return;
                 }
                 else if (name === "interrupted") {
-                    throw errorFromJson(parseJson(data));
+                    throw connection.settings.reconsider(errorFromJson(parseJson(data)), sent);
                 }
             }
         }

@@ -23,6 +23,8 @@ export class WorkStream {
     /** The reason why the stream has ended, or undefined while it is open. */
     failure;
     path = "";
+    /** The headers with which the stream was opened. */
+    sent = {};
     closing = false;
     aborter = new AbortController();
     cancelDeadline = () => undefined;
@@ -57,6 +59,7 @@ export class WorkStream {
         if (!id)
             throw malformed("it has no header Waystation-Stream");
         this.cancelDeadline();
+        this.sent = response.sent;
         this.path = `/v1/streams/${encodeURIComponent(id)}`;
         this.idle = this.failure === undefined;
         this.listener.wake();
@@ -92,7 +95,7 @@ export class WorkStream {
         else if (type === FRAME_GZIP)
             this.onFrame(FRAME_RESPONSE, this.connection.compression.expandFrame(payload, MAX_FRAME_BYTES));
         else if (type === FRAME_END && payload.length > 0)
-            this.end(readError(new Reader(payload)));
+            this.end(this.connection.settings.reconsider(readError(new Reader(payload)), this.sent));
         else if (type === FRAME_END)
             this.break("has ended the stream");
     }
