@@ -54,10 +54,11 @@ func (c *TenantClock) Charge(l *ReadyLane, cost uint64) {
 
 // following charges a turn of the Lender, and returns the tenant's next one. Loans are not served strictly in turn, because a
 // partition is missing from the queue during each grant. So a tenant keeps its place if others have passed it by at most one round.
-// Otherwise a single early loan would cost a tenant of weight 10 up to ten turns.
+// Otherwise a single early loan would cost a tenant of weight 10 up to ten turns. A round is one unit of cost: a round of the
+// packet's own cost gave expensive packets more than their share.
 func (c *TenantClock) following(tenant string, turn float64, cost uint64) float64 {
 	v := &c.priorities[0]
-	if v.now = max(v.now, turn); v.now-turn > float64(cost) {
+	if v.now = max(v.now, turn); v.now-turn > 1 {
 		turn = v.now
 	}
 	return v.advance(tenant, turn, float64(cost)/float64(c.Weight(tenant)))
