@@ -83,11 +83,12 @@ func TestCheapPacketsOfAnotherGroupStarveNoExpensiveOne(t *testing.T) {
 
 func TestExpensivePacketsGetOnlyTheirShareOfABudgetThatOthersUseUp(t *testing.T) {
 	withLimits(t, 5*time.Millisecond, tenantsWithBudget, func(t *testing.T, d *deliveryHarness) {
-		d.sendEach(30, 1, wire.PacketFields{RepoID: "big/", Cost: 600})
+		d.sendEach(30, 3, wire.PacketFields{RepoID: "big/", Cost: 600})
 		for i := range 5 {
-			d.sendEach(4, 25, wire.PacketFields{RepoID: fmt.Sprint("c", i, "/"), Cost: 100})
+			d.sendEach(4, 75, wire.PacketFields{RepoID: fmt.Sprint("c", i, "/"), Cost: 100})
 		}
-		got := byLetter(d.hire("g", crew{16, time.Second}).runFor(36*budgetPeriod), "bc")
+		// The run is so long that one expensive packet is far less than a tenth.
+		got := byLetter(d.hire("g", crew{16, time.Second}).runFor(108*budgetPeriod), "bc")
 		wantWithinATenth(t, "expensive packets", got, float64(got[1])/5/6)
 	})
 }
