@@ -40,12 +40,20 @@ type Issuer struct {
 	dex    bool
 }
 
-// NewIssuer starts an issuer on loopback.
+// issuerURLs has the URLs of all issuers of this process. A shared cluster still knows a closed issuer, and refuses its URL for another.
+var issuerURLs sync.Map
+
+// NewIssuer starts an issuer on loopback, at a URL that no earlier one has had.
 func NewIssuer() *Issuer {
 	x := &Issuer{grants: map[string]url.Values{}}
 	x.Rotate(0)
-	x.Server = httptest.NewServer(http.HandlerFunc(x.serve))
-	return x
+	for {
+		x.Server = httptest.NewServer(http.HandlerFunc(x.serve))
+		if _, used := issuerURLs.LoadOrStore(x.URL, true); !used {
+			return x
+		}
+		x.Close()
+	}
 }
 
 // Rotate creates a new signing key, and keeps publishing so many of the earlier ones.
