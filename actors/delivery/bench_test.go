@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/waystation/waystation/actors/internal/actorstest"
+	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/actors/query"
 	"github.com/waystation/waystation/internal/protocol/wire"
 )
@@ -16,17 +17,24 @@ import (
 // and log: 8 sessions with a credit of 256, and 256-byte packets. One op is one settled packet.
 func BenchmarkDeliver(b *testing.B) {
 	for _, c := range []struct{ repos, each int }{{50_000, 1}, {1000, 32}} {
-		b.Run(fmt.Sprintf("repositories=%d/backlog=%d", c.repos, c.each), func(b *testing.B) { benchmarkDeliver(b, c.repos, c.each) })
+		b.Run(fmt.Sprintf("repositories=%d/backlog=%d", c.repos, c.each), func(b *testing.B) { benchmarkDeliver(b, c.repos, c.each, nil) })
 	}
+	// Each repository is a tenant. The limit is lent and checked, but never reached.
+	b.Run("tenants", func(b *testing.B) {
+		benchmarkDeliver(b, 1000, 32, func(c *repository.GroupConfig) { c.FairBy = "owner" })
+	})
+	b.Run("tenants+limit", func(b *testing.B) {
+		benchmarkDeliver(b, 1000, 32, func(c *repository.GroupConfig) { c.FairBy, c.MaxInFlight = "owner", 10_000 })
+	})
 }
 
 // benchmarkDeliver processes rounds of backlog with each packets in each of repos repositories.
 // Publishing is not timed.
-func benchmarkDeliver(b *testing.B, repos, each int) {
+func benchmarkDeliver(b *testing.B, repos, each int, change func(*repository.GroupConfig)) {
 	const sessions = 8
 	state := actorstest.NewStateOnDisk(b)
 	d := deliveryHarnessOver(b, state, func(s *harnessSettings) { s.relay.Partitions = 16 })
-	d.group("g", nil)
+	d.group("g", change)
 	b.ReportAllocs()
 	b.ResetTimer()
 	for done := 0; done < b.N; {
@@ -62,7 +70,7 @@ func (d *deliveryHarness) backlog(n, repos int) {
 	for at := 0; at < n; {
 		var raws [][]byte
 		for ; len(raws) < 512 && at < n; at++ {
-			raws = append(raws, actorstest.Packet(wire.PacketFields{RepoID: fmt.Sprintf("org/repository-%d", at%repos), Content: content}))
+			raws = append(raws, actorstest.Packet(wire.PacketFields{RepoID: fmt.Sprintf("org-%d/repository", at%repos), Content: content}))
 		}
 		for _, a := range d.publish(raws...) {
 			if a.refusal != nil {
