@@ -8,8 +8,8 @@ import (
 	"testing"
 
 	"github.com/waystation/waystation/actors/internal/actorstest"
-	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/actors/query"
+	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/internal/protocol/wire"
 )
 
