@@ -15,7 +15,7 @@ from kombu.exceptions import OperationalError
 from production import Team
 from shop import make_app
 
-from waystation import UnavailableError
+from waystation import OutcomeUnknownError, UnavailableError
 from waystation.celery import _outage, _shortcut
 
 WAIT = 60
@@ -84,7 +84,8 @@ def test_a_sender_follows_its_retry_policy_while_all_ports_are_closed(team, node
     for app in (connected, fresh):
         with pytest.raises(OperationalError, match="connection refused"):
             app.tasks["add"].delay(1, 1)
-    with pytest.raises(UnavailableError, match="connection refused") as raised:
+    # If the first try's time ends while it is connecting, its packet can still be sent. So that outcome is unknown.
+    with pytest.raises((UnavailableError, OutcomeUnknownError), match="connection refused") as raised:
         chord([fresh.signature("add", (1, 1))], fresh.signature("total"), app=fresh).delay()
     assert isinstance(raised.value, OperationalError)
     policy = {"max_retries": None, "errback": lambda *_: nodes.start()}
