@@ -17,6 +17,10 @@ lint:
   ignore:
     # KEDA dictates the names in this file.
     - internal/protocol/externalscaler
+  ignore_only:
+    # Cut streams the same records as Export, so one reader serves both.
+    RPC_REQUEST_RESPONSE_UNIQUE: [internal/protocol/waystation/peer/v1/service.proto]
+    RPC_RESPONSE_STANDARD_NAME: [internal/protocol/waystation/peer/v1/service.proto]
 breaking:
   use:
     # Go code and JSON names are part of the contract, so FILE and not WIRE.
