@@ -37,8 +37,8 @@ func compareWithIdeal(t *testing.T, seed uint64) {
 		c := runCluster(w)
 		ledger, limits := checkLimits(w, c.history)
 		delivered, possible := totals(serviceOf(w, c.history, runIdeal(w, c.history, 1)))
-		// Who is served is compared with an ideal that delivers as much. A flood that only gets what the others leave would
-		// otherwise seem unfairly treated, because it bears all of the loss.
+		// Waits and shares are compared with an ideal that is slowed to the real throughput. A flooding tenant receives only
+		// the spare capacity, so any lost throughput would otherwise count as unfairness to that tenant.
 		list := serviceOf(w, c.history, runIdeal(w, c.history, max(possible/delivered, 1)))
 		report(t, w, limits, checkThroughput(delivered, possible), checkWaits(w, list), checkShares(list), checkReasons(truth{w, ledger, c.history}, c.probes))
 	})
