@@ -57,7 +57,7 @@ type Delivery struct {
 	// Depth is 0 for a timer, and if a sender has published the packet. If [Delivery.Then] has published it, Depth is the depth of the parent packet plus 1.
 	Depth uint32
 	// Origin names the original of a packet that a mirror has copied. Root names the packet that began
-	// a chain of [Delivery.Then] calls. Both have the form CLUSTER/SEQUENCE.
+	// a chain of [Delivery.Then] calls. Both have the form CLUSTER/SEQUENCE. The root of a send or a timer is "none/0".
 	Origin, Root string
 	// IDWindow and ForgetIdle are the sender's Packet.IDWindow and Packet.ForgetIdle.
 	IDWindow   time.Duration
@@ -216,7 +216,7 @@ func (d *parsedDelivery) parsePacket(raw []byte) error {
 	d.crc, d.hasCRC = p.CRC, p.HasCRC
 	d.Cost, d.Depth = p.Cost, p.Depth
 	d.IDWindow, d.ForgetIdle = millis(p.IDWindowMs), p.ForgetIdle
-	if p.Inherits {
+	if p.Inherits || p.HasTimer || p.Depth > 0 {
 		from := wire.ProvenanceOf(raw)
 		d.Origin, d.Root = string(from.Origin), string(from.Root)
 	}

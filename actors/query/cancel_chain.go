@@ -93,15 +93,16 @@ func chainOf(p Partition, w *repository.Withdraw) (c chain, err error) {
 
 // has reports whether a packet is a step of the chain. It notes a packet for which that cannot be told.
 func (c *chain) has(seq repository.Seq, x *wire.Provenance) bool {
-	root, imported := wire.ParsePlace(string(x.Root)), string(x.Root) == wire.UnknownRoot
+	root := wire.ParsePlace(string(x.Root))
+	shared := root.Seq == 0 // all imported packets have one root, and so do all sends and timers
 	switch {
 	case root.IsZero():
 		return false
-	case wire.ParsePlace(string(x.FirstRoot)) == c.first, root == c.age && !imported: // all imported packets have one root
+	case wire.ParsePlace(string(x.FirstRoot)) == c.first, root == c.age && !shared:
 		return true
 	}
 	recordsChain := wire.ParsePlace(string(x.FirstRoot)).Cluster == 0
-	if isStep := x.Depth > 0 || !imported; isStep && !recordsChain && (!c.ageKnown || root == c.age) {
+	if isStep := x.Depth > 0 || !shared; isStep && !recordsChain && (!c.ageKnown || root == c.age) {
 		c.doubtful = seq
 	}
 	return false

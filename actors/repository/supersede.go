@@ -54,7 +54,7 @@ func (m *Machine) noteArrival(g *state.Group, r *state.Repo, p *commandPacket) e
 	}
 	var parsed wire.Packet
 	_ = parsed.Parse(p.fields) // the leader has validated the packet
-	found, ok := state.FindValue(&parsed, g.Cfg.NewestBy, m.state.Has(feature.AnyCaseMetadata))
+	found, ok := m.state.FindValue(&parsed, g.Cfg.NewestBy)
 	if !ok {
 		return nil
 	}

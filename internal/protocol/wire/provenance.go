@@ -26,6 +26,7 @@ func (x *Provenance) ContinuesChain() bool { return x.Depth > 0 && !x.IsSend }
 // ProvenanceOf reads the provenance fields of an encoded CodePacket. It checks no other field. The result aliases the input.
 func ProvenanceOf(raw []byte) (x Provenance) {
 	var window protoTime
+	isTimer := false
 	for s := scan(raw); s.next(); {
 		switch s.key {
 		case 5<<3 | bytes:
@@ -48,7 +49,12 @@ func ProvenanceOf(raw []byte) (x Provenance) {
 			x.ForgetIdle = s.value != 0
 		case fromWorkerKey:
 			x.FromWorker = s.value != 0
+		case timerInKey, timerAtKey:
+			isTimer = true
 		}
+	}
+	if x.IsSend || isTimer {
+		x.Root = []byte(NoRoot)
 	}
 	if ms := window.durationMs(); IsIDWindow(ms) {
 		x.IDWindowMs = ms
@@ -58,6 +64,10 @@ func ProvenanceOf(raw []byte) (x Provenance) {
 
 // UnknownRoot is a packet's root if the send time of the original packet is not known. A packet with this root never replaces another.
 const UnknownRoot = "unknown/0"
+
+// NoRoot is the root of a send or a timer, which its next packets and its copies inherit. Such a packet may result from an old push, or
+// be one of many results of a push. So it neither replaces another packet, nor is it replaced.
+const NoRoot = "none/0"
 
 // InheritedAge returns the CLUSTER/SEQUENCE of the earlier packet whose age this packet inherits. For a follow-up packet, that is the
 // first packet of its chain. For a mirrored copy, it is the original. The result is empty for a packet that was sent directly.

@@ -35,12 +35,20 @@ type FoundValue struct {
 }
 
 // FindValue extracts a packet's value for the given NewestBy setting. ok is false if the packet has no value.
-func FindValue(p *wire.Packet, by string, levelCombined bool) (v FoundValue, ok bool) {
-	if v.Hash, ok = (&record.Newest{NewestBy: by}).ValueOf(p, levelCombined); ok {
-		from := wire.ProvenanceOf(p.Raw)
-		v.Metadata, v.Age = record.AppendMetadata(nil, p, levelCombined), wire.ParsePlace(from.InheritedAge())
+func (st *Partition) FindValue(p *wire.Packet, by string) (v FoundValue, ok bool) {
+	return findValue(p, by, st.Has(feature.AnyCaseMetadata), st.Has(feature.Sends))
+}
+
+func findValue(p *wire.Packet, by string, levelCombined, levelSends bool) (v FoundValue, ok bool) {
+	if v.Hash, ok = (&record.Newest{NewestBy: by}).ValueOf(p, levelCombined); !ok {
+		return v, false
 	}
-	return v, ok
+	from := wire.ProvenanceOf(p.Raw)
+	if levelSends && string(from.Root) == wire.NoRoot {
+		return FoundValue{}, false
+	}
+	v.Metadata, v.Age = record.AppendMetadata(nil, p, levelCombined), wire.ParsePlace(from.InheritedAge())
+	return v, true
 }
 
 func (v *FoundValue) append(b []byte, c Comparison) []byte {
@@ -65,7 +73,7 @@ func readFoundValue(d *decode.Decoder, c Comparison) (v FoundValue) {
 func (s *KindSpan) AddValue(seq record.Seq, c Comparison, raw []byte) {
 	var p wire.Packet
 	_ = p.Parse(raw) // the packet was validated when it was published
-	if v, ok := FindValue(&p, c.By, c.HasAges); ok && raw != nil {
+	if v, ok := findValue(&p, c.By, c.HasAges, true); ok && raw != nil {
 		s.Taken, s.Values = append(s.Taken, seq), append(s.Values, v)
 	}
 }

@@ -97,11 +97,11 @@ func (st *Partition) isLatestWithValue(g *Group, r *Repo, seq record.Seq, raw []
 	}
 	var p wire.Packet
 	_ = p.Parse(raw) // the leader has validated the packet
-	hash, ok := g.Cfg.ValueOf(&p, true)
+	v, ok := st.FindValue(&p, g.Cfg.NewestBy)
 	if !ok {
 		return true, nil
 	}
-	latest, _, err := st.FindID(r.ID, LatestID(g, hash, &p), now)
+	latest, _, err := st.FindID(r.ID, LatestID(g, v.Hash, &p), now)
 	return cmp.Or(latest.Seq, r.LastSeq) == seq && err == nil, err
 }
 
