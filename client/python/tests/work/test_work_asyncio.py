@@ -1,6 +1,7 @@
 """Tests of the worker behaviour that is specific to AsyncClient."""
 
 import asyncio
+import os
 import threading
 from concurrent.futures import ThreadPoolExecutor
 
@@ -173,6 +174,56 @@ def test_a_worker_with_a_blocked_loop_keeps_only_the_packet_that_blocks_it(queue
             stop.set()
         worker.result()
     assert started == [finished, hung, "e"]
+
+
+BLOCKER_WITH_NEIGHBOURS = """
+    waiting, resumed = set(), asyncio.Event()
+    async def handler(packet):
+        if packet.repo == "blocker":
+            while len(waiting) < 2:
+                await asyncio.sleep(0.01)
+            asyncio.get_running_loop().call_later(0, resumed.set)
+            say("blocking")
+            open(unblock).read()
+            await asyncio.sleep(0.5)
+        elif packet.repo != "later":
+            waiting.add(packet.repo)
+            await resumed.wait()
+            say("continued", packet.repo)
+        else:
+            say("later")
+        return str(packet.attempt)
+    asyncio.run(AsyncClient(**SETTINGS).work("g", handler, lease=2, drain_timeout=1, concurrency=3))
+"""
+
+
+def start_blocker(queue):
+    """Start a worker that blocks its loop while "a" and "b" run. Return the worker, and a function that unblocks it."""
+    os.mkfifo(pipe := queue.folder / "unblock")
+    queue.send_all([("a", ""), ("b", ""), ("blocker", "")])
+    worker = queue.program(f"\n    unblock = {str(pipe)!r}{BLOCKER_WITH_NEIGHBOURS}")
+    assert worker.line() == "blocking"
+    return worker, lambda: pipe.write_bytes(b"")
+
+
+def test_the_other_packets_are_released_if_a_cancelled_handler_keeps_the_loop_blocked(queue):
+    worker, unblock = start_blocker(queue)
+    queue.client.cancel("blocker", 1, group="g")
+    pulled = []
+    queue.until(lambda: pulled.extend(queue.pull(100)) or len(pulled) == 2)
+    assert sorted(pulled) == [("a", 1, 1), ("b", 1, 1)]
+    unblock()
+    queue.send("later", "")
+    assert worker.line() == "later"
+
+
+def test_a_handler_that_blocks_the_loop_runs_once_if_another_packet_is_cancelled(queue):
+    worker, unblock = start_blocker(queue)
+    queue.client.cancel("a", 1, group="g")
+    assert queue.pull(6000) == []
+    unblock()
+    assert worker.line() == "continued b"
+    assert [queue.result("blocker"), queue.result("b")] == [b"1", b"1"]
 
 
 def test_a_handler_that_blocks_the_loop_for_longer_than_its_lease_keeps_it(queue):

@@ -7,6 +7,7 @@ A slot is a thread, task or process. The rules for prefetching packets:
 - A lease that has waited a second for a slot is returned, because another worker may be free. No attempt is counted.
 - If the handlers' event loop has not run for a second, the worker asks for nothing, and keeps only the leases of the
   calls that are in their handler. The node cannot notice such a worker, because the IO thread still answers.
+- If an abandoned handler has blocked that loop for a whole lease, the other calls are abandoned too.
 - Some packets may have crashed earlier workers. Such a packet starts only when no other packet waits and all
   settlements are answered. Otherwise another crash would use up the attempts of harmless packets.
 - If a batch of several repositories reaches the time limit, the packet at fault is unknown. The packets are released,
@@ -17,6 +18,7 @@ from __future__ import annotations
 
 import logging
 import math
+from collections.abc import Callable
 from time import sleep
 
 from .._duration import to_seconds
@@ -57,6 +59,10 @@ class Slot:
         """Wake an idle slot, so that it calls `advance` again. This method must not block."""
         raise NotImplementedError
 
+    def retire(self) -> None:
+        """End the slot. Any thread may call this method, which must not block."""
+        self.retired = True
+
 
 class Scheduler(Session):
     def __init__(self, stream: StreamOptions, form: Single, options: WorkOptions) -> None:
@@ -87,7 +93,10 @@ class Scheduler(Session):
         self._isolated: Lane | None = None  # the lane whose suspect packet is waiting to run alone
         self._after_suspect = False  # whether the last packet was suspect, in which case more suspects may follow
         self._singled_out: set[tuple[str, int]] = set()  # the repositories and sequences of batches that have hung
-        self.uses_loop = False  # true if the handlers run on the caller's event loop
+        # Set if the handlers run on the caller's event loop. It returns the slot whose handler runs there right now.
+        self.read_loop_holder: Callable[[], Slot | None] | None = None
+        self._loop_holder: Slot | None = None
+        self._loop_held = 0.0  # the ticks for which that slot has blocked the loop, in seconds
         self._loop_silence = 0.0  # the ticks since that loop last ran, in seconds
         self._loop_patience = _MAX_SLOT_WAIT
 
@@ -333,8 +342,8 @@ class Scheduler(Session):
         if self.draining or (self.stop is not None and self.stop.is_set()):
             self.draining, self._draining_since = True, min(self._draining_since, now)
         self._enforce_limits(now)
-        if self.uses_loop:
-            self._loop_silence += self.tick_interval
+        if self.read_loop_holder:
+            self._watch_loop(self.read_loop_holder(), now)
         if self._blocked:
             for slot in self._busy:
                 self._unpark(slot, now)
@@ -345,6 +354,22 @@ class Scheduler(Session):
             if now - lane.waiting_since >= patience and lane is not self._isolated and self.try_return(lane):
                 self._read_ahead.stalled = True
         super().tick(now)
+
+    def _watch_loop(self, holder: Slot | None, now: float) -> None:
+        """Count a tick without the event loop. Release all packets if an abandoned handler keeps the loop blocked."""
+        held = min(self._loop_held, self._loop_silence) if holder is self._loop_holder else 0.0
+        self._loop_holder, self._loop_held = holder, held + self.tick_interval
+        self._loop_silence += self.tick_interval
+        if holder is None or not holder.retired:
+            return
+        if held < max((lane.lease for lane in self.ledger.lanes.values()), default=_MAX_SLOT_WAIT):
+            return
+        self._loop_patience = min(self._loop_patience, self._loop_silence)  # or the packets would come back here
+        for slot in list(self._busy):
+            self._unpark(slot, now)
+            if slot.packets:
+                log.warning("%r is released, because an abandoned handler blocks the event loop", slot.packets[0])
+                self.abandon(slot, None, now)
 
     def _unpark(self, slot: Slot, now: float) -> None:
         """End a call that only waits for the blocked event loop: settle it if it has run, or else queue it again."""
@@ -392,7 +417,8 @@ class Scheduler(Session):
             if lane is not None and lane.running and lane.running[0] is packet:
                 self.finish(lane, [*self.form.marked(lane.running), RELEASED][: len(lane.running)])
             packet._cancel()
-        slot.retired, slot.packets, slot.halves = True, [], []
+        slot.retire()
+        slot.packets, slot.halves = [], []
         self._busy.pop(slot, None)
         self._idle.pop(slot, None)
         if self._woken is slot:

@@ -15,6 +15,15 @@ from .scheduler import Scheduler, Slot
 
 _YIELD_INTERVAL = 0.002  # how often a slot yields, so that handlers that never await do not starve the event loop
 _SHUTDOWN = (asyncio.CancelledError, KeyboardInterrupt, GeneratorExit)  # how a task learns that its loop is ending
+_CALLS: dict[object, Slot] = {}  # the tasks that are in a handler; it covers all workers, because they may share a loop
+
+
+def loop_holder(loop: asyncio.AbstractEventLoop) -> Slot | None:
+    """Return the slot whose handler is running on the loop. Any thread may ask.
+
+    Tasks that a handler has started do not count, because they may work for other packets too.
+    """
+    return _CALLS.get(asyncio.current_task(loop))
 
 
 class Runner(Slot):
@@ -114,6 +123,11 @@ class TaskSlot(Runner):
         with contextlib.suppress(RuntimeError):  # the loop is closed
             self._loop.call_soon_threadsafe(self._wakeup.set)
 
+    def retire(self) -> None:
+        super().retire()
+        with contextlib.suppress(RuntimeError):  # the loop is closed
+            self._loop.call_soon_threadsafe(self.interrupt)  # a blocked loop runs this before its overdue timers and IO
+
     def interrupt(self) -> None:
         if self._awaiting and not self._interrupted:
             self._interrupted = True
@@ -162,8 +176,8 @@ class TaskSlot(Runner):
         return verdicts
 
     async def _call(self, packets: list[Packet]) -> Verdicts:
-        form = self.scheduler.form
-        self._awaiting = True
+        form, task = self.scheduler.form, asyncio.current_task(self._loop)
+        self._awaiting, _CALLS[task] = True, self
         try:
             value = form.handler(form.argument(packets))
             if inspect.isawaitable(value):
@@ -177,6 +191,7 @@ class TaskSlot(Runner):
         except BaseException as error:  # includes SystemExit, and the panics of libraries that are written in Rust
             return form.raised(packets, error)
         finally:
+            del _CALLS[task]
             self._awaiting = False
             if self._interrupted:
                 for packet in packets:

@@ -20,7 +20,7 @@ from .calls import Across, Batch, Single
 from .durations import check_seconds
 from .options import StreamOptions, WorkOptions, check_count, check_work_options
 from .scheduler import Scheduler
-from .slots import Runner, TaskSlot, ThreadSlot
+from .slots import Runner, TaskSlot, ThreadSlot, loop_holder
 from .stream import WorkStream
 
 if TYPE_CHECKING:
@@ -87,7 +87,8 @@ class Worker:
         if self._use_processes():
             self._refuse_coroutines("with processes, pass a plain function")
         else:
-            self._slot_type, self._scheduler.uses_loop = TaskSlot, True
+            loop = asyncio.get_running_loop()
+            self._slot_type, self._scheduler.read_loop_holder = TaskSlot, lambda: loop_holder(loop)
             if (warm_up := self._options.get("warm_up")) and inspect.isawaitable(warming := warm_up()):
                 await warming
         with self._running():
