@@ -202,16 +202,16 @@ cat "$work"/packet-* | diff - "$work/got.txt" || fail "packets are gone, or out 
 agree "$new" "after the corrected rules are in force"
 for n in 0 1 2; do end "$n"; done
 unset WAYSTATION_KEY_FILE WAYSTATION_TLS_CA
+alone=(--join none --listen "127.0.0.1:${ports[12]}" --http "127.0.0.1:${ports[13]}" --gossip "127.0.0.1:${ports[14]}" --peer "127.0.0.1:${ports[15]}")
 # A released build must refuse the folder only if this build has a newer format.
 if [ "$released_format" != "$(newest_format docs)" ]; then
-	! timeout 30 "$old" --data-dir "$work/data-0" --join none > "$work/refused.txt" 2>&1 && grep -Eq '(log format 3|state format [12][0-9]), this program knows up to' "$work/refused.txt" ||
+	! timeout 30 "$old" --data-dir "$work/data-0" "${alone[@]}" > "$work/refused.txt" 2>&1 && grep -Eq '(log format 3|state format [12][0-9]), this program knows up to' "$work/refused.txt" ||
 		fail "the released build took a folder of a newer format: $(cat "$work/refused.txt")"
 fi
 
 echo "-- the backup of $released, restored with this build"
 "$new" restore "$work/backup" --data-dir "$work/restored" > /dev/null
-"$new" --name r --cluster-name restored --join none --data-dir "$work/restored" --memory-limit 512MiB --listen "127.0.0.1:${ports[12]}" \
-	--http "127.0.0.1:${ports[13]}" --gossip "127.0.0.1:${ports[14]}" --peer "127.0.0.1:${ports[15]}" > "$work/node-r.log" 2>&1 &
+"$new" --name r --cluster-name restored --data-dir "$work/restored" --memory-limit 512MiB "${alone[@]}" > "$work/node-r.log" 2>&1 &
 nodes[r]=$!
 export WAYSTATION_ADDR=127.0.0.1:${ports[12]}
 "$new" status --wait 60s > /dev/null || fail "the restored node did not start"
