@@ -242,7 +242,7 @@ func (x CallSpec_Permission) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use CallSpec_Permission.Descriptor instead.
 func (CallSpec_Permission) EnumDescriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{292, 0}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{293, 0}
 }
 
 // Trait is a property of a call.
@@ -330,7 +330,7 @@ func (x CallSpec_Trait) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use CallSpec_Trait.Descriptor instead.
 func (CallSpec_Trait) EnumDescriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{292, 1}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{293, 1}
 }
 
 // Body is the form of a request's body.
@@ -395,7 +395,7 @@ func (x HttpRoute_Body) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use HttpRoute_Body.Descriptor instead.
 func (HttpRoute_Body) EnumDescriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{293, 0}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{294, 0}
 }
 
 // Answer is the form of a successful response.
@@ -448,7 +448,7 @@ func (x HttpRoute_Answer) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use HttpRoute_Answer.Descriptor instead.
 func (HttpRoute_Answer) EnumDescriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{293, 1}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{294, 1}
 }
 
 // Shown is the condition under which a JSON key appears in a response.
@@ -511,7 +511,7 @@ func (x JsonField_Shown) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use JsonField_Shown.Descriptor instead.
 func (JsonField_Shown) EnumDescriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{294, 0}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{295, 0}
 }
 
 // Format selects a JSON notation for a value, instead of the default notation.
@@ -575,7 +575,7 @@ func (x JsonField_Format) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use JsonField_Format.Descriptor instead.
 func (JsonField_Format) EnumDescriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{294, 1}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{295, 1}
 }
 
 // Position numbers the packets that one producer sends to one repository. The cluster uses it to keep
@@ -1642,10 +1642,12 @@ type WorkRequest struct {
 	// BreakerOpenMs is sent together with `drain` when the worker's circuit breaker opens. The worker will reconnect after
 	// this time. The value is used only in listings. Older nodes ignore this field.
 	BreakerOpenMs uint32 `protobuf:"varint,7,opt,name=breaker_open_ms,json=breakerOpenMs,proto3" json:"breaker_open_ms,omitempty"`
-	// Pulse shows only that the worker's process runs. The request's other fields are ignored. After a stream's first
+	// Pulse shows only that the worker's process runs. Other fields, except progress, are ignored. After a stream's first
 	// pulse, stall_ms applies only while pulses arrive. Send pulses only if the stream's response has the HTTP header
 	// Waystation-Pulse-Ms, which gives their interval.
-	Pulse         bool `protobuf:"varint,8,opt,name=pulse,proto3" json:"pulse,omitempty"`
+	Pulse bool `protobuf:"varint,8,opt,name=pulse,proto3" json:"pulse,omitempty"`
+	// Progress may accompany a pulse. Older nodes ignore this field.
+	Progress      *WorkProgress `protobuf:"bytes,9,opt,name=progress,proto3" json:"progress,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1736,6 +1738,71 @@ func (x *WorkRequest) GetPulse() bool {
 	return false
 }
 
+func (x *WorkRequest) GetProgress() *WorkProgress {
+	if x != nil {
+		return x.Progress
+	}
+	return nil
+}
+
+// WorkProgress lets the node free the packets of a blocked worker. It names each lease by a key: the 32-bit FNV-1a hash
+// of the repository's code points, XOR the token's low 32 bits. A key of 0 becomes 1.
+type WorkProgress struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Started lists every lease with a running handler, an unanswered settlement or an extension. The node may revoke any
+	// other lease, uncharged, once the worker has been silent for longer than that lease.
+	Started []uint32 `protobuf:"fixed32,1,rep,packed,name=started,proto3" json:"started,omitempty"`
+	// Blocker is the lease whose handler blocks the worker, or 0 if unknown. If that lease is revoked, the node stops
+	// renewing the started leases.
+	Blocker       uint32 `protobuf:"fixed32,2,opt,name=blocker,proto3" json:"blocker,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *WorkProgress) Reset() {
+	*x = WorkProgress{}
+	mi := &file_waystation_v1_waystation_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *WorkProgress) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*WorkProgress) ProtoMessage() {}
+
+func (x *WorkProgress) ProtoReflect() protoreflect.Message {
+	mi := &file_waystation_v1_waystation_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use WorkProgress.ProtoReflect.Descriptor instead.
+func (*WorkProgress) Descriptor() ([]byte, []int) {
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *WorkProgress) GetStarted() []uint32 {
+	if x != nil {
+		return x.Started
+	}
+	return nil
+}
+
+func (x *WorkProgress) GetBlocker() uint32 {
+	if x != nil {
+		return x.Blocker
+	}
+	return 0
+}
+
 type WorkOpen struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Group string                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
@@ -1803,7 +1870,7 @@ type WorkOpen struct {
 
 func (x *WorkOpen) Reset() {
 	*x = WorkOpen{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[13]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1815,7 +1882,7 @@ func (x *WorkOpen) String() string {
 func (*WorkOpen) ProtoMessage() {}
 
 func (x *WorkOpen) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[13]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1828,7 +1895,7 @@ func (x *WorkOpen) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkOpen.ProtoReflect.Descriptor instead.
 func (*WorkOpen) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{13}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *WorkOpen) GetGroup() string {
@@ -2005,7 +2072,7 @@ type WorkResponse struct {
 
 func (x *WorkResponse) Reset() {
 	*x = WorkResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[14]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2017,7 +2084,7 @@ func (x *WorkResponse) String() string {
 func (*WorkResponse) ProtoMessage() {}
 
 func (x *WorkResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[14]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2030,7 +2097,7 @@ func (x *WorkResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkResponse.ProtoReflect.Descriptor instead.
 func (*WorkResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{14}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *WorkResponse) GetDeliveries() []*Delivery {
@@ -2144,7 +2211,7 @@ type Delivery struct {
 
 func (x *Delivery) Reset() {
 	*x = Delivery{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[15]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2156,7 +2223,7 @@ func (x *Delivery) String() string {
 func (*Delivery) ProtoMessage() {}
 
 func (x *Delivery) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[15]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2169,7 +2236,7 @@ func (x *Delivery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Delivery.ProtoReflect.Descriptor instead.
 func (*Delivery) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{15}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Delivery) GetPacket() *CodePacket {
@@ -2365,7 +2432,7 @@ type Settlement struct {
 
 func (x *Settlement) Reset() {
 	*x = Settlement{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[16]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2377,7 +2444,7 @@ func (x *Settlement) String() string {
 func (*Settlement) ProtoMessage() {}
 
 func (x *Settlement) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[16]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2390,7 +2457,7 @@ func (x *Settlement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Settlement.ProtoReflect.Descriptor instead.
 func (*Settlement) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{16}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Settlement) GetRepoId() string {
@@ -2528,7 +2595,7 @@ type SettlementResult struct {
 
 func (x *SettlementResult) Reset() {
 	*x = SettlementResult{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[17]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2540,7 +2607,7 @@ func (x *SettlementResult) String() string {
 func (*SettlementResult) ProtoMessage() {}
 
 func (x *SettlementResult) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[17]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2553,7 +2620,7 @@ func (x *SettlementResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SettlementResult.ProtoReflect.Descriptor instead.
 func (*SettlementResult) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{17}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *SettlementResult) GetRepoId() string {
@@ -2607,7 +2674,7 @@ type LeaseRef struct {
 
 func (x *LeaseRef) Reset() {
 	*x = LeaseRef{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[18]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2619,7 +2686,7 @@ func (x *LeaseRef) String() string {
 func (*LeaseRef) ProtoMessage() {}
 
 func (x *LeaseRef) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[18]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2632,7 +2699,7 @@ func (x *LeaseRef) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaseRef.ProtoReflect.Descriptor instead.
 func (*LeaseRef) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{18}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *LeaseRef) GetRepoId() string {
@@ -2675,7 +2742,7 @@ type RenewResult struct {
 
 func (x *RenewResult) Reset() {
 	*x = RenewResult{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[19]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2687,7 +2754,7 @@ func (x *RenewResult) String() string {
 func (*RenewResult) ProtoMessage() {}
 
 func (x *RenewResult) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[19]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2700,7 +2767,7 @@ func (x *RenewResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewResult.ProtoReflect.Descriptor instead.
 func (*RenewResult) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{19}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *RenewResult) GetRepoId() string {
@@ -2748,7 +2815,7 @@ type PullRequest struct {
 
 func (x *PullRequest) Reset() {
 	*x = PullRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[20]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2760,7 +2827,7 @@ func (x *PullRequest) String() string {
 func (*PullRequest) ProtoMessage() {}
 
 func (x *PullRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[20]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2773,7 +2840,7 @@ func (x *PullRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PullRequest.ProtoReflect.Descriptor instead.
 func (*PullRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{20}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *PullRequest) GetGroup() string {
@@ -2827,7 +2894,7 @@ type PullResponse struct {
 
 func (x *PullResponse) Reset() {
 	*x = PullResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[21]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2839,7 +2906,7 @@ func (x *PullResponse) String() string {
 func (*PullResponse) ProtoMessage() {}
 
 func (x *PullResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[21]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2852,7 +2919,7 @@ func (x *PullResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PullResponse.ProtoReflect.Descriptor instead.
 func (*PullResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{21}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *PullResponse) GetDeliveries() []*Delivery {
@@ -2872,7 +2939,7 @@ type SettleRequest struct {
 
 func (x *SettleRequest) Reset() {
 	*x = SettleRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[22]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2884,7 +2951,7 @@ func (x *SettleRequest) String() string {
 func (*SettleRequest) ProtoMessage() {}
 
 func (x *SettleRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[22]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2897,7 +2964,7 @@ func (x *SettleRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SettleRequest.ProtoReflect.Descriptor instead.
 func (*SettleRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{22}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *SettleRequest) GetGroup() string {
@@ -2923,7 +2990,7 @@ type SettleResponse struct {
 
 func (x *SettleResponse) Reset() {
 	*x = SettleResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[23]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2935,7 +3002,7 @@ func (x *SettleResponse) String() string {
 func (*SettleResponse) ProtoMessage() {}
 
 func (x *SettleResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[23]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2948,7 +3015,7 @@ func (x *SettleResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SettleResponse.ProtoReflect.Descriptor instead.
 func (*SettleResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{23}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *SettleResponse) GetResults() []*SettlementResult {
@@ -2968,7 +3035,7 @@ type RenewRequest struct {
 
 func (x *RenewRequest) Reset() {
 	*x = RenewRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[24]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2980,7 +3047,7 @@ func (x *RenewRequest) String() string {
 func (*RenewRequest) ProtoMessage() {}
 
 func (x *RenewRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[24]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2993,7 +3060,7 @@ func (x *RenewRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewRequest.ProtoReflect.Descriptor instead.
 func (*RenewRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{24}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *RenewRequest) GetGroup() string {
@@ -3019,7 +3086,7 @@ type RenewResponse struct {
 
 func (x *RenewResponse) Reset() {
 	*x = RenewResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[25]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3031,7 +3098,7 @@ func (x *RenewResponse) String() string {
 func (*RenewResponse) ProtoMessage() {}
 
 func (x *RenewResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[25]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3044,7 +3111,7 @@ func (x *RenewResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewResponse.ProtoReflect.Descriptor instead.
 func (*RenewResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{25}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *RenewResponse) GetResults() []*RenewResult {
@@ -3073,7 +3140,7 @@ type CallRequest struct {
 
 func (x *CallRequest) Reset() {
 	*x = CallRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[26]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3085,7 +3152,7 @@ func (x *CallRequest) String() string {
 func (*CallRequest) ProtoMessage() {}
 
 func (x *CallRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[26]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3098,7 +3165,7 @@ func (x *CallRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CallRequest.ProtoReflect.Descriptor instead.
 func (*CallRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{26}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *CallRequest) GetPacket() *CodePacket {
@@ -3139,7 +3206,7 @@ type CallResponse struct {
 
 func (x *CallResponse) Reset() {
 	*x = CallResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[27]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3151,7 +3218,7 @@ func (x *CallResponse) String() string {
 func (*CallResponse) ProtoMessage() {}
 
 func (x *CallResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[27]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3164,7 +3231,7 @@ func (x *CallResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CallResponse.ProtoReflect.Descriptor instead.
 func (*CallResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{27}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *CallResponse) GetReceipt() *Receipt {
@@ -3202,7 +3269,7 @@ type GetResultRequest struct {
 
 func (x *GetResultRequest) Reset() {
 	*x = GetResultRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[28]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3214,7 +3281,7 @@ func (x *GetResultRequest) String() string {
 func (*GetResultRequest) ProtoMessage() {}
 
 func (x *GetResultRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[28]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3227,7 +3294,7 @@ func (x *GetResultRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetResultRequest.ProtoReflect.Descriptor instead.
 func (*GetResultRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{28}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *GetResultRequest) GetRepoId() string {
@@ -3288,7 +3355,7 @@ type GetResultResponse struct {
 
 func (x *GetResultResponse) Reset() {
 	*x = GetResultResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[29]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3300,7 +3367,7 @@ func (x *GetResultResponse) String() string {
 func (*GetResultResponse) ProtoMessage() {}
 
 func (x *GetResultResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[29]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3313,7 +3380,7 @@ func (x *GetResultResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetResultResponse.ProtoReflect.Descriptor instead.
 func (*GetResultResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{29}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *GetResultResponse) GetResult() *PacketResult {
@@ -3354,7 +3421,7 @@ type PacketResult struct {
 
 func (x *PacketResult) Reset() {
 	*x = PacketResult{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[30]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3366,7 +3433,7 @@ func (x *PacketResult) String() string {
 func (*PacketResult) ProtoMessage() {}
 
 func (x *PacketResult) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[30]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3379,7 +3446,7 @@ func (x *PacketResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PacketResult.ProtoReflect.Descriptor instead.
 func (*PacketResult) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{30}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *PacketResult) GetRepoId() string {
@@ -3477,7 +3544,7 @@ type WriteOutputRequest struct {
 
 func (x *WriteOutputRequest) Reset() {
 	*x = WriteOutputRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[31]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3489,7 +3556,7 @@ func (x *WriteOutputRequest) String() string {
 func (*WriteOutputRequest) ProtoMessage() {}
 
 func (x *WriteOutputRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[31]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3502,7 +3569,7 @@ func (x *WriteOutputRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriteOutputRequest.ProtoReflect.Descriptor instead.
 func (*WriteOutputRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{31}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *WriteOutputRequest) GetGroup() string {
@@ -3559,7 +3626,7 @@ type WriteOutputResponse struct {
 
 func (x *WriteOutputResponse) Reset() {
 	*x = WriteOutputResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[32]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3571,7 +3638,7 @@ func (x *WriteOutputResponse) String() string {
 func (*WriteOutputResponse) ProtoMessage() {}
 
 func (x *WriteOutputResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[32]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3584,7 +3651,7 @@ func (x *WriteOutputResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriteOutputResponse.ProtoReflect.Descriptor instead.
 func (*WriteOutputResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{32}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *WriteOutputResponse) GetSize() uint64 {
@@ -3616,7 +3683,7 @@ type SaveCheckpointRequest struct {
 
 func (x *SaveCheckpointRequest) Reset() {
 	*x = SaveCheckpointRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[33]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3628,7 +3695,7 @@ func (x *SaveCheckpointRequest) String() string {
 func (*SaveCheckpointRequest) ProtoMessage() {}
 
 func (x *SaveCheckpointRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[33]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3641,7 +3708,7 @@ func (x *SaveCheckpointRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveCheckpointRequest.ProtoReflect.Descriptor instead.
 func (*SaveCheckpointRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{33}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *SaveCheckpointRequest) GetGroup() string {
@@ -3687,7 +3754,7 @@ type SaveCheckpointResponse struct {
 
 func (x *SaveCheckpointResponse) Reset() {
 	*x = SaveCheckpointResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[34]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3699,7 +3766,7 @@ func (x *SaveCheckpointResponse) String() string {
 func (*SaveCheckpointResponse) ProtoMessage() {}
 
 func (x *SaveCheckpointResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[34]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3712,7 +3779,7 @@ func (x *SaveCheckpointResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveCheckpointResponse.ProtoReflect.Descriptor instead.
 func (*SaveCheckpointResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{34}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{35}
 }
 
 type ReadOutputRequest struct {
@@ -3734,7 +3801,7 @@ type ReadOutputRequest struct {
 
 func (x *ReadOutputRequest) Reset() {
 	*x = ReadOutputRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[35]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3746,7 +3813,7 @@ func (x *ReadOutputRequest) String() string {
 func (*ReadOutputRequest) ProtoMessage() {}
 
 func (x *ReadOutputRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[35]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3759,7 +3826,7 @@ func (x *ReadOutputRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadOutputRequest.ProtoReflect.Descriptor instead.
 func (*ReadOutputRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{35}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *ReadOutputRequest) GetRepoId() string {
@@ -3842,7 +3909,7 @@ type ReadOutputResponse struct {
 
 func (x *ReadOutputResponse) Reset() {
 	*x = ReadOutputResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[36]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3854,7 +3921,7 @@ func (x *ReadOutputResponse) String() string {
 func (*ReadOutputResponse) ProtoMessage() {}
 
 func (x *ReadOutputResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[36]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3867,7 +3934,7 @@ func (x *ReadOutputResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadOutputResponse.ProtoReflect.Descriptor instead.
 func (*ReadOutputResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{36}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *ReadOutputResponse) GetRun() uint64 {
@@ -3939,7 +4006,7 @@ type AttemptEvent struct {
 
 func (x *AttemptEvent) Reset() {
 	*x = AttemptEvent{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[37]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3951,7 +4018,7 @@ func (x *AttemptEvent) String() string {
 func (*AttemptEvent) ProtoMessage() {}
 
 func (x *AttemptEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[37]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3964,7 +4031,7 @@ func (x *AttemptEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptEvent.ProtoReflect.Descriptor instead.
 func (*AttemptEvent) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{37}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *AttemptEvent) GetAttempt() uint32 {
@@ -3996,7 +4063,7 @@ type OutputEvent struct {
 
 func (x *OutputEvent) Reset() {
 	*x = OutputEvent{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[38]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4008,7 +4075,7 @@ func (x *OutputEvent) String() string {
 func (*OutputEvent) ProtoMessage() {}
 
 func (x *OutputEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[38]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4021,7 +4088,7 @@ func (x *OutputEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutputEvent.ProtoReflect.Descriptor instead.
 func (*OutputEvent) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{38}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *OutputEvent) GetOffset() uint64 {
@@ -4057,7 +4124,7 @@ type TruncatedEvent struct {
 
 func (x *TruncatedEvent) Reset() {
 	*x = TruncatedEvent{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[39]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4069,7 +4136,7 @@ func (x *TruncatedEvent) String() string {
 func (*TruncatedEvent) ProtoMessage() {}
 
 func (x *TruncatedEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[39]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4082,7 +4149,7 @@ func (x *TruncatedEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TruncatedEvent.ProtoReflect.Descriptor instead.
 func (*TruncatedEvent) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{39}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *TruncatedEvent) GetSize() uint64 {
@@ -4110,7 +4177,7 @@ type LookupPacketRequest struct {
 
 func (x *LookupPacketRequest) Reset() {
 	*x = LookupPacketRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[40]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4122,7 +4189,7 @@ func (x *LookupPacketRequest) String() string {
 func (*LookupPacketRequest) ProtoMessage() {}
 
 func (x *LookupPacketRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[40]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4135,7 +4202,7 @@ func (x *LookupPacketRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LookupPacketRequest.ProtoReflect.Descriptor instead.
 func (*LookupPacketRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{40}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *LookupPacketRequest) GetRepoId() string {
@@ -4196,7 +4263,7 @@ type LookupPacketResponse struct {
 
 func (x *LookupPacketResponse) Reset() {
 	*x = LookupPacketResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[41]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4208,7 +4275,7 @@ func (x *LookupPacketResponse) String() string {
 func (*LookupPacketResponse) ProtoMessage() {}
 
 func (x *LookupPacketResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[41]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4221,7 +4288,7 @@ func (x *LookupPacketResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LookupPacketResponse.ProtoReflect.Descriptor instead.
 func (*LookupPacketResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{41}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *LookupPacketResponse) GetPacket() *StoredPacket {
@@ -4276,7 +4343,7 @@ type ContentPreview struct {
 
 func (x *ContentPreview) Reset() {
 	*x = ContentPreview{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[42]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4288,7 +4355,7 @@ func (x *ContentPreview) String() string {
 func (*ContentPreview) ProtoMessage() {}
 
 func (x *ContentPreview) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[42]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4301,7 +4368,7 @@ func (x *ContentPreview) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ContentPreview.ProtoReflect.Descriptor instead.
 func (*ContentPreview) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{42}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *ContentPreview) GetData() []byte {
@@ -4343,7 +4410,7 @@ type StoredPacket struct {
 
 func (x *StoredPacket) Reset() {
 	*x = StoredPacket{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[43]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4355,7 +4422,7 @@ func (x *StoredPacket) String() string {
 func (*StoredPacket) ProtoMessage() {}
 
 func (x *StoredPacket) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[43]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4368,7 +4435,7 @@ func (x *StoredPacket) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoredPacket.ProtoReflect.Descriptor instead.
 func (*StoredPacket) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{43}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *StoredPacket) GetPacket() *CodePacket {
@@ -4415,7 +4482,7 @@ type PacketState struct {
 
 func (x *PacketState) Reset() {
 	*x = PacketState{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[44]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4427,7 +4494,7 @@ func (x *PacketState) String() string {
 func (*PacketState) ProtoMessage() {}
 
 func (x *PacketState) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[44]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4440,7 +4507,7 @@ func (x *PacketState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PacketState.ProtoReflect.Descriptor instead.
 func (*PacketState) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{44}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *PacketState) GetGroup() string {
@@ -4522,7 +4589,7 @@ type ReadLaneRequest struct {
 
 func (x *ReadLaneRequest) Reset() {
 	*x = ReadLaneRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[45]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4534,7 +4601,7 @@ func (x *ReadLaneRequest) String() string {
 func (*ReadLaneRequest) ProtoMessage() {}
 
 func (x *ReadLaneRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[45]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4547,7 +4614,7 @@ func (x *ReadLaneRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadLaneRequest.ProtoReflect.Descriptor instead.
 func (*ReadLaneRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{45}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *ReadLaneRequest) GetGroup() string {
@@ -4597,7 +4664,7 @@ type ReadLaneResponse struct {
 
 func (x *ReadLaneResponse) Reset() {
 	*x = ReadLaneResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[46]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4609,7 +4676,7 @@ func (x *ReadLaneResponse) String() string {
 func (*ReadLaneResponse) ProtoMessage() {}
 
 func (x *ReadLaneResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[46]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4622,7 +4689,7 @@ func (x *ReadLaneResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadLaneResponse.ProtoReflect.Descriptor instead.
 func (*ReadLaneResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{46}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *ReadLaneResponse) GetPackets() []*LanePacket {
@@ -4703,7 +4770,7 @@ type LanePacket struct {
 
 func (x *LanePacket) Reset() {
 	*x = LanePacket{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[47]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4715,7 +4782,7 @@ func (x *LanePacket) String() string {
 func (*LanePacket) ProtoMessage() {}
 
 func (x *LanePacket) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[47]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4728,7 +4795,7 @@ func (x *LanePacket) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LanePacket.ProtoReflect.Descriptor instead.
 func (*LanePacket) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{47}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *LanePacket) GetSequence() uint64 {
@@ -4861,7 +4928,7 @@ type SearchRepositoriesRequest struct {
 
 func (x *SearchRepositoriesRequest) Reset() {
 	*x = SearchRepositoriesRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[48]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4873,7 +4940,7 @@ func (x *SearchRepositoriesRequest) String() string {
 func (*SearchRepositoriesRequest) ProtoMessage() {}
 
 func (x *SearchRepositoriesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[48]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4886,7 +4953,7 @@ func (x *SearchRepositoriesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SearchRepositoriesRequest.ProtoReflect.Descriptor instead.
 func (*SearchRepositoriesRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{48}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *SearchRepositoriesRequest) GetPrefix() string {
@@ -4937,7 +5004,7 @@ type SearchRepositoriesResponse struct {
 
 func (x *SearchRepositoriesResponse) Reset() {
 	*x = SearchRepositoriesResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[49]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4949,7 +5016,7 @@ func (x *SearchRepositoriesResponse) String() string {
 func (*SearchRepositoriesResponse) ProtoMessage() {}
 
 func (x *SearchRepositoriesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[49]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4962,7 +5029,7 @@ func (x *SearchRepositoriesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SearchRepositoriesResponse.ProtoReflect.Descriptor instead.
 func (*SearchRepositoriesResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{49}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *SearchRepositoriesResponse) GetRepos() []*RepositoryMatch {
@@ -5001,7 +5068,7 @@ type RepositoryMatch struct {
 
 func (x *RepositoryMatch) Reset() {
 	*x = RepositoryMatch{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[50]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5013,7 +5080,7 @@ func (x *RepositoryMatch) String() string {
 func (*RepositoryMatch) ProtoMessage() {}
 
 func (x *RepositoryMatch) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[50]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5026,7 +5093,7 @@ func (x *RepositoryMatch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RepositoryMatch.ProtoReflect.Descriptor instead.
 func (*RepositoryMatch) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{50}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *RepositoryMatch) GetRepoId() string {
@@ -5071,7 +5138,7 @@ type SearchPacketsRequest struct {
 
 func (x *SearchPacketsRequest) Reset() {
 	*x = SearchPacketsRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[51]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5083,7 +5150,7 @@ func (x *SearchPacketsRequest) String() string {
 func (*SearchPacketsRequest) ProtoMessage() {}
 
 func (x *SearchPacketsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[51]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5096,7 +5163,7 @@ func (x *SearchPacketsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SearchPacketsRequest.ProtoReflect.Descriptor instead.
 func (*SearchPacketsRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{51}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *SearchPacketsRequest) GetRepoId() string {
@@ -5146,7 +5213,7 @@ type SearchPacketsResponse struct {
 
 func (x *SearchPacketsResponse) Reset() {
 	*x = SearchPacketsResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[52]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5158,7 +5225,7 @@ func (x *SearchPacketsResponse) String() string {
 func (*SearchPacketsResponse) ProtoMessage() {}
 
 func (x *SearchPacketsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[52]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5171,7 +5238,7 @@ func (x *SearchPacketsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SearchPacketsResponse.ProtoReflect.Descriptor instead.
 func (*SearchPacketsResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{52}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *SearchPacketsResponse) GetPackets() []*PacketMatch {
@@ -5236,7 +5303,7 @@ type PacketMatch struct {
 
 func (x *PacketMatch) Reset() {
 	*x = PacketMatch{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[53]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5248,7 +5315,7 @@ func (x *PacketMatch) String() string {
 func (*PacketMatch) ProtoMessage() {}
 
 func (x *PacketMatch) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[53]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5261,7 +5328,7 @@ func (x *PacketMatch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PacketMatch.ProtoReflect.Descriptor instead.
 func (*PacketMatch) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{53}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *PacketMatch) GetSequence() uint64 {
@@ -5336,7 +5403,7 @@ type ReadPacketsRequest struct {
 
 func (x *ReadPacketsRequest) Reset() {
 	*x = ReadPacketsRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[54]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5348,7 +5415,7 @@ func (x *ReadPacketsRequest) String() string {
 func (*ReadPacketsRequest) ProtoMessage() {}
 
 func (x *ReadPacketsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[54]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5361,7 +5428,7 @@ func (x *ReadPacketsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadPacketsRequest.ProtoReflect.Descriptor instead.
 func (*ReadPacketsRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{54}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *ReadPacketsRequest) GetRepoId() string {
@@ -5406,7 +5473,7 @@ type ReadPacketsResponse struct {
 
 func (x *ReadPacketsResponse) Reset() {
 	*x = ReadPacketsResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[55]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5418,7 +5485,7 @@ func (x *ReadPacketsResponse) String() string {
 func (*ReadPacketsResponse) ProtoMessage() {}
 
 func (x *ReadPacketsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[55]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5431,7 +5498,7 @@ func (x *ReadPacketsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadPacketsResponse.ProtoReflect.Descriptor instead.
 func (*ReadPacketsResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{55}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *ReadPacketsResponse) GetPackets() []*StoredPacket {
@@ -5464,7 +5531,7 @@ type OpenProducerRequest struct {
 
 func (x *OpenProducerRequest) Reset() {
 	*x = OpenProducerRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[56]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5476,7 +5543,7 @@ func (x *OpenProducerRequest) String() string {
 func (*OpenProducerRequest) ProtoMessage() {}
 
 func (x *OpenProducerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[56]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5489,7 +5556,7 @@ func (x *OpenProducerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenProducerRequest.ProtoReflect.Descriptor instead.
 func (*OpenProducerRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{56}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *OpenProducerRequest) GetProducer() string {
@@ -5513,7 +5580,7 @@ type OpenProducerResponse struct {
 
 func (x *OpenProducerResponse) Reset() {
 	*x = OpenProducerResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[57]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5525,7 +5592,7 @@ func (x *OpenProducerResponse) String() string {
 func (*OpenProducerResponse) ProtoMessage() {}
 
 func (x *OpenProducerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[57]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5538,7 +5605,7 @@ func (x *OpenProducerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenProducerResponse.ProtoReflect.Descriptor instead.
 func (*OpenProducerResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{57}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *OpenProducerResponse) GetProducer() string {
@@ -5577,7 +5644,7 @@ type GetRepositoryRequest struct {
 
 func (x *GetRepositoryRequest) Reset() {
 	*x = GetRepositoryRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[58]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5589,7 +5656,7 @@ func (x *GetRepositoryRequest) String() string {
 func (*GetRepositoryRequest) ProtoMessage() {}
 
 func (x *GetRepositoryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[58]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5602,7 +5669,7 @@ func (x *GetRepositoryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRepositoryRequest.ProtoReflect.Descriptor instead.
 func (*GetRepositoryRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{58}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *GetRepositoryRequest) GetRepoId() string {
@@ -5658,7 +5725,7 @@ type GetRepositoryResponse struct {
 
 func (x *GetRepositoryResponse) Reset() {
 	*x = GetRepositoryResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[59]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5670,7 +5737,7 @@ func (x *GetRepositoryResponse) String() string {
 func (*GetRepositoryResponse) ProtoMessage() {}
 
 func (x *GetRepositoryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[59]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5683,7 +5750,7 @@ func (x *GetRepositoryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRepositoryResponse.ProtoReflect.Descriptor instead.
 func (*GetRepositoryResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{59}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *GetRepositoryResponse) GetRepoId() string {
@@ -5780,7 +5847,7 @@ type WaitingSends struct {
 
 func (x *WaitingSends) Reset() {
 	*x = WaitingSends{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[60]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5792,7 +5859,7 @@ func (x *WaitingSends) String() string {
 func (*WaitingSends) ProtoMessage() {}
 
 func (x *WaitingSends) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[60]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5805,7 +5872,7 @@ func (x *WaitingSends) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitingSends.ProtoReflect.Descriptor instead.
 func (*WaitingSends) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{60}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *WaitingSends) GetPackets() uint64 {
@@ -5859,7 +5926,7 @@ type ResolveRepositoryRequest struct {
 
 func (x *ResolveRepositoryRequest) Reset() {
 	*x = ResolveRepositoryRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[61]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5871,7 +5938,7 @@ func (x *ResolveRepositoryRequest) String() string {
 func (*ResolveRepositoryRequest) ProtoMessage() {}
 
 func (x *ResolveRepositoryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[61]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5884,7 +5951,7 @@ func (x *ResolveRepositoryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResolveRepositoryRequest.ProtoReflect.Descriptor instead.
 func (*ResolveRepositoryRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{61}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *ResolveRepositoryRequest) GetRepoId() string {
@@ -5903,7 +5970,7 @@ type ResolveRepositoryResponse struct {
 
 func (x *ResolveRepositoryResponse) Reset() {
 	*x = ResolveRepositoryResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[62]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5915,7 +5982,7 @@ func (x *ResolveRepositoryResponse) String() string {
 func (*ResolveRepositoryResponse) ProtoMessage() {}
 
 func (x *ResolveRepositoryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[62]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5928,7 +5995,7 @@ func (x *ResolveRepositoryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResolveRepositoryResponse.ProtoReflect.Descriptor instead.
 func (*ResolveRepositoryResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{62}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *ResolveRepositoryResponse) GetRepoId() string {
@@ -5947,7 +6014,7 @@ type UnparkRepositoryRequest struct {
 
 func (x *UnparkRepositoryRequest) Reset() {
 	*x = UnparkRepositoryRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[63]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5959,7 +6026,7 @@ func (x *UnparkRepositoryRequest) String() string {
 func (*UnparkRepositoryRequest) ProtoMessage() {}
 
 func (x *UnparkRepositoryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[63]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5972,7 +6039,7 @@ func (x *UnparkRepositoryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnparkRepositoryRequest.ProtoReflect.Descriptor instead.
 func (*UnparkRepositoryRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{63}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *UnparkRepositoryRequest) GetRepoId() string {
@@ -5992,7 +6059,7 @@ type UnparkRepositoryResponse struct {
 
 func (x *UnparkRepositoryResponse) Reset() {
 	*x = UnparkRepositoryResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[64]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6004,7 +6071,7 @@ func (x *UnparkRepositoryResponse) String() string {
 func (*UnparkRepositoryResponse) ProtoMessage() {}
 
 func (x *UnparkRepositoryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[64]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6017,7 +6084,7 @@ func (x *UnparkRepositoryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnparkRepositoryResponse.ProtoReflect.Descriptor instead.
 func (*UnparkRepositoryResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{64}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *UnparkRepositoryResponse) GetUnparked() bool {
@@ -6064,7 +6131,7 @@ type GroupCursor struct {
 
 func (x *GroupCursor) Reset() {
 	*x = GroupCursor{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[65]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6076,7 +6143,7 @@ func (x *GroupCursor) String() string {
 func (*GroupCursor) ProtoMessage() {}
 
 func (x *GroupCursor) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[65]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6089,7 +6156,7 @@ func (x *GroupCursor) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupCursor.ProtoReflect.Descriptor instead.
 func (*GroupCursor) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{65}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *GroupCursor) GetGroup() string {
@@ -6221,7 +6288,7 @@ type UnorderedPackets struct {
 
 func (x *UnorderedPackets) Reset() {
 	*x = UnorderedPackets{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[66]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6233,7 +6300,7 @@ func (x *UnorderedPackets) String() string {
 func (*UnorderedPackets) ProtoMessage() {}
 
 func (x *UnorderedPackets) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[66]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6246,7 +6313,7 @@ func (x *UnorderedPackets) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnorderedPackets.ProtoReflect.Descriptor instead.
 func (*UnorderedPackets) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{66}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *UnorderedPackets) GetWaiting() uint64 {
@@ -6302,7 +6369,7 @@ type LaneStatus struct {
 
 func (x *LaneStatus) Reset() {
 	*x = LaneStatus{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[67]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6314,7 +6381,7 @@ func (x *LaneStatus) String() string {
 func (*LaneStatus) ProtoMessage() {}
 
 func (x *LaneStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[67]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6327,7 +6394,7 @@ func (x *LaneStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LaneStatus.ProtoReflect.Descriptor instead.
 func (*LaneStatus) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{67}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *LaneStatus) GetReason() string {
@@ -6377,7 +6444,7 @@ type Cursors struct {
 
 func (x *Cursors) Reset() {
 	*x = Cursors{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[68]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6389,7 +6456,7 @@ func (x *Cursors) String() string {
 func (*Cursors) ProtoMessage() {}
 
 func (x *Cursors) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[68]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6402,7 +6469,7 @@ func (x *Cursors) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cursors.ProtoReflect.Descriptor instead.
 func (*Cursors) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{68}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *Cursors) GetHigh() uint64 {
@@ -6453,7 +6520,7 @@ type ListDeadLettersRequest struct {
 
 func (x *ListDeadLettersRequest) Reset() {
 	*x = ListDeadLettersRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[69]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6465,7 +6532,7 @@ func (x *ListDeadLettersRequest) String() string {
 func (*ListDeadLettersRequest) ProtoMessage() {}
 
 func (x *ListDeadLettersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[69]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6478,7 +6545,7 @@ func (x *ListDeadLettersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDeadLettersRequest.ProtoReflect.Descriptor instead.
 func (*ListDeadLettersRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{69}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *ListDeadLettersRequest) GetGroup() string {
@@ -6573,7 +6640,7 @@ type ListDeadLettersResponse struct {
 
 func (x *ListDeadLettersResponse) Reset() {
 	*x = ListDeadLettersResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[70]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6585,7 +6652,7 @@ func (x *ListDeadLettersResponse) String() string {
 func (*ListDeadLettersResponse) ProtoMessage() {}
 
 func (x *ListDeadLettersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[70]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6598,7 +6665,7 @@ func (x *ListDeadLettersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDeadLettersResponse.ProtoReflect.Descriptor instead.
 func (*ListDeadLettersResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{70}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *ListDeadLettersResponse) GetDead() []*DeadLetter {
@@ -6649,7 +6716,7 @@ type CountDeadLettersRequest struct {
 
 func (x *CountDeadLettersRequest) Reset() {
 	*x = CountDeadLettersRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[71]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6661,7 +6728,7 @@ func (x *CountDeadLettersRequest) String() string {
 func (*CountDeadLettersRequest) ProtoMessage() {}
 
 func (x *CountDeadLettersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[71]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6674,7 +6741,7 @@ func (x *CountDeadLettersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CountDeadLettersRequest.ProtoReflect.Descriptor instead.
 func (*CountDeadLettersRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{71}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *CountDeadLettersRequest) GetGroup() string {
@@ -6754,7 +6821,7 @@ type CountDeadLettersResponse struct {
 
 func (x *CountDeadLettersResponse) Reset() {
 	*x = CountDeadLettersResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[72]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6766,7 +6833,7 @@ func (x *CountDeadLettersResponse) String() string {
 func (*CountDeadLettersResponse) ProtoMessage() {}
 
 func (x *CountDeadLettersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[72]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6779,7 +6846,7 @@ func (x *CountDeadLettersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CountDeadLettersResponse.ProtoReflect.Descriptor instead.
 func (*CountDeadLettersResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{72}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *CountDeadLettersResponse) GetCount() uint64 {
@@ -6846,7 +6913,7 @@ type ErrorGroup struct {
 
 func (x *ErrorGroup) Reset() {
 	*x = ErrorGroup{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[73]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6858,7 +6925,7 @@ func (x *ErrorGroup) String() string {
 func (*ErrorGroup) ProtoMessage() {}
 
 func (x *ErrorGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[73]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6871,7 +6938,7 @@ func (x *ErrorGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ErrorGroup.ProtoReflect.Descriptor instead.
 func (*ErrorGroup) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{73}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *ErrorGroup) GetId() string {
@@ -6948,7 +7015,7 @@ type DeadLetterRef struct {
 
 func (x *DeadLetterRef) Reset() {
 	*x = DeadLetterRef{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[74]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6960,7 +7027,7 @@ func (x *DeadLetterRef) String() string {
 func (*DeadLetterRef) ProtoMessage() {}
 
 func (x *DeadLetterRef) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[74]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6973,7 +7040,7 @@ func (x *DeadLetterRef) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadLetterRef.ProtoReflect.Descriptor instead.
 func (*DeadLetterRef) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{74}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *DeadLetterRef) GetRepoId() string {
@@ -7017,7 +7084,7 @@ type DeadLetter struct {
 
 func (x *DeadLetter) Reset() {
 	*x = DeadLetter{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[75]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7029,7 +7096,7 @@ func (x *DeadLetter) String() string {
 func (*DeadLetter) ProtoMessage() {}
 
 func (x *DeadLetter) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[75]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7042,7 +7109,7 @@ func (x *DeadLetter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadLetter.ProtoReflect.Descriptor instead.
 func (*DeadLetter) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{75}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *DeadLetter) GetRepoId() string {
@@ -7152,7 +7219,7 @@ type Failure struct {
 
 func (x *Failure) Reset() {
 	*x = Failure{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[76]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7164,7 +7231,7 @@ func (x *Failure) String() string {
 func (*Failure) ProtoMessage() {}
 
 func (x *Failure) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[76]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7177,7 +7244,7 @@ func (x *Failure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Failure.ProtoReflect.Descriptor instead.
 func (*Failure) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{76}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *Failure) GetAt() *timestamppb.Timestamp {
@@ -7246,7 +7313,7 @@ type RedriveDeadLettersRequest struct {
 
 func (x *RedriveDeadLettersRequest) Reset() {
 	*x = RedriveDeadLettersRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[77]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7258,7 +7325,7 @@ func (x *RedriveDeadLettersRequest) String() string {
 func (*RedriveDeadLettersRequest) ProtoMessage() {}
 
 func (x *RedriveDeadLettersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[77]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7271,7 +7338,7 @@ func (x *RedriveDeadLettersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RedriveDeadLettersRequest.ProtoReflect.Descriptor instead.
 func (*RedriveDeadLettersRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{77}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *RedriveDeadLettersRequest) GetGroup() string {
@@ -7371,7 +7438,7 @@ type RedriveDeadLettersResponse struct {
 
 func (x *RedriveDeadLettersResponse) Reset() {
 	*x = RedriveDeadLettersResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[78]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7383,7 +7450,7 @@ func (x *RedriveDeadLettersResponse) String() string {
 func (*RedriveDeadLettersResponse) ProtoMessage() {}
 
 func (x *RedriveDeadLettersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[78]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7396,7 +7463,7 @@ func (x *RedriveDeadLettersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RedriveDeadLettersResponse.ProtoReflect.Descriptor instead.
 func (*RedriveDeadLettersResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{78}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *RedriveDeadLettersResponse) GetRedriven() uint64 {
@@ -7440,7 +7507,7 @@ type DiscardDeadLettersRequest struct {
 
 func (x *DiscardDeadLettersRequest) Reset() {
 	*x = DiscardDeadLettersRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[79]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7452,7 +7519,7 @@ func (x *DiscardDeadLettersRequest) String() string {
 func (*DiscardDeadLettersRequest) ProtoMessage() {}
 
 func (x *DiscardDeadLettersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[79]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7465,7 +7532,7 @@ func (x *DiscardDeadLettersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiscardDeadLettersRequest.ProtoReflect.Descriptor instead.
 func (*DiscardDeadLettersRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{79}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *DiscardDeadLettersRequest) GetGroup() string {
@@ -7556,7 +7623,7 @@ type DiscardDeadLettersResponse struct {
 
 func (x *DiscardDeadLettersResponse) Reset() {
 	*x = DiscardDeadLettersResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[80]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7568,7 +7635,7 @@ func (x *DiscardDeadLettersResponse) String() string {
 func (*DiscardDeadLettersResponse) ProtoMessage() {}
 
 func (x *DiscardDeadLettersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[80]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7581,7 +7648,7 @@ func (x *DiscardDeadLettersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiscardDeadLettersResponse.ProtoReflect.Descriptor instead.
 func (*DiscardDeadLettersResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{80}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *DiscardDeadLettersResponse) GetDiscarded() uint64 {
@@ -7732,7 +7799,7 @@ type GroupSettings struct {
 
 func (x *GroupSettings) Reset() {
 	*x = GroupSettings{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[81]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7744,7 +7811,7 @@ func (x *GroupSettings) String() string {
 func (*GroupSettings) ProtoMessage() {}
 
 func (x *GroupSettings) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[81]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7757,7 +7824,7 @@ func (x *GroupSettings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupSettings.ProtoReflect.Descriptor instead.
 func (*GroupSettings) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{81}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *GroupSettings) GetStart() string {
@@ -8084,7 +8151,7 @@ type Group struct {
 
 func (x *Group) Reset() {
 	*x = Group{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[82]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8096,7 +8163,7 @@ func (x *Group) String() string {
 func (*Group) ProtoMessage() {}
 
 func (x *Group) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[82]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8109,7 +8176,7 @@ func (x *Group) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Group.ProtoReflect.Descriptor instead.
 func (*Group) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{82}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *Group) GetName() string {
@@ -8184,7 +8251,7 @@ type GroupCounts struct {
 
 func (x *GroupCounts) Reset() {
 	*x = GroupCounts{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[83]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8196,7 +8263,7 @@ func (x *GroupCounts) String() string {
 func (*GroupCounts) ProtoMessage() {}
 
 func (x *GroupCounts) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[83]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8209,7 +8276,7 @@ func (x *GroupCounts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupCounts.ProtoReflect.Descriptor instead.
 func (*GroupCounts) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{83}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *GroupCounts) GetWaiting() uint64 {
@@ -8336,7 +8403,7 @@ type GroupFlow struct {
 
 func (x *GroupFlow) Reset() {
 	*x = GroupFlow{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[84]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8348,7 +8415,7 @@ func (x *GroupFlow) String() string {
 func (*GroupFlow) ProtoMessage() {}
 
 func (x *GroupFlow) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[84]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8361,7 +8428,7 @@ func (x *GroupFlow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupFlow.ProtoReflect.Descriptor instead.
 func (*GroupFlow) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{84}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *GroupFlow) GetState() string {
@@ -8432,7 +8499,7 @@ type GroupRates struct {
 
 func (x *GroupRates) Reset() {
 	*x = GroupRates{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[85]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8444,7 +8511,7 @@ func (x *GroupRates) String() string {
 func (*GroupRates) ProtoMessage() {}
 
 func (x *GroupRates) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[85]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8457,7 +8524,7 @@ func (x *GroupRates) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupRates.ProtoReflect.Descriptor instead.
 func (*GroupRates) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{85}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *GroupRates) GetArrived() float64 {
@@ -8510,7 +8577,7 @@ type VariantFlow struct {
 
 func (x *VariantFlow) Reset() {
 	*x = VariantFlow{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[86]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8522,7 +8589,7 @@ func (x *VariantFlow) String() string {
 func (*VariantFlow) ProtoMessage() {}
 
 func (x *VariantFlow) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[86]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8535,7 +8602,7 @@ func (x *VariantFlow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VariantFlow.ProtoReflect.Descriptor instead.
 func (*VariantFlow) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{86}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *VariantFlow) GetName() string {
@@ -8568,7 +8635,7 @@ type GetGroupHistoryRequest struct {
 
 func (x *GetGroupHistoryRequest) Reset() {
 	*x = GetGroupHistoryRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[87]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8580,7 +8647,7 @@ func (x *GetGroupHistoryRequest) String() string {
 func (*GetGroupHistoryRequest) ProtoMessage() {}
 
 func (x *GetGroupHistoryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[87]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8593,7 +8660,7 @@ func (x *GetGroupHistoryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetGroupHistoryRequest.ProtoReflect.Descriptor instead.
 func (*GetGroupHistoryRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{87}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *GetGroupHistoryRequest) GetGroup() string {
@@ -8619,7 +8686,7 @@ type GetGroupHistoryResponse struct {
 
 func (x *GetGroupHistoryResponse) Reset() {
 	*x = GetGroupHistoryResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[88]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8631,7 +8698,7 @@ func (x *GetGroupHistoryResponse) String() string {
 func (*GetGroupHistoryResponse) ProtoMessage() {}
 
 func (x *GetGroupHistoryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[88]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8644,7 +8711,7 @@ func (x *GetGroupHistoryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetGroupHistoryResponse.ProtoReflect.Descriptor instead.
 func (*GetGroupHistoryResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{88}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *GetGroupHistoryResponse) GetGroup() *Group {
@@ -8695,7 +8762,7 @@ type GroupMinute struct {
 
 func (x *GroupMinute) Reset() {
 	*x = GroupMinute{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[89]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8707,7 +8774,7 @@ func (x *GroupMinute) String() string {
 func (*GroupMinute) ProtoMessage() {}
 
 func (x *GroupMinute) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[89]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8720,7 +8787,7 @@ func (x *GroupMinute) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupMinute.ProtoReflect.Descriptor instead.
 func (*GroupMinute) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{89}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *GroupMinute) GetAt() *timestamppb.Timestamp {
@@ -8777,7 +8844,7 @@ type ForecastMinute struct {
 
 func (x *ForecastMinute) Reset() {
 	*x = ForecastMinute{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[90]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8789,7 +8856,7 @@ func (x *ForecastMinute) String() string {
 func (*ForecastMinute) ProtoMessage() {}
 
 func (x *ForecastMinute) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[90]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8802,7 +8869,7 @@ func (x *ForecastMinute) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForecastMinute.ProtoReflect.Descriptor instead.
 func (*ForecastMinute) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{90}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *ForecastMinute) GetAt() *timestamppb.Timestamp {
@@ -8829,7 +8896,7 @@ type CreateGroupRequest struct {
 
 func (x *CreateGroupRequest) Reset() {
 	*x = CreateGroupRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[91]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8841,7 +8908,7 @@ func (x *CreateGroupRequest) String() string {
 func (*CreateGroupRequest) ProtoMessage() {}
 
 func (x *CreateGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[91]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8854,7 +8921,7 @@ func (x *CreateGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateGroupRequest.ProtoReflect.Descriptor instead.
 func (*CreateGroupRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{91}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *CreateGroupRequest) GetName() string {
@@ -8880,7 +8947,7 @@ type CreateGroupResponse struct {
 
 func (x *CreateGroupResponse) Reset() {
 	*x = CreateGroupResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[92]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8892,7 +8959,7 @@ func (x *CreateGroupResponse) String() string {
 func (*CreateGroupResponse) ProtoMessage() {}
 
 func (x *CreateGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[92]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8905,7 +8972,7 @@ func (x *CreateGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateGroupResponse.ProtoReflect.Descriptor instead.
 func (*CreateGroupResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{92}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *CreateGroupResponse) GetGroup() *Group {
@@ -8925,7 +8992,7 @@ type UpdateGroupRequest struct {
 
 func (x *UpdateGroupRequest) Reset() {
 	*x = UpdateGroupRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[93]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8937,7 +9004,7 @@ func (x *UpdateGroupRequest) String() string {
 func (*UpdateGroupRequest) ProtoMessage() {}
 
 func (x *UpdateGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[93]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8950,7 +9017,7 @@ func (x *UpdateGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateGroupRequest.ProtoReflect.Descriptor instead.
 func (*UpdateGroupRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{93}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *UpdateGroupRequest) GetName() string {
@@ -8978,7 +9045,7 @@ type UpdateGroupResponse struct {
 
 func (x *UpdateGroupResponse) Reset() {
 	*x = UpdateGroupResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[94]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8990,7 +9057,7 @@ func (x *UpdateGroupResponse) String() string {
 func (*UpdateGroupResponse) ProtoMessage() {}
 
 func (x *UpdateGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[94]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9003,7 +9070,7 @@ func (x *UpdateGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateGroupResponse.ProtoReflect.Descriptor instead.
 func (*UpdateGroupResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{94}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *UpdateGroupResponse) GetGroup() *Group {
@@ -9037,7 +9104,7 @@ type Resumed struct {
 
 func (x *Resumed) Reset() {
 	*x = Resumed{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[95]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9049,7 +9116,7 @@ func (x *Resumed) String() string {
 func (*Resumed) ProtoMessage() {}
 
 func (x *Resumed) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[95]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9062,7 +9129,7 @@ func (x *Resumed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Resumed.ProtoReflect.Descriptor instead.
 func (*Resumed) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{95}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *Resumed) GetPauseEnded() bool {
@@ -9102,7 +9169,7 @@ type DeleteGroupRequest struct {
 
 func (x *DeleteGroupRequest) Reset() {
 	*x = DeleteGroupRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[96]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9114,7 +9181,7 @@ func (x *DeleteGroupRequest) String() string {
 func (*DeleteGroupRequest) ProtoMessage() {}
 
 func (x *DeleteGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[96]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9127,7 +9194,7 @@ func (x *DeleteGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteGroupRequest.ProtoReflect.Descriptor instead.
 func (*DeleteGroupRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{96}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *DeleteGroupRequest) GetName() string {
@@ -9145,7 +9212,7 @@ type DeleteGroupResponse struct {
 
 func (x *DeleteGroupResponse) Reset() {
 	*x = DeleteGroupResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[97]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9157,7 +9224,7 @@ func (x *DeleteGroupResponse) String() string {
 func (*DeleteGroupResponse) ProtoMessage() {}
 
 func (x *DeleteGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[97]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9170,7 +9237,7 @@ func (x *DeleteGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteGroupResponse.ProtoReflect.Descriptor instead.
 func (*DeleteGroupResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{97}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{98}
 }
 
 type ListGroupsRequest struct {
@@ -9196,7 +9263,7 @@ type ListGroupsRequest struct {
 
 func (x *ListGroupsRequest) Reset() {
 	*x = ListGroupsRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[98]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9208,7 +9275,7 @@ func (x *ListGroupsRequest) String() string {
 func (*ListGroupsRequest) ProtoMessage() {}
 
 func (x *ListGroupsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[98]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9221,7 +9288,7 @@ func (x *ListGroupsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListGroupsRequest.ProtoReflect.Descriptor instead.
 func (*ListGroupsRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{98}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *ListGroupsRequest) GetCounts() bool {
@@ -9279,7 +9346,7 @@ type ListGroupsResponse struct {
 
 func (x *ListGroupsResponse) Reset() {
 	*x = ListGroupsResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[99]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9291,7 +9358,7 @@ func (x *ListGroupsResponse) String() string {
 func (*ListGroupsResponse) ProtoMessage() {}
 
 func (x *ListGroupsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[99]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9304,7 +9371,7 @@ func (x *ListGroupsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListGroupsResponse.ProtoReflect.Descriptor instead.
 func (*ListGroupsResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{99}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *ListGroupsResponse) GetGroups() []*Group {
@@ -9339,7 +9406,7 @@ type ResolveGroupRequest struct {
 
 func (x *ResolveGroupRequest) Reset() {
 	*x = ResolveGroupRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[100]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9351,7 +9418,7 @@ func (x *ResolveGroupRequest) String() string {
 func (*ResolveGroupRequest) ProtoMessage() {}
 
 func (x *ResolveGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[100]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9364,7 +9431,7 @@ func (x *ResolveGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResolveGroupRequest.ProtoReflect.Descriptor instead.
 func (*ResolveGroupRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{100}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *ResolveGroupRequest) GetName() string {
@@ -9390,7 +9457,7 @@ type ResolveGroupResponse struct {
 
 func (x *ResolveGroupResponse) Reset() {
 	*x = ResolveGroupResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[101]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9402,7 +9469,7 @@ func (x *ResolveGroupResponse) String() string {
 func (*ResolveGroupResponse) ProtoMessage() {}
 
 func (x *ResolveGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[101]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9415,7 +9482,7 @@ func (x *ResolveGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResolveGroupResponse.ProtoReflect.Descriptor instead.
 func (*ResolveGroupResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{101}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *ResolveGroupResponse) GetGroup() *Group {
@@ -9436,7 +9503,7 @@ type PurgeGroupRequest struct {
 
 func (x *PurgeGroupRequest) Reset() {
 	*x = PurgeGroupRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[102]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9448,7 +9515,7 @@ func (x *PurgeGroupRequest) String() string {
 func (*PurgeGroupRequest) ProtoMessage() {}
 
 func (x *PurgeGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[102]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9461,7 +9528,7 @@ func (x *PurgeGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeGroupRequest.ProtoReflect.Descriptor instead.
 func (*PurgeGroupRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{102}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *PurgeGroupRequest) GetGroup() string {
@@ -9494,7 +9561,7 @@ type PurgeGroupResponse struct {
 
 func (x *PurgeGroupResponse) Reset() {
 	*x = PurgeGroupResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[103]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9506,7 +9573,7 @@ func (x *PurgeGroupResponse) String() string {
 func (*PurgeGroupResponse) ProtoMessage() {}
 
 func (x *PurgeGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[103]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9519,7 +9586,7 @@ func (x *PurgeGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeGroupResponse.ProtoReflect.Descriptor instead.
 func (*PurgeGroupResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{103}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *PurgeGroupResponse) GetPackets() uint64 {
@@ -9559,7 +9626,7 @@ type GetGroupActivityRequest struct {
 
 func (x *GetGroupActivityRequest) Reset() {
 	*x = GetGroupActivityRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[104]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9571,7 +9638,7 @@ func (x *GetGroupActivityRequest) String() string {
 func (*GetGroupActivityRequest) ProtoMessage() {}
 
 func (x *GetGroupActivityRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[104]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9584,7 +9651,7 @@ func (x *GetGroupActivityRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetGroupActivityRequest.ProtoReflect.Descriptor instead.
 func (*GetGroupActivityRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{104}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *GetGroupActivityRequest) GetGroup() string {
@@ -9613,7 +9680,7 @@ type GetGroupActivityResponse struct {
 
 func (x *GetGroupActivityResponse) Reset() {
 	*x = GetGroupActivityResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[105]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9625,7 +9692,7 @@ func (x *GetGroupActivityResponse) String() string {
 func (*GetGroupActivityResponse) ProtoMessage() {}
 
 func (x *GetGroupActivityResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[105]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9638,7 +9705,7 @@ func (x *GetGroupActivityResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetGroupActivityResponse.ProtoReflect.Descriptor instead.
 func (*GetGroupActivityResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{105}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *GetGroupActivityResponse) GetRunning() []*RunningPacket {
@@ -9690,7 +9757,7 @@ type RunningPacket struct {
 
 func (x *RunningPacket) Reset() {
 	*x = RunningPacket{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[106]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9702,7 +9769,7 @@ func (x *RunningPacket) String() string {
 func (*RunningPacket) ProtoMessage() {}
 
 func (x *RunningPacket) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[106]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9715,7 +9782,7 @@ func (x *RunningPacket) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunningPacket.ProtoReflect.Descriptor instead.
 func (*RunningPacket) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{106}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *RunningPacket) GetRepoId() string {
@@ -9767,7 +9834,7 @@ type TenantActivity struct {
 
 func (x *TenantActivity) Reset() {
 	*x = TenantActivity{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[107]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9779,7 +9846,7 @@ func (x *TenantActivity) String() string {
 func (*TenantActivity) ProtoMessage() {}
 
 func (x *TenantActivity) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[107]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9792,7 +9859,7 @@ func (x *TenantActivity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TenantActivity.ProtoReflect.Descriptor instead.
 func (*TenantActivity) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{107}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *TenantActivity) GetName() string {
@@ -9854,7 +9921,7 @@ type Tenant struct {
 
 func (x *Tenant) Reset() {
 	*x = Tenant{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[108]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9866,7 +9933,7 @@ func (x *Tenant) String() string {
 func (*Tenant) ProtoMessage() {}
 
 func (x *Tenant) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[108]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9879,7 +9946,7 @@ func (x *Tenant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Tenant.ProtoReflect.Descriptor instead.
 func (*Tenant) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{108}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *Tenant) GetName() string {
@@ -9989,7 +10056,7 @@ type WaitingRepository struct {
 
 func (x *WaitingRepository) Reset() {
 	*x = WaitingRepository{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[109]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10001,7 +10068,7 @@ func (x *WaitingRepository) String() string {
 func (*WaitingRepository) ProtoMessage() {}
 
 func (x *WaitingRepository) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[109]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10014,7 +10081,7 @@ func (x *WaitingRepository) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitingRepository.ProtoReflect.Descriptor instead.
 func (*WaitingRepository) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{109}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *WaitingRepository) GetRepoId() string {
@@ -10065,7 +10132,7 @@ type TenantFailure struct {
 
 func (x *TenantFailure) Reset() {
 	*x = TenantFailure{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[110]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10077,7 +10144,7 @@ func (x *TenantFailure) String() string {
 func (*TenantFailure) ProtoMessage() {}
 
 func (x *TenantFailure) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[110]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10090,7 +10157,7 @@ func (x *TenantFailure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TenantFailure.ProtoReflect.Descriptor instead.
 func (*TenantFailure) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{110}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *TenantFailure) GetRepoId() string {
@@ -10138,7 +10205,7 @@ type LimitUse struct {
 
 func (x *LimitUse) Reset() {
 	*x = LimitUse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[111]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10150,7 +10217,7 @@ func (x *LimitUse) String() string {
 func (*LimitUse) ProtoMessage() {}
 
 func (x *LimitUse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[111]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10163,7 +10230,7 @@ func (x *LimitUse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitUse.ProtoReflect.Descriptor instead.
 func (*LimitUse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{111}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *LimitUse) GetKind() string {
@@ -10212,7 +10279,7 @@ type ListTenantsRequest struct {
 
 func (x *ListTenantsRequest) Reset() {
 	*x = ListTenantsRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[112]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10224,7 +10291,7 @@ func (x *ListTenantsRequest) String() string {
 func (*ListTenantsRequest) ProtoMessage() {}
 
 func (x *ListTenantsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[112]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10237,7 +10304,7 @@ func (x *ListTenantsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTenantsRequest.ProtoReflect.Descriptor instead.
 func (*ListTenantsRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{112}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *ListTenantsRequest) GetGroup() string {
@@ -10267,7 +10334,7 @@ type ListTenantsResponse struct {
 
 func (x *ListTenantsResponse) Reset() {
 	*x = ListTenantsResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[113]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10279,7 +10346,7 @@ func (x *ListTenantsResponse) String() string {
 func (*ListTenantsResponse) ProtoMessage() {}
 
 func (x *ListTenantsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[113]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10292,7 +10359,7 @@ func (x *ListTenantsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTenantsResponse.ProtoReflect.Descriptor instead.
 func (*ListTenantsResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{113}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *ListTenantsResponse) GetTenants() []*Tenant {
@@ -10326,7 +10393,7 @@ type GetTenantRequest struct {
 
 func (x *GetTenantRequest) Reset() {
 	*x = GetTenantRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[114]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10338,7 +10405,7 @@ func (x *GetTenantRequest) String() string {
 func (*GetTenantRequest) ProtoMessage() {}
 
 func (x *GetTenantRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[114]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10351,7 +10418,7 @@ func (x *GetTenantRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetTenantRequest.ProtoReflect.Descriptor instead.
 func (*GetTenantRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{114}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *GetTenantRequest) GetGroup() string {
@@ -10379,7 +10446,7 @@ type GetTenantResponse struct {
 
 func (x *GetTenantResponse) Reset() {
 	*x = GetTenantResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[115]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10391,7 +10458,7 @@ func (x *GetTenantResponse) String() string {
 func (*GetTenantResponse) ProtoMessage() {}
 
 func (x *GetTenantResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[115]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10404,7 +10471,7 @@ func (x *GetTenantResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetTenantResponse.ProtoReflect.Descriptor instead.
 func (*GetTenantResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{115}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *GetTenantResponse) GetTenant() *Tenant {
@@ -10431,7 +10498,7 @@ type PauseTenantRequest struct {
 
 func (x *PauseTenantRequest) Reset() {
 	*x = PauseTenantRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[116]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10443,7 +10510,7 @@ func (x *PauseTenantRequest) String() string {
 func (*PauseTenantRequest) ProtoMessage() {}
 
 func (x *PauseTenantRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[116]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10456,7 +10523,7 @@ func (x *PauseTenantRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseTenantRequest.ProtoReflect.Descriptor instead.
 func (*PauseTenantRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{116}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *PauseTenantRequest) GetGroup() string {
@@ -10481,7 +10548,7 @@ type PauseTenantResponse struct {
 
 func (x *PauseTenantResponse) Reset() {
 	*x = PauseTenantResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[117]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10493,7 +10560,7 @@ func (x *PauseTenantResponse) String() string {
 func (*PauseTenantResponse) ProtoMessage() {}
 
 func (x *PauseTenantResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[117]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10506,7 +10573,7 @@ func (x *PauseTenantResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseTenantResponse.ProtoReflect.Descriptor instead.
 func (*PauseTenantResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{117}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{118}
 }
 
 type ResumeTenantRequest struct {
@@ -10519,7 +10586,7 @@ type ResumeTenantRequest struct {
 
 func (x *ResumeTenantRequest) Reset() {
 	*x = ResumeTenantRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[118]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10531,7 +10598,7 @@ func (x *ResumeTenantRequest) String() string {
 func (*ResumeTenantRequest) ProtoMessage() {}
 
 func (x *ResumeTenantRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[118]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10544,7 +10611,7 @@ func (x *ResumeTenantRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeTenantRequest.ProtoReflect.Descriptor instead.
 func (*ResumeTenantRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{118}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *ResumeTenantRequest) GetGroup() string {
@@ -10569,7 +10636,7 @@ type ResumeTenantResponse struct {
 
 func (x *ResumeTenantResponse) Reset() {
 	*x = ResumeTenantResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[119]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10581,7 +10648,7 @@ func (x *ResumeTenantResponse) String() string {
 func (*ResumeTenantResponse) ProtoMessage() {}
 
 func (x *ResumeTenantResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[119]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10594,7 +10661,7 @@ func (x *ResumeTenantResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeTenantResponse.ProtoReflect.Descriptor instead.
 func (*ResumeTenantResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{119}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{120}
 }
 
 type ResetTenantRequest struct {
@@ -10607,7 +10674,7 @@ type ResetTenantRequest struct {
 
 func (x *ResetTenantRequest) Reset() {
 	*x = ResetTenantRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[120]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10619,7 +10686,7 @@ func (x *ResetTenantRequest) String() string {
 func (*ResetTenantRequest) ProtoMessage() {}
 
 func (x *ResetTenantRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[120]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10632,7 +10699,7 @@ func (x *ResetTenantRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResetTenantRequest.ProtoReflect.Descriptor instead.
 func (*ResetTenantRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{120}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *ResetTenantRequest) GetGroup() string {
@@ -10657,7 +10724,7 @@ type ResetTenantResponse struct {
 
 func (x *ResetTenantResponse) Reset() {
 	*x = ResetTenantResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[121]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10669,7 +10736,7 @@ func (x *ResetTenantResponse) String() string {
 func (*ResetTenantResponse) ProtoMessage() {}
 
 func (x *ResetTenantResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[121]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10682,7 +10749,7 @@ func (x *ResetTenantResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResetTenantResponse.ProtoReflect.Descriptor instead.
 func (*ResetTenantResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{121}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{122}
 }
 
 type PurgeTenantRequest struct {
@@ -10697,7 +10764,7 @@ type PurgeTenantRequest struct {
 
 func (x *PurgeTenantRequest) Reset() {
 	*x = PurgeTenantRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[122]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10709,7 +10776,7 @@ func (x *PurgeTenantRequest) String() string {
 func (*PurgeTenantRequest) ProtoMessage() {}
 
 func (x *PurgeTenantRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[122]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10722,7 +10789,7 @@ func (x *PurgeTenantRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeTenantRequest.ProtoReflect.Descriptor instead.
 func (*PurgeTenantRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{122}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *PurgeTenantRequest) GetGroup() string {
@@ -10761,7 +10828,7 @@ type PurgeTenantResponse struct {
 
 func (x *PurgeTenantResponse) Reset() {
 	*x = PurgeTenantResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[123]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10773,7 +10840,7 @@ func (x *PurgeTenantResponse) String() string {
 func (*PurgeTenantResponse) ProtoMessage() {}
 
 func (x *PurgeTenantResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[123]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10786,7 +10853,7 @@ func (x *PurgeTenantResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeTenantResponse.ProtoReflect.Descriptor instead.
 func (*PurgeTenantResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{123}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *PurgeTenantResponse) GetPackets() uint64 {
@@ -10829,7 +10896,7 @@ type GetPositionRequest struct {
 
 func (x *GetPositionRequest) Reset() {
 	*x = GetPositionRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[124]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10841,7 +10908,7 @@ func (x *GetPositionRequest) String() string {
 func (*GetPositionRequest) ProtoMessage() {}
 
 func (x *GetPositionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[124]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10854,7 +10921,7 @@ func (x *GetPositionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetPositionRequest.ProtoReflect.Descriptor instead.
 func (*GetPositionRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{124}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *GetPositionRequest) GetGroup() string {
@@ -10897,7 +10964,7 @@ type GetPositionResponse struct {
 
 func (x *GetPositionResponse) Reset() {
 	*x = GetPositionResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[125]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10909,7 +10976,7 @@ func (x *GetPositionResponse) String() string {
 func (*GetPositionResponse) ProtoMessage() {}
 
 func (x *GetPositionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[125]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10922,7 +10989,7 @@ func (x *GetPositionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetPositionResponse.ProtoReflect.Descriptor instead.
 func (*GetPositionResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{125}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *GetPositionResponse) GetQueued() bool {
@@ -10976,7 +11043,7 @@ type RetryNowRequest struct {
 
 func (x *RetryNowRequest) Reset() {
 	*x = RetryNowRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[126]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10988,7 +11055,7 @@ func (x *RetryNowRequest) String() string {
 func (*RetryNowRequest) ProtoMessage() {}
 
 func (x *RetryNowRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[126]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11001,7 +11068,7 @@ func (x *RetryNowRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryNowRequest.ProtoReflect.Descriptor instead.
 func (*RetryNowRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{126}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{127}
 }
 
 func (x *RetryNowRequest) GetGroup() string {
@@ -11051,7 +11118,7 @@ type RetryNowResponse struct {
 
 func (x *RetryNowResponse) Reset() {
 	*x = RetryNowResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[127]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11063,7 +11130,7 @@ func (x *RetryNowResponse) String() string {
 func (*RetryNowResponse) ProtoMessage() {}
 
 func (x *RetryNowResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[127]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11076,7 +11143,7 @@ func (x *RetryNowResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryNowResponse.ProtoReflect.Descriptor instead.
 func (*RetryNowResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{127}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *RetryNowResponse) GetBackoffs() uint64 {
@@ -11110,7 +11177,7 @@ type PromoteRepositoryRequest struct {
 
 func (x *PromoteRepositoryRequest) Reset() {
 	*x = PromoteRepositoryRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[128]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11122,7 +11189,7 @@ func (x *PromoteRepositoryRequest) String() string {
 func (*PromoteRepositoryRequest) ProtoMessage() {}
 
 func (x *PromoteRepositoryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[128]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11135,7 +11202,7 @@ func (x *PromoteRepositoryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PromoteRepositoryRequest.ProtoReflect.Descriptor instead.
 func (*PromoteRepositoryRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{128}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *PromoteRepositoryRequest) GetGroup() string {
@@ -11164,7 +11231,7 @@ type PromoteRepositoryResponse struct {
 
 func (x *PromoteRepositoryResponse) Reset() {
 	*x = PromoteRepositoryResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[129]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11176,7 +11243,7 @@ func (x *PromoteRepositoryResponse) String() string {
 func (*PromoteRepositoryResponse) ProtoMessage() {}
 
 func (x *PromoteRepositoryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[129]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11189,7 +11256,7 @@ func (x *PromoteRepositoryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PromoteRepositoryResponse.ProtoReflect.Descriptor instead.
 func (*PromoteRepositoryResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{129}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{130}
 }
 
 func (x *PromoteRepositoryResponse) GetPromoted() bool {
@@ -11221,7 +11288,7 @@ type SeekGroupRequest struct {
 
 func (x *SeekGroupRequest) Reset() {
 	*x = SeekGroupRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[130]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11233,7 +11300,7 @@ func (x *SeekGroupRequest) String() string {
 func (*SeekGroupRequest) ProtoMessage() {}
 
 func (x *SeekGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[130]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11246,7 +11313,7 @@ func (x *SeekGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SeekGroupRequest.ProtoReflect.Descriptor instead.
 func (*SeekGroupRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{130}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{131}
 }
 
 func (x *SeekGroupRequest) GetGroup() string {
@@ -11291,7 +11358,7 @@ type SeekGroupResponse struct {
 
 func (x *SeekGroupResponse) Reset() {
 	*x = SeekGroupResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[131]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11303,7 +11370,7 @@ func (x *SeekGroupResponse) String() string {
 func (*SeekGroupResponse) ProtoMessage() {}
 
 func (x *SeekGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[131]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11316,7 +11383,7 @@ func (x *SeekGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SeekGroupResponse.ProtoReflect.Descriptor instead.
 func (*SeekGroupResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{131}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{132}
 }
 
 func (x *SeekGroupResponse) GetTo() *timestamppb.Timestamp {
@@ -11358,7 +11425,7 @@ type ListRepositoriesRequest struct {
 
 func (x *ListRepositoriesRequest) Reset() {
 	*x = ListRepositoriesRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[132]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11370,7 +11437,7 @@ func (x *ListRepositoriesRequest) String() string {
 func (*ListRepositoriesRequest) ProtoMessage() {}
 
 func (x *ListRepositoriesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[132]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11383,7 +11450,7 @@ func (x *ListRepositoriesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRepositoriesRequest.ProtoReflect.Descriptor instead.
 func (*ListRepositoriesRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{132}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{133}
 }
 
 func (x *ListRepositoriesRequest) GetBy() string {
@@ -11434,7 +11501,7 @@ type ListRepositoriesResponse struct {
 
 func (x *ListRepositoriesResponse) Reset() {
 	*x = ListRepositoriesResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[133]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11446,7 +11513,7 @@ func (x *ListRepositoriesResponse) String() string {
 func (*ListRepositoriesResponse) ProtoMessage() {}
 
 func (x *ListRepositoriesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[133]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11459,7 +11526,7 @@ func (x *ListRepositoriesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRepositoriesResponse.ProtoReflect.Descriptor instead.
 func (*ListRepositoriesResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{133}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{134}
 }
 
 func (x *ListRepositoriesResponse) GetRepos() []*RepositorySummary {
@@ -11501,7 +11568,7 @@ type RepositorySummary struct {
 
 func (x *RepositorySummary) Reset() {
 	*x = RepositorySummary{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[134]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11513,7 +11580,7 @@ func (x *RepositorySummary) String() string {
 func (*RepositorySummary) ProtoMessage() {}
 
 func (x *RepositorySummary) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[134]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11526,7 +11593,7 @@ func (x *RepositorySummary) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RepositorySummary.ProtoReflect.Descriptor instead.
 func (*RepositorySummary) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{134}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{135}
 }
 
 func (x *RepositorySummary) GetRepoId() string {
@@ -11576,7 +11643,7 @@ type ListStuckRepositoriesRequest struct {
 
 func (x *ListStuckRepositoriesRequest) Reset() {
 	*x = ListStuckRepositoriesRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[135]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11588,7 +11655,7 @@ func (x *ListStuckRepositoriesRequest) String() string {
 func (*ListStuckRepositoriesRequest) ProtoMessage() {}
 
 func (x *ListStuckRepositoriesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[135]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11601,7 +11668,7 @@ func (x *ListStuckRepositoriesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListStuckRepositoriesRequest.ProtoReflect.Descriptor instead.
 func (*ListStuckRepositoriesRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{135}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{136}
 }
 
 func (x *ListStuckRepositoriesRequest) GetGroup() string {
@@ -11632,7 +11699,7 @@ type ListStuckRepositoriesResponse struct {
 
 func (x *ListStuckRepositoriesResponse) Reset() {
 	*x = ListStuckRepositoriesResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[136]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11644,7 +11711,7 @@ func (x *ListStuckRepositoriesResponse) String() string {
 func (*ListStuckRepositoriesResponse) ProtoMessage() {}
 
 func (x *ListStuckRepositoriesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[136]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11657,7 +11724,7 @@ func (x *ListStuckRepositoriesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListStuckRepositoriesResponse.ProtoReflect.Descriptor instead.
 func (*ListStuckRepositoriesResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{136}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{137}
 }
 
 func (x *ListStuckRepositoriesResponse) GetRepos() []*StuckRepository {
@@ -11704,7 +11771,7 @@ type StuckRepository struct {
 
 func (x *StuckRepository) Reset() {
 	*x = StuckRepository{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[137]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11716,7 +11783,7 @@ func (x *StuckRepository) String() string {
 func (*StuckRepository) ProtoMessage() {}
 
 func (x *StuckRepository) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[137]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11729,7 +11796,7 @@ func (x *StuckRepository) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StuckRepository.ProtoReflect.Descriptor instead.
 func (*StuckRepository) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{137}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *StuckRepository) GetRepoId() string {
@@ -11804,7 +11871,7 @@ type CancelPacketRequest struct {
 
 func (x *CancelPacketRequest) Reset() {
 	*x = CancelPacketRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[138]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11816,7 +11883,7 @@ func (x *CancelPacketRequest) String() string {
 func (*CancelPacketRequest) ProtoMessage() {}
 
 func (x *CancelPacketRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[138]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11829,7 +11896,7 @@ func (x *CancelPacketRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelPacketRequest.ProtoReflect.Descriptor instead.
 func (*CancelPacketRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{138}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{139}
 }
 
 func (x *CancelPacketRequest) GetRepoId() string {
@@ -11892,7 +11959,7 @@ type CancelPacketResponse struct {
 
 func (x *CancelPacketResponse) Reset() {
 	*x = CancelPacketResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[139]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11904,7 +11971,7 @@ func (x *CancelPacketResponse) String() string {
 func (*CancelPacketResponse) ProtoMessage() {}
 
 func (x *CancelPacketResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[139]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11917,7 +11984,7 @@ func (x *CancelPacketResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelPacketResponse.ProtoReflect.Descriptor instead.
 func (*CancelPacketResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{139}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{140}
 }
 
 func (x *CancelPacketResponse) GetSequence() uint64 {
@@ -11972,7 +12039,7 @@ type GetStateRequest struct {
 
 func (x *GetStateRequest) Reset() {
 	*x = GetStateRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[140]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11984,7 +12051,7 @@ func (x *GetStateRequest) String() string {
 func (*GetStateRequest) ProtoMessage() {}
 
 func (x *GetStateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[140]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11997,7 +12064,7 @@ func (x *GetStateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStateRequest.ProtoReflect.Descriptor instead.
 func (*GetStateRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{140}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{141}
 }
 
 func (x *GetStateRequest) GetGroup() string {
@@ -12025,7 +12092,7 @@ type GetStateResponse struct {
 
 func (x *GetStateResponse) Reset() {
 	*x = GetStateResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[141]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12037,7 +12104,7 @@ func (x *GetStateResponse) String() string {
 func (*GetStateResponse) ProtoMessage() {}
 
 func (x *GetStateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[141]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12050,7 +12117,7 @@ func (x *GetStateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStateResponse.ProtoReflect.Descriptor instead.
 func (*GetStateResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{141}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{142}
 }
 
 func (x *GetStateResponse) GetState() []byte {
@@ -12081,7 +12148,7 @@ type ListStatesRequest struct {
 
 func (x *ListStatesRequest) Reset() {
 	*x = ListStatesRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[142]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12093,7 +12160,7 @@ func (x *ListStatesRequest) String() string {
 func (*ListStatesRequest) ProtoMessage() {}
 
 func (x *ListStatesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[142]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12106,7 +12173,7 @@ func (x *ListStatesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListStatesRequest.ProtoReflect.Descriptor instead.
 func (*ListStatesRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{142}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{143}
 }
 
 func (x *ListStatesRequest) GetGroup() string {
@@ -12148,7 +12215,7 @@ type ListStatesResponse struct {
 
 func (x *ListStatesResponse) Reset() {
 	*x = ListStatesResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[143]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12160,7 +12227,7 @@ func (x *ListStatesResponse) String() string {
 func (*ListStatesResponse) ProtoMessage() {}
 
 func (x *ListStatesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[143]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12173,7 +12240,7 @@ func (x *ListStatesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListStatesResponse.ProtoReflect.Descriptor instead.
 func (*ListStatesResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{143}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{144}
 }
 
 func (x *ListStatesResponse) GetStates() []*StateInfo {
@@ -12202,7 +12269,7 @@ type StateInfo struct {
 
 func (x *StateInfo) Reset() {
 	*x = StateInfo{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[144]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12214,7 +12281,7 @@ func (x *StateInfo) String() string {
 func (*StateInfo) ProtoMessage() {}
 
 func (x *StateInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[144]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12227,7 +12294,7 @@ func (x *StateInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StateInfo.ProtoReflect.Descriptor instead.
 func (*StateInfo) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{144}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{145}
 }
 
 func (x *StateInfo) GetRepoId() string {
@@ -12263,7 +12330,7 @@ type SetStateRequest struct {
 
 func (x *SetStateRequest) Reset() {
 	*x = SetStateRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[145]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12275,7 +12342,7 @@ func (x *SetStateRequest) String() string {
 func (*SetStateRequest) ProtoMessage() {}
 
 func (x *SetStateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[145]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12288,7 +12355,7 @@ func (x *SetStateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetStateRequest.ProtoReflect.Descriptor instead.
 func (*SetStateRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{145}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{146}
 }
 
 func (x *SetStateRequest) GetGroup() string {
@@ -12320,7 +12387,7 @@ type SetStateResponse struct {
 
 func (x *SetStateResponse) Reset() {
 	*x = SetStateResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[146]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12332,7 +12399,7 @@ func (x *SetStateResponse) String() string {
 func (*SetStateResponse) ProtoMessage() {}
 
 func (x *SetStateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[146]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12345,7 +12412,7 @@ func (x *SetStateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetStateResponse.ProtoReflect.Descriptor instead.
 func (*SetStateResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{146}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{147}
 }
 
 type DeleteStateRequest struct {
@@ -12362,7 +12429,7 @@ type DeleteStateRequest struct {
 
 func (x *DeleteStateRequest) Reset() {
 	*x = DeleteStateRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[147]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12374,7 +12441,7 @@ func (x *DeleteStateRequest) String() string {
 func (*DeleteStateRequest) ProtoMessage() {}
 
 func (x *DeleteStateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[147]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12387,7 +12454,7 @@ func (x *DeleteStateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteStateRequest.ProtoReflect.Descriptor instead.
 func (*DeleteStateRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{147}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{148}
 }
 
 func (x *DeleteStateRequest) GetGroup() string {
@@ -12430,7 +12497,7 @@ type DeleteStateResponse struct {
 
 func (x *DeleteStateResponse) Reset() {
 	*x = DeleteStateResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[148]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[149]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12442,7 +12509,7 @@ func (x *DeleteStateResponse) String() string {
 func (*DeleteStateResponse) ProtoMessage() {}
 
 func (x *DeleteStateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[148]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[149]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12455,7 +12522,7 @@ func (x *DeleteStateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteStateResponse.ProtoReflect.Descriptor instead.
 func (*DeleteStateResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{148}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{149}
 }
 
 func (x *DeleteStateResponse) GetDeleted() bool {
@@ -12486,7 +12553,7 @@ type Erasure struct {
 
 func (x *Erasure) Reset() {
 	*x = Erasure{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[149]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12498,7 +12565,7 @@ func (x *Erasure) String() string {
 func (*Erasure) ProtoMessage() {}
 
 func (x *Erasure) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[149]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12511,7 +12578,7 @@ func (x *Erasure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Erasure.ProtoReflect.Descriptor instead.
 func (*Erasure) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{149}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{150}
 }
 
 func (x *Erasure) GetErased() bool {
@@ -12562,7 +12629,7 @@ type ListTimersRequest struct {
 
 func (x *ListTimersRequest) Reset() {
 	*x = ListTimersRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[150]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12574,7 +12641,7 @@ func (x *ListTimersRequest) String() string {
 func (*ListTimersRequest) ProtoMessage() {}
 
 func (x *ListTimersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[150]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12587,7 +12654,7 @@ func (x *ListTimersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTimersRequest.ProtoReflect.Descriptor instead.
 func (*ListTimersRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{150}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{151}
 }
 
 func (x *ListTimersRequest) GetRepoId() string {
@@ -12622,7 +12689,7 @@ type ListTimersResponse struct {
 
 func (x *ListTimersResponse) Reset() {
 	*x = ListTimersResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[151]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[152]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12634,7 +12701,7 @@ func (x *ListTimersResponse) String() string {
 func (*ListTimersResponse) ProtoMessage() {}
 
 func (x *ListTimersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[151]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[152]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12647,7 +12714,7 @@ func (x *ListTimersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTimersResponse.ProtoReflect.Descriptor instead.
 func (*ListTimersResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{151}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{152}
 }
 
 func (x *ListTimersResponse) GetTimers() []*TimerInfo {
@@ -12681,7 +12748,7 @@ type TimerInfo struct {
 
 func (x *TimerInfo) Reset() {
 	*x = TimerInfo{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[152]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[153]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12693,7 +12760,7 @@ func (x *TimerInfo) String() string {
 func (*TimerInfo) ProtoMessage() {}
 
 func (x *TimerInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[152]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[153]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12706,7 +12773,7 @@ func (x *TimerInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TimerInfo.ProtoReflect.Descriptor instead.
 func (*TimerInfo) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{152}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{153}
 }
 
 func (x *TimerInfo) GetRepoId() string {
@@ -12758,7 +12825,7 @@ type CancelTimerRequest struct {
 
 func (x *CancelTimerRequest) Reset() {
 	*x = CancelTimerRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[153]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[154]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12770,7 +12837,7 @@ func (x *CancelTimerRequest) String() string {
 func (*CancelTimerRequest) ProtoMessage() {}
 
 func (x *CancelTimerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[153]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[154]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12783,7 +12850,7 @@ func (x *CancelTimerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelTimerRequest.ProtoReflect.Descriptor instead.
 func (*CancelTimerRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{153}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{154}
 }
 
 func (x *CancelTimerRequest) GetRepoId() string {
@@ -12826,7 +12893,7 @@ type CancelTimerResponse struct {
 
 func (x *CancelTimerResponse) Reset() {
 	*x = CancelTimerResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[154]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[155]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12838,7 +12905,7 @@ func (x *CancelTimerResponse) String() string {
 func (*CancelTimerResponse) ProtoMessage() {}
 
 func (x *CancelTimerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[154]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[155]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12851,7 +12918,7 @@ func (x *CancelTimerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelTimerResponse.ProtoReflect.Descriptor instead.
 func (*CancelTimerResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{154}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{155}
 }
 
 func (x *CancelTimerResponse) GetCancelled() bool {
@@ -12886,7 +12953,7 @@ type ErasePacketRequest struct {
 
 func (x *ErasePacketRequest) Reset() {
 	*x = ErasePacketRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[155]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[156]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12898,7 +12965,7 @@ func (x *ErasePacketRequest) String() string {
 func (*ErasePacketRequest) ProtoMessage() {}
 
 func (x *ErasePacketRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[155]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[156]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12911,7 +12978,7 @@ func (x *ErasePacketRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ErasePacketRequest.ProtoReflect.Descriptor instead.
 func (*ErasePacketRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{155}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{156}
 }
 
 func (x *ErasePacketRequest) GetRepoId() string {
@@ -12983,7 +13050,7 @@ type ErasePacketResponse struct {
 
 func (x *ErasePacketResponse) Reset() {
 	*x = ErasePacketResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[156]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[157]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12995,7 +13062,7 @@ func (x *ErasePacketResponse) String() string {
 func (*ErasePacketResponse) ProtoMessage() {}
 
 func (x *ErasePacketResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[156]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[157]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13008,7 +13075,7 @@ func (x *ErasePacketResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ErasePacketResponse.ProtoReflect.Descriptor instead.
 func (*ErasePacketResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{156}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{157}
 }
 
 func (x *ErasePacketResponse) GetSequence() uint64 {
@@ -13099,7 +13166,7 @@ type NamespaceSettings struct {
 
 func (x *NamespaceSettings) Reset() {
 	*x = NamespaceSettings{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[157]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[158]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13111,7 +13178,7 @@ func (x *NamespaceSettings) String() string {
 func (*NamespaceSettings) ProtoMessage() {}
 
 func (x *NamespaceSettings) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[157]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[158]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13124,7 +13191,7 @@ func (x *NamespaceSettings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NamespaceSettings.ProtoReflect.Descriptor instead.
 func (*NamespaceSettings) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{157}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{158}
 }
 
 func (x *NamespaceSettings) GetRetention() *durationpb.Duration {
@@ -13196,7 +13263,7 @@ type Namespace struct {
 
 func (x *Namespace) Reset() {
 	*x = Namespace{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[158]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[159]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13208,7 +13275,7 @@ func (x *Namespace) String() string {
 func (*Namespace) ProtoMessage() {}
 
 func (x *Namespace) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[158]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[159]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13221,7 +13288,7 @@ func (x *Namespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Namespace.ProtoReflect.Descriptor instead.
 func (*Namespace) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{158}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{159}
 }
 
 func (x *Namespace) GetName() string {
@@ -13255,7 +13322,7 @@ type CreateNamespaceRequest struct {
 
 func (x *CreateNamespaceRequest) Reset() {
 	*x = CreateNamespaceRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[159]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[160]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13267,7 +13334,7 @@ func (x *CreateNamespaceRequest) String() string {
 func (*CreateNamespaceRequest) ProtoMessage() {}
 
 func (x *CreateNamespaceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[159]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[160]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13280,7 +13347,7 @@ func (x *CreateNamespaceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateNamespaceRequest.ProtoReflect.Descriptor instead.
 func (*CreateNamespaceRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{159}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{160}
 }
 
 func (x *CreateNamespaceRequest) GetName() string {
@@ -13306,7 +13373,7 @@ type CreateNamespaceResponse struct {
 
 func (x *CreateNamespaceResponse) Reset() {
 	*x = CreateNamespaceResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[160]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[161]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13318,7 +13385,7 @@ func (x *CreateNamespaceResponse) String() string {
 func (*CreateNamespaceResponse) ProtoMessage() {}
 
 func (x *CreateNamespaceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[160]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[161]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13331,7 +13398,7 @@ func (x *CreateNamespaceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateNamespaceResponse.ProtoReflect.Descriptor instead.
 func (*CreateNamespaceResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{160}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{161}
 }
 
 func (x *CreateNamespaceResponse) GetNamespace() *Namespace {
@@ -13351,7 +13418,7 @@ type UpdateNamespaceRequest struct {
 
 func (x *UpdateNamespaceRequest) Reset() {
 	*x = UpdateNamespaceRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[161]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[162]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13363,7 +13430,7 @@ func (x *UpdateNamespaceRequest) String() string {
 func (*UpdateNamespaceRequest) ProtoMessage() {}
 
 func (x *UpdateNamespaceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[161]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[162]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13376,7 +13443,7 @@ func (x *UpdateNamespaceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateNamespaceRequest.ProtoReflect.Descriptor instead.
 func (*UpdateNamespaceRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{161}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{162}
 }
 
 func (x *UpdateNamespaceRequest) GetName() string {
@@ -13402,7 +13469,7 @@ type UpdateNamespaceResponse struct {
 
 func (x *UpdateNamespaceResponse) Reset() {
 	*x = UpdateNamespaceResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[162]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[163]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13414,7 +13481,7 @@ func (x *UpdateNamespaceResponse) String() string {
 func (*UpdateNamespaceResponse) ProtoMessage() {}
 
 func (x *UpdateNamespaceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[162]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[163]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13427,7 +13494,7 @@ func (x *UpdateNamespaceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateNamespaceResponse.ProtoReflect.Descriptor instead.
 func (*UpdateNamespaceResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{162}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{163}
 }
 
 func (x *UpdateNamespaceResponse) GetNamespace() *Namespace {
@@ -13446,7 +13513,7 @@ type DeleteNamespaceRequest struct {
 
 func (x *DeleteNamespaceRequest) Reset() {
 	*x = DeleteNamespaceRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[163]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[164]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13458,7 +13525,7 @@ func (x *DeleteNamespaceRequest) String() string {
 func (*DeleteNamespaceRequest) ProtoMessage() {}
 
 func (x *DeleteNamespaceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[163]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[164]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13471,7 +13538,7 @@ func (x *DeleteNamespaceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteNamespaceRequest.ProtoReflect.Descriptor instead.
 func (*DeleteNamespaceRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{163}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{164}
 }
 
 func (x *DeleteNamespaceRequest) GetName() string {
@@ -13489,7 +13556,7 @@ type DeleteNamespaceResponse struct {
 
 func (x *DeleteNamespaceResponse) Reset() {
 	*x = DeleteNamespaceResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[164]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[165]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13501,7 +13568,7 @@ func (x *DeleteNamespaceResponse) String() string {
 func (*DeleteNamespaceResponse) ProtoMessage() {}
 
 func (x *DeleteNamespaceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[164]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[165]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13514,7 +13581,7 @@ func (x *DeleteNamespaceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteNamespaceResponse.ProtoReflect.Descriptor instead.
 func (*DeleteNamespaceResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{164}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{165}
 }
 
 type GetNamespaceRequest struct {
@@ -13526,7 +13593,7 @@ type GetNamespaceRequest struct {
 
 func (x *GetNamespaceRequest) Reset() {
 	*x = GetNamespaceRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[165]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[166]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13538,7 +13605,7 @@ func (x *GetNamespaceRequest) String() string {
 func (*GetNamespaceRequest) ProtoMessage() {}
 
 func (x *GetNamespaceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[165]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[166]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13551,7 +13618,7 @@ func (x *GetNamespaceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetNamespaceRequest.ProtoReflect.Descriptor instead.
 func (*GetNamespaceRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{165}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{166}
 }
 
 func (x *GetNamespaceRequest) GetName() string {
@@ -13582,7 +13649,7 @@ type GetNamespaceResponse struct {
 
 func (x *GetNamespaceResponse) Reset() {
 	*x = GetNamespaceResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[166]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[167]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13594,7 +13661,7 @@ func (x *GetNamespaceResponse) String() string {
 func (*GetNamespaceResponse) ProtoMessage() {}
 
 func (x *GetNamespaceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[166]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[167]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13607,7 +13674,7 @@ func (x *GetNamespaceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetNamespaceResponse.ProtoReflect.Descriptor instead.
 func (*GetNamespaceResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{166}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{167}
 }
 
 func (x *GetNamespaceResponse) GetNamespace() *Namespace {
@@ -13680,7 +13747,7 @@ type ListNamespacesRequest struct {
 
 func (x *ListNamespacesRequest) Reset() {
 	*x = ListNamespacesRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[167]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[168]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13692,7 +13759,7 @@ func (x *ListNamespacesRequest) String() string {
 func (*ListNamespacesRequest) ProtoMessage() {}
 
 func (x *ListNamespacesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[167]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[168]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13705,7 +13772,7 @@ func (x *ListNamespacesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNamespacesRequest.ProtoReflect.Descriptor instead.
 func (*ListNamespacesRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{167}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{168}
 }
 
 func (x *ListNamespacesRequest) GetLimit() uint32 {
@@ -13740,7 +13807,7 @@ type ListNamespacesResponse struct {
 
 func (x *ListNamespacesResponse) Reset() {
 	*x = ListNamespacesResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[168]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[169]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13752,7 +13819,7 @@ func (x *ListNamespacesResponse) String() string {
 func (*ListNamespacesResponse) ProtoMessage() {}
 
 func (x *ListNamespacesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[168]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[169]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13765,7 +13832,7 @@ func (x *ListNamespacesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNamespacesResponse.ProtoReflect.Descriptor instead.
 func (*ListNamespacesResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{168}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{169}
 }
 
 func (x *ListNamespacesResponse) GetNamespaces() []*Namespace {
@@ -13798,7 +13865,7 @@ type ScheduleDefinition struct {
 
 func (x *ScheduleDefinition) Reset() {
 	*x = ScheduleDefinition{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[169]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[170]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13810,7 +13877,7 @@ func (x *ScheduleDefinition) String() string {
 func (*ScheduleDefinition) ProtoMessage() {}
 
 func (x *ScheduleDefinition) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[169]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[170]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13823,7 +13890,7 @@ func (x *ScheduleDefinition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleDefinition.ProtoReflect.Descriptor instead.
 func (*ScheduleDefinition) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{169}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{170}
 }
 
 func (x *ScheduleDefinition) GetCron() string {
@@ -13862,7 +13929,7 @@ type Schedule struct {
 
 func (x *Schedule) Reset() {
 	*x = Schedule{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[170]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[171]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13874,7 +13941,7 @@ func (x *Schedule) String() string {
 func (*Schedule) ProtoMessage() {}
 
 func (x *Schedule) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[170]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[171]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13887,7 +13954,7 @@ func (x *Schedule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Schedule.ProtoReflect.Descriptor instead.
 func (*Schedule) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{170}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{171}
 }
 
 func (x *Schedule) GetName() string {
@@ -13935,7 +14002,7 @@ type CreateScheduleRequest struct {
 
 func (x *CreateScheduleRequest) Reset() {
 	*x = CreateScheduleRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[171]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[172]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13947,7 +14014,7 @@ func (x *CreateScheduleRequest) String() string {
 func (*CreateScheduleRequest) ProtoMessage() {}
 
 func (x *CreateScheduleRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[171]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[172]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13960,7 +14027,7 @@ func (x *CreateScheduleRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateScheduleRequest.ProtoReflect.Descriptor instead.
 func (*CreateScheduleRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{171}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{172}
 }
 
 func (x *CreateScheduleRequest) GetName() string {
@@ -13986,7 +14053,7 @@ type CreateScheduleResponse struct {
 
 func (x *CreateScheduleResponse) Reset() {
 	*x = CreateScheduleResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[172]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[173]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13998,7 +14065,7 @@ func (x *CreateScheduleResponse) String() string {
 func (*CreateScheduleResponse) ProtoMessage() {}
 
 func (x *CreateScheduleResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[172]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[173]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14011,7 +14078,7 @@ func (x *CreateScheduleResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateScheduleResponse.ProtoReflect.Descriptor instead.
 func (*CreateScheduleResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{172}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{173}
 }
 
 func (x *CreateScheduleResponse) GetSchedule() *Schedule {
@@ -14031,7 +14098,7 @@ type UpdateScheduleRequest struct {
 
 func (x *UpdateScheduleRequest) Reset() {
 	*x = UpdateScheduleRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[173]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[174]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14043,7 +14110,7 @@ func (x *UpdateScheduleRequest) String() string {
 func (*UpdateScheduleRequest) ProtoMessage() {}
 
 func (x *UpdateScheduleRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[173]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[174]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14056,7 +14123,7 @@ func (x *UpdateScheduleRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateScheduleRequest.ProtoReflect.Descriptor instead.
 func (*UpdateScheduleRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{173}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{174}
 }
 
 func (x *UpdateScheduleRequest) GetName() string {
@@ -14082,7 +14149,7 @@ type UpdateScheduleResponse struct {
 
 func (x *UpdateScheduleResponse) Reset() {
 	*x = UpdateScheduleResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[174]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[175]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14094,7 +14161,7 @@ func (x *UpdateScheduleResponse) String() string {
 func (*UpdateScheduleResponse) ProtoMessage() {}
 
 func (x *UpdateScheduleResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[174]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[175]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14107,7 +14174,7 @@ func (x *UpdateScheduleResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateScheduleResponse.ProtoReflect.Descriptor instead.
 func (*UpdateScheduleResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{174}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{175}
 }
 
 func (x *UpdateScheduleResponse) GetSchedule() *Schedule {
@@ -14126,7 +14193,7 @@ type DeleteScheduleRequest struct {
 
 func (x *DeleteScheduleRequest) Reset() {
 	*x = DeleteScheduleRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[175]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[176]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14138,7 +14205,7 @@ func (x *DeleteScheduleRequest) String() string {
 func (*DeleteScheduleRequest) ProtoMessage() {}
 
 func (x *DeleteScheduleRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[175]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[176]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14151,7 +14218,7 @@ func (x *DeleteScheduleRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteScheduleRequest.ProtoReflect.Descriptor instead.
 func (*DeleteScheduleRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{175}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{176}
 }
 
 func (x *DeleteScheduleRequest) GetName() string {
@@ -14169,7 +14236,7 @@ type DeleteScheduleResponse struct {
 
 func (x *DeleteScheduleResponse) Reset() {
 	*x = DeleteScheduleResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[176]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[177]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14181,7 +14248,7 @@ func (x *DeleteScheduleResponse) String() string {
 func (*DeleteScheduleResponse) ProtoMessage() {}
 
 func (x *DeleteScheduleResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[176]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[177]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14194,7 +14261,7 @@ func (x *DeleteScheduleResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteScheduleResponse.ProtoReflect.Descriptor instead.
 func (*DeleteScheduleResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{176}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{177}
 }
 
 type ListSchedulesRequest struct {
@@ -14211,7 +14278,7 @@ type ListSchedulesRequest struct {
 
 func (x *ListSchedulesRequest) Reset() {
 	*x = ListSchedulesRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[177]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[178]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14223,7 +14290,7 @@ func (x *ListSchedulesRequest) String() string {
 func (*ListSchedulesRequest) ProtoMessage() {}
 
 func (x *ListSchedulesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[177]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[178]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14236,7 +14303,7 @@ func (x *ListSchedulesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSchedulesRequest.ProtoReflect.Descriptor instead.
 func (*ListSchedulesRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{177}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{178}
 }
 
 func (x *ListSchedulesRequest) GetCursor() string {
@@ -14271,7 +14338,7 @@ type ListSchedulesResponse struct {
 
 func (x *ListSchedulesResponse) Reset() {
 	*x = ListSchedulesResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[178]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[179]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14283,7 +14350,7 @@ func (x *ListSchedulesResponse) String() string {
 func (*ListSchedulesResponse) ProtoMessage() {}
 
 func (x *ListSchedulesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[178]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[179]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14296,7 +14363,7 @@ func (x *ListSchedulesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSchedulesResponse.ProtoReflect.Descriptor instead.
 func (*ListSchedulesResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{178}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{179}
 }
 
 func (x *ListSchedulesResponse) GetSchedules() []*Schedule {
@@ -14329,7 +14396,7 @@ type SharedLimitSettings struct {
 
 func (x *SharedLimitSettings) Reset() {
 	*x = SharedLimitSettings{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[179]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[180]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14341,7 +14408,7 @@ func (x *SharedLimitSettings) String() string {
 func (*SharedLimitSettings) ProtoMessage() {}
 
 func (x *SharedLimitSettings) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[179]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[180]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14354,7 +14421,7 @@ func (x *SharedLimitSettings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SharedLimitSettings.ProtoReflect.Descriptor instead.
 func (*SharedLimitSettings) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{179}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{180}
 }
 
 func (x *SharedLimitSettings) GetRateLimit() string {
@@ -14394,7 +14461,7 @@ type SharedLimit struct {
 
 func (x *SharedLimit) Reset() {
 	*x = SharedLimit{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[180]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[181]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14406,7 +14473,7 @@ func (x *SharedLimit) String() string {
 func (*SharedLimit) ProtoMessage() {}
 
 func (x *SharedLimit) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[180]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[181]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14419,7 +14486,7 @@ func (x *SharedLimit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SharedLimit.ProtoReflect.Descriptor instead.
 func (*SharedLimit) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{180}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{181}
 }
 
 func (x *SharedLimit) GetName() string {
@@ -14467,7 +14534,7 @@ type SharedLimitUse struct {
 
 func (x *SharedLimitUse) Reset() {
 	*x = SharedLimitUse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[181]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[182]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14479,7 +14546,7 @@ func (x *SharedLimitUse) String() string {
 func (*SharedLimitUse) ProtoMessage() {}
 
 func (x *SharedLimitUse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[181]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[182]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14492,7 +14559,7 @@ func (x *SharedLimitUse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SharedLimitUse.ProtoReflect.Descriptor instead.
 func (*SharedLimitUse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{181}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{182}
 }
 
 func (x *SharedLimitUse) GetGroup() string {
@@ -14519,7 +14586,7 @@ type CreateSharedLimitRequest struct {
 
 func (x *CreateSharedLimitRequest) Reset() {
 	*x = CreateSharedLimitRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[182]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[183]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14531,7 +14598,7 @@ func (x *CreateSharedLimitRequest) String() string {
 func (*CreateSharedLimitRequest) ProtoMessage() {}
 
 func (x *CreateSharedLimitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[182]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[183]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14544,7 +14611,7 @@ func (x *CreateSharedLimitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateSharedLimitRequest.ProtoReflect.Descriptor instead.
 func (*CreateSharedLimitRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{182}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{183}
 }
 
 func (x *CreateSharedLimitRequest) GetName() string {
@@ -14570,7 +14637,7 @@ type CreateSharedLimitResponse struct {
 
 func (x *CreateSharedLimitResponse) Reset() {
 	*x = CreateSharedLimitResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[183]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[184]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14582,7 +14649,7 @@ func (x *CreateSharedLimitResponse) String() string {
 func (*CreateSharedLimitResponse) ProtoMessage() {}
 
 func (x *CreateSharedLimitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[183]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[184]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14595,7 +14662,7 @@ func (x *CreateSharedLimitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateSharedLimitResponse.ProtoReflect.Descriptor instead.
 func (*CreateSharedLimitResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{183}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{184}
 }
 
 func (x *CreateSharedLimitResponse) GetLimit() *SharedLimit {
@@ -14615,7 +14682,7 @@ type UpdateSharedLimitRequest struct {
 
 func (x *UpdateSharedLimitRequest) Reset() {
 	*x = UpdateSharedLimitRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[184]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[185]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14627,7 +14694,7 @@ func (x *UpdateSharedLimitRequest) String() string {
 func (*UpdateSharedLimitRequest) ProtoMessage() {}
 
 func (x *UpdateSharedLimitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[184]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[185]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14640,7 +14707,7 @@ func (x *UpdateSharedLimitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateSharedLimitRequest.ProtoReflect.Descriptor instead.
 func (*UpdateSharedLimitRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{184}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{185}
 }
 
 func (x *UpdateSharedLimitRequest) GetName() string {
@@ -14666,7 +14733,7 @@ type UpdateSharedLimitResponse struct {
 
 func (x *UpdateSharedLimitResponse) Reset() {
 	*x = UpdateSharedLimitResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[185]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[186]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14678,7 +14745,7 @@ func (x *UpdateSharedLimitResponse) String() string {
 func (*UpdateSharedLimitResponse) ProtoMessage() {}
 
 func (x *UpdateSharedLimitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[185]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[186]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14691,7 +14758,7 @@ func (x *UpdateSharedLimitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateSharedLimitResponse.ProtoReflect.Descriptor instead.
 func (*UpdateSharedLimitResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{185}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{186}
 }
 
 func (x *UpdateSharedLimitResponse) GetLimit() *SharedLimit {
@@ -14710,7 +14777,7 @@ type DeleteSharedLimitRequest struct {
 
 func (x *DeleteSharedLimitRequest) Reset() {
 	*x = DeleteSharedLimitRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[186]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[187]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14722,7 +14789,7 @@ func (x *DeleteSharedLimitRequest) String() string {
 func (*DeleteSharedLimitRequest) ProtoMessage() {}
 
 func (x *DeleteSharedLimitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[186]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[187]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14735,7 +14802,7 @@ func (x *DeleteSharedLimitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSharedLimitRequest.ProtoReflect.Descriptor instead.
 func (*DeleteSharedLimitRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{186}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{187}
 }
 
 func (x *DeleteSharedLimitRequest) GetName() string {
@@ -14753,7 +14820,7 @@ type DeleteSharedLimitResponse struct {
 
 func (x *DeleteSharedLimitResponse) Reset() {
 	*x = DeleteSharedLimitResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[187]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[188]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14765,7 +14832,7 @@ func (x *DeleteSharedLimitResponse) String() string {
 func (*DeleteSharedLimitResponse) ProtoMessage() {}
 
 func (x *DeleteSharedLimitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[187]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[188]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14778,7 +14845,7 @@ func (x *DeleteSharedLimitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSharedLimitResponse.ProtoReflect.Descriptor instead.
 func (*DeleteSharedLimitResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{187}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{188}
 }
 
 type ListSharedLimitsRequest struct {
@@ -14791,7 +14858,7 @@ type ListSharedLimitsRequest struct {
 
 func (x *ListSharedLimitsRequest) Reset() {
 	*x = ListSharedLimitsRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[188]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[189]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14803,7 +14870,7 @@ func (x *ListSharedLimitsRequest) String() string {
 func (*ListSharedLimitsRequest) ProtoMessage() {}
 
 func (x *ListSharedLimitsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[188]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[189]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14816,7 +14883,7 @@ func (x *ListSharedLimitsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSharedLimitsRequest.ProtoReflect.Descriptor instead.
 func (*ListSharedLimitsRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{188}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{189}
 }
 
 func (x *ListSharedLimitsRequest) GetName() string {
@@ -14835,7 +14902,7 @@ type ListSharedLimitsResponse struct {
 
 func (x *ListSharedLimitsResponse) Reset() {
 	*x = ListSharedLimitsResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[189]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[190]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14847,7 +14914,7 @@ func (x *ListSharedLimitsResponse) String() string {
 func (*ListSharedLimitsResponse) ProtoMessage() {}
 
 func (x *ListSharedLimitsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[189]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[190]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14860,7 +14927,7 @@ func (x *ListSharedLimitsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSharedLimitsResponse.ProtoReflect.Descriptor instead.
 func (*ListSharedLimitsResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{189}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{190}
 }
 
 func (x *ListSharedLimitsResponse) GetLimits() []*SharedLimit {
@@ -14889,7 +14956,7 @@ type CheckSettingsRequest struct {
 
 func (x *CheckSettingsRequest) Reset() {
 	*x = CheckSettingsRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[190]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[191]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14901,7 +14968,7 @@ func (x *CheckSettingsRequest) String() string {
 func (*CheckSettingsRequest) ProtoMessage() {}
 
 func (x *CheckSettingsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[190]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[191]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14914,7 +14981,7 @@ func (x *CheckSettingsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckSettingsRequest.ProtoReflect.Descriptor instead.
 func (*CheckSettingsRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{190}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{191}
 }
 
 func (x *CheckSettingsRequest) GetName() string {
@@ -15015,7 +15082,7 @@ type CheckSettingsResponse struct {
 
 func (x *CheckSettingsResponse) Reset() {
 	*x = CheckSettingsResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[191]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[192]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15027,7 +15094,7 @@ func (x *CheckSettingsResponse) String() string {
 func (*CheckSettingsResponse) ProtoMessage() {}
 
 func (x *CheckSettingsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[191]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[192]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15040,7 +15107,7 @@ func (x *CheckSettingsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckSettingsResponse.ProtoReflect.Descriptor instead.
 func (*CheckSettingsResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{191}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{192}
 }
 
 func (x *CheckSettingsResponse) GetGroup() *GroupSettings {
@@ -15079,7 +15146,7 @@ type UpgradeClusterRequest struct {
 
 func (x *UpgradeClusterRequest) Reset() {
 	*x = UpgradeClusterRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[192]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[193]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15091,7 +15158,7 @@ func (x *UpgradeClusterRequest) String() string {
 func (*UpgradeClusterRequest) ProtoMessage() {}
 
 func (x *UpgradeClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[192]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[193]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15104,7 +15171,7 @@ func (x *UpgradeClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpgradeClusterRequest.ProtoReflect.Descriptor instead.
 func (*UpgradeClusterRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{192}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{193}
 }
 
 type UpgradeClusterResponse struct {
@@ -15116,7 +15183,7 @@ type UpgradeClusterResponse struct {
 
 func (x *UpgradeClusterResponse) Reset() {
 	*x = UpgradeClusterResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[193]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[194]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15128,7 +15195,7 @@ func (x *UpgradeClusterResponse) String() string {
 func (*UpgradeClusterResponse) ProtoMessage() {}
 
 func (x *UpgradeClusterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[193]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[194]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15141,7 +15208,7 @@ func (x *UpgradeClusterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpgradeClusterResponse.ProtoReflect.Descriptor instead.
 func (*UpgradeClusterResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{193}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{194}
 }
 
 func (x *UpgradeClusterResponse) GetFeatureLevel() uint32 {
@@ -15161,7 +15228,7 @@ type ListFindingsRequest struct {
 
 func (x *ListFindingsRequest) Reset() {
 	*x = ListFindingsRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[194]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[195]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15173,7 +15240,7 @@ func (x *ListFindingsRequest) String() string {
 func (*ListFindingsRequest) ProtoMessage() {}
 
 func (x *ListFindingsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[194]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[195]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15186,7 +15253,7 @@ func (x *ListFindingsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListFindingsRequest.ProtoReflect.Descriptor instead.
 func (*ListFindingsRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{194}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{195}
 }
 
 func (x *ListFindingsRequest) GetLimit() uint32 {
@@ -15211,7 +15278,7 @@ type ListFindingsResponse struct {
 
 func (x *ListFindingsResponse) Reset() {
 	*x = ListFindingsResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[195]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[196]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15223,7 +15290,7 @@ func (x *ListFindingsResponse) String() string {
 func (*ListFindingsResponse) ProtoMessage() {}
 
 func (x *ListFindingsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[195]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[196]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15236,7 +15303,7 @@ func (x *ListFindingsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListFindingsResponse.ProtoReflect.Descriptor instead.
 func (*ListFindingsResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{195}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{196}
 }
 
 func (x *ListFindingsResponse) GetFindings() []*Finding {
@@ -15298,7 +15365,7 @@ type Finding struct {
 
 func (x *Finding) Reset() {
 	*x = Finding{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[196]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[197]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15310,7 +15377,7 @@ func (x *Finding) String() string {
 func (*Finding) ProtoMessage() {}
 
 func (x *Finding) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[196]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[197]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15323,7 +15390,7 @@ func (x *Finding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Finding.ProtoReflect.Descriptor instead.
 func (*Finding) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{196}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{197}
 }
 
 func (x *Finding) GetKind() string {
@@ -15420,7 +15487,7 @@ type GetFiguresRequest struct {
 
 func (x *GetFiguresRequest) Reset() {
 	*x = GetFiguresRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[197]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[198]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15432,7 +15499,7 @@ func (x *GetFiguresRequest) String() string {
 func (*GetFiguresRequest) ProtoMessage() {}
 
 func (x *GetFiguresRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[197]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[198]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15445,7 +15512,7 @@ func (x *GetFiguresRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetFiguresRequest.ProtoReflect.Descriptor instead.
 func (*GetFiguresRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{197}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{198}
 }
 
 func (x *GetFiguresRequest) GetSince() *timestamppb.Timestamp {
@@ -15475,7 +15542,7 @@ type GetFiguresResponse struct {
 
 func (x *GetFiguresResponse) Reset() {
 	*x = GetFiguresResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[198]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[199]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15487,7 +15554,7 @@ func (x *GetFiguresResponse) String() string {
 func (*GetFiguresResponse) ProtoMessage() {}
 
 func (x *GetFiguresResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[198]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[199]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15500,7 +15567,7 @@ func (x *GetFiguresResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetFiguresResponse.ProtoReflect.Descriptor instead.
 func (*GetFiguresResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{198}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{199}
 }
 
 func (x *GetFiguresResponse) GetPoints() []*FigurePoint {
@@ -15578,7 +15645,7 @@ type FigurePoint struct {
 
 func (x *FigurePoint) Reset() {
 	*x = FigurePoint{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[199]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[200]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15590,7 +15657,7 @@ func (x *FigurePoint) String() string {
 func (*FigurePoint) ProtoMessage() {}
 
 func (x *FigurePoint) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[199]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[200]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15603,7 +15670,7 @@ func (x *FigurePoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FigurePoint.ProtoReflect.Descriptor instead.
 func (*FigurePoint) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{199}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{200}
 }
 
 func (x *FigurePoint) GetAt() *timestamppb.Timestamp {
@@ -15716,7 +15783,7 @@ type Percentiles struct {
 
 func (x *Percentiles) Reset() {
 	*x = Percentiles{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[200]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[201]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15728,7 +15795,7 @@ func (x *Percentiles) String() string {
 func (*Percentiles) ProtoMessage() {}
 
 func (x *Percentiles) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[200]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[201]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15741,7 +15808,7 @@ func (x *Percentiles) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Percentiles.ProtoReflect.Descriptor instead.
 func (*Percentiles) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{200}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{201}
 }
 
 func (x *Percentiles) GetP50() float64 {
@@ -15766,7 +15833,7 @@ type DescribeClusterRequest struct {
 
 func (x *DescribeClusterRequest) Reset() {
 	*x = DescribeClusterRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[201]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[202]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15778,7 +15845,7 @@ func (x *DescribeClusterRequest) String() string {
 func (*DescribeClusterRequest) ProtoMessage() {}
 
 func (x *DescribeClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[201]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[202]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15791,7 +15858,7 @@ func (x *DescribeClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeClusterRequest.ProtoReflect.Descriptor instead.
 func (*DescribeClusterRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{201}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{202}
 }
 
 type DescribeClusterResponse struct {
@@ -15833,7 +15900,7 @@ type DescribeClusterResponse struct {
 
 func (x *DescribeClusterResponse) Reset() {
 	*x = DescribeClusterResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[202]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[203]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15845,7 +15912,7 @@ func (x *DescribeClusterResponse) String() string {
 func (*DescribeClusterResponse) ProtoMessage() {}
 
 func (x *DescribeClusterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[202]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[203]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15858,7 +15925,7 @@ func (x *DescribeClusterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeClusterResponse.ProtoReflect.Descriptor instead.
 func (*DescribeClusterResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{202}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{203}
 }
 
 func (x *DescribeClusterResponse) GetClusterId() string {
@@ -15997,7 +16064,7 @@ type Zone struct {
 
 func (x *Zone) Reset() {
 	*x = Zone{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[203]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[204]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16009,7 +16076,7 @@ func (x *Zone) String() string {
 func (*Zone) ProtoMessage() {}
 
 func (x *Zone) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[203]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[204]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16022,7 +16089,7 @@ func (x *Zone) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Zone.ProtoReflect.Descriptor instead.
 func (*Zone) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{203}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{204}
 }
 
 func (x *Zone) GetName() string {
@@ -16092,7 +16159,7 @@ type RoundTrip struct {
 
 func (x *RoundTrip) Reset() {
 	*x = RoundTrip{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[204]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[205]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16104,7 +16171,7 @@ func (x *RoundTrip) String() string {
 func (*RoundTrip) ProtoMessage() {}
 
 func (x *RoundTrip) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[204]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[205]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16117,7 +16184,7 @@ func (x *RoundTrip) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RoundTrip.ProtoReflect.Descriptor instead.
 func (*RoundTrip) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{204}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{205}
 }
 
 func (x *RoundTrip) GetZone() string {
@@ -16146,7 +16213,7 @@ type ZoneSurvival struct {
 
 func (x *ZoneSurvival) Reset() {
 	*x = ZoneSurvival{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[205]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[206]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16158,7 +16225,7 @@ func (x *ZoneSurvival) String() string {
 func (*ZoneSurvival) ProtoMessage() {}
 
 func (x *ZoneSurvival) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[205]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[206]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16171,7 +16238,7 @@ func (x *ZoneSurvival) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ZoneSurvival.ProtoReflect.Descriptor instead.
 func (*ZoneSurvival) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{205}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{206}
 }
 
 func (x *ZoneSurvival) GetSurvives() bool {
@@ -16199,7 +16266,7 @@ type PreferZonesRequest struct {
 
 func (x *PreferZonesRequest) Reset() {
 	*x = PreferZonesRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[206]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[207]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16211,7 +16278,7 @@ func (x *PreferZonesRequest) String() string {
 func (*PreferZonesRequest) ProtoMessage() {}
 
 func (x *PreferZonesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[206]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[207]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16224,7 +16291,7 @@ func (x *PreferZonesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreferZonesRequest.ProtoReflect.Descriptor instead.
 func (*PreferZonesRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{206}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{207}
 }
 
 func (x *PreferZonesRequest) GetZones() []string {
@@ -16244,7 +16311,7 @@ type PreferZonesResponse struct {
 
 func (x *PreferZonesResponse) Reset() {
 	*x = PreferZonesResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[207]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[208]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16256,7 +16323,7 @@ func (x *PreferZonesResponse) String() string {
 func (*PreferZonesResponse) ProtoMessage() {}
 
 func (x *PreferZonesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[207]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[208]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16269,7 +16336,7 @@ func (x *PreferZonesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreferZonesResponse.ProtoReflect.Descriptor instead.
 func (*PreferZonesResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{207}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{208}
 }
 
 func (x *PreferZonesResponse) GetWarning() string {
@@ -16290,7 +16357,7 @@ type DrainZoneRequest struct {
 
 func (x *DrainZoneRequest) Reset() {
 	*x = DrainZoneRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[208]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[209]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16302,7 +16369,7 @@ func (x *DrainZoneRequest) String() string {
 func (*DrainZoneRequest) ProtoMessage() {}
 
 func (x *DrainZoneRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[208]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[209]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16315,7 +16382,7 @@ func (x *DrainZoneRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainZoneRequest.ProtoReflect.Descriptor instead.
 func (*DrainZoneRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{208}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{209}
 }
 
 func (x *DrainZoneRequest) GetZone() string {
@@ -16340,7 +16407,7 @@ type DrainZoneResponse struct {
 
 func (x *DrainZoneResponse) Reset() {
 	*x = DrainZoneResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[209]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[210]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16352,7 +16419,7 @@ func (x *DrainZoneResponse) String() string {
 func (*DrainZoneResponse) ProtoMessage() {}
 
 func (x *DrainZoneResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[209]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[210]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16365,7 +16432,7 @@ func (x *DrainZoneResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainZoneResponse.ProtoReflect.Descriptor instead.
 func (*DrainZoneResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{209}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{210}
 }
 
 // Doubling describes the growth of the number of partitions.
@@ -16391,7 +16458,7 @@ type Doubling struct {
 
 func (x *Doubling) Reset() {
 	*x = Doubling{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[210]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[211]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16403,7 +16470,7 @@ func (x *Doubling) String() string {
 func (*Doubling) ProtoMessage() {}
 
 func (x *Doubling) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[210]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[211]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16416,7 +16483,7 @@ func (x *Doubling) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Doubling.ProtoReflect.Descriptor instead.
 func (*Doubling) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{210}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{211}
 }
 
 func (x *Doubling) GetState() string {
@@ -16486,7 +16553,7 @@ type SplitProgress struct {
 
 func (x *SplitProgress) Reset() {
 	*x = SplitProgress{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[211]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[212]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16498,7 +16565,7 @@ func (x *SplitProgress) String() string {
 func (*SplitProgress) ProtoMessage() {}
 
 func (x *SplitProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[211]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[212]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16511,7 +16578,7 @@ func (x *SplitProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SplitProgress.ProtoReflect.Descriptor instead.
 func (*SplitProgress) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{211}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{212}
 }
 
 func (x *SplitProgress) GetNode() string {
@@ -16562,7 +16629,7 @@ type DoublePartitionsRequest struct {
 
 func (x *DoublePartitionsRequest) Reset() {
 	*x = DoublePartitionsRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[212]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[213]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16574,7 +16641,7 @@ func (x *DoublePartitionsRequest) String() string {
 func (*DoublePartitionsRequest) ProtoMessage() {}
 
 func (x *DoublePartitionsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[212]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[213]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16587,7 +16654,7 @@ func (x *DoublePartitionsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DoublePartitionsRequest.ProtoReflect.Descriptor instead.
 func (*DoublePartitionsRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{212}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{213}
 }
 
 func (x *DoublePartitionsRequest) GetDryRun() bool {
@@ -16622,7 +16689,7 @@ type DoublePartitionsResponse struct {
 
 func (x *DoublePartitionsResponse) Reset() {
 	*x = DoublePartitionsResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[213]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[214]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16634,7 +16701,7 @@ func (x *DoublePartitionsResponse) String() string {
 func (*DoublePartitionsResponse) ProtoMessage() {}
 
 func (x *DoublePartitionsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[213]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[214]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16647,7 +16714,7 @@ func (x *DoublePartitionsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DoublePartitionsResponse.ProtoReflect.Descriptor instead.
 func (*DoublePartitionsResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{213}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{214}
 }
 
 func (x *DoublePartitionsResponse) GetPartitions() uint32 {
@@ -16700,7 +16767,7 @@ type SplitSpace struct {
 
 func (x *SplitSpace) Reset() {
 	*x = SplitSpace{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[214]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[215]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16712,7 +16779,7 @@ func (x *SplitSpace) String() string {
 func (*SplitSpace) ProtoMessage() {}
 
 func (x *SplitSpace) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[214]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[215]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16725,7 +16792,7 @@ func (x *SplitSpace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SplitSpace.ProtoReflect.Descriptor instead.
 func (*SplitSpace) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{214}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{215}
 }
 
 func (x *SplitSpace) GetNode() string {
@@ -16757,7 +16824,7 @@ type StopDoublingRequest struct {
 
 func (x *StopDoublingRequest) Reset() {
 	*x = StopDoublingRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[215]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[216]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16769,7 +16836,7 @@ func (x *StopDoublingRequest) String() string {
 func (*StopDoublingRequest) ProtoMessage() {}
 
 func (x *StopDoublingRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[215]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[216]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16782,7 +16849,7 @@ func (x *StopDoublingRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopDoublingRequest.ProtoReflect.Descriptor instead.
 func (*StopDoublingRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{215}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{216}
 }
 
 type StopDoublingResponse struct {
@@ -16799,7 +16866,7 @@ type StopDoublingResponse struct {
 
 func (x *StopDoublingResponse) Reset() {
 	*x = StopDoublingResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[216]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[217]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16811,7 +16878,7 @@ func (x *StopDoublingResponse) String() string {
 func (*StopDoublingResponse) ProtoMessage() {}
 
 func (x *StopDoublingResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[216]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[217]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16824,7 +16891,7 @@ func (x *StopDoublingResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopDoublingResponse.ProtoReflect.Descriptor instead.
 func (*StopDoublingResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{216}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{217}
 }
 
 func (x *StopDoublingResponse) GetStopped() bool {
@@ -16859,7 +16926,7 @@ type SetAutoDoublingRequest struct {
 
 func (x *SetAutoDoublingRequest) Reset() {
 	*x = SetAutoDoublingRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[217]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[218]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16871,7 +16938,7 @@ func (x *SetAutoDoublingRequest) String() string {
 func (*SetAutoDoublingRequest) ProtoMessage() {}
 
 func (x *SetAutoDoublingRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[217]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[218]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16884,7 +16951,7 @@ func (x *SetAutoDoublingRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetAutoDoublingRequest.ProtoReflect.Descriptor instead.
 func (*SetAutoDoublingRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{217}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{218}
 }
 
 func (x *SetAutoDoublingRequest) GetMax() uint32 {
@@ -16904,7 +16971,7 @@ type SetAutoDoublingResponse struct {
 
 func (x *SetAutoDoublingResponse) Reset() {
 	*x = SetAutoDoublingResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[218]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[219]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16916,7 +16983,7 @@ func (x *SetAutoDoublingResponse) String() string {
 func (*SetAutoDoublingResponse) ProtoMessage() {}
 
 func (x *SetAutoDoublingResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[218]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[219]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16929,7 +16996,7 @@ func (x *SetAutoDoublingResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetAutoDoublingResponse.ProtoReflect.Descriptor instead.
 func (*SetAutoDoublingResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{218}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{219}
 }
 
 func (x *SetAutoDoublingResponse) GetWarning() string {
@@ -16952,7 +17019,7 @@ type UpdateSafety struct {
 
 func (x *UpdateSafety) Reset() {
 	*x = UpdateSafety{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[219]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[220]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16964,7 +17031,7 @@ func (x *UpdateSafety) String() string {
 func (*UpdateSafety) ProtoMessage() {}
 
 func (x *UpdateSafety) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[219]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[220]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16977,7 +17044,7 @@ func (x *UpdateSafety) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateSafety.ProtoReflect.Descriptor instead.
 func (*UpdateSafety) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{219}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{220}
 }
 
 func (x *UpdateSafety) GetSafe() bool {
@@ -17012,7 +17079,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[220]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[221]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17024,7 +17091,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[220]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[221]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17037,7 +17104,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{220}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{221}
 }
 
 func (x *Event) GetAt() *timestamppb.Timestamp {
@@ -17086,7 +17153,7 @@ type Operation struct {
 
 func (x *Operation) Reset() {
 	*x = Operation{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[221]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[222]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17098,7 +17165,7 @@ func (x *Operation) String() string {
 func (*Operation) ProtoMessage() {}
 
 func (x *Operation) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[221]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[222]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17111,7 +17178,7 @@ func (x *Operation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Operation.ProtoReflect.Descriptor instead.
 func (*Operation) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{221}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{222}
 }
 
 func (x *Operation) GetAt() *timestamppb.Timestamp {
@@ -17140,7 +17207,7 @@ type DrainNodeRequest struct {
 
 func (x *DrainNodeRequest) Reset() {
 	*x = DrainNodeRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[222]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[223]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17152,7 +17219,7 @@ func (x *DrainNodeRequest) String() string {
 func (*DrainNodeRequest) ProtoMessage() {}
 
 func (x *DrainNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[222]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[223]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17165,7 +17232,7 @@ func (x *DrainNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainNodeRequest.ProtoReflect.Descriptor instead.
 func (*DrainNodeRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{222}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{223}
 }
 
 func (x *DrainNodeRequest) GetNode() string {
@@ -17192,7 +17259,7 @@ type DrainNodeResponse struct {
 
 func (x *DrainNodeResponse) Reset() {
 	*x = DrainNodeResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[223]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[224]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17204,7 +17271,7 @@ func (x *DrainNodeResponse) String() string {
 func (*DrainNodeResponse) ProtoMessage() {}
 
 func (x *DrainNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[223]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[224]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17217,7 +17284,7 @@ func (x *DrainNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainNodeResponse.ProtoReflect.Descriptor instead.
 func (*DrainNodeResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{223}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{224}
 }
 
 func (x *DrainNodeResponse) GetWarning() string {
@@ -17237,7 +17304,7 @@ type RemoveNodeRequest struct {
 
 func (x *RemoveNodeRequest) Reset() {
 	*x = RemoveNodeRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[224]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[225]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17249,7 +17316,7 @@ func (x *RemoveNodeRequest) String() string {
 func (*RemoveNodeRequest) ProtoMessage() {}
 
 func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[224]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[225]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17262,7 +17329,7 @@ func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeRequest.ProtoReflect.Descriptor instead.
 func (*RemoveNodeRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{224}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{225}
 }
 
 func (x *RemoveNodeRequest) GetNode() string {
@@ -17282,7 +17349,7 @@ type RemoveNodeResponse struct {
 
 func (x *RemoveNodeResponse) Reset() {
 	*x = RemoveNodeResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[225]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[226]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17294,7 +17361,7 @@ func (x *RemoveNodeResponse) String() string {
 func (*RemoveNodeResponse) ProtoMessage() {}
 
 func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[225]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[226]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17307,7 +17374,7 @@ func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeResponse.ProtoReflect.Descriptor instead.
 func (*RemoveNodeResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{225}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{226}
 }
 
 func (x *RemoveNodeResponse) GetWarning() string {
@@ -17347,7 +17414,7 @@ type Node struct {
 
 func (x *Node) Reset() {
 	*x = Node{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[226]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[227]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17359,7 +17426,7 @@ func (x *Node) String() string {
 func (*Node) ProtoMessage() {}
 
 func (x *Node) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[226]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[227]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17372,7 +17439,7 @@ func (x *Node) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Node.ProtoReflect.Descriptor instead.
 func (*Node) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{226}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{227}
 }
 
 func (x *Node) GetId() string {
@@ -17480,7 +17547,7 @@ type NodeDisk struct {
 
 func (x *NodeDisk) Reset() {
 	*x = NodeDisk{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[227]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[228]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17492,7 +17559,7 @@ func (x *NodeDisk) String() string {
 func (*NodeDisk) ProtoMessage() {}
 
 func (x *NodeDisk) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[227]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[228]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17505,7 +17572,7 @@ func (x *NodeDisk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeDisk.ProtoReflect.Descriptor instead.
 func (*NodeDisk) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{227}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{228}
 }
 
 func (x *NodeDisk) GetFreeBytes() uint64 {
@@ -17541,7 +17608,7 @@ type Addresses struct {
 
 func (x *Addresses) Reset() {
 	*x = Addresses{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[228]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[229]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17553,7 +17620,7 @@ func (x *Addresses) String() string {
 func (*Addresses) ProtoMessage() {}
 
 func (x *Addresses) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[228]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[229]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17566,7 +17633,7 @@ func (x *Addresses) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Addresses.ProtoReflect.Descriptor instead.
 func (*Addresses) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{228}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{229}
 }
 
 func (x *Addresses) GetGrpc() string {
@@ -17618,7 +17685,7 @@ type Partition struct {
 
 func (x *Partition) Reset() {
 	*x = Partition{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[229]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[230]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17630,7 +17697,7 @@ func (x *Partition) String() string {
 func (*Partition) ProtoMessage() {}
 
 func (x *Partition) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[229]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[230]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17643,7 +17710,7 @@ func (x *Partition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Partition.ProtoReflect.Descriptor instead.
 func (*Partition) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{229}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{230}
 }
 
 func (x *Partition) GetId() uint32 {
@@ -17712,7 +17779,7 @@ type VerifyClusterRequest struct {
 
 func (x *VerifyClusterRequest) Reset() {
 	*x = VerifyClusterRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[230]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[231]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17724,7 +17791,7 @@ func (x *VerifyClusterRequest) String() string {
 func (*VerifyClusterRequest) ProtoMessage() {}
 
 func (x *VerifyClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[230]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[231]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17737,7 +17804,7 @@ func (x *VerifyClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifyClusterRequest.ProtoReflect.Descriptor instead.
 func (*VerifyClusterRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{230}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{231}
 }
 
 func (x *VerifyClusterRequest) GetLimitMs() uint32 {
@@ -17757,7 +17824,7 @@ type VerifyClusterResponse struct {
 
 func (x *VerifyClusterResponse) Reset() {
 	*x = VerifyClusterResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[231]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[232]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17769,7 +17836,7 @@ func (x *VerifyClusterResponse) String() string {
 func (*VerifyClusterResponse) ProtoMessage() {}
 
 func (x *VerifyClusterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[231]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[232]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17782,7 +17849,7 @@ func (x *VerifyClusterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifyClusterResponse.ProtoReflect.Descriptor instead.
 func (*VerifyClusterResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{231}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{232}
 }
 
 func (x *VerifyClusterResponse) GetGroups() []*VerifiedGroup {
@@ -17809,7 +17876,7 @@ type VerifiedGroup struct {
 
 func (x *VerifiedGroup) Reset() {
 	*x = VerifiedGroup{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[232]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[233]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17821,7 +17888,7 @@ func (x *VerifiedGroup) String() string {
 func (*VerifiedGroup) ProtoMessage() {}
 
 func (x *VerifiedGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[232]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[233]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17834,7 +17901,7 @@ func (x *VerifiedGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifiedGroup.ProtoReflect.Descriptor instead.
 func (*VerifiedGroup) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{232}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{233}
 }
 
 func (x *VerifiedGroup) GetMeta() bool {
@@ -17894,7 +17961,7 @@ type VerifiedReplica struct {
 
 func (x *VerifiedReplica) Reset() {
 	*x = VerifiedReplica{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[233]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[234]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17906,7 +17973,7 @@ func (x *VerifiedReplica) String() string {
 func (*VerifiedReplica) ProtoMessage() {}
 
 func (x *VerifiedReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[233]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[234]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17919,7 +17986,7 @@ func (x *VerifiedReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifiedReplica.ProtoReflect.Descriptor instead.
 func (*VerifiedReplica) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{233}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{234}
 }
 
 func (x *VerifiedReplica) GetNode() string {
@@ -18003,7 +18070,7 @@ type ExportGroupRequest struct {
 
 func (x *ExportGroupRequest) Reset() {
 	*x = ExportGroupRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[234]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[235]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18015,7 +18082,7 @@ func (x *ExportGroupRequest) String() string {
 func (*ExportGroupRequest) ProtoMessage() {}
 
 func (x *ExportGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[234]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[235]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18028,7 +18095,7 @@ func (x *ExportGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportGroupRequest.ProtoReflect.Descriptor instead.
 func (*ExportGroupRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{234}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{235}
 }
 
 func (x *ExportGroupRequest) GetGroup() uint32 {
@@ -18049,7 +18116,7 @@ type ExportGroupResponse struct {
 
 func (x *ExportGroupResponse) Reset() {
 	*x = ExportGroupResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[235]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[236]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18061,7 +18128,7 @@ func (x *ExportGroupResponse) String() string {
 func (*ExportGroupResponse) ProtoMessage() {}
 
 func (x *ExportGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[235]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[236]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18074,7 +18141,7 @@ func (x *ExportGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportGroupResponse.ProtoReflect.Descriptor instead.
 func (*ExportGroupResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{235}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{236}
 }
 
 func (x *ExportGroupResponse) GetHead() *GroupHead {
@@ -18101,7 +18168,7 @@ type RecordBackupRequest struct {
 
 func (x *RecordBackupRequest) Reset() {
 	*x = RecordBackupRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[236]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[237]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18113,7 +18180,7 @@ func (x *RecordBackupRequest) String() string {
 func (*RecordBackupRequest) ProtoMessage() {}
 
 func (x *RecordBackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[236]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[237]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18126,7 +18193,7 @@ func (x *RecordBackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordBackupRequest.ProtoReflect.Descriptor instead.
 func (*RecordBackupRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{236}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{237}
 }
 
 func (x *RecordBackupRequest) GetStartedAt() *timestamppb.Timestamp {
@@ -18144,7 +18211,7 @@ type RecordBackupResponse struct {
 
 func (x *RecordBackupResponse) Reset() {
 	*x = RecordBackupResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[237]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[238]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18156,7 +18223,7 @@ func (x *RecordBackupResponse) String() string {
 func (*RecordBackupResponse) ProtoMessage() {}
 
 func (x *RecordBackupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[237]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[238]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18169,7 +18236,7 @@ func (x *RecordBackupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordBackupResponse.ProtoReflect.Descriptor instead.
 func (*RecordBackupResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{237}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{238}
 }
 
 // GroupHead describes an exported raft group.
@@ -18197,7 +18264,7 @@ type GroupHead struct {
 
 func (x *GroupHead) Reset() {
 	*x = GroupHead{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[238]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[239]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18209,7 +18276,7 @@ func (x *GroupHead) String() string {
 func (*GroupHead) ProtoMessage() {}
 
 func (x *GroupHead) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[238]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[239]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18222,7 +18289,7 @@ func (x *GroupHead) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupHead.ProtoReflect.Descriptor instead.
 func (*GroupHead) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{238}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{239}
 }
 
 func (x *GroupHead) GetClusterId() []byte {
@@ -18316,7 +18383,7 @@ type ListWorkersRequest struct {
 
 func (x *ListWorkersRequest) Reset() {
 	*x = ListWorkersRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[239]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[240]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18328,7 +18395,7 @@ func (x *ListWorkersRequest) String() string {
 func (*ListWorkersRequest) ProtoMessage() {}
 
 func (x *ListWorkersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[239]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[240]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18341,7 +18408,7 @@ func (x *ListWorkersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListWorkersRequest.ProtoReflect.Descriptor instead.
 func (*ListWorkersRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{239}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{240}
 }
 
 func (x *ListWorkersRequest) GetGroup() string {
@@ -18380,7 +18447,7 @@ type ListWorkersResponse struct {
 
 func (x *ListWorkersResponse) Reset() {
 	*x = ListWorkersResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[240]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[241]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18392,7 +18459,7 @@ func (x *ListWorkersResponse) String() string {
 func (*ListWorkersResponse) ProtoMessage() {}
 
 func (x *ListWorkersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[240]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[241]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18405,7 +18472,7 @@ func (x *ListWorkersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListWorkersResponse.ProtoReflect.Descriptor instead.
 func (*ListWorkersResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{240}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{241}
 }
 
 func (x *ListWorkersResponse) GetWorkers() []*Worker {
@@ -18466,7 +18533,7 @@ type Worker struct {
 
 func (x *Worker) Reset() {
 	*x = Worker{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[241]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[242]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18478,7 +18545,7 @@ func (x *Worker) String() string {
 func (*Worker) ProtoMessage() {}
 
 func (x *Worker) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[241]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[242]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18491,7 +18558,7 @@ func (x *Worker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Worker.ProtoReflect.Descriptor instead.
 func (*Worker) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{241}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{242}
 }
 
 func (x *Worker) GetGroup() string {
@@ -18620,7 +18687,7 @@ type ListSlowPacketsRequest struct {
 
 func (x *ListSlowPacketsRequest) Reset() {
 	*x = ListSlowPacketsRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[242]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[243]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18632,7 +18699,7 @@ func (x *ListSlowPacketsRequest) String() string {
 func (*ListSlowPacketsRequest) ProtoMessage() {}
 
 func (x *ListSlowPacketsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[242]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[243]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18645,7 +18712,7 @@ func (x *ListSlowPacketsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSlowPacketsRequest.ProtoReflect.Descriptor instead.
 func (*ListSlowPacketsRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{242}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{243}
 }
 
 func (x *ListSlowPacketsRequest) GetGroup() string {
@@ -18681,7 +18748,7 @@ type ListSlowPacketsResponse struct {
 
 func (x *ListSlowPacketsResponse) Reset() {
 	*x = ListSlowPacketsResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[243]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[244]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18693,7 +18760,7 @@ func (x *ListSlowPacketsResponse) String() string {
 func (*ListSlowPacketsResponse) ProtoMessage() {}
 
 func (x *ListSlowPacketsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[243]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[244]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18706,7 +18773,7 @@ func (x *ListSlowPacketsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSlowPacketsResponse.ProtoReflect.Descriptor instead.
 func (*ListSlowPacketsResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{243}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{244}
 }
 
 func (x *ListSlowPacketsResponse) GetPackets() []*SlowPacket {
@@ -18753,7 +18820,7 @@ type SlowPacket struct {
 
 func (x *SlowPacket) Reset() {
 	*x = SlowPacket{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[244]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[245]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18765,7 +18832,7 @@ func (x *SlowPacket) String() string {
 func (*SlowPacket) ProtoMessage() {}
 
 func (x *SlowPacket) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[244]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[245]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18778,7 +18845,7 @@ func (x *SlowPacket) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SlowPacket.ProtoReflect.Descriptor instead.
 func (*SlowPacket) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{244}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{245}
 }
 
 func (x *SlowPacket) GetNamespace() string {
@@ -18894,7 +18961,7 @@ type Limits struct {
 
 func (x *Limits) Reset() {
 	*x = Limits{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[245]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[246]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18906,7 +18973,7 @@ func (x *Limits) String() string {
 func (*Limits) ProtoMessage() {}
 
 func (x *Limits) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[245]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[246]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18919,7 +18986,7 @@ func (x *Limits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Limits.ProtoReflect.Descriptor instead.
 func (*Limits) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{245}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{246}
 }
 
 func (x *Limits) GetTier() string {
@@ -18988,7 +19055,7 @@ type RateLimit struct {
 
 func (x *RateLimit) Reset() {
 	*x = RateLimit{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[246]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[247]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19000,7 +19067,7 @@ func (x *RateLimit) String() string {
 func (*RateLimit) ProtoMessage() {}
 
 func (x *RateLimit) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[246]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[247]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19013,7 +19080,7 @@ func (x *RateLimit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RateLimit.ProtoReflect.Descriptor instead.
 func (*RateLimit) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{246}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{247}
 }
 
 func (x *RateLimit) GetResource() string {
@@ -19064,7 +19131,7 @@ type Grant struct {
 
 func (x *Grant) Reset() {
 	*x = Grant{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[247]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[248]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19076,7 +19143,7 @@ func (x *Grant) String() string {
 func (*Grant) ProtoMessage() {}
 
 func (x *Grant) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[247]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[248]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19089,7 +19156,7 @@ func (x *Grant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Grant.ProtoReflect.Descriptor instead.
 func (*Grant) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{247}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{248}
 }
 
 func (x *Grant) GetAllow() []string {
@@ -19151,7 +19218,7 @@ type Key struct {
 
 func (x *Key) Reset() {
 	*x = Key{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[248]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[249]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19163,7 +19230,7 @@ func (x *Key) String() string {
 func (*Key) ProtoMessage() {}
 
 func (x *Key) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[248]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[249]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19176,7 +19243,7 @@ func (x *Key) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Key.ProtoReflect.Descriptor instead.
 func (*Key) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{248}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{249}
 }
 
 func (x *Key) GetName() string {
@@ -19274,7 +19341,7 @@ type CreateKeyRequest struct {
 
 func (x *CreateKeyRequest) Reset() {
 	*x = CreateKeyRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[249]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[250]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19286,7 +19353,7 @@ func (x *CreateKeyRequest) String() string {
 func (*CreateKeyRequest) ProtoMessage() {}
 
 func (x *CreateKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[249]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[250]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19299,7 +19366,7 @@ func (x *CreateKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateKeyRequest.ProtoReflect.Descriptor instead.
 func (*CreateKeyRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{249}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{250}
 }
 
 func (x *CreateKeyRequest) GetName() string {
@@ -19359,7 +19426,7 @@ type CreateKeyResponse struct {
 
 func (x *CreateKeyResponse) Reset() {
 	*x = CreateKeyResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[250]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[251]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19371,7 +19438,7 @@ func (x *CreateKeyResponse) String() string {
 func (*CreateKeyResponse) ProtoMessage() {}
 
 func (x *CreateKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[250]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[251]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19384,7 +19451,7 @@ func (x *CreateKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateKeyResponse.ProtoReflect.Descriptor instead.
 func (*CreateKeyResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{250}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{251}
 }
 
 func (x *CreateKeyResponse) GetKey() *Key {
@@ -19428,7 +19495,7 @@ type UpdateKeyRequest struct {
 
 func (x *UpdateKeyRequest) Reset() {
 	*x = UpdateKeyRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[251]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[252]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19440,7 +19507,7 @@ func (x *UpdateKeyRequest) String() string {
 func (*UpdateKeyRequest) ProtoMessage() {}
 
 func (x *UpdateKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[251]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[252]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19453,7 +19520,7 @@ func (x *UpdateKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateKeyRequest.ProtoReflect.Descriptor instead.
 func (*UpdateKeyRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{251}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{252}
 }
 
 func (x *UpdateKeyRequest) GetName() string {
@@ -19494,7 +19561,7 @@ type UpdateKeyResponse struct {
 
 func (x *UpdateKeyResponse) Reset() {
 	*x = UpdateKeyResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[252]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[253]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19506,7 +19573,7 @@ func (x *UpdateKeyResponse) String() string {
 func (*UpdateKeyResponse) ProtoMessage() {}
 
 func (x *UpdateKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[252]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[253]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19519,7 +19586,7 @@ func (x *UpdateKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateKeyResponse.ProtoReflect.Descriptor instead.
 func (*UpdateKeyResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{252}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{253}
 }
 
 func (x *UpdateKeyResponse) GetKey() *Key {
@@ -19551,7 +19618,7 @@ type RotateKeyRequest struct {
 
 func (x *RotateKeyRequest) Reset() {
 	*x = RotateKeyRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[253]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[254]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19563,7 +19630,7 @@ func (x *RotateKeyRequest) String() string {
 func (*RotateKeyRequest) ProtoMessage() {}
 
 func (x *RotateKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[253]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[254]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19576,7 +19643,7 @@ func (x *RotateKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateKeyRequest.ProtoReflect.Descriptor instead.
 func (*RotateKeyRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{253}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{254}
 }
 
 func (x *RotateKeyRequest) GetName() string {
@@ -19627,7 +19694,7 @@ type RotateKeyResponse struct {
 
 func (x *RotateKeyResponse) Reset() {
 	*x = RotateKeyResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[254]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[255]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19639,7 +19706,7 @@ func (x *RotateKeyResponse) String() string {
 func (*RotateKeyResponse) ProtoMessage() {}
 
 func (x *RotateKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[254]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[255]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19652,7 +19719,7 @@ func (x *RotateKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateKeyResponse.ProtoReflect.Descriptor instead.
 func (*RotateKeyResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{254}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{255}
 }
 
 func (x *RotateKeyResponse) GetKey() *Key {
@@ -19693,7 +19760,7 @@ type RevokeKeyRequest struct {
 
 func (x *RevokeKeyRequest) Reset() {
 	*x = RevokeKeyRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[255]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[256]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19705,7 +19772,7 @@ func (x *RevokeKeyRequest) String() string {
 func (*RevokeKeyRequest) ProtoMessage() {}
 
 func (x *RevokeKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[255]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[256]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19718,7 +19785,7 @@ func (x *RevokeKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeKeyRequest.ProtoReflect.Descriptor instead.
 func (*RevokeKeyRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{255}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{256}
 }
 
 func (x *RevokeKeyRequest) GetName() string {
@@ -19746,7 +19813,7 @@ type RevokeKeyResponse struct {
 
 func (x *RevokeKeyResponse) Reset() {
 	*x = RevokeKeyResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[256]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[257]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19758,7 +19825,7 @@ func (x *RevokeKeyResponse) String() string {
 func (*RevokeKeyResponse) ProtoMessage() {}
 
 func (x *RevokeKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[256]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[257]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19771,7 +19838,7 @@ func (x *RevokeKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeKeyResponse.ProtoReflect.Descriptor instead.
 func (*RevokeKeyResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{256}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{257}
 }
 
 func (x *RevokeKeyResponse) GetKey() *Key {
@@ -19810,7 +19877,7 @@ type PutKeyRequest struct {
 
 func (x *PutKeyRequest) Reset() {
 	*x = PutKeyRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[257]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[258]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19822,7 +19889,7 @@ func (x *PutKeyRequest) String() string {
 func (*PutKeyRequest) ProtoMessage() {}
 
 func (x *PutKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[257]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[258]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19835,7 +19902,7 @@ func (x *PutKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutKeyRequest.ProtoReflect.Descriptor instead.
 func (*PutKeyRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{257}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{258}
 }
 
 func (x *PutKeyRequest) GetName() string {
@@ -19914,7 +19981,7 @@ type PutKeyResponse struct {
 
 func (x *PutKeyResponse) Reset() {
 	*x = PutKeyResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[258]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[259]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19926,7 +19993,7 @@ func (x *PutKeyResponse) String() string {
 func (*PutKeyResponse) ProtoMessage() {}
 
 func (x *PutKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[258]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[259]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19939,7 +20006,7 @@ func (x *PutKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutKeyResponse.ProtoReflect.Descriptor instead.
 func (*PutKeyResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{258}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{259}
 }
 
 func (x *PutKeyResponse) GetKey() *Key {
@@ -19997,7 +20064,7 @@ type IssuerSettings struct {
 
 func (x *IssuerSettings) Reset() {
 	*x = IssuerSettings{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[259]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[260]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20009,7 +20076,7 @@ func (x *IssuerSettings) String() string {
 func (*IssuerSettings) ProtoMessage() {}
 
 func (x *IssuerSettings) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[259]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[260]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20022,7 +20089,7 @@ func (x *IssuerSettings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IssuerSettings.ProtoReflect.Descriptor instead.
 func (*IssuerSettings) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{259}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{260}
 }
 
 func (x *IssuerSettings) GetUrl() string {
@@ -20104,7 +20171,7 @@ type Issuer struct {
 
 func (x *Issuer) Reset() {
 	*x = Issuer{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[260]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[261]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20116,7 +20183,7 @@ func (x *Issuer) String() string {
 func (*Issuer) ProtoMessage() {}
 
 func (x *Issuer) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[260]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[261]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20129,7 +20196,7 @@ func (x *Issuer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Issuer.ProtoReflect.Descriptor instead.
 func (*Issuer) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{260}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{261}
 }
 
 func (x *Issuer) GetName() string {
@@ -20179,7 +20246,7 @@ type IssuerOutage struct {
 
 func (x *IssuerOutage) Reset() {
 	*x = IssuerOutage{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[261]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[262]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20191,7 +20258,7 @@ func (x *IssuerOutage) String() string {
 func (*IssuerOutage) ProtoMessage() {}
 
 func (x *IssuerOutage) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[261]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[262]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20204,7 +20271,7 @@ func (x *IssuerOutage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IssuerOutage.ProtoReflect.Descriptor instead.
 func (*IssuerOutage) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{261}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{262}
 }
 
 func (x *IssuerOutage) GetNode() string {
@@ -20240,7 +20307,7 @@ type PutIssuerRequest struct {
 
 func (x *PutIssuerRequest) Reset() {
 	*x = PutIssuerRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[262]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[263]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20252,7 +20319,7 @@ func (x *PutIssuerRequest) String() string {
 func (*PutIssuerRequest) ProtoMessage() {}
 
 func (x *PutIssuerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[262]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[263]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20265,7 +20332,7 @@ func (x *PutIssuerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutIssuerRequest.ProtoReflect.Descriptor instead.
 func (*PutIssuerRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{262}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{263}
 }
 
 func (x *PutIssuerRequest) GetName() string {
@@ -20302,7 +20369,7 @@ type PutIssuerResponse struct {
 
 func (x *PutIssuerResponse) Reset() {
 	*x = PutIssuerResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[263]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[264]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20314,7 +20381,7 @@ func (x *PutIssuerResponse) String() string {
 func (*PutIssuerResponse) ProtoMessage() {}
 
 func (x *PutIssuerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[263]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[264]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20327,7 +20394,7 @@ func (x *PutIssuerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutIssuerResponse.ProtoReflect.Descriptor instead.
 func (*PutIssuerResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{263}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{264}
 }
 
 func (x *PutIssuerResponse) GetIssuer() *Issuer {
@@ -20367,7 +20434,7 @@ type DeleteIssuerRequest struct {
 
 func (x *DeleteIssuerRequest) Reset() {
 	*x = DeleteIssuerRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[264]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[265]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20379,7 +20446,7 @@ func (x *DeleteIssuerRequest) String() string {
 func (*DeleteIssuerRequest) ProtoMessage() {}
 
 func (x *DeleteIssuerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[264]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[265]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20392,7 +20459,7 @@ func (x *DeleteIssuerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteIssuerRequest.ProtoReflect.Descriptor instead.
 func (*DeleteIssuerRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{264}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{265}
 }
 
 func (x *DeleteIssuerRequest) GetName() string {
@@ -20410,7 +20477,7 @@ type DeleteIssuerResponse struct {
 
 func (x *DeleteIssuerResponse) Reset() {
 	*x = DeleteIssuerResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[265]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[266]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20422,7 +20489,7 @@ func (x *DeleteIssuerResponse) String() string {
 func (*DeleteIssuerResponse) ProtoMessage() {}
 
 func (x *DeleteIssuerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[265]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[266]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20435,7 +20502,7 @@ func (x *DeleteIssuerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteIssuerResponse.ProtoReflect.Descriptor instead.
 func (*DeleteIssuerResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{265}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{266}
 }
 
 type ListIssuersRequest struct {
@@ -20446,7 +20513,7 @@ type ListIssuersRequest struct {
 
 func (x *ListIssuersRequest) Reset() {
 	*x = ListIssuersRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[266]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[267]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20458,7 +20525,7 @@ func (x *ListIssuersRequest) String() string {
 func (*ListIssuersRequest) ProtoMessage() {}
 
 func (x *ListIssuersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[266]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[267]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20471,7 +20538,7 @@ func (x *ListIssuersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListIssuersRequest.ProtoReflect.Descriptor instead.
 func (*ListIssuersRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{266}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{267}
 }
 
 type ListIssuersResponse struct {
@@ -20483,7 +20550,7 @@ type ListIssuersResponse struct {
 
 func (x *ListIssuersResponse) Reset() {
 	*x = ListIssuersResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[267]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[268]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20495,7 +20562,7 @@ func (x *ListIssuersResponse) String() string {
 func (*ListIssuersResponse) ProtoMessage() {}
 
 func (x *ListIssuersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[267]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[268]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20508,7 +20575,7 @@ func (x *ListIssuersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListIssuersResponse.ProtoReflect.Descriptor instead.
 func (*ListIssuersResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{267}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{268}
 }
 
 func (x *ListIssuersResponse) GetIssuers() []*Issuer {
@@ -20537,7 +20604,7 @@ type SignInOption struct {
 
 func (x *SignInOption) Reset() {
 	*x = SignInOption{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[268]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[269]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20549,7 +20616,7 @@ func (x *SignInOption) String() string {
 func (*SignInOption) ProtoMessage() {}
 
 func (x *SignInOption) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[268]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[269]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20562,7 +20629,7 @@ func (x *SignInOption) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SignInOption.ProtoReflect.Descriptor instead.
 func (*SignInOption) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{268}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{269}
 }
 
 func (x *SignInOption) GetIssuer() string {
@@ -20620,7 +20687,7 @@ type IssuerEndpoints struct {
 
 func (x *IssuerEndpoints) Reset() {
 	*x = IssuerEndpoints{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[269]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[270]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20632,7 +20699,7 @@ func (x *IssuerEndpoints) String() string {
 func (*IssuerEndpoints) ProtoMessage() {}
 
 func (x *IssuerEndpoints) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[269]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[270]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20645,7 +20712,7 @@ func (x *IssuerEndpoints) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IssuerEndpoints.ProtoReflect.Descriptor instead.
 func (*IssuerEndpoints) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{269}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{270}
 }
 
 func (x *IssuerEndpoints) GetAuthorization() string {
@@ -20684,7 +20751,7 @@ type ListSignInsRequest struct {
 
 func (x *ListSignInsRequest) Reset() {
 	*x = ListSignInsRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[270]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[271]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20696,7 +20763,7 @@ func (x *ListSignInsRequest) String() string {
 func (*ListSignInsRequest) ProtoMessage() {}
 
 func (x *ListSignInsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[270]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[271]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20709,7 +20776,7 @@ func (x *ListSignInsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSignInsRequest.ProtoReflect.Descriptor instead.
 func (*ListSignInsRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{270}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{271}
 }
 
 type ListSignInsResponse struct {
@@ -20721,7 +20788,7 @@ type ListSignInsResponse struct {
 
 func (x *ListSignInsResponse) Reset() {
 	*x = ListSignInsResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[271]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[272]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20733,7 +20800,7 @@ func (x *ListSignInsResponse) String() string {
 func (*ListSignInsResponse) ProtoMessage() {}
 
 func (x *ListSignInsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[271]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[272]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20746,7 +20813,7 @@ func (x *ListSignInsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSignInsResponse.ProtoReflect.Descriptor instead.
 func (*ListSignInsResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{271}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{272}
 }
 
 func (x *ListSignInsResponse) GetOptions() []*SignInOption {
@@ -20768,7 +20835,7 @@ type BeginSignInRequest struct {
 
 func (x *BeginSignInRequest) Reset() {
 	*x = BeginSignInRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[272]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[273]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20780,7 +20847,7 @@ func (x *BeginSignInRequest) String() string {
 func (*BeginSignInRequest) ProtoMessage() {}
 
 func (x *BeginSignInRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[272]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[273]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20793,7 +20860,7 @@ func (x *BeginSignInRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BeginSignInRequest.ProtoReflect.Descriptor instead.
 func (*BeginSignInRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{272}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{273}
 }
 
 func (x *BeginSignInRequest) GetIssuer() string {
@@ -20819,7 +20886,7 @@ type BeginSignInResponse struct {
 
 func (x *BeginSignInResponse) Reset() {
 	*x = BeginSignInResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[273]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[274]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20831,7 +20898,7 @@ func (x *BeginSignInResponse) String() string {
 func (*BeginSignInResponse) ProtoMessage() {}
 
 func (x *BeginSignInResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[273]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[274]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20844,7 +20911,7 @@ func (x *BeginSignInResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BeginSignInResponse.ProtoReflect.Descriptor instead.
 func (*BeginSignInResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{273}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{274}
 }
 
 func (x *BeginSignInResponse) GetUrl() string {
@@ -20866,7 +20933,7 @@ type FinishSignInRequest struct {
 
 func (x *FinishSignInRequest) Reset() {
 	*x = FinishSignInRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[274]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[275]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20878,7 +20945,7 @@ func (x *FinishSignInRequest) String() string {
 func (*FinishSignInRequest) ProtoMessage() {}
 
 func (x *FinishSignInRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[274]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[275]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20891,7 +20958,7 @@ func (x *FinishSignInRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishSignInRequest.ProtoReflect.Descriptor instead.
 func (*FinishSignInRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{274}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{275}
 }
 
 func (x *FinishSignInRequest) GetCode() string {
@@ -20930,7 +20997,7 @@ type Trust struct {
 
 func (x *Trust) Reset() {
 	*x = Trust{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[275]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[276]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20942,7 +21009,7 @@ func (x *Trust) String() string {
 func (*Trust) ProtoMessage() {}
 
 func (x *Trust) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[275]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[276]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20955,7 +21022,7 @@ func (x *Trust) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Trust.ProtoReflect.Descriptor instead.
 func (*Trust) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{275}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{276}
 }
 
 func (x *Trust) GetIssuer() string {
@@ -20992,7 +21059,7 @@ type ClaimMatch struct {
 
 func (x *ClaimMatch) Reset() {
 	*x = ClaimMatch{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[276]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[277]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21004,7 +21071,7 @@ func (x *ClaimMatch) String() string {
 func (*ClaimMatch) ProtoMessage() {}
 
 func (x *ClaimMatch) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[276]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[277]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21017,7 +21084,7 @@ func (x *ClaimMatch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClaimMatch.ProtoReflect.Descriptor instead.
 func (*ClaimMatch) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{276}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{277}
 }
 
 func (x *ClaimMatch) GetName() string {
@@ -21051,7 +21118,7 @@ type Rule struct {
 
 func (x *Rule) Reset() {
 	*x = Rule{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[277]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[278]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21063,7 +21130,7 @@ func (x *Rule) String() string {
 func (*Rule) ProtoMessage() {}
 
 func (x *Rule) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[277]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[278]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21076,7 +21143,7 @@ func (x *Rule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rule.ProtoReflect.Descriptor instead.
 func (*Rule) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{277}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{278}
 }
 
 func (x *Rule) GetName() string {
@@ -21136,7 +21203,7 @@ type PutRuleRequest struct {
 
 func (x *PutRuleRequest) Reset() {
 	*x = PutRuleRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[278]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[279]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21148,7 +21215,7 @@ func (x *PutRuleRequest) String() string {
 func (*PutRuleRequest) ProtoMessage() {}
 
 func (x *PutRuleRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[278]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[279]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21161,7 +21228,7 @@ func (x *PutRuleRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutRuleRequest.ProtoReflect.Descriptor instead.
 func (*PutRuleRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{278}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{279}
 }
 
 func (x *PutRuleRequest) GetName() string {
@@ -21211,7 +21278,7 @@ type PutRuleResponse struct {
 
 func (x *PutRuleResponse) Reset() {
 	*x = PutRuleResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[279]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[280]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21223,7 +21290,7 @@ func (x *PutRuleResponse) String() string {
 func (*PutRuleResponse) ProtoMessage() {}
 
 func (x *PutRuleResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[279]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[280]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21236,7 +21303,7 @@ func (x *PutRuleResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutRuleResponse.ProtoReflect.Descriptor instead.
 func (*PutRuleResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{279}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{280}
 }
 
 func (x *PutRuleResponse) GetRule() *Rule {
@@ -21270,7 +21337,7 @@ type DeleteRuleRequest struct {
 
 func (x *DeleteRuleRequest) Reset() {
 	*x = DeleteRuleRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[280]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[281]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21282,7 +21349,7 @@ func (x *DeleteRuleRequest) String() string {
 func (*DeleteRuleRequest) ProtoMessage() {}
 
 func (x *DeleteRuleRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[280]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[281]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21295,7 +21362,7 @@ func (x *DeleteRuleRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteRuleRequest.ProtoReflect.Descriptor instead.
 func (*DeleteRuleRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{280}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{281}
 }
 
 func (x *DeleteRuleRequest) GetName() string {
@@ -21324,7 +21391,7 @@ type DeleteRuleResponse struct {
 
 func (x *DeleteRuleResponse) Reset() {
 	*x = DeleteRuleResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[281]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[282]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21336,7 +21403,7 @@ func (x *DeleteRuleResponse) String() string {
 func (*DeleteRuleResponse) ProtoMessage() {}
 
 func (x *DeleteRuleResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[281]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[282]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21349,7 +21416,7 @@ func (x *DeleteRuleResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteRuleResponse.ProtoReflect.Descriptor instead.
 func (*DeleteRuleResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{281}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{282}
 }
 
 func (x *DeleteRuleResponse) GetDeleted() bool {
@@ -21375,7 +21442,7 @@ type ListRulesRequest struct {
 
 func (x *ListRulesRequest) Reset() {
 	*x = ListRulesRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[282]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[283]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21387,7 +21454,7 @@ func (x *ListRulesRequest) String() string {
 func (*ListRulesRequest) ProtoMessage() {}
 
 func (x *ListRulesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[282]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[283]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21400,7 +21467,7 @@ func (x *ListRulesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRulesRequest.ProtoReflect.Descriptor instead.
 func (*ListRulesRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{282}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{283}
 }
 
 func (x *ListRulesRequest) GetCluster() bool {
@@ -21419,7 +21486,7 @@ type ListRulesResponse struct {
 
 func (x *ListRulesResponse) Reset() {
 	*x = ListRulesResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[283]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[284]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21431,7 +21498,7 @@ func (x *ListRulesResponse) String() string {
 func (*ListRulesResponse) ProtoMessage() {}
 
 func (x *ListRulesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[283]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[284]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21444,7 +21511,7 @@ func (x *ListRulesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRulesResponse.ProtoReflect.Descriptor instead.
 func (*ListRulesResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{283}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{284}
 }
 
 func (x *ListRulesResponse) GetRules() []*Rule {
@@ -21469,7 +21536,7 @@ type ListKeysRequest struct {
 
 func (x *ListKeysRequest) Reset() {
 	*x = ListKeysRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[284]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[285]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21481,7 +21548,7 @@ func (x *ListKeysRequest) String() string {
 func (*ListKeysRequest) ProtoMessage() {}
 
 func (x *ListKeysRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[284]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[285]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21494,7 +21561,7 @@ func (x *ListKeysRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListKeysRequest.ProtoReflect.Descriptor instead.
 func (*ListKeysRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{284}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{285}
 }
 
 func (x *ListKeysRequest) GetCluster() bool {
@@ -21536,7 +21603,7 @@ type ListKeysResponse struct {
 
 func (x *ListKeysResponse) Reset() {
 	*x = ListKeysResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[285]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[286]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21548,7 +21615,7 @@ func (x *ListKeysResponse) String() string {
 func (*ListKeysResponse) ProtoMessage() {}
 
 func (x *ListKeysResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[285]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[286]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21561,7 +21628,7 @@ func (x *ListKeysResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListKeysResponse.ProtoReflect.Descriptor instead.
 func (*ListKeysResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{285}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{286}
 }
 
 func (x *ListKeysResponse) GetKeys() []*Key {
@@ -21618,7 +21685,7 @@ type ConsoleSession struct {
 
 func (x *ConsoleSession) Reset() {
 	*x = ConsoleSession{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[286]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[287]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21630,7 +21697,7 @@ func (x *ConsoleSession) String() string {
 func (*ConsoleSession) ProtoMessage() {}
 
 func (x *ConsoleSession) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[286]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[287]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21643,7 +21710,7 @@ func (x *ConsoleSession) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConsoleSession.ProtoReflect.Descriptor instead.
 func (*ConsoleSession) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{286}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{287}
 }
 
 func (x *ConsoleSession) GetKey() string {
@@ -21761,7 +21828,7 @@ type RequireKeysRequest struct {
 
 func (x *RequireKeysRequest) Reset() {
 	*x = RequireKeysRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[287]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[288]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21773,7 +21840,7 @@ func (x *RequireKeysRequest) String() string {
 func (*RequireKeysRequest) ProtoMessage() {}
 
 func (x *RequireKeysRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[287]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[288]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21786,7 +21853,7 @@ func (x *RequireKeysRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequireKeysRequest.ProtoReflect.Descriptor instead.
 func (*RequireKeysRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{287}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{288}
 }
 
 func (x *RequireKeysRequest) GetOff() bool {
@@ -21806,7 +21873,7 @@ type RequireKeysResponse struct {
 
 func (x *RequireKeysResponse) Reset() {
 	*x = RequireKeysResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[288]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[289]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21818,7 +21885,7 @@ func (x *RequireKeysResponse) String() string {
 func (*RequireKeysResponse) ProtoMessage() {}
 
 func (x *RequireKeysResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[288]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[289]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21831,7 +21898,7 @@ func (x *RequireKeysResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequireKeysResponse.ProtoReflect.Descriptor instead.
 func (*RequireKeysResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{288}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{289}
 }
 
 func (x *RequireKeysResponse) GetRequired() bool {
@@ -21868,7 +21935,7 @@ type ListAuditRequest struct {
 
 func (x *ListAuditRequest) Reset() {
 	*x = ListAuditRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[289]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[290]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21880,7 +21947,7 @@ func (x *ListAuditRequest) String() string {
 func (*ListAuditRequest) ProtoMessage() {}
 
 func (x *ListAuditRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[289]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[290]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21893,7 +21960,7 @@ func (x *ListAuditRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAuditRequest.ProtoReflect.Descriptor instead.
 func (*ListAuditRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{289}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{290}
 }
 
 func (x *ListAuditRequest) GetSince() *timestamppb.Timestamp {
@@ -21956,7 +22023,7 @@ type ListAuditResponse struct {
 
 func (x *ListAuditResponse) Reset() {
 	*x = ListAuditResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[290]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[291]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21968,7 +22035,7 @@ func (x *ListAuditResponse) String() string {
 func (*ListAuditResponse) ProtoMessage() {}
 
 func (x *ListAuditResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[290]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[291]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21981,7 +22048,7 @@ func (x *ListAuditResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAuditResponse.ProtoReflect.Descriptor instead.
 func (*ListAuditResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{290}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{291}
 }
 
 func (x *ListAuditResponse) GetRecords() []*AuditRecord {
@@ -22027,7 +22094,7 @@ type AuditRecord struct {
 
 func (x *AuditRecord) Reset() {
 	*x = AuditRecord{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[291]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[292]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22039,7 +22106,7 @@ func (x *AuditRecord) String() string {
 func (*AuditRecord) ProtoMessage() {}
 
 func (x *AuditRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[291]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[292]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22052,7 +22119,7 @@ func (x *AuditRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditRecord.ProtoReflect.Descriptor instead.
 func (*AuditRecord) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{291}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{292}
 }
 
 func (x *AuditRecord) GetAt() *timestamppb.Timestamp {
@@ -22151,7 +22218,7 @@ type CallSpec struct {
 
 func (x *CallSpec) Reset() {
 	*x = CallSpec{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[292]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[293]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22163,7 +22230,7 @@ func (x *CallSpec) String() string {
 func (*CallSpec) ProtoMessage() {}
 
 func (x *CallSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[292]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[293]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22176,7 +22243,7 @@ func (x *CallSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CallSpec.ProtoReflect.Descriptor instead.
 func (*CallSpec) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{292}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{293}
 }
 
 func (x *CallSpec) GetName() string {
@@ -22254,7 +22321,7 @@ type HttpRoute struct {
 
 func (x *HttpRoute) Reset() {
 	*x = HttpRoute{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[293]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[294]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22266,7 +22333,7 @@ func (x *HttpRoute) String() string {
 func (*HttpRoute) ProtoMessage() {}
 
 func (x *HttpRoute) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[293]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[294]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22279,7 +22346,7 @@ func (x *HttpRoute) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HttpRoute.ProtoReflect.Descriptor instead.
 func (*HttpRoute) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{293}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{294}
 }
 
 func (x *HttpRoute) GetHttp() string {
@@ -22411,7 +22478,7 @@ type JsonField struct {
 
 func (x *JsonField) Reset() {
 	*x = JsonField{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[294]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[295]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22423,7 +22490,7 @@ func (x *JsonField) String() string {
 func (*JsonField) ProtoMessage() {}
 
 func (x *JsonField) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[294]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[295]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22436,7 +22503,7 @@ func (x *JsonField) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JsonField.ProtoReflect.Descriptor instead.
 func (*JsonField) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{294}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{295}
 }
 
 func (x *JsonField) GetShown() JsonField_Shown {
@@ -22558,7 +22625,7 @@ type JsonKey struct {
 
 func (x *JsonKey) Reset() {
 	*x = JsonKey{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[295]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[296]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22570,7 +22637,7 @@ func (x *JsonKey) String() string {
 func (*JsonKey) ProtoMessage() {}
 
 func (x *JsonKey) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[295]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[296]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22583,7 +22650,7 @@ func (x *JsonKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JsonKey.ProtoReflect.Descriptor instead.
 func (*JsonKey) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{295}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{296}
 }
 
 func (x *JsonKey) GetName() string {
@@ -22671,7 +22738,7 @@ type Setting struct {
 
 func (x *Setting) Reset() {
 	*x = Setting{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[296]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[297]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22683,7 +22750,7 @@ func (x *Setting) String() string {
 func (*Setting) ProtoMessage() {}
 
 func (x *Setting) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[296]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[297]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22696,7 +22763,7 @@ func (x *Setting) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Setting.ProtoReflect.Descriptor instead.
 func (*Setting) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{296}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{297}
 }
 
 func (x *Setting) GetHelp() string {
@@ -22801,7 +22868,7 @@ type HttpRoute_Header struct {
 
 func (x *HttpRoute_Header) Reset() {
 	*x = HttpRoute_Header{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[307]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[308]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22813,7 +22880,7 @@ func (x *HttpRoute_Header) String() string {
 func (*HttpRoute_Header) ProtoMessage() {}
 
 func (x *HttpRoute_Header) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[307]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[308]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22826,7 +22893,7 @@ func (x *HttpRoute_Header) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HttpRoute_Header.ProtoReflect.Descriptor instead.
 func (*HttpRoute_Header) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{293, 0}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{294, 0}
 }
 
 func (x *HttpRoute_Header) GetName() string {
@@ -22856,7 +22923,7 @@ type HttpRoute_Event struct {
 
 func (x *HttpRoute_Event) Reset() {
 	*x = HttpRoute_Event{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[308]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[309]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22868,7 +22935,7 @@ func (x *HttpRoute_Event) String() string {
 func (*HttpRoute_Event) ProtoMessage() {}
 
 func (x *HttpRoute_Event) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[308]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[309]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22881,7 +22948,7 @@ func (x *HttpRoute_Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HttpRoute_Event.ProtoReflect.Descriptor instead.
 func (*HttpRoute_Event) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{293, 1}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{294, 1}
 }
 
 func (x *HttpRoute_Event) GetName() string {
@@ -23092,7 +23159,7 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\rPublishResult\x12\x1c\n" +
 	"\x05index\x18\x01 \x01(\x04B\x06\xe2\xf3\x18\x02\b\x05R\x05index\x120\n" +
 	"\areceipt\x18\x02 \x01(\v2\x16.waystation.v1.ReceiptR\areceipt\x12*\n" +
-	"\x05error\x18\x03 \x01(\v2\x14.waystation.v1.ErrorR\x05error\"\xcb\x02\n" +
+	"\x05error\x18\x03 \x01(\v2\x14.waystation.v1.ErrorR\x05error\"\x84\x03\n" +
 	"\vWorkRequest\x12+\n" +
 	"\x04open\x18\x01 \x01(\v2\x17.waystation.v1.WorkOpenR\x04open\x12;\n" +
 	"\vsettlements\x18\x02 \x03(\v2\x19.waystation.v1.SettlementR\vsettlements\x123\n" +
@@ -23101,7 +23168,11 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\x05drain\x18\x05 \x01(\bR\x05drain\x121\n" +
 	"\areturns\x18\x06 \x03(\v2\x17.waystation.v1.LeaseRefR\areturns\x12&\n" +
 	"\x0fbreaker_open_ms\x18\a \x01(\rR\rbreakerOpenMs\x12\x14\n" +
-	"\x05pulse\x18\b \x01(\bR\x05pulse\"\xeb\x05\n" +
+	"\x05pulse\x18\b \x01(\bR\x05pulse\x127\n" +
+	"\bprogress\x18\t \x01(\v2\x1b.waystation.v1.WorkProgressR\bprogress\"B\n" +
+	"\fWorkProgress\x12\x18\n" +
+	"\astarted\x18\x01 \x03(\aR\astarted\x12\x18\n" +
+	"\ablocker\x18\x02 \x01(\aR\ablocker\"\xeb\x05\n" +
 	"\bWorkOpen\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x16\n" +
 	"\x06worker\x18\x02 \x01(\tR\x06worker\x12\x19\n" +
@@ -25394,7 +25465,7 @@ func file_waystation_v1_waystation_proto_rawDescGZIP() []byte {
 }
 
 var file_waystation_v1_waystation_proto_enumTypes = make([]protoimpl.EnumInfo, 9)
-var file_waystation_v1_waystation_proto_msgTypes = make([]protoimpl.MessageInfo, 309)
+var file_waystation_v1_waystation_proto_msgTypes = make([]protoimpl.MessageInfo, 310)
 var file_waystation_v1_waystation_proto_goTypes = []any{
 	(Priority)(0),                         // 0: waystation.v1.Priority
 	(ContentEncoding)(0),                  // 1: waystation.v1.ContentEncoding
@@ -25418,816 +25489,818 @@ var file_waystation_v1_waystation_proto_goTypes = []any{
 	(*RoutePartition)(nil),                // 19: waystation.v1.RoutePartition
 	(*PublishResult)(nil),                 // 20: waystation.v1.PublishResult
 	(*WorkRequest)(nil),                   // 21: waystation.v1.WorkRequest
-	(*WorkOpen)(nil),                      // 22: waystation.v1.WorkOpen
-	(*WorkResponse)(nil),                  // 23: waystation.v1.WorkResponse
-	(*Delivery)(nil),                      // 24: waystation.v1.Delivery
-	(*Settlement)(nil),                    // 25: waystation.v1.Settlement
-	(*SettlementResult)(nil),              // 26: waystation.v1.SettlementResult
-	(*LeaseRef)(nil),                      // 27: waystation.v1.LeaseRef
-	(*RenewResult)(nil),                   // 28: waystation.v1.RenewResult
-	(*PullRequest)(nil),                   // 29: waystation.v1.PullRequest
-	(*PullResponse)(nil),                  // 30: waystation.v1.PullResponse
-	(*SettleRequest)(nil),                 // 31: waystation.v1.SettleRequest
-	(*SettleResponse)(nil),                // 32: waystation.v1.SettleResponse
-	(*RenewRequest)(nil),                  // 33: waystation.v1.RenewRequest
-	(*RenewResponse)(nil),                 // 34: waystation.v1.RenewResponse
-	(*CallRequest)(nil),                   // 35: waystation.v1.CallRequest
-	(*CallResponse)(nil),                  // 36: waystation.v1.CallResponse
-	(*GetResultRequest)(nil),              // 37: waystation.v1.GetResultRequest
-	(*GetResultResponse)(nil),             // 38: waystation.v1.GetResultResponse
-	(*PacketResult)(nil),                  // 39: waystation.v1.PacketResult
-	(*WriteOutputRequest)(nil),            // 40: waystation.v1.WriteOutputRequest
-	(*WriteOutputResponse)(nil),           // 41: waystation.v1.WriteOutputResponse
-	(*SaveCheckpointRequest)(nil),         // 42: waystation.v1.SaveCheckpointRequest
-	(*SaveCheckpointResponse)(nil),        // 43: waystation.v1.SaveCheckpointResponse
-	(*ReadOutputRequest)(nil),             // 44: waystation.v1.ReadOutputRequest
-	(*ReadOutputResponse)(nil),            // 45: waystation.v1.ReadOutputResponse
-	(*AttemptEvent)(nil),                  // 46: waystation.v1.AttemptEvent
-	(*OutputEvent)(nil),                   // 47: waystation.v1.OutputEvent
-	(*TruncatedEvent)(nil),                // 48: waystation.v1.TruncatedEvent
-	(*LookupPacketRequest)(nil),           // 49: waystation.v1.LookupPacketRequest
-	(*LookupPacketResponse)(nil),          // 50: waystation.v1.LookupPacketResponse
-	(*ContentPreview)(nil),                // 51: waystation.v1.ContentPreview
-	(*StoredPacket)(nil),                  // 52: waystation.v1.StoredPacket
-	(*PacketState)(nil),                   // 53: waystation.v1.PacketState
-	(*ReadLaneRequest)(nil),               // 54: waystation.v1.ReadLaneRequest
-	(*ReadLaneResponse)(nil),              // 55: waystation.v1.ReadLaneResponse
-	(*LanePacket)(nil),                    // 56: waystation.v1.LanePacket
-	(*SearchRepositoriesRequest)(nil),     // 57: waystation.v1.SearchRepositoriesRequest
-	(*SearchRepositoriesResponse)(nil),    // 58: waystation.v1.SearchRepositoriesResponse
-	(*RepositoryMatch)(nil),               // 59: waystation.v1.RepositoryMatch
-	(*SearchPacketsRequest)(nil),          // 60: waystation.v1.SearchPacketsRequest
-	(*SearchPacketsResponse)(nil),         // 61: waystation.v1.SearchPacketsResponse
-	(*PacketMatch)(nil),                   // 62: waystation.v1.PacketMatch
-	(*ReadPacketsRequest)(nil),            // 63: waystation.v1.ReadPacketsRequest
-	(*ReadPacketsResponse)(nil),           // 64: waystation.v1.ReadPacketsResponse
-	(*OpenProducerRequest)(nil),           // 65: waystation.v1.OpenProducerRequest
-	(*OpenProducerResponse)(nil),          // 66: waystation.v1.OpenProducerResponse
-	(*GetRepositoryRequest)(nil),          // 67: waystation.v1.GetRepositoryRequest
-	(*GetRepositoryResponse)(nil),         // 68: waystation.v1.GetRepositoryResponse
-	(*WaitingSends)(nil),                  // 69: waystation.v1.WaitingSends
-	(*ResolveRepositoryRequest)(nil),      // 70: waystation.v1.ResolveRepositoryRequest
-	(*ResolveRepositoryResponse)(nil),     // 71: waystation.v1.ResolveRepositoryResponse
-	(*UnparkRepositoryRequest)(nil),       // 72: waystation.v1.UnparkRepositoryRequest
-	(*UnparkRepositoryResponse)(nil),      // 73: waystation.v1.UnparkRepositoryResponse
-	(*GroupCursor)(nil),                   // 74: waystation.v1.GroupCursor
-	(*UnorderedPackets)(nil),              // 75: waystation.v1.UnorderedPackets
-	(*LaneStatus)(nil),                    // 76: waystation.v1.LaneStatus
-	(*Cursors)(nil),                       // 77: waystation.v1.Cursors
-	(*ListDeadLettersRequest)(nil),        // 78: waystation.v1.ListDeadLettersRequest
-	(*ListDeadLettersResponse)(nil),       // 79: waystation.v1.ListDeadLettersResponse
-	(*CountDeadLettersRequest)(nil),       // 80: waystation.v1.CountDeadLettersRequest
-	(*CountDeadLettersResponse)(nil),      // 81: waystation.v1.CountDeadLettersResponse
-	(*ErrorGroup)(nil),                    // 82: waystation.v1.ErrorGroup
-	(*DeadLetterRef)(nil),                 // 83: waystation.v1.DeadLetterRef
-	(*DeadLetter)(nil),                    // 84: waystation.v1.DeadLetter
-	(*Failure)(nil),                       // 85: waystation.v1.Failure
-	(*RedriveDeadLettersRequest)(nil),     // 86: waystation.v1.RedriveDeadLettersRequest
-	(*RedriveDeadLettersResponse)(nil),    // 87: waystation.v1.RedriveDeadLettersResponse
-	(*DiscardDeadLettersRequest)(nil),     // 88: waystation.v1.DiscardDeadLettersRequest
-	(*DiscardDeadLettersResponse)(nil),    // 89: waystation.v1.DiscardDeadLettersResponse
-	(*GroupSettings)(nil),                 // 90: waystation.v1.GroupSettings
-	(*Group)(nil),                         // 91: waystation.v1.Group
-	(*GroupCounts)(nil),                   // 92: waystation.v1.GroupCounts
-	(*GroupFlow)(nil),                     // 93: waystation.v1.GroupFlow
-	(*GroupRates)(nil),                    // 94: waystation.v1.GroupRates
-	(*VariantFlow)(nil),                   // 95: waystation.v1.VariantFlow
-	(*GetGroupHistoryRequest)(nil),        // 96: waystation.v1.GetGroupHistoryRequest
-	(*GetGroupHistoryResponse)(nil),       // 97: waystation.v1.GetGroupHistoryResponse
-	(*GroupMinute)(nil),                   // 98: waystation.v1.GroupMinute
-	(*ForecastMinute)(nil),                // 99: waystation.v1.ForecastMinute
-	(*CreateGroupRequest)(nil),            // 100: waystation.v1.CreateGroupRequest
-	(*CreateGroupResponse)(nil),           // 101: waystation.v1.CreateGroupResponse
-	(*UpdateGroupRequest)(nil),            // 102: waystation.v1.UpdateGroupRequest
-	(*UpdateGroupResponse)(nil),           // 103: waystation.v1.UpdateGroupResponse
-	(*Resumed)(nil),                       // 104: waystation.v1.Resumed
-	(*DeleteGroupRequest)(nil),            // 105: waystation.v1.DeleteGroupRequest
-	(*DeleteGroupResponse)(nil),           // 106: waystation.v1.DeleteGroupResponse
-	(*ListGroupsRequest)(nil),             // 107: waystation.v1.ListGroupsRequest
-	(*ListGroupsResponse)(nil),            // 108: waystation.v1.ListGroupsResponse
-	(*ResolveGroupRequest)(nil),           // 109: waystation.v1.ResolveGroupRequest
-	(*ResolveGroupResponse)(nil),          // 110: waystation.v1.ResolveGroupResponse
-	(*PurgeGroupRequest)(nil),             // 111: waystation.v1.PurgeGroupRequest
-	(*PurgeGroupResponse)(nil),            // 112: waystation.v1.PurgeGroupResponse
-	(*GetGroupActivityRequest)(nil),       // 113: waystation.v1.GetGroupActivityRequest
-	(*GetGroupActivityResponse)(nil),      // 114: waystation.v1.GetGroupActivityResponse
-	(*RunningPacket)(nil),                 // 115: waystation.v1.RunningPacket
-	(*TenantActivity)(nil),                // 116: waystation.v1.TenantActivity
-	(*Tenant)(nil),                        // 117: waystation.v1.Tenant
-	(*WaitingRepository)(nil),             // 118: waystation.v1.WaitingRepository
-	(*TenantFailure)(nil),                 // 119: waystation.v1.TenantFailure
-	(*LimitUse)(nil),                      // 120: waystation.v1.LimitUse
-	(*ListTenantsRequest)(nil),            // 121: waystation.v1.ListTenantsRequest
-	(*ListTenantsResponse)(nil),           // 122: waystation.v1.ListTenantsResponse
-	(*GetTenantRequest)(nil),              // 123: waystation.v1.GetTenantRequest
-	(*GetTenantResponse)(nil),             // 124: waystation.v1.GetTenantResponse
-	(*PauseTenantRequest)(nil),            // 125: waystation.v1.PauseTenantRequest
-	(*PauseTenantResponse)(nil),           // 126: waystation.v1.PauseTenantResponse
-	(*ResumeTenantRequest)(nil),           // 127: waystation.v1.ResumeTenantRequest
-	(*ResumeTenantResponse)(nil),          // 128: waystation.v1.ResumeTenantResponse
-	(*ResetTenantRequest)(nil),            // 129: waystation.v1.ResetTenantRequest
-	(*ResetTenantResponse)(nil),           // 130: waystation.v1.ResetTenantResponse
-	(*PurgeTenantRequest)(nil),            // 131: waystation.v1.PurgeTenantRequest
-	(*PurgeTenantResponse)(nil),           // 132: waystation.v1.PurgeTenantResponse
-	(*GetPositionRequest)(nil),            // 133: waystation.v1.GetPositionRequest
-	(*GetPositionResponse)(nil),           // 134: waystation.v1.GetPositionResponse
-	(*RetryNowRequest)(nil),               // 135: waystation.v1.RetryNowRequest
-	(*RetryNowResponse)(nil),              // 136: waystation.v1.RetryNowResponse
-	(*PromoteRepositoryRequest)(nil),      // 137: waystation.v1.PromoteRepositoryRequest
-	(*PromoteRepositoryResponse)(nil),     // 138: waystation.v1.PromoteRepositoryResponse
-	(*SeekGroupRequest)(nil),              // 139: waystation.v1.SeekGroupRequest
-	(*SeekGroupResponse)(nil),             // 140: waystation.v1.SeekGroupResponse
-	(*ListRepositoriesRequest)(nil),       // 141: waystation.v1.ListRepositoriesRequest
-	(*ListRepositoriesResponse)(nil),      // 142: waystation.v1.ListRepositoriesResponse
-	(*RepositorySummary)(nil),             // 143: waystation.v1.RepositorySummary
-	(*ListStuckRepositoriesRequest)(nil),  // 144: waystation.v1.ListStuckRepositoriesRequest
-	(*ListStuckRepositoriesResponse)(nil), // 145: waystation.v1.ListStuckRepositoriesResponse
-	(*StuckRepository)(nil),               // 146: waystation.v1.StuckRepository
-	(*CancelPacketRequest)(nil),           // 147: waystation.v1.CancelPacketRequest
-	(*CancelPacketResponse)(nil),          // 148: waystation.v1.CancelPacketResponse
-	(*GetStateRequest)(nil),               // 149: waystation.v1.GetStateRequest
-	(*GetStateResponse)(nil),              // 150: waystation.v1.GetStateResponse
-	(*ListStatesRequest)(nil),             // 151: waystation.v1.ListStatesRequest
-	(*ListStatesResponse)(nil),            // 152: waystation.v1.ListStatesResponse
-	(*StateInfo)(nil),                     // 153: waystation.v1.StateInfo
-	(*SetStateRequest)(nil),               // 154: waystation.v1.SetStateRequest
-	(*SetStateResponse)(nil),              // 155: waystation.v1.SetStateResponse
-	(*DeleteStateRequest)(nil),            // 156: waystation.v1.DeleteStateRequest
-	(*DeleteStateResponse)(nil),           // 157: waystation.v1.DeleteStateResponse
-	(*Erasure)(nil),                       // 158: waystation.v1.Erasure
-	(*ListTimersRequest)(nil),             // 159: waystation.v1.ListTimersRequest
-	(*ListTimersResponse)(nil),            // 160: waystation.v1.ListTimersResponse
-	(*TimerInfo)(nil),                     // 161: waystation.v1.TimerInfo
-	(*CancelTimerRequest)(nil),            // 162: waystation.v1.CancelTimerRequest
-	(*CancelTimerResponse)(nil),           // 163: waystation.v1.CancelTimerResponse
-	(*ErasePacketRequest)(nil),            // 164: waystation.v1.ErasePacketRequest
-	(*ErasePacketResponse)(nil),           // 165: waystation.v1.ErasePacketResponse
-	(*NamespaceSettings)(nil),             // 166: waystation.v1.NamespaceSettings
-	(*Namespace)(nil),                     // 167: waystation.v1.Namespace
-	(*CreateNamespaceRequest)(nil),        // 168: waystation.v1.CreateNamespaceRequest
-	(*CreateNamespaceResponse)(nil),       // 169: waystation.v1.CreateNamespaceResponse
-	(*UpdateNamespaceRequest)(nil),        // 170: waystation.v1.UpdateNamespaceRequest
-	(*UpdateNamespaceResponse)(nil),       // 171: waystation.v1.UpdateNamespaceResponse
-	(*DeleteNamespaceRequest)(nil),        // 172: waystation.v1.DeleteNamespaceRequest
-	(*DeleteNamespaceResponse)(nil),       // 173: waystation.v1.DeleteNamespaceResponse
-	(*GetNamespaceRequest)(nil),           // 174: waystation.v1.GetNamespaceRequest
-	(*GetNamespaceResponse)(nil),          // 175: waystation.v1.GetNamespaceResponse
-	(*ListNamespacesRequest)(nil),         // 176: waystation.v1.ListNamespacesRequest
-	(*ListNamespacesResponse)(nil),        // 177: waystation.v1.ListNamespacesResponse
-	(*ScheduleDefinition)(nil),            // 178: waystation.v1.ScheduleDefinition
-	(*Schedule)(nil),                      // 179: waystation.v1.Schedule
-	(*CreateScheduleRequest)(nil),         // 180: waystation.v1.CreateScheduleRequest
-	(*CreateScheduleResponse)(nil),        // 181: waystation.v1.CreateScheduleResponse
-	(*UpdateScheduleRequest)(nil),         // 182: waystation.v1.UpdateScheduleRequest
-	(*UpdateScheduleResponse)(nil),        // 183: waystation.v1.UpdateScheduleResponse
-	(*DeleteScheduleRequest)(nil),         // 184: waystation.v1.DeleteScheduleRequest
-	(*DeleteScheduleResponse)(nil),        // 185: waystation.v1.DeleteScheduleResponse
-	(*ListSchedulesRequest)(nil),          // 186: waystation.v1.ListSchedulesRequest
-	(*ListSchedulesResponse)(nil),         // 187: waystation.v1.ListSchedulesResponse
-	(*SharedLimitSettings)(nil),           // 188: waystation.v1.SharedLimitSettings
-	(*SharedLimit)(nil),                   // 189: waystation.v1.SharedLimit
-	(*SharedLimitUse)(nil),                // 190: waystation.v1.SharedLimitUse
-	(*CreateSharedLimitRequest)(nil),      // 191: waystation.v1.CreateSharedLimitRequest
-	(*CreateSharedLimitResponse)(nil),     // 192: waystation.v1.CreateSharedLimitResponse
-	(*UpdateSharedLimitRequest)(nil),      // 193: waystation.v1.UpdateSharedLimitRequest
-	(*UpdateSharedLimitResponse)(nil),     // 194: waystation.v1.UpdateSharedLimitResponse
-	(*DeleteSharedLimitRequest)(nil),      // 195: waystation.v1.DeleteSharedLimitRequest
-	(*DeleteSharedLimitResponse)(nil),     // 196: waystation.v1.DeleteSharedLimitResponse
-	(*ListSharedLimitsRequest)(nil),       // 197: waystation.v1.ListSharedLimitsRequest
-	(*ListSharedLimitsResponse)(nil),      // 198: waystation.v1.ListSharedLimitsResponse
-	(*CheckSettingsRequest)(nil),          // 199: waystation.v1.CheckSettingsRequest
-	(*CheckSettingsResponse)(nil),         // 200: waystation.v1.CheckSettingsResponse
-	(*UpgradeClusterRequest)(nil),         // 201: waystation.v1.UpgradeClusterRequest
-	(*UpgradeClusterResponse)(nil),        // 202: waystation.v1.UpgradeClusterResponse
-	(*ListFindingsRequest)(nil),           // 203: waystation.v1.ListFindingsRequest
-	(*ListFindingsResponse)(nil),          // 204: waystation.v1.ListFindingsResponse
-	(*Finding)(nil),                       // 205: waystation.v1.Finding
-	(*GetFiguresRequest)(nil),             // 206: waystation.v1.GetFiguresRequest
-	(*GetFiguresResponse)(nil),            // 207: waystation.v1.GetFiguresResponse
-	(*FigurePoint)(nil),                   // 208: waystation.v1.FigurePoint
-	(*Percentiles)(nil),                   // 209: waystation.v1.Percentiles
-	(*DescribeClusterRequest)(nil),        // 210: waystation.v1.DescribeClusterRequest
-	(*DescribeClusterResponse)(nil),       // 211: waystation.v1.DescribeClusterResponse
-	(*Zone)(nil),                          // 212: waystation.v1.Zone
-	(*RoundTrip)(nil),                     // 213: waystation.v1.RoundTrip
-	(*ZoneSurvival)(nil),                  // 214: waystation.v1.ZoneSurvival
-	(*PreferZonesRequest)(nil),            // 215: waystation.v1.PreferZonesRequest
-	(*PreferZonesResponse)(nil),           // 216: waystation.v1.PreferZonesResponse
-	(*DrainZoneRequest)(nil),              // 217: waystation.v1.DrainZoneRequest
-	(*DrainZoneResponse)(nil),             // 218: waystation.v1.DrainZoneResponse
-	(*Doubling)(nil),                      // 219: waystation.v1.Doubling
-	(*SplitProgress)(nil),                 // 220: waystation.v1.SplitProgress
-	(*DoublePartitionsRequest)(nil),       // 221: waystation.v1.DoublePartitionsRequest
-	(*DoublePartitionsResponse)(nil),      // 222: waystation.v1.DoublePartitionsResponse
-	(*SplitSpace)(nil),                    // 223: waystation.v1.SplitSpace
-	(*StopDoublingRequest)(nil),           // 224: waystation.v1.StopDoublingRequest
-	(*StopDoublingResponse)(nil),          // 225: waystation.v1.StopDoublingResponse
-	(*SetAutoDoublingRequest)(nil),        // 226: waystation.v1.SetAutoDoublingRequest
-	(*SetAutoDoublingResponse)(nil),       // 227: waystation.v1.SetAutoDoublingResponse
-	(*UpdateSafety)(nil),                  // 228: waystation.v1.UpdateSafety
-	(*Event)(nil),                         // 229: waystation.v1.Event
-	(*Operation)(nil),                     // 230: waystation.v1.Operation
-	(*DrainNodeRequest)(nil),              // 231: waystation.v1.DrainNodeRequest
-	(*DrainNodeResponse)(nil),             // 232: waystation.v1.DrainNodeResponse
-	(*RemoveNodeRequest)(nil),             // 233: waystation.v1.RemoveNodeRequest
-	(*RemoveNodeResponse)(nil),            // 234: waystation.v1.RemoveNodeResponse
-	(*Node)(nil),                          // 235: waystation.v1.Node
-	(*NodeDisk)(nil),                      // 236: waystation.v1.NodeDisk
-	(*Addresses)(nil),                     // 237: waystation.v1.Addresses
-	(*Partition)(nil),                     // 238: waystation.v1.Partition
-	(*VerifyClusterRequest)(nil),          // 239: waystation.v1.VerifyClusterRequest
-	(*VerifyClusterResponse)(nil),         // 240: waystation.v1.VerifyClusterResponse
-	(*VerifiedGroup)(nil),                 // 241: waystation.v1.VerifiedGroup
-	(*VerifiedReplica)(nil),               // 242: waystation.v1.VerifiedReplica
-	(*ExportGroupRequest)(nil),            // 243: waystation.v1.ExportGroupRequest
-	(*ExportGroupResponse)(nil),           // 244: waystation.v1.ExportGroupResponse
-	(*RecordBackupRequest)(nil),           // 245: waystation.v1.RecordBackupRequest
-	(*RecordBackupResponse)(nil),          // 246: waystation.v1.RecordBackupResponse
-	(*GroupHead)(nil),                     // 247: waystation.v1.GroupHead
-	(*ListWorkersRequest)(nil),            // 248: waystation.v1.ListWorkersRequest
-	(*ListWorkersResponse)(nil),           // 249: waystation.v1.ListWorkersResponse
-	(*Worker)(nil),                        // 250: waystation.v1.Worker
-	(*ListSlowPacketsRequest)(nil),        // 251: waystation.v1.ListSlowPacketsRequest
-	(*ListSlowPacketsResponse)(nil),       // 252: waystation.v1.ListSlowPacketsResponse
-	(*SlowPacket)(nil),                    // 253: waystation.v1.SlowPacket
-	(*Limits)(nil),                        // 254: waystation.v1.Limits
-	(*RateLimit)(nil),                     // 255: waystation.v1.RateLimit
-	(*Grant)(nil),                         // 256: waystation.v1.Grant
-	(*Key)(nil),                           // 257: waystation.v1.Key
-	(*CreateKeyRequest)(nil),              // 258: waystation.v1.CreateKeyRequest
-	(*CreateKeyResponse)(nil),             // 259: waystation.v1.CreateKeyResponse
-	(*UpdateKeyRequest)(nil),              // 260: waystation.v1.UpdateKeyRequest
-	(*UpdateKeyResponse)(nil),             // 261: waystation.v1.UpdateKeyResponse
-	(*RotateKeyRequest)(nil),              // 262: waystation.v1.RotateKeyRequest
-	(*RotateKeyResponse)(nil),             // 263: waystation.v1.RotateKeyResponse
-	(*RevokeKeyRequest)(nil),              // 264: waystation.v1.RevokeKeyRequest
-	(*RevokeKeyResponse)(nil),             // 265: waystation.v1.RevokeKeyResponse
-	(*PutKeyRequest)(nil),                 // 266: waystation.v1.PutKeyRequest
-	(*PutKeyResponse)(nil),                // 267: waystation.v1.PutKeyResponse
-	(*IssuerSettings)(nil),                // 268: waystation.v1.IssuerSettings
-	(*Issuer)(nil),                        // 269: waystation.v1.Issuer
-	(*IssuerOutage)(nil),                  // 270: waystation.v1.IssuerOutage
-	(*PutIssuerRequest)(nil),              // 271: waystation.v1.PutIssuerRequest
-	(*PutIssuerResponse)(nil),             // 272: waystation.v1.PutIssuerResponse
-	(*DeleteIssuerRequest)(nil),           // 273: waystation.v1.DeleteIssuerRequest
-	(*DeleteIssuerResponse)(nil),          // 274: waystation.v1.DeleteIssuerResponse
-	(*ListIssuersRequest)(nil),            // 275: waystation.v1.ListIssuersRequest
-	(*ListIssuersResponse)(nil),           // 276: waystation.v1.ListIssuersResponse
-	(*SignInOption)(nil),                  // 277: waystation.v1.SignInOption
-	(*IssuerEndpoints)(nil),               // 278: waystation.v1.IssuerEndpoints
-	(*ListSignInsRequest)(nil),            // 279: waystation.v1.ListSignInsRequest
-	(*ListSignInsResponse)(nil),           // 280: waystation.v1.ListSignInsResponse
-	(*BeginSignInRequest)(nil),            // 281: waystation.v1.BeginSignInRequest
-	(*BeginSignInResponse)(nil),           // 282: waystation.v1.BeginSignInResponse
-	(*FinishSignInRequest)(nil),           // 283: waystation.v1.FinishSignInRequest
-	(*Trust)(nil),                         // 284: waystation.v1.Trust
-	(*ClaimMatch)(nil),                    // 285: waystation.v1.ClaimMatch
-	(*Rule)(nil),                          // 286: waystation.v1.Rule
-	(*PutRuleRequest)(nil),                // 287: waystation.v1.PutRuleRequest
-	(*PutRuleResponse)(nil),               // 288: waystation.v1.PutRuleResponse
-	(*DeleteRuleRequest)(nil),             // 289: waystation.v1.DeleteRuleRequest
-	(*DeleteRuleResponse)(nil),            // 290: waystation.v1.DeleteRuleResponse
-	(*ListRulesRequest)(nil),              // 291: waystation.v1.ListRulesRequest
-	(*ListRulesResponse)(nil),             // 292: waystation.v1.ListRulesResponse
-	(*ListKeysRequest)(nil),               // 293: waystation.v1.ListKeysRequest
-	(*ListKeysResponse)(nil),              // 294: waystation.v1.ListKeysResponse
-	(*ConsoleSession)(nil),                // 295: waystation.v1.ConsoleSession
-	(*RequireKeysRequest)(nil),            // 296: waystation.v1.RequireKeysRequest
-	(*RequireKeysResponse)(nil),           // 297: waystation.v1.RequireKeysResponse
-	(*ListAuditRequest)(nil),              // 298: waystation.v1.ListAuditRequest
-	(*ListAuditResponse)(nil),             // 299: waystation.v1.ListAuditResponse
-	(*AuditRecord)(nil),                   // 300: waystation.v1.AuditRecord
-	(*CallSpec)(nil),                      // 301: waystation.v1.CallSpec
-	(*HttpRoute)(nil),                     // 302: waystation.v1.HttpRoute
-	(*JsonField)(nil),                     // 303: waystation.v1.JsonField
-	(*JsonKey)(nil),                       // 304: waystation.v1.JsonKey
-	(*Setting)(nil),                       // 305: waystation.v1.Setting
-	nil,                                   // 306: waystation.v1.CodePacket.MetadataEntry
-	nil,                                   // 307: waystation.v1.WorkOpen.MetadataEntry
-	nil,                                   // 308: waystation.v1.Delivery.SupersededMetadataEntry
-	nil,                                   // 309: waystation.v1.GroupSettings.KindResultTtlEntry
-	nil,                                   // 310: waystation.v1.GroupSettings.TenantWeightEntry
-	nil,                                   // 311: waystation.v1.GroupSettings.TenantMaxInFlightEntry
-	nil,                                   // 312: waystation.v1.GroupSettings.TenantRateLimitEntry
-	nil,                                   // 313: waystation.v1.GroupSettings.TenantBudgetEntry
-	nil,                                   // 314: waystation.v1.GroupSettings.LabelsEntry
-	nil,                                   // 315: waystation.v1.Worker.MetadataEntry
-	(*HttpRoute_Header)(nil),              // 316: waystation.v1.HttpRoute.Header
-	(*HttpRoute_Event)(nil),               // 317: waystation.v1.HttpRoute.Event
-	(*durationpb.Duration)(nil),           // 318: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil),         // 319: google.protobuf.Timestamp
-	(*descriptorpb.ServiceOptions)(nil),   // 320: google.protobuf.ServiceOptions
-	(*descriptorpb.MethodOptions)(nil),    // 321: google.protobuf.MethodOptions
-	(*descriptorpb.MessageOptions)(nil),   // 322: google.protobuf.MessageOptions
-	(*descriptorpb.FieldOptions)(nil),     // 323: google.protobuf.FieldOptions
+	(*WorkProgress)(nil),                  // 22: waystation.v1.WorkProgress
+	(*WorkOpen)(nil),                      // 23: waystation.v1.WorkOpen
+	(*WorkResponse)(nil),                  // 24: waystation.v1.WorkResponse
+	(*Delivery)(nil),                      // 25: waystation.v1.Delivery
+	(*Settlement)(nil),                    // 26: waystation.v1.Settlement
+	(*SettlementResult)(nil),              // 27: waystation.v1.SettlementResult
+	(*LeaseRef)(nil),                      // 28: waystation.v1.LeaseRef
+	(*RenewResult)(nil),                   // 29: waystation.v1.RenewResult
+	(*PullRequest)(nil),                   // 30: waystation.v1.PullRequest
+	(*PullResponse)(nil),                  // 31: waystation.v1.PullResponse
+	(*SettleRequest)(nil),                 // 32: waystation.v1.SettleRequest
+	(*SettleResponse)(nil),                // 33: waystation.v1.SettleResponse
+	(*RenewRequest)(nil),                  // 34: waystation.v1.RenewRequest
+	(*RenewResponse)(nil),                 // 35: waystation.v1.RenewResponse
+	(*CallRequest)(nil),                   // 36: waystation.v1.CallRequest
+	(*CallResponse)(nil),                  // 37: waystation.v1.CallResponse
+	(*GetResultRequest)(nil),              // 38: waystation.v1.GetResultRequest
+	(*GetResultResponse)(nil),             // 39: waystation.v1.GetResultResponse
+	(*PacketResult)(nil),                  // 40: waystation.v1.PacketResult
+	(*WriteOutputRequest)(nil),            // 41: waystation.v1.WriteOutputRequest
+	(*WriteOutputResponse)(nil),           // 42: waystation.v1.WriteOutputResponse
+	(*SaveCheckpointRequest)(nil),         // 43: waystation.v1.SaveCheckpointRequest
+	(*SaveCheckpointResponse)(nil),        // 44: waystation.v1.SaveCheckpointResponse
+	(*ReadOutputRequest)(nil),             // 45: waystation.v1.ReadOutputRequest
+	(*ReadOutputResponse)(nil),            // 46: waystation.v1.ReadOutputResponse
+	(*AttemptEvent)(nil),                  // 47: waystation.v1.AttemptEvent
+	(*OutputEvent)(nil),                   // 48: waystation.v1.OutputEvent
+	(*TruncatedEvent)(nil),                // 49: waystation.v1.TruncatedEvent
+	(*LookupPacketRequest)(nil),           // 50: waystation.v1.LookupPacketRequest
+	(*LookupPacketResponse)(nil),          // 51: waystation.v1.LookupPacketResponse
+	(*ContentPreview)(nil),                // 52: waystation.v1.ContentPreview
+	(*StoredPacket)(nil),                  // 53: waystation.v1.StoredPacket
+	(*PacketState)(nil),                   // 54: waystation.v1.PacketState
+	(*ReadLaneRequest)(nil),               // 55: waystation.v1.ReadLaneRequest
+	(*ReadLaneResponse)(nil),              // 56: waystation.v1.ReadLaneResponse
+	(*LanePacket)(nil),                    // 57: waystation.v1.LanePacket
+	(*SearchRepositoriesRequest)(nil),     // 58: waystation.v1.SearchRepositoriesRequest
+	(*SearchRepositoriesResponse)(nil),    // 59: waystation.v1.SearchRepositoriesResponse
+	(*RepositoryMatch)(nil),               // 60: waystation.v1.RepositoryMatch
+	(*SearchPacketsRequest)(nil),          // 61: waystation.v1.SearchPacketsRequest
+	(*SearchPacketsResponse)(nil),         // 62: waystation.v1.SearchPacketsResponse
+	(*PacketMatch)(nil),                   // 63: waystation.v1.PacketMatch
+	(*ReadPacketsRequest)(nil),            // 64: waystation.v1.ReadPacketsRequest
+	(*ReadPacketsResponse)(nil),           // 65: waystation.v1.ReadPacketsResponse
+	(*OpenProducerRequest)(nil),           // 66: waystation.v1.OpenProducerRequest
+	(*OpenProducerResponse)(nil),          // 67: waystation.v1.OpenProducerResponse
+	(*GetRepositoryRequest)(nil),          // 68: waystation.v1.GetRepositoryRequest
+	(*GetRepositoryResponse)(nil),         // 69: waystation.v1.GetRepositoryResponse
+	(*WaitingSends)(nil),                  // 70: waystation.v1.WaitingSends
+	(*ResolveRepositoryRequest)(nil),      // 71: waystation.v1.ResolveRepositoryRequest
+	(*ResolveRepositoryResponse)(nil),     // 72: waystation.v1.ResolveRepositoryResponse
+	(*UnparkRepositoryRequest)(nil),       // 73: waystation.v1.UnparkRepositoryRequest
+	(*UnparkRepositoryResponse)(nil),      // 74: waystation.v1.UnparkRepositoryResponse
+	(*GroupCursor)(nil),                   // 75: waystation.v1.GroupCursor
+	(*UnorderedPackets)(nil),              // 76: waystation.v1.UnorderedPackets
+	(*LaneStatus)(nil),                    // 77: waystation.v1.LaneStatus
+	(*Cursors)(nil),                       // 78: waystation.v1.Cursors
+	(*ListDeadLettersRequest)(nil),        // 79: waystation.v1.ListDeadLettersRequest
+	(*ListDeadLettersResponse)(nil),       // 80: waystation.v1.ListDeadLettersResponse
+	(*CountDeadLettersRequest)(nil),       // 81: waystation.v1.CountDeadLettersRequest
+	(*CountDeadLettersResponse)(nil),      // 82: waystation.v1.CountDeadLettersResponse
+	(*ErrorGroup)(nil),                    // 83: waystation.v1.ErrorGroup
+	(*DeadLetterRef)(nil),                 // 84: waystation.v1.DeadLetterRef
+	(*DeadLetter)(nil),                    // 85: waystation.v1.DeadLetter
+	(*Failure)(nil),                       // 86: waystation.v1.Failure
+	(*RedriveDeadLettersRequest)(nil),     // 87: waystation.v1.RedriveDeadLettersRequest
+	(*RedriveDeadLettersResponse)(nil),    // 88: waystation.v1.RedriveDeadLettersResponse
+	(*DiscardDeadLettersRequest)(nil),     // 89: waystation.v1.DiscardDeadLettersRequest
+	(*DiscardDeadLettersResponse)(nil),    // 90: waystation.v1.DiscardDeadLettersResponse
+	(*GroupSettings)(nil),                 // 91: waystation.v1.GroupSettings
+	(*Group)(nil),                         // 92: waystation.v1.Group
+	(*GroupCounts)(nil),                   // 93: waystation.v1.GroupCounts
+	(*GroupFlow)(nil),                     // 94: waystation.v1.GroupFlow
+	(*GroupRates)(nil),                    // 95: waystation.v1.GroupRates
+	(*VariantFlow)(nil),                   // 96: waystation.v1.VariantFlow
+	(*GetGroupHistoryRequest)(nil),        // 97: waystation.v1.GetGroupHistoryRequest
+	(*GetGroupHistoryResponse)(nil),       // 98: waystation.v1.GetGroupHistoryResponse
+	(*GroupMinute)(nil),                   // 99: waystation.v1.GroupMinute
+	(*ForecastMinute)(nil),                // 100: waystation.v1.ForecastMinute
+	(*CreateGroupRequest)(nil),            // 101: waystation.v1.CreateGroupRequest
+	(*CreateGroupResponse)(nil),           // 102: waystation.v1.CreateGroupResponse
+	(*UpdateGroupRequest)(nil),            // 103: waystation.v1.UpdateGroupRequest
+	(*UpdateGroupResponse)(nil),           // 104: waystation.v1.UpdateGroupResponse
+	(*Resumed)(nil),                       // 105: waystation.v1.Resumed
+	(*DeleteGroupRequest)(nil),            // 106: waystation.v1.DeleteGroupRequest
+	(*DeleteGroupResponse)(nil),           // 107: waystation.v1.DeleteGroupResponse
+	(*ListGroupsRequest)(nil),             // 108: waystation.v1.ListGroupsRequest
+	(*ListGroupsResponse)(nil),            // 109: waystation.v1.ListGroupsResponse
+	(*ResolveGroupRequest)(nil),           // 110: waystation.v1.ResolveGroupRequest
+	(*ResolveGroupResponse)(nil),          // 111: waystation.v1.ResolveGroupResponse
+	(*PurgeGroupRequest)(nil),             // 112: waystation.v1.PurgeGroupRequest
+	(*PurgeGroupResponse)(nil),            // 113: waystation.v1.PurgeGroupResponse
+	(*GetGroupActivityRequest)(nil),       // 114: waystation.v1.GetGroupActivityRequest
+	(*GetGroupActivityResponse)(nil),      // 115: waystation.v1.GetGroupActivityResponse
+	(*RunningPacket)(nil),                 // 116: waystation.v1.RunningPacket
+	(*TenantActivity)(nil),                // 117: waystation.v1.TenantActivity
+	(*Tenant)(nil),                        // 118: waystation.v1.Tenant
+	(*WaitingRepository)(nil),             // 119: waystation.v1.WaitingRepository
+	(*TenantFailure)(nil),                 // 120: waystation.v1.TenantFailure
+	(*LimitUse)(nil),                      // 121: waystation.v1.LimitUse
+	(*ListTenantsRequest)(nil),            // 122: waystation.v1.ListTenantsRequest
+	(*ListTenantsResponse)(nil),           // 123: waystation.v1.ListTenantsResponse
+	(*GetTenantRequest)(nil),              // 124: waystation.v1.GetTenantRequest
+	(*GetTenantResponse)(nil),             // 125: waystation.v1.GetTenantResponse
+	(*PauseTenantRequest)(nil),            // 126: waystation.v1.PauseTenantRequest
+	(*PauseTenantResponse)(nil),           // 127: waystation.v1.PauseTenantResponse
+	(*ResumeTenantRequest)(nil),           // 128: waystation.v1.ResumeTenantRequest
+	(*ResumeTenantResponse)(nil),          // 129: waystation.v1.ResumeTenantResponse
+	(*ResetTenantRequest)(nil),            // 130: waystation.v1.ResetTenantRequest
+	(*ResetTenantResponse)(nil),           // 131: waystation.v1.ResetTenantResponse
+	(*PurgeTenantRequest)(nil),            // 132: waystation.v1.PurgeTenantRequest
+	(*PurgeTenantResponse)(nil),           // 133: waystation.v1.PurgeTenantResponse
+	(*GetPositionRequest)(nil),            // 134: waystation.v1.GetPositionRequest
+	(*GetPositionResponse)(nil),           // 135: waystation.v1.GetPositionResponse
+	(*RetryNowRequest)(nil),               // 136: waystation.v1.RetryNowRequest
+	(*RetryNowResponse)(nil),              // 137: waystation.v1.RetryNowResponse
+	(*PromoteRepositoryRequest)(nil),      // 138: waystation.v1.PromoteRepositoryRequest
+	(*PromoteRepositoryResponse)(nil),     // 139: waystation.v1.PromoteRepositoryResponse
+	(*SeekGroupRequest)(nil),              // 140: waystation.v1.SeekGroupRequest
+	(*SeekGroupResponse)(nil),             // 141: waystation.v1.SeekGroupResponse
+	(*ListRepositoriesRequest)(nil),       // 142: waystation.v1.ListRepositoriesRequest
+	(*ListRepositoriesResponse)(nil),      // 143: waystation.v1.ListRepositoriesResponse
+	(*RepositorySummary)(nil),             // 144: waystation.v1.RepositorySummary
+	(*ListStuckRepositoriesRequest)(nil),  // 145: waystation.v1.ListStuckRepositoriesRequest
+	(*ListStuckRepositoriesResponse)(nil), // 146: waystation.v1.ListStuckRepositoriesResponse
+	(*StuckRepository)(nil),               // 147: waystation.v1.StuckRepository
+	(*CancelPacketRequest)(nil),           // 148: waystation.v1.CancelPacketRequest
+	(*CancelPacketResponse)(nil),          // 149: waystation.v1.CancelPacketResponse
+	(*GetStateRequest)(nil),               // 150: waystation.v1.GetStateRequest
+	(*GetStateResponse)(nil),              // 151: waystation.v1.GetStateResponse
+	(*ListStatesRequest)(nil),             // 152: waystation.v1.ListStatesRequest
+	(*ListStatesResponse)(nil),            // 153: waystation.v1.ListStatesResponse
+	(*StateInfo)(nil),                     // 154: waystation.v1.StateInfo
+	(*SetStateRequest)(nil),               // 155: waystation.v1.SetStateRequest
+	(*SetStateResponse)(nil),              // 156: waystation.v1.SetStateResponse
+	(*DeleteStateRequest)(nil),            // 157: waystation.v1.DeleteStateRequest
+	(*DeleteStateResponse)(nil),           // 158: waystation.v1.DeleteStateResponse
+	(*Erasure)(nil),                       // 159: waystation.v1.Erasure
+	(*ListTimersRequest)(nil),             // 160: waystation.v1.ListTimersRequest
+	(*ListTimersResponse)(nil),            // 161: waystation.v1.ListTimersResponse
+	(*TimerInfo)(nil),                     // 162: waystation.v1.TimerInfo
+	(*CancelTimerRequest)(nil),            // 163: waystation.v1.CancelTimerRequest
+	(*CancelTimerResponse)(nil),           // 164: waystation.v1.CancelTimerResponse
+	(*ErasePacketRequest)(nil),            // 165: waystation.v1.ErasePacketRequest
+	(*ErasePacketResponse)(nil),           // 166: waystation.v1.ErasePacketResponse
+	(*NamespaceSettings)(nil),             // 167: waystation.v1.NamespaceSettings
+	(*Namespace)(nil),                     // 168: waystation.v1.Namespace
+	(*CreateNamespaceRequest)(nil),        // 169: waystation.v1.CreateNamespaceRequest
+	(*CreateNamespaceResponse)(nil),       // 170: waystation.v1.CreateNamespaceResponse
+	(*UpdateNamespaceRequest)(nil),        // 171: waystation.v1.UpdateNamespaceRequest
+	(*UpdateNamespaceResponse)(nil),       // 172: waystation.v1.UpdateNamespaceResponse
+	(*DeleteNamespaceRequest)(nil),        // 173: waystation.v1.DeleteNamespaceRequest
+	(*DeleteNamespaceResponse)(nil),       // 174: waystation.v1.DeleteNamespaceResponse
+	(*GetNamespaceRequest)(nil),           // 175: waystation.v1.GetNamespaceRequest
+	(*GetNamespaceResponse)(nil),          // 176: waystation.v1.GetNamespaceResponse
+	(*ListNamespacesRequest)(nil),         // 177: waystation.v1.ListNamespacesRequest
+	(*ListNamespacesResponse)(nil),        // 178: waystation.v1.ListNamespacesResponse
+	(*ScheduleDefinition)(nil),            // 179: waystation.v1.ScheduleDefinition
+	(*Schedule)(nil),                      // 180: waystation.v1.Schedule
+	(*CreateScheduleRequest)(nil),         // 181: waystation.v1.CreateScheduleRequest
+	(*CreateScheduleResponse)(nil),        // 182: waystation.v1.CreateScheduleResponse
+	(*UpdateScheduleRequest)(nil),         // 183: waystation.v1.UpdateScheduleRequest
+	(*UpdateScheduleResponse)(nil),        // 184: waystation.v1.UpdateScheduleResponse
+	(*DeleteScheduleRequest)(nil),         // 185: waystation.v1.DeleteScheduleRequest
+	(*DeleteScheduleResponse)(nil),        // 186: waystation.v1.DeleteScheduleResponse
+	(*ListSchedulesRequest)(nil),          // 187: waystation.v1.ListSchedulesRequest
+	(*ListSchedulesResponse)(nil),         // 188: waystation.v1.ListSchedulesResponse
+	(*SharedLimitSettings)(nil),           // 189: waystation.v1.SharedLimitSettings
+	(*SharedLimit)(nil),                   // 190: waystation.v1.SharedLimit
+	(*SharedLimitUse)(nil),                // 191: waystation.v1.SharedLimitUse
+	(*CreateSharedLimitRequest)(nil),      // 192: waystation.v1.CreateSharedLimitRequest
+	(*CreateSharedLimitResponse)(nil),     // 193: waystation.v1.CreateSharedLimitResponse
+	(*UpdateSharedLimitRequest)(nil),      // 194: waystation.v1.UpdateSharedLimitRequest
+	(*UpdateSharedLimitResponse)(nil),     // 195: waystation.v1.UpdateSharedLimitResponse
+	(*DeleteSharedLimitRequest)(nil),      // 196: waystation.v1.DeleteSharedLimitRequest
+	(*DeleteSharedLimitResponse)(nil),     // 197: waystation.v1.DeleteSharedLimitResponse
+	(*ListSharedLimitsRequest)(nil),       // 198: waystation.v1.ListSharedLimitsRequest
+	(*ListSharedLimitsResponse)(nil),      // 199: waystation.v1.ListSharedLimitsResponse
+	(*CheckSettingsRequest)(nil),          // 200: waystation.v1.CheckSettingsRequest
+	(*CheckSettingsResponse)(nil),         // 201: waystation.v1.CheckSettingsResponse
+	(*UpgradeClusterRequest)(nil),         // 202: waystation.v1.UpgradeClusterRequest
+	(*UpgradeClusterResponse)(nil),        // 203: waystation.v1.UpgradeClusterResponse
+	(*ListFindingsRequest)(nil),           // 204: waystation.v1.ListFindingsRequest
+	(*ListFindingsResponse)(nil),          // 205: waystation.v1.ListFindingsResponse
+	(*Finding)(nil),                       // 206: waystation.v1.Finding
+	(*GetFiguresRequest)(nil),             // 207: waystation.v1.GetFiguresRequest
+	(*GetFiguresResponse)(nil),            // 208: waystation.v1.GetFiguresResponse
+	(*FigurePoint)(nil),                   // 209: waystation.v1.FigurePoint
+	(*Percentiles)(nil),                   // 210: waystation.v1.Percentiles
+	(*DescribeClusterRequest)(nil),        // 211: waystation.v1.DescribeClusterRequest
+	(*DescribeClusterResponse)(nil),       // 212: waystation.v1.DescribeClusterResponse
+	(*Zone)(nil),                          // 213: waystation.v1.Zone
+	(*RoundTrip)(nil),                     // 214: waystation.v1.RoundTrip
+	(*ZoneSurvival)(nil),                  // 215: waystation.v1.ZoneSurvival
+	(*PreferZonesRequest)(nil),            // 216: waystation.v1.PreferZonesRequest
+	(*PreferZonesResponse)(nil),           // 217: waystation.v1.PreferZonesResponse
+	(*DrainZoneRequest)(nil),              // 218: waystation.v1.DrainZoneRequest
+	(*DrainZoneResponse)(nil),             // 219: waystation.v1.DrainZoneResponse
+	(*Doubling)(nil),                      // 220: waystation.v1.Doubling
+	(*SplitProgress)(nil),                 // 221: waystation.v1.SplitProgress
+	(*DoublePartitionsRequest)(nil),       // 222: waystation.v1.DoublePartitionsRequest
+	(*DoublePartitionsResponse)(nil),      // 223: waystation.v1.DoublePartitionsResponse
+	(*SplitSpace)(nil),                    // 224: waystation.v1.SplitSpace
+	(*StopDoublingRequest)(nil),           // 225: waystation.v1.StopDoublingRequest
+	(*StopDoublingResponse)(nil),          // 226: waystation.v1.StopDoublingResponse
+	(*SetAutoDoublingRequest)(nil),        // 227: waystation.v1.SetAutoDoublingRequest
+	(*SetAutoDoublingResponse)(nil),       // 228: waystation.v1.SetAutoDoublingResponse
+	(*UpdateSafety)(nil),                  // 229: waystation.v1.UpdateSafety
+	(*Event)(nil),                         // 230: waystation.v1.Event
+	(*Operation)(nil),                     // 231: waystation.v1.Operation
+	(*DrainNodeRequest)(nil),              // 232: waystation.v1.DrainNodeRequest
+	(*DrainNodeResponse)(nil),             // 233: waystation.v1.DrainNodeResponse
+	(*RemoveNodeRequest)(nil),             // 234: waystation.v1.RemoveNodeRequest
+	(*RemoveNodeResponse)(nil),            // 235: waystation.v1.RemoveNodeResponse
+	(*Node)(nil),                          // 236: waystation.v1.Node
+	(*NodeDisk)(nil),                      // 237: waystation.v1.NodeDisk
+	(*Addresses)(nil),                     // 238: waystation.v1.Addresses
+	(*Partition)(nil),                     // 239: waystation.v1.Partition
+	(*VerifyClusterRequest)(nil),          // 240: waystation.v1.VerifyClusterRequest
+	(*VerifyClusterResponse)(nil),         // 241: waystation.v1.VerifyClusterResponse
+	(*VerifiedGroup)(nil),                 // 242: waystation.v1.VerifiedGroup
+	(*VerifiedReplica)(nil),               // 243: waystation.v1.VerifiedReplica
+	(*ExportGroupRequest)(nil),            // 244: waystation.v1.ExportGroupRequest
+	(*ExportGroupResponse)(nil),           // 245: waystation.v1.ExportGroupResponse
+	(*RecordBackupRequest)(nil),           // 246: waystation.v1.RecordBackupRequest
+	(*RecordBackupResponse)(nil),          // 247: waystation.v1.RecordBackupResponse
+	(*GroupHead)(nil),                     // 248: waystation.v1.GroupHead
+	(*ListWorkersRequest)(nil),            // 249: waystation.v1.ListWorkersRequest
+	(*ListWorkersResponse)(nil),           // 250: waystation.v1.ListWorkersResponse
+	(*Worker)(nil),                        // 251: waystation.v1.Worker
+	(*ListSlowPacketsRequest)(nil),        // 252: waystation.v1.ListSlowPacketsRequest
+	(*ListSlowPacketsResponse)(nil),       // 253: waystation.v1.ListSlowPacketsResponse
+	(*SlowPacket)(nil),                    // 254: waystation.v1.SlowPacket
+	(*Limits)(nil),                        // 255: waystation.v1.Limits
+	(*RateLimit)(nil),                     // 256: waystation.v1.RateLimit
+	(*Grant)(nil),                         // 257: waystation.v1.Grant
+	(*Key)(nil),                           // 258: waystation.v1.Key
+	(*CreateKeyRequest)(nil),              // 259: waystation.v1.CreateKeyRequest
+	(*CreateKeyResponse)(nil),             // 260: waystation.v1.CreateKeyResponse
+	(*UpdateKeyRequest)(nil),              // 261: waystation.v1.UpdateKeyRequest
+	(*UpdateKeyResponse)(nil),             // 262: waystation.v1.UpdateKeyResponse
+	(*RotateKeyRequest)(nil),              // 263: waystation.v1.RotateKeyRequest
+	(*RotateKeyResponse)(nil),             // 264: waystation.v1.RotateKeyResponse
+	(*RevokeKeyRequest)(nil),              // 265: waystation.v1.RevokeKeyRequest
+	(*RevokeKeyResponse)(nil),             // 266: waystation.v1.RevokeKeyResponse
+	(*PutKeyRequest)(nil),                 // 267: waystation.v1.PutKeyRequest
+	(*PutKeyResponse)(nil),                // 268: waystation.v1.PutKeyResponse
+	(*IssuerSettings)(nil),                // 269: waystation.v1.IssuerSettings
+	(*Issuer)(nil),                        // 270: waystation.v1.Issuer
+	(*IssuerOutage)(nil),                  // 271: waystation.v1.IssuerOutage
+	(*PutIssuerRequest)(nil),              // 272: waystation.v1.PutIssuerRequest
+	(*PutIssuerResponse)(nil),             // 273: waystation.v1.PutIssuerResponse
+	(*DeleteIssuerRequest)(nil),           // 274: waystation.v1.DeleteIssuerRequest
+	(*DeleteIssuerResponse)(nil),          // 275: waystation.v1.DeleteIssuerResponse
+	(*ListIssuersRequest)(nil),            // 276: waystation.v1.ListIssuersRequest
+	(*ListIssuersResponse)(nil),           // 277: waystation.v1.ListIssuersResponse
+	(*SignInOption)(nil),                  // 278: waystation.v1.SignInOption
+	(*IssuerEndpoints)(nil),               // 279: waystation.v1.IssuerEndpoints
+	(*ListSignInsRequest)(nil),            // 280: waystation.v1.ListSignInsRequest
+	(*ListSignInsResponse)(nil),           // 281: waystation.v1.ListSignInsResponse
+	(*BeginSignInRequest)(nil),            // 282: waystation.v1.BeginSignInRequest
+	(*BeginSignInResponse)(nil),           // 283: waystation.v1.BeginSignInResponse
+	(*FinishSignInRequest)(nil),           // 284: waystation.v1.FinishSignInRequest
+	(*Trust)(nil),                         // 285: waystation.v1.Trust
+	(*ClaimMatch)(nil),                    // 286: waystation.v1.ClaimMatch
+	(*Rule)(nil),                          // 287: waystation.v1.Rule
+	(*PutRuleRequest)(nil),                // 288: waystation.v1.PutRuleRequest
+	(*PutRuleResponse)(nil),               // 289: waystation.v1.PutRuleResponse
+	(*DeleteRuleRequest)(nil),             // 290: waystation.v1.DeleteRuleRequest
+	(*DeleteRuleResponse)(nil),            // 291: waystation.v1.DeleteRuleResponse
+	(*ListRulesRequest)(nil),              // 292: waystation.v1.ListRulesRequest
+	(*ListRulesResponse)(nil),             // 293: waystation.v1.ListRulesResponse
+	(*ListKeysRequest)(nil),               // 294: waystation.v1.ListKeysRequest
+	(*ListKeysResponse)(nil),              // 295: waystation.v1.ListKeysResponse
+	(*ConsoleSession)(nil),                // 296: waystation.v1.ConsoleSession
+	(*RequireKeysRequest)(nil),            // 297: waystation.v1.RequireKeysRequest
+	(*RequireKeysResponse)(nil),           // 298: waystation.v1.RequireKeysResponse
+	(*ListAuditRequest)(nil),              // 299: waystation.v1.ListAuditRequest
+	(*ListAuditResponse)(nil),             // 300: waystation.v1.ListAuditResponse
+	(*AuditRecord)(nil),                   // 301: waystation.v1.AuditRecord
+	(*CallSpec)(nil),                      // 302: waystation.v1.CallSpec
+	(*HttpRoute)(nil),                     // 303: waystation.v1.HttpRoute
+	(*JsonField)(nil),                     // 304: waystation.v1.JsonField
+	(*JsonKey)(nil),                       // 305: waystation.v1.JsonKey
+	(*Setting)(nil),                       // 306: waystation.v1.Setting
+	nil,                                   // 307: waystation.v1.CodePacket.MetadataEntry
+	nil,                                   // 308: waystation.v1.WorkOpen.MetadataEntry
+	nil,                                   // 309: waystation.v1.Delivery.SupersededMetadataEntry
+	nil,                                   // 310: waystation.v1.GroupSettings.KindResultTtlEntry
+	nil,                                   // 311: waystation.v1.GroupSettings.TenantWeightEntry
+	nil,                                   // 312: waystation.v1.GroupSettings.TenantMaxInFlightEntry
+	nil,                                   // 313: waystation.v1.GroupSettings.TenantRateLimitEntry
+	nil,                                   // 314: waystation.v1.GroupSettings.TenantBudgetEntry
+	nil,                                   // 315: waystation.v1.GroupSettings.LabelsEntry
+	nil,                                   // 316: waystation.v1.Worker.MetadataEntry
+	(*HttpRoute_Header)(nil),              // 317: waystation.v1.HttpRoute.Header
+	(*HttpRoute_Event)(nil),               // 318: waystation.v1.HttpRoute.Event
+	(*durationpb.Duration)(nil),           // 319: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil),         // 320: google.protobuf.Timestamp
+	(*descriptorpb.ServiceOptions)(nil),   // 321: google.protobuf.ServiceOptions
+	(*descriptorpb.MethodOptions)(nil),    // 322: google.protobuf.MethodOptions
+	(*descriptorpb.MessageOptions)(nil),   // 323: google.protobuf.MessageOptions
+	(*descriptorpb.FieldOptions)(nil),     // 324: google.protobuf.FieldOptions
 }
 var file_waystation_v1_waystation_proto_depIdxs = []int32{
-	306, // 0: waystation.v1.CodePacket.metadata:type_name -> waystation.v1.CodePacket.MetadataEntry
+	307, // 0: waystation.v1.CodePacket.metadata:type_name -> waystation.v1.CodePacket.MetadataEntry
 	9,   // 1: waystation.v1.CodePacket.position:type_name -> waystation.v1.Position
 	0,   // 2: waystation.v1.CodePacket.priority:type_name -> waystation.v1.Priority
 	1,   // 3: waystation.v1.CodePacket.content_encoding:type_name -> waystation.v1.ContentEncoding
-	318, // 4: waystation.v1.CodePacket.time_to_live:type_name -> google.protobuf.Duration
-	318, // 5: waystation.v1.CodePacket.deliver_after:type_name -> google.protobuf.Duration
-	319, // 6: waystation.v1.CodePacket.created_at:type_name -> google.protobuf.Timestamp
-	318, // 7: waystation.v1.CodePacket.id_window:type_name -> google.protobuf.Duration
-	318, // 8: waystation.v1.CodePacket.timer_in:type_name -> google.protobuf.Duration
-	319, // 9: waystation.v1.CodePacket.timer_at:type_name -> google.protobuf.Timestamp
+	319, // 4: waystation.v1.CodePacket.time_to_live:type_name -> google.protobuf.Duration
+	319, // 5: waystation.v1.CodePacket.deliver_after:type_name -> google.protobuf.Duration
+	320, // 6: waystation.v1.CodePacket.created_at:type_name -> google.protobuf.Timestamp
+	319, // 7: waystation.v1.CodePacket.id_window:type_name -> google.protobuf.Duration
+	319, // 8: waystation.v1.CodePacket.timer_in:type_name -> google.protobuf.Duration
+	320, // 9: waystation.v1.CodePacket.timer_at:type_name -> google.protobuf.Timestamp
 	10,  // 10: waystation.v1.PublishRequest.packet:type_name -> waystation.v1.CodePacket
 	11,  // 11: waystation.v1.PublishResponse.receipt:type_name -> waystation.v1.Receipt
 	10,  // 12: waystation.v1.PublishStreamRequest.packets:type_name -> waystation.v1.CodePacket
 	20,  // 13: waystation.v1.PublishStreamResponse.results:type_name -> waystation.v1.PublishResult
 	17,  // 14: waystation.v1.PublishStreamResponse.routes:type_name -> waystation.v1.Routes
-	255, // 15: waystation.v1.PublishStreamResponse.rate_limit:type_name -> waystation.v1.RateLimit
+	256, // 15: waystation.v1.PublishStreamResponse.rate_limit:type_name -> waystation.v1.RateLimit
 	18,  // 16: waystation.v1.Routes.nodes:type_name -> waystation.v1.RouteNode
 	19,  // 17: waystation.v1.Routes.partitions:type_name -> waystation.v1.RoutePartition
 	11,  // 18: waystation.v1.PublishResult.receipt:type_name -> waystation.v1.Receipt
 	12,  // 19: waystation.v1.PublishResult.error:type_name -> waystation.v1.Error
-	22,  // 20: waystation.v1.WorkRequest.open:type_name -> waystation.v1.WorkOpen
-	25,  // 21: waystation.v1.WorkRequest.settlements:type_name -> waystation.v1.Settlement
-	27,  // 22: waystation.v1.WorkRequest.renewals:type_name -> waystation.v1.LeaseRef
-	27,  // 23: waystation.v1.WorkRequest.returns:type_name -> waystation.v1.LeaseRef
-	307, // 24: waystation.v1.WorkOpen.metadata:type_name -> waystation.v1.WorkOpen.MetadataEntry
-	24,  // 25: waystation.v1.WorkResponse.deliveries:type_name -> waystation.v1.Delivery
-	26,  // 26: waystation.v1.WorkResponse.settlements:type_name -> waystation.v1.SettlementResult
-	28,  // 27: waystation.v1.WorkResponse.renewals:type_name -> waystation.v1.RenewResult
-	10,  // 28: waystation.v1.Delivery.packet:type_name -> waystation.v1.CodePacket
-	319, // 29: waystation.v1.Delivery.lease_expires_at:type_name -> google.protobuf.Timestamp
-	319, // 30: waystation.v1.Delivery.accepted_at:type_name -> google.protobuf.Timestamp
-	308, // 31: waystation.v1.Delivery.superseded_metadata:type_name -> waystation.v1.Delivery.SupersededMetadataEntry
-	2,   // 32: waystation.v1.Settlement.outcome:type_name -> waystation.v1.Outcome
-	10,  // 33: waystation.v1.Settlement.next:type_name -> waystation.v1.CodePacket
-	12,  // 34: waystation.v1.SettlementResult.error:type_name -> waystation.v1.Error
-	319, // 35: waystation.v1.RenewResult.lease_expires_at:type_name -> google.protobuf.Timestamp
-	12,  // 36: waystation.v1.RenewResult.error:type_name -> waystation.v1.Error
-	24,  // 37: waystation.v1.PullResponse.deliveries:type_name -> waystation.v1.Delivery
-	25,  // 38: waystation.v1.SettleRequest.settlements:type_name -> waystation.v1.Settlement
-	26,  // 39: waystation.v1.SettleResponse.results:type_name -> waystation.v1.SettlementResult
-	27,  // 40: waystation.v1.RenewRequest.leases:type_name -> waystation.v1.LeaseRef
-	28,  // 41: waystation.v1.RenewResponse.results:type_name -> waystation.v1.RenewResult
-	10,  // 42: waystation.v1.CallRequest.packet:type_name -> waystation.v1.CodePacket
-	11,  // 43: waystation.v1.CallResponse.receipt:type_name -> waystation.v1.Receipt
-	39,  // 44: waystation.v1.CallResponse.result:type_name -> waystation.v1.PacketResult
-	39,  // 45: waystation.v1.GetResultResponse.result:type_name -> waystation.v1.PacketResult
-	319, // 46: waystation.v1.PacketResult.expires_at:type_name -> google.protobuf.Timestamp
-	39,  // 47: waystation.v1.ReadOutputResponse.outcome:type_name -> waystation.v1.PacketResult
-	52,  // 48: waystation.v1.LookupPacketResponse.packet:type_name -> waystation.v1.StoredPacket
-	53,  // 49: waystation.v1.LookupPacketResponse.groups:type_name -> waystation.v1.PacketState
-	51,  // 50: waystation.v1.LookupPacketResponse.preview:type_name -> waystation.v1.ContentPreview
-	10,  // 51: waystation.v1.StoredPacket.packet:type_name -> waystation.v1.CodePacket
-	319, // 52: waystation.v1.StoredPacket.accepted_at:type_name -> google.protobuf.Timestamp
-	85,  // 53: waystation.v1.PacketState.failures:type_name -> waystation.v1.Failure
-	56,  // 54: waystation.v1.ReadLaneResponse.packets:type_name -> waystation.v1.LanePacket
-	319, // 55: waystation.v1.ReadLaneResponse.now:type_name -> google.protobuf.Timestamp
-	0,   // 56: waystation.v1.LanePacket.priority:type_name -> waystation.v1.Priority
-	319, // 57: waystation.v1.LanePacket.accepted_at:type_name -> google.protobuf.Timestamp
-	319, // 58: waystation.v1.LanePacket.until:type_name -> google.protobuf.Timestamp
-	59,  // 59: waystation.v1.SearchRepositoriesResponse.repos:type_name -> waystation.v1.RepositoryMatch
-	62,  // 60: waystation.v1.SearchPacketsResponse.packets:type_name -> waystation.v1.PacketMatch
-	319, // 61: waystation.v1.PacketMatch.accepted_at:type_name -> google.protobuf.Timestamp
-	52,  // 62: waystation.v1.ReadPacketsResponse.packets:type_name -> waystation.v1.StoredPacket
-	74,  // 63: waystation.v1.GetRepositoryResponse.groups:type_name -> waystation.v1.GroupCursor
-	69,  // 64: waystation.v1.GetRepositoryResponse.sends:type_name -> waystation.v1.WaitingSends
-	319, // 65: waystation.v1.WaitingSends.refused_since:type_name -> google.protobuf.Timestamp
-	77,  // 66: waystation.v1.GroupCursor.cursors:type_name -> waystation.v1.Cursors
-	319, // 67: waystation.v1.GroupCursor.leased_until:type_name -> google.protobuf.Timestamp
-	319, // 68: waystation.v1.GroupCursor.ready_at:type_name -> google.protobuf.Timestamp
-	76,  // 69: waystation.v1.GroupCursor.status:type_name -> waystation.v1.LaneStatus
-	75,  // 70: waystation.v1.GroupCursor.unordered:type_name -> waystation.v1.UnorderedPackets
-	76,  // 71: waystation.v1.UnorderedPackets.status:type_name -> waystation.v1.LaneStatus
-	319, // 72: waystation.v1.LaneStatus.since:type_name -> google.protobuf.Timestamp
-	319, // 73: waystation.v1.LaneStatus.until:type_name -> google.protobuf.Timestamp
-	319, // 74: waystation.v1.ListDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
-	319, // 75: waystation.v1.ListDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
-	84,  // 76: waystation.v1.ListDeadLettersResponse.dead:type_name -> waystation.v1.DeadLetter
-	319, // 77: waystation.v1.CountDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
-	319, // 78: waystation.v1.CountDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
-	82,  // 79: waystation.v1.CountDeadLettersResponse.error_groups:type_name -> waystation.v1.ErrorGroup
-	319, // 80: waystation.v1.CountDeadLettersResponse.until:type_name -> google.protobuf.Timestamp
-	319, // 81: waystation.v1.ErrorGroup.first_at:type_name -> google.protobuf.Timestamp
-	319, // 82: waystation.v1.ErrorGroup.last_at:type_name -> google.protobuf.Timestamp
-	319, // 83: waystation.v1.DeadLetter.at:type_name -> google.protobuf.Timestamp
-	85,  // 84: waystation.v1.DeadLetter.failures:type_name -> waystation.v1.Failure
-	10,  // 85: waystation.v1.DeadLetter.packet:type_name -> waystation.v1.CodePacket
-	319, // 86: waystation.v1.Failure.at:type_name -> google.protobuf.Timestamp
-	319, // 87: waystation.v1.RedriveDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
-	319, // 88: waystation.v1.RedriveDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
-	83,  // 89: waystation.v1.RedriveDeadLettersRequest.letters:type_name -> waystation.v1.DeadLetterRef
-	319, // 90: waystation.v1.DiscardDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
-	319, // 91: waystation.v1.DiscardDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
-	83,  // 92: waystation.v1.DiscardDeadLettersRequest.letters:type_name -> waystation.v1.DeadLetterRef
-	318, // 93: waystation.v1.GroupSettings.backoff_base:type_name -> google.protobuf.Duration
-	318, // 94: waystation.v1.GroupSettings.backoff_max:type_name -> google.protobuf.Duration
-	318, // 95: waystation.v1.GroupSettings.lease:type_name -> google.protobuf.Duration
-	318, // 96: waystation.v1.GroupSettings.time_to_live:type_name -> google.protobuf.Duration
-	318, // 97: waystation.v1.GroupSettings.result_ttl:type_name -> google.protobuf.Duration
-	309, // 98: waystation.v1.GroupSettings.kind_result_ttl:type_name -> waystation.v1.GroupSettings.KindResultTtlEntry
-	318, // 99: waystation.v1.GroupSettings.debounce:type_name -> google.protobuf.Duration
-	318, // 100: waystation.v1.GroupSettings.debounce_max:type_name -> google.protobuf.Duration
-	318, // 101: waystation.v1.GroupSettings.rate_period:type_name -> google.protobuf.Duration
-	318, // 102: waystation.v1.GroupSettings.budget_period:type_name -> google.protobuf.Duration
-	310, // 103: waystation.v1.GroupSettings.tenant_weight:type_name -> waystation.v1.GroupSettings.TenantWeightEntry
-	311, // 104: waystation.v1.GroupSettings.tenant_max_in_flight:type_name -> waystation.v1.GroupSettings.TenantMaxInFlightEntry
-	312, // 105: waystation.v1.GroupSettings.tenant_rate_limit:type_name -> waystation.v1.GroupSettings.TenantRateLimitEntry
-	313, // 106: waystation.v1.GroupSettings.tenant_budget:type_name -> waystation.v1.GroupSettings.TenantBudgetEntry
-	314, // 107: waystation.v1.GroupSettings.labels:type_name -> waystation.v1.GroupSettings.LabelsEntry
-	318, // 108: waystation.v1.GroupSettings.state_ttl:type_name -> google.protobuf.Duration
-	90,  // 109: waystation.v1.Group.settings:type_name -> waystation.v1.GroupSettings
-	92,  // 110: waystation.v1.Group.counts:type_name -> waystation.v1.GroupCounts
-	93,  // 111: waystation.v1.Group.flow:type_name -> waystation.v1.GroupFlow
-	319, // 112: waystation.v1.GroupCounts.oldest_accepted_at:type_name -> google.protobuf.Timestamp
-	319, // 113: waystation.v1.GroupCounts.held_until:type_name -> google.protobuf.Timestamp
-	318, // 114: waystation.v1.GroupCounts.limit_period:type_name -> google.protobuf.Duration
-	318, // 115: waystation.v1.GroupFlow.catch_up:type_name -> google.protobuf.Duration
-	94,  // 116: waystation.v1.GroupFlow.rates:type_name -> waystation.v1.GroupRates
-	95,  // 117: waystation.v1.GroupFlow.variants:type_name -> waystation.v1.VariantFlow
-	94,  // 118: waystation.v1.VariantFlow.rates:type_name -> waystation.v1.GroupRates
-	91,  // 119: waystation.v1.GetGroupHistoryResponse.group:type_name -> waystation.v1.Group
-	98,  // 120: waystation.v1.GetGroupHistoryResponse.minutes:type_name -> waystation.v1.GroupMinute
-	99,  // 121: waystation.v1.GetGroupHistoryResponse.forecast:type_name -> waystation.v1.ForecastMinute
-	319, // 122: waystation.v1.GroupMinute.at:type_name -> google.protobuf.Timestamp
-	319, // 123: waystation.v1.ForecastMinute.at:type_name -> google.protobuf.Timestamp
-	90,  // 124: waystation.v1.CreateGroupRequest.settings:type_name -> waystation.v1.GroupSettings
-	91,  // 125: waystation.v1.CreateGroupResponse.group:type_name -> waystation.v1.Group
-	90,  // 126: waystation.v1.UpdateGroupRequest.settings:type_name -> waystation.v1.GroupSettings
-	91,  // 127: waystation.v1.UpdateGroupResponse.group:type_name -> waystation.v1.Group
-	104, // 128: waystation.v1.UpdateGroupResponse.resumed:type_name -> waystation.v1.Resumed
-	319, // 129: waystation.v1.Resumed.held_until:type_name -> google.protobuf.Timestamp
-	91,  // 130: waystation.v1.ListGroupsResponse.groups:type_name -> waystation.v1.Group
-	91,  // 131: waystation.v1.ResolveGroupResponse.group:type_name -> waystation.v1.Group
-	115, // 132: waystation.v1.GetGroupActivityResponse.running:type_name -> waystation.v1.RunningPacket
-	116, // 133: waystation.v1.GetGroupActivityResponse.tenants:type_name -> waystation.v1.TenantActivity
-	319, // 134: waystation.v1.RunningPacket.since:type_name -> google.protobuf.Timestamp
-	319, // 135: waystation.v1.Tenant.oldest_accepted_at:type_name -> google.protobuf.Timestamp
-	120, // 136: waystation.v1.Tenant.limits:type_name -> waystation.v1.LimitUse
-	76,  // 137: waystation.v1.Tenant.status:type_name -> waystation.v1.LaneStatus
-	119, // 138: waystation.v1.Tenant.last_failure:type_name -> waystation.v1.TenantFailure
-	118, // 139: waystation.v1.Tenant.waiting_repos:type_name -> waystation.v1.WaitingRepository
-	319, // 140: waystation.v1.WaitingRepository.accepted_at:type_name -> google.protobuf.Timestamp
-	319, // 141: waystation.v1.TenantFailure.at:type_name -> google.protobuf.Timestamp
-	318, // 142: waystation.v1.LimitUse.period:type_name -> google.protobuf.Duration
-	319, // 143: waystation.v1.LimitUse.frees_at:type_name -> google.protobuf.Timestamp
-	117, // 144: waystation.v1.ListTenantsResponse.tenants:type_name -> waystation.v1.Tenant
-	117, // 145: waystation.v1.GetTenantResponse.tenant:type_name -> waystation.v1.Tenant
-	318, // 146: waystation.v1.GetPositionResponse.wait:type_name -> google.protobuf.Duration
-	76,  // 147: waystation.v1.GetPositionResponse.limit:type_name -> waystation.v1.LaneStatus
-	319, // 148: waystation.v1.SeekGroupRequest.to:type_name -> google.protobuf.Timestamp
-	318, // 149: waystation.v1.SeekGroupRequest.ago:type_name -> google.protobuf.Duration
-	319, // 150: waystation.v1.SeekGroupResponse.to:type_name -> google.protobuf.Timestamp
-	318, // 151: waystation.v1.SeekGroupResponse.keep:type_name -> google.protobuf.Duration
-	143, // 152: waystation.v1.ListRepositoriesResponse.repos:type_name -> waystation.v1.RepositorySummary
-	319, // 153: waystation.v1.RepositorySummary.oldest_accepted_at:type_name -> google.protobuf.Timestamp
-	146, // 154: waystation.v1.ListStuckRepositoriesResponse.repos:type_name -> waystation.v1.StuckRepository
-	319, // 155: waystation.v1.StuckRepository.since:type_name -> google.protobuf.Timestamp
-	76,  // 156: waystation.v1.StuckRepository.status:type_name -> waystation.v1.LaneStatus
-	319, // 157: waystation.v1.GetStateResponse.changed_at:type_name -> google.protobuf.Timestamp
-	153, // 158: waystation.v1.ListStatesResponse.states:type_name -> waystation.v1.StateInfo
-	319, // 159: waystation.v1.StateInfo.changed_at:type_name -> google.protobuf.Timestamp
-	158, // 160: waystation.v1.DeleteStateResponse.erasure:type_name -> waystation.v1.Erasure
-	161, // 161: waystation.v1.ListTimersResponse.timers:type_name -> waystation.v1.TimerInfo
-	319, // 162: waystation.v1.TimerInfo.due_at:type_name -> google.protobuf.Timestamp
-	158, // 163: waystation.v1.CancelTimerResponse.erasure:type_name -> waystation.v1.Erasure
-	318, // 164: waystation.v1.NamespaceSettings.retention:type_name -> google.protobuf.Duration
-	318, // 165: waystation.v1.NamespaceSettings.dedup_window:type_name -> google.protobuf.Duration
-	318, // 166: waystation.v1.NamespaceSettings.keep:type_name -> google.protobuf.Duration
-	254, // 167: waystation.v1.NamespaceSettings.limits:type_name -> waystation.v1.Limits
-	166, // 168: waystation.v1.Namespace.settings:type_name -> waystation.v1.NamespaceSettings
-	166, // 169: waystation.v1.CreateNamespaceRequest.settings:type_name -> waystation.v1.NamespaceSettings
-	167, // 170: waystation.v1.CreateNamespaceResponse.namespace:type_name -> waystation.v1.Namespace
-	166, // 171: waystation.v1.UpdateNamespaceRequest.settings:type_name -> waystation.v1.NamespaceSettings
-	167, // 172: waystation.v1.UpdateNamespaceResponse.namespace:type_name -> waystation.v1.Namespace
-	167, // 173: waystation.v1.GetNamespaceResponse.namespace:type_name -> waystation.v1.Namespace
-	166, // 174: waystation.v1.GetNamespaceResponse.effective:type_name -> waystation.v1.NamespaceSettings
-	167, // 175: waystation.v1.ListNamespacesResponse.namespaces:type_name -> waystation.v1.Namespace
-	10,  // 176: waystation.v1.ScheduleDefinition.packet:type_name -> waystation.v1.CodePacket
-	178, // 177: waystation.v1.Schedule.definition:type_name -> waystation.v1.ScheduleDefinition
-	319, // 178: waystation.v1.Schedule.last_at:type_name -> google.protobuf.Timestamp
-	319, // 179: waystation.v1.Schedule.next_at:type_name -> google.protobuf.Timestamp
-	178, // 180: waystation.v1.CreateScheduleRequest.definition:type_name -> waystation.v1.ScheduleDefinition
-	179, // 181: waystation.v1.CreateScheduleResponse.schedule:type_name -> waystation.v1.Schedule
-	178, // 182: waystation.v1.UpdateScheduleRequest.definition:type_name -> waystation.v1.ScheduleDefinition
-	179, // 183: waystation.v1.UpdateScheduleResponse.schedule:type_name -> waystation.v1.Schedule
-	179, // 184: waystation.v1.ListSchedulesResponse.schedules:type_name -> waystation.v1.Schedule
-	188, // 185: waystation.v1.SharedLimit.settings:type_name -> waystation.v1.SharedLimitSettings
-	190, // 186: waystation.v1.SharedLimit.use:type_name -> waystation.v1.SharedLimitUse
-	120, // 187: waystation.v1.SharedLimitUse.limits:type_name -> waystation.v1.LimitUse
-	188, // 188: waystation.v1.CreateSharedLimitRequest.settings:type_name -> waystation.v1.SharedLimitSettings
-	189, // 189: waystation.v1.CreateSharedLimitResponse.limit:type_name -> waystation.v1.SharedLimit
-	188, // 190: waystation.v1.UpdateSharedLimitRequest.settings:type_name -> waystation.v1.SharedLimitSettings
-	189, // 191: waystation.v1.UpdateSharedLimitResponse.limit:type_name -> waystation.v1.SharedLimit
-	189, // 192: waystation.v1.ListSharedLimitsResponse.limits:type_name -> waystation.v1.SharedLimit
-	90,  // 193: waystation.v1.CheckSettingsRequest.group:type_name -> waystation.v1.GroupSettings
-	166, // 194: waystation.v1.CheckSettingsRequest.namespace:type_name -> waystation.v1.NamespaceSettings
-	178, // 195: waystation.v1.CheckSettingsRequest.schedule:type_name -> waystation.v1.ScheduleDefinition
-	188, // 196: waystation.v1.CheckSettingsRequest.shared_limit:type_name -> waystation.v1.SharedLimitSettings
-	90,  // 197: waystation.v1.CheckSettingsResponse.group:type_name -> waystation.v1.GroupSettings
-	166, // 198: waystation.v1.CheckSettingsResponse.namespace:type_name -> waystation.v1.NamespaceSettings
-	178, // 199: waystation.v1.CheckSettingsResponse.schedule:type_name -> waystation.v1.ScheduleDefinition
-	188, // 200: waystation.v1.CheckSettingsResponse.shared_limit:type_name -> waystation.v1.SharedLimitSettings
-	205, // 201: waystation.v1.ListFindingsResponse.findings:type_name -> waystation.v1.Finding
-	319, // 202: waystation.v1.ListFindingsResponse.checked_at:type_name -> google.protobuf.Timestamp
-	319, // 203: waystation.v1.Finding.since:type_name -> google.protobuf.Timestamp
-	319, // 204: waystation.v1.GetFiguresRequest.since:type_name -> google.protobuf.Timestamp
-	208, // 205: waystation.v1.GetFiguresResponse.points:type_name -> waystation.v1.FigurePoint
-	319, // 206: waystation.v1.GetFiguresResponse.now:type_name -> google.protobuf.Timestamp
-	319, // 207: waystation.v1.GetFiguresResponse.next_since:type_name -> google.protobuf.Timestamp
-	319, // 208: waystation.v1.FigurePoint.at:type_name -> google.protobuf.Timestamp
-	209, // 209: waystation.v1.FigurePoint.receipt_ms:type_name -> waystation.v1.Percentiles
-	209, // 210: waystation.v1.FigurePoint.wait_ms:type_name -> waystation.v1.Percentiles
-	235, // 211: waystation.v1.DescribeClusterResponse.nodes:type_name -> waystation.v1.Node
-	238, // 212: waystation.v1.DescribeClusterResponse.partitions:type_name -> waystation.v1.Partition
-	230, // 213: waystation.v1.DescribeClusterResponse.operations:type_name -> waystation.v1.Operation
-	229, // 214: waystation.v1.DescribeClusterResponse.events:type_name -> waystation.v1.Event
-	212, // 215: waystation.v1.DescribeClusterResponse.zones:type_name -> waystation.v1.Zone
-	214, // 216: waystation.v1.DescribeClusterResponse.zone_survival:type_name -> waystation.v1.ZoneSurvival
-	219, // 217: waystation.v1.DescribeClusterResponse.doubling:type_name -> waystation.v1.Doubling
-	213, // 218: waystation.v1.Zone.round_trips:type_name -> waystation.v1.RoundTrip
-	220, // 219: waystation.v1.Doubling.nodes:type_name -> waystation.v1.SplitProgress
-	223, // 220: waystation.v1.DoublePartitionsResponse.disks:type_name -> waystation.v1.SplitSpace
-	319, // 221: waystation.v1.Event.at:type_name -> google.protobuf.Timestamp
-	319, // 222: waystation.v1.Operation.at:type_name -> google.protobuf.Timestamp
-	237, // 223: waystation.v1.Node.addresses:type_name -> waystation.v1.Addresses
-	236, // 224: waystation.v1.Node.disk:type_name -> waystation.v1.NodeDisk
-	241, // 225: waystation.v1.VerifyClusterResponse.groups:type_name -> waystation.v1.VerifiedGroup
-	242, // 226: waystation.v1.VerifiedGroup.replicas:type_name -> waystation.v1.VerifiedReplica
-	247, // 227: waystation.v1.ExportGroupResponse.head:type_name -> waystation.v1.GroupHead
-	319, // 228: waystation.v1.RecordBackupRequest.started_at:type_name -> google.protobuf.Timestamp
-	250, // 229: waystation.v1.ListWorkersResponse.workers:type_name -> waystation.v1.Worker
-	315, // 230: waystation.v1.Worker.metadata:type_name -> waystation.v1.Worker.MetadataEntry
-	319, // 231: waystation.v1.Worker.since:type_name -> google.protobuf.Timestamp
-	319, // 232: waystation.v1.Worker.last_heard:type_name -> google.protobuf.Timestamp
-	253, // 233: waystation.v1.ListSlowPacketsResponse.packets:type_name -> waystation.v1.SlowPacket
-	319, // 234: waystation.v1.SlowPacket.settled_at:type_name -> google.protobuf.Timestamp
-	318, // 235: waystation.v1.Limits.burst:type_name -> google.protobuf.Duration
-	256, // 236: waystation.v1.Key.grant:type_name -> waystation.v1.Grant
-	254, // 237: waystation.v1.Key.limits:type_name -> waystation.v1.Limits
-	319, // 238: waystation.v1.Key.created_at:type_name -> google.protobuf.Timestamp
-	319, // 239: waystation.v1.Key.expires_at:type_name -> google.protobuf.Timestamp
-	319, // 240: waystation.v1.Key.revoked_at:type_name -> google.protobuf.Timestamp
-	319, // 241: waystation.v1.Key.last_used_at:type_name -> google.protobuf.Timestamp
-	319, // 242: waystation.v1.Key.previous_until:type_name -> google.protobuf.Timestamp
-	256, // 243: waystation.v1.CreateKeyRequest.grant:type_name -> waystation.v1.Grant
-	254, // 244: waystation.v1.CreateKeyRequest.limits:type_name -> waystation.v1.Limits
-	318, // 245: waystation.v1.CreateKeyRequest.expires:type_name -> google.protobuf.Duration
-	257, // 246: waystation.v1.CreateKeyResponse.key:type_name -> waystation.v1.Key
-	254, // 247: waystation.v1.UpdateKeyRequest.limits:type_name -> waystation.v1.Limits
-	318, // 248: waystation.v1.UpdateKeyRequest.expires:type_name -> google.protobuf.Duration
-	257, // 249: waystation.v1.UpdateKeyResponse.key:type_name -> waystation.v1.Key
-	318, // 250: waystation.v1.RotateKeyRequest.overlap:type_name -> google.protobuf.Duration
-	318, // 251: waystation.v1.RotateKeyRequest.expires:type_name -> google.protobuf.Duration
-	257, // 252: waystation.v1.RotateKeyResponse.key:type_name -> waystation.v1.Key
-	257, // 253: waystation.v1.RevokeKeyResponse.key:type_name -> waystation.v1.Key
-	256, // 254: waystation.v1.PutKeyRequest.grant:type_name -> waystation.v1.Grant
-	254, // 255: waystation.v1.PutKeyRequest.limits:type_name -> waystation.v1.Limits
-	318, // 256: waystation.v1.PutKeyRequest.overlap:type_name -> google.protobuf.Duration
-	257, // 257: waystation.v1.PutKeyResponse.key:type_name -> waystation.v1.Key
-	257, // 258: waystation.v1.PutKeyResponse.previous:type_name -> waystation.v1.Key
-	268, // 259: waystation.v1.Issuer.settings:type_name -> waystation.v1.IssuerSettings
-	270, // 260: waystation.v1.Issuer.outages:type_name -> waystation.v1.IssuerOutage
-	319, // 261: waystation.v1.IssuerOutage.since:type_name -> google.protobuf.Timestamp
-	268, // 262: waystation.v1.PutIssuerRequest.settings:type_name -> waystation.v1.IssuerSettings
-	269, // 263: waystation.v1.PutIssuerResponse.issuer:type_name -> waystation.v1.Issuer
-	269, // 264: waystation.v1.PutIssuerResponse.previous:type_name -> waystation.v1.Issuer
-	269, // 265: waystation.v1.ListIssuersResponse.issuers:type_name -> waystation.v1.Issuer
-	278, // 266: waystation.v1.SignInOption.endpoints:type_name -> waystation.v1.IssuerEndpoints
-	277, // 267: waystation.v1.ListSignInsResponse.options:type_name -> waystation.v1.SignInOption
-	285, // 268: waystation.v1.Trust.claims:type_name -> waystation.v1.ClaimMatch
-	284, // 269: waystation.v1.Rule.trust:type_name -> waystation.v1.Trust
-	256, // 270: waystation.v1.Rule.grant:type_name -> waystation.v1.Grant
-	319, // 271: waystation.v1.Rule.created_at:type_name -> google.protobuf.Timestamp
-	284, // 272: waystation.v1.PutRuleRequest.trust:type_name -> waystation.v1.Trust
-	256, // 273: waystation.v1.PutRuleRequest.grant:type_name -> waystation.v1.Grant
-	286, // 274: waystation.v1.PutRuleResponse.rule:type_name -> waystation.v1.Rule
-	286, // 275: waystation.v1.PutRuleResponse.previous:type_name -> waystation.v1.Rule
-	286, // 276: waystation.v1.ListRulesResponse.rules:type_name -> waystation.v1.Rule
-	257, // 277: waystation.v1.ListKeysResponse.keys:type_name -> waystation.v1.Key
-	319, // 278: waystation.v1.ConsoleSession.expires_at:type_name -> google.protobuf.Timestamp
-	319, // 279: waystation.v1.ConsoleSession.now:type_name -> google.protobuf.Timestamp
-	319, // 280: waystation.v1.ListAuditRequest.since:type_name -> google.protobuf.Timestamp
-	319, // 281: waystation.v1.ListAuditRequest.until:type_name -> google.protobuf.Timestamp
-	300, // 282: waystation.v1.ListAuditResponse.records:type_name -> waystation.v1.AuditRecord
-	319, // 283: waystation.v1.AuditRecord.at:type_name -> google.protobuf.Timestamp
-	319, // 284: waystation.v1.AuditRecord.first_at:type_name -> google.protobuf.Timestamp
-	3,   // 285: waystation.v1.CallSpec.needs:type_name -> waystation.v1.CallSpec.Permission
-	4,   // 286: waystation.v1.CallSpec.traits:type_name -> waystation.v1.CallSpec.Trait
-	302, // 287: waystation.v1.CallSpec.route:type_name -> waystation.v1.HttpRoute
-	5,   // 288: waystation.v1.HttpRoute.body:type_name -> waystation.v1.HttpRoute.Body
-	317, // 289: waystation.v1.HttpRoute.events:type_name -> waystation.v1.HttpRoute.Event
-	6,   // 290: waystation.v1.HttpRoute.answer:type_name -> waystation.v1.HttpRoute.Answer
-	316, // 291: waystation.v1.HttpRoute.headers:type_name -> waystation.v1.HttpRoute.Header
-	7,   // 292: waystation.v1.JsonField.shown:type_name -> waystation.v1.JsonField.Shown
-	8,   // 293: waystation.v1.JsonField.format:type_name -> waystation.v1.JsonField.Format
-	7,   // 294: waystation.v1.JsonKey.shown:type_name -> waystation.v1.JsonField.Shown
-	318, // 295: waystation.v1.GroupSettings.KindResultTtlEntry.value:type_name -> google.protobuf.Duration
-	320, // 296: waystation.v1.other_call:extendee -> google.protobuf.ServiceOptions
-	321, // 297: waystation.v1.call:extendee -> google.protobuf.MethodOptions
-	322, // 298: waystation.v1.json_key:extendee -> google.protobuf.MessageOptions
-	322, // 299: waystation.v1.json_ignores_null:extendee -> google.protobuf.MessageOptions
-	323, // 300: waystation.v1.json:extendee -> google.protobuf.FieldOptions
-	323, // 301: waystation.v1.setting:extendee -> google.protobuf.FieldOptions
-	301, // 302: waystation.v1.other_call:type_name -> waystation.v1.CallSpec
-	301, // 303: waystation.v1.call:type_name -> waystation.v1.CallSpec
-	304, // 304: waystation.v1.json_key:type_name -> waystation.v1.JsonKey
-	303, // 305: waystation.v1.json:type_name -> waystation.v1.JsonField
-	305, // 306: waystation.v1.setting:type_name -> waystation.v1.Setting
-	13,  // 307: waystation.v1.Waystation.Publish:input_type -> waystation.v1.PublishRequest
-	15,  // 308: waystation.v1.Waystation.PublishStream:input_type -> waystation.v1.PublishStreamRequest
-	21,  // 309: waystation.v1.Waystation.Work:input_type -> waystation.v1.WorkRequest
-	29,  // 310: waystation.v1.Waystation.Pull:input_type -> waystation.v1.PullRequest
-	31,  // 311: waystation.v1.Waystation.Settle:input_type -> waystation.v1.SettleRequest
-	33,  // 312: waystation.v1.Waystation.Renew:input_type -> waystation.v1.RenewRequest
-	35,  // 313: waystation.v1.Waystation.Call:input_type -> waystation.v1.CallRequest
-	37,  // 314: waystation.v1.Waystation.GetResult:input_type -> waystation.v1.GetResultRequest
-	40,  // 315: waystation.v1.Waystation.WriteOutput:input_type -> waystation.v1.WriteOutputRequest
-	42,  // 316: waystation.v1.Waystation.SaveCheckpoint:input_type -> waystation.v1.SaveCheckpointRequest
-	44,  // 317: waystation.v1.Waystation.ReadOutput:input_type -> waystation.v1.ReadOutputRequest
-	49,  // 318: waystation.v1.Waystation.LookupPacket:input_type -> waystation.v1.LookupPacketRequest
-	63,  // 319: waystation.v1.Waystation.ReadPackets:input_type -> waystation.v1.ReadPacketsRequest
-	54,  // 320: waystation.v1.Waystation.ReadLane:input_type -> waystation.v1.ReadLaneRequest
-	57,  // 321: waystation.v1.Waystation.SearchRepositories:input_type -> waystation.v1.SearchRepositoriesRequest
-	60,  // 322: waystation.v1.Waystation.SearchPackets:input_type -> waystation.v1.SearchPacketsRequest
-	65,  // 323: waystation.v1.Waystation.OpenProducer:input_type -> waystation.v1.OpenProducerRequest
-	67,  // 324: waystation.v1.Waystation.GetRepository:input_type -> waystation.v1.GetRepositoryRequest
-	70,  // 325: waystation.v1.Waystation.ResolveRepository:input_type -> waystation.v1.ResolveRepositoryRequest
-	72,  // 326: waystation.v1.Waystation.UnparkRepository:input_type -> waystation.v1.UnparkRepositoryRequest
-	78,  // 327: waystation.v1.Waystation.ListDeadLetters:input_type -> waystation.v1.ListDeadLettersRequest
-	80,  // 328: waystation.v1.Waystation.CountDeadLetters:input_type -> waystation.v1.CountDeadLettersRequest
-	86,  // 329: waystation.v1.Waystation.RedriveDeadLetters:input_type -> waystation.v1.RedriveDeadLettersRequest
-	88,  // 330: waystation.v1.Waystation.DiscardDeadLetters:input_type -> waystation.v1.DiscardDeadLettersRequest
-	100, // 331: waystation.v1.Waystation.CreateGroup:input_type -> waystation.v1.CreateGroupRequest
-	102, // 332: waystation.v1.Waystation.UpdateGroup:input_type -> waystation.v1.UpdateGroupRequest
-	105, // 333: waystation.v1.Waystation.DeleteGroup:input_type -> waystation.v1.DeleteGroupRequest
-	107, // 334: waystation.v1.Waystation.ListGroups:input_type -> waystation.v1.ListGroupsRequest
-	109, // 335: waystation.v1.Waystation.ResolveGroup:input_type -> waystation.v1.ResolveGroupRequest
-	96,  // 336: waystation.v1.Waystation.GetGroupHistory:input_type -> waystation.v1.GetGroupHistoryRequest
-	113, // 337: waystation.v1.Waystation.GetGroupActivity:input_type -> waystation.v1.GetGroupActivityRequest
-	133, // 338: waystation.v1.Waystation.GetPosition:input_type -> waystation.v1.GetPositionRequest
-	111, // 339: waystation.v1.Waystation.PurgeGroup:input_type -> waystation.v1.PurgeGroupRequest
-	121, // 340: waystation.v1.Waystation.ListTenants:input_type -> waystation.v1.ListTenantsRequest
-	123, // 341: waystation.v1.Waystation.GetTenant:input_type -> waystation.v1.GetTenantRequest
-	125, // 342: waystation.v1.Waystation.PauseTenant:input_type -> waystation.v1.PauseTenantRequest
-	127, // 343: waystation.v1.Waystation.ResumeTenant:input_type -> waystation.v1.ResumeTenantRequest
-	129, // 344: waystation.v1.Waystation.ResetTenant:input_type -> waystation.v1.ResetTenantRequest
-	131, // 345: waystation.v1.Waystation.PurgeTenant:input_type -> waystation.v1.PurgeTenantRequest
-	135, // 346: waystation.v1.Waystation.RetryNow:input_type -> waystation.v1.RetryNowRequest
-	137, // 347: waystation.v1.Waystation.PromoteRepository:input_type -> waystation.v1.PromoteRepositoryRequest
-	139, // 348: waystation.v1.Waystation.SeekGroup:input_type -> waystation.v1.SeekGroupRequest
-	149, // 349: waystation.v1.Waystation.GetState:input_type -> waystation.v1.GetStateRequest
-	151, // 350: waystation.v1.Waystation.ListStates:input_type -> waystation.v1.ListStatesRequest
-	154, // 351: waystation.v1.Waystation.SetState:input_type -> waystation.v1.SetStateRequest
-	156, // 352: waystation.v1.Waystation.DeleteState:input_type -> waystation.v1.DeleteStateRequest
-	159, // 353: waystation.v1.Waystation.ListTimers:input_type -> waystation.v1.ListTimersRequest
-	162, // 354: waystation.v1.Waystation.CancelTimer:input_type -> waystation.v1.CancelTimerRequest
-	141, // 355: waystation.v1.Waystation.ListRepositories:input_type -> waystation.v1.ListRepositoriesRequest
-	144, // 356: waystation.v1.Waystation.ListStuckRepositories:input_type -> waystation.v1.ListStuckRepositoriesRequest
-	147, // 357: waystation.v1.Waystation.CancelPacket:input_type -> waystation.v1.CancelPacketRequest
-	164, // 358: waystation.v1.Waystation.ErasePacket:input_type -> waystation.v1.ErasePacketRequest
-	168, // 359: waystation.v1.Waystation.CreateNamespace:input_type -> waystation.v1.CreateNamespaceRequest
-	170, // 360: waystation.v1.Waystation.UpdateNamespace:input_type -> waystation.v1.UpdateNamespaceRequest
-	172, // 361: waystation.v1.Waystation.DeleteNamespace:input_type -> waystation.v1.DeleteNamespaceRequest
-	174, // 362: waystation.v1.Waystation.GetNamespace:input_type -> waystation.v1.GetNamespaceRequest
-	176, // 363: waystation.v1.Waystation.ListNamespaces:input_type -> waystation.v1.ListNamespacesRequest
-	180, // 364: waystation.v1.Waystation.CreateSchedule:input_type -> waystation.v1.CreateScheduleRequest
-	182, // 365: waystation.v1.Waystation.UpdateSchedule:input_type -> waystation.v1.UpdateScheduleRequest
-	184, // 366: waystation.v1.Waystation.DeleteSchedule:input_type -> waystation.v1.DeleteScheduleRequest
-	186, // 367: waystation.v1.Waystation.ListSchedules:input_type -> waystation.v1.ListSchedulesRequest
-	191, // 368: waystation.v1.Waystation.CreateSharedLimit:input_type -> waystation.v1.CreateSharedLimitRequest
-	193, // 369: waystation.v1.Waystation.UpdateSharedLimit:input_type -> waystation.v1.UpdateSharedLimitRequest
-	195, // 370: waystation.v1.Waystation.DeleteSharedLimit:input_type -> waystation.v1.DeleteSharedLimitRequest
-	197, // 371: waystation.v1.Waystation.ListSharedLimits:input_type -> waystation.v1.ListSharedLimitsRequest
-	199, // 372: waystation.v1.Waystation.CheckSettings:input_type -> waystation.v1.CheckSettingsRequest
-	201, // 373: waystation.v1.Waystation.UpgradeCluster:input_type -> waystation.v1.UpgradeClusterRequest
-	248, // 374: waystation.v1.Waystation.ListWorkers:input_type -> waystation.v1.ListWorkersRequest
-	251, // 375: waystation.v1.Waystation.ListSlowPackets:input_type -> waystation.v1.ListSlowPacketsRequest
-	203, // 376: waystation.v1.Waystation.ListFindings:input_type -> waystation.v1.ListFindingsRequest
-	206, // 377: waystation.v1.Waystation.GetFigures:input_type -> waystation.v1.GetFiguresRequest
-	210, // 378: waystation.v1.Waystation.DescribeCluster:input_type -> waystation.v1.DescribeClusterRequest
-	231, // 379: waystation.v1.Waystation.DrainNode:input_type -> waystation.v1.DrainNodeRequest
-	233, // 380: waystation.v1.Waystation.RemoveNode:input_type -> waystation.v1.RemoveNodeRequest
-	215, // 381: waystation.v1.Waystation.PreferZones:input_type -> waystation.v1.PreferZonesRequest
-	217, // 382: waystation.v1.Waystation.DrainZone:input_type -> waystation.v1.DrainZoneRequest
-	221, // 383: waystation.v1.Waystation.DoublePartitions:input_type -> waystation.v1.DoublePartitionsRequest
-	224, // 384: waystation.v1.Waystation.StopDoubling:input_type -> waystation.v1.StopDoublingRequest
-	226, // 385: waystation.v1.Waystation.SetAutoDoubling:input_type -> waystation.v1.SetAutoDoublingRequest
-	239, // 386: waystation.v1.Waystation.VerifyCluster:input_type -> waystation.v1.VerifyClusterRequest
-	243, // 387: waystation.v1.Waystation.ExportGroup:input_type -> waystation.v1.ExportGroupRequest
-	245, // 388: waystation.v1.Waystation.RecordBackup:input_type -> waystation.v1.RecordBackupRequest
-	258, // 389: waystation.v1.Waystation.CreateKey:input_type -> waystation.v1.CreateKeyRequest
-	260, // 390: waystation.v1.Waystation.UpdateKey:input_type -> waystation.v1.UpdateKeyRequest
-	262, // 391: waystation.v1.Waystation.RotateKey:input_type -> waystation.v1.RotateKeyRequest
-	264, // 392: waystation.v1.Waystation.RevokeKey:input_type -> waystation.v1.RevokeKeyRequest
-	293, // 393: waystation.v1.Waystation.ListKeys:input_type -> waystation.v1.ListKeysRequest
-	266, // 394: waystation.v1.Waystation.PutKey:input_type -> waystation.v1.PutKeyRequest
-	271, // 395: waystation.v1.Waystation.PutIssuer:input_type -> waystation.v1.PutIssuerRequest
-	273, // 396: waystation.v1.Waystation.DeleteIssuer:input_type -> waystation.v1.DeleteIssuerRequest
-	275, // 397: waystation.v1.Waystation.ListIssuers:input_type -> waystation.v1.ListIssuersRequest
-	279, // 398: waystation.v1.Waystation.ListSignIns:input_type -> waystation.v1.ListSignInsRequest
-	287, // 399: waystation.v1.Waystation.PutRule:input_type -> waystation.v1.PutRuleRequest
-	289, // 400: waystation.v1.Waystation.DeleteRule:input_type -> waystation.v1.DeleteRuleRequest
-	291, // 401: waystation.v1.Waystation.ListRules:input_type -> waystation.v1.ListRulesRequest
-	296, // 402: waystation.v1.Waystation.RequireKeys:input_type -> waystation.v1.RequireKeysRequest
-	298, // 403: waystation.v1.Waystation.ListAudit:input_type -> waystation.v1.ListAuditRequest
-	14,  // 404: waystation.v1.Waystation.Publish:output_type -> waystation.v1.PublishResponse
-	16,  // 405: waystation.v1.Waystation.PublishStream:output_type -> waystation.v1.PublishStreamResponse
-	23,  // 406: waystation.v1.Waystation.Work:output_type -> waystation.v1.WorkResponse
-	30,  // 407: waystation.v1.Waystation.Pull:output_type -> waystation.v1.PullResponse
-	32,  // 408: waystation.v1.Waystation.Settle:output_type -> waystation.v1.SettleResponse
-	34,  // 409: waystation.v1.Waystation.Renew:output_type -> waystation.v1.RenewResponse
-	36,  // 410: waystation.v1.Waystation.Call:output_type -> waystation.v1.CallResponse
-	38,  // 411: waystation.v1.Waystation.GetResult:output_type -> waystation.v1.GetResultResponse
-	41,  // 412: waystation.v1.Waystation.WriteOutput:output_type -> waystation.v1.WriteOutputResponse
-	43,  // 413: waystation.v1.Waystation.SaveCheckpoint:output_type -> waystation.v1.SaveCheckpointResponse
-	45,  // 414: waystation.v1.Waystation.ReadOutput:output_type -> waystation.v1.ReadOutputResponse
-	50,  // 415: waystation.v1.Waystation.LookupPacket:output_type -> waystation.v1.LookupPacketResponse
-	64,  // 416: waystation.v1.Waystation.ReadPackets:output_type -> waystation.v1.ReadPacketsResponse
-	55,  // 417: waystation.v1.Waystation.ReadLane:output_type -> waystation.v1.ReadLaneResponse
-	58,  // 418: waystation.v1.Waystation.SearchRepositories:output_type -> waystation.v1.SearchRepositoriesResponse
-	61,  // 419: waystation.v1.Waystation.SearchPackets:output_type -> waystation.v1.SearchPacketsResponse
-	66,  // 420: waystation.v1.Waystation.OpenProducer:output_type -> waystation.v1.OpenProducerResponse
-	68,  // 421: waystation.v1.Waystation.GetRepository:output_type -> waystation.v1.GetRepositoryResponse
-	71,  // 422: waystation.v1.Waystation.ResolveRepository:output_type -> waystation.v1.ResolveRepositoryResponse
-	73,  // 423: waystation.v1.Waystation.UnparkRepository:output_type -> waystation.v1.UnparkRepositoryResponse
-	79,  // 424: waystation.v1.Waystation.ListDeadLetters:output_type -> waystation.v1.ListDeadLettersResponse
-	81,  // 425: waystation.v1.Waystation.CountDeadLetters:output_type -> waystation.v1.CountDeadLettersResponse
-	87,  // 426: waystation.v1.Waystation.RedriveDeadLetters:output_type -> waystation.v1.RedriveDeadLettersResponse
-	89,  // 427: waystation.v1.Waystation.DiscardDeadLetters:output_type -> waystation.v1.DiscardDeadLettersResponse
-	101, // 428: waystation.v1.Waystation.CreateGroup:output_type -> waystation.v1.CreateGroupResponse
-	103, // 429: waystation.v1.Waystation.UpdateGroup:output_type -> waystation.v1.UpdateGroupResponse
-	106, // 430: waystation.v1.Waystation.DeleteGroup:output_type -> waystation.v1.DeleteGroupResponse
-	108, // 431: waystation.v1.Waystation.ListGroups:output_type -> waystation.v1.ListGroupsResponse
-	110, // 432: waystation.v1.Waystation.ResolveGroup:output_type -> waystation.v1.ResolveGroupResponse
-	97,  // 433: waystation.v1.Waystation.GetGroupHistory:output_type -> waystation.v1.GetGroupHistoryResponse
-	114, // 434: waystation.v1.Waystation.GetGroupActivity:output_type -> waystation.v1.GetGroupActivityResponse
-	134, // 435: waystation.v1.Waystation.GetPosition:output_type -> waystation.v1.GetPositionResponse
-	112, // 436: waystation.v1.Waystation.PurgeGroup:output_type -> waystation.v1.PurgeGroupResponse
-	122, // 437: waystation.v1.Waystation.ListTenants:output_type -> waystation.v1.ListTenantsResponse
-	124, // 438: waystation.v1.Waystation.GetTenant:output_type -> waystation.v1.GetTenantResponse
-	126, // 439: waystation.v1.Waystation.PauseTenant:output_type -> waystation.v1.PauseTenantResponse
-	128, // 440: waystation.v1.Waystation.ResumeTenant:output_type -> waystation.v1.ResumeTenantResponse
-	130, // 441: waystation.v1.Waystation.ResetTenant:output_type -> waystation.v1.ResetTenantResponse
-	132, // 442: waystation.v1.Waystation.PurgeTenant:output_type -> waystation.v1.PurgeTenantResponse
-	136, // 443: waystation.v1.Waystation.RetryNow:output_type -> waystation.v1.RetryNowResponse
-	138, // 444: waystation.v1.Waystation.PromoteRepository:output_type -> waystation.v1.PromoteRepositoryResponse
-	140, // 445: waystation.v1.Waystation.SeekGroup:output_type -> waystation.v1.SeekGroupResponse
-	150, // 446: waystation.v1.Waystation.GetState:output_type -> waystation.v1.GetStateResponse
-	152, // 447: waystation.v1.Waystation.ListStates:output_type -> waystation.v1.ListStatesResponse
-	155, // 448: waystation.v1.Waystation.SetState:output_type -> waystation.v1.SetStateResponse
-	157, // 449: waystation.v1.Waystation.DeleteState:output_type -> waystation.v1.DeleteStateResponse
-	160, // 450: waystation.v1.Waystation.ListTimers:output_type -> waystation.v1.ListTimersResponse
-	163, // 451: waystation.v1.Waystation.CancelTimer:output_type -> waystation.v1.CancelTimerResponse
-	142, // 452: waystation.v1.Waystation.ListRepositories:output_type -> waystation.v1.ListRepositoriesResponse
-	145, // 453: waystation.v1.Waystation.ListStuckRepositories:output_type -> waystation.v1.ListStuckRepositoriesResponse
-	148, // 454: waystation.v1.Waystation.CancelPacket:output_type -> waystation.v1.CancelPacketResponse
-	165, // 455: waystation.v1.Waystation.ErasePacket:output_type -> waystation.v1.ErasePacketResponse
-	169, // 456: waystation.v1.Waystation.CreateNamespace:output_type -> waystation.v1.CreateNamespaceResponse
-	171, // 457: waystation.v1.Waystation.UpdateNamespace:output_type -> waystation.v1.UpdateNamespaceResponse
-	173, // 458: waystation.v1.Waystation.DeleteNamespace:output_type -> waystation.v1.DeleteNamespaceResponse
-	175, // 459: waystation.v1.Waystation.GetNamespace:output_type -> waystation.v1.GetNamespaceResponse
-	177, // 460: waystation.v1.Waystation.ListNamespaces:output_type -> waystation.v1.ListNamespacesResponse
-	181, // 461: waystation.v1.Waystation.CreateSchedule:output_type -> waystation.v1.CreateScheduleResponse
-	183, // 462: waystation.v1.Waystation.UpdateSchedule:output_type -> waystation.v1.UpdateScheduleResponse
-	185, // 463: waystation.v1.Waystation.DeleteSchedule:output_type -> waystation.v1.DeleteScheduleResponse
-	187, // 464: waystation.v1.Waystation.ListSchedules:output_type -> waystation.v1.ListSchedulesResponse
-	192, // 465: waystation.v1.Waystation.CreateSharedLimit:output_type -> waystation.v1.CreateSharedLimitResponse
-	194, // 466: waystation.v1.Waystation.UpdateSharedLimit:output_type -> waystation.v1.UpdateSharedLimitResponse
-	196, // 467: waystation.v1.Waystation.DeleteSharedLimit:output_type -> waystation.v1.DeleteSharedLimitResponse
-	198, // 468: waystation.v1.Waystation.ListSharedLimits:output_type -> waystation.v1.ListSharedLimitsResponse
-	200, // 469: waystation.v1.Waystation.CheckSettings:output_type -> waystation.v1.CheckSettingsResponse
-	202, // 470: waystation.v1.Waystation.UpgradeCluster:output_type -> waystation.v1.UpgradeClusterResponse
-	249, // 471: waystation.v1.Waystation.ListWorkers:output_type -> waystation.v1.ListWorkersResponse
-	252, // 472: waystation.v1.Waystation.ListSlowPackets:output_type -> waystation.v1.ListSlowPacketsResponse
-	204, // 473: waystation.v1.Waystation.ListFindings:output_type -> waystation.v1.ListFindingsResponse
-	207, // 474: waystation.v1.Waystation.GetFigures:output_type -> waystation.v1.GetFiguresResponse
-	211, // 475: waystation.v1.Waystation.DescribeCluster:output_type -> waystation.v1.DescribeClusterResponse
-	232, // 476: waystation.v1.Waystation.DrainNode:output_type -> waystation.v1.DrainNodeResponse
-	234, // 477: waystation.v1.Waystation.RemoveNode:output_type -> waystation.v1.RemoveNodeResponse
-	216, // 478: waystation.v1.Waystation.PreferZones:output_type -> waystation.v1.PreferZonesResponse
-	218, // 479: waystation.v1.Waystation.DrainZone:output_type -> waystation.v1.DrainZoneResponse
-	222, // 480: waystation.v1.Waystation.DoublePartitions:output_type -> waystation.v1.DoublePartitionsResponse
-	225, // 481: waystation.v1.Waystation.StopDoubling:output_type -> waystation.v1.StopDoublingResponse
-	227, // 482: waystation.v1.Waystation.SetAutoDoubling:output_type -> waystation.v1.SetAutoDoublingResponse
-	240, // 483: waystation.v1.Waystation.VerifyCluster:output_type -> waystation.v1.VerifyClusterResponse
-	244, // 484: waystation.v1.Waystation.ExportGroup:output_type -> waystation.v1.ExportGroupResponse
-	246, // 485: waystation.v1.Waystation.RecordBackup:output_type -> waystation.v1.RecordBackupResponse
-	259, // 486: waystation.v1.Waystation.CreateKey:output_type -> waystation.v1.CreateKeyResponse
-	261, // 487: waystation.v1.Waystation.UpdateKey:output_type -> waystation.v1.UpdateKeyResponse
-	263, // 488: waystation.v1.Waystation.RotateKey:output_type -> waystation.v1.RotateKeyResponse
-	265, // 489: waystation.v1.Waystation.RevokeKey:output_type -> waystation.v1.RevokeKeyResponse
-	294, // 490: waystation.v1.Waystation.ListKeys:output_type -> waystation.v1.ListKeysResponse
-	267, // 491: waystation.v1.Waystation.PutKey:output_type -> waystation.v1.PutKeyResponse
-	272, // 492: waystation.v1.Waystation.PutIssuer:output_type -> waystation.v1.PutIssuerResponse
-	274, // 493: waystation.v1.Waystation.DeleteIssuer:output_type -> waystation.v1.DeleteIssuerResponse
-	276, // 494: waystation.v1.Waystation.ListIssuers:output_type -> waystation.v1.ListIssuersResponse
-	280, // 495: waystation.v1.Waystation.ListSignIns:output_type -> waystation.v1.ListSignInsResponse
-	288, // 496: waystation.v1.Waystation.PutRule:output_type -> waystation.v1.PutRuleResponse
-	290, // 497: waystation.v1.Waystation.DeleteRule:output_type -> waystation.v1.DeleteRuleResponse
-	292, // 498: waystation.v1.Waystation.ListRules:output_type -> waystation.v1.ListRulesResponse
-	297, // 499: waystation.v1.Waystation.RequireKeys:output_type -> waystation.v1.RequireKeysResponse
-	299, // 500: waystation.v1.Waystation.ListAudit:output_type -> waystation.v1.ListAuditResponse
-	404, // [404:501] is the sub-list for method output_type
-	307, // [307:404] is the sub-list for method input_type
-	302, // [302:307] is the sub-list for extension type_name
-	296, // [296:302] is the sub-list for extension extendee
-	0,   // [0:296] is the sub-list for field type_name
+	23,  // 20: waystation.v1.WorkRequest.open:type_name -> waystation.v1.WorkOpen
+	26,  // 21: waystation.v1.WorkRequest.settlements:type_name -> waystation.v1.Settlement
+	28,  // 22: waystation.v1.WorkRequest.renewals:type_name -> waystation.v1.LeaseRef
+	28,  // 23: waystation.v1.WorkRequest.returns:type_name -> waystation.v1.LeaseRef
+	22,  // 24: waystation.v1.WorkRequest.progress:type_name -> waystation.v1.WorkProgress
+	308, // 25: waystation.v1.WorkOpen.metadata:type_name -> waystation.v1.WorkOpen.MetadataEntry
+	25,  // 26: waystation.v1.WorkResponse.deliveries:type_name -> waystation.v1.Delivery
+	27,  // 27: waystation.v1.WorkResponse.settlements:type_name -> waystation.v1.SettlementResult
+	29,  // 28: waystation.v1.WorkResponse.renewals:type_name -> waystation.v1.RenewResult
+	10,  // 29: waystation.v1.Delivery.packet:type_name -> waystation.v1.CodePacket
+	320, // 30: waystation.v1.Delivery.lease_expires_at:type_name -> google.protobuf.Timestamp
+	320, // 31: waystation.v1.Delivery.accepted_at:type_name -> google.protobuf.Timestamp
+	309, // 32: waystation.v1.Delivery.superseded_metadata:type_name -> waystation.v1.Delivery.SupersededMetadataEntry
+	2,   // 33: waystation.v1.Settlement.outcome:type_name -> waystation.v1.Outcome
+	10,  // 34: waystation.v1.Settlement.next:type_name -> waystation.v1.CodePacket
+	12,  // 35: waystation.v1.SettlementResult.error:type_name -> waystation.v1.Error
+	320, // 36: waystation.v1.RenewResult.lease_expires_at:type_name -> google.protobuf.Timestamp
+	12,  // 37: waystation.v1.RenewResult.error:type_name -> waystation.v1.Error
+	25,  // 38: waystation.v1.PullResponse.deliveries:type_name -> waystation.v1.Delivery
+	26,  // 39: waystation.v1.SettleRequest.settlements:type_name -> waystation.v1.Settlement
+	27,  // 40: waystation.v1.SettleResponse.results:type_name -> waystation.v1.SettlementResult
+	28,  // 41: waystation.v1.RenewRequest.leases:type_name -> waystation.v1.LeaseRef
+	29,  // 42: waystation.v1.RenewResponse.results:type_name -> waystation.v1.RenewResult
+	10,  // 43: waystation.v1.CallRequest.packet:type_name -> waystation.v1.CodePacket
+	11,  // 44: waystation.v1.CallResponse.receipt:type_name -> waystation.v1.Receipt
+	40,  // 45: waystation.v1.CallResponse.result:type_name -> waystation.v1.PacketResult
+	40,  // 46: waystation.v1.GetResultResponse.result:type_name -> waystation.v1.PacketResult
+	320, // 47: waystation.v1.PacketResult.expires_at:type_name -> google.protobuf.Timestamp
+	40,  // 48: waystation.v1.ReadOutputResponse.outcome:type_name -> waystation.v1.PacketResult
+	53,  // 49: waystation.v1.LookupPacketResponse.packet:type_name -> waystation.v1.StoredPacket
+	54,  // 50: waystation.v1.LookupPacketResponse.groups:type_name -> waystation.v1.PacketState
+	52,  // 51: waystation.v1.LookupPacketResponse.preview:type_name -> waystation.v1.ContentPreview
+	10,  // 52: waystation.v1.StoredPacket.packet:type_name -> waystation.v1.CodePacket
+	320, // 53: waystation.v1.StoredPacket.accepted_at:type_name -> google.protobuf.Timestamp
+	86,  // 54: waystation.v1.PacketState.failures:type_name -> waystation.v1.Failure
+	57,  // 55: waystation.v1.ReadLaneResponse.packets:type_name -> waystation.v1.LanePacket
+	320, // 56: waystation.v1.ReadLaneResponse.now:type_name -> google.protobuf.Timestamp
+	0,   // 57: waystation.v1.LanePacket.priority:type_name -> waystation.v1.Priority
+	320, // 58: waystation.v1.LanePacket.accepted_at:type_name -> google.protobuf.Timestamp
+	320, // 59: waystation.v1.LanePacket.until:type_name -> google.protobuf.Timestamp
+	60,  // 60: waystation.v1.SearchRepositoriesResponse.repos:type_name -> waystation.v1.RepositoryMatch
+	63,  // 61: waystation.v1.SearchPacketsResponse.packets:type_name -> waystation.v1.PacketMatch
+	320, // 62: waystation.v1.PacketMatch.accepted_at:type_name -> google.protobuf.Timestamp
+	53,  // 63: waystation.v1.ReadPacketsResponse.packets:type_name -> waystation.v1.StoredPacket
+	75,  // 64: waystation.v1.GetRepositoryResponse.groups:type_name -> waystation.v1.GroupCursor
+	70,  // 65: waystation.v1.GetRepositoryResponse.sends:type_name -> waystation.v1.WaitingSends
+	320, // 66: waystation.v1.WaitingSends.refused_since:type_name -> google.protobuf.Timestamp
+	78,  // 67: waystation.v1.GroupCursor.cursors:type_name -> waystation.v1.Cursors
+	320, // 68: waystation.v1.GroupCursor.leased_until:type_name -> google.protobuf.Timestamp
+	320, // 69: waystation.v1.GroupCursor.ready_at:type_name -> google.protobuf.Timestamp
+	77,  // 70: waystation.v1.GroupCursor.status:type_name -> waystation.v1.LaneStatus
+	76,  // 71: waystation.v1.GroupCursor.unordered:type_name -> waystation.v1.UnorderedPackets
+	77,  // 72: waystation.v1.UnorderedPackets.status:type_name -> waystation.v1.LaneStatus
+	320, // 73: waystation.v1.LaneStatus.since:type_name -> google.protobuf.Timestamp
+	320, // 74: waystation.v1.LaneStatus.until:type_name -> google.protobuf.Timestamp
+	320, // 75: waystation.v1.ListDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
+	320, // 76: waystation.v1.ListDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
+	85,  // 77: waystation.v1.ListDeadLettersResponse.dead:type_name -> waystation.v1.DeadLetter
+	320, // 78: waystation.v1.CountDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
+	320, // 79: waystation.v1.CountDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
+	83,  // 80: waystation.v1.CountDeadLettersResponse.error_groups:type_name -> waystation.v1.ErrorGroup
+	320, // 81: waystation.v1.CountDeadLettersResponse.until:type_name -> google.protobuf.Timestamp
+	320, // 82: waystation.v1.ErrorGroup.first_at:type_name -> google.protobuf.Timestamp
+	320, // 83: waystation.v1.ErrorGroup.last_at:type_name -> google.protobuf.Timestamp
+	320, // 84: waystation.v1.DeadLetter.at:type_name -> google.protobuf.Timestamp
+	86,  // 85: waystation.v1.DeadLetter.failures:type_name -> waystation.v1.Failure
+	10,  // 86: waystation.v1.DeadLetter.packet:type_name -> waystation.v1.CodePacket
+	320, // 87: waystation.v1.Failure.at:type_name -> google.protobuf.Timestamp
+	320, // 88: waystation.v1.RedriveDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
+	320, // 89: waystation.v1.RedriveDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
+	84,  // 90: waystation.v1.RedriveDeadLettersRequest.letters:type_name -> waystation.v1.DeadLetterRef
+	320, // 91: waystation.v1.DiscardDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
+	320, // 92: waystation.v1.DiscardDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
+	84,  // 93: waystation.v1.DiscardDeadLettersRequest.letters:type_name -> waystation.v1.DeadLetterRef
+	319, // 94: waystation.v1.GroupSettings.backoff_base:type_name -> google.protobuf.Duration
+	319, // 95: waystation.v1.GroupSettings.backoff_max:type_name -> google.protobuf.Duration
+	319, // 96: waystation.v1.GroupSettings.lease:type_name -> google.protobuf.Duration
+	319, // 97: waystation.v1.GroupSettings.time_to_live:type_name -> google.protobuf.Duration
+	319, // 98: waystation.v1.GroupSettings.result_ttl:type_name -> google.protobuf.Duration
+	310, // 99: waystation.v1.GroupSettings.kind_result_ttl:type_name -> waystation.v1.GroupSettings.KindResultTtlEntry
+	319, // 100: waystation.v1.GroupSettings.debounce:type_name -> google.protobuf.Duration
+	319, // 101: waystation.v1.GroupSettings.debounce_max:type_name -> google.protobuf.Duration
+	319, // 102: waystation.v1.GroupSettings.rate_period:type_name -> google.protobuf.Duration
+	319, // 103: waystation.v1.GroupSettings.budget_period:type_name -> google.protobuf.Duration
+	311, // 104: waystation.v1.GroupSettings.tenant_weight:type_name -> waystation.v1.GroupSettings.TenantWeightEntry
+	312, // 105: waystation.v1.GroupSettings.tenant_max_in_flight:type_name -> waystation.v1.GroupSettings.TenantMaxInFlightEntry
+	313, // 106: waystation.v1.GroupSettings.tenant_rate_limit:type_name -> waystation.v1.GroupSettings.TenantRateLimitEntry
+	314, // 107: waystation.v1.GroupSettings.tenant_budget:type_name -> waystation.v1.GroupSettings.TenantBudgetEntry
+	315, // 108: waystation.v1.GroupSettings.labels:type_name -> waystation.v1.GroupSettings.LabelsEntry
+	319, // 109: waystation.v1.GroupSettings.state_ttl:type_name -> google.protobuf.Duration
+	91,  // 110: waystation.v1.Group.settings:type_name -> waystation.v1.GroupSettings
+	93,  // 111: waystation.v1.Group.counts:type_name -> waystation.v1.GroupCounts
+	94,  // 112: waystation.v1.Group.flow:type_name -> waystation.v1.GroupFlow
+	320, // 113: waystation.v1.GroupCounts.oldest_accepted_at:type_name -> google.protobuf.Timestamp
+	320, // 114: waystation.v1.GroupCounts.held_until:type_name -> google.protobuf.Timestamp
+	319, // 115: waystation.v1.GroupCounts.limit_period:type_name -> google.protobuf.Duration
+	319, // 116: waystation.v1.GroupFlow.catch_up:type_name -> google.protobuf.Duration
+	95,  // 117: waystation.v1.GroupFlow.rates:type_name -> waystation.v1.GroupRates
+	96,  // 118: waystation.v1.GroupFlow.variants:type_name -> waystation.v1.VariantFlow
+	95,  // 119: waystation.v1.VariantFlow.rates:type_name -> waystation.v1.GroupRates
+	92,  // 120: waystation.v1.GetGroupHistoryResponse.group:type_name -> waystation.v1.Group
+	99,  // 121: waystation.v1.GetGroupHistoryResponse.minutes:type_name -> waystation.v1.GroupMinute
+	100, // 122: waystation.v1.GetGroupHistoryResponse.forecast:type_name -> waystation.v1.ForecastMinute
+	320, // 123: waystation.v1.GroupMinute.at:type_name -> google.protobuf.Timestamp
+	320, // 124: waystation.v1.ForecastMinute.at:type_name -> google.protobuf.Timestamp
+	91,  // 125: waystation.v1.CreateGroupRequest.settings:type_name -> waystation.v1.GroupSettings
+	92,  // 126: waystation.v1.CreateGroupResponse.group:type_name -> waystation.v1.Group
+	91,  // 127: waystation.v1.UpdateGroupRequest.settings:type_name -> waystation.v1.GroupSettings
+	92,  // 128: waystation.v1.UpdateGroupResponse.group:type_name -> waystation.v1.Group
+	105, // 129: waystation.v1.UpdateGroupResponse.resumed:type_name -> waystation.v1.Resumed
+	320, // 130: waystation.v1.Resumed.held_until:type_name -> google.protobuf.Timestamp
+	92,  // 131: waystation.v1.ListGroupsResponse.groups:type_name -> waystation.v1.Group
+	92,  // 132: waystation.v1.ResolveGroupResponse.group:type_name -> waystation.v1.Group
+	116, // 133: waystation.v1.GetGroupActivityResponse.running:type_name -> waystation.v1.RunningPacket
+	117, // 134: waystation.v1.GetGroupActivityResponse.tenants:type_name -> waystation.v1.TenantActivity
+	320, // 135: waystation.v1.RunningPacket.since:type_name -> google.protobuf.Timestamp
+	320, // 136: waystation.v1.Tenant.oldest_accepted_at:type_name -> google.protobuf.Timestamp
+	121, // 137: waystation.v1.Tenant.limits:type_name -> waystation.v1.LimitUse
+	77,  // 138: waystation.v1.Tenant.status:type_name -> waystation.v1.LaneStatus
+	120, // 139: waystation.v1.Tenant.last_failure:type_name -> waystation.v1.TenantFailure
+	119, // 140: waystation.v1.Tenant.waiting_repos:type_name -> waystation.v1.WaitingRepository
+	320, // 141: waystation.v1.WaitingRepository.accepted_at:type_name -> google.protobuf.Timestamp
+	320, // 142: waystation.v1.TenantFailure.at:type_name -> google.protobuf.Timestamp
+	319, // 143: waystation.v1.LimitUse.period:type_name -> google.protobuf.Duration
+	320, // 144: waystation.v1.LimitUse.frees_at:type_name -> google.protobuf.Timestamp
+	118, // 145: waystation.v1.ListTenantsResponse.tenants:type_name -> waystation.v1.Tenant
+	118, // 146: waystation.v1.GetTenantResponse.tenant:type_name -> waystation.v1.Tenant
+	319, // 147: waystation.v1.GetPositionResponse.wait:type_name -> google.protobuf.Duration
+	77,  // 148: waystation.v1.GetPositionResponse.limit:type_name -> waystation.v1.LaneStatus
+	320, // 149: waystation.v1.SeekGroupRequest.to:type_name -> google.protobuf.Timestamp
+	319, // 150: waystation.v1.SeekGroupRequest.ago:type_name -> google.protobuf.Duration
+	320, // 151: waystation.v1.SeekGroupResponse.to:type_name -> google.protobuf.Timestamp
+	319, // 152: waystation.v1.SeekGroupResponse.keep:type_name -> google.protobuf.Duration
+	144, // 153: waystation.v1.ListRepositoriesResponse.repos:type_name -> waystation.v1.RepositorySummary
+	320, // 154: waystation.v1.RepositorySummary.oldest_accepted_at:type_name -> google.protobuf.Timestamp
+	147, // 155: waystation.v1.ListStuckRepositoriesResponse.repos:type_name -> waystation.v1.StuckRepository
+	320, // 156: waystation.v1.StuckRepository.since:type_name -> google.protobuf.Timestamp
+	77,  // 157: waystation.v1.StuckRepository.status:type_name -> waystation.v1.LaneStatus
+	320, // 158: waystation.v1.GetStateResponse.changed_at:type_name -> google.protobuf.Timestamp
+	154, // 159: waystation.v1.ListStatesResponse.states:type_name -> waystation.v1.StateInfo
+	320, // 160: waystation.v1.StateInfo.changed_at:type_name -> google.protobuf.Timestamp
+	159, // 161: waystation.v1.DeleteStateResponse.erasure:type_name -> waystation.v1.Erasure
+	162, // 162: waystation.v1.ListTimersResponse.timers:type_name -> waystation.v1.TimerInfo
+	320, // 163: waystation.v1.TimerInfo.due_at:type_name -> google.protobuf.Timestamp
+	159, // 164: waystation.v1.CancelTimerResponse.erasure:type_name -> waystation.v1.Erasure
+	319, // 165: waystation.v1.NamespaceSettings.retention:type_name -> google.protobuf.Duration
+	319, // 166: waystation.v1.NamespaceSettings.dedup_window:type_name -> google.protobuf.Duration
+	319, // 167: waystation.v1.NamespaceSettings.keep:type_name -> google.protobuf.Duration
+	255, // 168: waystation.v1.NamespaceSettings.limits:type_name -> waystation.v1.Limits
+	167, // 169: waystation.v1.Namespace.settings:type_name -> waystation.v1.NamespaceSettings
+	167, // 170: waystation.v1.CreateNamespaceRequest.settings:type_name -> waystation.v1.NamespaceSettings
+	168, // 171: waystation.v1.CreateNamespaceResponse.namespace:type_name -> waystation.v1.Namespace
+	167, // 172: waystation.v1.UpdateNamespaceRequest.settings:type_name -> waystation.v1.NamespaceSettings
+	168, // 173: waystation.v1.UpdateNamespaceResponse.namespace:type_name -> waystation.v1.Namespace
+	168, // 174: waystation.v1.GetNamespaceResponse.namespace:type_name -> waystation.v1.Namespace
+	167, // 175: waystation.v1.GetNamespaceResponse.effective:type_name -> waystation.v1.NamespaceSettings
+	168, // 176: waystation.v1.ListNamespacesResponse.namespaces:type_name -> waystation.v1.Namespace
+	10,  // 177: waystation.v1.ScheduleDefinition.packet:type_name -> waystation.v1.CodePacket
+	179, // 178: waystation.v1.Schedule.definition:type_name -> waystation.v1.ScheduleDefinition
+	320, // 179: waystation.v1.Schedule.last_at:type_name -> google.protobuf.Timestamp
+	320, // 180: waystation.v1.Schedule.next_at:type_name -> google.protobuf.Timestamp
+	179, // 181: waystation.v1.CreateScheduleRequest.definition:type_name -> waystation.v1.ScheduleDefinition
+	180, // 182: waystation.v1.CreateScheduleResponse.schedule:type_name -> waystation.v1.Schedule
+	179, // 183: waystation.v1.UpdateScheduleRequest.definition:type_name -> waystation.v1.ScheduleDefinition
+	180, // 184: waystation.v1.UpdateScheduleResponse.schedule:type_name -> waystation.v1.Schedule
+	180, // 185: waystation.v1.ListSchedulesResponse.schedules:type_name -> waystation.v1.Schedule
+	189, // 186: waystation.v1.SharedLimit.settings:type_name -> waystation.v1.SharedLimitSettings
+	191, // 187: waystation.v1.SharedLimit.use:type_name -> waystation.v1.SharedLimitUse
+	121, // 188: waystation.v1.SharedLimitUse.limits:type_name -> waystation.v1.LimitUse
+	189, // 189: waystation.v1.CreateSharedLimitRequest.settings:type_name -> waystation.v1.SharedLimitSettings
+	190, // 190: waystation.v1.CreateSharedLimitResponse.limit:type_name -> waystation.v1.SharedLimit
+	189, // 191: waystation.v1.UpdateSharedLimitRequest.settings:type_name -> waystation.v1.SharedLimitSettings
+	190, // 192: waystation.v1.UpdateSharedLimitResponse.limit:type_name -> waystation.v1.SharedLimit
+	190, // 193: waystation.v1.ListSharedLimitsResponse.limits:type_name -> waystation.v1.SharedLimit
+	91,  // 194: waystation.v1.CheckSettingsRequest.group:type_name -> waystation.v1.GroupSettings
+	167, // 195: waystation.v1.CheckSettingsRequest.namespace:type_name -> waystation.v1.NamespaceSettings
+	179, // 196: waystation.v1.CheckSettingsRequest.schedule:type_name -> waystation.v1.ScheduleDefinition
+	189, // 197: waystation.v1.CheckSettingsRequest.shared_limit:type_name -> waystation.v1.SharedLimitSettings
+	91,  // 198: waystation.v1.CheckSettingsResponse.group:type_name -> waystation.v1.GroupSettings
+	167, // 199: waystation.v1.CheckSettingsResponse.namespace:type_name -> waystation.v1.NamespaceSettings
+	179, // 200: waystation.v1.CheckSettingsResponse.schedule:type_name -> waystation.v1.ScheduleDefinition
+	189, // 201: waystation.v1.CheckSettingsResponse.shared_limit:type_name -> waystation.v1.SharedLimitSettings
+	206, // 202: waystation.v1.ListFindingsResponse.findings:type_name -> waystation.v1.Finding
+	320, // 203: waystation.v1.ListFindingsResponse.checked_at:type_name -> google.protobuf.Timestamp
+	320, // 204: waystation.v1.Finding.since:type_name -> google.protobuf.Timestamp
+	320, // 205: waystation.v1.GetFiguresRequest.since:type_name -> google.protobuf.Timestamp
+	209, // 206: waystation.v1.GetFiguresResponse.points:type_name -> waystation.v1.FigurePoint
+	320, // 207: waystation.v1.GetFiguresResponse.now:type_name -> google.protobuf.Timestamp
+	320, // 208: waystation.v1.GetFiguresResponse.next_since:type_name -> google.protobuf.Timestamp
+	320, // 209: waystation.v1.FigurePoint.at:type_name -> google.protobuf.Timestamp
+	210, // 210: waystation.v1.FigurePoint.receipt_ms:type_name -> waystation.v1.Percentiles
+	210, // 211: waystation.v1.FigurePoint.wait_ms:type_name -> waystation.v1.Percentiles
+	236, // 212: waystation.v1.DescribeClusterResponse.nodes:type_name -> waystation.v1.Node
+	239, // 213: waystation.v1.DescribeClusterResponse.partitions:type_name -> waystation.v1.Partition
+	231, // 214: waystation.v1.DescribeClusterResponse.operations:type_name -> waystation.v1.Operation
+	230, // 215: waystation.v1.DescribeClusterResponse.events:type_name -> waystation.v1.Event
+	213, // 216: waystation.v1.DescribeClusterResponse.zones:type_name -> waystation.v1.Zone
+	215, // 217: waystation.v1.DescribeClusterResponse.zone_survival:type_name -> waystation.v1.ZoneSurvival
+	220, // 218: waystation.v1.DescribeClusterResponse.doubling:type_name -> waystation.v1.Doubling
+	214, // 219: waystation.v1.Zone.round_trips:type_name -> waystation.v1.RoundTrip
+	221, // 220: waystation.v1.Doubling.nodes:type_name -> waystation.v1.SplitProgress
+	224, // 221: waystation.v1.DoublePartitionsResponse.disks:type_name -> waystation.v1.SplitSpace
+	320, // 222: waystation.v1.Event.at:type_name -> google.protobuf.Timestamp
+	320, // 223: waystation.v1.Operation.at:type_name -> google.protobuf.Timestamp
+	238, // 224: waystation.v1.Node.addresses:type_name -> waystation.v1.Addresses
+	237, // 225: waystation.v1.Node.disk:type_name -> waystation.v1.NodeDisk
+	242, // 226: waystation.v1.VerifyClusterResponse.groups:type_name -> waystation.v1.VerifiedGroup
+	243, // 227: waystation.v1.VerifiedGroup.replicas:type_name -> waystation.v1.VerifiedReplica
+	248, // 228: waystation.v1.ExportGroupResponse.head:type_name -> waystation.v1.GroupHead
+	320, // 229: waystation.v1.RecordBackupRequest.started_at:type_name -> google.protobuf.Timestamp
+	251, // 230: waystation.v1.ListWorkersResponse.workers:type_name -> waystation.v1.Worker
+	316, // 231: waystation.v1.Worker.metadata:type_name -> waystation.v1.Worker.MetadataEntry
+	320, // 232: waystation.v1.Worker.since:type_name -> google.protobuf.Timestamp
+	320, // 233: waystation.v1.Worker.last_heard:type_name -> google.protobuf.Timestamp
+	254, // 234: waystation.v1.ListSlowPacketsResponse.packets:type_name -> waystation.v1.SlowPacket
+	320, // 235: waystation.v1.SlowPacket.settled_at:type_name -> google.protobuf.Timestamp
+	319, // 236: waystation.v1.Limits.burst:type_name -> google.protobuf.Duration
+	257, // 237: waystation.v1.Key.grant:type_name -> waystation.v1.Grant
+	255, // 238: waystation.v1.Key.limits:type_name -> waystation.v1.Limits
+	320, // 239: waystation.v1.Key.created_at:type_name -> google.protobuf.Timestamp
+	320, // 240: waystation.v1.Key.expires_at:type_name -> google.protobuf.Timestamp
+	320, // 241: waystation.v1.Key.revoked_at:type_name -> google.protobuf.Timestamp
+	320, // 242: waystation.v1.Key.last_used_at:type_name -> google.protobuf.Timestamp
+	320, // 243: waystation.v1.Key.previous_until:type_name -> google.protobuf.Timestamp
+	257, // 244: waystation.v1.CreateKeyRequest.grant:type_name -> waystation.v1.Grant
+	255, // 245: waystation.v1.CreateKeyRequest.limits:type_name -> waystation.v1.Limits
+	319, // 246: waystation.v1.CreateKeyRequest.expires:type_name -> google.protobuf.Duration
+	258, // 247: waystation.v1.CreateKeyResponse.key:type_name -> waystation.v1.Key
+	255, // 248: waystation.v1.UpdateKeyRequest.limits:type_name -> waystation.v1.Limits
+	319, // 249: waystation.v1.UpdateKeyRequest.expires:type_name -> google.protobuf.Duration
+	258, // 250: waystation.v1.UpdateKeyResponse.key:type_name -> waystation.v1.Key
+	319, // 251: waystation.v1.RotateKeyRequest.overlap:type_name -> google.protobuf.Duration
+	319, // 252: waystation.v1.RotateKeyRequest.expires:type_name -> google.protobuf.Duration
+	258, // 253: waystation.v1.RotateKeyResponse.key:type_name -> waystation.v1.Key
+	258, // 254: waystation.v1.RevokeKeyResponse.key:type_name -> waystation.v1.Key
+	257, // 255: waystation.v1.PutKeyRequest.grant:type_name -> waystation.v1.Grant
+	255, // 256: waystation.v1.PutKeyRequest.limits:type_name -> waystation.v1.Limits
+	319, // 257: waystation.v1.PutKeyRequest.overlap:type_name -> google.protobuf.Duration
+	258, // 258: waystation.v1.PutKeyResponse.key:type_name -> waystation.v1.Key
+	258, // 259: waystation.v1.PutKeyResponse.previous:type_name -> waystation.v1.Key
+	269, // 260: waystation.v1.Issuer.settings:type_name -> waystation.v1.IssuerSettings
+	271, // 261: waystation.v1.Issuer.outages:type_name -> waystation.v1.IssuerOutage
+	320, // 262: waystation.v1.IssuerOutage.since:type_name -> google.protobuf.Timestamp
+	269, // 263: waystation.v1.PutIssuerRequest.settings:type_name -> waystation.v1.IssuerSettings
+	270, // 264: waystation.v1.PutIssuerResponse.issuer:type_name -> waystation.v1.Issuer
+	270, // 265: waystation.v1.PutIssuerResponse.previous:type_name -> waystation.v1.Issuer
+	270, // 266: waystation.v1.ListIssuersResponse.issuers:type_name -> waystation.v1.Issuer
+	279, // 267: waystation.v1.SignInOption.endpoints:type_name -> waystation.v1.IssuerEndpoints
+	278, // 268: waystation.v1.ListSignInsResponse.options:type_name -> waystation.v1.SignInOption
+	286, // 269: waystation.v1.Trust.claims:type_name -> waystation.v1.ClaimMatch
+	285, // 270: waystation.v1.Rule.trust:type_name -> waystation.v1.Trust
+	257, // 271: waystation.v1.Rule.grant:type_name -> waystation.v1.Grant
+	320, // 272: waystation.v1.Rule.created_at:type_name -> google.protobuf.Timestamp
+	285, // 273: waystation.v1.PutRuleRequest.trust:type_name -> waystation.v1.Trust
+	257, // 274: waystation.v1.PutRuleRequest.grant:type_name -> waystation.v1.Grant
+	287, // 275: waystation.v1.PutRuleResponse.rule:type_name -> waystation.v1.Rule
+	287, // 276: waystation.v1.PutRuleResponse.previous:type_name -> waystation.v1.Rule
+	287, // 277: waystation.v1.ListRulesResponse.rules:type_name -> waystation.v1.Rule
+	258, // 278: waystation.v1.ListKeysResponse.keys:type_name -> waystation.v1.Key
+	320, // 279: waystation.v1.ConsoleSession.expires_at:type_name -> google.protobuf.Timestamp
+	320, // 280: waystation.v1.ConsoleSession.now:type_name -> google.protobuf.Timestamp
+	320, // 281: waystation.v1.ListAuditRequest.since:type_name -> google.protobuf.Timestamp
+	320, // 282: waystation.v1.ListAuditRequest.until:type_name -> google.protobuf.Timestamp
+	301, // 283: waystation.v1.ListAuditResponse.records:type_name -> waystation.v1.AuditRecord
+	320, // 284: waystation.v1.AuditRecord.at:type_name -> google.protobuf.Timestamp
+	320, // 285: waystation.v1.AuditRecord.first_at:type_name -> google.protobuf.Timestamp
+	3,   // 286: waystation.v1.CallSpec.needs:type_name -> waystation.v1.CallSpec.Permission
+	4,   // 287: waystation.v1.CallSpec.traits:type_name -> waystation.v1.CallSpec.Trait
+	303, // 288: waystation.v1.CallSpec.route:type_name -> waystation.v1.HttpRoute
+	5,   // 289: waystation.v1.HttpRoute.body:type_name -> waystation.v1.HttpRoute.Body
+	318, // 290: waystation.v1.HttpRoute.events:type_name -> waystation.v1.HttpRoute.Event
+	6,   // 291: waystation.v1.HttpRoute.answer:type_name -> waystation.v1.HttpRoute.Answer
+	317, // 292: waystation.v1.HttpRoute.headers:type_name -> waystation.v1.HttpRoute.Header
+	7,   // 293: waystation.v1.JsonField.shown:type_name -> waystation.v1.JsonField.Shown
+	8,   // 294: waystation.v1.JsonField.format:type_name -> waystation.v1.JsonField.Format
+	7,   // 295: waystation.v1.JsonKey.shown:type_name -> waystation.v1.JsonField.Shown
+	319, // 296: waystation.v1.GroupSettings.KindResultTtlEntry.value:type_name -> google.protobuf.Duration
+	321, // 297: waystation.v1.other_call:extendee -> google.protobuf.ServiceOptions
+	322, // 298: waystation.v1.call:extendee -> google.protobuf.MethodOptions
+	323, // 299: waystation.v1.json_key:extendee -> google.protobuf.MessageOptions
+	323, // 300: waystation.v1.json_ignores_null:extendee -> google.protobuf.MessageOptions
+	324, // 301: waystation.v1.json:extendee -> google.protobuf.FieldOptions
+	324, // 302: waystation.v1.setting:extendee -> google.protobuf.FieldOptions
+	302, // 303: waystation.v1.other_call:type_name -> waystation.v1.CallSpec
+	302, // 304: waystation.v1.call:type_name -> waystation.v1.CallSpec
+	305, // 305: waystation.v1.json_key:type_name -> waystation.v1.JsonKey
+	304, // 306: waystation.v1.json:type_name -> waystation.v1.JsonField
+	306, // 307: waystation.v1.setting:type_name -> waystation.v1.Setting
+	13,  // 308: waystation.v1.Waystation.Publish:input_type -> waystation.v1.PublishRequest
+	15,  // 309: waystation.v1.Waystation.PublishStream:input_type -> waystation.v1.PublishStreamRequest
+	21,  // 310: waystation.v1.Waystation.Work:input_type -> waystation.v1.WorkRequest
+	30,  // 311: waystation.v1.Waystation.Pull:input_type -> waystation.v1.PullRequest
+	32,  // 312: waystation.v1.Waystation.Settle:input_type -> waystation.v1.SettleRequest
+	34,  // 313: waystation.v1.Waystation.Renew:input_type -> waystation.v1.RenewRequest
+	36,  // 314: waystation.v1.Waystation.Call:input_type -> waystation.v1.CallRequest
+	38,  // 315: waystation.v1.Waystation.GetResult:input_type -> waystation.v1.GetResultRequest
+	41,  // 316: waystation.v1.Waystation.WriteOutput:input_type -> waystation.v1.WriteOutputRequest
+	43,  // 317: waystation.v1.Waystation.SaveCheckpoint:input_type -> waystation.v1.SaveCheckpointRequest
+	45,  // 318: waystation.v1.Waystation.ReadOutput:input_type -> waystation.v1.ReadOutputRequest
+	50,  // 319: waystation.v1.Waystation.LookupPacket:input_type -> waystation.v1.LookupPacketRequest
+	64,  // 320: waystation.v1.Waystation.ReadPackets:input_type -> waystation.v1.ReadPacketsRequest
+	55,  // 321: waystation.v1.Waystation.ReadLane:input_type -> waystation.v1.ReadLaneRequest
+	58,  // 322: waystation.v1.Waystation.SearchRepositories:input_type -> waystation.v1.SearchRepositoriesRequest
+	61,  // 323: waystation.v1.Waystation.SearchPackets:input_type -> waystation.v1.SearchPacketsRequest
+	66,  // 324: waystation.v1.Waystation.OpenProducer:input_type -> waystation.v1.OpenProducerRequest
+	68,  // 325: waystation.v1.Waystation.GetRepository:input_type -> waystation.v1.GetRepositoryRequest
+	71,  // 326: waystation.v1.Waystation.ResolveRepository:input_type -> waystation.v1.ResolveRepositoryRequest
+	73,  // 327: waystation.v1.Waystation.UnparkRepository:input_type -> waystation.v1.UnparkRepositoryRequest
+	79,  // 328: waystation.v1.Waystation.ListDeadLetters:input_type -> waystation.v1.ListDeadLettersRequest
+	81,  // 329: waystation.v1.Waystation.CountDeadLetters:input_type -> waystation.v1.CountDeadLettersRequest
+	87,  // 330: waystation.v1.Waystation.RedriveDeadLetters:input_type -> waystation.v1.RedriveDeadLettersRequest
+	89,  // 331: waystation.v1.Waystation.DiscardDeadLetters:input_type -> waystation.v1.DiscardDeadLettersRequest
+	101, // 332: waystation.v1.Waystation.CreateGroup:input_type -> waystation.v1.CreateGroupRequest
+	103, // 333: waystation.v1.Waystation.UpdateGroup:input_type -> waystation.v1.UpdateGroupRequest
+	106, // 334: waystation.v1.Waystation.DeleteGroup:input_type -> waystation.v1.DeleteGroupRequest
+	108, // 335: waystation.v1.Waystation.ListGroups:input_type -> waystation.v1.ListGroupsRequest
+	110, // 336: waystation.v1.Waystation.ResolveGroup:input_type -> waystation.v1.ResolveGroupRequest
+	97,  // 337: waystation.v1.Waystation.GetGroupHistory:input_type -> waystation.v1.GetGroupHistoryRequest
+	114, // 338: waystation.v1.Waystation.GetGroupActivity:input_type -> waystation.v1.GetGroupActivityRequest
+	134, // 339: waystation.v1.Waystation.GetPosition:input_type -> waystation.v1.GetPositionRequest
+	112, // 340: waystation.v1.Waystation.PurgeGroup:input_type -> waystation.v1.PurgeGroupRequest
+	122, // 341: waystation.v1.Waystation.ListTenants:input_type -> waystation.v1.ListTenantsRequest
+	124, // 342: waystation.v1.Waystation.GetTenant:input_type -> waystation.v1.GetTenantRequest
+	126, // 343: waystation.v1.Waystation.PauseTenant:input_type -> waystation.v1.PauseTenantRequest
+	128, // 344: waystation.v1.Waystation.ResumeTenant:input_type -> waystation.v1.ResumeTenantRequest
+	130, // 345: waystation.v1.Waystation.ResetTenant:input_type -> waystation.v1.ResetTenantRequest
+	132, // 346: waystation.v1.Waystation.PurgeTenant:input_type -> waystation.v1.PurgeTenantRequest
+	136, // 347: waystation.v1.Waystation.RetryNow:input_type -> waystation.v1.RetryNowRequest
+	138, // 348: waystation.v1.Waystation.PromoteRepository:input_type -> waystation.v1.PromoteRepositoryRequest
+	140, // 349: waystation.v1.Waystation.SeekGroup:input_type -> waystation.v1.SeekGroupRequest
+	150, // 350: waystation.v1.Waystation.GetState:input_type -> waystation.v1.GetStateRequest
+	152, // 351: waystation.v1.Waystation.ListStates:input_type -> waystation.v1.ListStatesRequest
+	155, // 352: waystation.v1.Waystation.SetState:input_type -> waystation.v1.SetStateRequest
+	157, // 353: waystation.v1.Waystation.DeleteState:input_type -> waystation.v1.DeleteStateRequest
+	160, // 354: waystation.v1.Waystation.ListTimers:input_type -> waystation.v1.ListTimersRequest
+	163, // 355: waystation.v1.Waystation.CancelTimer:input_type -> waystation.v1.CancelTimerRequest
+	142, // 356: waystation.v1.Waystation.ListRepositories:input_type -> waystation.v1.ListRepositoriesRequest
+	145, // 357: waystation.v1.Waystation.ListStuckRepositories:input_type -> waystation.v1.ListStuckRepositoriesRequest
+	148, // 358: waystation.v1.Waystation.CancelPacket:input_type -> waystation.v1.CancelPacketRequest
+	165, // 359: waystation.v1.Waystation.ErasePacket:input_type -> waystation.v1.ErasePacketRequest
+	169, // 360: waystation.v1.Waystation.CreateNamespace:input_type -> waystation.v1.CreateNamespaceRequest
+	171, // 361: waystation.v1.Waystation.UpdateNamespace:input_type -> waystation.v1.UpdateNamespaceRequest
+	173, // 362: waystation.v1.Waystation.DeleteNamespace:input_type -> waystation.v1.DeleteNamespaceRequest
+	175, // 363: waystation.v1.Waystation.GetNamespace:input_type -> waystation.v1.GetNamespaceRequest
+	177, // 364: waystation.v1.Waystation.ListNamespaces:input_type -> waystation.v1.ListNamespacesRequest
+	181, // 365: waystation.v1.Waystation.CreateSchedule:input_type -> waystation.v1.CreateScheduleRequest
+	183, // 366: waystation.v1.Waystation.UpdateSchedule:input_type -> waystation.v1.UpdateScheduleRequest
+	185, // 367: waystation.v1.Waystation.DeleteSchedule:input_type -> waystation.v1.DeleteScheduleRequest
+	187, // 368: waystation.v1.Waystation.ListSchedules:input_type -> waystation.v1.ListSchedulesRequest
+	192, // 369: waystation.v1.Waystation.CreateSharedLimit:input_type -> waystation.v1.CreateSharedLimitRequest
+	194, // 370: waystation.v1.Waystation.UpdateSharedLimit:input_type -> waystation.v1.UpdateSharedLimitRequest
+	196, // 371: waystation.v1.Waystation.DeleteSharedLimit:input_type -> waystation.v1.DeleteSharedLimitRequest
+	198, // 372: waystation.v1.Waystation.ListSharedLimits:input_type -> waystation.v1.ListSharedLimitsRequest
+	200, // 373: waystation.v1.Waystation.CheckSettings:input_type -> waystation.v1.CheckSettingsRequest
+	202, // 374: waystation.v1.Waystation.UpgradeCluster:input_type -> waystation.v1.UpgradeClusterRequest
+	249, // 375: waystation.v1.Waystation.ListWorkers:input_type -> waystation.v1.ListWorkersRequest
+	252, // 376: waystation.v1.Waystation.ListSlowPackets:input_type -> waystation.v1.ListSlowPacketsRequest
+	204, // 377: waystation.v1.Waystation.ListFindings:input_type -> waystation.v1.ListFindingsRequest
+	207, // 378: waystation.v1.Waystation.GetFigures:input_type -> waystation.v1.GetFiguresRequest
+	211, // 379: waystation.v1.Waystation.DescribeCluster:input_type -> waystation.v1.DescribeClusterRequest
+	232, // 380: waystation.v1.Waystation.DrainNode:input_type -> waystation.v1.DrainNodeRequest
+	234, // 381: waystation.v1.Waystation.RemoveNode:input_type -> waystation.v1.RemoveNodeRequest
+	216, // 382: waystation.v1.Waystation.PreferZones:input_type -> waystation.v1.PreferZonesRequest
+	218, // 383: waystation.v1.Waystation.DrainZone:input_type -> waystation.v1.DrainZoneRequest
+	222, // 384: waystation.v1.Waystation.DoublePartitions:input_type -> waystation.v1.DoublePartitionsRequest
+	225, // 385: waystation.v1.Waystation.StopDoubling:input_type -> waystation.v1.StopDoublingRequest
+	227, // 386: waystation.v1.Waystation.SetAutoDoubling:input_type -> waystation.v1.SetAutoDoublingRequest
+	240, // 387: waystation.v1.Waystation.VerifyCluster:input_type -> waystation.v1.VerifyClusterRequest
+	244, // 388: waystation.v1.Waystation.ExportGroup:input_type -> waystation.v1.ExportGroupRequest
+	246, // 389: waystation.v1.Waystation.RecordBackup:input_type -> waystation.v1.RecordBackupRequest
+	259, // 390: waystation.v1.Waystation.CreateKey:input_type -> waystation.v1.CreateKeyRequest
+	261, // 391: waystation.v1.Waystation.UpdateKey:input_type -> waystation.v1.UpdateKeyRequest
+	263, // 392: waystation.v1.Waystation.RotateKey:input_type -> waystation.v1.RotateKeyRequest
+	265, // 393: waystation.v1.Waystation.RevokeKey:input_type -> waystation.v1.RevokeKeyRequest
+	294, // 394: waystation.v1.Waystation.ListKeys:input_type -> waystation.v1.ListKeysRequest
+	267, // 395: waystation.v1.Waystation.PutKey:input_type -> waystation.v1.PutKeyRequest
+	272, // 396: waystation.v1.Waystation.PutIssuer:input_type -> waystation.v1.PutIssuerRequest
+	274, // 397: waystation.v1.Waystation.DeleteIssuer:input_type -> waystation.v1.DeleteIssuerRequest
+	276, // 398: waystation.v1.Waystation.ListIssuers:input_type -> waystation.v1.ListIssuersRequest
+	280, // 399: waystation.v1.Waystation.ListSignIns:input_type -> waystation.v1.ListSignInsRequest
+	288, // 400: waystation.v1.Waystation.PutRule:input_type -> waystation.v1.PutRuleRequest
+	290, // 401: waystation.v1.Waystation.DeleteRule:input_type -> waystation.v1.DeleteRuleRequest
+	292, // 402: waystation.v1.Waystation.ListRules:input_type -> waystation.v1.ListRulesRequest
+	297, // 403: waystation.v1.Waystation.RequireKeys:input_type -> waystation.v1.RequireKeysRequest
+	299, // 404: waystation.v1.Waystation.ListAudit:input_type -> waystation.v1.ListAuditRequest
+	14,  // 405: waystation.v1.Waystation.Publish:output_type -> waystation.v1.PublishResponse
+	16,  // 406: waystation.v1.Waystation.PublishStream:output_type -> waystation.v1.PublishStreamResponse
+	24,  // 407: waystation.v1.Waystation.Work:output_type -> waystation.v1.WorkResponse
+	31,  // 408: waystation.v1.Waystation.Pull:output_type -> waystation.v1.PullResponse
+	33,  // 409: waystation.v1.Waystation.Settle:output_type -> waystation.v1.SettleResponse
+	35,  // 410: waystation.v1.Waystation.Renew:output_type -> waystation.v1.RenewResponse
+	37,  // 411: waystation.v1.Waystation.Call:output_type -> waystation.v1.CallResponse
+	39,  // 412: waystation.v1.Waystation.GetResult:output_type -> waystation.v1.GetResultResponse
+	42,  // 413: waystation.v1.Waystation.WriteOutput:output_type -> waystation.v1.WriteOutputResponse
+	44,  // 414: waystation.v1.Waystation.SaveCheckpoint:output_type -> waystation.v1.SaveCheckpointResponse
+	46,  // 415: waystation.v1.Waystation.ReadOutput:output_type -> waystation.v1.ReadOutputResponse
+	51,  // 416: waystation.v1.Waystation.LookupPacket:output_type -> waystation.v1.LookupPacketResponse
+	65,  // 417: waystation.v1.Waystation.ReadPackets:output_type -> waystation.v1.ReadPacketsResponse
+	56,  // 418: waystation.v1.Waystation.ReadLane:output_type -> waystation.v1.ReadLaneResponse
+	59,  // 419: waystation.v1.Waystation.SearchRepositories:output_type -> waystation.v1.SearchRepositoriesResponse
+	62,  // 420: waystation.v1.Waystation.SearchPackets:output_type -> waystation.v1.SearchPacketsResponse
+	67,  // 421: waystation.v1.Waystation.OpenProducer:output_type -> waystation.v1.OpenProducerResponse
+	69,  // 422: waystation.v1.Waystation.GetRepository:output_type -> waystation.v1.GetRepositoryResponse
+	72,  // 423: waystation.v1.Waystation.ResolveRepository:output_type -> waystation.v1.ResolveRepositoryResponse
+	74,  // 424: waystation.v1.Waystation.UnparkRepository:output_type -> waystation.v1.UnparkRepositoryResponse
+	80,  // 425: waystation.v1.Waystation.ListDeadLetters:output_type -> waystation.v1.ListDeadLettersResponse
+	82,  // 426: waystation.v1.Waystation.CountDeadLetters:output_type -> waystation.v1.CountDeadLettersResponse
+	88,  // 427: waystation.v1.Waystation.RedriveDeadLetters:output_type -> waystation.v1.RedriveDeadLettersResponse
+	90,  // 428: waystation.v1.Waystation.DiscardDeadLetters:output_type -> waystation.v1.DiscardDeadLettersResponse
+	102, // 429: waystation.v1.Waystation.CreateGroup:output_type -> waystation.v1.CreateGroupResponse
+	104, // 430: waystation.v1.Waystation.UpdateGroup:output_type -> waystation.v1.UpdateGroupResponse
+	107, // 431: waystation.v1.Waystation.DeleteGroup:output_type -> waystation.v1.DeleteGroupResponse
+	109, // 432: waystation.v1.Waystation.ListGroups:output_type -> waystation.v1.ListGroupsResponse
+	111, // 433: waystation.v1.Waystation.ResolveGroup:output_type -> waystation.v1.ResolveGroupResponse
+	98,  // 434: waystation.v1.Waystation.GetGroupHistory:output_type -> waystation.v1.GetGroupHistoryResponse
+	115, // 435: waystation.v1.Waystation.GetGroupActivity:output_type -> waystation.v1.GetGroupActivityResponse
+	135, // 436: waystation.v1.Waystation.GetPosition:output_type -> waystation.v1.GetPositionResponse
+	113, // 437: waystation.v1.Waystation.PurgeGroup:output_type -> waystation.v1.PurgeGroupResponse
+	123, // 438: waystation.v1.Waystation.ListTenants:output_type -> waystation.v1.ListTenantsResponse
+	125, // 439: waystation.v1.Waystation.GetTenant:output_type -> waystation.v1.GetTenantResponse
+	127, // 440: waystation.v1.Waystation.PauseTenant:output_type -> waystation.v1.PauseTenantResponse
+	129, // 441: waystation.v1.Waystation.ResumeTenant:output_type -> waystation.v1.ResumeTenantResponse
+	131, // 442: waystation.v1.Waystation.ResetTenant:output_type -> waystation.v1.ResetTenantResponse
+	133, // 443: waystation.v1.Waystation.PurgeTenant:output_type -> waystation.v1.PurgeTenantResponse
+	137, // 444: waystation.v1.Waystation.RetryNow:output_type -> waystation.v1.RetryNowResponse
+	139, // 445: waystation.v1.Waystation.PromoteRepository:output_type -> waystation.v1.PromoteRepositoryResponse
+	141, // 446: waystation.v1.Waystation.SeekGroup:output_type -> waystation.v1.SeekGroupResponse
+	151, // 447: waystation.v1.Waystation.GetState:output_type -> waystation.v1.GetStateResponse
+	153, // 448: waystation.v1.Waystation.ListStates:output_type -> waystation.v1.ListStatesResponse
+	156, // 449: waystation.v1.Waystation.SetState:output_type -> waystation.v1.SetStateResponse
+	158, // 450: waystation.v1.Waystation.DeleteState:output_type -> waystation.v1.DeleteStateResponse
+	161, // 451: waystation.v1.Waystation.ListTimers:output_type -> waystation.v1.ListTimersResponse
+	164, // 452: waystation.v1.Waystation.CancelTimer:output_type -> waystation.v1.CancelTimerResponse
+	143, // 453: waystation.v1.Waystation.ListRepositories:output_type -> waystation.v1.ListRepositoriesResponse
+	146, // 454: waystation.v1.Waystation.ListStuckRepositories:output_type -> waystation.v1.ListStuckRepositoriesResponse
+	149, // 455: waystation.v1.Waystation.CancelPacket:output_type -> waystation.v1.CancelPacketResponse
+	166, // 456: waystation.v1.Waystation.ErasePacket:output_type -> waystation.v1.ErasePacketResponse
+	170, // 457: waystation.v1.Waystation.CreateNamespace:output_type -> waystation.v1.CreateNamespaceResponse
+	172, // 458: waystation.v1.Waystation.UpdateNamespace:output_type -> waystation.v1.UpdateNamespaceResponse
+	174, // 459: waystation.v1.Waystation.DeleteNamespace:output_type -> waystation.v1.DeleteNamespaceResponse
+	176, // 460: waystation.v1.Waystation.GetNamespace:output_type -> waystation.v1.GetNamespaceResponse
+	178, // 461: waystation.v1.Waystation.ListNamespaces:output_type -> waystation.v1.ListNamespacesResponse
+	182, // 462: waystation.v1.Waystation.CreateSchedule:output_type -> waystation.v1.CreateScheduleResponse
+	184, // 463: waystation.v1.Waystation.UpdateSchedule:output_type -> waystation.v1.UpdateScheduleResponse
+	186, // 464: waystation.v1.Waystation.DeleteSchedule:output_type -> waystation.v1.DeleteScheduleResponse
+	188, // 465: waystation.v1.Waystation.ListSchedules:output_type -> waystation.v1.ListSchedulesResponse
+	193, // 466: waystation.v1.Waystation.CreateSharedLimit:output_type -> waystation.v1.CreateSharedLimitResponse
+	195, // 467: waystation.v1.Waystation.UpdateSharedLimit:output_type -> waystation.v1.UpdateSharedLimitResponse
+	197, // 468: waystation.v1.Waystation.DeleteSharedLimit:output_type -> waystation.v1.DeleteSharedLimitResponse
+	199, // 469: waystation.v1.Waystation.ListSharedLimits:output_type -> waystation.v1.ListSharedLimitsResponse
+	201, // 470: waystation.v1.Waystation.CheckSettings:output_type -> waystation.v1.CheckSettingsResponse
+	203, // 471: waystation.v1.Waystation.UpgradeCluster:output_type -> waystation.v1.UpgradeClusterResponse
+	250, // 472: waystation.v1.Waystation.ListWorkers:output_type -> waystation.v1.ListWorkersResponse
+	253, // 473: waystation.v1.Waystation.ListSlowPackets:output_type -> waystation.v1.ListSlowPacketsResponse
+	205, // 474: waystation.v1.Waystation.ListFindings:output_type -> waystation.v1.ListFindingsResponse
+	208, // 475: waystation.v1.Waystation.GetFigures:output_type -> waystation.v1.GetFiguresResponse
+	212, // 476: waystation.v1.Waystation.DescribeCluster:output_type -> waystation.v1.DescribeClusterResponse
+	233, // 477: waystation.v1.Waystation.DrainNode:output_type -> waystation.v1.DrainNodeResponse
+	235, // 478: waystation.v1.Waystation.RemoveNode:output_type -> waystation.v1.RemoveNodeResponse
+	217, // 479: waystation.v1.Waystation.PreferZones:output_type -> waystation.v1.PreferZonesResponse
+	219, // 480: waystation.v1.Waystation.DrainZone:output_type -> waystation.v1.DrainZoneResponse
+	223, // 481: waystation.v1.Waystation.DoublePartitions:output_type -> waystation.v1.DoublePartitionsResponse
+	226, // 482: waystation.v1.Waystation.StopDoubling:output_type -> waystation.v1.StopDoublingResponse
+	228, // 483: waystation.v1.Waystation.SetAutoDoubling:output_type -> waystation.v1.SetAutoDoublingResponse
+	241, // 484: waystation.v1.Waystation.VerifyCluster:output_type -> waystation.v1.VerifyClusterResponse
+	245, // 485: waystation.v1.Waystation.ExportGroup:output_type -> waystation.v1.ExportGroupResponse
+	247, // 486: waystation.v1.Waystation.RecordBackup:output_type -> waystation.v1.RecordBackupResponse
+	260, // 487: waystation.v1.Waystation.CreateKey:output_type -> waystation.v1.CreateKeyResponse
+	262, // 488: waystation.v1.Waystation.UpdateKey:output_type -> waystation.v1.UpdateKeyResponse
+	264, // 489: waystation.v1.Waystation.RotateKey:output_type -> waystation.v1.RotateKeyResponse
+	266, // 490: waystation.v1.Waystation.RevokeKey:output_type -> waystation.v1.RevokeKeyResponse
+	295, // 491: waystation.v1.Waystation.ListKeys:output_type -> waystation.v1.ListKeysResponse
+	268, // 492: waystation.v1.Waystation.PutKey:output_type -> waystation.v1.PutKeyResponse
+	273, // 493: waystation.v1.Waystation.PutIssuer:output_type -> waystation.v1.PutIssuerResponse
+	275, // 494: waystation.v1.Waystation.DeleteIssuer:output_type -> waystation.v1.DeleteIssuerResponse
+	277, // 495: waystation.v1.Waystation.ListIssuers:output_type -> waystation.v1.ListIssuersResponse
+	281, // 496: waystation.v1.Waystation.ListSignIns:output_type -> waystation.v1.ListSignInsResponse
+	289, // 497: waystation.v1.Waystation.PutRule:output_type -> waystation.v1.PutRuleResponse
+	291, // 498: waystation.v1.Waystation.DeleteRule:output_type -> waystation.v1.DeleteRuleResponse
+	293, // 499: waystation.v1.Waystation.ListRules:output_type -> waystation.v1.ListRulesResponse
+	298, // 500: waystation.v1.Waystation.RequireKeys:output_type -> waystation.v1.RequireKeysResponse
+	300, // 501: waystation.v1.Waystation.ListAudit:output_type -> waystation.v1.ListAuditResponse
+	405, // [405:502] is the sub-list for method output_type
+	308, // [308:405] is the sub-list for method input_type
+	303, // [303:308] is the sub-list for extension type_name
+	297, // [297:303] is the sub-list for extension extendee
+	0,   // [0:297] is the sub-list for field type_name
 }
 
 func init() { file_waystation_v1_waystation_proto_init() }
@@ -26236,36 +26309,36 @@ func file_waystation_v1_waystation_proto_init() {
 		return
 	}
 	file_waystation_v1_waystation_proto_msgTypes[1].OneofWrappers = []any{}
-	file_waystation_v1_waystation_proto_msgTypes[15].OneofWrappers = []any{}
 	file_waystation_v1_waystation_proto_msgTypes[16].OneofWrappers = []any{}
-	file_waystation_v1_waystation_proto_msgTypes[18].OneofWrappers = []any{}
-	file_waystation_v1_waystation_proto_msgTypes[30].OneofWrappers = []any{}
-	file_waystation_v1_waystation_proto_msgTypes[81].OneofWrappers = []any{}
-	file_waystation_v1_waystation_proto_msgTypes[84].OneofWrappers = []any{}
-	file_waystation_v1_waystation_proto_msgTypes[89].OneofWrappers = []any{}
-	file_waystation_v1_waystation_proto_msgTypes[99].OneofWrappers = []any{}
-	file_waystation_v1_waystation_proto_msgTypes[157].OneofWrappers = []any{}
-	file_waystation_v1_waystation_proto_msgTypes[179].OneofWrappers = []any{}
-	file_waystation_v1_waystation_proto_msgTypes[190].OneofWrappers = []any{
+	file_waystation_v1_waystation_proto_msgTypes[17].OneofWrappers = []any{}
+	file_waystation_v1_waystation_proto_msgTypes[19].OneofWrappers = []any{}
+	file_waystation_v1_waystation_proto_msgTypes[31].OneofWrappers = []any{}
+	file_waystation_v1_waystation_proto_msgTypes[82].OneofWrappers = []any{}
+	file_waystation_v1_waystation_proto_msgTypes[85].OneofWrappers = []any{}
+	file_waystation_v1_waystation_proto_msgTypes[90].OneofWrappers = []any{}
+	file_waystation_v1_waystation_proto_msgTypes[100].OneofWrappers = []any{}
+	file_waystation_v1_waystation_proto_msgTypes[158].OneofWrappers = []any{}
+	file_waystation_v1_waystation_proto_msgTypes[180].OneofWrappers = []any{}
+	file_waystation_v1_waystation_proto_msgTypes[191].OneofWrappers = []any{
 		(*CheckSettingsRequest_Group)(nil),
 		(*CheckSettingsRequest_Namespace)(nil),
 		(*CheckSettingsRequest_Schedule)(nil),
 		(*CheckSettingsRequest_SharedLimit)(nil),
 	}
-	file_waystation_v1_waystation_proto_msgTypes[199].OneofWrappers = []any{}
-	file_waystation_v1_waystation_proto_msgTypes[210].OneofWrappers = []any{}
-	file_waystation_v1_waystation_proto_msgTypes[214].OneofWrappers = []any{}
-	file_waystation_v1_waystation_proto_msgTypes[226].OneofWrappers = []any{}
-	file_waystation_v1_waystation_proto_msgTypes[244].OneofWrappers = []any{}
+	file_waystation_v1_waystation_proto_msgTypes[200].OneofWrappers = []any{}
+	file_waystation_v1_waystation_proto_msgTypes[211].OneofWrappers = []any{}
+	file_waystation_v1_waystation_proto_msgTypes[215].OneofWrappers = []any{}
+	file_waystation_v1_waystation_proto_msgTypes[227].OneofWrappers = []any{}
 	file_waystation_v1_waystation_proto_msgTypes[245].OneofWrappers = []any{}
-	file_waystation_v1_waystation_proto_msgTypes[296].OneofWrappers = []any{}
+	file_waystation_v1_waystation_proto_msgTypes[246].OneofWrappers = []any{}
+	file_waystation_v1_waystation_proto_msgTypes[297].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_waystation_v1_waystation_proto_rawDesc), len(file_waystation_v1_waystation_proto_rawDesc)),
 			NumEnums:      9,
-			NumMessages:   309,
+			NumMessages:   310,
 			NumExtensions: 6,
 			NumServices:   1,
 		},

@@ -23,8 +23,8 @@ const stallChecksPerLease = 8
 // the stream's sending goroutine, because that goroutine blocks if the worker does not read.
 //
 // A silent worker gets no new leases until its next request. Otherwise a frozen worker would get its expired packets again, and use up
-// their attempts. The node does not revoke the packets that it has sent ahead. It cannot know which of them the worker has started, and the
-// worker may start more before it reads a revocation. A worker that has promised no heartbeats only gets a break: see silentBreak.
+// their attempts. The worker keeps the packets that were sent ahead, unless its pulses show that it has not started them: see
+// noteProgress. A worker that has promised no heartbeats only gets a break: see silentBreak.
 type stallGuard struct {
 	Session
 	ctx       context.Context // the stream's context; the sender may still be blocked after it ends
@@ -43,6 +43,9 @@ type stallGuard struct {
 	timer  *time.Timer
 	period time.Duration // the time between two checks
 	closed bool
+
+	revoked map[leaseKey]time.Time // when leases were revoked whose handlers may still block the worker
+	blocker leaseKey               // from the last pulse of a busy worker
 }
 
 // guardedLease is a lease with packets that the worker has not settled.
@@ -52,6 +55,8 @@ type guardedLease struct {
 	length  time.Duration
 	expires time.Time
 	known   time.Time // when the lease was delivered, or last renewed by the worker
+	stated  time.Time // the expiry that the last delivery stated
+	started bool      // from the last pulse of a busy worker
 }
 
 func newStallGuard(ctx context.Context, s Session, cfg *delivery.SessionConfig, limit time.Duration, pinged bool) *stallGuard {
@@ -59,7 +64,7 @@ func newStallGuard(ctx context.Context, s Session, cfg *delivery.SessionConfig, 
 	lease := func() time.Duration { return time.Duration(cmp.Or(ownLeaseMs, s.GroupLeaseMs())) * time.Millisecond }
 	g := &stallGuard{
 		Session: s, ctx: ctx, pinged: pinged, inVariant: cfg.Variant != "",
-		credit: cmp.Or(cfg.Credit, cfg.MaxBatch, delivery.DefaultCredit), leases: map[string]guardedLease{},
+		credit: cmp.Or(cfg.Credit, cfg.MaxBatch, delivery.DefaultCredit), leases: map[string]guardedLease{}, revoked: map[leaseKey]time.Time{},
 		worker: liveness{
 			lease: lease, pulse: pulseIntervalFor(lease()),
 			heartbeat: time.Duration(cfg.Description.HeartbeatMs) * time.Millisecond,
@@ -99,7 +104,7 @@ func (g *stallGuard) noteRequest() (withdrawn bool) {
 	defer g.creditMu.Unlock()
 	g.mu.Lock()
 	g.worker.onRequest(time.Now())
-	g.silent = silentBreak{}
+	g.silent, g.blocker = silentBreak{}, 0
 	g.mu.Unlock()
 	if g.paused {
 		g.paused = false
@@ -133,7 +138,9 @@ func (g *stallGuard) Take(limit int, dst []delivery.Delivery) []delivery.Deliver
 		open := g.leases[d.Repo].with(dst[from : i+1])
 		from = i + 1
 		length := time.Duration(d.LeaseMs) * time.Millisecond
-		g.leases[d.Repo] = guardedLease{token: d.Token, open: open, length: length, expires: localExpiry(d.ExpiresMs, length, now), known: now}
+		g.leases[d.Repo] = guardedLease{
+			token: d.Token, open: open, length: length, expires: localExpiry(d.ExpiresMs, length, now), known: now, stated: time.UnixMilli(d.ExpiresMs),
+		}
 		if period := length / stallChecksPerLease; period < g.period && !g.closed {
 			g.period = period
 			g.timer.Reset(period)
@@ -281,7 +288,7 @@ func (g *stallGuard) check() {
 		g.paused = false
 		g.Session.SetCredit(g.credit)
 	}
-	if g.paused && g.Held() == 0 && (state == unresponsive || g.isIdle()) {
+	if g.paused && (g.isStuck() || g.Held() == 0 && (state == unresponsive || g.isIdle())) {
 		g.withdraw()
 	}
 	if len(due) > 0 {
@@ -289,7 +296,7 @@ func (g *stallGuard) check() {
 	}
 }
 
-// withdraw drains the session of a paused worker that holds no lease. Otherwise the worker would get another packet, because its credit
+// withdraw drains the session of a paused worker that keeps no lease. Otherwise the worker would get another packet, because its credit
 // cannot be set to 0. It skips a variant's worker (such as a canary). That worker must get the packet, because only an expired lease moves
 // its repositories to the stable workers. The caller holds creditMu.
 func (g *stallGuard) withdraw() {
@@ -301,11 +308,12 @@ func (g *stallGuard) withdraw() {
 
 // noteRevocation forgets a revoked lease. It must be called before the session frees the lease's credit. g may be nil.
 //
-// The guard keeps renewing the worker's other leases, because the handler that blocks the worker may belong to any of them.
+// The guard keeps renewing the worker's other leases, unless a pulse names the revoked lease as the one that blocks the worker.
 func (g *stallGuard) noteRevocation(x delivery.LeaseRef) {
 	if g == nil {
 		return
 	}
+	g.rememberRevoked(x)
 	g.forget(x)
 	g.creditMu.Lock()
 	defer g.creditMu.Unlock()
@@ -333,6 +341,8 @@ func (g *stallGuard) takeDue(now time.Time) (due []delivery.LeaseRef, _ peerv1.L
 	late, lapsed := false, false
 	abandoned, longest := 0, time.Duration(0)
 	g.period = w.pulse
+	g.pruneRevoked()
+	stuckSince, stuck := g.revoked[g.blocker]
 	for repo, l := range g.leases {
 		interval, unmentioned, left := l.length/stallChecksPerLease, now.Sub(l.known), l.expires.Sub(now)
 		g.period = min(g.period, interval)
@@ -348,6 +358,7 @@ func (g *stallGuard) takeDue(now time.Time) (due []delivery.LeaseRef, _ peerv1.L
 			delete(g.leases, repo)
 		case !mayBeBusy || left > l.length/2 || silence < interval:
 		case min(silence, unmentioned) > w.limit:
+		case stuck && l.started && now.Sub(stuckSince) >= l.length/2: // so the blocker gets at least a lease's length to return
 		case unmentioned > w.limit+l.length: // the worker sends requests, but has dropped this lease
 		default:
 			due = append(due, delivery.LeaseRef{Repo: repo, Token: l.token})

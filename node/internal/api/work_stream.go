@@ -344,7 +344,7 @@ func (w *workStream) readLoop(req *waystationv1.WorkRequest) (err error) {
 
 func (w *workStream) handleRequest(req *waystationv1.WorkRequest) error {
 	if req.GetPulse() {
-		w.guard.notePulse()
+		w.onPulse(req.GetProgress())
 		return nil
 	}
 	withdrawn := w.guard.noteRequest()

@@ -22,11 +22,12 @@ type silentWorker struct {
 	response *httptest.ResponseRecorder
 	kill     func()
 	ended    chan struct{}
+	progress *waystationv1.WorkProgress // sent with each pulse
 }
 
 func openSilentWorker(at, via *fixture) *silentWorker {
 	ctx, kill := context.WithCancel(at.ctx)
-	w := &silentWorker{via, httptest.NewRecorder(), kill, make(chan struct{})}
+	w := &silentWorker{via, httptest.NewRecorder(), kill, make(chan struct{}), nil}
 	open := &waystationv1.WorkOpen{Worker: "w", Credit: 10, HeartbeatMs: 10_000, StallMs: 3_600_000, LargeMessages: true}
 	r := httptest.NewRequestWithContext(ctx, http.MethodPost, "http://127.0.0.1/v1/groups/g/work", bytes.NewReader(testkit.Must(proto.Marshal(&waystationv1.WorkRequest{Open: open}))))
 	r.Header.Set("Content-Type", "application/x-protobuf")
@@ -49,7 +50,7 @@ func (w *silentWorker) pulseFor(d time.Duration) {
 	interval := time.Duration(testkit.Must(strconv.Atoi(w.response.Header().Get("Waystation-Pulse-Ms")))) * time.Millisecond
 	for range d / interval {
 		advance(interval)
-		w.send(&waystationv1.WorkRequest{Pulse: true})
+		w.send(&waystationv1.WorkRequest{Pulse: true, Progress: w.progress})
 	}
 }
 
@@ -145,6 +146,26 @@ func TestBusyWorkerKeepsItsOtherLeasesWhenOneIsRevoked(t *testing.T) {
 		w.pulseFor(10 * time.Second)
 		leader.wantWorker("busy for 10s, holds 1, failed 0")
 	})
+}
+
+func TestBusyWorkerLosesAnUnstartedPacketOnlyWhenItCannotStartItAnyMore(t *testing.T) {
+	for name, node := range map[string]int{"remote leader": 0, "local leader": 1} {
+		t.Run(name, func(t *testing.T) {
+			withShortLeases(t, func(c team, leader *fixture, repo string) {
+				w := openSilentWorker([]*fixture{c.fixture, leader}[node], leader)
+				defer w.kill()
+				w.progress = &waystationv1.WorkProgress{}
+				c.send(repo, 1)
+				w.pulseFor(5 * time.Second)
+				leader.wantWorker("busy for 6s, holds 1, failed 0")
+				w.pulseFor(2 * time.Second)
+				testkit.Equal(t, "held", testkit.Must(leader.rpc.ListWorkers(c.ctx, &waystationv1.ListWorkersRequest{})).GetWorkers()[0].GetHeld(), 0)
+				w.pulseFor(12 * time.Second)
+				leader.wantWorker("busy for 20s, holds 0, failed 0")
+				c.attempt("g", `"outcome":"done"`)
+			})
+		})
+	}
 }
 
 func TestWorkerThatIsBusyWithoutALeaseGetsNoPacket(t *testing.T) {

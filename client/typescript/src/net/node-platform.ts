@@ -78,7 +78,7 @@ class NodeTransport implements Transport {
 
   readonly pulses: Pulses = {
     start: startPulseThread,
-    repeat: (request, intervalMs, signal) => repeatInThread(request, this.certificates?.texts ?? {}, intervalMs, signal),
+    repeat: (request, progress, intervalMs, signal) => repeatInThread({ ...request, progress }, this.certificates?.texts ?? {}, intervalMs, signal),
   };
 
   constructor(tls: TlsOptions) {

@@ -1,5 +1,6 @@
 import { sleep } from "../timing.js";
 import type { Delivery } from "./delivery.js";
+import type { Progress } from "./progress.js";
 import type { State } from "./state.js";
 
 const RECHECK_MS = 10;
@@ -26,6 +27,9 @@ export class Call {
   state: State | undefined;
   /** Is called if the worker stops waiting for the handler. */
   onAbandon: (() => void) | undefined;
+  /** What the worker's pulses report, and the lease's place in it. */
+  progress: Progress | undefined;
+  cell = 0;
   /** Created on first use, because creating an AbortController is slower than all other work for a packet. */
   private controller: AbortController | undefined;
 
@@ -52,6 +56,11 @@ export class Call {
   /** Whether the handler must not start yet, because the lease may have expired. The answer to a renewal ends this, or an abort. */
   get awaitsRenewal(): boolean {
     return this.reason === undefined && !this.leaseIsValid();
+  }
+
+  /** Calls a handler that works only for this call's lease. */
+  run<Input>(handler: (input: Input) => unknown, input: Input): unknown {
+    return this.progress === undefined ? handler(input) : this.progress.run(this.cell, handler, input);
   }
 
   abort(reason: Error): void {

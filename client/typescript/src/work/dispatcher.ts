@@ -157,6 +157,8 @@ export class Dispatcher {
     if (state !== undefined) call.state = new State(state);
     for (const packet of call.packets) packet.join(call);
     lane.call = call;
+    call.progress = this.ledger.progress;
+    call.cell = lane.cell = call.progress?.add(lane, lane.cell) ?? 0;
     this.running++;
     if (call.packets[0].suspect) this.runningSuspects++;
     this.breaker?.onStart();

@@ -3,6 +3,7 @@ import type { Call } from "./call.js";
 import type { Delivery } from "./delivery.js";
 import { hasEffects, type LeaseRef, Outcome, type Settlement } from "./messages.js";
 import { LeaseLost } from "./outcomes.js";
+import type { Progress } from "./progress.js";
 
 /** The worker's state for one repository. */
 export class Lane implements LeaseRef {
@@ -16,6 +17,8 @@ export class Lane implements LeaseRef {
   /** The unanswered settlements, in the order in which their packets finished. */
   settlements: Settlement[] = [];
   resendAt = 0;
+  /** Where `Progress` lists the lease as started, or 0. */
+  cell = 0;
 
   /** Whether a packet of the current lease has failed. */
   failed = false;
@@ -121,7 +124,10 @@ export class Ledger {
   private wallOffsetMs = 0;
 
   /** `onExpired` is called when the lease of a running handler expires. It is not called for a revoked lease. */
-  constructor(private readonly onExpired?: (repo: string, reason: LeaseLost) => void) {}
+  constructor(
+    private readonly onExpired?: (repo: string, reason: LeaseLost) => void,
+    readonly progress?: Progress,
+  ) {}
 
   /** Queues a delivery that was granted `ageMs` ago, and returns its lane. Returns undefined for a stale or duplicate delivery. */
   deliver(delivery: Delivery, now: number, ageMs: number): Lane | undefined {
@@ -321,7 +327,13 @@ export class Ledger {
   }
 
   dropIfUnused(lane: Lane): void {
-    if (lane.queue.length > 0 || lane.call !== undefined || lane.settlements.length > 0) return;
+    if (lane.call !== undefined || lane.settlements.length > 0) return;
+    // The packets of an extended lease may start without a renewal, so the node must not take them back.
+    if (lane.cell !== 0 && (lane.extending === undefined || (lane.queue.length === 0 && lane.renewalsSent.length === 0))) {
+      this.progress?.remove(lane.cell);
+      lane.cell = 0;
+    }
+    if (lane.queue.length > 0) return;
     // Keep the lane until its renewals are answered. Otherwise more packets of this lease could recreate the lane, and
     // an old answer would be mistaken for the answer to a newer renewal.
     if (lane.renewalsSent.length > 0) return;

@@ -9,7 +9,7 @@ export function singleRunner(handler: Handler<Delivery>): Runner {
   return (call) => {
     const [packet] = call.packets;
     const decoding = packet.prepare();
-    return decoding === undefined ? handler(packet) : decoding.then(() => ifStillLeased(call, () => handler(packet)));
+    return decoding === undefined ? call.run(handler, packet) : decoding.then(() => ifStillLeased(call, () => call.run(handler, packet)));
   };
 }
 
@@ -21,7 +21,7 @@ export function batchRunner(handler: BatchHandler<Delivery>): Runner {
   return async (call) => {
     for (let batch = await intactPackets(call); ; batch = batch.slice(0, batch.length >> 1)) {
       try {
-        throwReturnedError(batch, await ifStillLeased(call, () => handler([...batch])));
+        throwReturnedError(batch, await ifStillLeased(call, () => call.run(handler, [...batch])));
       } catch (error) {
         if (!isDead(error) || batch.length === 1 || call.packets[0].finished) throw error;
         if (call.reason !== undefined) throw call.reason;

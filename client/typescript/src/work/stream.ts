@@ -4,6 +4,7 @@ import { watchdog } from "../timing.js";
 import { malformed, Reader } from "../wire/reader.js";
 import { readError } from "../wire/refusal.js";
 import { FrameSplitter, MAX_FRAME_BYTES, PULSE } from "./messages.js";
+import type { Progress } from "./progress.js";
 
 /** The timeout for a silent stream. A healthy node sends a frame at least every 5 s. */
 const SILENCE_MS = 12_000;
@@ -19,6 +20,7 @@ const ACCEPT_GZIP_FRAMES = { accept: "application/x-waystation-frames; compressi
 export interface StreamListener {
   /** Whether a node has answered on an earlier stream. */
   readonly everServed: boolean;
+  readonly progress?: Progress | undefined;
   onResponse(payload: Uint8Array): void;
   /** Called when the stream becomes idle or ends. */
   wake(): void;
@@ -94,7 +96,8 @@ export class WorkStream {
   private async beginPulses(intervalMs: number): Promise<void> {
     const { connection, address, path } = this;
     const headers = { ...connection.settings.headers(), "content-type": "application/x-protobuf" };
-    const first = connection.pulses?.repeat({ address, method: "POST", path, headers, body: PULSE }, intervalMs, this.aborter.signal);
+    const pulse = { address, method: "POST", path, headers, body: PULSE } as const;
+    const first = connection.pulses?.repeat(pulse, this.listener.progress?.cells, intervalMs, this.aborter.signal);
     if (this.listener.everServed) return;
     let cancel = (): void => undefined;
     await Promise.race([first, new Promise<void>((resolve) => (cancel = watchdog(Math.min(intervalMs, FIRST_PULSE_MS), resolve)))]);

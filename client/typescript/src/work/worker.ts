@@ -10,6 +10,7 @@ import { Outcome, readWorkResponse, type RenewResult, type SettlementResult, Wor
 import type { WorkConfig, WorkContext } from "./options.js";
 import { DrainTimedOut, LeaseLost } from "./outcomes.js";
 import { OutputWriter } from "./output.js";
+import { Progress } from "./progress.js";
 import { NodeClock } from "./readahead.js";
 import { rangeLength } from "./settlement.js";
 import { saveCheckpoint } from "./state.js";
@@ -54,9 +55,10 @@ export class Worker implements DispatcherHost {
   private readonly context: WorkContext & DeliveryContext;
   private readonly config: WorkConfig;
   private readonly drainStart = new AbortController();
+  readonly progress = typeof SharedArrayBuffer === "function" ? new Progress() : undefined;
   private readonly ledger = new Ledger((repo, reason) => {
     this.config.onWarning(`the handler of ${repo} has lost its lease and is aborted, so its packet may run again`, reason);
-  });
+  }, this.progress);
   private readonly dispatcher: Dispatcher;
   private readonly clock = new NodeClock();
   private readonly writer = new WorkRequestWriter();

@@ -71,7 +71,7 @@ class NodeTransport {
     certificates;
     pulses = {
         start: node_pulses_js_1.startPulseThread,
-        repeat: (request, intervalMs, signal) => (0, node_pulses_js_1.repeatInThread)(request, this.certificates?.texts ?? {}, intervalMs, signal),
+        repeat: (request, progress, intervalMs, signal) => (0, node_pulses_js_1.repeatInThread)({ ...request, progress }, this.certificates?.texts ?? {}, intervalMs, signal),
     };
     constructor(tls) {
         if (Object.values(tls).every((value) => value === undefined))

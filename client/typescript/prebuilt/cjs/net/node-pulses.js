@@ -10,14 +10,25 @@ const PROGRAM = `
 const { parentPort } = require("node:worker_threads");
 const clients = { "http:": require("node:http"), "https:": require("node:https") };
 const stops = new Map();
-parentPort.on("message", ({ path, address, method, headers, body, certificates, intervalMs }) => {
+// Appends the field WorkRequest.progress.
+function withProgress(body, progress) {
+  if (progress === undefined) return body;
+  const [blocker, unlisted] = progress;
+  if (unlisted > 0) return body;
+  const field = (tag, key) => [tag, key, key >> 8, key >> 16, key >> 24];
+  const fields = [...progress.subarray(2).filter(Boolean)].flatMap((key) => field(0x0d, key)).concat(field(0x15, blocker));
+  const length = [];
+  for (let rest = fields.length; rest > 0; rest >>= 7) length.push(rest > 0x7f ? rest | 0x80 : rest);
+  return Uint8Array.from([...body, 0x4a, ...length, ...fields]);
+}
+parentPort.on("message", ({ path, address, method, headers, body, progress, certificates, intervalMs }) => {
   if (address === undefined) return stops.get(path)?.();
   const client = clients[new URL(address).protocol];
   const agent = new client.Agent({ keepAlive: true, ...certificates });
   let first = true;
   const send = () => {
     const request = client.request(address, { method, path, headers, agent, timeout: intervalMs + 2000 }, (response) => response.resume());
-    request.on("timeout", () => request.destroy()).on("error", () => {}).end(body);
+    request.on("timeout", () => request.destroy()).on("error", () => {}).end(withProgress(body, progress));
     if (first) request.on("close", () => parentPort.postMessage(path));
     first = false;
   };

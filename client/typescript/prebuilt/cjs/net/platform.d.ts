@@ -41,8 +41,8 @@ export interface Exchange {
 export interface Pulses {
     /** Resolves when `repeat` is ready for use. Rejects if pulses cannot be sent. */
     start(): Promise<void>;
-    /** Sends the request at each interval until the signal aborts. The promise resolves after the first request. */
-    repeat(request: HttpRequest, intervalMs: number, signal: AbortSignal): Promise<void>;
+    /** Sends the request, with the current cells of a `Progress`, at each interval until the signal aborts. Resolves after the first request. */
+    repeat(request: HttpRequest, progress: Int32Array | undefined, intervalMs: number, signal: AbortSignal): Promise<void>;
 }
 export interface Transport {
     /** Sends keep-alive requests while the event loop is blocked. It is undefined if the runtime has no threads. */

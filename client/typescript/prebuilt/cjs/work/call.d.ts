@@ -1,4 +1,5 @@
 import type { Delivery } from "./delivery.js";
+import type { Progress } from "./progress.js";
 import type { State } from "./state.js";
 /** Starts a handler that was delayed, as soon as no lease is in doubt. `start` must skip the calls that were aborted meanwhile. */
 export declare function afterRenewals<T>(inDoubt: () => boolean, start: () => T): Promise<Awaited<T>>;
@@ -23,6 +24,9 @@ export declare class Call {
     state: State | undefined;
     /** Is called if the worker stops waiting for the handler. */
     onAbandon: (() => void) | undefined;
+    /** What the worker's pulses report, and the lease's place in it. */
+    progress: Progress | undefined;
+    cell: number;
     /** Created on first use, because creating an AbortController is slower than all other work for a packet. */
     private controller;
     /** @param limitFrom When the time limit starts to count. */
@@ -32,5 +36,7 @@ export declare class Call {
     get heeded(): boolean;
     /** Whether the handler must not start yet, because the lease may have expired. The answer to a renewal ends this, or an abort. */
     get awaitsRenewal(): boolean;
+    /** Calls a handler that works only for this call's lease. */
+    run<Input>(handler: (input: Input) => unknown, input: Input): unknown;
     abort(reason: Error): void;
 }

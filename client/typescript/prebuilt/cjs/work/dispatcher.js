@@ -160,6 +160,8 @@ class Dispatcher {
         for (const packet of call.packets)
             packet.join(call);
         lane.call = call;
+        call.progress = this.ledger.progress;
+        call.cell = lane.cell = call.progress?.add(lane, lane.cell) ?? 0;
         this.running++;
         if (call.packets[0].suspect)
             this.runningSuspects++;

@@ -3,6 +3,7 @@ import type { Call } from "./call.js";
 import type { Delivery } from "./delivery.js";
 import { type LeaseRef, type Settlement } from "./messages.js";
 import { LeaseLost } from "./outcomes.js";
+import type { Progress } from "./progress.js";
 /** The worker's state for one repository. */
 export declare class Lane implements LeaseRef {
     readonly repo: string;
@@ -16,6 +17,8 @@ export declare class Lane implements LeaseRef {
     /** The unanswered settlements, in the order in which their packets finished. */
     settlements: Settlement[];
     resendAt: number;
+    /** Where `Progress` lists the lease as started, or 0. */
+    cell: number;
     /** Whether a packet of the current lease has failed. */
     failed: boolean;
     /** Whether the lease has expired or was revoked. */
@@ -77,6 +80,7 @@ export declare class Lane implements LeaseRef {
  */
 export declare class Ledger {
     private readonly onExpired?;
+    readonly progress?: Progress | undefined;
     readonly lanes: Map<string, Lane>;
     /** The repositories with unsent settlements. */
     readonly unsent: Set<Lane>;
@@ -86,7 +90,7 @@ export declare class Ledger {
     private readonly endedGrants;
     private wallOffsetMs;
     /** `onExpired` is called when the lease of a running handler expires. It is not called for a revoked lease. */
-    constructor(onExpired?: ((repo: string, reason: LeaseLost) => void) | undefined);
+    constructor(onExpired?: ((repo: string, reason: LeaseLost) => void) | undefined, progress?: Progress | undefined);
     /** Queues a delivery that was granted `ageMs` ago, and returns its lane. Returns undefined for a stale or duplicate delivery. */
     deliver(delivery: Delivery, now: number, ageMs: number): Lane | undefined;
     private beginGrant;

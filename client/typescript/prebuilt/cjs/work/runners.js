@@ -9,7 +9,7 @@ function singleRunner(handler) {
     return (call) => {
         const [packet] = call.packets;
         const decoding = packet.prepare();
-        return decoding === undefined ? handler(packet) : decoding.then(() => ifStillLeased(call, () => handler(packet)));
+        return decoding === undefined ? call.run(handler, packet) : decoding.then(() => ifStillLeased(call, () => call.run(handler, packet)));
     };
 }
 /**
@@ -20,7 +20,7 @@ function batchRunner(handler) {
     return async (call) => {
         for (let batch = await intactPackets(call);; batch = batch.slice(0, batch.length >> 1)) {
             try {
-                throwReturnedError(batch, await ifStillLeased(call, () => handler([...batch])));
+                throwReturnedError(batch, await ifStillLeased(call, () => call.run(handler, [...batch])));
             }
             catch (error) {
                 if (!(0, outcomes_js_1.isDead)(error) || batch.length === 1 || call.packets[0].finished)

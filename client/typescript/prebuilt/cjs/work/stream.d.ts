@@ -1,7 +1,9 @@
 import type { Connection } from "../net/connection.js";
+import type { Progress } from "./progress.js";
 export interface StreamListener {
     /** Whether a node has answered on an earlier stream. */
     readonly everServed: boolean;
+    readonly progress?: Progress | undefined;
     onResponse(payload: Uint8Array): void;
     /** Called when the stream becomes idle or ends. */
     wake(): void;

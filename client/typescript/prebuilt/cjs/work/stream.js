@@ -83,7 +83,8 @@ class WorkStream {
     async beginPulses(intervalMs) {
         const { connection, address, path } = this;
         const headers = { ...connection.settings.headers(), "content-type": "application/x-protobuf" };
-        const first = connection.pulses?.repeat({ address, method: "POST", path, headers, body: messages_js_1.PULSE }, intervalMs, this.aborter.signal);
+        const pulse = { address, method: "POST", path, headers, body: messages_js_1.PULSE };
+        const first = connection.pulses?.repeat(pulse, this.listener.progress?.cells, intervalMs, this.aborter.signal);
         if (this.listener.everServed)
             return;
         let cancel = () => undefined;

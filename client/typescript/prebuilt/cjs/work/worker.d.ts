@@ -1,5 +1,6 @@
 import { type DispatcherHost, type Runner } from "./dispatcher.js";
 import type { WorkContext } from "./options.js";
+import { Progress } from "./progress.js";
 /**
  * A worker serves one call of `work`. Its method `run` opens one stream after another. The ledger records the leases and packets
  * that arrive. The dispatcher starts handlers, and adds their settlements to the ledger. After every event, `wake` schedules one
@@ -13,6 +14,7 @@ export declare class Worker implements DispatcherHost {
     private readonly context;
     private readonly config;
     private readonly drainStart;
+    readonly progress: Progress | undefined;
     private readonly ledger;
     private readonly dispatcher;
     private readonly clock;

@@ -11,6 +11,7 @@ const ledger_js_1 = require("./ledger.js");
 const messages_js_1 = require("./messages.js");
 const outcomes_js_1 = require("./outcomes.js");
 const output_js_1 = require("./output.js");
+const progress_js_1 = require("./progress.js");
 const readahead_js_1 = require("./readahead.js");
 const settlement_js_1 = require("./settlement.js");
 const state_js_1 = require("./state.js");
@@ -51,9 +52,10 @@ class Worker {
     context;
     config;
     drainStart = new AbortController();
+    progress = typeof SharedArrayBuffer === "function" ? new progress_js_1.Progress() : undefined;
     ledger = new ledger_js_1.Ledger((repo, reason) => {
         this.config.onWarning(`the handler of ${repo} has lost its lease and is aborted, so its packet may run again`, reason);
-    });
+    }, this.progress);
     dispatcher;
     clock = new readahead_js_1.NodeClock();
     writer = new messages_js_1.WorkRequestWriter();

@@ -68,7 +68,7 @@ class NodeTransport {
     certificates;
     pulses = {
         start: startPulseThread,
-        repeat: (request, intervalMs, signal) => repeatInThread(request, this.certificates?.texts ?? {}, intervalMs, signal),
+        repeat: (request, progress, intervalMs, signal) => repeatInThread({ ...request, progress }, this.certificates?.texts ?? {}, intervalMs, signal),
     };
     constructor(tls) {
         if (Object.values(tls).every((value) => value === undefined))

@@ -27,6 +27,9 @@ export class Call {
     state;
     /** Is called if the worker stops waiting for the handler. */
     onAbandon;
+    /** What the worker's pulses report, and the lease's place in it. */
+    progress;
+    cell = 0;
     /** Created on first use, because creating an AbortController is slower than all other work for a packet. */
     controller;
     /** @param limitFrom When the time limit starts to count. */
@@ -50,6 +53,10 @@ export class Call {
     /** Whether the handler must not start yet, because the lease may have expired. The answer to a renewal ends this, or an abort. */
     get awaitsRenewal() {
         return this.reason === undefined && !this.leaseIsValid();
+    }
+    /** Calls a handler that works only for this call's lease. */
+    run(handler, input) {
+        return this.progress === undefined ? handler(input) : this.progress.run(this.cell, handler, input);
     }
     abort(reason) {
         this.reason ??= reason;

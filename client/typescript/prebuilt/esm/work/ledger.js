@@ -13,6 +13,8 @@ export class Lane {
     /** The unanswered settlements, in the order in which their packets finished. */
     settlements = [];
     resendAt = 0;
+    /** Where `Progress` lists the lease as started, or 0. */
+    cell = 0;
     /** Whether a packet of the current lease has failed. */
     failed = false;
     /** Whether the lease has expired or was revoked. */
@@ -105,6 +107,7 @@ const MAX_TIME_TO_ASK_MS = 5000;
  */
 export class Ledger {
     onExpired;
+    progress;
     lanes = new Map();
     /** The repositories with unsent settlements. */
     unsent = new Set();
@@ -114,8 +117,9 @@ export class Ledger {
     endedGrants = new Map();
     wallOffsetMs = 0;
     /** `onExpired` is called when the lease of a running handler expires. It is not called for a revoked lease. */
-    constructor(onExpired) {
+    constructor(onExpired, progress) {
         this.onExpired = onExpired;
+        this.progress = progress;
     }
     /** Queues a delivery that was granted `ageMs` ago, and returns its lane. Returns undefined for a stale or duplicate delivery. */
     deliver(delivery, now, ageMs) {
@@ -327,7 +331,14 @@ export class Ledger {
         }
     }
     dropIfUnused(lane) {
-        if (lane.queue.length > 0 || lane.call !== undefined || lane.settlements.length > 0)
+        if (lane.call !== undefined || lane.settlements.length > 0)
+            return;
+        // The packets of an extended lease may start without a renewal, so the node must not take them back.
+        if (lane.cell !== 0 && (lane.extending === undefined || (lane.queue.length === 0 && lane.renewalsSent.length === 0))) {
+            this.progress?.remove(lane.cell);
+            lane.cell = 0;
+        }
+        if (lane.queue.length > 0)
             return;
         // Keep the lane until its renewals are answered. Otherwise more packets of this lease could recreate the lane, and
         // an old answer would be mistaken for the answer to a newer renewal.

@@ -80,7 +80,8 @@ export class WorkStream {
     async beginPulses(intervalMs) {
         const { connection, address, path } = this;
         const headers = { ...connection.settings.headers(), "content-type": "application/x-protobuf" };
-        const first = connection.pulses?.repeat({ address, method: "POST", path, headers, body: PULSE }, intervalMs, this.aborter.signal);
+        const pulse = { address, method: "POST", path, headers, body: PULSE };
+        const first = connection.pulses?.repeat(pulse, this.listener.progress?.cells, intervalMs, this.aborter.signal);
         if (this.listener.everServed)
             return;
         let cancel = () => undefined;

@@ -8,6 +8,7 @@ import { Ledger } from "./ledger.js";
 import { Outcome, readWorkResponse, WorkRequestWriter } from "./messages.js";
 import { DrainTimedOut, LeaseLost } from "./outcomes.js";
 import { OutputWriter } from "./output.js";
+import { Progress } from "./progress.js";
 import { NodeClock } from "./readahead.js";
 import { rangeLength } from "./settlement.js";
 import { saveCheckpoint } from "./state.js";
@@ -48,9 +49,10 @@ export class Worker {
     context;
     config;
     drainStart = new AbortController();
+    progress = typeof SharedArrayBuffer === "function" ? new Progress() : undefined;
     ledger = new Ledger((repo, reason) => {
         this.config.onWarning(`the handler of ${repo} has lost its lease and is aborted, so its packet may run again`, reason);
-    });
+    }, this.progress);
     dispatcher;
     clock = new NodeClock();
     writer = new WorkRequestWriter();

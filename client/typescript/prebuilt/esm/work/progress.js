@@ -1,0 +1,57 @@
+// The cells of the shared memory. The pulse thread reads them in the same order.
+const BLOCKER = 0;
+const UNLISTED = 1;
+const FIRST_KEY = 2;
+const CELLS = FIRST_KEY + 8192;
+/**
+ * Shows the pulse thread which leases the worker has started, and whose handler is on the stack. The pulses report both as a
+ * `WorkProgress`, so that the node can free the other packets of a blocked worker.
+ *
+ * A handler that blocks after an `await` is not identified. That would need async hooks, which slow down every promise of the process.
+ */
+export class Progress {
+    cells = new Int32Array(new SharedArrayBuffer(4 * CELLS));
+    free = [];
+    used = FIRST_KEY;
+    /** Lists a lease as started, and returns its cell. A `cell` other than 0 is reused. While a lease does not fit, pulses report nothing. */
+    add(lease, cell) {
+        if (cell === 0) {
+            cell = this.free.pop() ?? (this.used < CELLS ? this.used++ : UNLISTED);
+            if (cell === UNLISTED)
+                this.cells[UNLISTED]++;
+        }
+        if (cell !== UNLISTED)
+            this.cells[cell] = keyOf(lease);
+        return cell;
+    }
+    remove(cell) {
+        if (cell === UNLISTED) {
+            this.cells[UNLISTED]--;
+        }
+        else {
+            this.cells[cell] = 0;
+            this.free.push(cell);
+        }
+    }
+    /** Calls a handler, and names the lease in `cell` as the blocker until the handler returns or awaits. */
+    run(cell, handler, input) {
+        this.cells[BLOCKER] = cell === UNLISTED ? 0 : this.cells[cell];
+        try {
+            return handler(input);
+        }
+        finally {
+            this.cells[BLOCKER] = 0;
+        }
+    }
+}
+/** Returns a lease's key, as `WorkProgress` defines it. */
+function keyOf({ repo, token }) {
+    let hash = 0x811c9dc5 | 0;
+    for (let i = 0; i < repo.length; i++) {
+        const point = repo.codePointAt(i);
+        if (point > 0xffff)
+            i++;
+        hash = Math.imul(hash ^ point, 16777619);
+    }
+    return hash ^ token || 1;
+}
