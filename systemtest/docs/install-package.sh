@@ -19,7 +19,7 @@ run_node() { # COMMAND...: runs the node and its clients, and stops the node as 
 	waystation status --addr 127.0.0.1:7400 --wait 60s > /dev/null || fail "the node is not ready"
 	expect first '^acme/api [0-9]' 'hello$'
 	timeout 60 hello/hello | tee hello.out
-	grep -q 'acme/go #[0-9]*, attempt [0-9]*: hello' hello.out || fail "the program of another module got no packet"
+	grep -q '^mailing ada@example.com for acme' hello.out || fail "the program of another module got no packet"
 	kill -TERM "$node"
 	wait "$node" || fail "the node did not stop cleanly"
 	node=
@@ -67,7 +67,7 @@ installed() {
 	rpm --install --nodeps --force-debian dist/*.rpm 2> /dev/null || rpm --install --nodeps dist/*.rpm
 	[ "$(rpm --query --configfiles waystation)" = /etc/waystation/waystation.yaml ] || fail "the .rpm does not protect the settings"
 	run_node as_service
-	grep -q 'durable as number 2' hello.out || fail "the node lost its data"
+	grep -qx 'acme/api 2' block-first.out || fail "the node lost its data"
 	rpm --erase waystation 2> /dev/null
 }
 
