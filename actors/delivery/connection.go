@@ -54,6 +54,9 @@ func (h *Connection) Limited() bool { return h.s.g.cfg.Load().HasLimits() }
 // GroupLeaseMs returns the group's default lease length.
 func (h *Connection) GroupLeaseMs() uint32 { return uint32(h.s.g.cfg.Load().LeaseMs) }
 
+// GroupMaxAttempts returns the group's limit on attempts, or 0 for none.
+func (h *Connection) GroupMaxAttempts() uint32 { return uint32(h.s.g.cfg.Load().MaxAttempts) }
+
 // Ready signals that Take or TakeDemandStatus may return something. Only one goroutine may receive at a time.
 func (h *Connection) Ready() <-chan struct{} { return h.ready }
 

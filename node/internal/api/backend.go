@@ -64,6 +64,8 @@ type Session interface {
 	Held() int
 	// GroupLeaseMs returns the group's lease duration, which applies to workers that do not set their own.
 	GroupLeaseMs() uint32
+	// GroupMaxAttempts returns the group's limit on attempts, or 0 for none.
+	GroupMaxAttempts() uint32
 	// Pending reports whether more deliveries may arrive without a wait. It does not block.
 	Pending() bool
 	SetCredit(n uint32)

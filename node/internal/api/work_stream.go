@@ -164,7 +164,7 @@ func (w *workStream) open(first *waystationv1.WorkRequest) error {
 	}
 	w.Lock() // lock, because onRevoked may already be running
 	_, pinged := w.stream.(grpcWork)
-	w.guard = newStallGuard(w.stream.Context(), session, &cfg, time.Duration(o.GetStallMs())*time.Millisecond, pinged)
+	w.guard = newStallGuard(w.stream.Context(), newLastAttemptGuard(session, &cfg), &cfg, time.Duration(o.GetStallMs())*time.Millisecond, pinged)
 	w.Unlock()
 	w.session, w.group, w.worker = w.guard, o.GetGroup(), o.GetWorker()
 	return nil

@@ -250,6 +250,9 @@ func (s *routedSession) openProgress() (all bool, redelivered int) {
 // GroupLeaseMs implements api.Session.
 func (s *routedSession) GroupLeaseMs() uint32 { return s.local.GroupLeaseMs() }
 
+// GroupMaxAttempts implements api.Session.
+func (s *routedSession) GroupMaxAttempts() uint32 { return s.local.GroupMaxAttempts() }
+
 // Held implements api.Session.
 func (s *routedSession) Held() int {
 	s.mu.Lock()

@@ -397,6 +397,7 @@ func (s *stubSession) PullWait(d time.Duration) time.Duration { return d }
 
 func (s *stubSession) Limited() bool                   { return false }
 func (s *stubSession) GroupLeaseMs() uint32            { return 30_000 }
+func (s *stubSession) GroupMaxAttempts() uint32        { return 5 }
 func (s *stubSession) Sticky() bool                    { return false }
 func (s *stubSession) Redelivered() int                { return s.again }
 func (s *stubSession) Ask(n uint32)                    { s.asks.add(n) }

@@ -1,0 +1,110 @@
+package server
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/waystation/waystation/internal/testkit"
+	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
+)
+
+// mortalWorker is a worker of the group "g" with ten handlers.
+type mortalWorker struct {
+	stream    waystationv1.Waystation_WorkClient
+	delivered chan *waystationv1.Delivery
+	cancel    func()
+}
+
+func openMortalWorker(f *fixture) *mortalWorker {
+	ctx, cancel := context.WithCancel(f.ctx)
+	w := &mortalWorker{testkit.Must(f.rpc.Work(ctx)), make(chan *waystationv1.Delivery, 100), cancel}
+	testkit.NoError(f.t, w.stream.Send(&waystationv1.WorkRequest{Open: &waystationv1.WorkOpen{Group: "g", Worker: fmt.Sprint(time.Now().UnixMilli()), Credit: 10}}))
+	go func() {
+		for resp, err := w.stream.Recv(); err == nil; resp, err = w.stream.Recv() {
+			for _, d := range resp.GetDeliveries() {
+				w.delivered <- d
+			}
+		}
+	}()
+	return w
+}
+
+// running returns the packets that arrive within a second.
+func (w *mortalWorker) running() (list []*waystationv1.Delivery) {
+	for advance(time.Second); len(w.delivered) > 0; {
+		list = append(list, <-w.delivered)
+	}
+	return list
+}
+
+func (w *mortalWorker) finish(t *testing.T, list []*waystationv1.Delivery) {
+	for _, d := range list {
+		done := &waystationv1.Settlement{RepoId: d.GetPacket().GetRepoId(), Sequence: d.GetSequence(), LeaseToken: d.GetLeaseToken(), Outcome: waystationv1.Outcome_DONE}
+		testkit.NoError(t, w.stream.Send(&waystationv1.WorkRequest{Settlements: []*waystationv1.Settlement{done}}))
+	}
+}
+
+// die ends the worker, and waits until its leases have expired.
+func (w *mortalWorker) die() {
+	w.cancel()
+	advance(10 * time.Second)
+}
+
+func TestPacketThatKillsItsWorkersBecomesADeadLetterAlone(t *testing.T) {
+	for name, node := range map[string]int{"remote leader": 0, "local leader": 1} {
+		t.Run(name, func(t *testing.T) {
+			withShortLeases(t, func(c team, leader *fixture, harmful string) {
+				for _, repo := range []string{"a", "b", harmful, "c", "d", "e"} {
+					c.send(repo, 1)
+				}
+				at, done := []*fixture{c.fixture, leader}[node], 0
+				w := openMortalWorker(at)
+				for range 20 {
+					list := w.running()
+					if slices.ContainsFunc(list, func(d *waystationv1.Delivery) bool { return d.GetPacket().GetRepoId() == harmful }) {
+						w.die()
+						w = openMortalWorker(at)
+						continue
+					}
+					w.finish(c.t, list)
+					done += len(list)
+				}
+				w.die()
+				dead := testkit.Must(c.rpc.ListDeadLetters(c.ctx, &waystationv1.ListDeadLettersRequest{Group: "g"})).GetDead()
+				testkit.Equal(c.t, "done, dead", []int{done, len(dead)}, []int{5, 1})
+			})
+		})
+	}
+}
+
+func TestWorkerUsesAllItsHandlersExceptDuringALastAttempt(t *testing.T) {
+	for name, end := range map[string]func(team, *mortalWorker, []*waystationv1.Delivery){
+		"done":      func(c team, w *mortalWorker, last []*waystationv1.Delivery) { w.finish(c.t, last) },
+		"cancelled": func(c team, _ *mortalWorker, _ []*waystationv1.Delivery) { c.cancelFirst("a") },
+	} {
+		t.Run(name, func(t *testing.T) {
+			withShortLeases(t, func(c team, _ *fixture, _ string) {
+				c.send("a", 1)
+				c.send("b", 1)
+				for attempt := 1; attempt < 5; attempt++ {
+					w := openMortalWorker(c.fixture)
+					testkit.Equal(c.t, fmt.Sprint("packets in attempt ", attempt), len(w.running()), 2)
+					w.die()
+				}
+				c.cancelFirst("b")
+				w := openMortalWorker(c.fixture)
+				defer w.die()
+				last := w.running()
+				for _, repo := range []string{"c", "d", "e"} {
+					c.send(repo, 1)
+				}
+				testkit.Equal(c.t, "the last attempt, and beside it", []int{len(last), len(w.running())}, []int{1, 0})
+				end(c, w, last)
+				testkit.Equal(c.t, "afterwards", len(w.running()), 3)
+			})
+		})
+	}
+}
