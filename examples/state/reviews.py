@@ -16,7 +16,7 @@ def handle(packet: Packet) -> None:
         packet.then("", kind="deadline", timer="deadline", timer_in=PATIENCE)
         for number, path in enumerate(paths[:PAGE]):  # a repository for each file, so files run in parallel
             job = {"commit": commit, "path": path, "reply_to": packet.repo}
-            packet.then(json=job, repo=f"{packet.repo}/{number}", kind="file", forget_idle=True)
+            packet.then(json=job, repo=f"{packet.repo}/{len(paths) - number}", kind="file", forget_idle=True)
         if paths[PAGE:]:
             packet.then(json={"commit": commit, "paths": paths[PAGE:]}, kind="more")
     elif packet.kind == "file":

@@ -122,6 +122,20 @@ def test_simulated_review_takes_a_huge_push_with_long_comments():
     assert (len(group.packets("chat")), group.dead) == (1, [])
 
 
+def test_simulated_review_of_a_huge_push_loses_only_the_file_that_fails():
+    def review(commit, path):
+        if path == "7":
+            raise Dead("the file is too long")
+        return []
+
+    reviews = load("reviews")
+    reviews.review = review
+    group = SimulatedGroup(reviews.handle)
+    group.publish("api/c1", json={"commit": "c1", "paths": [str(n) for n in range(1100)]}, kind="push")
+    group.advance(timedelta(hours=1))
+    assert [packet.json()["waiting"] for packet in group.packets("chat")] == [1]
+
+
 def test_review_joins_the_files_of_overlapping_pushes(stateful, serve):
     for push in "api/1", "api/2":
         stateful.client.publish(push, json=PUSH, kind="push")
