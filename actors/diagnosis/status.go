@@ -311,7 +311,7 @@ func (f *Facts) noWorkerStatus(n workerCounts, variant string) Status {
 	switch v := &f.Group.Variant; {
 	case n.unresponsive > 0:
 		s.Reason, s.Remedy = Unresponsive, f.workersCommand()
-		s.Text = Plural(n.unresponsive, "worker is", "workers are") + " connected, but no heartbeats arrive"
+		s.Text = Plural(n.unresponsive, "worker is", "workers are") + " connected, but frozen or blocked"
 	case n.breakerOpen > 0:
 		s.Text, s.Remedy = Plural(n.breakerOpen, "worker has", "workers have")+" paused with an open circuit breaker, because several packets failed in a row", f.workersCommand()
 	case n.draining > 0:

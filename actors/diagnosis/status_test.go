@@ -171,7 +171,7 @@ func TestWholeText(t *testing.T) {
 		{leased + `; packet 4 failed without using up an attempt. Last error: ""`, func(f *Facts) { lease(f, holder); f.Lane.Next.RetryMs = 50 }},
 		{"packet 4 is leased by ci, which has settled earlier packets of this lease", func(f *Facts) { lease(f, holder); f.Lane.PartlySettled = true }},
 		{`variant "v" is stopped (why), and there is no stable worker`, func(f *Facts) { variant(f, true, false, "why") }},
-		{"2 workers are connected, but no heartbeats arrive", func(f *Facts) { f.Workers = []Worker{hung, hung, {Connected: true, Variant: "v"}} }},
+		{"2 workers are connected, but frozen or blocked", func(f *Facts) { f.Workers = []Worker{hung, hung, {Connected: true, Variant: "v"}} }},
 		{"no stable worker: 2 workers belong to a variant that does not get this repository", func(f *Facts) {
 			f.Workers = []Worker{{Connected: true, Variant: "v"}, {Held: 1, Variant: "v"}, {Variant: "v"}}
 		}},

@@ -1647,7 +1647,10 @@ type WorkRequest struct {
 	// Waystation-Pulse-Ms, which gives their interval.
 	Pulse bool `protobuf:"varint,8,opt,name=pulse,proto3" json:"pulse,omitempty"`
 	// Progress may accompany a pulse. Older nodes ignore this field.
-	Progress      *WorkProgress `protobuf:"bytes,9,opt,name=progress,proto3" json:"progress,omitempty"`
+	Progress *WorkProgress `protobuf:"bytes,9,opt,name=progress,proto3" json:"progress,omitempty"`
+	// BlockedMs is for how long the handlers' event loop has been blocked, if another thread sends the requests. Set it in
+	// every request meanwhile. The value is used only in listings. Older nodes ignore this field.
+	BlockedMs     uint32 `protobuf:"varint,10,opt,name=blocked_ms,json=blockedMs,proto3" json:"blocked_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1743,6 +1746,13 @@ func (x *WorkRequest) GetProgress() *WorkProgress {
 		return x.Progress
 	}
 	return nil
+}
+
+func (x *WorkRequest) GetBlockedMs() uint32 {
+	if x != nil {
+		return x.BlockedMs
+	}
+	return 0
 }
 
 // WorkProgress lets the node free the packets of a blocked worker. It names each lease by a key: the 32-bit FNV-1a hash
@@ -23159,7 +23169,7 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\rPublishResult\x12\x1c\n" +
 	"\x05index\x18\x01 \x01(\x04B\x06\xe2\xf3\x18\x02\b\x05R\x05index\x120\n" +
 	"\areceipt\x18\x02 \x01(\v2\x16.waystation.v1.ReceiptR\areceipt\x12*\n" +
-	"\x05error\x18\x03 \x01(\v2\x14.waystation.v1.ErrorR\x05error\"\x84\x03\n" +
+	"\x05error\x18\x03 \x01(\v2\x14.waystation.v1.ErrorR\x05error\"\xa3\x03\n" +
 	"\vWorkRequest\x12+\n" +
 	"\x04open\x18\x01 \x01(\v2\x17.waystation.v1.WorkOpenR\x04open\x12;\n" +
 	"\vsettlements\x18\x02 \x03(\v2\x19.waystation.v1.SettlementR\vsettlements\x123\n" +
@@ -23169,7 +23179,10 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\areturns\x18\x06 \x03(\v2\x17.waystation.v1.LeaseRefR\areturns\x12&\n" +
 	"\x0fbreaker_open_ms\x18\a \x01(\rR\rbreakerOpenMs\x12\x14\n" +
 	"\x05pulse\x18\b \x01(\bR\x05pulse\x127\n" +
-	"\bprogress\x18\t \x01(\v2\x1b.waystation.v1.WorkProgressR\bprogress\"B\n" +
+	"\bprogress\x18\t \x01(\v2\x1b.waystation.v1.WorkProgressR\bprogress\x12\x1d\n" +
+	"\n" +
+	"blocked_ms\x18\n" +
+	" \x01(\rR\tblockedMs\"B\n" +
 	"\fWorkProgress\x12\x18\n" +
 	"\astarted\x18\x01 \x03(\aR\astarted\x12\x18\n" +
 	"\ablocker\x18\x02 \x01(\aR\ablocker\"\xeb\x05\n" +

@@ -34,6 +34,7 @@ type liveness struct {
 
 	state                  peerv1.Liveness
 	lastRequest, lastPulse time.Time
+	blocked                bool // true if the last request had WorkRequest.blocked_ms
 }
 
 func pulseIntervalFor(lease time.Duration) time.Duration {
@@ -47,18 +48,36 @@ func (v *liveness) set(state peerv1.Liveness) {
 	}
 }
 
-func (v *liveness) onRequest(now time.Time) {
+// onRequest records a request. A worker that reports a blocked event loop is listed as if it had sent only pulses for that
+// time. Its state stays responsive, because it still renews its leases and sets its credit.
+func (v *liveness) onRequest(now time.Time, blockedFor time.Duration) {
 	v.lastRequest = now
 	v.set(responsive)
+	v.listBlocked(now, blockedFor)
+}
+
+func (v *liveness) listBlocked(now time.Time, blockedFor time.Duration) {
+	if v.listing == nil {
+		return
+	}
+	if blockedFor > 0 {
+		v.listing.Record(v.stateIfBlocked(blockedFor), now.Add(-blockedFor))
+	} else if v.blocked {
+		v.listing.Record(v.state, v.lastRequest)
+	}
+	v.blocked = blockedFor > 0
+}
+
+func (v *liveness) stateIfBlocked(blockedFor time.Duration) peerv1.Liveness {
+	if v.limit > 0 && blockedFor > v.limit {
+		return unresponsive
+	}
+	return busy
 }
 
 func (v *liveness) onPulse(now time.Time) {
-	switch v.lastPulse = now; {
-	case v.state == responsive:
-	case now.Sub(v.lastRequest) <= v.limit:
-		v.set(busy)
-	default:
-		v.set(unresponsive)
+	if v.lastPulse = now; v.state != responsive {
+		v.set(v.stateIfBlocked(now.Sub(v.lastRequest)))
 	}
 }
 
@@ -96,6 +115,7 @@ func (v *liveness) onCheck(now time.Time, late, lapsed bool) {
 func (v *liveness) onClose(now time.Time, pinged bool) {
 	switch {
 	case v.state == responsive:
+		v.listBlocked(now, 0)
 	case pinged && v.heartbeat > 0 && v.unheard(now) >= 2*v.heartbeat:
 		v.set(unresponsive)
 	case v.state == unresponsive:

@@ -99,11 +99,11 @@ func (g *stallGuard) notePulse() {
 }
 
 // noteRequest records that the worker has sent a request, and reports whether the worker must open a new stream.
-func (g *stallGuard) noteRequest() (withdrawn bool) {
+func (g *stallGuard) noteRequest(blockedFor time.Duration) (withdrawn bool) {
 	g.creditMu.Lock()
 	defer g.creditMu.Unlock()
 	g.mu.Lock()
-	g.worker.onRequest(time.Now())
+	g.worker.onRequest(time.Now(), blockedFor)
 	g.silent, g.blocker = silentBreak{}, 0
 	g.mu.Unlock()
 	if g.paused {

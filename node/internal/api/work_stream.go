@@ -347,7 +347,7 @@ func (w *workStream) handleRequest(req *waystationv1.WorkRequest) error {
 		w.onPulse(req.GetProgress())
 		return nil
 	}
-	withdrawn := w.guard.noteRequest()
+	withdrawn := w.guard.noteRequest(time.Duration(req.GetBlockedMs()) * time.Millisecond)
 	for _, s := range req.GetSettlements() {
 		if w.hidesStarts && s.GetOutcome() == waystationv1.Outcome_RELEASE && s.Started == nil {
 			s.Started = new(true)

@@ -63,8 +63,8 @@ func (c team) attempt(group, settlement string) {
 
 type findings struct {
 	Findings []struct {
-		Kind, Namespace, Group, Node, Reason, Command string
-		Repo                                          string `json:"repo_id"`
+		Kind, Namespace, Group, Node, Reason, Remedy, Command string
+		Repo                                                  string `json:"repo_id"`
 	}
 	Total   int
 	Unknown []string

@@ -179,6 +179,32 @@ func TestWorkerThatIsBusyWithoutALeaseGetsNoPacket(t *testing.T) {
 	})
 }
 
+func TestWorkerThatReportsABlockedLoopIsListedAsBusyUntilItsTimeLimit(t *testing.T) {
+	withShortLeases(t, func(c team, leader *fixture, _ string) {
+		w := openSilentWorker(c.fixture, leader)
+		w.send(&waystationv1.WorkRequest{BlockedMs: 5000})
+		leader.wantWorker("busy for 5s, holds 0, failed 0")
+		c.awaitFindings("worker_busy default g")
+		w.send(&waystationv1.WorkRequest{})
+		leader.wantWorker("healthy for 0s, holds 0, failed 0")
+
+		w.send(&waystationv1.WorkRequest{BlockedMs: 3_601_000, Drain: true})
+		leader.wantWorker("unhealthy for 1h0m1s, holds 0, failed 0")
+		wantParts(c.t, c.awaitFindings("worker_unresponsive default g").Findings[0].Remedy, "restart")
+		w.kill()
+		c.awaitFindings()
+	})
+}
+
+func TestGroupThatIsBehindAHangingHandlerPointsAtItsPacket(t *testing.T) {
+	withShortLeases(t, func(c team, _ *fixture, repo string) {
+		c.send(repo, 1)
+		c.do("POST /v1/groups/g/pull", `{"wait_ms":1000,"lease_ms":3600000}`, nil)
+		advance(6 * time.Minute)
+		wantParts(c.t, c.awaitFindings("group_behind default g " + repo).Findings[0].Remedy, "First check the running packets", "for 6m")
+	})
+}
+
 func (c team) cancelFirst(repo string) {
 	testkit.Must(c.rpc.CancelPacket(c.ctx, &waystationv1.CancelPacketRequest{Group: "g", RepoId: repo, Sequence: 1}))
 }

@@ -176,6 +176,45 @@ def test_a_worker_with_a_blocked_loop_keeps_only_the_packet_that_blocks_it(queue
     assert started == [finished, hung, "e"]
 
 
+def test_a_worker_with_a_blocked_loop_is_listed_and_logs_the_packet_and_the_remedy(queue, caplog):
+    queue.send("a", "")
+    unblock, stop = threading.Event(), threading.Event()
+
+    async def stuck_handler(packet):
+        unblock.wait()
+
+    def states():
+        return [worker["state"] for worker in queue.workers()]
+
+    def warnings():
+        return [message for message in caplog.messages if "has blocked the event loop" in message]
+
+    work = queue.async_client().work("g", stuck_handler, time_limit=12, stop=stop)
+    with ThreadPoolExecutor() as pool:
+        worker = pool.submit(asyncio.run, work)
+        try:
+            queue.until(lambda: states() == ["busy"])
+            queue.until(lambda: len(warnings()) == 2)
+            first, second = warnings()
+            assert all("Packet 1 of 'a'" in text and "in stuck_handler" in text for text in (first, second))
+            assert "to_thread" in first
+            assert "restart the process" in second
+            assert queue.pull() == [("a", 1, 2)]
+            queue.until(lambda: states() == ["unhealthy"])
+            queue.send("b", "")
+            assert queue.pull() == [("b", 1, 1)]
+            assert states() == ["unhealthy"]
+
+            unblock.set()
+            queue.send("c", "")
+            queue.result("c")
+            assert states() == ["healthy"]
+        finally:
+            unblock.set()
+            stop.set()
+        worker.result()
+
+
 BLOCKER_WITH_NEIGHBOURS = """
     waiting, resumed = set(), asyncio.Event()
     async def handler(packet):

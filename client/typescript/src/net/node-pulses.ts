@@ -1,7 +1,8 @@
 // Sends pulses: messages that tell a node that a worker's process still runs. A separate thread sends the pulses of all
 // streams. The thread keeps running while the event loop is blocked, but stops when the whole process is suspended.
+// It also warns of a blocked loop. It writes to the file descriptor, because a thread's console needs the main event loop.
 import { Worker } from "node:worker_threads";
-import type { HttpRequest } from "./platform.js";
+import type { HttpRequest, SharedProgress } from "./platform.js";
 
 /** The thread's source code. It is a string, so that bundlers neither drop nor rewrite it. */
 const PROGRAM = `
@@ -19,6 +20,21 @@ function withProgress(body, progress) {
   for (let rest = fields.length; rest > 0; rest >>= 7) length.push(rest > 0x7f ? rest | 0x80 : rest);
   return Uint8Array.from([...body, 0x4a, ...length, ...fields]);
 }
+// Warns once about a blocked loop, and once more at the time limit. It counts its own ticks, so a suspension does not count.
+function watchLoop({ group, timeLimitMs, cells, numbers, repo }) {
+  let lastTicks, seconds, advised;
+  return setInterval(() => {
+    const [ticks, sequence, repoLength] = numbers;
+    if (ticks !== lastTicks) return void ([lastTicks, seconds, advised] = [ticks, 0, ""]);
+    const overdue = ++seconds * 1000 >= timeLimitMs;
+    const advice = overdue ? "The worker cannot stop that code: restart the process" : "Move blocking calls to a worker thread";
+    if ((seconds < 10 && !overdue) || advice === advised) return;
+    advised = advice;
+    const blocker = cells[0] === 0 ? "a handler or callback" : "the handler of " + String.fromCharCode(...repo.subarray(0, repoLength)) + "#" + sequence;
+    const text = blocker + " has blocked the event loop for " + seconds + " s, so the worker does no work. " + advice;
+    require("node:fs").write(2, "waystation: group " + group + ": " + text + "\\n", () => {});
+  }, 1000);
+}
 parentPort.on("message", ({ path, address, method, headers, body, progress, certificates, intervalMs }) => {
   if (address === undefined) return stops.get(path)?.();
   const client = clients[new URL(address).protocol];
@@ -26,14 +42,16 @@ parentPort.on("message", ({ path, address, method, headers, body, progress, cert
   let first = true;
   const send = () => {
     const request = client.request(address, { method, path, headers, agent, timeout: intervalMs + 2000 }, (response) => response.resume());
-    request.on("timeout", () => request.destroy()).on("error", () => {}).end(withProgress(body, progress));
+    request.on("timeout", () => request.destroy()).on("error", () => {}).end(withProgress(body, progress?.cells));
     if (first) request.on("close", () => parentPort.postMessage(path));
     first = false;
   };
   const timer = setInterval(send, intervalMs);
+  const watch = progress && watchLoop(progress);
   stops.set(path, () => {
     stops.delete(path);
     clearInterval(timer);
+    clearInterval(watch);
     agent.destroy();
   });
   send();
@@ -41,7 +59,7 @@ parentPort.on("message", ({ path, address, method, headers, body, progress, cert
 parentPort.postMessage("");
 `;
 
-type PulseRequest = HttpRequest & { progress: Int32Array | undefined };
+type PulseRequest = HttpRequest & { progress: SharedProgress | undefined };
 
 let thread: Worker | undefined;
 let started: Promise<void> | undefined;

@@ -43,12 +43,21 @@ export interface Exchange {
   abort(): void;
 }
 
+/** What a worker shows to the thread that sends its pulses. The arrays are shared memory, whose layout `Progress` defines. */
+export interface SharedProgress {
+  readonly group: string;
+  readonly timeLimitMs: number;
+  readonly cells: Int32Array;
+  readonly numbers: Float64Array;
+  readonly repo: Uint16Array;
+}
+
 /** Sends keep-alive requests (pulses) from another thread, so that they continue while the event loop is blocked. */
 export interface Pulses {
   /** Resolves when `repeat` is ready for use. Rejects if pulses cannot be sent. */
   start(): Promise<void>;
-  /** Sends the request, with the current cells of a `Progress`, at each interval until the signal aborts. Resolves after the first request. */
-  repeat(request: HttpRequest, progress: Int32Array | undefined, intervalMs: number, signal: AbortSignal): Promise<void>;
+  /** Sends the request, with the current progress, at each interval until the signal aborts. Resolves after the first request. */
+  repeat(request: HttpRequest, progress: SharedProgress | undefined, intervalMs: number, signal: AbortSignal): Promise<void>;
 }
 
 export interface Transport {

@@ -55,10 +55,8 @@ export class Worker implements DispatcherHost {
   private readonly context: WorkContext & DeliveryContext;
   private readonly config: WorkConfig;
   private readonly drainStart = new AbortController();
-  readonly progress = typeof SharedArrayBuffer === "function" ? new Progress() : undefined;
-  private readonly ledger = new Ledger((repo, reason) => {
-    this.config.onWarning(`the handler of ${repo} has lost its lease and is aborted, so its packet may run again`, reason);
-  }, this.progress);
+  readonly progress: Progress | undefined;
+  private readonly ledger: Ledger;
   private readonly dispatcher: Dispatcher;
   private readonly clock = new NodeClock();
   private readonly writer = new WorkRequestWriter();
@@ -84,6 +82,10 @@ export class Worker implements DispatcherHost {
   private waiter: { condition: () => boolean; resolve: () => void } | undefined;
 
   constructor(context: WorkContext, runner: Runner) {
+    this.progress = typeof SharedArrayBuffer === "function" ? new Progress(context.config.group, context.config.timeLimitMs) : undefined;
+    this.ledger = new Ledger((repo, reason) => {
+      this.config.onWarning(`the handler of ${repo} has lost its lease and is aborted, so its packet may run again`, reason);
+    }, this.progress);
     const timers = new TimerSupport(context.connection);
     this.context = {
       ...context,
@@ -300,6 +302,7 @@ export class Worker implements DispatcherHost {
   }
 
   private tick(): void {
+    this.progress?.tick();
     const { dispatcher, config } = this;
     const now = performance.now();
     this.ledger.compareClocks(Date.now() - now);

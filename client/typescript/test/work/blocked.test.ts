@@ -8,17 +8,19 @@ import { eventually, type Group, groups, LIMIT } from "./support.js";
 const newGroup = groups();
 
 /** Starts a worker, and blocks its event loop while the repository "neighbour" is running. */
-async function startBlocked(t: TestContext, g: Group, text: string) {
+async function startBlocked(t: TestContext, g: Group, text: string, timeLimitMs = 3_600_000) {
   const program = fileURLToPath(new URL("programs/blocker.js", import.meta.url));
-  const child = spawn(process.execPath, [program, g.team.address, g.name], { stdio: ["pipe", "pipe", "inherit"] });
+  const child = spawn(process.execPath, [program, g.team.address, g.name, String(timeLimitMs)]);
   t.after(() => child.kill("SIGKILL"));
   const started: string[] = [];
   createInterface(child.stdout).on("line", (line) => started.push(line));
+  const logged: string[] = [];
+  createInterface(child.stderr).on("line", (line) => logged.push(line));
   await g.publish("neighbour", "wait");
   await eventually(() => started.length === 1);
   await g.publish("blocker-é😀", text);
   await eventually(() => started.length === 2);
-  return { started, unblock: () => child.stdin.end() };
+  return { started, logged, unblock: () => child.stdin.end() };
 }
 
 /** Acts as another worker, and returns the packets that arrive within the time as "repository@attempt". */
@@ -28,7 +30,15 @@ async function pull(g: Group, waitMs: number): Promise<string[]> {
   return deliveries.map((delivery) => `${delivery.repo_id.slice(g.name.length + 1)}@${delivery.attempt}`);
 }
 
-describe("a worker whose event loop is blocked", { concurrency: 3 }, () => {
+describe("a worker whose event loop is blocked", { concurrency: 4 }, () => {
+  it("names the blocking packet in its log, and asks for a restart at the time limit", LIMIT, async (t) => {
+    const g = await newGroup();
+    const { logged } = await startBlocked(t, g, "block", 12_000);
+    await eventually(() => logged.length === 2);
+    assert.match(logged[0]!, /blocker-é😀#1 has blocked the event loop for 10 s.*worker thread$/);
+    assert.match(logged[1]!, /blocker-é😀#1 has blocked the event loop for 12 s.*restart the process$/);
+  });
+
   it("loses its other packets if the blocking packet is cancelled", LIMIT, async (t) => {
     const g = await newGroup();
     const { unblock } = await startBlocked(t, g, "block");

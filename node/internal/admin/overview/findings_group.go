@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/waystation/waystation/actors/diagnosis"
 	"github.com/waystation/waystation/actors/repository"
@@ -156,7 +157,21 @@ func (c groupCheck) reportIfBehind(all []*peerv1.InspectedLane) {
 		f.Remedy = "Raise the limit if the service that the workers call allows it, or send less."
 	} else if waitingFor(lanes[oldest:oldest+1], diagnosis.SendsFull) != nil {
 		f.Remedy = "Let the targets of the repository's sends catch up."
+	} else if l, held := c.longestLease(all); held >= fallingMs*time.Millisecond {
+		f.Remedy = fmt.Sprintf("First check the running packets: a worker has held one for %v. If its handler hangs, cancel the packet or restart the worker. If that time is usual, add workers.", held.Round(time.Second))
+		f.Command = inNamespace(l.GetLane().GetStatus().GetRemedy(), c.namespace)
 	}
+}
+
+// longestLease returns the lane that has been leased for the longest time, and that time. It returns nil and 0 if none is leased.
+func (c groupCheck) longestLease(lanes []*peerv1.InspectedLane) (longest *peerv1.InspectedLane, held time.Duration) {
+	for _, l := range lanes {
+		s := l.GetLane().GetStatus()
+		if age := time.Duration(c.atMs-wire.UnixMs(s.GetSince())) * time.Millisecond; diagnosis.Reason(s.GetReason()) == diagnosis.Leased && s.GetSince() != nil && age > held {
+			longest, held = l, age
+		}
+	}
+	return longest, held
 }
 
 func (c groupCheck) unsettled() string {

@@ -6,7 +6,7 @@ A slot is a thread, task or process. The rules for prefetching packets:
   for one call of each free slot, and some packets to prefetch.
 - A lease that has waited a second for a slot is returned, because another worker may be free. No attempt is counted.
 - If the handlers' event loop has not run for a second, the worker asks for nothing, and keeps only the leases of the
-  calls that are in their handler. The node cannot notice such a worker, because the IO thread still answers.
+  calls that are in their handler. The IO thread still answers the node, so its requests report the blocked loop.
 - If an abandoned handler has blocked that loop for a whole lease, the other calls are abandoned too.
 - Some packets may have crashed earlier workers. Such a packet starts only when no other packet waits and all
   settlements are answered. Otherwise another crash would use up the attempts of harmless packets.
@@ -41,6 +41,9 @@ _DEFAULT_BATCH = 32  # a group's default for the packets of a lease
 _HOLD_SPREAD_TIME = 0.25  # packets may still be granted for this long after a HoldGroup
 _KILL_TIME = 2.0  # how long after the time limit a retry waits, so that a process slot can first kill its handler
 _MAX_SINGLED_OUT = 1 << 16
+_WARN_BLOCKED = 10.0  # how long the event loop may be blocked without a warning
+_UNBLOCK = "Move blocking calls to asyncio.to_thread"
+_RESTART = "The worker cannot stop that code: restart the process"
 
 
 class Slot:
@@ -49,6 +52,7 @@ class Slot:
     def __init__(self) -> None:
         self.packets: list[Packet] = []  # the packets of the current call
         self.halves: list[list[Packet]] = []  # the parts of a split `work_across` batch that have yet to run
+        self.abandoned: list[Packet] = []  # the packets of the call that was running when the slot was retired
         self.started = 0.0
         # Set while a call waits for the event loop outside its handler: empty before the handler, its verdicts after.
         self.parked: Verdicts | None = None
@@ -95,6 +99,8 @@ class Scheduler(Session):
         self._singled_out: set[tuple[str, int]] = set()  # the repositories and sequences of batches that have hung
         # Set if the handlers run on the caller's event loop. It returns the slot whose handler runs there right now.
         self.read_loop_holder: Callable[[], Slot | None] | None = None
+        self.read_loop_position: Callable[[], str] = str  # returns the code that the loop's thread is running
+        self._loop_advice = ""  # the advice of the last warning, while the loop stays blocked
         self._loop_holder: Slot | None = None
         self._loop_held = 0.0  # the ticks for which that slot has blocked the loop, in seconds
         self._loop_silence = 0.0  # the ticks since that loop last ran, in seconds
@@ -104,9 +110,13 @@ class Scheduler(Session):
     def _blocked(self) -> bool:
         return self._loop_silence >= self._loop_patience
 
+    def blocked_for(self) -> float:
+        return self._loop_silence if self._blocked or self._loop_advice else 0.0
+
     def note_loop(self) -> None:
         """Record that the event loop runs. Delays like this one are now tolerated, or a slow loop would get no work."""
         self._loop_patience, self._loop_silence = max(self._loop_patience, 2 * self._loop_silence), 0.0
+        self._loop_advice = ""
 
     def advance(self, slot: Slot, verdicts: Verdicts | None, now: float) -> list[Packet]:
         """Record the end of the slot's call, if any, and return the packets for its next call. Acquires the lock.
@@ -360,6 +370,7 @@ class Scheduler(Session):
         held = min(self._loop_held, self._loop_silence) if holder is self._loop_holder else 0.0
         self._loop_holder, self._loop_held = holder, held + self.tick_interval
         self._loop_silence += self.tick_interval
+        self._warn_if_blocked(holder)
         if holder is None or not holder.retired:
             return
         if held < max((lane.lease for lane in self.ledger.lanes.values()), default=_MAX_SLOT_WAIT):
@@ -370,6 +381,23 @@ class Scheduler(Session):
             if slot.packets:
                 log.warning("%r is released, because an abandoned handler blocks the event loop", slot.packets[0])
                 self.abandon(slot, None, now)
+
+    def _warn_if_blocked(self, holder: Slot | None) -> None:
+        """Warn once about a blocked loop, and once more when the worker has given up on the blocking handler."""
+        if self._loop_silence < min(_WARN_BLOCKED, max(self.time_limit, _MAX_SLOT_WAIT)):
+            return
+        overdue = self._loop_silence >= self.time_limit or (holder is not None and holder.retired)
+        if (advice := _RESTART if overdue else _UNBLOCK) == self._loop_advice:
+            return
+        self._loop_advice, packets = advice, holder and (holder.packets or holder.abandoned)
+        log.warning(
+            "%s has blocked the event loop for %.0f s, so the worker of %s does no work. %s. The loop is at %s",
+            f"the handler of {packets[0]!r}" if packets else "a task or callback",
+            self._loop_silence,
+            self.group,
+            advice,
+            self.read_loop_position(),
+        )
 
     def _unpark(self, slot: Slot, now: float) -> None:
         """End a call that only waits for the blocked event loop: settle it if it has run, or else queue it again."""
@@ -418,7 +446,7 @@ class Scheduler(Session):
                 self.finish(lane, [*self.form.marked(lane.running), RELEASED][: len(lane.running)])
             packet._cancel()
         slot.retire()
-        slot.packets, slot.halves = [], []
+        slot.abandoned, slot.packets, slot.halves = slot.packets or slot.abandoned, [], []
         self._busy.pop(slot, None)
         self._idle.pop(slot, None)
         if self._woken is slot:

@@ -28,6 +28,7 @@ log = logging.getLogger("waystation")
 
 _MAX_REQUEST_BYTES = 1 << 20  # a soft limit: the last settlement of a request may exceed it
 _ENTRY_BYTES = 128  # the assumed size of an entry, chosen so that a request has at most half the entries a node allows
+_MAX_UINT32 = (1 << 32) - 1
 _TICK = 0.1
 _MIN_CLOCK_JUMP = 0.5  # the smallest jump of the wall clock that counts as a suspension of the machine
 _RENEWAL_PATIENCE = 2.5  # how long renewals may be refused before another node is tried; longer than an election
@@ -70,6 +71,7 @@ class Session:
         self._renewals: dict[Lane, None] = {}
         self._credit_sent = 0
         self._drain_sent = False
+        self._blocked_sent = False
         self._ranges = False  # true once the stream is known to accept ranges of settlements
         self._released = False  # true once the stream is half-closed; the node then takes back all deliveries
         self._last_sent = 0.0
@@ -88,6 +90,10 @@ class Session:
     def offer(self, now: float) -> None:
         """Wake the callers that wait for packets, because the state has changed."""
         raise NotImplementedError
+
+    def blocked_for(self) -> float:
+        """Return the seconds for which the handlers' event loop has been blocked, or 0."""
+        return 0.0
 
     def awaits_answers(self, now: float) -> bool:
         """Report whether a drain should keep waiting for the answers to settlements."""
@@ -115,6 +121,7 @@ class Session:
         request = _proto.WorkRequest(open=self._open.open)
         request.open.credit = self._credit_sent = max(self.credit(), 1)
         self._add_drain(request, now)
+        self._add_blocked(request)
         data: bytes = request.SerializeToString()
         return data
 
@@ -311,7 +318,7 @@ class Session:
         room = self._add_settlements(request, self._add_leases(request, now), now)
         self._add_drain(request, now)
         credit = max(self.credit(), 1)
-        news = room < _MAX_REQUEST_BYTES or request.drain or credit != self._credit_sent
+        news = self._add_blocked(request) or room < _MAX_REQUEST_BYTES or request.drain or credit != self._credit_sent
         if not news and now - self._last_sent < 0.8 * HEARTBEAT:
             return None
         if credit != self._credit_sent or not news:
@@ -355,10 +362,19 @@ class Session:
             if not self.draining and pause < math.inf:
                 request.breaker_open_ms = math.ceil(pause * 1000)
 
+    def _add_blocked(self, request: Any) -> bool:
+        """Report a blocked event loop. Return whether it has become blocked or free since the last request."""
+        request.blocked_ms = min(int(self.blocked_for() * 1000), _MAX_UINT32)
+        before, self._blocked_sent = self._blocked_sent, bool(request.blocked_ms)
+        return before != self._blocked_sent
+
     def ending(self, now: float) -> Ending | None:
         """Return why the stream should end, or None. Call it only when there is nothing to send."""
         if not self._drain_sent:
             return None
+        queued = any(lane.queue for lane in self.ledger.lanes.values())
+        if self.blocked_for() and self.paused_for(now) and not (self.draining or queued):
+            return None  # the drained stream keeps the worker in the listings
         if self.settled:
             self._released = True
             for lane in list(self.ledger.lanes.values()):

@@ -5,7 +5,10 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import inspect
+import itertools
+import sys
 import threading
+import traceback
 from contextvars import copy_context
 from time import monotonic
 
@@ -14,6 +17,7 @@ from .packet import Packet
 from .scheduler import Scheduler, Slot
 
 _YIELD_INTERVAL = 0.002  # how often a slot yields, so that handlers that never await do not starve the event loop
+_SHOWN_FRAMES = 8
 _SHUTDOWN = (asyncio.CancelledError, KeyboardInterrupt, GeneratorExit)  # how a task learns that its loop is ending
 _CALLS: dict[object, Slot] = {}  # the tasks that are in a handler; it covers all workers, because they may share a loop
 
@@ -24,6 +28,13 @@ def loop_holder(loop: asyncio.AbstractEventLoop) -> Slot | None:
     Tasks that a handler has started do not count, because they may work for other packets too.
     """
     return _CALLS.get(asyncio.current_task(loop))
+
+
+def position_of(thread: int) -> str:
+    """Describe the innermost calls of a thread. Any thread may ask."""
+    frame = sys._current_frames().get(thread)
+    calls = itertools.islice(traceback.walk_stack(frame), _SHOWN_FRAMES) if frame else ()
+    return ", called from ".join(f"{call.f_code.co_filename}:{line} in {call.f_code.co_name}" for call, line in calls)
 
 
 class Runner(Slot):

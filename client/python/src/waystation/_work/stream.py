@@ -164,7 +164,7 @@ class WorkStream:
         session, failures, warned_at = self._session, 0, -_WARNING_INTERVAL
         while not (session.draining and session.settled):
             transport = self._client._transport
-            if session.settled and session.paused_for(monotonic()):
+            if session.settled and session.paused_for(monotonic()) and not session.blocked_for():
                 await self._sleep()
                 continue
             address = await transport.pick()

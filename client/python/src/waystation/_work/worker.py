@@ -7,6 +7,7 @@ import concurrent.futures
 import contextlib
 import inspect
 import math
+import threading
 from collections.abc import Callable, Iterator
 from time import monotonic, sleep
 from typing import TYPE_CHECKING, Any
@@ -20,7 +21,7 @@ from .calls import Across, Batch, Single
 from .durations import check_seconds
 from .options import StreamOptions, WorkOptions, check_count, check_work_options
 from .scheduler import Scheduler
-from .slots import Runner, TaskSlot, ThreadSlot, loop_holder
+from .slots import Runner, TaskSlot, ThreadSlot, loop_holder, position_of
 from .stream import WorkStream
 
 if TYPE_CHECKING:
@@ -87,7 +88,8 @@ class Worker:
         if self._use_processes():
             self._refuse_coroutines("with processes, pass a plain function")
         else:
-            loop = asyncio.get_running_loop()
+            loop, thread = asyncio.get_running_loop(), threading.get_ident()
+            self._scheduler.read_loop_position = lambda: position_of(thread)
             self._slot_type, self._scheduler.read_loop_holder = TaskSlot, lambda: loop_holder(loop)
             if (warm_up := self._options.get("warm_up")) and inspect.isawaitable(warming := warm_up()):
                 await warming

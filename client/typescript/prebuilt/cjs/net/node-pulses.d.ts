@@ -1,6 +1,6 @@
-import type { HttpRequest } from "./platform.js";
+import type { HttpRequest, SharedProgress } from "./platform.js";
 type PulseRequest = HttpRequest & {
-    progress: Int32Array | undefined;
+    progress: SharedProgress | undefined;
 };
 /** Starts the pulse thread if it is not running yet. The thread does not keep the process alive. */
 export declare function startPulseThread(): Promise<void>;

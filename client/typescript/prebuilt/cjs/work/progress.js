@@ -6,16 +6,33 @@ const BLOCKER = 0;
 const UNLISTED = 1;
 const FIRST_KEY = 2;
 const CELLS = FIRST_KEY + 8192;
+const TICKS = 0;
+const SEQUENCE = 1;
+const REPO_LENGTH = 2;
+const MAX_REPO_LENGTH = 1024;
 /**
  * Shows the pulse thread which leases the worker has started, and whose handler is on the stack. The pulses report both as a
- * `WorkProgress`, so that the node can free the other packets of a blocked worker.
+ * `WorkProgress`, so that the node can free the other packets of a blocked worker. The thread also warns if the ticks stop.
  *
  * A handler that blocks after an `await` is not identified. That would need async hooks, which slow down every promise of the process.
  */
 class Progress {
+    group;
+    timeLimitMs;
     cells = new Int32Array(new SharedArrayBuffer(4 * CELLS));
+    numbers = new Float64Array(new SharedArrayBuffer(8 * 3));
+    repo = new Uint16Array(new SharedArrayBuffer(2 * MAX_REPO_LENGTH));
+    lastRepo = "";
     free = [];
     used = FIRST_KEY;
+    constructor(group, timeLimitMs) {
+        this.group = group;
+        this.timeLimitMs = timeLimitMs;
+    }
+    /** Shows that the event loop runs. */
+    tick() {
+        this.numbers[TICKS]++;
+    }
     /** Lists a lease as started, and returns its cell. A `cell` other than 0 is reused. While a lease does not fit, pulses report nothing. */
     add(lease, cell) {
         if (cell === 0) {
@@ -36,8 +53,15 @@ class Progress {
             this.free.push(cell);
         }
     }
-    /** Calls a handler, and names the lease in `cell` as the blocker until the handler returns or awaits. */
-    run(cell, handler, input) {
+    /** Calls a handler, and names the packet and its lease in `cell` as the blocker until the handler returns or awaits. */
+    run(cell, { repo, sequence }, handler, input) {
+        this.numbers[SEQUENCE] = sequence;
+        if (repo !== this.lastRepo) {
+            this.lastRepo = repo;
+            this.numbers[REPO_LENGTH] = repo.length;
+            for (let i = 0; i < repo.length; i++)
+                this.repo[i] = repo.charCodeAt(i);
+        }
         this.cells[BLOCKER] = cell === UNLISTED ? 0 : this.cells[cell];
         try {
             return handler(input);

@@ -52,10 +52,8 @@ class Worker {
     context;
     config;
     drainStart = new AbortController();
-    progress = typeof SharedArrayBuffer === "function" ? new progress_js_1.Progress() : undefined;
-    ledger = new ledger_js_1.Ledger((repo, reason) => {
-        this.config.onWarning(`the handler of ${repo} has lost its lease and is aborted, so its packet may run again`, reason);
-    }, this.progress);
+    progress;
+    ledger;
     dispatcher;
     clock = new readahead_js_1.NodeClock();
     writer = new messages_js_1.WorkRequestWriter();
@@ -78,6 +76,10 @@ class Worker {
     /** The condition that `run` is waiting for. */
     waiter;
     constructor(context, runner) {
+        this.progress = typeof SharedArrayBuffer === "function" ? new progress_js_1.Progress(context.config.group, context.config.timeLimitMs) : undefined;
+        this.ledger = new ledger_js_1.Ledger((repo, reason) => {
+            this.config.onWarning(`the handler of ${repo} has lost its lease and is aborted, so its packet may run again`, reason);
+        }, this.progress);
         const timers = new level_js_1.TimerSupport(context.connection);
         this.context = {
             ...context,
@@ -302,6 +304,7 @@ class Worker {
         this.dispatcher.schedule(lane, now);
     }
     tick() {
+        this.progress?.tick();
         const { dispatcher, config } = this;
         const now = performance.now();
         this.ledger.compareClocks(Date.now() - now);

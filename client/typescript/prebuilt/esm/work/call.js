@@ -56,7 +56,7 @@ export class Call {
     }
     /** Calls a handler that works only for this call's lease. */
     run(handler, input) {
-        return this.progress === undefined ? handler(input) : this.progress.run(this.cell, handler, input);
+        return this.progress === undefined ? handler(input) : this.progress.run(this.cell, this.packets[0], handler, input);
     }
     abort(reason) {
         this.reason ??= reason;

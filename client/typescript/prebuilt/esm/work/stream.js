@@ -81,7 +81,7 @@ export class WorkStream {
         const { connection, address, path } = this;
         const headers = { ...connection.settings.headers(), "content-type": "application/x-protobuf" };
         const pulse = { address, method: "POST", path, headers, body: PULSE };
-        const first = connection.pulses?.repeat(pulse, this.listener.progress?.cells, intervalMs, this.aborter.signal);
+        const first = connection.pulses?.repeat(pulse, this.listener.progress, intervalMs, this.aborter.signal);
         if (this.listener.everServed)
             return;
         let cancel = () => undefined;

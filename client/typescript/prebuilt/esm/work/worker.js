@@ -49,10 +49,8 @@ export class Worker {
     context;
     config;
     drainStart = new AbortController();
-    progress = typeof SharedArrayBuffer === "function" ? new Progress() : undefined;
-    ledger = new Ledger((repo, reason) => {
-        this.config.onWarning(`the handler of ${repo} has lost its lease and is aborted, so its packet may run again`, reason);
-    }, this.progress);
+    progress;
+    ledger;
     dispatcher;
     clock = new NodeClock();
     writer = new WorkRequestWriter();
@@ -75,6 +73,10 @@ export class Worker {
     /** The condition that `run` is waiting for. */
     waiter;
     constructor(context, runner) {
+        this.progress = typeof SharedArrayBuffer === "function" ? new Progress(context.config.group, context.config.timeLimitMs) : undefined;
+        this.ledger = new Ledger((repo, reason) => {
+            this.config.onWarning(`the handler of ${repo} has lost its lease and is aborted, so its packet may run again`, reason);
+        }, this.progress);
         const timers = new TimerSupport(context.connection);
         this.context = {
             ...context,
@@ -299,6 +301,7 @@ export class Worker {
         this.dispatcher.schedule(lane, now);
     }
     tick() {
+        this.progress?.tick();
         const { dispatcher, config } = this;
         const now = performance.now();
         this.ledger.compareClocks(Date.now() - now);

@@ -3,7 +3,7 @@ import { readFileSync, writeSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import { Client } from "../../../src/node.js";
 
-const [address, group] = process.argv.slice(2);
+const [address, group, timeLimitMs] = process.argv.slice(2);
 let blocked = false;
 
 await new Client(address).work(
@@ -18,5 +18,5 @@ await new Client(address).work(
     while (text === "wait" && !blocked) await sleep(10);
     return String(attempt);
   },
-  { leaseMs: 2000, concurrency: 4, onWarning: () => undefined },
+  { leaseMs: 2000, concurrency: 4, timeLimitMs: Number(timeLimitMs), onWarning: () => undefined },
 );
