@@ -57,6 +57,9 @@ type guardedLease struct {
 	known   time.Time // when the lease was delivered, or last renewed by the worker
 	stated  time.Time // the expiry that the last delivery stated
 	started bool      // from the last pulse of a busy worker
+	// unclaimed is true from a redelivery until the worker renews the lease, which a client does at once if it accepts the lease.
+	// It may refuse: after a restore, it can know a later token of the repository.
+	unclaimed bool
 }
 
 func newStallGuard(ctx context.Context, s Session, cfg *delivery.SessionConfig, limit time.Duration, pinged bool) *stallGuard {
@@ -140,6 +143,7 @@ func (g *stallGuard) Take(limit int, dst []delivery.Delivery) []delivery.Deliver
 		length := time.Duration(d.LeaseMs) * time.Millisecond
 		g.leases[d.Repo] = guardedLease{
 			token: d.Token, open: open, length: length, expires: localExpiry(d.ExpiresMs, length, now), known: now, stated: time.UnixMilli(d.ExpiresMs),
+			unclaimed: d.Redelivered,
 		}
 		if period := length / stallChecksPerLease; period < g.period && !g.closed {
 			g.period = period
@@ -247,7 +251,7 @@ func (g *stallGuard) noteRenewals(replies []delivery.RenewReply, asked time.Time
 				l.expires = asked.Add(l.length)
 			}
 			if byWorker {
-				l.known = asked
+				l.known, l.unclaimed = asked, false
 			}
 			g.leases[x.Repo] = l
 		}
@@ -359,7 +363,7 @@ func (g *stallGuard) takeDue(now time.Time) (due []delivery.LeaseRef, _ peerv1.L
 		case !mayBeBusy || left > l.length/2 || silence < interval:
 		case min(silence, unmentioned) > w.limit:
 		case stuck && l.started && now.Sub(stuckSince) >= l.length/2: // so the blocker gets at least a lease's length to return
-		case unmentioned > w.limit+l.length: // the worker sends requests, but has dropped this lease
+		case unmentioned > w.limit+l.length, l.unclaimed && w.lastRequest.Sub(l.known) > l.length: // the worker sends requests, but has dropped this lease
 		default:
 			due = append(due, delivery.LeaseRef{Repo: repo, Token: l.token})
 		}

@@ -168,6 +168,23 @@ func TestBusyWorkerLosesAnUnstartedPacketOnlyWhenItCannotStartItAnyMore(t *testi
 	}
 }
 
+// After a restore, a client ignores a lease if it knows a later token of the repository.
+func TestRedeliveredLeaseExpiresIfTheWorkerOnlySendsHeartbeats(t *testing.T) {
+	withShortLeases(t, func(c team, leader *fixture, repo string) {
+		first := openSilentWorker(c.fixture, leader)
+		c.send(repo, 1)
+		advance(time.Second)
+		first.kill()
+		w := openSilentWorker(c.fixture, leader)
+		defer w.kill()
+		for range 6 {
+			w.pulseFor(2 * time.Second)
+			w.send(&waystationv1.WorkRequest{})
+		}
+		testkit.Equal(t, "failed", testkit.Must(leader.rpc.ListWorkers(c.ctx, &waystationv1.ListWorkersRequest{})).GetWorkers()[0].GetFailed(), 1)
+	})
+}
+
 func TestWorkerThatIsBusyWithoutALeaseGetsNoPacket(t *testing.T) {
 	withShortLeases(t, func(c team, leader *fixture, repo string) {
 		w := openSilentWorker(c.fixture, leader)
