@@ -21,7 +21,8 @@ type mortalWorker struct {
 func openMortalWorker(f *fixture) *mortalWorker {
 	ctx, cancel := context.WithCancel(f.ctx)
 	w := &mortalWorker{testkit.Must(f.rpc.Work(ctx)), make(chan *waystationv1.Delivery, 100), cancel}
-	testkit.NoError(f.t, w.stream.Send(&waystationv1.WorkRequest{Open: &waystationv1.WorkOpen{Group: "g", Worker: fmt.Sprint(time.Now().UnixMilli()), Credit: 10}}))
+	open := &waystationv1.WorkOpen{Group: "g", Worker: fmt.Sprint(time.Now().UnixMilli()), Credit: 10, MaxBatch: 4, LargeLeases: true}
+	testkit.NoError(f.t, w.stream.Send(&waystationv1.WorkRequest{Open: open}))
 	go func() {
 		for resp, err := w.stream.Recv(); err == nil; resp, err = w.stream.Recv() {
 			for _, d := range resp.GetDeliveries() {
