@@ -121,16 +121,6 @@ func TestRequestThatTimesOutReportsItsEstimate(t *testing.T) {
 	testkit.Equal(t, "cost", settled[0].GetCost(), 1)
 }
 
-func TestTimeoutStatusReportsItsEstimate(t *testing.T) {
-	for _, status := range []int{http.StatusRequestTimeout, http.StatusGatewayTimeout} {
-		url, n := serveForward(t, fakemodel.Response{Status: status}.ServeHTTP), fakenode.Start(t)
-		sent := n.Deliver("r")
-		cli(t, "", "work", "--group", "g", "--max", "1", "--addr", n.Addr, "--forward", url, "--hold-group")
-		_, settled := sent.Read()
-		testkit.Equal(t, http.StatusText(status), settled[0].GetCost(), 1)
-	}
-}
-
 func TestFailedPacketsKeepNoOthersOut(t *testing.T) {
 	startNode(t)
 	line(t, "", "group create g --backoff-base 10ms --backoff-max 10ms").says(t, exitOK)

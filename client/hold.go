@@ -14,7 +14,6 @@ func (e *holdError) Unwrap() error { return e.error }
 // Afterwards one trial packet is delivered, and then the other packets follow gradually. The attempt is
 // not charged. The delay is capped at 24 h. If it is zero or negative, the group's BackoffBase is used.
 // Each failed trial makes the next hold a quarter longer, up to the group's BackoffMax.
-// From feature level 19, the attempt costs a budget only what [Delivery.SetCost] reports.
 //
 // The worker returns the packets that it has not started. Running handlers continue.
 // [WithCircuitBreaker] ignores the error, because the hold already pauses all workers.

@@ -168,7 +168,8 @@ func (m *Machine) correctCharge(g *state.Group, charge *record.Charge, s *Settle
 		paysPackets = &tally{}
 	}
 	switch {
-	case free && m.waivesEstimate(g, s):
+	case free && g.Cfg.HasTenantBudget() && m.state.Has(feature.EqualCosts):
+		// A tenant's budget must cap what it takes from the group's. So both pay the reported cost, and neither pays the estimate.
 		reported = cmp.Or(reported, new(uint32))
 	case free:
 		t.Meters.Refund(ResourceCost, charge.AtMs, charge.Cost)
@@ -188,13 +189,6 @@ func (m *Machine) correctCharge(g *state.Group, charge *record.Charge, s *Settle
 	t.Leases -= min(t.Leases, 1)
 	m.storeTally(&t)
 	return nil
-}
-
-// waivesEstimate reports whether an uncharged retry costs all budgets what its worker reports, or else 0. The provider may have billed the
-// request, so a group normally pays the estimate: nothing else would limit such retries. A hold does limit them, to one trial at a time.
-// And a tenant's budget must cap what the tenant takes from the group's, so the two must pay the same.
-func (m *Machine) waivesEstimate(g *state.Group, s *Settle) bool {
-	return (s.HoldGroup || s.HoldTenant) && m.state.Has(feature.FreeHolds) || g.Cfg.HasTenantBudget() && m.state.Has(feature.EqualCosts)
 }
 
 // AddRecharge adds a command that makes an open lease count against the group's rate and budget from the current log time. Use it when a

@@ -206,7 +206,7 @@ func (m *referenceModel) discharge(l *modelLane, s *Settle) {
 	if c.trialOf != 0 && c.trialOf == g.hold.Epoch && (s.Kind == SettleDone || s.Kind == SettleDead) {
 		g.hold.Answers++
 	}
-	if s.Uncharged && g.cfg.HasTenantBudget() && m.level() >= feature.EqualCosts || s.HoldGroup && m.level() >= feature.FreeHolds {
+	if s.Uncharged && g.cfg.HasTenantBudget() && m.level() >= feature.EqualCosts {
 		c.packets.freeForTenant, reported = true, cmp.Or(reported, new(uint32))
 	} else if s.Uncharged && c.tenant && m.level() >= feature.TenantRefunds {
 		c.packets.freeForTenant, c.cost.freeForTenant, c.tenant = true, true, false

@@ -177,8 +177,7 @@ func oneIf(b bool) uint64 {
 func (e *entryCheck) discharge(s *repository.Settle, x *chargeModel) {
 	x.answered = s.Kind == repository.SettleDone || s.Kind == repository.SettleDead
 	x.free = (s.Uncharged || s.HoldGroup) && e.level >= feature.TenantRefunds
-	x.paysCost = e.level >= feature.EqualCosts && new(e.consumers[s.Group]).HasTenantBudget() || e.level >= feature.FreeHolds && s.HoldGroup
-	if x.free && x.paysCost && s.Cost == nil {
+	if x.paysCost = e.level >= feature.EqualCosts && new(e.consumers[s.Group]).HasTenantBudget(); x.free && x.paysCost && s.Cost == nil {
 		x.cost = 0
 	}
 	e.w.count(refundedAfterSplit, x.inherited && (s.Unstarted > 0 || s.Cost != nil))

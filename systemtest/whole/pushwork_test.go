@@ -123,9 +123,6 @@ func (e *pushEpisode) settlement(how string) (s jsonSettlement, next []client.Pa
 		s.Outcome, s.Result, s.Cost = "done", d.Content, pick[uint32](e.w.rng, 0, 1)
 	case "hold":
 		s.Outcome, s.HoldGroup, s.RetryAfterMs = "retry", true, (24 * time.Hour).Milliseconds()
-		if e.w.u.oldRules.overlaps(d.LeaseExpiresAt.Add(-episodeTime), time.Now()) { // only a reported cost counts alike at all feature levels
-			s.Cost = max(d.Cost, 1)
-		}
 	case "release":
 		s.Started = pick(e.w.rng, nil, nil, new(true))
 	default:
@@ -160,7 +157,7 @@ func (e *pushEpisode) settle(how string) {
 			e.budget.used -= cost - int(s.Cost)
 		}
 	case "hold":
-		e.held, e.budget.used = true, e.budget.used-cost+int(s.Cost)
+		e.held = true
 	case "release":
 		if s.Started == nil {
 			e.rate.used, e.budget.used = e.rate.used-1, e.budget.used-cost

@@ -39,8 +39,6 @@ func (f *Forwarder) reportCost(d *client.Delivery, resp *http.Response, r *reply
 		d.SetCost(uint32(stated))
 	case tokens == 0 && isRefusal(resp.StatusCode), tokens == 0 && f.cfg.UsageCost && (ranNoModel(resp.StatusCode) || !failed && !model && d.Cost <= 1):
 		d.SetCost(0)
-	case tokens == 0 && isTimeout(resp.StatusCode): // report the estimate, because a retry that starts a hold would otherwise cost 0
-		d.SetCost(max(d.Cost, 1))
 	case tokens == 0 && (failed || !model || !f.cfg.UsageCost):
 	case tokens == 0: // set no cost, so that the node charges the estimate and counts the packet in a metric
 		f.warnOfUsage.Do(func() {
@@ -60,10 +58,7 @@ func (f *Forwarder) reportCost(d *client.Delivery, resp *http.Response, r *reply
 // isRefusal reports whether an HTTP status says that the service has done no work, whatever the budget measures.
 func isRefusal(status int) bool { return slices.Contains([]int{402, 429, 498, 503, 529}, status) }
 
-// ranNoModel reports whether an HTTP status is an error that providers do not bill.
-func ranNoModel(status int) bool { return status/100 != 2 && !isTimeout(status) }
-
-// isTimeout reports whether an HTTP status is a timeout, after which the model may have run to its end.
-func isTimeout(status int) bool {
-	return status == http.StatusRequestTimeout || status == http.StatusGatewayTimeout
+// ranNoModel reports whether an HTTP status is an error that providers do not bill. After a timeout, the model may have run to its end.
+func ranNoModel(status int) bool {
+	return status/100 != 2 && status != http.StatusRequestTimeout && status != http.StatusGatewayTimeout
 }

@@ -99,5 +99,4 @@ const (
 	NamedPlaces      = 19 // the operations log names partitions and nodes
 	OwnTrials        = 19 // a failed trial holds only its own group, and not those that share its limit
 	EqualCosts       = 19 // an uncharged retry costs a tenant's budget as much as its group's
-	FreeHolds        = 19 // an uncharged retry that starts a hold costs only what its worker reports
 )
