@@ -26,8 +26,8 @@ type workerSpeed struct {
 
 // batchSize returns the packet limit of the worker's next grant. The caller holds s.mu.
 func (s *session) batchSize() uint32 {
-	// Stopping a superseded packet revokes its whole lease. That must not stop an earlier packet, unless the worker asks for batches.
-	if s.takesSinglePackets() || s.g.cfg.Load().StopSuperseded && (s.largeLeases || s.ownMaxBatch == 0) {
+	// Stopping a superseded packet revokes its whole lease. That must not stop an earlier packet, if the worker leaves the size to the node.
+	if s.takesSinglePackets() || s.g.cfg.Load().StopSuperseded && s.largeLeases {
 		return 1
 	}
 	v := &s.worker.speed
