@@ -6,7 +6,7 @@ import "time"
 type handlerCall struct {
 	batch     []*Delivery
 	startedAt time.Duration
-	// suspect is Delivery.Suspect of the first packet.
+	// suspect is Delivery.startsAlone of the first packet.
 	suspect         bool
 	reportToBreaker func(error) // nil without a breaker, and once the result is reported
 	// breakerErr is set if the open breaker rejected the call. The packet then goes straight to the

@@ -144,7 +144,7 @@ func (w *worker) runLane(l *leasedLane, c *handlerCall) {
 		}
 		c.batch, l.call = l.take(n), c
 		l.shareState(c.batch)
-		if c.suspect = c.batch[0].Suspect; c.suspect {
+		if c.suspect = c.batch[0].startsAlone; c.suspect {
 			w.readAhead.runningSuspects++
 		}
 		if l.ctx == nil {

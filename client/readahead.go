@@ -18,7 +18,8 @@ import (
 //    circuit breaker opens.
 //  - A suspect packet, which may have killed its previous workers, starts only when nothing else
 //    waits here. Otherwise packets that were lost together would be redelivered together, and
-//    the harmless ones would become dead letters along with the harmful one.
+//    the harmless ones would become dead letters along with the harmful one. That is slow, so it
+//    begins only with the third attempt, if the group allows one. One dead worker is usually no packet's fault.
 //
 // The last two rules need a node that accepts returned leases. Older nodes do not.
 
@@ -83,7 +84,7 @@ func (w *worker) usefulCredit() int {
 	suspect := false
 	held := 0
 	for _, l := range w.ledger.lanes {
-		suspect = suspect || len(l.running) > 0 && l.running[0].Suspect || len(l.queue) > 0 && l.queue[0].Suspect
+		suspect = suspect || len(l.running) > 0 && l.running[0].startsAlone || len(l.queue) > 0 && l.queue[0].startsAlone
 		if l.running != nil {
 			idleHandlers--
 			if !l.lost { // a lost lease no longer uses credit at the node
@@ -157,7 +158,7 @@ func (w *worker) quiescent(waiting int) bool {
 // worker is quiescent, but at most maxHandlerWait. No other packet starts during that wait.
 func (w *worker) passesIsolation(l *leasedLane) bool {
 	a := &w.readAhead
-	if a.isolatedLane == nil && l.queue[0].Suspect && a.canReturn {
+	if a.isolatedLane == nil && l.queue[0].startsAlone && a.canReturn {
 		a.isolatedLane, a.isolatedAt, a.nextReturnCheck = l, w.now(), 0
 	}
 	switch {

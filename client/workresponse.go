@@ -156,7 +156,7 @@ func (w *worker) handleResponse(resp *workResponse) {
 		d.RepoID, d.worker = l.repo, w
 		d.age = w.clock.age(wallClock, &d.Delivery)
 		w.readAhead.canReturn = w.readAhead.canReturn || resp.Returnable
-		if d.Suspect {
+		if d.startsAlone = d.Suspect && (d.Attempt > 2 || !resp.SpareAttempts); d.startsAlone {
 			w.readAhead.holdsSuspect, w.readAhead.afterSuspect = true, true
 		}
 		if w.ledger.deliver(now, l, &d.Delivery) {

@@ -120,7 +120,7 @@ func TestWorkMessagesKeepEveryField(t *testing.T) {
 			map[string]string{"base": "a"},
 			[]byte("half"),
 			reply{},
-			h.worker, nil, 0xe3069283, true, time.Minute, 0, true, nil, false, 11, true, 0, "",
+			h.worker, nil, 0xe3069283, true, time.Minute, 0, true, nil, false, 11, true, true, 0, "",
 		})
 		elapse(2 * time.Second)
 		w.says(`renewals{repo_id:"r" lease_token:3}`) // the age of a redelivered lease is unknown
@@ -328,6 +328,17 @@ func TestWaitingRepositoryGoesBack(t *testing.T) {
 			w.started.expect(t, "started under a returned lease")
 		})
 	}
+}
+
+func TestPacketsOfOneDeadWorkerStartTogetherIfTheyHaveSpareAttempts(t *testing.T) {
+	withScript(t, "a:1", func(t *testing.T, s *scriptedClient) {
+		w := s.worker(WithConcurrency(3))
+		w.send(grantOf("x", 1, `suspect:true`), `returnable:true spare_attempts:true`)
+		x := w.starts("x")
+		w.send(grantOf("y", 1, `suspect:true`), `returnable:true spare_attempts:true`)
+		w.starts("y").finish(nil)
+		x.finish(nil)
+	})
 }
 
 func TestSuspectPacketWaitsForTheRelay(t *testing.T) {

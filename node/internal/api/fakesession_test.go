@@ -113,7 +113,7 @@ func (s *fakeSession) Return(list []delivery.LeaseRef) {
 
 func (s *fakeSession) GroupLeaseMs() uint32 { return cmp.Or(s.groupLeaseMs.Load(), 8000) }
 
-func (s *fakeSession) GroupMaxAttempts() uint32 { return 0 }
+func (s *fakeSession) GroupMaxAttempts() uint32 { return 2 }
 
 func (s *fakeSession) Returnable() bool { return true }
 

@@ -12,6 +12,12 @@ import (
 // firstSeparatedAttempt keeps one dead worker from slowing its successor down, in a group that allows only two attempts.
 const firstSeparatedAttempt = 3
 
+// hasSpareAttempts is WorkResponse.spare_attempts.
+func hasSpareAttempts(s Session) bool {
+	limit := s.GroupMaxAttempts()
+	return limit == 0 || limit >= firstSeparatedAttempt
+}
+
 // lastAttemptGuard wraps a worker's session, so that a packet does not become a dead letter because another packet keeps killing their worker.
 // Packets that were lost together are retried together. So while a suspect packet has its last attempt, its worker gets no other packets.
 //

@@ -276,7 +276,8 @@ func (w *workStream) sendPending() (bool, error) {
 		return false, nil
 	}
 	returnable, ranges := len(taken) > 0 && w.session.Returnable(), len(taken) > 0 && w.ranges
-	answers.Returnable, answers.Ranges = returnable, ranges
+	spare := len(taken) > 0 && hasSpareAttempts(w.session)
+	answers.Returnable, answers.Ranges, answers.SpareAttempts = returnable, ranges, spare
 	for list := taken; ; {
 		fit := delivery.CountFitting(list, maxMessageBytes)
 		if fit == 1 && list[0].Size() > maxMessageBytes && len(answers.GetSettlements())+len(answers.GetRenewals()) > 0 {
@@ -290,7 +291,7 @@ func (w *workStream) sendPending() (bool, error) {
 		if list = list[fit:]; len(list) == 0 {
 			break
 		}
-		answers = &waystationv1.WorkResponse{Returnable: returnable, Ranges: ranges}
+		answers = &waystationv1.WorkResponse{Returnable: returnable, Ranges: ranges, SpareAttempts: spare}
 	}
 	w.Sent(n)
 	return true, nil

@@ -37,6 +37,12 @@ def test_each_packet_gets_its_own_content_and_a_damaged_one_gets_none(verifies):
             assert not readable or packet.content == content
 
 
+@pytest.mark.parametrize(("attempt", "spare", "alone"), [(2, True, False), (3, True, True), (2, False, True)])
+def test_a_suspect_packet_with_spare_attempts_starts_alone_only_from_its_third(attempt, spare, alone):
+    deliveries = [{**delivery("a", 1), "suspect": True, "attempt": attempt}]
+    assert response(deliveries=deliveries, spare_attempts=spare).grants[0].suspect == alone
+
+
 def test_a_field_that_only_some_deliveries_have_stays_with_them():
     deliveries = [{**delivery(repo, 1), "lease_expires_at": {"seconds": 9, "nanos": 5 * 10**8}} for repo in "abc"]
     assert [grant.expiry for grant in response(deliveries=deliveries).grants] == [9.5] * 3

@@ -68,7 +68,7 @@ export class Dispatcher {
   }
 
   deliver(delivery: Delivery, now: number, ageMs: number): void {
-    if (delivery.suspect) this.readAhead.afterSuspect = true;
+    if (delivery.startsAlone) this.readAhead.afterSuspect = true;
     const lane = this.ledger.deliver(delivery, now, ageMs);
     if (lane === undefined) return;
     if (now < this.holdSpreadsUntil) lane.heldToken = lane.token;
@@ -116,7 +116,7 @@ export class Dispatcher {
 
   private takeNext(): Lane | undefined {
     let at = 0;
-    if (this.isolated === undefined && this.canReturn && this.runnable[0]?.queue[0]?.suspect === true) {
+    if (this.isolated === undefined && this.canReturn && this.runnable[0]?.queue[0]?.startsAlone === true) {
       this.isolated = this.runnable[0];
       this.isolatedAt = this.now;
     }
@@ -160,7 +160,7 @@ export class Dispatcher {
     call.progress = this.ledger.progress;
     call.cell = lane.cell = call.progress?.add(lane, lane.cell) ?? 0;
     this.running++;
-    if (call.packets[0].suspect) this.runningSuspects++;
+    if (call.packets[0].startsAlone) this.runningSuspects++;
     this.breaker?.onStart();
     let value: unknown;
     try {
@@ -237,8 +237,8 @@ export class Dispatcher {
       lane.handlerMs += now - call.startedAt;
     }
     this.running--;
-    if (packets[0].suspect) this.runningSuspects--;
-    this.readAhead.record((now - call.startedAt) / Math.max(settled, 1), packets[0].suspect, succeeded && !failed);
+    if (packets[0].startsAlone) this.runningSuspects--;
+    this.readAhead.record((now - call.startedAt) / Math.max(settled, 1), packets[0].startsAlone, succeeded && !failed);
     this.schedule(lane, now, this.config.callSize === 1 && lane.handled % PACKETS_PER_TURN !== 0);
     this.ledger.dropIfUnused(lane);
     this.host.wake();

@@ -65,7 +65,7 @@ export class ReadAhead {
     }
     let held = 0;
     for (const lane of this.ledger.lanes.values()) {
-      if ((lane.call?.packets[0] ?? lane.queue[0])?.suspect === true) ahead = 0;
+      if ((lane.call?.packets[0] ?? lane.queue[0])?.startsAlone === true) ahead = 0;
       if (lane.call === undefined) continue;
       free--;
       if (!lane.lost) held += creditUsed(lane.call.packets) + creditUsed(lane.queue);

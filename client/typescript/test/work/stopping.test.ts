@@ -130,6 +130,25 @@ describe("a stopping worker", { concurrency: 3 }, () => {
     assert.deepEqual(await g.remaining(1), [`spin@${attempt + 1}`]);
   });
 
+  it("starts the packets of one dead worker together, if they have spare attempts", LIMIT, async () => {
+    const g = await newGroup({ backoff_base: "0.01s" });
+    const count = 100; // one by one, the first handler would give up waiting for the last
+    await Promise.all(Array.from({ length: count }, (_, n) => g.publish(`r${n}`, "x")));
+    let pulled = 0;
+    await eventually(async () => {
+      const pull = { worker: `dead-${pulled}`, lease_ms: 2000, max: count };
+      return (pulled += (await g.api<{ deliveries: unknown[] }>("POST", `/v1/groups/${g.name}/pull`, pull)).deliveries.length) >= count;
+    });
+    await eventually(async () => (await g.counts()).inFlight === 0);
+    let running = 0;
+    const handle = async () => {
+      running++;
+      await eventually(() => running >= count);
+    };
+    await g.client.work(g.name, handle, { ...g.until(count), concurrency: count });
+    assert.equal(running, count);
+  });
+
   it("runs a suspect packet alone, so that only the one that kills workers becomes a dead letter", LIMIT, async (t) => {
     const g = await newGroup({ max_attempts: 2 });
     await g.publish("a", "crash");

@@ -14,7 +14,7 @@ _MAX_CHECKED_TOGETHER = 16 << 10  # larger contents are verified separately, as 
 _TO_FOLLOW = State(b"")  # marks a packet as stateful until its handler call gets the real state
 _Columns = _proto.columns(
     "WorkResponse",
-    *("ready", "draining", "returnable", "returned", "ranges", "renewals"),
+    *("ready", "draining", "returnable", "returned", "ranges", "spare_attempts", "renewals"),
     *(f"settlements.{name}" for name in ("repo_id", "sequence", "count", "error", "dead")),
     *(f"deliveries.{name}" for name in ("sequence", "lease_token", "lease_ms")),
     *(f"deliveries.{name}" for name in ("suspect", "redelivered", "starts_first", "state", "state_follows")),
@@ -43,6 +43,7 @@ class Response:
         columns = _Columns.FromString(payload)
         self.ready, self.draining, self.returnable = any(columns.ready), any(columns.draining), any(columns.returnable)
         self.ranges = any(columns.ranges)
+        self._first_isolated_attempt = 3 if any(columns.spare_attempts) else 0
         self.returned: int = sum(columns.returned)
         self.renewals = self._source.message.renewals if columns.renewals else ()
         self.answers = list(self._answers(columns.settlements))
@@ -60,6 +61,10 @@ class Response:
         else:
             yield from ((repos[run.start], sequences[run], None) for run in _runs(repos))
 
+    def _starts_alone(self, delivery: Any) -> bool:
+        """Starting packets one by one is slow, and one dead worker is usually no packet's fault."""
+        return bool(delivery.suspect and delivery.attempt >= self._first_isolated_attempt)
+
     def _grants(self, columns: Any) -> list[Grant]:
         repos, tokens, sequences = columns.packet.repo_id[:], columns.lease_token[:], columns.sequence[:]
         if not len(repos) == len(tokens) == len(sequences):
@@ -74,7 +79,7 @@ class Response:
             return [Grant(packets[run], leases[run.start], expiry(run.start)) for run in runs]
         firsts = ((run, packets[run.start]._delivery) for run in runs)
         return [
-            Grant(packets[run], d.lease_ms, expiry(run.start), d.suspect, d.redelivered, d.starts_first)
+            Grant(packets[run], d.lease_ms, expiry(run.start), self._starts_alone(d), d.redelivered, d.starts_first)
             for run, d in firsts
         ]
 

@@ -57,7 +57,7 @@ class Dispatcher {
         });
     }
     deliver(delivery, now, ageMs) {
-        if (delivery.suspect)
+        if (delivery.startsAlone)
             this.readAhead.afterSuspect = true;
         const lane = this.ledger.deliver(delivery, now, ageMs);
         if (lane === undefined)
@@ -113,7 +113,7 @@ class Dispatcher {
     }
     takeNext() {
         let at = 0;
-        if (this.isolated === undefined && this.canReturn && this.runnable[0]?.queue[0]?.suspect === true) {
+        if (this.isolated === undefined && this.canReturn && this.runnable[0]?.queue[0]?.startsAlone === true) {
             this.isolated = this.runnable[0];
             this.isolatedAt = this.now;
         }
@@ -163,7 +163,7 @@ class Dispatcher {
         call.progress = this.ledger.progress;
         call.cell = lane.cell = call.progress?.add(lane, lane.cell) ?? 0;
         this.running++;
-        if (call.packets[0].suspect)
+        if (call.packets[0].startsAlone)
             this.runningSuspects++;
         this.breaker?.onStart();
         let value;
@@ -255,9 +255,9 @@ class Dispatcher {
             lane.handlerMs += now - call.startedAt;
         }
         this.running--;
-        if (packets[0].suspect)
+        if (packets[0].startsAlone)
             this.runningSuspects--;
-        this.readAhead.record((now - call.startedAt) / Math.max(settled, 1), packets[0].suspect, succeeded && !failed);
+        this.readAhead.record((now - call.startedAt) / Math.max(settled, 1), packets[0].startsAlone, succeeded && !failed);
         this.schedule(lane, now, this.config.callSize === 1 && lane.handled % PACKETS_PER_TURN !== 0);
         this.ledger.dropIfUnused(lane);
         this.host.wake();

@@ -73,7 +73,9 @@ export class WorkRequestWriter {
 }
 /** Decodes a WorkResponse. The content of each delivery is a view of `payload`, not a copy. */
 export function readWorkResponse(payload, context) {
-    const r = { deliveries: [], settlements: [], renewals: [], ready: false, draining: false, returnable: false, returned: 0, ranges: false };
+    const r = {
+        deliveries: [], settlements: [], renewals: [], ready: false, draining: false, returnable: false, returned: 0, ranges: false, spareAttempts: false,
+    };
     const reader = new Reader(payload);
     let repo = ""; // the previous delivery's repository, which the next delivery usually shares
     for (let field; (field = reader.next());) {
@@ -99,9 +101,13 @@ export function readWorkResponse(payload, context) {
             r.returned = reader.uint();
         else if (field === 8)
             r.ranges = reader.bool();
+        else if (field === 9)
+            r.spareAttempts = reader.bool();
         else
             reader.skip();
     }
+    for (const delivery of r.deliveries)
+        delivery.startsAlone = delivery.suspect && (delivery.attempt > 2 || !r.spareAttempts);
     return r;
 }
 function readSettlementResult(reader, repoGuess) {
