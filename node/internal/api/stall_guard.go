@@ -312,7 +312,7 @@ func (g *stallGuard) withdraw() {
 
 // noteRevocation forgets a revoked lease. It must be called before the session frees the lease's credit. g may be nil.
 //
-// The guard keeps renewing the worker's other leases, unless a pulse names the revoked lease as the one that blocks the worker.
+// The guard keeps renewing the worker's other leases, unless a pulse reports that the revoked lease's handler blocks the worker.
 func (g *stallGuard) noteRevocation(x delivery.LeaseRef) {
 	if g == nil {
 		return
