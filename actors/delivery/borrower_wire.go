@@ -33,7 +33,7 @@ func callLeader[Q proto.Message, A any](
 func encodeAnswer(x *fair.ShareAnswer) *peerv1.BorrowResponse {
 	return &peerv1.BorrowResponse{
 		Loan: x.Loan.Append(nil), Cap: x.Cap[:], Overdrawn: x.Overdrawn, Served: x.Served,
-		ByPriority: x.ByPriority, Tenant: []byte(x.Tenant), Queued: x.Queued, Lacks: uint32(x.Lacks),
+		ByPriority: x.ByPriority, Tenant: []byte(x.Tenant), Queued: x.Queued, Lacks: uint32(x.Lacks), Turn: uint32(x.Turn),
 	}
 }
 
@@ -45,6 +45,9 @@ func decodeAnswer(out *peerv1.BorrowResponse, err error) (*fair.ShareAnswer, err
 	x := &fair.ShareAnswer{
 		Cap: amountOf(out.GetCap()), Overdrawn: out.GetOverdrawn(), Served: out.GetServed(), ByPriority: out.GetByPriority(),
 		Queued: out.GetQueued(), Lacks: repository.Resource(out.GetLacks()), Tenant: string(out.GetTenant()),
+	}
+	if r := out.GetTurn(); r < repository.Priorities {
+		x.Turn = repository.Priority(r)
 	}
 	if err := x.Loan.Decode(out.GetLoan()); err != nil {
 		return nil, fmt.Errorf("read the home's answer: %w", err)
@@ -63,7 +66,7 @@ func encodeRequest(q *fair.ShareRequest, now time.Duration) *peerv1.BorrowReques
 	return &peerv1.BorrowRequest{
 		SharedLimit: x.Pool.Shared, Loan: x.Loan.Append(nil), Used: x.Used[:], Need: x.Need[:], Want: x.Want[:], Cap: x.Cap[:], Overdrawn: x.Overdrawn,
 		Ticket: x.Ticket, Queued: x.Queued, Lacks: uint32(x.Lacks), Last: x.Last, Priority: uint32(x.Priority) + 1, More: x.More,
-		Tenants: tenants, Packets: x.Packets, Report: encodeReport(x.Report, now),
+		Tenants: tenants, Packets: x.Packets, Report: encodeReport(x.Report, now), Waits: x.Waits[:],
 	}
 }
 
@@ -113,6 +116,7 @@ func decodeRequest(q *peerv1.BorrowRequest, now time.Duration) (x fair.ShareRequ
 	for i, name := range q.GetTenants()[:min(len(q.GetTenants()), fair.ListedTenants)] {
 		x.Tenants[i] = string(name)
 	}
+	copy(x.Waits[:], q.GetWaits())
 	err = x.Loan.Decode(q.GetLoan())
 	return x, err
 }

@@ -136,6 +136,9 @@ func (b *Borrower) Next(st *State, workers Workers, now Time) (step Step) {
 		b.choose(&st.Allowance, workers, now)
 	} else if read.lane.repo != "" {
 		b.takeHead(read, now)
+		if c := b.book.waiting; c.Repo != "" && uint64(c.Cost) != b.book.costs[c.Priority] { // the turn depends on the cost
+			b.choose(&st.Allowance, workers, now)
+		}
 	}
 	if step.Read = b.checkWaiting(now); step.Read == nil {
 		step = b.plan(st, workers, read, now)
@@ -163,7 +166,7 @@ func (b *Borrower) choose(a *repository.Allowance, workers Workers, now Time) {
 	case w != nil && !w.s.cfg.Paused:
 		fronts.Split, hasWorker = w.s.splits(), w.s.hasWorkerFor(workers)
 		for r := range repository.Priority(repository.Priorities) {
-			if fronts.Repos[r], fronts.Lanes = w.First(r, hasWorker), fronts.Lanes+w.Ready(r); w.HasTenants() {
+			if fronts.Repos[r], fronts.Lanes[r] = w.First(r, hasWorker), w.Ready(r); w.HasTenants() {
 				fronts.Tenants[r] = w.TenantFronts(r, hasWorker)
 			}
 		}

@@ -35,18 +35,22 @@ type ledger struct {
 	unused    int               // the loans since the last grant
 
 	waiting, served Claim
-	servedAmong     [repository.Priorities]int // the priorities that were ready when the lane was served
-	picked          bool                       // true once a session has picked the served lane
+	servedAmong     nextCosts // the priorities that were ready when the lane was served
+	picked          bool      // true once a session has picked the served lane
 	ticket          uint64
 	demand          repository.Amount // the recent use of share, measured when the current ticket was created
 	queued          bool
 	lacks           repository.Resource
 
-	fronts     Fronts              // the argument of the last call of Choose
-	turns      PriorityScheduler   // counts the grants of served lanes
-	priority   repository.Priority // this field and the next are sent as ShareRequest.Priority and ShareRequest.More
+	fronts     Fronts                        // the argument of the last call of Choose
+	turns      priorityTurns                 // counts the grants of served lanes
+	costs      nextCosts                     // of the lanes that have waited, and are not served yet
+	waits      [repository.Priorities]uint64 // the first tickets of those waits
+	turnOf     repository.Priority           // ShareAnswer.Turn of the home's last answer
+	priority   repository.Priority           // this field and the next are sent as ShareRequest.Priority and ShareRequest.More
 	more       bool
 	byPriority bool   // copied from the home's last answer
+	active     bool   // at the last call of Choose, the partition had used its share recently
 	lastCost   uint32 // of the last grant
 
 	usedAt         time.Duration
@@ -117,8 +121,8 @@ func (b *ledger) fitting(a *repository.Allowance, c *Claim) uint64 {
 // Reserve reserves a part of the borrowed limits for a grant, and returns how many packets the grant may have. The caller must pass the
 // returned charge to Release when the grant has been applied or has failed.
 func (b *ledger) Reserve(a *repository.Allowance, c Claim, now time.Duration) (packets int, charge repository.Amount) {
-	if b.EndTurn(c.Repo) {
-		b.turns.next(&b.servedAmong)
+	if served := b.served; b.EndTurn(c.Repo) {
+		b.turns.take(served.Priority, uint64(served.Cost), &b.servedAmong)
 	} else if b.waiting.Repo != "" {
 		return 0, charge
 	}
@@ -173,10 +177,15 @@ func (b *ledger) Queued() (lacks repository.Resource, ok bool) {
 
 // Withdraw makes a lane stop waiting, and frees any amount set aside for it. Call it when the lane has no packet to grant.
 func (b *ledger) Withdraw(repo string) {
-	if b.waiting.Repo == repo {
-		b.waiting = Claim{}
+	if repo != "" && b.waiting.Repo == repo {
+		b.endWait()
 	}
 	b.EndTurn(repo)
+}
+
+func (b *ledger) endWait() {
+	b.costs[b.waiting.Priority], b.waits[b.waiting.Priority] = 0, 0
+	b.turnOf, b.waiting = repository.PriorityHigh, Claim{}
 }
 
 // EndTurn frees the part of the limits that was set aside for a lane, and reports whether there was any.
@@ -200,7 +209,7 @@ func (b *ledger) Answered(a *repository.Allowance, q *ShareRequest, x *ShareAnsw
 	if b.waiting.Repo == "" || q.Ticket != b.ticket {
 		return
 	}
-	b.queued, b.lacks = x.Queued, x.Lacks
+	b.queued, b.lacks, b.turnOf = x.Queued, x.Lacks, x.Turn
 	if x.Served {
 		for r := range b.turn {
 			// The turn is what the home has meant: charges that have expired since the request do not enlarge it.
@@ -218,7 +227,8 @@ func (b *ledger) Serve(a *repository.Allowance, now time.Duration) {
 	}
 	b.served = Claim{} // sessions no longer pick the served lane
 	if b.fitting(a, &b.waiting) > 0 {
-		b.served, b.waiting, b.usedAt, b.servedAmong = b.waiting, Claim{}, now, *b.readyPriorities()
+		b.served, b.usedAt, b.servedAmong = b.waiting, now, *b.nextCosts()
+		b.endWait()
 	} else {
 		b.turn = repository.Amount{}
 	}
@@ -271,6 +281,9 @@ func (b *ledger) GaveBack() { b.returning = repository.Amount{} }
 func (b *ledger) Request(a *repository.Allowance) ShareRequest {
 	q := ShareRequest{Pool: a.Pool, Loan: a.Loan, Cap: b.cap, Overdrawn: b.overdrawn, Priority: b.priority, More: b.more}
 	asks := b.waiting.Repo != "" && !b.picked && !a.Held
+	if (asks || b.active || b.served.Repo != "") && !a.Held && !b.waiting.trial { // otherwise the partition would not use the turn
+		q.Waits = b.waits
+	}
 	if asks {
 		q.Ticket, q.Need, q.Queued, q.Lacks = b.ticket, b.waiting.need(a), b.queued, b.lacks
 		if q.Packets = 1; !a.OnePerLease {

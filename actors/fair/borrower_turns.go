@@ -1,6 +1,7 @@
 package fair
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/waystation/waystation/actors/repository"
@@ -8,9 +9,9 @@ import (
 
 // Fronts names the lane at the front of each priority's queue of ready lanes, in one partition.
 type Fronts struct {
-	// Repos holds, for each priority, the first ready lane or "". Lanes is the total number of ready lanes.
+	// Repos holds, for each priority, the first ready lane or "". Lanes holds the numbers of ready lanes.
 	Repos [repository.Priorities]string
-	Lanes int
+	Lanes [repository.Priorities]int
 	// Tenants holds, for each priority, the first ready lanes of up to ListedTenants tenants. A promoted lane has no tenant.
 	Tenants [repository.Priorities][]ReadyLane
 	// Named is the Tenant of a new ShareAnswer, or "".
@@ -25,16 +26,25 @@ type Fronts struct {
 // While the limits are lent by priority, an active partition borrows early, before a worker asks for its next lane. Otherwise the worker
 // would take a less urgent lane from another partition that has already borrowed enough.
 func (b *ledger) Choose(a *repository.Allowance, f Fronts, now time.Duration) (changed bool) {
-	if b.waiting.Repo != "" {
-		f.Repos[b.waiting.Priority] = b.waiting.Repo
+	if r := b.waiting.Priority; b.waiting.Repo != "" {
+		f.Repos[r], b.costs[r], b.waits[r] = b.waiting.Repo, uint64(b.waiting.Cost), cmp.Or(b.waits[r], b.ticket)
 	}
 	b.fronts, b.byPriority = f, b.byPriority && a.Limit != repository.Amount{}
-	turns := b.turns // work on a copy, because only a grant consumes the turn
-	priority, ok := turns.next(b.readyPriorities())
-	if b.more = ok && b.byPriority && now-b.usedAt < b.patience(); !ok {
+	for r, repo := range f.Repos {
+		if repo == "" {
+			b.costs[r], b.waits[r] = 0, 0
+		}
+	}
+	priority, ok := b.turns.next(b.nextCosts())
+	hasTurn := b.turnOf > repository.PriorityHigh && b.costs[b.turnOf] > 0
+	if hasTurn {
+		priority = b.turnOf
+	}
+	b.active = now-b.usedAt < b.patience()
+	if b.more = ok && b.byPriority && b.active; !ok {
 		return false
 	}
-	c := Claim{Repo: f.Repos[priority], Priority: priority, Cost: max(b.lastCost, 1), Packets: 1, Lanes: max(f.Lanes-1, 0), InTurn: true}
+	c := Claim{Repo: f.Repos[priority], Priority: priority, Cost: cmp.Or(uint32(b.costs[priority]), b.lastCost, 1), Packets: 1, Lanes: max(f.Lanes[priority]-1, 0), InTurn: true}
 	named := b.waiting.Priority == priority && f.Named != ""
 	for _, x := range f.Tenants[priority] {
 		if named && x.Tenant == f.Named || !named && x.Repo == c.Repo {
@@ -52,6 +62,9 @@ func (b *ledger) Choose(a *repository.Allowance, f Fronts, now time.Duration) (c
 	}
 	for b.priority = 0; f.Repos[b.priority] == ""; {
 		b.priority++
+	}
+	if hasTurn { // the home must count the loan as that turn
+		b.priority = priority
 	}
 	return changed
 }
@@ -82,16 +95,21 @@ func (b *ledger) Pass(repo string) {
 // Refuse ends the wait of a lane whose tenant has no room. Its priority has used its turn, so that a costly lane is not
 // chosen again and again before a cheaper one.
 func (b *ledger) Refuse(repo string) {
+	if c := b.waiting; c.Repo == repo {
+		b.turns.take(c.Priority, uint64(c.Cost), b.nextCosts())
+	}
 	b.Withdraw(repo)
-	b.turns.next(b.readyPriorities())
 }
 
-func (b *ledger) readyPriorities() *[repository.Priorities]int {
-	var ready [repository.Priorities]int
+// nextCosts assumes a cost of 1 for a lane that has not waited yet. Its packet is read once it is chosen, and Choose then decides again.
+func (b *ledger) nextCosts() *nextCosts {
+	var costs nextCosts
 	for r, repo := range b.fronts.Repos {
-		ready[r] = min(len(repo), 1)
+		if repo != "" {
+			costs[r] = max(b.costs[r], 1)
+		}
 	}
-	return &ready
+	return &costs
 }
 
 // patience returns how long the partition keeps its borrowed limits if lanes are ready but no worker takes them.

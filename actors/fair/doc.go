@@ -12,8 +12,8 @@
 //     of their arrival (lane_queue.go). Without tenants, the partitions get equal parts.
 //  6. The group's limits and hold. A grant must fit into the share that its partition has borrowed. Otherwise its lane waits, no
 //     other lane of the partition passes it, and it goes first once the loan has come (borrower*.go).
-//  7. Loans. One partition lends each limit. It serves the requests by priority, then by the turns of groups and tenants, then in
-//     the order of their arrival, and saves up for the first (lender*.go).
+//  7. Loans. One partition lends each limit. It serves the requests by the turns of the priorities (priority_turns.go), then by
+//     those of groups and tenants, then in the order of their arrival. It saves up for the first of each priority (lender*.go).
 //  8. The tenant's limits, hold and pause. A grant must fit beside the tenant's use and its more urgent claims in all partitions.
 //     Otherwise the tenant is parked until it fits (round.go, tenant_claims.go).
 //  9. Trial. After a hold one packet goes alone. A group's trials rotate over its tenants (trial.go).

@@ -1,6 +1,7 @@
 package fair
 
 import (
+	"slices"
 	"time"
 
 	"github.com/waystation/waystation/actors/repository"
@@ -24,6 +25,11 @@ func (l *loanQueue) countWaits(now time.Duration) {
 		}
 		o.first, o.period = "", 0
 	}
+	for r, s := range l.savers {
+		if s.period > 0 {
+			l.turns.stalled[r] += float64(now-l.plannedAt) / float64(s.period)
+		}
+	}
 	l.plannedAt = now
 }
 
@@ -38,15 +44,17 @@ func (l *loanQueue) noteFirst(x *account) {
 }
 
 func (o *turnOrder) noteFirst(name string, x *account, from int) {
-	if o.first != "" {
-		return
+	if o.first == "" && slices.Contains(x.short[from:], true) {
+		o.first, o.period = name, x.lackedPeriod(from)
 	}
+}
+
+// lackedPeriod returns the longest period among the budgets that the request waits for, from the given resource on, or 0.
+func (x *account) lackedPeriod(from int) (period time.Duration) {
 	for r := from; r < repository.Resources; r++ {
-		if !x.short[r] {
-			continue
-		}
-		if o.first = name; repository.Resource(r).Kind() == repository.ResourceCost {
-			o.period = max(o.period, x.stock.Periods[r])
+		if x.short[r] && repository.Resource(r).Kind() == repository.ResourceCost {
+			period = max(period, x.stock.Periods[r])
 		}
 	}
+	return period
 }

@@ -16,52 +16,56 @@ import (
 // planSteps is the approximate number of portions in which a large free amount is lent, so that the priorities can take turns.
 const planSteps = 256
 
-// hasMixedPriorities reports whether the partitions that are borrowing differ in the priority of their packets.
-func hasMixedPriorities(accounts []account) bool {
+// hasMixedPriorities reports whether the partitions that are borrowing, and the savers, differ in the priority of their packets.
+func (l *loanQueue) hasMixedPriorities(accounts []account) bool {
+	if l.standIn(repository.PriorityNormal, accounts) != nil || l.standIn(repository.PriorityLow, accounts) != nil {
+		return true
+	}
 	first := slices.IndexFunc(accounts, func(x account) bool { return !x.Last })
 	return first >= 0 && slices.ContainsFunc(accounts, func(x account) bool { return !x.Last && x.Priority != accounts[first].Priority })
 }
 
 // serveByPriority divides the free part of the limits among the partitions, weighted by priority.
 func (l *loanQueue) serveByPriority(accounts []account) {
-	for r, stride := range strides { // a priority's first turn is due after one stride
-		l.due[r] = max(l.due[r], stride)
-	}
-	queues, due := queuesByPriority(accounts), l.due
-	var unsatisfied [repository.Priorities]bool
+	queues, turns := l.queuesByPriority(accounts), l.turns // the copy also counts what is only reserved
 	for {
-		priority := -1
-		for r := range queues {
-			if len(queues[r]) > 0 && (priority < 0 || due[r] < due[priority]) {
-				priority = r
+		var costs nextCosts
+		for r, queue := range queues {
+			if len(queue) > 0 {
+				costs[r] = l.costOf(&queue[0].lastNeed)
 			}
 		}
-		if priority < 0 {
-			break
+		priority, ok := turns.next(&costs)
+		if !ok {
+			return
 		}
 		x := queues[priority][0]
 		queues[priority] = queues[priority][1:]
 		n := x.nextPart()
 		if x.packets == 0 && x.asks() && !x.chooseTenant() || !x.take(n) {
-			unsatisfied[priority] = true
 			continue
 		}
-		if due[priority] += n * strides[priority]; x.asks() {
-			l.virtualTime, l.due[priority] = max(l.virtualTime, l.due[priority]), due[priority]
+		if turns.take(priority, n*costs[priority], &costs); x.asks() {
+			l.turns.take(priority, n*costs[priority], &costs)
 		}
 		if x.nextPart() > 0 {
 			queues[priority] = append(queues[priority], x)
 		}
 	}
-	for r := range l.due {
-		if !unsatisfied[r] { // a priority that needs no more share must not accumulate turns
-			l.due[r] = max(l.due[r], l.virtualTime+strides[r])
-		}
-	}
+}
+
+// costOf returns what a packet with the given need counts in the turns of the priorities. Without a budget, each packet costs 1.
+func (l *loanQueue) costOf(need *repository.Amount) uint64 {
+	return max(slices.Max(need[l.countsFrom:]), 1)
 }
 
 // queuesByPriority returns, for each priority, the partitions that wait for a loan. If none waits, it lists one that will ask soon.
-func queuesByPriority(accounts []account) (queues [repository.Priorities][]*account) {
+func (l *loanQueue) queuesByPriority(accounts []account) (queues [repository.Priorities][]*account) {
+	for r := range repository.Priority(repository.Priorities) {
+		if x := l.standIn(r, accounts); x != nil {
+			queues[r] = append(queues[r], x)
+		}
+	}
 	for i := range accounts {
 		if x := &accounts[i]; x.asks() {
 			queues[x.Priority] = append(queues[x.Priority], x)

@@ -16,15 +16,16 @@ import (
 //
 // The groups that share a limit have one Lender, and so one queue. Each partition of each group is a separate borrower.
 //
-// These rules apply while all partitions have the same priority. See lender_priorities.go for mixed priorities, and
+// These rules apply while all partitions have the same priority. See lender_priorities.go and lender_savers.go for mixed priorities, and
 // lender_turns.go, lender_reserves.go and lender_overdue.go for the shares of tenants and groups.
 type loanQueue struct {
 	askers []asker
-	// These fields implement weighted turns: the priority with the lowest value in `due` goes next. virtualTime is the last turn's value.
-	virtualTime uint64
-	due         [repository.Priorities]uint64
-	orders      map[contest]*turnOrder
-	plannedAt   time.Duration
+	turns  priorityTurns
+	savers [repository.Priorities]saver
+	// countsFrom is the first resource that counts in those turns. Several groups have only their shared limit in common.
+	countsFrom int
+	orders     map[contest]*turnOrder
+	plannedAt  time.Duration
 
 	groupRivals  rivalry
 	tenantRivals map[repository.GroupID]*rivalry
@@ -43,7 +44,8 @@ type asker struct {
 	counted            *Report           // the latest report whose grants are counted
 }
 
-// Put records a partition's latest request for a group. A request for a new wait (a new q.Ticket) goes to the end of the queue.
+// Put records a partition's latest request for a group. A request for a new wait (a new q.Ticket) goes to the end of the queue,
+// unless it resumes an interrupted saving.
 func (l *loanQueue) Put(p repository.PartitionID, q *ShareRequest) {
 	x := asker{partition: p, ShareRequest: *q, lastNeed: q.Need, lastWant: q.Want, lastTenant: q.Tenants[0]}
 	i := slices.IndexFunc(l.askers, func(x asker) bool { return x.partition == p && x.Group == q.Group })
@@ -52,6 +54,11 @@ func (l *loanQueue) Put(p repository.PartitionID, q *ShareRequest) {
 	}
 	if i >= 0 && q.Ticket == 0 {
 		x.lastNeed, x.lastWant, x.lastTenant = l.askers[i].lastNeed, l.askers[i].lastWant, l.askers[i].lastTenant
+	}
+	l.endSavings(&x)
+	if s := &l.savers[q.Priority]; i >= 0 && s.isPassed(&l.askers[i], q.Priority) && !s.isPassed(&x, q.Priority) {
+		l.askers = slices.Insert(slices.Delete(l.askers, i, i+1), 0, x)
+		return
 	}
 	if i >= 0 && l.askers[i].Ticket == q.Ticket {
 		x.charged = l.askers[i].charged
@@ -103,17 +110,21 @@ type Reply struct {
 // command is returned only if it would change the state. Call Plan again once the commands are applied. There is one
 // Home for each group of the pool.
 func (l *loanQueue) Plan(now time.Duration, homes ...*Home) (lends []repository.Lend, replies []Reply) {
+	if l.countsFrom = 0; len(homes) > 1 {
+		l.countsFrom = repository.SetResources
+	}
 	l.countWaits(now)
 	l.orderByTurns(homes)
 	accounts := l.openAccounts(homes)
 	l.readReports(homes, accounts, now)
-	byPriority := hasMixedPriorities(accounts)
+	byPriority := l.hasMixedPriorities(accounts)
 	if byPriority {
 		l.serveByPriority(accounts)
 	} else {
 		serveInOrder(accounts)
 	}
 	l.chargeTurns(accounts)
+	l.noteSavers(accounts)
 	l.holds = slices.ContainsFunc(accounts, func(x account) bool { return x.held })
 	settled := setCaps(accounts, byPriority) && (!l.holds || !l.groupRivals.awaitsGroups()) // a pull then waits for the end of the opening
 	var raises []repository.Lend
@@ -125,16 +136,15 @@ func (l *loanQueue) Plan(now time.Duration, homes ...*Home) (lends []repository.
 			if x.changed { // loans to other partitions may need the share that this partition returns
 				lends = append(lends, lend)
 			}
-			lend.Want = x.target
+			if lend.Want = x.target; !byPriority {
+				l.turns.restart(x.Priority)
+			}
 			raises = append(raises, lend)
 		case x.changed:
 			lends = append(lends, lend)
 		default:
 			replies = append(replies, x.reply(settled))
 		}
-	}
-	if !byPriority && len(raises) > 0 { // only one priority is in use, so no priority is owed a turn
-		l.virtualTime, l.due = 0, [repository.Priorities]uint64{}
 	}
 	return append(lends, raises...), replies
 }
@@ -294,7 +304,7 @@ func (x *account) reply(settled bool) Reply {
 	if out.Queued = x.waits() && (settled || x.Queued); out.Queued {
 		out.Lacks = repository.Resource(slices.Index(x.short[:], true))
 	}
-	out.Due = x.Last || out.Served || out.Tenant != "" || out.Queued && (!x.Queued || out.Lacks != x.Lacks) || HasNews(&out.Loan, &x.Loan)
+	out.Due = x.Last || out.Served || out.Tenant != "" || out.Turn > x.Priority || out.Queued && (!x.Queued || out.Lacks != x.Lacks) || HasNews(&out.Loan, &x.Loan)
 	for r := range out.Cap {
 		out.Due = out.Due || x.mustLearnCap(r)
 	}

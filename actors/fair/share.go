@@ -22,6 +22,8 @@ type ShareRequest struct {
 	// Priority is the highest priority among the partition's lanes. More is true if another lane will need a loan soon.
 	Priority repository.Priority
 	More     bool
+	// Waits holds, for each priority, the ticket with which its lane began to wait, or 0. The wait goes on while more urgent lanes pass.
+	Waits [repository.Priorities]uint64
 	// Tenants lists the waiting lane's tenant, and then other tenants with ready lanes. It is empty in a group without tenants.
 	// Packets is the most packets of the waiting lane's grant.
 	Tenants [ListedTenants]string
@@ -52,6 +54,8 @@ type ShareAnswer struct {
 	ByPriority bool
 	// Tenant is set if it is another listed tenant's turn. The partition must ask again, for a lane of that tenant.
 	Tenant string
+	// Turn is a priority whose lane must not be replaced by a more urgent one, because the Lender saves up for it and it has the turn.
+	Turn repository.Priority
 	// Queued is true if the lane must wait until earlier grants stop counting against a limit. Lacks then names that limit.
 	Queued bool
 	Lacks  repository.Resource

@@ -49,7 +49,9 @@ type BorrowRequest struct {
 	Tenants     [][]byte `protobuf:"bytes,18,rep,name=tenants,proto3" json:"tenants,omitempty"`
 	Packets     uint64   `protobuf:"varint,19,opt,name=packets,proto3" json:"packets,omitempty"`
 	// Older nodes send no report.
-	Report        *BorrowerReport `protobuf:"bytes,20,opt,name=report,proto3" json:"report,omitempty"`
+	Report *BorrowerReport `protobuf:"bytes,20,opt,name=report,proto3" json:"report,omitempty"`
+	// Waits is indexed by the rank of a priority.
+	Waits         []uint64 `protobuf:"varint,21,rep,packed,name=waits,proto3" json:"waits,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -224,6 +226,13 @@ func (x *BorrowRequest) GetReport() *BorrowerReport {
 	return nil
 }
 
+func (x *BorrowRequest) GetWaits() []uint64 {
+	if x != nil {
+		return x.Waits
+	}
+	return nil
+}
+
 // BorrowerReport is the wire form of fair.Report.
 type BorrowerReport struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -380,15 +389,17 @@ func (x *TenantReport) GetOldestLeaseMs() int64 {
 
 // BorrowResponse is the wire form of fair.ShareAnswer.
 type BorrowResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Loan          []byte                 `protobuf:"bytes,1,opt,name=loan,proto3" json:"loan,omitempty"`
-	Cap           []uint64               `protobuf:"varint,2,rep,packed,name=cap,proto3" json:"cap,omitempty"`
-	Served        bool                   `protobuf:"varint,3,opt,name=served,proto3" json:"served,omitempty"`
-	Queued        bool                   `protobuf:"varint,4,opt,name=queued,proto3" json:"queued,omitempty"`
-	Lacks         uint32                 `protobuf:"varint,5,opt,name=lacks,proto3" json:"lacks,omitempty"`
-	ByPriority    bool                   `protobuf:"varint,6,opt,name=by_priority,json=byPriority,proto3" json:"by_priority,omitempty"`
-	Overdrawn     bool                   `protobuf:"varint,7,opt,name=overdrawn,proto3" json:"overdrawn,omitempty"`
-	Tenant        []byte                 `protobuf:"bytes,8,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	Loan       []byte                 `protobuf:"bytes,1,opt,name=loan,proto3" json:"loan,omitempty"`
+	Cap        []uint64               `protobuf:"varint,2,rep,packed,name=cap,proto3" json:"cap,omitempty"`
+	Served     bool                   `protobuf:"varint,3,opt,name=served,proto3" json:"served,omitempty"`
+	Queued     bool                   `protobuf:"varint,4,opt,name=queued,proto3" json:"queued,omitempty"`
+	Lacks      uint32                 `protobuf:"varint,5,opt,name=lacks,proto3" json:"lacks,omitempty"`
+	ByPriority bool                   `protobuf:"varint,6,opt,name=by_priority,json=byPriority,proto3" json:"by_priority,omitempty"`
+	Overdrawn  bool                   `protobuf:"varint,7,opt,name=overdrawn,proto3" json:"overdrawn,omitempty"`
+	Tenant     []byte                 `protobuf:"bytes,8,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	// Turn is the rank of a priority.
+	Turn          uint32 `protobuf:"varint,9,opt,name=turn,proto3" json:"turn,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -477,6 +488,13 @@ func (x *BorrowResponse) GetTenant() []byte {
 		return x.Tenant
 	}
 	return nil
+}
+
+func (x *BorrowResponse) GetTurn() uint32 {
+	if x != nil {
+		return x.Turn
+	}
+	return 0
 }
 
 type NotifyBorrowerRequest struct {
@@ -861,7 +879,7 @@ var File_waystation_peer_v1_loan_proto protoreflect.FileDescriptor
 
 const file_waystation_peer_v1_loan_proto_rawDesc = "" +
 	"\n" +
-	"\x1dwaystation/peer/v1/loan.proto\x12\x12waystation.peer.v1\"\x8c\x04\n" +
+	"\x1dwaystation/peer/v1/loan.proto\x12\x12waystation.peer.v1\"\xa2\x04\n" +
 	"\rBorrowRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\rR\x05group\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\rR\tpartition\x12\x12\n" +
@@ -883,7 +901,8 @@ const file_waystation_peer_v1_loan_proto_rawDesc = "" +
 	"\fshared_limit\x18\x11 \x01(\x04R\vsharedLimit\x12\x18\n" +
 	"\atenants\x18\x12 \x03(\fR\atenants\x12\x18\n" +
 	"\apackets\x18\x13 \x01(\x04R\apackets\x12:\n" +
-	"\x06report\x18\x14 \x01(\v2\".waystation.peer.v1.BorrowerReportR\x06report\"`\n" +
+	"\x06report\x18\x14 \x01(\v2\".waystation.peer.v1.BorrowerReportR\x06report\x12\x14\n" +
+	"\x05waits\x18\x15 \x03(\x04R\x05waits\"`\n" +
 	"\x0eBorrowerReport\x12\x12\n" +
 	"\x04used\x18\x01 \x03(\x04R\x04used\x12:\n" +
 	"\atenants\x18\x02 \x03(\v2 .waystation.peer.v1.TenantReportR\atenants\"\xe0\x01\n" +
@@ -895,7 +914,7 @@ const file_waystation_peer_v1_loan_proto_rawDesc = "" +
 	"\bpriority\x18\x05 \x01(\rR\bpriority\x12\x14\n" +
 	"\x05ready\x18\x06 \x01(\bR\x05ready\x12\x16\n" +
 	"\x06leases\x18\a \x01(\x04R\x06leases\x12&\n" +
-	"\x0foldest_lease_ms\x18\b \x01(\x03R\roldestLeaseMs\"\xd3\x01\n" +
+	"\x0foldest_lease_ms\x18\b \x01(\x03R\roldestLeaseMs\"\xe7\x01\n" +
 	"\x0eBorrowResponse\x12\x12\n" +
 	"\x04loan\x18\x01 \x01(\fR\x04loan\x12\x10\n" +
 	"\x03cap\x18\x02 \x03(\x04R\x03cap\x12\x16\n" +
@@ -905,7 +924,8 @@ const file_waystation_peer_v1_loan_proto_rawDesc = "" +
 	"\vby_priority\x18\x06 \x01(\bR\n" +
 	"byPriority\x12\x1c\n" +
 	"\toverdrawn\x18\a \x01(\bR\toverdrawn\x12\x16\n" +
-	"\x06tenant\x18\b \x01(\fR\x06tenant\"_\n" +
+	"\x06tenant\x18\b \x01(\fR\x06tenant\x12\x12\n" +
+	"\x04turn\x18\t \x01(\rR\x04turn\"_\n" +
 	"\x15NotifyBorrowerRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\rR\x05group\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\rR\tpartition\x12\x12\n" +
