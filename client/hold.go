@@ -11,9 +11,12 @@ func (e *holdError) Unwrap() error { return e.error }
 
 // HoldGroup wraps a handler's error so that no worker of the group gets a packet until the given delay has
 // passed. Use it when the service that all workers call is down, or has answered 429 with a Retry-After.
-// Afterwards one trial packet is delivered, and then the other packets follow gradually. The attempt is
-// not charged. The delay is capped at 24 h. If it is zero or negative, the group's BackoffBase is used.
+// Afterwards one trial packet is delivered, and then the other packets follow gradually. The attempt does
+// not count against the packet. The delay is capped at 24 h. If it is zero or negative, the group's BackoffBase is used.
 // Each failed trial makes the next hold a quarter longer, up to the group's BackoffMax.
+//
+// A budget is still charged the packet's estimate, because a provider may bill a failed request. After a 429, first
+// call [Delivery.SetCost] with 0.
 //
 // The worker returns the packets that it has not started. Running handlers continue.
 // [WithCircuitBreaker] ignores the error, because the hold already pauses all workers.

@@ -50,3 +50,29 @@ func TestFailingTenantTakesNoMoreThanItsBudget(t *testing.T) {
 		})
 	}
 }
+
+// Only the worker knows whether the provider has billed a failed request.
+func TestHoldCostsItsEstimateUnlessTheWorkerReportsZero(t *testing.T) {
+	for name, x := range map[string]struct {
+		limit, failure string
+		after          int
+	}{
+		"no cost":      {`"budget":"12/d"`, holdGroup, 0},
+		"group":        {`"budget":"12/d"`, holdGroup + `,"cost":0`, 12},
+		"tenant":       {`"budget":"12/d"`, holdTenant + `,"cost":0`, 12},
+		"shared limit": {`"limit":"p"`, holdGroup + `,"cost":0`, 12},
+		"rate limit":   {`"rate_limit":"12/d"`, holdGroup + `,"cost":0`, 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withTimedCluster(t, func(t *testing.T, nodes []*fixture) {
+				c := team{fixture: nodes[1]}
+				c.do("POST /v1/limits", `{"name":"p","budget":"12/d"}`, nil)
+				c.do("POST /v1/groups", `{"name":"g","fair_by":"owner",`+x.limit+`}`, nil)
+				c.sendToTenants("acme")
+				wantBetween(t, "trials in the outage", c.workFor(2*time.Minute, always(x.failure))["acme"], 12, 20)
+				c.send("acme/beyond-the-limit", 1)
+				testkit.Equal(t, "packets after the outage", c.workFor(2*time.Minute, always(succeed))["acme"], x.after)
+			})
+		})
+	}
+}

@@ -49,7 +49,10 @@ class Retry(Exception):
 
 
 class HoldGroup(Retry):
-    """A handler raises this to pause deliveries to the whole group for `after` seconds. The attempt does not count."""
+    """A handler raises this to pause deliveries to the whole group for `after` seconds. The attempt does not count.
+
+    A budget is still charged the packet's estimate. After a 429, first call `packet.set_cost(0)`.
+    """
 
     def __init__(self, message: object = "the group is held", *, after: Duration = 0.0, started: bool = True) -> None:
         super().__init__(message, after=after, uncharged=True, started=started)
