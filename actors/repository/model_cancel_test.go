@@ -189,7 +189,11 @@ func (m *referenceModel) withdrawFromLane(r *modelRepo, g GroupID, p *modelPacke
 		if !slices.ContainsFunc(res.Revoked, func(x Revocation) bool { return x.Group == g && x.Token == l.lease && x.Repo == r.name }) {
 			m.t.Fatalf("entry %d does not report the lease on %q/%d of group %d: %+v", m.index(), r.name, p.seq, g, res.Revoked)
 		}
+		heads := l.heads
 		m.expectSettle(r, &Settle{Group: g, Token: l.lease, Kind: SettleRelease})
+		for i := range heads {
+			l.heads[i].notBefore = min(l.heads[i].notBefore, heads[i].notBefore) // only a worker's release delays a suspect packet
+		}
 		c.leased = state.InsertSorted(c.leased, g)
 	}
 	c.groups = state.InsertSorted(c.groups, g)

@@ -82,6 +82,7 @@ func (m *referenceModel) group(g GroupID) modelCommand {
 	}
 	if known := m.groups[g]; known != nil {
 		cfg.Shared, cfg.Joins = known.cfg.Shared, known.cfg.Joins
+		cfg.RatePeriodMs, cfg.BudgetPeriodMs = known.cfg.RatePeriodMs, known.cfg.BudgetPeriodMs // these windows count even without a limit
 	}
 	if m.costly && (!m.grows || m.rng.IntN(5) == 0) {
 		m.addCostlySettings(&cfg)

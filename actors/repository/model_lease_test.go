@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/cespare/xxhash/v2"
+
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/internal/protocol/feature"
 )
@@ -209,9 +211,16 @@ func (m *referenceModel) expectSettle(r *modelRepo, s *Settle) SettleOutcome {
 	}
 	p := rest[0]
 	h := &l.heads[p.priority]
+	seed, spreads := uint64(l.over[0].Token), m.first().state.Has(feature.SpreadRetries)
+	if spreads {
+		seed += xxhash.Sum64String(r.name)
+	}
 	if s.Kind == SettleRelease {
 		if h.seq == p.seq && h.attempts > 0 {
 			h.attempts--
+		}
+		if h.seq == p.seq && h.silent && spreads {
+			h.notBefore = m.now + 1 + int64(seed%1000)
 		}
 		return out
 	}
@@ -233,9 +242,9 @@ func (m *referenceModel) expectSettle(r *modelRepo, s *Settle) SettleOutcome {
 		if m.first().state.Has(feature.BoundedBackoff) {
 			steps = min(steps, 6)
 		}
-		h.notBefore = m.now + max(cfg.Backoff(steps, uint64(l.over[0].Token)), min(int64(s.RetryAfterMs), 24*60*minute))
+		h.notBefore = m.now + max(cfg.Backoff(steps, seed), min(int64(s.RetryAfterMs), 24*60*minute))
 		if s.HoldGroup && m.first().state.Has(feature.ResumeEndsHold) {
-			h.notBefore = m.now + cfg.Backoff(steps, uint64(l.over[0].Token))
+			h.notBefore = m.now + cfg.Backoff(steps, seed)
 		}
 		return out
 	}
@@ -245,7 +254,7 @@ func (m *referenceModel) expectSettle(r *modelRepo, s *Settle) SettleOutcome {
 	case s.Kind == SettleDead:
 		reason = ReasonRejected
 	case cfg.MaxAttempts == 0 || uint64(h.attempts) < cfg.MaxAttempts:
-		delay := cfg.Backoff(h.attempts, uint64(l.over[0].Token))
+		delay := cfg.Backoff(h.attempts, seed)
 		if s.Kind == SettleRetry {
 			delay = max(delay, min(int64(s.RetryAfterMs), 24*60*minute))
 		}

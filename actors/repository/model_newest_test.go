@@ -88,13 +88,13 @@ func (m *referenceModel) addCostlySettings(c *GroupConfig) {
 	if m.mirrors && c.NewestBy == "repo" {
 		c.NewestBy = "kind"
 	}
+	c.RatePeriodMs, c.BudgetPeriodMs = minute, minute
 	if m.shares && m.level() >= feature.Tenants {
 		c.Further = &LimitSet{4: per(4, hour)}
 		c.SetShared(&SharedLimit{ID: 1, Limits: LimitSet{0: per(3, minute)}})
 		return
 	}
 	c.RateLimit, c.Budget, c.MaxInFlight = uint64(m.anyOf(0, 0, 0, 3)), uint64(m.anyOf(0, 0, 0, 10)), uint64(m.anyOf(0, 0, 0, 2))
-	c.RatePeriodMs, c.BudgetPeriodMs = minute, minute
 	if m.first().Config().FeatureLevel >= feature.Tenants {
 		c.FairBy = []string{"", "owner", "meta:v"}[m.rng.IntN(3)]
 		if addLevelTenantsLimits(c, m.rng); c.FairBy != "owner" {

@@ -3,6 +3,8 @@ package repository
 import (
 	"fmt"
 
+	"github.com/cespare/xxhash/v2"
+
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/actors/repository/internal/state"
 	"github.com/waystation/waystation/internal/decode"
@@ -115,6 +117,9 @@ func (m *Machine) settleLane(s *Settle) (SettleOutcome, error) {
 	out := SettleOutcome{Code: OK}
 	if s.Kind != SettleDone || l.Cursors[priority] >= l.LeaseLast {
 		out.Ended = true
+		if s.Kind == SettleRelease {
+			m.delayIfSuspect(r, l)
+		}
 		if out.Dead, err = m.endLease(g, r, l, s); err == nil {
 			err = m.supersedeOutdated(g, r, l)
 		}
@@ -210,9 +215,9 @@ func (m *Machine) endLease(g *state.Group, r *state.Repo, l *state.Lane, s *Sett
 	}
 	if s.Uncharged {
 		failure.Blame = m.blameOf(s)
-		m.failUncharged(g, l, &x, failure, uint64(token))
+		m.failUncharged(g, l, &x, failure, m.jitterSeed(r, token))
 	} else {
-		dead, err = m.failCharged(g, r, l, &x, failure, uint64(token), s.Kind == SettleDead)
+		dead, err = m.failCharged(g, r, l, &x, failure, m.jitterSeed(r, token), s.Kind == SettleDead)
 	}
 	if s.Kind == SettleExpire && s.Failed > x.Info.Seq && m.retriesForEver(g) {
 		l.Expired = l.Expired.Add(priority, s.Failed)
@@ -230,6 +235,25 @@ func (m *Machine) endLease(g *state.Group, r *state.Repo, l *state.Lane, s *Sett
 		h.NotBeforeMs = max(h.NotBeforeMs, after) // never earlier than the back-off
 	}
 	return dead, err
+}
+
+// jitterSeed returns the seed for the delay after a lease. The leases of one entry share their token, so the repository is mixed in.
+func (m *Machine) jitterSeed(r *state.Repo, token Token) uint64 {
+	if !m.state.Has(feature.SpreadRetries) {
+		return uint64(token)
+	}
+	return uint64(token) + xxhash.Sum64String(r.ID)
+}
+
+// suspectReleaseMs is the longest delay of a suspect packet after a release. An entry node returns such a packet if it must
+// not join the worker's other packets. Without the delay, the leader would offer it to that worker again at once.
+const suspectReleaseMs = 1000
+
+// delayIfSuspect is called when a worker releases a lease.
+func (m *Machine) delayIfSuspect(r *state.Repo, l *state.Lane) {
+	if h := &l.Heads[l.LeasePriority]; h.Seq > l.Cursors[l.LeasePriority] && h.Failures.AllSilent() && m.state.Has(feature.SpreadRetries) {
+		h.NotBeforeMs = m.state.LogTimeMs + 1 + int64(m.jitterSeed(r, l.Token)%suspectReleaseMs)
+	}
 }
 
 // blameOf returns the cause of a failure that counts no attempt.
