@@ -52,9 +52,6 @@ func (w *worker) abandon(l *leasedLane, d *Delivery) bool {
 	if c.reportToBreaker != nil {
 		c.reportToBreaker(errNotTried)
 	}
-	if c.suspect {
-		w.readAhead.runningSuspects--
-	}
 	w.running--
 	w.packetsStarted -= len(c.batch)
 	w.retireHandlerLoop()

@@ -4,10 +4,8 @@ import "time"
 
 // handlerCall is the state of one call of a handler.
 type handlerCall struct {
-	batch     []*Delivery
-	startedAt time.Duration
-	// suspect is Delivery.startsAlone of the first packet.
-	suspect         bool
+	batch           []*Delivery
+	startedAt       time.Duration
 	reportToBreaker func(error) // nil without a breaker, and once the result is reported
 	// breakerErr is set if the open breaker rejected the call. The packet then goes straight to the
 	// fallback.

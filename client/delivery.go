@@ -82,7 +82,6 @@ type Delivery struct {
 	stateFollows bool   // the state is what the lease's earlier packets have made of it
 	maxDepth     uint32 // the group's limit; 0 for the default
 
-	startsAlone bool   // see readahead.go
 	startsFirst bool   // the lease goes before those that the worker has read ahead
 	lateEffects uint32 // see isLate; it is not an atomic.Uint32, because a Delivery may be copied
 

@@ -42,7 +42,7 @@ func (w *worker) schedule(l *leasedLane) {
 	if l.runnable || l.available() == 0 || !w.mayStart() {
 		return
 	}
-	if l.queue[0].startsFirst && w.readAhead.isolatedLane == nil { // an isolated lane must be able to reach the front
+	if l.queue[0].startsFirst {
 		w.runnable.pushFront(l)
 	} else {
 		w.runnable.push(l)
@@ -126,9 +126,6 @@ func (w *worker) runLane(l *leasedLane, c *handlerCall) {
 			w.releaseRest(l)
 			return
 		}
-		if !w.passesIsolation(l) {
-			return
-		}
 		if w.holdsHandlerTooLong(l) {
 			w.releaseRest(l)
 			return
@@ -144,9 +141,6 @@ func (w *worker) runLane(l *leasedLane, c *handlerCall) {
 		}
 		c.batch, l.call = l.take(n), c
 		l.shareState(c.batch)
-		if c.suspect = c.batch[0].startsAlone; c.suspect {
-			w.readAhead.runningSuspects++
-		}
 		if l.ctx == nil {
 			l.ctx, l.cancel = context.WithCancelCause(w.handlerCtx)
 		}
@@ -155,7 +149,7 @@ func (w *worker) runLane(l *leasedLane, c *handlerCall) {
 		if w.readAhead.creditLimited {
 			w.wakeSender() // the lane's queued packets now count towards the credit
 		}
-		if (w.hasAdmissionLimits() || w.readAhead.holdsSuspect) && w.runnable.Len() > 0 {
+		if w.hasAdmissionLimits() && w.runnable.Len() > 0 {
 			w.handlerCond.Signal() // unblockHandlers wakes one goroutine, and each wakes the next
 		}
 		if w.runHandler(l.ctx, l, c); c.abandoned {
@@ -220,7 +214,7 @@ func (w *worker) runHandler(ctx context.Context, l *leasedLane, c *handlerCall) 
 			w.startDrain()
 		}
 		w.lastActive = now
-		w.readAhead.record(w.lastActive-c.startedAt, n, c.suspect)
+		w.readAhead.record(w.lastActive-c.startedAt, n)
 		grown := good && w.slowStart.recordSuccess(w.cfg.credit)
 		first := w.coalescingSince == 0 // the sender has yet to start maxCoalesceDelay
 		if grown || first || w.unansweredFrames < maxUnansweredFrames || w.unsentSettlements >= smallFramePackets || w.draining {

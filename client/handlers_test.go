@@ -86,16 +86,6 @@ func TestRenewalCountsOnItsOwnStream(t *testing.T) {
 	})
 }
 
-func TestUnconfirmedReturnsEndWithTheirStream(t *testing.T) {
-	withScript(t, "a:1", func(_ *testing.T, s *scriptedClient) {
-		w := s.worker(WithConcurrency(1))
-		w.send(grantOf("x", 1, `suspect:true`), grantOf("other", 1), `returnable:true`)
-		w.says(returnOf("other"))
-		w.reconnect()
-		w.starts("x")
-	})
-}
-
 func TestEndedGrantsAreBounded(t *testing.T) {
 	b := newLeaseLedger()
 	for i := range 1<<16 + 1 {
@@ -135,17 +125,6 @@ func TestHandlerThatEndsItsGoroutineIsReplaced(t *testing.T) {
 		r.send(grantOf("x", 1), grantOf("y", 1))
 		r.send(grantOf("z", 1))
 		repos.expect(t, "handled", "x", "y", "z")
-	})
-}
-
-func TestSuspectPacketWithALostLeaseBlocksNothing(t *testing.T) {
-	withScript(t, "a:1", func(_ *testing.T, s *scriptedClient) {
-		w := s.worker()
-		w.send(grantOf("x", 1), grantOf("x", 2, `suspect:true`), `returnable:true`)
-		w.starts("x").finish(nil)
-		w.send(answerOf("x", 1, `error{code:"STALE_LEASE"}`))
-		w.send(grantOf("y", 1))
-		w.starts("y")
 	})
 }
 

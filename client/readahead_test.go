@@ -1,48 +1,13 @@
 package client
 
 import (
-	"context"
 	"slices"
-	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/waystation/waystation/internal/testkit"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
-
-// Suspect packets start one at a time, while nothing else waits in the worker, so a harmless one is
-// done before the next one starts. Slow ones still run concurrently.
-func TestSuspectPacketsBeginAlone(t *testing.T) {
-	for _, x := range []struct {
-		takes, most time.Duration
-		alone       bool
-	}{
-		{100 * time.Millisecond, time.Second, true},
-		{10 * time.Second, 16 * time.Second, false},
-	} {
-		testkit.Bubble(t, func(t *testing.T) {
-			r, ctx := bubbleRelay(t)
-			r.Returnable = true
-			r.OnDelivery = func(d *waystationv1.Delivery) { d.Suspect = true }
-			fill(r, 1, "a", "b", "c", "d", "e")
-			c := dial(t, r)
-			var running atomic.Int32
-			begin := time.Now()
-			err := c.Work(ctx, "ci", func(_ context.Context, d *Delivery) error {
-				if n, held := running.Add(1), r.Held(); x.alone && (n != 1 || held != 1) {
-					t.Errorf("%s began beside %d others; the worker holds %d packets", d.RepoID, n-1, held)
-				}
-				time.Sleep(x.takes)
-				running.Add(-1)
-				return nil
-			}, WithConcurrency(5), WithMaxPackets(5))
-			if d := time.Since(begin); err != nil || d > x.most {
-				t.Errorf("five packets of %v took %v: %v", x.takes, d, err)
-			}
-		})
-	}
-}
 
 func TestRepositoryThatArrivesBetweenTwoChecksGoesBackOnTime(t *testing.T) {
 	withScript(t, "a:1", func(_ *testing.T, s *scriptedClient) {
@@ -99,11 +64,4 @@ func TestDrainReturnsWaitingLeasesAtOnce(t *testing.T) {
 		slices.Sort(released)
 		testkit.Equal(w.t, "settlements", released, []string{"late RELEASE", "y RELEASE"})
 	}, WithConcurrency(1))
-}
-
-func TestSuspectPacketIsNotIsolatedAtAnOlderRelay(t *testing.T) {
-	withScriptedWorker(t, func(t *testing.T, w *scriptedWorker) {
-		w.send(grantOf("x", 1, `suspect:true`), grantOf("y", 1))
-		testkit.Equal(t, "started", len(w.started.take()), 2)
-	})
 }

@@ -156,9 +156,6 @@ func (w *worker) handleResponse(resp *workResponse) {
 		d.RepoID, d.worker = l.repo, w
 		d.age = w.clock.age(wallClock, &d.Delivery)
 		w.readAhead.canReturn = w.readAhead.canReturn || resp.Returnable
-		if d.startsAlone = d.Suspect && (d.Attempt > 2 || !resp.SpareAttempts); d.startsAlone {
-			w.readAhead.holdsSuspect, w.readAhead.afterSuspect = true, true
-		}
 		if w.ledger.deliver(now, l, &d.Delivery) {
 			if now < w.holdSpreadsUntil {
 				l.heldToken = l.token
@@ -176,8 +173,7 @@ func (w *worker) handleResponse(resp *workResponse) {
 	if w.ledger.renewalNeeded {
 		w.nextScan = now
 	}
-	w.readAhead.unconfirmedReturns = max(w.readAhead.unconfirmedReturns-int(resp.Returned), 0)
-	if w.unsentSettlements > 0 || w.draining || w.ledger.scanInterval < scanInterval || w.ledger.renewalNeeded || w.readAhead.isolatedLane != nil || w.runnable.Len() > 0 && now >= w.readAhead.nextReturnCheck {
+	if w.unsentSettlements > 0 || w.draining || w.ledger.scanInterval < scanInterval || w.ledger.renewalNeeded || w.runnable.Len() > 0 && now >= w.readAhead.nextReturnCheck {
 		w.wakeSender()
 	}
 	w.ledger.renewalNeeded = false

@@ -91,7 +91,7 @@ func (w *worker) onStreamOpened() (credit uint32, drain bool, breakerOpenMs uint
 	w.ledger.onReconnect(w.now())
 	w.unsentSettlements = w.ledger.unanswered
 	w.ready, w.served, w.acceptsRanges, w.unansweredFrames, w.nextScan = false, false, false, 0, 0
-	w.readAhead.canReturn, w.readAhead.unconfirmedReturns = false, 0 // the node redelivers returns that it did not receive
+	w.readAhead.canReturn = false
 	w.unblockHandlers()
 	return w.credit(), w.draining || w.pausedFor() > 0, w.breakerOpenMs()
 }
@@ -192,7 +192,6 @@ func (w *worker) buildRequest(credit *uint32, drainSent *bool) (b []byte, wait t
 		}
 	}
 	b, nextCheck := w.appendReturns(b, now)
-	nextCheck = min(nextCheck, w.checkIsolation(now))
 	b = w.appendCreditAndDrain(b, credit, drainSent, now)
 	if len(b) == 0 {
 		reason = w.closeReason(*drainSent)

@@ -120,7 +120,7 @@ func TestWorkMessagesKeepEveryField(t *testing.T) {
 			map[string]string{"base": "a"},
 			[]byte("half"),
 			reply{},
-			h.worker, nil, 0xe3069283, true, time.Minute, 0, true, nil, false, 11, true, true, 0, "",
+			h.worker, nil, 0xe3069283, true, time.Minute, 0, true, nil, false, 11, true, 0, "",
 		})
 		elapse(2 * time.Second)
 		w.says(`renewals{repo_id:"r" lease_token:3}`) // the age of a redelivered lease is unknown
@@ -330,42 +330,14 @@ func TestWaitingRepositoryGoesBack(t *testing.T) {
 	}
 }
 
-func TestPacketsOfOneDeadWorkerStartTogetherIfTheyHaveSpareAttempts(t *testing.T) {
+func TestPacketsOfOneDeadWorkerStartTogether(t *testing.T) {
 	withScript(t, "a:1", func(t *testing.T, s *scriptedClient) {
 		w := s.worker(WithConcurrency(3))
-		w.send(grantOf("x", 1, `suspect:true`), `returnable:true spare_attempts:true`)
+		w.send(grantOf("x", 1, `suspect:true`), `returnable:true`)
 		x := w.starts("x")
-		w.send(grantOf("y", 1, `suspect:true`), `returnable:true spare_attempts:true`)
+		w.send(grantOf("y", 1, `suspect:true`), `returnable:true`)
 		w.starts("y").finish(nil)
 		x.finish(nil)
-	})
-}
-
-func TestSuspectPacketWaitsForTheRelay(t *testing.T) {
-	withScript(t, "a:1", func(t *testing.T, s *scriptedClient) {
-		w := s.worker(WithConcurrency(3))
-		w.send(grantOf("x", 1, `suspect:true`), grantOf("other", 1), `returnable:true`)
-		w.says(returnOf("other"))
-		testkit.Equal(t, "credit", w.credit, 1)
-		w.started.expect(t, "started before the return is confirmed")
-		w.send(`returned:1`)
-		w.starts("x").finish(nil)
-		w.says(doneOf("x", 1))
-		testkit.Equal(t, "credit after a suspect packet", w.credit, 1)
-		w.send(grantOf("y", 1, `suspect:true`))
-		w.started.expect(t, "started before the settlement is confirmed")
-		w.send(answerOf("x", 1))
-		y := w.starts("y")
-		w.send(grantOf("z", 1, `suspect:true`))
-		elapse(time.Second - 1)
-		w.started.expect(t, "started beside another suspect packet")
-		elapse(1)
-		w.starts("z").finish(nil)
-		y.finish(nil)
-		w.send(grantOf("good", 1))
-		w.starts("good").finish(nil)
-		w.says(doneOf("z", 1), doneOf("y", 1), doneOf("good", 1))
-		testkit.Equal(t, "credit after a harmless packet", w.credit, 3+8)
 	})
 }
 

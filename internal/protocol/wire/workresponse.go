@@ -9,9 +9,9 @@ type WorkResponseView struct {
 	Deliveries  [][]byte
 	Settlements []SettlementResultView
 	Renewals    []RenewResultView
-	// Ready, Draining, Returnable, Ranges, SpareAttempts and Returned are as in WorkResponse.
-	Ready, Draining, Returnable, Ranges, SpareAttempts bool
-	Returned                                           uint32
+	// Ready, Draining, Returnable, Ranges and Returned are as in WorkResponse.
+	Ready, Draining, Returnable, Ranges bool
+	Returned                            uint32
 }
 
 // SettlementResultView is a SettlementResult. Error is nil if the settlement was accepted.
@@ -57,8 +57,6 @@ func (r *WorkResponseView) Parse(message []byte) error {
 			r.Returned = uint32(s.value)
 		case 8<<3 | varint:
 			r.Ranges = s.value != 0
-		case 9<<3 | varint:
-			r.SpareAttempts = s.value != 0
 		}
 	}
 	if !ok || s.malformed {

@@ -2075,9 +2075,7 @@ type WorkResponse struct {
 	Returned uint32 `protobuf:"varint,7,opt,name=returned,proto3" json:"returned,omitempty"`
 	// Ranges means that this stream accepts Settlement.count. It is sent with each response that has deliveries, if
 	// WorkOpen.ranges is set.
-	Ranges bool `protobuf:"varint,8,opt,name=ranges,proto3" json:"ranges,omitempty"`
-	// SpareAttempts means that the group allows a third attempt, so these deliveries need not start alone in their second.
-	SpareAttempts bool `protobuf:"varint,9,opt,name=spare_attempts,json=spareAttempts,proto3" json:"spare_attempts,omitempty"`
+	Ranges        bool `protobuf:"varint,8,opt,name=ranges,proto3" json:"ranges,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2168,13 +2166,6 @@ func (x *WorkResponse) GetRanges() bool {
 	return false
 }
 
-func (x *WorkResponse) GetSpareAttempts() bool {
-	if x != nil {
-		return x.SpareAttempts
-	}
-	return false
-}
-
 // Delivery is one packet handed to a worker under a lease on its repository.
 type Delivery struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
@@ -2197,7 +2188,7 @@ type Delivery struct {
 	// not redriven.
 	RedriveOf uint64 `protobuf:"varint,9,opt,name=redrive_of,json=redriveOf,proto3" json:"redrive_of,omitempty"`
 	// Suspect is true if every earlier attempt ended without a settlement, so the packet may have
-	// crashed its workers. Do not start other packets at the same moment.
+	// crashed its workers. On a stream, its last attempt runs beside no other suspect packet.
 	Suspect bool `protobuf:"varint,10,opt,name=suspect,proto3" json:"suspect,omitempty"`
 	// FirstSequence is the sequence under which a redriven packet was published. It is the same after
 	// every redrive. If it is 0, use redrive_of, and if that is 0 too, use sequence.
@@ -23219,7 +23210,7 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\rcarries_state\x180 \x01(\bR\fcarriesState\x1a;\n" +
 	"\rMetadataEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xef\x02\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xc8\x02\n" +
 	"\fWorkResponse\x127\n" +
 	"\n" +
 	"deliveries\x18\x01 \x03(\v2\x17.waystation.v1.DeliveryR\n" +
@@ -23232,8 +23223,7 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"returnable\x18\x06 \x01(\bR\n" +
 	"returnable\x12\x1a\n" +
 	"\breturned\x18\a \x01(\rR\breturned\x12\x16\n" +
-	"\x06ranges\x18\b \x01(\bR\x06ranges\x12%\n" +
-	"\x0espare_attempts\x18\t \x01(\bR\rspareAttempts\"\xeb\a\n" +
+	"\x06ranges\x18\b \x01(\bR\x06ranges\"\xeb\a\n" +
 	"\bDelivery\x129\n" +
 	"\x06packet\x18\x01 \x01(\v2\x19.waystation.v1.CodePacketB\x06\xe2\xf3\x18\x02 \x01R\x06packet\x12)\n" +
 	"\bsequence\x18\x02 \x01(\x04B\r\xe2\xf3\x18\t\x1a\arepo_idR\bsequence\x12\x18\n" +

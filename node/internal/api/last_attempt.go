@@ -1,143 +1,108 @@
 package api
 
 import (
-	"cmp"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/waystation/waystation/actors/delivery"
+	"github.com/waystation/waystation/actors/repository"
 )
 
-// firstSeparatedAttempt keeps one dead worker from slowing its successor down, in a group that allows only two attempts.
-const firstSeparatedAttempt = 3
-
-// hasSpareAttempts is WorkResponse.spare_attempts.
-func hasSpareAttempts(s Session) bool {
-	limit := s.GroupMaxAttempts()
-	return limit == 0 || limit >= firstSeparatedAttempt
-}
+// secondAttemptAlone is how long a last attempt is separated in a group that allows only two. One dead worker is usually
+// no packet's fault, and its packets would otherwise run one after the other.
+const secondAttemptAlone = time.Second
 
 // lastAttemptGuard wraps a worker's session, so that a packet does not become a dead letter because another packet keeps killing their worker.
-// Packets that were lost together are retried together. So while a suspect packet has its last attempt, its worker gets no other packets.
+// Packets that were lost together are retried together. So a suspect packet in its last attempt shares its worker with no other suspect packet.
 //
-// Earlier attempts are not separated. After an ordinary crash, the packets of all handlers would otherwise run one after the other.
-// The clients cannot do this themselves: a packet that waited in the worker would lose its attempt too.
+// The packet that arrives second is returned without using an attempt, and its leader offers it again within a second. Packets that are
+// not suspect keep flowing. The rule is on the entry node, because no leader knows all of a worker's leases.
 type lastAttemptGuard struct {
-	Session
+	*stallGuard
+	handouts *delivery.Handouts
 
-	mu       sync.Mutex        // also orders calls of Session.SetCredit
-	credit   uint32            // as requested by the worker
-	alone    delivery.LeaseRef // the lease of the last attempt, or zero
-	length   time.Duration     // of that lease
-	expires  time.Time
-	returned map[string]delivery.LeaseRef // by repository; packets that are added to these leases must not reach the worker
+	// Only Take uses the other fields.
+	suspects  map[string]suspectPacket   // those that the worker holds, by repository
+	holdsLast bool                       // one of them is in its last attempt
+	returned  map[delivery.LeaseRef]bool // their further packets may still be queued in the session
 }
 
-func newLastAttemptGuard(s Session, cfg *delivery.SessionConfig) *lastAttemptGuard {
-	return &lastAttemptGuard{Session: s, credit: cmp.Or(cfg.Credit, cfg.MaxBatch, delivery.DefaultCredit), returned: map[string]delivery.LeaseRef{}}
+type suspectPacket struct {
+	lease  delivery.LeaseRef
+	seq    repository.Seq
+	isLast bool
+	until  time.Time // when it stops counting as suspect; zero: at its settlement
 }
 
-// Take implements Session. Other suspect packets that were leased at the same time are returned, without using an attempt.
+func newLastAttemptGuard(s *stallGuard, handouts *delivery.Handouts) *lastAttemptGuard {
+	return &lastAttemptGuard{stallGuard: s, handouts: handouts, suspects: map[string]suspectPacket{}, returned: map[delivery.LeaseRef]bool{}}
+}
+
+// Take implements Session.
 func (g *lastAttemptGuard) Take(limit int, dst []delivery.Delivery) []delivery.Delivery {
-	from := len(dst)
-	if dst = g.Session.Take(limit, dst); len(dst) == from {
-		return dst
+	for from := len(dst); ; {
+		if dst = g.stallGuard.Take(limit, dst); len(dst) == from {
+			clear(g.returned)
+			return dst
+		}
+		if kept := g.separate(dst[from:]); len(kept) > 0 {
+			return dst[:from+len(kept)]
+		}
+		dst = dst[:from]
 	}
-	g.mu.Lock()
-	taken := dst[from:]
-	if g.isSeparating() && g.Held() <= len(taken) { // the lease was revoked, or has expired
-		g.end()
+}
+
+// separate returns the leases that the worker must not get now, and removes their packets from the list.
+func (g *lastAttemptGuard) separate(list []delivery.Delivery) []delivery.Delivery {
+	if len(g.returned) == 0 && !hasSuspect(list) {
+		return list
 	}
-	for i := 0; i < len(taken) && !g.isSeparating(); i++ {
-		if g.isLastAttempt(&taken[i]) {
-			g.begin(&taken[i])
+	g.forgetFinished()
+	var back []delivery.LeaseRef
+	list = slices.DeleteFunc(list, func(d delivery.Delivery) bool {
+		lease := leaseOf(&d)
+		if g.returned[lease] || d.Suspect && !g.admit(&d) {
+			g.returned[lease], back = true, append(back, lease)
+		}
+		return g.returned[lease]
+	})
+	if len(back) > 0 {
+		g.handouts.Doubt() // if the worker dies before the return arrives, the leases are taken back
+		g.Return(slices.Compact(back))
+	}
+	return list
+}
+
+func hasSuspect(list []delivery.Delivery) bool {
+	for i := range list {
+		if list[i].Suspect {
+			return true
 		}
 	}
-	var back []delivery.LeaseRef
-	if g.isSeparating() || len(g.returned) > 0 {
-		taken = slices.DeleteFunc(taken, func(d delivery.Delivery) bool {
-			if !g.mustReturn(&d) {
-				delete(g.returned, d.Repo)
-				return false
-			}
-			g.returned[d.Repo], back = leaseOf(&d), append(back, leaseOf(&d))
-			return true
-		})
-	}
-	g.mu.Unlock()
-	if len(back) > 0 {
-		g.Session.Return(slices.Compact(back))
-	}
-	return dst[:from+len(taken)]
+	return false
 }
 
-func (g *lastAttemptGuard) isLastAttempt(d *delivery.Delivery) bool {
-	return d.Suspect && d.Attempt >= firstSeparatedAttempt && d.Attempt == g.GroupMaxAttempts() && g.returned[d.Repo] != leaseOf(d) && g.Returnable()
-}
-
-// mustReturn is false for a redelivered packet, which the worker may be running.
-func (g *lastAttemptGuard) mustReturn(d *delivery.Delivery) bool {
-	return g.returned[d.Repo] == leaseOf(d) || g.isSeparating() && d.Suspect && !d.Redelivered && leaseOf(d) != g.alone
-}
-
-func (g *lastAttemptGuard) isSeparating() bool { return g.alone.Token != 0 }
-
-func (g *lastAttemptGuard) begin(d *delivery.Delivery) {
-	g.alone, g.length = leaseOf(d), time.Duration(d.LeaseMs)*time.Millisecond
-	g.expires = time.Now().Add(g.length)
-	g.Session.SetCredit(1) // the packet uses it up
-}
-
-func (g *lastAttemptGuard) end() {
-	g.alone = delivery.LeaseRef{}
-	g.Session.SetCredit(g.credit)
-}
-
-// SetCredit implements Session. The new credit takes effect after the last attempt.
-func (g *lastAttemptGuard) SetCredit(n uint32) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	switch g.credit = cmp.Or(n, g.credit); {
-	case !g.isSeparating():
-		g.Session.SetCredit(n)
-	case time.Now().After(g.expires):
-		g.end()
-	default:
-		g.Session.SetCredit(0) // only a heartbeat
+func (g *lastAttemptGuard) forgetFinished() {
+	g.holdsLast = false
+	for repo, x := range g.suspects {
+		if !g.isUnsettled(x.lease, x.seq) || !x.until.IsZero() && time.Now().After(x.until) {
+			delete(g.suspects, repo)
+		} else if x.isLast {
+			g.holdsLast = true
+		}
 	}
 }
 
-// Settle implements Session.
-func (g *lastAttemptGuard) Settle(list []delivery.Settlement, done func([]delivery.SettleReply)) {
-	g.mu.Lock()
-	if g.isSeparating() && slices.ContainsFunc(list, func(x delivery.Settlement) bool { return x.Repo == g.alone.Repo && x.Token == g.alone.Token }) {
-		g.end()
+// admit records a suspect packet, if the worker may get it. A redelivered packet is always admitted, because the worker may be running it.
+func (g *lastAttemptGuard) admit(d *delivery.Delivery) bool {
+	limit := g.GroupMaxAttempts()
+	x := suspectPacket{lease: leaseOf(d), seq: d.Seq, isLast: limit != 0 && d.Attempt >= limit}
+	if len(g.suspects) > 0 && (x.isLast || g.holdsLast) && !d.Redelivered && g.Returnable() {
+		return false
 	}
-	g.mu.Unlock()
-	g.Session.Settle(list, done)
-}
-
-// Renew implements Session.
-func (g *lastAttemptGuard) Renew(list []delivery.LeaseRef, done func([]delivery.RenewReply)) {
-	g.mu.Lock()
-	if g.isAmong(list) {
-		g.expires = time.Now().Add(g.length)
+	if limit == 2 {
+		x.until = time.Now().Add(secondAttemptAlone)
 	}
-	g.mu.Unlock()
-	g.Session.Renew(list, done)
-}
-
-// Return implements Session.
-func (g *lastAttemptGuard) Return(list []delivery.LeaseRef) {
-	g.mu.Lock()
-	if g.isAmong(list) {
-		g.end()
-	}
-	g.mu.Unlock()
-	g.Session.Return(list)
-}
-
-func (g *lastAttemptGuard) isAmong(list []delivery.LeaseRef) bool {
-	return g.isSeparating() && slices.ContainsFunc(list, func(x delivery.LeaseRef) bool { return x.Repo == g.alone.Repo && x.Token == g.alone.Token })
+	g.suspects[d.Repo], g.holdsLast = x, g.holdsLast || x.isLast
+	return true
 }

@@ -326,6 +326,14 @@ func (g *stallGuard) noteRevocation(x delivery.LeaseRef) {
 	}
 }
 
+// isUnsettled reports whether the worker still holds a packet.
+func (g *stallGuard) isUnsettled(x delivery.LeaseRef, seq repository.Seq) bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	l := g.leases[x.Repo]
+	return l.token == x.Token && slices.Contains(l.open, seq)
+}
+
 // isIdle reports whether the stream is open and has no lease to renew.
 func (g *stallGuard) isIdle() bool {
 	g.mu.Lock()

@@ -164,9 +164,9 @@ func (w *workStream) open(first *waystationv1.WorkRequest) error {
 	}
 	w.Lock() // lock, because onRevoked may already be running
 	_, pinged := w.stream.(grpcWork)
-	w.guard = newStallGuard(w.stream.Context(), newLastAttemptGuard(session, &cfg), &cfg, time.Duration(o.GetStallMs())*time.Millisecond, pinged)
+	w.guard = newStallGuard(w.stream.Context(), session, &cfg, time.Duration(o.GetStallMs())*time.Millisecond, pinged)
 	w.Unlock()
-	w.session, w.group, w.worker = w.guard, o.GetGroup(), o.GetWorker()
+	w.session, w.group, w.worker = newLastAttemptGuard(w.guard, &w.handouts), o.GetGroup(), o.GetWorker()
 	return nil
 }
 
@@ -276,8 +276,7 @@ func (w *workStream) sendPending() (bool, error) {
 		return false, nil
 	}
 	returnable, ranges := len(taken) > 0 && w.session.Returnable(), len(taken) > 0 && w.ranges
-	spare := len(taken) > 0 && hasSpareAttempts(w.session)
-	answers.Returnable, answers.Ranges, answers.SpareAttempts = returnable, ranges, spare
+	answers.Returnable, answers.Ranges = returnable, ranges
 	for list := taken; ; {
 		fit := delivery.CountFitting(list, maxMessageBytes)
 		if fit == 1 && list[0].Size() > maxMessageBytes && len(answers.GetSettlements())+len(answers.GetRenewals()) > 0 {
@@ -291,7 +290,7 @@ func (w *workStream) sendPending() (bool, error) {
 		if list = list[fit:]; len(list) == 0 {
 			break
 		}
-		answers = &waystationv1.WorkResponse{Returnable: returnable, Ranges: ranges, SpareAttempts: spare}
+		answers = &waystationv1.WorkResponse{Returnable: returnable, Ranges: ranges}
 	}
 	w.Sent(n)
 	return true, nil

@@ -41,6 +41,14 @@ func (w *mortalWorker) running() (list []*waystationv1.Delivery) {
 	return list
 }
 
+// expectOne waits for a packet that is offered to the workers in turn, and checks that no second one follows.
+func (w *mortalWorker) expectOne(t *testing.T, when string) {
+	for waited := 0; len(w.delivered) == 0 && waited < 300; waited++ {
+		advance(100 * time.Millisecond)
+	}
+	testkit.Equal(t, "last attempts "+when, len(w.running()), 1)
+}
+
 func (w *mortalWorker) finish(t *testing.T, list []*waystationv1.Delivery) {
 	for _, d := range list {
 		done := &waystationv1.Settlement{RepoId: d.GetPacket().GetRepoId(), Sequence: d.GetSequence(), LeaseToken: d.GetLeaseToken(), Outcome: waystationv1.Outcome_DONE}
@@ -81,31 +89,54 @@ func TestPacketThatKillsItsWorkersBecomesADeadLetterAlone(t *testing.T) {
 	}
 }
 
-func TestWorkerUsesAllItsHandlersExceptDuringALastAttempt(t *testing.T) {
+func TestOnlyLastAttemptsWaitForEachOther(t *testing.T) {
 	for name, end := range map[string]func(team, *mortalWorker, []*waystationv1.Delivery){
-		"done":      func(c team, w *mortalWorker, last []*waystationv1.Delivery) { w.finish(c.t, last) },
-		"cancelled": func(c team, _ *mortalWorker, _ []*waystationv1.Delivery) { c.cancelFirst("a") },
+		"done": func(c team, w *mortalWorker, last []*waystationv1.Delivery) { w.finish(c.t, last) },
+		"cancelled": func(c team, _ *mortalWorker, last []*waystationv1.Delivery) {
+			c.cancelFirst(last[0].GetPacket().GetRepoId())
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			withShortLeases(t, func(c team, _ *fixture, _ string) {
-				c.send("a", 1)
-				c.send("b", 1)
-				for attempt := 1; attempt < 5; attempt++ {
-					w := openMortalWorker(c.fixture)
-					testkit.Equal(c.t, fmt.Sprint("packets in attempt ", attempt), len(w.running()), 2)
-					w.die()
-				}
-				c.cancelFirst("b")
-				w := openMortalWorker(c.fixture)
+				w := loseTogether(c, 4, "a", "b", "c")
 				defer w.die()
 				last := w.running()
-				for _, repo := range []string{"c", "d", "e"} {
+				for _, repo := range []string{"x", "y", "z"} {
 					c.send(repo, 1)
 				}
-				testkit.Equal(c.t, "the last attempt, and beside it", []int{len(last), len(w.running())}, []int{1, 0})
+				testkit.Equal(c.t, "last attempts, and new packets", []int{len(last), len(w.running())}, []int{1, 3})
+				other := openMortalWorker(c.fixture)
+				defer other.die()
+				other.expectOne(c.t, "at another worker")
 				end(c, w, last)
-				testkit.Equal(c.t, "afterwards", len(w.running()), 3)
+				w.expectOne(c.t, "afterwards")
 			})
 		})
 	}
+}
+
+func TestSecondOfTwoAttemptsRunsAloneForASecond(t *testing.T) {
+	withShortLeases(t, func(c team, _ *fixture, _ string) {
+		c.do("POST /v1/groups/g", `{"max_attempts":2}`, nil)
+		w := loseTogether(c, 1, "a", "b")
+		defer w.die()
+		advance(900 * time.Millisecond)
+		testkit.Equal(c.t, "at first", len(w.delivered), 1)
+		advance(1200 * time.Millisecond)
+		testkit.Equal(c.t, "later", len(w.delivered), 2)
+	})
+}
+
+// loseTogether sends a packet to each repository, lets so many workers die with all of them, and returns the next worker.
+func loseTogether(c team, deaths int, repos ...string) *mortalWorker {
+	for _, repo := range repos {
+		c.send(repo, 1)
+	}
+	for attempt := 1; attempt <= deaths; attempt++ {
+		w := openMortalWorker(c.fixture)
+		testkit.Equal(c.t, fmt.Sprint("packets in attempt ", attempt), len(w.running()), len(repos))
+		w.die()
+	}
+	c.do("POST /v1/groups/g", `{"lease":"1m"}`, nil) // the workers do not renew
+	return openMortalWorker(c.fixture)
 }

@@ -37,19 +37,13 @@ def test_each_packet_gets_its_own_content_and_a_damaged_one_gets_none(verifies):
             assert not readable or packet.content == content
 
 
-@pytest.mark.parametrize(("attempt", "spare", "alone"), [(2, True, False), (3, True, True), (2, False, True)])
-def test_a_suspect_packet_with_spare_attempts_starts_alone_only_from_its_third(attempt, spare, alone):
-    deliveries = [{**delivery("a", 1), "suspect": True, "attempt": attempt}]
-    assert response(deliveries=deliveries, spare_attempts=spare).grants[0].suspect == alone
-
-
 def test_a_field_that_only_some_deliveries_have_stays_with_them():
     deliveries = [{**delivery(repo, 1), "lease_expires_at": {"seconds": 9, "nanos": 5 * 10**8}} for repo in "abc"]
     assert [grant.expiry for grant in response(deliveries=deliveries).grants] == [9.5] * 3
     deliveries[0]["lease_expires_at"]["nanos"] = 0
-    deliveries[1]["suspect"] = deliveries[2]["redelivered"] = True
+    deliveries[1]["starts_first"] = deliveries[2]["redelivered"] = True
     decoded = response(deliveries=deliveries)
-    assert [(grant.suspect, grant.redelivered) for grant in decoded.grants] == [(0, 0), (1, 0), (0, 1)]
+    assert [(grant.starts_first, grant.redelivered) for grant in decoded.grants] == [(0, 0), (1, 0), (0, 1)]
     assert [grant.expiry for grant in decoded.grants] == [9, 9.5, 9.5]
 
 

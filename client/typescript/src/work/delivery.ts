@@ -40,8 +40,6 @@ export class Delivery implements BatchPacket, Extendable, Limited, DeliveredPack
   leaseToken = 0;
   redriveOf = 0;
   suspect = false;
-  /** Starting suspect packets one by one is slow, and one dead worker is usually no packet's fault. So it may begin with the third attempt. */
-  startsAlone = false;
   tenant = "";
   superseded = 0;
   supersededMetadata: Record<string, string> = NO_PAIRS;

@@ -65,9 +65,7 @@ export interface WorkResponse {
   ready: boolean;
   draining: boolean;
   returnable: boolean;
-  returned: number;
   ranges: boolean;
-  spareAttempts: boolean;
 }
 
 /** An encoded WorkRequest that only tells the node that the worker's process still runs. */
@@ -139,7 +137,7 @@ export class WorkRequestWriter {
 /** Decodes a WorkResponse. The content of each delivery is a view of `payload`, not a copy. */
 export function readWorkResponse(payload: Uint8Array, context: DeliveryContext): WorkResponse {
   const r: WorkResponse = {
-    deliveries: [], settlements: [], renewals: [], ready: false, draining: false, returnable: false, returned: 0, ranges: false, spareAttempts: false,
+    deliveries: [], settlements: [], renewals: [], ready: false, draining: false, returnable: false, ranges: false,
   };
   const reader = new Reader(payload);
   let repo = ""; // the previous delivery's repository, which the next delivery usually shares
@@ -156,12 +154,9 @@ export function readWorkResponse(payload: Uint8Array, context: DeliveryContext):
     else if (field === 4) r.ready = reader.bool();
     else if (field === 5) r.draining = reader.bool();
     else if (field === 6) r.returnable = reader.bool();
-    else if (field === 7) r.returned = reader.uint();
     else if (field === 8) r.ranges = reader.bool();
-    else if (field === 9) r.spareAttempts = reader.bool();
     else reader.skip();
   }
-  for (const delivery of r.deliveries) delivery.startsAlone = delivery.suspect && (delivery.attempt > 2 || !r.spareAttempts);
   return r;
 }
 

@@ -39,7 +39,6 @@ class Lane:
     renew_at = 0.0
     renewals_sent: tuple[float, ...] = ()  # the send times of the unanswered renewals
     refused_for: float | None = None  # how long renewals have been refused (not just delayed) on this stream
-    suspect = False
     starts_first = False  # the grant goes before those that the worker has read ahead; cleared when it starts
     failed = False
     lost = False
@@ -121,7 +120,7 @@ class Ledger:
             self._end(lane, "the node has granted a newer one")
             lane.failed, lane.handled, lane.handler_time, lane.known = False, 0, 0.0, set()
         lane.token, lane.lost, lane.may_regain, lane.renewals_sent = token, False, False, ()
-        lane.granted_at, lane.suspect, lane.refused_for, lane.unconfirmed_for = now, grant.suspect, None, 0.0
+        lane.granted_at, lane.refused_for, lane.unconfirmed_for = now, None, 0.0
         lane.starts_first = grant.starts_first
         lane.lease = lease = max(grant.lease_ms / 1000, 0.03)
         doubtful = age >= lease / 3

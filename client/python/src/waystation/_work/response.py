@@ -14,10 +14,10 @@ _MAX_CHECKED_TOGETHER = 16 << 10  # larger contents are verified separately, as 
 _TO_FOLLOW = State(b"")  # marks a packet as stateful until its handler call gets the real state
 _Columns = _proto.columns(
     "WorkResponse",
-    *("ready", "draining", "returnable", "returned", "ranges", "spare_attempts", "renewals"),
+    *("ready", "draining", "returnable", "ranges", "renewals"),
     *(f"settlements.{name}" for name in ("repo_id", "sequence", "count", "error", "dead")),
     *(f"deliveries.{name}" for name in ("sequence", "lease_token", "lease_ms")),
-    *(f"deliveries.{name}" for name in ("suspect", "redelivered", "starts_first", "state", "state_follows")),
+    *(f"deliveries.{name}" for name in ("redelivered", "starts_first", "state", "state_follows")),
     *(f"deliveries.packet.{name}" for name in ("repo_id", "content", "content_crc32c", "content_encoding")),
     "deliveries.lease_expires_at.seconds",
     "deliveries.lease_expires_at.nanos",
@@ -30,7 +30,6 @@ class Grant(NamedTuple):
     packets: list[Packet]
     lease_ms: int
     expiry: float  # when the lease ends by the node's clock, or 0
-    suspect: bool = False
     redelivered: bool = False
     starts_first: bool = False
 
@@ -43,8 +42,6 @@ class Response:
         columns = _Columns.FromString(payload)
         self.ready, self.draining, self.returnable = any(columns.ready), any(columns.draining), any(columns.returnable)
         self.ranges = any(columns.ranges)
-        self._first_isolated_attempt = 3 if any(columns.spare_attempts) else 0
-        self.returned: int = sum(columns.returned)
         self.renewals = self._source.message.renewals if columns.renewals else ()
         self.answers = list(self._answers(columns.settlements))
         """A repository, sequences, and the SettlementResult if it may say more than that they are settled."""
@@ -61,10 +58,6 @@ class Response:
         else:
             yield from ((repos[run.start], sequences[run], None) for run in _runs(repos))
 
-    def _starts_alone(self, delivery: Any) -> bool:
-        """Starting packets one by one is slow, and one dead worker is usually no packet's fault."""
-        return bool(delivery.suspect and delivery.attempt >= self._first_isolated_attempt)
-
     def _grants(self, columns: Any) -> list[Grant]:
         repos, tokens, sequences = columns.packet.repo_id[:], columns.lease_token[:], columns.sequence[:]
         if not len(repos) == len(tokens) == len(sequences):
@@ -75,13 +68,10 @@ class Response:
             self._add_states(packets)
         runs, leases = _runs(zip(repos, tokens, strict=True)), columns.lease_ms
         expiry = self._expiries(columns)
-        if len(leases) == len(packets) and not (columns.suspect or columns.redelivered or columns.starts_first):
+        if len(leases) == len(packets) and not (columns.redelivered or columns.starts_first):
             return [Grant(packets[run], leases[run.start], expiry(run.start)) for run in runs]
         firsts = ((run, packets[run.start]._delivery) for run in runs)
-        return [
-            Grant(packets[run], d.lease_ms, expiry(run.start), self._starts_alone(d), d.redelivered, d.starts_first)
-            for run, d in firsts
-        ]
+        return [Grant(packets[run], d.lease_ms, expiry(run.start), d.redelivered, d.starts_first) for run, d in firsts]
 
     def _add_states(self, packets: list[Packet]) -> None:
         for packet, delivery in zip(packets, self._source.message.deliveries, strict=True):

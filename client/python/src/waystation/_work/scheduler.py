@@ -8,8 +8,6 @@ A slot is a thread, task or process. The rules for prefetching packets:
 - If the handlers' event loop has not run for a second, the worker asks for nothing, and keeps only the leases of the
   calls that are in their handler. The IO thread still answers the node, so its requests report the blocked loop.
 - If an abandoned handler has blocked that loop for a whole lease, the other calls are abandoned too.
-- Some packets may have crashed earlier workers. Such a packet starts only when no other packet waits and all
-  settlements are answered. Otherwise another crash would use up the attempts of harmless packets.
 - If a batch of several repositories reaches the time limit, the packet at fault is unknown. The packets are released,
   and each gets a call of its own when it arrives again. Halving would cost a whole time limit for each step.
 """
@@ -94,8 +92,6 @@ class Scheduler(Session):
         self._idle: dict[Slot, None] = {}
         self._woken: Slot | None = None
         self._held_until = 0.0  # after a HoldGroup, grants that arrive before this time are released
-        self._isolated: Lane | None = None  # the lane whose suspect packet is waiting to run alone
-        self._after_suspect = False  # whether the last packet was suspect, in which case more suspects may follow
         self._singled_out: set[tuple[str, int]] = set()  # the repositories and sequences of batches that have hung
         # Set if the handlers run on the caller's event loop. It returns the slot whose handler runs there right now.
         self.read_loop_holder: Callable[[], Slot | None] | None = None
@@ -244,8 +240,6 @@ class Scheduler(Session):
     def _next_call(self, slot: Slot, now: float) -> list[Packet]:
         if self.draining or (self._breaker and not self._passes_breaker(self._breaker, now)):
             return []
-        if self._isolated:
-            return self._start_isolated(self._isolated, now)
         if self._across and (wait := self._time_to_fill(self._across)) > now:
             slot.timeout = wait - now if wait < math.inf else None
             return []
@@ -256,19 +250,11 @@ class Scheduler(Session):
             ):
                 self.ledger.release(lane)
                 self.notify_sender()
-            elif lane.suspect and self.returnable:
-                self.runnable.appendleft(lane)
-                lane.runnable = True
-                if packets:
-                    break
-                self._isolated, self._after_suspect, lane.waiting_since = lane, True, now
-                return self._start_isolated(lane, now)
             elif (alone := self._runs_alone(lane)) and packets:
                 self.runnable.appendleft(lane)
                 lane.runnable = True
                 break
             else:
-                self._after_suspect = False
                 packets += self._start(lane)
                 if not self._across or alone or len(packets) == self.form.size:
                     break
@@ -298,16 +284,6 @@ class Scheduler(Session):
         # The first lane is not always the oldest, because a grant may start first.
         return min((lane.waiting_since for lane in self.runnable), default=math.inf) + across.wait
 
-    def _start_isolated(self, lane: Lane, now: float) -> list[Packet]:
-        others = [other for other in self.runnable if other is not lane and other.queue and not self.try_return(other)]
-        self.notify_sender()
-        running_suspect = any(slot.packets and slot.packets[0].suspect for slot in self._busy)
-        disturbed = others or running_suspect or self.unconfirmed_returns or self.ledger.unanswered
-        if lane.queue and disturbed and now - lane.waiting_since < _MAX_SLOT_WAIT:
-            return []
-        self._isolated, lane.suspect = None, False
-        return self._start(lane) if lane.queue and lane.knows_state() and self.may_start(lane.queue[0], now) else []
-
     def offer(self, now: float) -> None:
         if self.runnable and not self.draining:
             self._wake_one()
@@ -326,10 +302,6 @@ class Scheduler(Session):
         running = {lanes[packet.repo] for call in calls for packet in call}
         held = sum(len(lane.running) + len(lane.queue) for lane in running if not lane.lost)
         free, ahead = self.concurrency - len(self._busy), self._read_ahead.limit(self.ledger.round_trip.seconds)
-        if self._isolated:
-            held, free, ahead = held + len(self._isolated.queue), 0, 0
-        elif self._after_suspect:
-            free, ahead = min(free, 1), 0
         by_bytes = max(int(_MAX_HELD_BYTES / self.packet_size), len(running) + free)
         credit = min(held + free * size + ahead, self._max_credit, MAX_CREDIT, by_bytes)
         if self._slow_start:
@@ -361,7 +333,7 @@ class Scheduler(Session):
                 self.try_return(lane)
         patience = _MAX_SLOT_WAIT + (self._across.wait if self._across else 0.0)
         for lane in self.runnable:
-            if now - lane.waiting_since >= patience and lane is not self._isolated and self.try_return(lane):
+            if now - lane.waiting_since >= patience and self.try_return(lane):
                 self._read_ahead.stalled = True
         super().tick(now)
 

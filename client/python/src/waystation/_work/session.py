@@ -65,7 +65,6 @@ class Session:
         self.last_active = 0.0
         self.packet_size = 1.0  # an estimate of the packet size in bytes, which rises at once and falls slowly
         self.returnable = False
-        self.unconfirmed_returns = 0
         self._open = options.to_request()
         self._returns: deque[tuple[str, int]] = deque()
         self._renewals: dict[Lane, None] = {}
@@ -117,7 +116,7 @@ class Session:
         self._returns.clear()  # if the node has missed the return of a lease, it delivers that lease again
         self._renewals.clear()
         self.renewal_overdue = self.lease_expired = self._ranges = False
-        self.unconfirmed_returns, self._drain_sent, self._released, self._last_sent = 0, False, False, now
+        self._drain_sent, self._released, self._last_sent = False, False, now
         request = _proto.WorkRequest(open=self._open.open)
         request.open.credit = self._credit_sent = max(self.credit(), 1)
         self._add_drain(request, now)
@@ -132,7 +131,6 @@ class Session:
         self._ranges |= response.ranges
         if response.ready:
             self.ready, self.last_active = True, now
-        self.unconfirmed_returns = max(self.unconfirmed_returns - response.returned, 0)
         reports = self._on_answers(response, now)
         for renewal in response.renewals:
             self._on_renewal(renewal, now)
@@ -306,7 +304,6 @@ class Session:
         if self.draining or not self.returnable or not lane.queue or started or lane.unanswered:
             return False
         self._returns.append((lane.repo, lane.token))
-        self.unconfirmed_returns += 1
         self.ledger.lose(lane)
         return True
 

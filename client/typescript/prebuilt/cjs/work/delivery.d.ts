@@ -29,8 +29,6 @@ export declare class Delivery implements BatchPacket, Extendable, Limited, Deliv
     leaseToken: number;
     redriveOf: number;
     suspect: boolean;
-    /** Starting suspect packets one by one is slow, and one dead worker is usually no packet's fault. So it may begin with the third attempt. */
-    startsAlone: boolean;
     tenant: string;
     superseded: number;
     supersededMetadata: Record<string, string>;

@@ -30,14 +30,6 @@ export declare class Dispatcher {
     signalled: boolean;
     /** Whether the node accepts returned leases. */
     canReturn: boolean;
-    unconfirmedReturns: number;
-    /**
-     * The repository whose next packet may have crashed earlier workers. That packet starts only when no other packet waits in this worker.
-     * Otherwise each crash would use up an attempt of every packet that the worker holds, and harmless packets would become dead letters too.
-     */
-    isolated: Lane | undefined;
-    private isolatedAt;
-    private runningSuspects;
     private runnable;
     private holdSpreadsUntil;
     private pumping;
@@ -51,7 +43,6 @@ export declare class Dispatcher {
     private mayStart;
     /** Returns the time to compare with a lease's end. If the machine was suspended, the leases are shortened first. */
     private readClocks;
-    private takeNext;
     /** Reports whether to give back a lease's remaining packets: the group is paused, the state is unknown, or an oversized lease is too slow. */
     private mustRelease;
     /** Gives back the unstarted packets with settlements, so that the drain waits for the answers. */

@@ -57,9 +57,7 @@ export interface WorkResponse {
     ready: boolean;
     draining: boolean;
     returnable: boolean;
-    returned: number;
     ranges: boolean;
-    spareAttempts: boolean;
 }
 /** An encoded WorkRequest that only tells the node that the worker's process still runs. */
 export declare const PULSE: Uint8Array<ArrayBuffer>;

@@ -80,7 +80,7 @@ exports.WorkRequestWriter = WorkRequestWriter;
 /** Decodes a WorkResponse. The content of each delivery is a view of `payload`, not a copy. */
 function readWorkResponse(payload, context) {
     const r = {
-        deliveries: [], settlements: [], renewals: [], ready: false, draining: false, returnable: false, returned: 0, ranges: false, spareAttempts: false,
+        deliveries: [], settlements: [], renewals: [], ready: false, draining: false, returnable: false, ranges: false,
     };
     const reader = new reader_js_1.Reader(payload);
     let repo = ""; // the previous delivery's repository, which the next delivery usually shares
@@ -103,17 +103,11 @@ function readWorkResponse(payload, context) {
             r.draining = reader.bool();
         else if (field === 6)
             r.returnable = reader.bool();
-        else if (field === 7)
-            r.returned = reader.uint();
         else if (field === 8)
             r.ranges = reader.bool();
-        else if (field === 9)
-            r.spareAttempts = reader.bool();
         else
             reader.skip();
     }
-    for (const delivery of r.deliveries)
-        delivery.startsAlone = delivery.suspect && (delivery.attempt > 2 || !r.spareAttempts);
     return r;
 }
 function readSettlementResult(reader, repoGuess) {

@@ -1,19 +1,17 @@
 import type { Delivery } from "./delivery.js";
 import { LeaderDistance } from "./distance.js";
-import type { Lane, Ledger } from "./ledger.js";
+import type { Ledger } from "./ledger.js";
 import type { WorkConfig } from "./options.js";
 /**
  * Decides how many packets the worker asks for. A packet that waits in this worker is unavailable to other workers. It also loses
  * an attempt if this process is killed. So the worker holds only as many packets as it can start within half a second. The worker
- * does not prefetch before its first packet, or while it handles packets that may have crashed earlier workers.
+ * does not prefetch before its first packet.
  */
 export declare class ReadAhead {
     private readonly config;
     private readonly ledger;
     /** True if leases were returned to the node, and no handler has finished since then. */
     stalled: boolean;
-    /** Whether the latest packet may have crashed an earlier worker. If so, the other packets of the crashed worker may arrive next. */
-    afterSuspect: boolean;
     readonly distance: LeaderDistance;
     /** The moving average of the handler's time; undefined until a handler has returned. */
     private msPerPacket;
@@ -26,12 +24,12 @@ export declare class ReadAhead {
     startSlowly(): void;
     /** How many handler calls may run at once. */
     get handlerLimit(): number;
-    record(msPerPacket: number, suspect: boolean, succeeded: boolean): void;
+    record(msPerPacket: number, succeeded: boolean): void;
     /**
      * Returns how many packets to hold. It adds up the packets of running repositories, one call's packets for each free
      * handler, and a prefetch.
      */
-    credit(isolated: Lane | undefined): number;
+    credit(): number;
 }
 /**
  * Estimates how long a delivery was in transit. The lease's start time comes from the node's clock, so the offset between the two

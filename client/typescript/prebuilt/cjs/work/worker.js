@@ -207,8 +207,7 @@ class Worker {
     openStream(address) {
         this.ledger.onReconnect();
         this.dispatcher.canReturn = this.acceptsRanges = false;
-        this.dispatcher.unconfirmedReturns = 0;
-        this.credit = this.dispatcher.readAhead.credit(this.dispatcher.isolated);
+        this.credit = this.dispatcher.readAhead.credit();
         this.drainSent = false;
         this.lastSentAt = performance.now();
         this.writer.open(this.config, this.credit, HEARTBEAT_MS);
@@ -255,7 +254,6 @@ class Worker {
         if (response.ready || response.deliveries.length > 0 || response.settlements.length > 0)
             this.emptyMs = -TICK_MS;
         dispatcher.canReturn ||= response.returnable;
-        dispatcher.unconfirmedReturns = Math.max(dispatcher.unconfirmedReturns - response.returned, 0);
         // `forEach` is used for speed. With a `for` loop, the engine would inline the per-packet code here, and recompile it at each rare branch.
         response.settlements.forEach((result) => {
             for (let i = 0; i < result.count; i++)
@@ -365,7 +363,7 @@ class Worker {
             writer.giveBack(lease);
         for (const lease of this.ledger.takeDueRenewals(now))
             writer.renew(lease);
-        const credit = dispatcher.readAhead.credit(dispatcher.isolated);
+        const credit = dispatcher.readAhead.credit();
         if (credit !== this.credit || now - this.lastSentAt >= HEARTBEAT_MS / 2)
             writer.credit((this.credit = credit));
         this.writeDrain();

@@ -5,7 +5,7 @@ import { isDead, isHold, isRetry, isTenantHold, LeaseLost, TimeLimitExceeded } f
 import { ReadAhead } from "./readahead.js";
 import { doneSettlement, failedSettlement, releaseSettlement } from "./settlement.js";
 import { State } from "./state.js";
-/** How long a lease waits for a free handler before it is returned. It also limits how long an `isolated` packet waits to run alone. */
+/** How long a lease waits for a free handler before it is returned. */
 const MAX_WAIT_MS = 1000;
 /** After this many consecutive packets of one repository, the other waiting repositories get their turn. */
 const PACKETS_PER_TURN = 32;
@@ -27,14 +27,6 @@ export class Dispatcher {
     signalled = false;
     /** Whether the node accepts returned leases. */
     canReturn = false;
-    unconfirmedReturns = 0;
-    /**
-     * The repository whose next packet may have crashed earlier workers. That packet starts only when no other packet waits in this worker.
-     * Otherwise each crash would use up an attempt of every packet that the worker holds, and harmless packets would become dead letters too.
-     */
-    isolated;
-    isolatedAt = 0;
-    runningSuspects = 0;
     runnable = [];
     holdSpreadsUntil = 0;
     pumping = false;
@@ -54,8 +46,6 @@ export class Dispatcher {
         });
     }
     deliver(delivery, now, ageMs) {
-        if (delivery.startsAlone)
-            this.readAhead.afterSuspect = true;
         const lane = this.ledger.deliver(delivery, now, ageMs);
         if (lane === undefined)
             return;
@@ -82,9 +72,8 @@ export class Dispatcher {
         this.pumping = true;
         try {
             while (this.runnable.length > 0 && this.mayStart()) {
-                const lane = this.takeNext();
-                if (lane === undefined)
-                    break;
+                const lane = this.runnable.shift();
+                lane.runnable = false;
                 if (!lane.canStart(this.readClocks()))
                     continue; // the lane is scheduled again when its lease is renewed
                 if (this.mustRelease(lane))
@@ -107,24 +96,6 @@ export class Dispatcher {
         const now = performance.now();
         this.ledger.compareClocks(Date.now() - now);
         return now;
-    }
-    takeNext() {
-        let at = 0;
-        if (this.isolated === undefined && this.canReturn && this.runnable[0]?.queue[0]?.startsAlone === true) {
-            this.isolated = this.runnable[0];
-            this.isolatedAt = this.now;
-        }
-        if (this.isolated !== undefined) {
-            const unfinished = this.runnable.length - 1 + this.unconfirmedReturns + this.runningSuspects + this.ledger.unanswered;
-            if (unfinished > 0 && this.isolated.queue.length > 0 && this.now - this.isolatedAt < MAX_WAIT_MS)
-                return undefined;
-            at = this.runnable.indexOf(this.isolated);
-            this.isolated = undefined;
-        }
-        const lane = at === 0 ? this.runnable.shift() : this.runnable.splice(at, 1)[0];
-        if (lane !== undefined)
-            lane.runnable = false;
-        return lane;
     }
     /** Reports whether to give back a lease's remaining packets: the group is paused, the state is unknown, or an oversized lease is too slow. */
     mustRelease(lane) {
@@ -160,8 +131,6 @@ export class Dispatcher {
         call.progress = this.ledger.progress;
         call.cell = lane.cell = call.progress?.add(lane, lane.cell) ?? 0;
         this.running++;
-        if (call.packets[0].startsAlone)
-            this.runningSuspects++;
         this.breaker?.onStart();
         let value;
         try {
@@ -252,9 +221,7 @@ export class Dispatcher {
             lane.handlerMs += now - call.startedAt;
         }
         this.running--;
-        if (packets[0].startsAlone)
-            this.runningSuspects--;
-        this.readAhead.record((now - call.startedAt) / Math.max(settled, 1), packets[0].startsAlone, succeeded && !failed);
+        this.readAhead.record((now - call.startedAt) / Math.max(settled, 1), succeeded && !failed);
         this.schedule(lane, now, this.config.callSize === 1 && lane.handled % PACKETS_PER_TURN !== 0);
         this.ledger.dropIfUnused(lane);
         this.host.wake();
@@ -312,19 +279,15 @@ export class Dispatcher {
             return returns;
         for (const lane of this.ledger.lanes.values()) {
             const waitsInVain = lane.runnable && now - lane.waitingSince >= MAX_WAIT_MS;
-            const makesRoom = this.isolated !== undefined && this.isolated !== lane;
-            if (!(all || waitsInVain || makesRoom) || !lane.canBeReturned)
+            if (!(all || waitsInVain) || !lane.canBeReturned)
                 continue;
             returns.push(lane);
             this.ledger.giveBack(lane);
         }
         if (returns.length === 0)
             return returns;
-        this.unconfirmedReturns += returns.length;
         this.readAhead.stalled = true;
         this.runnable = this.runnable.filter((lane) => (lane.runnable = lane.queue.length > 0));
-        if (this.isolated?.runnable === false)
-            this.isolated = undefined;
         return returns;
     }
 }

@@ -4,15 +4,13 @@ const READ_AHEAD_MS = 500;
 /**
  * Decides how many packets the worker asks for. A packet that waits in this worker is unavailable to other workers. It also loses
  * an attempt if this process is killed. So the worker holds only as many packets as it can start within half a second. The worker
- * does not prefetch before its first packet, or while it handles packets that may have crashed earlier workers.
+ * does not prefetch before its first packet.
  */
 export class ReadAhead {
     config;
     ledger;
     /** True if leases were returned to the node, and no handler has finished since then. */
     stalled = false;
-    /** Whether the latest packet may have crashed an earlier worker. If so, the other packets of the crashed worker may arrive next. */
-    afterSuspect = false;
     distance = new LeaderDistance();
     /** The moving average of the handler's time; undefined until a handler has returned. */
     msPerPacket;
@@ -37,10 +35,9 @@ export class ReadAhead {
     get handlerLimit() {
         return Math.min(this.config.concurrency, this.ramp + this.heldBeforeRamp);
     }
-    record(msPerPacket, suspect, succeeded) {
+    record(msPerPacket, succeeded) {
         this.msPerPacket ??= msPerPacket;
         this.msPerPacket += (msPerPacket - this.msPerPacket) / 4;
-        this.afterSuspect = suspect;
         this.stalled = false;
         if (!succeeded || this.ramp === Infinity || ++this.rampSuccesses < this.ramp)
             return;
@@ -51,27 +48,19 @@ export class ReadAhead {
      * Returns how many packets to hold. It adds up the packets of running repositories, one call's packets for each free
      * handler, and a prefetch.
      */
-    credit(isolated) {
+    credit() {
         let free = this.handlerLimit;
         let ahead = 0;
-        if (this.msPerPacket !== undefined && !this.stalled && !this.afterSuspect) {
+        if (this.msPerPacket !== undefined && !this.stalled) {
             ahead = Math.floor((free * READ_AHEAD_MS) / Math.max(this.msPerPacket, 1e-6));
         }
         let held = 0;
         for (const lane of this.ledger.lanes.values()) {
-            if ((lane.call?.packets[0] ?? lane.queue[0])?.startsAlone === true)
-                ahead = 0;
             if (lane.call === undefined)
                 continue;
             free--;
             if (!lane.lost)
                 held += creditUsed(lane.call.packets) + creditUsed(lane.queue);
-        }
-        if (this.afterSuspect)
-            free = Math.min(free, 1);
-        if (isolated !== undefined) {
-            held += creditUsed(isolated.queue);
-            free = 0; // request no more packets, because they would be returned while a suspect packet waits to run alone
         }
         const useful = held + Math.max(free, 0) * this.config.callSize + ahead;
         const { credit, creditGrows } = this.config;
