@@ -32,6 +32,18 @@ it("a worker listens to signals only while it works, and only if it may", LIMIT,
   assert.deepEqual([...added, listeners() - before], [2, 0, 0]);
 });
 
+/** Simulates two workers that die, each with all of the group's packets. */
+async function loseTwice(g: Group, count: number): Promise<void> {
+  for (const round of [1, 2]) {
+    let pulled = 0;
+    await eventually(async () => {
+      const pull = { worker: `dead-${round}-${pulled}`, lease_ms: 2000, max: count - pulled };
+      return (pulled += (await g.api<{ deliveries: unknown[] }>("POST", `/v1/groups/${g.name}/pull`, pull)).deliveries.length) >= count;
+    });
+    await eventually(async () => (await g.counts()).inFlight === 0);
+  }
+}
+
 describe("a stopping worker", { concurrency: 3 }, () => {
   it("finishes the running packet at SIGTERM, returns the others uncharged, and lets the process exit", LIMIT, async (t) => {
     const g = await newGroup();
@@ -130,16 +142,11 @@ describe("a stopping worker", { concurrency: 3 }, () => {
     assert.deepEqual(await g.remaining(1), [`spin@${attempt + 1}`]);
   });
 
-  it("starts the packets of one dead worker together, if they have spare attempts", LIMIT, async () => {
+  it("starts the packets of dead workers together", LIMIT, async () => {
     const g = await newGroup({ backoff_base: "0.01s" });
     const count = 100; // one by one, the first handler would give up waiting for the last
-    await Promise.all(Array.from({ length: count }, (_, n) => g.publish(`r${n}`, "x")));
-    let pulled = 0;
-    await eventually(async () => {
-      const pull = { worker: `dead-${pulled}`, lease_ms: 2000, max: count };
-      return (pulled += (await g.api<{ deliveries: unknown[] }>("POST", `/v1/groups/${g.name}/pull`, pull)).deliveries.length) >= count;
-    });
-    await eventually(async () => (await g.counts()).inFlight === 0);
+    for (let n = 0; n < count; n++) await g.publish(`r${n}`, "x");
+    await loseTwice(g, count);
     let running = 0;
     const handle = async () => {
       running++;
@@ -149,17 +156,11 @@ describe("a stopping worker", { concurrency: 3 }, () => {
     assert.equal(running, count);
   });
 
-  it("runs a suspect packet alone, so that only the one that kills workers becomes a dead letter", LIMIT, async (t) => {
-    const g = await newGroup({ max_attempts: 2 });
+  it("gets one last attempt at a time, so that only the one that kills workers becomes a dead letter", LIMIT, async (t) => {
+    const g = await newGroup({ max_attempts: 3, backoff_base: "0.01s" });
     await g.publish("a", "crash");
     await g.publish("b", "harmless");
-    // Simulate a worker that died with both packets: pull them and never settle them.
-    let pulled = 0;
-    await eventually(async () => {
-      const pull = { worker: `dead-${pulled}`, lease_ms: 1000, max: 2 };
-      return (pulled += (await g.api<{ deliveries: unknown[] }>("POST", `/v1/groups/${g.name}/pull`, pull)).deliveries.length) >= 2;
-    });
-    await eventually(async () => (await g.counts()).inFlight === 0);
+    await loseTwice(g, 2);
     await startWorker(t, g, "crashing").closed;
     const survivor = g.client.work(g.name, () => "ok", g.until(Infinity));
     assert.equal((await g.outcome("a")).reason, "poison");
