@@ -99,7 +99,7 @@ var table = map[string][]string{
 	"systemtest/whole":          {},
 	"systemtest/docs":           {},
 
-	"systemtest/production":             {"systemtest/production", "client", "loadtest/fleet", "messages", "internal/protocol", "node/program", "internal/testkit", "internal/credential"},
+	"systemtest/production":             {"systemtest/production", "client", "loadtest/fleet", "messages", "internal/protocol", "node/program", "internal/testkit", "internal/credential", "internal/freeport"},
 	"internal/testkit/wan":              {"internal/cadence"},
 	"internal/testkit/fakenode":         {"client", "messages", "internal/testkit"},
 	"internal/testkit/fakeraft":         {"storage", "messages", "internal/protocol", "internal/cadence"},

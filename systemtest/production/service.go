@@ -11,6 +11,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/waystation/waystation/internal/freeport"
 )
 
 // Service gives clusters to tests that are not written in Go. It listens on loopback:
@@ -20,6 +22,7 @@ import (
 //	POST /NAME/kill-one  kills the last node
 //	POST /NAME/start     starts the killed nodes, and waits until they serve
 //	POST /NAME/token     returns {"team": User}, whose key is a token that administers ?namespace= for ?life=, such as 3s
+//	POST /address        returns {"address": "HOST:PORT"}, which stays free for a server that the test starts itself
 //
 // A cluster is started by the first request that uses its NAME. Each cluster has two partitions, and all share one certificate authority.
 type Service struct {
@@ -39,14 +42,22 @@ func Serve(ctx context.Context, dir string) (*Service, error) {
 	s, mux := &Service{dir: dir, issuer: NewIssuer(), clusters: map[string]func() (*Cluster, error){}}, http.NewServeMux()
 	mux.HandleFunc("POST /{cluster}/{action}", func(w http.ResponseWriter, r *http.Request) {
 		answer, err := s.do(ctx, r.PathValue("cluster"), r.PathValue("action"), r.URL.Query())
-		if err != nil {
-			http.Error(w, err.Error(), http.StatusInternalServerError)
-			return
-		}
-		_ = json.NewEncoder(w).Encode(answer) // fails only if the test has ended
+		respond(w, answer, err)
+	})
+	mux.HandleFunc("POST /address", func(w http.ResponseWriter, _ *http.Request) {
+		address, err := freeport.Addr()
+		respond(w, map[string]string{"address": address}, err)
 	})
 	s.server = httptest.NewServer(mux)
 	return s, nil
+}
+
+func respond(w http.ResponseWriter, answer any, err error) {
+	if err != nil {
+		http.Error(w, err.Error(), http.StatusInternalServerError)
+		return
+	}
+	_ = json.NewEncoder(w).Encode(answer) // fails only if the test has ended
 }
 
 // Variables returns the environment variables that tests need to reach the service. They include the CA file,

@@ -98,6 +98,11 @@ class Nodes:
             _order("free-disks")
 
 
+def free_address() -> str:
+    """Return a loopback address for a server. Unlike a port found by binding port 0, nothing else takes it."""
+    return _send(urllib.request.Request(f"{os.environ['TEST_CLUSTERS']}/address", method="POST"))["address"]
+
+
 def _order(action: str) -> Any:
     return _send(urllib.request.Request(f"{os.environ['TEST_CLUSTERS']}/{os.getpid()}/{action}", method="POST"))
 

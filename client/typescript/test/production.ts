@@ -13,11 +13,20 @@ interface User {
 
 const SHARED = "shared";
 
-async function order(cluster: string, action: string): Promise<{ team: User; root: User }> {
-  const response = await fetch(`${process.env.TEST_CLUSTERS!}/${cluster}/${action}`, { method: "POST" });
+async function post<T>(path: string): Promise<T> {
+  const response = await fetch(`${process.env.TEST_CLUSTERS!}/${path}`, { method: "POST" });
   const text = await response.text();
   assert.ok(response.ok, text);
-  return JSON.parse(text) as { team: User; root: User };
+  return JSON.parse(text) as T;
+}
+
+function order(cluster: string, action: string): Promise<{ team: User; root: User }> {
+  return post(`${cluster}/${action}`);
+}
+
+/** A loopback address at which nothing listens. Unlike a port found by listening on port 0, no other test or connection takes it. */
+export async function freeAddress(): Promise<string> {
+  return (await post<{ address: string }>("address")).address;
 }
 
 /** The administrator of a namespace. */

@@ -3,9 +3,9 @@ import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdirSync, writeFileSync } from "node:fs";
-import { createServer, type AddressInfo } from "node:net";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
+import { freeAddress } from "./ports";
 
 /** The lifetime of an ID token. It is so short that every check of the session renews it. */
 export const tokenSeconds = 20;
@@ -50,22 +50,13 @@ function realm(consoles: string[], users: Record<string, string[]>): object {
   };
 }
 
-async function freePort(): Promise<number> {
-  const server = createServer().listen(0, "127.0.0.1");
-  await once(server, "listening");
-  const { port } = server.address() as AddressInfo;
-  await once(server.close(), "close");
-  return port;
-}
-
 /** Starts Keycloak on loopback, with its data in memory. `users` has the paths of each user's groups. */
 export async function startKeycloak(consoles: string[], users: Record<string, string[]>): Promise<Keycloak> {
   const home = process.env.KEYCLOAK_HOME;
   assert.ok(home, "no Keycloak: run make login-test");
   mkdirSync(join(home, "data/import"), { recursive: true });
   writeFileSync(join(home, "data/import/acme-realm.json"), JSON.stringify(realm(consoles, users)));
-  const port = await freePort();
-  const origin = `http://127.0.0.1:${port}`;
+  const { origin, port } = new URL(`http://${await freeAddress()}`);
   const env = { ...process.env, KC_BOOTSTRAP_ADMIN_USERNAME: "admin", KC_BOOTSTRAP_ADMIN_PASSWORD: "admin" };
   const args = ["start-dev", "--db=dev-mem", "--import-realm", "--http-host=127.0.0.1", `--http-port=${port}`];
   const child = spawn(join(home, "bin/kc.sh"), args, { env: { ...env, JAVA_OPTS_APPEND: "-XX:TieredStopAtLevel=1" }, detached: true });

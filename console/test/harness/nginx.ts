@@ -1,12 +1,11 @@
 import assert from "node:assert/strict";
 import { spawn, spawnSync } from "node:child_process";
-import { once } from "node:events";
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
-import { createServer, type AddressInfo } from "node:net";
 import { join } from "node:path";
 import type { TestContext } from "node:test";
 import { eventually } from "./browser";
 import type { TestNode } from "./node";
+import { freeAddress } from "./ports";
 
 export const hasNginx = spawnSync("nginx", ["-v"]).status === 0;
 
@@ -14,10 +13,7 @@ export const hasNginx = spawnSync("nginx", ["-v"]).status === 0;
 export async function startNginx(t: TestContext, node: TestNode): Promise<string> {
   await node.paste("waystation cert ca; waystation cert node ops");
   const folder = join(node.folder, "waystation-certs");
-  const probe = createServer().listen(0, "127.0.0.1");
-  await once(probe, "listening");
-  const address = `127.0.0.1:${(probe.address() as AddressInfo).port}`;
-  await once(probe.close(), "close");
+  const address = await freeAddress();
 
   const [, documented = ""] = /## The console.*?```nginx(.*?)```/s.exec(readFileSync("../docs/operate/proxy.md", "utf8")) ?? [];
   const site = documented.replace("listen 443", `listen ${address}`).replace("https://waystation", node.address);

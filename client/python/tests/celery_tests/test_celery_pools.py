@@ -3,13 +3,13 @@
 import contextlib
 import http.client
 import json
-import socket
 import subprocess
 import sys
 
 import pytest
 from celery import chord
 from celery_site import Site, eventually, long_test
+from production import free_address
 
 from waystation.celery import _tested
 
@@ -82,8 +82,7 @@ def test_eventlet_survives_a_connection_that_is_given_up_as_its_handshake_ends(t
 
 
 def test_flower_shows_the_lengths_of_queues(team, tmp_path):
-    with socket.create_server(("127.0.0.1", 0)) as free:
-        port = free.getsockname()[1]
+    port = int(free_address().rpartition(":")[2])
 
     def get(path):
         with (

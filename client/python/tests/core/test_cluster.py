@@ -1,10 +1,10 @@
 import contextlib
 import os
 import signal
-import socket
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
+from production import free_address
 
 from waystation._router import xxhash64
 from waystation.testing import TemporaryNode
@@ -12,9 +12,7 @@ from waystation.testing import TemporaryNode
 
 @pytest.fixture
 def nodes():
-    with socket.socket() as probe:
-        probe.bind(("127.0.0.1", 0))
-        seed = f"127.0.0.1:{probe.getsockname()[1]}"
+    seed = free_address()
     flags = ["--bootstrap-expect=3", "--partitions=4", f"--join={seed}"]
     nodes = [TemporaryNode(*flags, f"--name=n{n}", *([] if n else [f"--gossip={seed}"])) for n in range(3)]
     with contextlib.ExitStack() as stack, ThreadPoolExecutor() as pool:

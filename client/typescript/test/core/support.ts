@@ -8,6 +8,7 @@ import type { TestContext } from "node:test";
 import type { Client, Packet, StoredPacket } from "../../src/index.js";
 import { type Team, type TeamOptions, useTeam } from "../production.js";
 
+export { freeAddress } from "../production.js";
 export { eventually, gate, LIMIT, LONG } from "../work/support.js";
 
 for (const name of Object.keys(process.env)) {
@@ -56,15 +57,6 @@ export async function listen(t: TestContext, listener: RequestListener): Promise
   t.after(() => server.close().closeAllConnections());
   await once(server, "listening");
   return `127.0.0.1:${(server.address() as AddressInfo).port}`;
-}
-
-/** A loopback address at which nothing listens. */
-export async function freeAddress(): Promise<string> {
-  const server = createServer().listen(0, "127.0.0.1");
-  await once(server, "listening");
-  const { port } = server.address() as AddressInfo;
-  await once(server.close(), "close");
-  return `127.0.0.1:${port}`;
 }
 
 export interface Answer {
