@@ -6,6 +6,7 @@ import (
 	"context"
 	"encoding/json"
 	"flag"
+	"fmt"
 	"io"
 	"net"
 	"net/http"
@@ -14,6 +15,7 @@ import (
 	"os/exec"
 	"os/signal"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"syscall"
@@ -131,6 +133,41 @@ func call(method, url, body string, header ...string) (int, string) {
 	return resp.StatusCode, string(answer)
 }
 
+// awaitReview returns the sequence of a diff in acme/api that has a review. If none arrives, it logs the state of each diff.
+func (r *running) awaitReview(c *client.Client, console string) (review uint64) {
+	r.t.Helper()
+	var diffs []string
+	defer func() {
+		if review == 0 {
+			_, repo := call(http.MethodGet, console+"v1/repos/acme/api", "")
+			_, groups := call(http.MethodGet, console+"v1/groups?counts=true", "")
+			r.t.Logf("diffs: %q\nrepository: %s\ngroups: %s", diffs, repo, groups)
+		}
+	}()
+	r.until("a review with a result", func() bool {
+		diffs = nil
+		for p, err := range c.AllPackets(r.t.Context(), "acme/api", 0) {
+			if err == nil && p.Kind != "diff" {
+				continue
+			}
+			var x *client.PacketInfo
+			if err == nil {
+				x, err = c.Lookup(r.t.Context(), "acme/api", p.Sequence)
+			}
+			if err != nil {
+				diffs = append(diffs, err.Error())
+				continue
+			}
+			diffs = append(diffs, fmt.Sprintf("%d: %+v", p.Sequence, x.Groups))
+			if slices.ContainsFunc(x.Groups, func(g client.PacketState) bool { return strings.Contains(string(g.Result), "Approved") }) {
+				review = p.Sequence
+			}
+		}
+		return review != 0
+	})
+	return review
+}
+
 func TestANewcomersVisit(t *testing.T) {
 	t.Parallel()
 	var strays atomic.Int32
@@ -171,19 +208,7 @@ func TestANewcomersVisit(t *testing.T) {
 
 	c := testkit.Must(client.Dial(t.Context(), first.Addr))
 	defer c.Close()
-	var review uint64
-	r.until("a review with a result", func() bool {
-		for p, err := range c.AllPackets(t.Context(), "acme/api", 0) {
-			if x, _ := c.Lookup(t.Context(), "acme/api", p.Sequence); err == nil && x != nil && p.Kind == "diff" {
-				for _, g := range x.Groups {
-					if strings.Contains(string(g.Result), "Approved") {
-						review = p.Sequence
-					}
-				}
-			}
-		}
-		return review != 0
-	})
+	review := r.awaitReview(c, first.Console)
 	var output []byte
 	for e, err := range c.Follow(t.Context(), "acme/api", review, "reviewer") {
 		if err != nil {
