@@ -88,6 +88,11 @@ func withBacklogInSixPartitions(t *testing.T, test func(t *testing.T, f *fixture
 		f.spreadEvenly(b)
 		f.fill(3*backlogBytes, b)
 		advance(collectorPasses)
+		defer func() {
+			if t.Failed() {
+				t.Logf("doubling: %+v\nroom: %d bytes\nfiles: %v", f.doubling(), size.Load()-testReserve-f.folder().bytesIn(""), f.folder().sizes(""))
+			}
+		}()
 		plan := testkit.Must(f.rpc.DoublePartitions(f.ctx, &waystationv1.DoublePartitionsRequest{DryRun: true}))
 		test(t, f, int64(plan.GetDisks()[0].GetNeededBytes()), func(room int64) {
 			size.Store(f.folder().bytesIn("") + testReserve + room)
