@@ -46,8 +46,8 @@ type Delivery struct {
 	RedriveOf uint64
 	// Tenant is empty unless the group has [GroupSettings.FairBy]. It is "(none)" if the repository names no tenant. See [HoldTenant].
 	Tenant string
-	// Suspect reports that every earlier attempt ended without a settlement, so the packet may have
-	// crashed its workers.
+	// Suspect reports that the previous attempt ended without a settlement, so the packet may have
+	// crashed its worker.
 	Suspect bool
 	// FirstSequence is the sequence under which the packet was published. A redrive may change
 	// Sequence, but never FirstSequence. See [Delivery.Key].

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"sync"
 	"time"
 	"unicode/utf8"
 
@@ -93,6 +94,9 @@ func (c *workConfig) packetsAtOnce() int {
 
 // listedName is the name under which the cluster lists the worker.
 func (c *workConfig) listedName() string { return cmp.Or(c.name, c.id) }
+
+// processID is shared by all workers of this process, because they crash together.
+var processID = sync.OnceValue(randomName)
 
 // workerID returns a new unique id, by which the cluster identifies the worker's leases. Workers with
 // the same name, and a restarted process, therefore never share leases.

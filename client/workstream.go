@@ -52,7 +52,7 @@ func (w *worker) runStream() (ready bool, err error) {
 		Version: w.cfg.version, Weight: w.cfg.weight, Metadata: w.cfg.metadata, HeartbeatMs: clampU32(int(heartbeatInterval.Milliseconds())),
 		Variant: w.cfg.variant, LargeMessages: true, ExistingGroup: true,
 		LargeLeases: w.cfg.largeLeases, ExtraPackets: w.cfg.extraPackets, GrowingLeases: w.cfg.largeLeases, ReportsStarted: true, Concurrency: clampU32(w.cfg.packetsAtOnce()),
-		Ranges: true, CarriesState: true,
+		Ranges: true, CarriesState: true, Process: processID(),
 	}}) // if Send fails, the receiver gets the reason
 	var recvErr error
 	broken := make(chan struct{})

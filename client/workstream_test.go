@@ -106,7 +106,8 @@ func TestWorkMessagesKeepEveryField(t *testing.T) {
 		clear(p.Metadata)
 		w := s.worker(WithWorkerName("n"), WithLease(time.Second), WithMaxBatch(2), WithConcurrency(3), WithWorkerVersion("v"), WithWorkerWeight(4), WithVariant("x"), metadata)
 		q := w.received().(*waystationv1.WorkRequest)
-		q.Open.Worker = q.GetOpen().GetWorker()[:2]
+		testkit.Equal(t, "the process of another worker", s.worker().received().(*waystationv1.WorkRequest).GetOpen().GetProcess(), cmp.Or(q.GetOpen().GetProcess(), "an id"))
+		q.Open.Worker, q.Open.Process = q.GetOpen().GetWorker()[:2], ""
 		w.compare(q, `open{group:"g" worker:"n-" name:"n" lease_ms:1000 max_batch:2 credit:3 version:"v" weight:4 variant:"x" metadata{key:"k" value:"v"} heartbeat_ms:10000 large_messages:true existing_group:true concurrency:3 reports_started:true ranges:true carries_state:true}`)
 		w.send(`deliveries{`, strings.Replace(fullPacketText, "{", "{depth:9 ", 1), `superseded:10 superseded_metadata{key:"base" value:"a"}
 			sequence:1 attempt:2 lease_token:3 lease_ms:60000 lease_expires_at{seconds:2000000000 nanos:5}

@@ -37,7 +37,7 @@ type Delivery struct {
 	RedriveOf repository.Seq
 	// FirstSeq is the sequence under which a redriven packet was first published, or 0.
 	FirstSeq repository.Seq
-	// Suspect is set if every earlier attempt ended without a settlement.
+	// Suspect is set if the previous attempt ended without a settlement.
 	Suspect bool
 	// Extra is set if the packet does not use the worker's credit.
 	Extra bool

@@ -279,7 +279,7 @@ func (m *Machine) startLease(g *state.Group, r *state.Repo, l *state.Lane, prior
 	*res = GrantResult{
 		Code: OK, Token: l.Token, Priority: priority, Attempt: h.Attempts,
 		Packets: m.keepPicked(), More: r.Priorities[priority].Last > l.LeaseLast || l.Redriven[priority] > 0,
-		Suspect: h.Failures.AllSilent(), AnyOrder: m.state.Has(feature.Queues) && !g.Cfg.Stateful, Checkpoints: l.Checkpoints != nil,
+		Suspect: h.Failures.Newest().Silent, AnyOrder: m.state.Has(feature.Queues) && !g.Cfg.Stateful, Checkpoints: l.Checkpoints != nil,
 		EndMs: l.LeaseEndMs, RenewedMs: l.RenewedMs, Expired: l.Expired, Tenant: m.state.DeliveredTenant(g, r, l),
 	}
 	if l.ByKind {

@@ -72,16 +72,16 @@ func TestPrioritiesOfALaneTakeTurns(t *testing.T) {
 	testkit.Equal(t, "priorities", got, strings.Repeat("hhhhnhhhhnhhhhnhhhhnl", 2))
 }
 
-func TestPacketIsSuspectWhileAllItsLeasesExpired(t *testing.T) {
+func TestPacketIsSuspectAfterAnExpiredLease(t *testing.T) {
 	c := newCluster(t)
 	c.do(settings(nil, nil))
 	c.publish("a", 1)
-	for i, kind := range []SettleKind{SettleExpire, SettleExpire, SettleRetry, SettleExpire} {
+	for i, kind := range []SettleKind{SettleExpire, SettleExpire, SettleRetry, SettleExpire, SettleExpire} {
 		x := c.mustGrant(1, "a", 1)
 		var open GrantResult
 		testkit.Must(c.first().OpenGrant(1, []byte("a"), &open))
 		testkit.Equal(t, "the open grant", open, x)
-		testkit.Equal(t, "attempt, suspect", answer(int(x.Attempt), x.Suspect), answer(i+1, i == 1 || i == 2))
+		testkit.Equal(t, "attempt, suspect", answer(int(x.Attempt), x.Suspect), answer(i+1, i != 0 && i != 3))
 		c.settle(Settle{Group: 1, Repo: []byte("a"), Token: x.Token, Kind: kind, Failed: 1})
 		c.now += hour
 	}

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/internal/testkit"
 )
 
@@ -115,7 +114,7 @@ func (m *referenceModel) checkGrantHints(r *modelRepo, l *modelLane, got *GrantR
 		slices.ContainsFunc(waiting, func(p *modelPacket) bool { return p.only != 0 })
 	h := l.heads[l.priority]
 	if got.OtherPriorities != others || !got.More && len(waiting) > len(l.held) || got.More && !mayHaveMore ||
-		h.failures <= record.MaxFailuresKept && got.Suspect != h.silent {
+		got.Suspect != h.suspect {
 		m.t.Fatalf("entry %d grants %q: %+v, with %d waiting, other priorities %v, head %+v", m.index(), r.name, got, len(waiting), others, h)
 	}
 }

@@ -219,7 +219,7 @@ func (m *referenceModel) expectSettle(r *modelRepo, s *Settle) SettleOutcome {
 		if h.seq == p.seq && h.attempts > 0 {
 			h.attempts--
 		}
-		if h.seq == p.seq && h.silent && spreads {
+		if h.seq == p.seq && h.suspect && spreads {
 			h.notBefore = m.now + 1 + int64(seed%1000)
 		}
 		return out
@@ -229,6 +229,7 @@ func (m *referenceModel) expectSettle(r *modelRepo, s *Settle) SettleOutcome {
 	}
 	m.countExpiry(l, s, rest)
 	h.silent = (h.silent || h.failures == 0) && !s.Kind.IsFailure()
+	h.suspect = !s.Kind.IsFailure()
 	h.failures++
 	h.worker = l.worker
 	if s.Kind.IsFailure() {

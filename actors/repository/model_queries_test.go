@@ -271,6 +271,6 @@ func (m *referenceModel) checkLaneAnswers(x *Machine, r *modelRepo, g GroupID) {
 	var open GrantResult
 	testkit.Must(x.OpenGrant(g, []byte(r.name), &open))
 	if h := l.heads[l.priority]; l.lease != 0 && h.failures <= record.MaxFailuresKept {
-		testkit.Equal(m.t, "suspect", open.Suspect, h.seq == l.held[0].seq && h.silent)
+		testkit.Equal(m.t, "suspect", open.Suspect, h.seq == l.held[0].seq && h.suspect)
 	}
 }

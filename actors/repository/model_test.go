@@ -54,6 +54,7 @@ type modelHead struct {
 	seq       Seq
 	attempts  uint32
 	notBefore int64
+	suspect   bool // the last attempt expired
 	failures  int
 	silent    bool   // all failures were lease expiries
 	worker    Worker // of the last failure

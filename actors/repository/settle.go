@@ -251,7 +251,7 @@ const suspectReleaseMs = 1000
 
 // delayIfSuspect is called when a worker releases a lease.
 func (m *Machine) delayIfSuspect(r *state.Repo, l *state.Lane) {
-	if h := &l.Heads[l.LeasePriority]; h.Seq > l.Cursors[l.LeasePriority] && h.Failures.AllSilent() && m.state.Has(feature.SpreadRetries) {
+	if h := &l.Heads[l.LeasePriority]; h.Seq > l.Cursors[l.LeasePriority] && h.Failures.Newest().Silent && m.state.Has(feature.SpreadRetries) {
 		h.NotBeforeMs = m.state.LogTimeMs + 1 + int64(m.jitterSeed(r, l.Token)%suspectReleaseMs)
 	}
 }

@@ -1873,7 +1873,9 @@ type WorkOpen struct {
 	Ranges bool `protobuf:"varint,47,opt,name=ranges,proto3" json:"ranges,omitempty"`
 	// CarriesState promises that the worker follows Delivery.state_follows. Without it, each lease of a stateful group has
 	// one packet.
-	CarriesState  bool `protobuf:"varint,48,opt,name=carries_state,json=carriesState,proto3" json:"carries_state,omitempty"`
+	CarriesState bool `protobuf:"varint,48,opt,name=carries_state,json=carriesState,proto3" json:"carries_state,omitempty"`
+	// Process is a random id that all streams of one process share: at most 128 bytes. See Delivery.suspect.
+	Process       string `protobuf:"bytes,49,opt,name=process,proto3" json:"process,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2055,6 +2057,13 @@ func (x *WorkOpen) GetCarriesState() bool {
 	return false
 }
 
+func (x *WorkOpen) GetProcess() string {
+	if x != nil {
+		return x.Process
+	}
+	return ""
+}
+
 type WorkResponse struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
 	Deliveries  []*Delivery            `protobuf:"bytes,1,rep,name=deliveries,proto3" json:"deliveries,omitempty"`
@@ -2187,8 +2196,8 @@ type Delivery struct {
 	// RedriveOf is the sequence of the dead letter that this packet was redriven from; 0 if it was
 	// not redriven.
 	RedriveOf uint64 `protobuf:"varint,9,opt,name=redrive_of,json=redriveOf,proto3" json:"redrive_of,omitempty"`
-	// Suspect is true if every earlier attempt ended without a settlement, so the packet may have
-	// crashed its workers. On a stream, its last attempt runs beside no other suspect packet.
+	// Suspect is true if the previous attempt ended without a settlement, so the packet may have crashed its worker.
+	// Streams keep its last attempt apart from the other suspect packets of their process.
 	Suspect bool `protobuf:"varint,10,opt,name=suspect,proto3" json:"suspect,omitempty"`
 	// FirstSequence is the sequence under which a redriven packet was published. It is the same after
 	// every redrive. If it is 0, use redrive_of, and if that is 0 too, use sequence.
@@ -23185,7 +23194,7 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	" \x01(\rR\tblockedMs\"B\n" +
 	"\fWorkProgress\x12\x18\n" +
 	"\astarted\x18\x01 \x03(\aR\astarted\x12\x18\n" +
-	"\ablocker\x18\x02 \x01(\aR\ablocker\"\xeb\x05\n" +
+	"\ablocker\x18\x02 \x01(\aR\ablocker\"\x85\x06\n" +
 	"\bWorkOpen\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x16\n" +
 	"\x06worker\x18\x02 \x01(\tR\x06worker\x12\x19\n" +
@@ -23207,7 +23216,8 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\x0egrowing_leases\x18- \x01(\bR\rgrowingLeases\x12'\n" +
 	"\x0freports_started\x18. \x01(\bR\x0ereportsStarted\x12\x16\n" +
 	"\x06ranges\x18/ \x01(\bR\x06ranges\x12#\n" +
-	"\rcarries_state\x180 \x01(\bR\fcarriesState\x1a;\n" +
+	"\rcarries_state\x180 \x01(\bR\fcarriesState\x12\x18\n" +
+	"\aprocess\x181 \x01(\tR\aprocess\x1a;\n" +
 	"\rMetadataEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xc8\x02\n" +

@@ -96,7 +96,7 @@ func (c *Caller) CheckNext(repo string) error {
 	case c.Key() == nil:
 		return nil
 	case !c.Has(Publish):
-		return c.deny(denied(reasonPermission, "next", "next packets need the permission publish, and %s has only %s",
+		return c.deny(denied(reasonPermission, "next", "next packets, sends and timers need the permission publish, and %s has only %s",
 			c.key.Title(), strings.Join(c.key.allow.Names(), ", ")))
 	}
 	return c.checkRepo(&c.key.publishes, repo)

@@ -41,6 +41,7 @@ type Calls struct {
 	log             *slog.Logger
 	responses       *responseLimiter // nil: no limit
 	workerConflicts workerConflicts
+	suspects        suspectRegistry
 	overloads       overloadCounter
 	streams         *Streams
 	buffers         *codec.Pool

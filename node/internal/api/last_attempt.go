@@ -5,37 +5,31 @@ import (
 	"time"
 
 	"github.com/waystation/waystation/actors/delivery"
-	"github.com/waystation/waystation/actors/repository"
 )
 
 // secondAttemptAlone is how long a last attempt is separated in a group that allows only two. One dead worker is usually
 // no packet's fault, and its packets would otherwise run one after the other.
 const secondAttemptAlone = time.Second
 
-// lastAttemptGuard wraps a worker's session, so that a packet does not become a dead letter because another packet keeps killing their worker.
-// Packets that were lost together are retried together. So a suspect packet in its last attempt shares its worker with no other suspect packet.
+// lastAttemptGuard wraps a worker's session, so that a packet does not become a dead letter because another packet keeps killing their process.
+// Packets that were lost together are retried together. So a suspect packet in its last attempt shares its process with no other suspect packet.
 //
 // The packet that arrives second is returned without using an attempt, and its leader offers it again within a second. Packets that are
 // not suspect keep flowing. The rule is on the entry node, because no leader knows all of a worker's leases.
 type lastAttemptGuard struct {
 	*stallGuard
 	handouts *delivery.Handouts
-
-	// Only Take uses the other fields.
-	suspects  map[string]suspectPacket   // those that the worker holds, by repository
-	holdsLast bool                       // one of them is in its last attempt
-	returned  map[delivery.LeaseRef]bool // their further packets may still be queued in the session
+	suspects *suspectRegistry
+	process  processKey
+	returned map[delivery.LeaseRef]bool // their further packets may still be queued in the session; only Take uses it
 }
 
-type suspectPacket struct {
-	lease  delivery.LeaseRef
-	seq    repository.Seq
-	isLast bool
-	until  time.Time // when it stops counting as suspect; zero: at its settlement
-}
-
-func newLastAttemptGuard(s *stallGuard, handouts *delivery.Handouts) *lastAttemptGuard {
-	return &lastAttemptGuard{stallGuard: s, handouts: handouts, suspects: map[string]suspectPacket{}, returned: map[delivery.LeaseRef]bool{}}
+// newLastAttemptGuard treats a stream that names no process as a process of its own.
+func newLastAttemptGuard(s *stallGuard, handouts *delivery.Handouts, suspects *suspectRegistry, process processKey) *lastAttemptGuard {
+	if process.id == "" {
+		process.id = delivery.AnonymousName()
+	}
+	return &lastAttemptGuard{stallGuard: s, handouts: handouts, suspects: suspects, process: process, returned: map[delivery.LeaseRef]bool{}}
 }
 
 // Take implements Session.
@@ -57,7 +51,7 @@ func (g *lastAttemptGuard) separate(list []delivery.Delivery) []delivery.Deliver
 	if len(g.returned) == 0 && !hasSuspect(list) {
 		return list
 	}
-	g.forgetFinished()
+	g.suspects.forgetFinished(g.process)
 	var back []delivery.LeaseRef
 	list = slices.DeleteFunc(list, func(d delivery.Delivery) bool {
 		lease := leaseOf(&d)
@@ -82,27 +76,18 @@ func hasSuspect(list []delivery.Delivery) bool {
 	return false
 }
 
-func (g *lastAttemptGuard) forgetFinished() {
-	g.holdsLast = false
-	for repo, x := range g.suspects {
-		if !g.isUnsettled(x.lease, x.seq) || !x.until.IsZero() && time.Now().After(x.until) {
-			delete(g.suspects, repo)
-		} else if x.isLast {
-			g.holdsLast = true
-		}
-	}
-}
-
-// admit records a suspect packet, if the worker may get it. A redelivered packet is always admitted, because the worker may be running it.
+// admit reports whether the worker may get a suspect packet. It always gets a redelivered one, which it may be running.
 func (g *lastAttemptGuard) admit(d *delivery.Delivery) bool {
 	limit := g.GroupMaxAttempts()
-	x := suspectPacket{lease: leaseOf(d), seq: d.Seq, isLast: limit != 0 && d.Attempt >= limit}
-	if len(g.suspects) > 0 && (x.isLast || g.holdsLast) && !d.Redelivered && g.Returnable() {
-		return false
-	}
+	x := suspectPacket{holder: g.stallGuard, lease: leaseOf(d), seq: d.Seq, isLast: limit != 0 && d.Attempt >= limit}
 	if limit == 2 {
 		x.until = time.Now().Add(secondAttemptAlone)
 	}
-	g.suspects[d.Repo], g.holdsLast = x, g.holdsLast || x.isLast
-	return true
+	return g.suspects.add(g.process, x, d.Redelivered || !g.Returnable())
+}
+
+// Close implements Session.
+func (g *lastAttemptGuard) Close() {
+	g.stallGuard.Close()
+	g.suspects.forgetFinished(g.process)
 }

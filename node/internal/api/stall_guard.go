@@ -326,12 +326,12 @@ func (g *stallGuard) noteRevocation(x delivery.LeaseRef) {
 	}
 }
 
-// isUnsettled reports whether the worker still holds a packet.
+// isUnsettled reports whether the worker still holds a packet on this stream.
 func (g *stallGuard) isUnsettled(x delivery.LeaseRef, seq repository.Seq) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	l := g.leases[x.Repo]
-	return l.token == x.Token && slices.Contains(l.open, seq)
+	return !g.closed && l.token == x.Token && slices.Contains(l.open, seq)
 }
 
 // isIdle reports whether the stream is open and has no lease to renew.

@@ -136,6 +136,9 @@ func (w *workStream) open(first *waystationv1.WorkRequest) error {
 	if err := caller.CheckWait(true); err != nil {
 		return err
 	}
+	if len(o.GetProcess()) > maxProcessBytes {
+		return refuse.Invalid("process", "must be at most 128 bytes")
+	}
 	credit := cmp.Or(first.GetCredit(), o.GetCredit())
 	w.hidesStarts, w.ranges = !o.GetReportsStarted(), o.GetRanges()
 	cfg := delivery.SessionConfig{
@@ -166,7 +169,8 @@ func (w *workStream) open(first *waystationv1.WorkRequest) error {
 	_, pinged := w.stream.(grpcWork)
 	w.guard = newStallGuard(w.stream.Context(), session, &cfg, time.Duration(o.GetStallMs())*time.Millisecond, pinged)
 	w.Unlock()
-	w.session, w.group, w.worker = newLastAttemptGuard(w.guard, &w.handouts), o.GetGroup(), o.GetWorker()
+	w.session = newLastAttemptGuard(w.guard, &w.handouts, &w.calls.suspects, processKey{w.namespace().ID, o.GetProcess()})
+	w.group, w.worker = o.GetGroup(), o.GetWorker()
 	return nil
 }
 

@@ -18,10 +18,12 @@ type mortalWorker struct {
 	cancel    func()
 }
 
-func openMortalWorker(f *fixture) *mortalWorker {
+func openMortalWorker(f *fixture) *mortalWorker { return openInProcess(f, "g", "") }
+
+func openInProcess(f *fixture, group, process string) *mortalWorker {
 	ctx, cancel := context.WithCancel(f.ctx)
 	w := &mortalWorker{testkit.Must(f.rpc.Work(ctx)), make(chan *waystationv1.Delivery, 100), cancel}
-	open := &waystationv1.WorkOpen{Group: "g", Worker: fmt.Sprint(time.Now().UnixMilli()), Credit: 10, MaxBatch: 4, LargeLeases: true}
+	open := &waystationv1.WorkOpen{Group: group, Process: process, Worker: fmt.Sprint(time.Now().UnixMilli()), Credit: 10, MaxBatch: 4, LargeLeases: true}
 	testkit.NoError(f.t, w.stream.Send(&waystationv1.WorkRequest{Open: open}))
 	go func() {
 		for resp, err := w.stream.Recv(); err == nil; resp, err = w.stream.Recv() {
@@ -113,6 +115,34 @@ func TestOnlyLastAttemptsWaitForEachOther(t *testing.T) {
 			})
 		})
 	}
+}
+
+// The harmless packet has another group, and an ordinary failure has brought it to its last attempt first.
+func TestCrashesSpareTheOtherGroupsOfTheProcess(t *testing.T) {
+	withShortLeases(t, func(c team, _ *fixture, _ string) {
+		c.do("POST /v1/groups", `{"name":"other","lease":"4s","backoff_base":"10ms"}`, nil)
+		c.send("a", 1)
+		first := openInProcess(c.fixture, "other", "")
+		d := first.running()[0]
+		retry := &waystationv1.Settlement{RepoId: "a", Sequence: 1, LeaseToken: d.GetLeaseToken(), Outcome: waystationv1.Outcome_RETRY}
+		testkit.NoError(c.t, first.stream.Send(&waystationv1.WorkRequest{Drain: true, Settlements: []*waystationv1.Settlement{retry}}))
+		advance(time.Second)
+		first.die()
+		for range 10 {
+			process := fmt.Sprint(time.Now().UnixMilli())
+			harmful, harmless := openInProcess(c.fixture, "g", process), openInProcess(c.fixture, "other", process)
+			if list := harmless.running(); len(harmful.delivered) == 0 {
+				harmless.finish(c.t, list)
+				advance(100 * time.Millisecond)
+			}
+			harmful.cancel()
+			harmless.die()
+		}
+		for group, want := range map[string]int{"g": 1, "other": 0} {
+			dead := testkit.Must(c.rpc.ListDeadLetters(c.ctx, &waystationv1.ListDeadLettersRequest{Group: group})).GetDead()
+			testkit.Equal(c.t, "dead letters of "+group, len(dead), want)
+		}
+	})
 }
 
 func TestSecondOfTwoAttemptsRunsAloneForASecond(t *testing.T) {

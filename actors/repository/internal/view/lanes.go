@@ -234,7 +234,7 @@ func (m *View) OpenGrant(id record.GroupID, repo []byte, res *GrantResult) (sess
 		}
 	}
 	if h := &l.Heads[l.LeasePriority]; len(res.Packets) > 0 && res.Packets[0].Seq == h.Seq {
-		res.Attempt, res.Suspect = h.Attempts, h.Failures.AllSilent()
+		res.Attempt, res.Suspect = h.Attempts, h.Failures.Newest().Silent
 	} else if len(res.Packets) > 0 {
 		res.Attempt = 1 + l.Expired.Count(l.LeasePriority, res.Packets[0].Seq)
 	}
@@ -262,7 +262,7 @@ type GrantResult struct {
 	ReadyMs         int64  // with NotReady: the log time at which the lane is ready
 	More            bool   // the granted priority may have more packets
 	OtherPriorities bool   // the lane has packets of other priorities
-	Suspect         bool   // all earlier attempts at the first packet ended by lease expiry
+	Suspect         bool   // the previous attempt at the first packet ended by lease expiry
 	AnyOrder        bool   // the feature level and the group allow Settle.Ahead
 	Checkpoints     bool   // packets of the lane have checkpoints
 	EndMs           int64  // the lease's stored end, as log time; 0: none

@@ -1,5 +1,6 @@
 // The messages WorkRequest and WorkResponse, and the frames in which responses arrive.
 import type { WaystationError } from "../errors.js";
+import { randomName } from "../wire/bytes.js";
 import { malformed, Reader } from "../wire/reader.js";
 import { readError } from "../wire/refusal.js";
 import { Writer } from "../wire/writer.js";
@@ -68,6 +69,9 @@ export interface WorkResponse {
   ranges: boolean;
 }
 
+/** All workers of this process share it, because they crash together. Some runtimes allow no random values during an import. */
+let processId: string | undefined;
+
 /** An encoded WorkRequest that only tells the node that the worker's process still runs. */
 export const PULSE = new Uint8Array([0x40, 1]);
 
@@ -85,7 +89,7 @@ export class WorkRequestWriter {
     w.string(6, config.version ?? "").uint(7, config.weight ?? 0).map(8, config.metadata ?? {});
     w.uint(30, heartbeatMs).string(31, config.variant ?? "").string(32, config.name ?? "").bool(33, true).bool(34, true);
     w.bool(35, config.largeLeases).bool(36, config.extraPackets).uint(37, Math.min(config.concurrency * config.callSize, 0xffffffff));
-    w.uint(38, config.timeLimitMs).bool(45, config.largeLeases).bool(46, true).bool(47, true).bool(48, true).end(start);
+    w.uint(38, config.timeLimitMs).bool(45, config.largeLeases).bool(46, true).bool(47, true).bool(48, true).string(49, (processId ??= randomName())).end(start);
   }
 
   /** A count above 1 also settles the packets that follow. */

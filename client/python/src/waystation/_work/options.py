@@ -19,6 +19,7 @@ from .outcomes import Settled
 MAX_CREDIT = 16_384  # the highest credit that a node accepts
 HEARTBEAT = 10.0
 _FLAGS = ("handle_signals", "slow_start", "verify_checksums", "existing_group")
+_PROCESS = random_name()
 _MAX_STALL = 4_294_967.0  # in seconds; a longer time would overflow a 32-bit count of milliseconds
 
 
@@ -126,6 +127,7 @@ class StreamOptions:
             **vars(self),
             "name": self.name or worker,
             "worker": worker,
+            "process": f"{_PROCESS}-{os.getpid()}",  # a fork inherits the random part
             "large_messages": True,
             "growing_leases": self.large_leases,
             "heartbeat_ms": round(HEARTBEAT * 1000),

@@ -215,7 +215,7 @@ class Packet:
 
     @property
     def suspect(self) -> bool:
-        """True if all earlier attempts ended without a settlement. The packet may then have killed its workers."""
+        """True if the previous attempt ended without a settlement. The packet may then have killed its worker."""
         return bool(self._delivery.suspect)
 
     @property

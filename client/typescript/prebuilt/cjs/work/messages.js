@@ -3,6 +3,7 @@ Object.defineProperty(exports, "__esModule", { value: true });
 exports.FrameSplitter = exports.MAX_FRAME_BYTES = exports.WorkRequestWriter = exports.PULSE = exports.Outcome = void 0;
 exports.hasEffects = hasEffects;
 exports.readWorkResponse = readWorkResponse;
+const bytes_js_1 = require("../wire/bytes.js");
 const reader_js_1 = require("../wire/reader.js");
 const refusal_js_1 = require("../wire/refusal.js");
 const writer_js_1 = require("../wire/writer.js");
@@ -12,6 +13,8 @@ exports.Outcome = { Done: 1, Retry: 2, Dead: 3, Release: 4 };
 function hasEffects(s) {
     return s.next !== undefined || s.cancelTimers !== undefined || s.state !== undefined || s.withFollowing;
 }
+/** All workers of this process share it, because they crash together. Some runtimes allow no random values during an import. */
+let processId;
 /** An encoded WorkRequest that only tells the node that the worker's process still runs. */
 exports.PULSE = new Uint8Array([0x40, 1]);
 class WorkRequestWriter {
@@ -26,7 +29,7 @@ class WorkRequestWriter {
         w.string(6, config.version ?? "").uint(7, config.weight ?? 0).map(8, config.metadata ?? {});
         w.uint(30, heartbeatMs).string(31, config.variant ?? "").string(32, config.name ?? "").bool(33, true).bool(34, true);
         w.bool(35, config.largeLeases).bool(36, config.extraPackets).uint(37, Math.min(config.concurrency * config.callSize, 0xffffffff));
-        w.uint(38, config.timeLimitMs).bool(45, config.largeLeases).bool(46, true).bool(47, true).bool(48, true).end(start);
+        w.uint(38, config.timeLimitMs).bool(45, config.largeLeases).bool(46, true).bool(47, true).bool(48, true).string(49, (processId ??= (0, bytes_js_1.randomName)())).end(start);
     }
     /** A count above 1 also settles the packets that follow. */
     settle(s, count = 1) {

@@ -37,7 +37,7 @@ export interface PacketData {
     readonly supersededMetadata: Readonly<Record<string, string>>;
     /** If the packet was redriven, this is the sequence of its dead letter. Otherwise it is 0. */
     readonly redriveOf: number;
-    /** True if every earlier attempt ended without a settlement. The packet may then have crashed its workers. */
+    /** True if the previous attempt ended without a settlement. The packet may then have crashed its worker. */
     readonly suspect: boolean;
 }
 /** The options of `Packet.next`. A next packet cannot be unordered. */

@@ -1,3 +1,4 @@
+import { randomName } from "../wire/bytes.js";
 import { malformed, Reader } from "../wire/reader.js";
 import { readError } from "../wire/refusal.js";
 import { Writer } from "../wire/writer.js";
@@ -7,6 +8,8 @@ export const Outcome = { Done: 1, Retry: 2, Dead: 3, Release: 4 };
 export function hasEffects(s) {
     return s.next !== undefined || s.cancelTimers !== undefined || s.state !== undefined || s.withFollowing;
 }
+/** All workers of this process share it, because they crash together. Some runtimes allow no random values during an import. */
+let processId;
 /** An encoded WorkRequest that only tells the node that the worker's process still runs. */
 export const PULSE = new Uint8Array([0x40, 1]);
 export class WorkRequestWriter {
@@ -21,7 +24,7 @@ export class WorkRequestWriter {
         w.string(6, config.version ?? "").uint(7, config.weight ?? 0).map(8, config.metadata ?? {});
         w.uint(30, heartbeatMs).string(31, config.variant ?? "").string(32, config.name ?? "").bool(33, true).bool(34, true);
         w.bool(35, config.largeLeases).bool(36, config.extraPackets).uint(37, Math.min(config.concurrency * config.callSize, 0xffffffff));
-        w.uint(38, config.timeLimitMs).bool(45, config.largeLeases).bool(46, true).bool(47, true).bool(48, true).end(start);
+        w.uint(38, config.timeLimitMs).bool(45, config.largeLeases).bool(46, true).bool(47, true).bool(48, true).string(49, (processId ??= randomName())).end(start);
     }
     /** A count above 1 also settles the packets that follow. */
     settle(s, count = 1) {
