@@ -212,7 +212,7 @@ func (m *referenceModel) expectSettle(r *modelRepo, s *Settle) SettleOutcome {
 	p := rest[0]
 	h := &l.heads[p.priority]
 	seed, spreads := uint64(l.over[0].Token), m.first().state.Has(feature.SpreadRetries)
-	if spreads {
+	if spreads && !s.Kind.IsFailure() {
 		seed += xxhash.Sum64String(r.name)
 	}
 	if s.Kind == SettleRelease {

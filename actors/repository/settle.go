@@ -209,15 +209,16 @@ func (m *Machine) endLease(g *state.Group, r *state.Repo, l *state.Lane, s *Sett
 	if m.state.Has(feature.WorkerRecords) {
 		failure.Worker = worker
 	}
+	seed := m.crashSeed(r, token)
 	if s.Kind.IsFailure() {
-		l.Ended[0].Failed = s.Failed
+		l.Ended[0].Failed, seed = s.Failed, uint64(token)
 		failure.Silent, failure.Error = false, errorText(s.Error)
 	}
 	if s.Uncharged {
 		failure.Blame = m.blameOf(s)
-		m.failUncharged(g, l, &x, failure, m.jitterSeed(r, token))
+		m.failUncharged(g, l, &x, failure, seed)
 	} else {
-		dead, err = m.failCharged(g, r, l, &x, failure, m.jitterSeed(r, token), s.Kind == SettleDead)
+		dead, err = m.failCharged(g, r, l, &x, failure, seed, s.Kind == SettleDead)
 	}
 	if s.Kind == SettleExpire && s.Failed > x.Info.Seq && m.retriesForEver(g) {
 		l.Expired = l.Expired.Add(priority, s.Failed)
@@ -237,8 +238,9 @@ func (m *Machine) endLease(g *state.Group, r *state.Repo, l *state.Lane, s *Sett
 	return dead, err
 }
 
-// jitterSeed returns the seed for the delay after a lease. The leases of one entry share their token, so the repository is mixed in.
-func (m *Machine) jitterSeed(r *state.Repo, token Token) uint64 {
+// crashSeed returns the seed for a suspect packet's delay. A dead worker's leases expire together, and those of one entry share their
+// token. So the repository is mixed in.
+func (m *Machine) crashSeed(r *state.Repo, token Token) uint64 {
 	if !m.state.Has(feature.SpreadRetries) {
 		return uint64(token)
 	}
@@ -252,7 +254,7 @@ const suspectReleaseMs = 1000
 // delayIfSuspect is called when a worker releases a lease.
 func (m *Machine) delayIfSuspect(r *state.Repo, l *state.Lane) {
 	if h := &l.Heads[l.LeasePriority]; h.Seq > l.Cursors[l.LeasePriority] && h.Failures.Newest().Silent && m.state.Has(feature.SpreadRetries) {
-		h.NotBeforeMs = m.state.LogTimeMs + 1 + int64(m.jitterSeed(r, l.Token)%suspectReleaseMs)
+		h.NotBeforeMs = m.state.LogTimeMs + 1 + int64(m.crashSeed(r, l.Token)%suspectReleaseMs)
 	}
 }
 

@@ -99,5 +99,5 @@ const (
 	NamedPlaces      = 19 // the operations log names partitions and nodes
 	OwnTrials        = 19 // a failed trial holds only its own group, and not those that share its limit
 	EqualCosts       = 19 // an uncharged retry costs a tenant's budget as much as its group's
-	SpreadRetries    = 19 // repositories that fail together are retried at different times
+	SpreadRetries    = 19 // leases that expire together are retried at different times
 )
