@@ -151,6 +151,37 @@ func TestTenantThatArrivesLateSharesTheNextWindow(t *testing.T) {
 	})
 }
 
+func TestTenantKeepsItsShareWhileItsFirstGrantIsInFlight(t *testing.T) {
+	for _, grantTime := range []time.Duration{30 * time.Millisecond, 600 * time.Millisecond} {
+		withLimits(t, 5*time.Millisecond, func(c *repository.GroupConfig) { byOwner(c); perMinute(50)(c) }, func(t *testing.T, d *deliveryHarness) {
+			d.sendEach(200, 1, wire.PacketFields{RepoID: "flood/"})
+			d.send("one/api", 100)
+			slow := d.taps[d.partition("one/api").ID()]
+			slow.mu.Lock()
+			slow.grantTime = grantTime
+			slow.mu.Unlock()
+			got := byLetter(d.hire("g", crew{64, time.Second}).runFor(time.Minute), "fo")
+			wantWithinATenth(t, fmt.Sprint("a grant takes ", grantTime), got, 25, 25)
+		})
+	}
+}
+
+// The partition borrows for one tenant at a time. Meanwhile the flood borrows in seven other partitions.
+func TestTenantsKeepTheirSharesWhileTheyWaitForTheirFirstTurns(t *testing.T) {
+	withLimits(t, 5*time.Millisecond, func(c *repository.GroupConfig) { byOwner(c); perMinute(50)(c) }, func(t *testing.T, d *deliveryHarness) {
+		d.sendEach(200, 1, wire.PacketFields{RepoID: "flood/"})
+		for _, tenant := range "abcd" {
+			repo := string(tenant) + "/"
+			for d.partition(repo).ID() != 3 {
+				repo += "x"
+			}
+			d.send(repo, 100)
+		}
+		got := byLetter(d.hire("g", crew{64, time.Second}).runFor(time.Minute), "fabcd")
+		wantWithinATenth(t, "packets", got, 10, 10, 10, 10, 10)
+	})
+}
+
 func TestLateTenantGetsNoCreditForWhatASlowTenantHasMissed(t *testing.T) {
 	withLimits(t, 5*time.Millisecond, func(c *repository.GroupConfig) { byOwner(c); perMinute(50)(c) }, func(t *testing.T, d *deliveryHarness) {
 		d.sendEach(200, 1, wire.PacketFields{RepoID: "flood/"})

@@ -46,7 +46,8 @@ type Borrower struct {
 	mustCall bool // the home may not know the loan's current state
 
 	reporter              Reporter
-	reportedAt, changedAt time.Duration // when the last report was made, and when a report last differed from its predecessor
+	granting              map[string]Lease // by repository, the grants that have reserved share and have not ended
+	reportedAt, changedAt time.Duration    // when the last report was made, and when a report last differed from its predecessor
 }
 
 // waitingLane identifies one lane's wait for share.
@@ -93,7 +94,7 @@ const (
 
 // NewBorrower returns the Borrower of a group in a partition. Attach it to the partition's Window whenever there is one.
 func NewBorrower(id repository.GroupID, replica Replica, now Time) *Borrower {
-	return &Borrower{group: id, replica: replica, book: newLedger(now.Mono)}
+	return &Borrower{group: id, replica: replica, book: newLedger(now.Mono), granting: map[string]Lease{}}
 }
 
 // Workers describes a group's workers on this node.

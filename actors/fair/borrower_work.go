@@ -96,7 +96,7 @@ func (b *Borrower) addReport(q *ShareRequest, step *Step, st *State, workers Wor
 		step.Read = b.readWork(workers, now)
 		return
 	}
-	if now.Mono < b.changedAt+verdictWait { // a lane is missing from the report from its pick until its lease is registered
+	if now.Mono < b.changedAt+verdictWait { // a lane is missing from the report from the end of its grant until its lease is registered
 		step.Wait = min(step.Wait, reportEvery)
 	}
 	q.Last = last && (!q.Report.HasWaiting() || !workers.Stable && !workers.Variant)
@@ -104,6 +104,8 @@ func (b *Borrower) addReport(q *ShareRequest, step *Step, st *State, workers Wor
 
 // readWork returns the read of the group's ready lanes and leases in this partition. A paused group has none. The lanes of a tenant are left
 // out if it waits for its own rate or budget for longer than placeKept in all.
+//
+// A grant in flight counts as a lease. Otherwise a tenant with one repository would seem idle during a slow grant, and lose its reserve.
 func (b *Borrower) readWork(workers Workers, now Time) func() {
 	w, read := b.window, &borrowerRead{}
 	if b.reading = read; w == nil || w.s.cfg.Paused {
@@ -114,8 +116,12 @@ func (b *Borrower) readWork(workers Workers, now Time) func() {
 		return x.Parked && c != nil && c.verdict.Lacks != repository.ResourceSlots && max(now.Mono, c.judgedAt+c.verdict.Wait)-c.since > placeKept
 	}
 	backlogs := slices.DeleteFunc(w.Backlogs(w.s.hasWorkerFor(workers)), exhausted)
+	var leases []Lease
+	for _, repo := range slices.Sorted(maps.Keys(b.granting)) {
+		leases = append(leases, b.granting[repo])
+	}
 	return func() {
-		leases := b.replica.Leases(b.group)
+		leases = append(leases, b.replica.Leases(b.group)...)
 		read.work = repository.Read(b.replica, func(m *repository.View) []TenantReport { return describeWork(m, b.group, backlogs, leases, now.Ms) })
 	}
 }

@@ -67,7 +67,7 @@ func (g *Grant) Admit(st *State, packets, later int, now Time) int {
 		c.Tenant = l.Tenant
 	}
 	if packets, g.charge = b.book.Reserve(&st.Allowance, c, now.Mono); packets > 0 {
-		g.borrower = b
+		g.borrower, b.granting[l.Repo] = b, Lease{Repo: l.Repo, Priority: l.Priority, Since: now.Mono}
 	} else if !g.continues {
 		if b.book.Wait(c) {
 			b.waitSince = now.Mono
@@ -112,6 +112,7 @@ func (g *Grant) count(packets, cost uint64, now Time) {
 func (g *Grant) release() {
 	if g.borrower != nil {
 		g.borrower.book.Release(g.charge)
+		delete(g.borrower.granting, g.Lane.Repo)
 		g.Window.touch().Step = true
 	}
 	if g.claim != nil {

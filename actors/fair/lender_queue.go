@@ -162,7 +162,8 @@ type account struct {
 	packets uint64 // the number of packets for which serveByPriority has taken share
 	held    bool   // enough is free for the request, but that amount is reserved
 
-	groups, tenants *rivalry // nil if nothing is reserved
+	groups, tenants *rivalry   // nil if nothing is reserved
+	order           *turnOrder // of the tenants in the request's group and priority
 }
 
 func (x *account) asks() bool { return x.lack != repository.Amount{} }

@@ -31,7 +31,7 @@ func (l *loanQueue) readReports(homes []*Home, accounts []account, now time.Dura
 	}
 	for i := range accounts {
 		x := &accounts[i]
-		x.groups, x.tenants = &l.groupRivals, l.tenantRivals[x.Group]
+		x.groups, x.tenants, x.order = &l.groupRivals, l.tenantRivals[x.Group], l.orders[contest{group: x.Group, priority: x.Priority}]
 		x.readReport()
 	}
 	if l.groupRivals.isOpening() && slices.ContainsFunc(accounts, func(x account) bool { return x.Ticket != 0 }) {
@@ -93,9 +93,9 @@ func (x *account) countLoan(tenant string, amount *repository.Amount) {
 
 // reserveFor returns how much of resource r must stay free after a loan for a lane of the given tenant. What is
 // reserved for the group's other tenants will also be the group's use, so the other groups get a reserve for it too.
-func (x *account) reserveFor(tenant *rival, r int) uint64 {
-	own := x.tenants.reserve(tenant, r, x.Priority, 0)
-	all := own + x.groups.reserve(x.groups.rivals[groupName(x.Group)], r, x.Priority, own)
+func (x *account) reserveFor(tenant *rival, r int, order *turnOrder) uint64 {
+	own := x.tenants.reserve(tenant, r, x.Priority, 0, order)
+	all := own + x.groups.reserve(x.groups.rivals[groupName(x.Group)], r, x.Priority, own, nil)
 	return min(all, minus(x.stock.Limit[r], x.needOf(tenant, r))) // every packet fits into an empty window
 }
 
@@ -121,7 +121,7 @@ func (x *account) chooseTenant() bool {
 		}
 		tenant := x.tenants.rivals[x.next]
 		for r, supply := range x.stock.supplies {
-			reserve := x.reserveFor(tenant, r)
+			reserve := x.reserveFor(tenant, r, x.order)
 			short[r] = reserve > 0 && x.needOf(tenant, r)+reserve > supply.free
 		}
 		if short == [repository.Resources]bool{} {
@@ -149,7 +149,7 @@ func (x *account) spare(r int) uint64 {
 	if weight, n := x.groups.contenders(); n > 1 && x.groups.periods[r] > 0 {
 		parts *= weight
 	}
-	return uint64(float64(minus(free, x.reserveFor(leader, r))) / parts)
+	return uint64(float64(minus(free, x.reserveFor(leader, r, nil))) / parts)
 }
 
 // isContested reports whether several rivals have work for resource r.

@@ -10,7 +10,7 @@ import (
 
 const (
 	// linger is how long a rival's backlog still counts after the reports have stopped showing it. A lane is missing from
-	// the reports while its grant is in flight, and a group has no lease until its worker asks again.
+	// the reports between its grant and its lease, and a group has no lease until its worker asks again.
 	linger = 250 * time.Millisecond
 	// opening is the time after a shared limit was idle in which all its groups count as waiting, because their workers may be starting.
 	opening = 2 * linger
@@ -23,7 +23,6 @@ type rivalry struct {
 	rivals   map[string]*rival
 	periods  [repository.Resources]time.Duration // 0 for the resources that these rivals do not share
 	limit    repository.Amount
-	ofGroups bool
 	byCost   bool    // use is measured by cost, and not in packets
 	loose    float64 // unused loans that any rival may use; each must assume that it will be the one
 	openedAt time.Duration
@@ -31,6 +30,7 @@ type rivalry struct {
 }
 
 type rival struct {
+	name   string
 	weight float64
 	cost   float64 // of a recent packet
 	// level is the rival's use divided by its weight. It differs by window, because a rival can be at most one window behind.
@@ -55,7 +55,7 @@ type rivalNow struct {
 
 // begin starts a Plan. The rivals share the limits from the given resource on.
 func (v *rivalry) begin(h *Home, from int, now time.Duration) {
-	v.limit, v.byCost, v.loose, v.periods, v.ofGroups = h.Limit, false, 0, [repository.Resources]time.Duration{}, from > 0
+	v.limit, v.byCost, v.loose, v.periods = h.Limit, false, 0, [repository.Resources]time.Duration{}
 	for r := from; r < repository.Resources; r++ {
 		if v.periods[r] = h.Periods[r]; v.periods[r] > 0 && repository.Resource(r).Kind() == repository.ResourceCost {
 			v.byCost = true
@@ -83,7 +83,7 @@ func (v *rivalry) awaitsGroups() bool { return len(v.rivals) > 1 && v.now < v.op
 func (v *rivalry) rival(name string, weight uint64) *rival {
 	x := v.rivals[name]
 	if x == nil {
-		x = &rival{cost: 1}
+		x = &rival{name: name, cost: 1}
 		v.rivals[name] = x
 	}
 	x.weight = float64(weight)
@@ -180,12 +180,8 @@ func (x *rival) review(now time.Duration) {
 // need returns how much of resource r one of the rival's packets uses.
 func need(r int, x *rival) float64 { return float64(repository.Resource(r).Need(uint64(x.cost))) }
 
-// couldUse returns how many more packets of a window the rival has work and time for. A tenant that has not started yet is left
-// to its turn. A reserve for each of many such tenants would fill the window, and hold back the one whose turn it is.
+// couldUse returns how many more packets of a window the rival has work and time for.
 func (v *rivalry) couldUse(x *rival, r int) float64 {
-	if !v.ofGroups && x.Leases == 0 && x.recent[r]+x.unused == 0 {
-		return 0
-	}
 	perPeriod := max(x.partitions, 1) * float64(v.periods[r]/loanTime)
 	if x.Leases > 0 && !x.asks {
 		perPeriod = min(perPeriod, float64(x.Leases)*float64(v.periods[r]/max(v.now-x.Since, time.Millisecond)))
@@ -193,16 +189,23 @@ func (v *rivalry) couldUse(x *rival, r int) float64 {
 	return min(float64(max(x.backlog, x.lastBacklog)), math.Ceil(perPeriod-x.recent[r]-x.unused/v.measure(x)))
 }
 
+func (x *rival) hasStarted(r int) bool { return x.Leases > 0 || x.recent[r]+x.unused > 0 }
+
 func (x *rival) position(r int) float64 { return x.level[r] + x.unused/x.weight }
 
 // reserve returns how much of resource r must stay free for the rivals behind x, once x has used `ahead` more of that resource.
-// Nothing is reserved for lower priorities.
-func (v *rivalry) reserve(x *rival, r int, priority repository.Priority, ahead uint64) (sum uint64) {
+// Nothing is reserved for lower priorities. If the loan is a turn of x, order has the turns. Otherwise it is nil.
+func (v *rivalry) reserve(x *rival, r int, priority repository.Priority, ahead uint64, order *turnOrder) (sum uint64) {
 	if x == nil || v.periods[r] == 0 {
 		return 0
 	}
 	level := x.position(r) + (v.loose+float64(ahead)/need(r, x)*v.measure(x))/x.weight
 	for _, y := range v.rivals {
+		// A rival that has not started gets a reserve only against later turns. The reserves of many such rivals would otherwise
+		// fill the window, and hold back the one whose turn it is.
+		if order != nil && !y.hasStarted(r) && !order.precedes(y.name, x.name) {
+			continue
+		}
 		behind := (level - y.position(r)) * y.weight / v.measure(y)
 		if packets := min(behind+0.001, v.couldUse(y, r)); y != x && y.priority <= priority && packets >= 1 { // 0.001 absorbs rounding errors
 			sum += uint64(math.Floor(packets) * need(r, y))

@@ -154,6 +154,12 @@ func (o *turnOrder) collectBids(c contest, askers []asker, places []int) (bids [
 	return bids
 }
 
+// precedes reports whether a has a turn, and that turn is earlier than the turn of b.
+func (o *turnOrder) precedes(a, b string) bool {
+	turn, drawn := o.turns[a]
+	return drawn && turn < o.turns[b]
+}
+
 func (o *turnOrder) charge(name string, cost uint64) {
 	o.turns[name] = o.clock.following(name, o.turns[name], cost)
 	if name != o.first || o.isOverdue(name) { // a cheap packet that passes the first request does not restart its wait
