@@ -91,7 +91,7 @@ func (h *Connection) appendDeliveries(dst []Delivery, list []handout) []Delivery
 	dst = slices.Grow(dst, len(list))
 	unreadable := 0 // without extra packets, for which no Ask has paid
 	var t metric.Tally
-	nowMs, maxDepth := time.Now().UnixMilli(), uint32(h.s.g.cfg.Load().MaxDepth)
+	nowMs, cfg := time.Now().UnixMilli(), h.s.g.cfg.Load()
 	var ended *openLease // the last lease with an unreadable packet
 	for i := range list {
 		x := &list[i]
@@ -110,7 +110,7 @@ func (h *Connection) appendDeliveries(dst []Delivery, list []handout) []Delivery
 			ExpiresMs: x.expiresMs, AcceptedMs: x.item.AcceptedMs, Redelivered: x.redelivered, RedriveOf: x.item.RedriveOf,
 			Suspect: x.at == 0 && x.l.suspect, StartsFirst: x.at == 0 && x.l.startsFirst, FirstSeq: x.item.FirstSeq, Extra: x.item.Extra,
 			Packet: slices.Clip(x.payload), buffer: x.buffer, Tenant: x.l.tenant,
-			State: x.values.state, StateFollows: x.values.stateFollows, Checkpoint: x.values.checkpoint, MaxDepth: maxDepth,
+			State: x.values.state, StateFollows: x.values.stateFollows, Checkpoint: x.values.checkpoint, MaxDepth: depthLimit(cfg, x.payload),
 		})
 		if x.item.Replaces != nil {
 			dst[len(dst)-1].setReplaced(x.replaced())

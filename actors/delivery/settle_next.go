@@ -72,11 +72,12 @@ func (pl *partitionLeader) resolveExtras(cfg *repository.GroupConfig, x *Settlem
 	}
 	settled, refusal := pl.readSettled(packet.Ref)
 	parent := wire.ProvenanceOf(settled)
+	limit := cmp.Or(depthLimit(cfg, settled), wire.MaxDepth)
 	switch {
 	case refusal != nil:
 		return nil, nil, refusal
-	case uint64(parent.Depth) >= maxDepth(cfg) && slices.ContainsFunc(x.Next, func(p *waystationv1.CodePacket) bool { return !actors.IsTimer(p) }):
-		return tooDeep(cfg, x), &lease.Extras{Cost: x.Cost}, nil
+	case parent.Depth >= limit && slices.ContainsFunc(x.Next, func(p *waystationv1.CodePacket) bool { return !actors.IsTimer(p) }):
+		return tooDeep(limit, x), &lease.Extras{Cost: x.Cost}, nil
 	case full != nil && !repeated: // accept a repeated settlement, because its own next packets may have filled the backlog
 		return nil, nil, full
 	}
@@ -90,7 +91,20 @@ func (pl *partitionLeader) resolveExtras(cfg *repository.GroupConfig, x *Settlem
 	}, &extras.Effects)
 }
 
-func maxDepth(cfg *repository.GroupConfig) uint64 { return cmp.Or(cfg.MaxDepth, wire.MaxDepth) }
+// depthLimit returns Delivery.MaxDepth for an encoded packet, which may be packed. 0 means wire.MaxDepth.
+func depthLimit(cfg *repository.GroupConfig, packet []byte) uint32 {
+	if cfg.MaxDepth != 0 {
+		return uint32(cfg.MaxDepth)
+	}
+	if wire.IsPacked(packet) {
+		view, _ := wire.ParsePacked(packet) // a malformed packet has no fields
+		packet = view.Fields
+	}
+	if string(wire.ProvenanceOf(packet).Root) == wire.NoRoot {
+		return wire.MaxActorDepth
+	}
+	return 0
+}
 
 // noRoomForNext refuses the packets that a settlement publishes if the backlog or the namespace has reached twice its limit. The normal
 // limit is not used here, because workers could then never empty a full backlog: their settlements would be refused. Timers and sends
@@ -119,10 +133,10 @@ func (pl *partitionLeader) readSettled(ref repository.Ref) ([]byte, *refuse.Refu
 }
 
 // tooDeep returns a dead-letter settlement to replace x. It is used if the packets that x publishes would exceed the depth limit.
-func tooDeep(cfg *repository.GroupConfig, x *Settlement) *Settlement {
+func tooDeep(limit uint32, x *Settlement) *Settlement {
 	return &Settlement{
 		Repo: x.Repo, Seq: x.Seq, Token: x.Token, Outcome: OutcomeDead,
 		Error: fmt.Sprintf("the chain of next packets has reached the greatest depth, %d: check whether a group receives the packets that it publishes, "+
-			"or raise the limit with `group set --max-depth`", maxDepth(cfg)),
+			"or raise the limit with `group set --max-depth`", limit),
 	}
 }

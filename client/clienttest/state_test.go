@@ -233,9 +233,10 @@ func TestSendsArriveOnceAndInOrder(t *testing.T) {
 	})
 }
 
+// Each repository takes two steps before it sends, so the chain has both kinds of next packets.
 func TestGroupChoosesTheDepthOfChains(t *testing.T) {
-	for limit, want := range map[int]string{0: "16", 3: "3", math.MaxInt: "40"} {
-		withActors(t, client.GroupSettings{MaxDepth: &limit}, func(a *actorTest) {
+	for limit, want := range map[int]string{0: "40", 3: "3", 16: "16", math.MaxInt: "40"} {
+		withActors(t, client.GroupSettings{Stateful: new(false), MaxDepth: &limit}, func(a *actorTest) {
 			var deepest uint32
 			a.work(func(_ context.Context, d *client.Delivery) error {
 				a.mu.Lock()
@@ -243,7 +244,7 @@ func TestGroupChoosesTheDepthOfChains(t *testing.T) {
 				if deepest = d.Depth; d.Depth == 40 {
 					return nil
 				}
-				return d.Then(client.Packet{RepoID: fmt.Sprint("r", d.Depth%3)})
+				return d.Then(client.Packet{RepoID: fmt.Sprint("r", d.Depth/3)})
 			})
 			a.publish(kinds("r0", "page")...)
 			a.after(10 * time.Second)

@@ -2222,7 +2222,7 @@ type Delivery struct {
 	StateFollows bool `protobuf:"varint,18,opt,name=state_follows,json=stateFollows,proto3" json:"state_follows,omitempty"`
 	// Checkpoint is what an earlier attempt at this packet has last saved with SaveCheckpoint.
 	Checkpoint []byte `protobuf:"bytes,19,opt,name=checkpoint,proto3" json:"checkpoint,omitempty"`
-	// MaxDepth is the group's max_depth, if that is set.
+	// MaxDepth is the packet's limit on depth; 0 means 16.
 	MaxDepth      uint32 `protobuf:"varint,20,opt,name=max_depth,json=maxDepth,proto3" json:"max_depth,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -7809,8 +7809,8 @@ type GroupSettings struct {
 	// StateTTL deletes a repository's state once no packet was done for this long, and no packet or timer waits. 0 means
 	// never. A shorter time reaches the existing states within a day.
 	StateTtl *durationpb.Duration `protobuf:"bytes,81,opt,name=state_ttl,json=stateTtl,proto3" json:"state_ttl,omitempty"`
-	// MaxDepth is the depth at which the group's handlers can no longer publish next packets. 0 means 16, and 4,294,967,295
-	// means no limit.
+	// MaxDepth is the depth at which the group's handlers can no longer publish next packets. 0 means 16, or 10,000 after a send or
+	// a timer. 4,294,967,295 means no limit.
 	MaxDepth      *uint32 `protobuf:"varint,82,opt,name=max_depth,json=maxDepth,proto3,oneof" json:"max_depth,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

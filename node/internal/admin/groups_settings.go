@@ -50,7 +50,7 @@ func applyGroupSettings(c *repository.GroupConfig, s *waystationv1.GroupSettings
 		c.OrderPolicy = repository.OrderBlock
 	}
 	if creating && c.Stateful && s.MaxDepth == nil {
-		c.MaxDepth = statefulMaxDepth
+		c.MaxDepth = wire.MaxActorDepth
 	}
 	x.checkStateful(c)
 	if x.err == nil && c.BackoffMaxMs < c.BackoffBaseMs {
@@ -73,10 +73,6 @@ func (u *settingsUpdate) checkConsistency(c *repository.GroupConfig) {
 			time.Duration(c.TimeToLiveMs)*time.Millisecond, time.Duration(c.BackoffBaseMs)*time.Millisecond)
 	}
 }
-
-// statefulMaxDepth is the limit on depth of a new stateful group. Its repositories answer each other many times, and the dead letter at
-// the limit blocks one of them. So only an endless loop should reach it.
-const statefulMaxDepth = 10_000
 
 // checkStateful refuses the settings under which a state would not be the result of the done packets, each once and in order.
 func (u *settingsUpdate) checkStateful(c *repository.GroupConfig) {

@@ -632,8 +632,8 @@ class CreateGroupResponse(TypedDict):
     """StateTTL deletes a repository's state once no packet was done for this long, and no packet or timer
     waits. 0 means never. A shorter time reaches the existing states within a day."""
     max_depth: NotRequired[int]
-    """MaxDepth is the depth at which the group's handlers can no longer publish next packets. 0 means 16, and
-    4,294,967,295 means no limit."""
+    """MaxDepth is the depth at which the group's handlers can no longer publish next packets. 0 means 16, or
+    10,000 after a send or a timer. 4,294,967,295 means no limit."""
     counts: NotRequired[GroupCounts]
     """Counts is set by ListGroups, if requested."""
     flow: NotRequired[GroupFlow]
@@ -864,8 +864,8 @@ class UpdateGroupResponse(TypedDict):
     """StateTTL deletes a repository's state once no packet was done for this long, and no packet or timer
     waits. 0 means never. A shorter time reaches the existing states within a day."""
     max_depth: NotRequired[int]
-    """MaxDepth is the depth at which the group's handlers can no longer publish next packets. 0 means 16, and
-    4,294,967,295 means no limit."""
+    """MaxDepth is the depth at which the group's handlers can no longer publish next packets. 0 means 16, or
+    10,000 after a send or a timer. 4,294,967,295 means no limit."""
     counts: NotRequired[GroupCounts]
     """Counts is set by ListGroups, if requested."""
     flow: NotRequired[GroupFlow]
@@ -1027,8 +1027,8 @@ class Group(TypedDict):
     """StateTTL deletes a repository's state once no packet was done for this long, and no packet or timer
     waits. 0 means never. A shorter time reaches the existing states within a day."""
     max_depth: NotRequired[int]
-    """MaxDepth is the depth at which the group's handlers can no longer publish next packets. 0 means 16, and
-    4,294,967,295 means no limit."""
+    """MaxDepth is the depth at which the group's handlers can no longer publish next packets. 0 means 16, or
+    10,000 after a send or a timer. 4,294,967,295 means no limit."""
     counts: NotRequired[GroupCounts]
     """Counts is set by ListGroups, if requested."""
     flow: NotRequired[GroupFlow]
@@ -1159,8 +1159,8 @@ class ResolveGroupResponse(TypedDict):
     """StateTTL deletes a repository's state once no packet was done for this long, and no packet or timer
     waits. 0 means never. A shorter time reaches the existing states within a day."""
     max_depth: NotRequired[int]
-    """MaxDepth is the depth at which the group's handlers can no longer publish next packets. 0 means 16, and
-    4,294,967,295 means no limit."""
+    """MaxDepth is the depth at which the group's handlers can no longer publish next packets. 0 means 16, or
+    10,000 after a send or a timer. 4,294,967,295 means no limit."""
     counts: NotRequired[GroupCounts]
     """Counts is set by ListGroups, if requested."""
     flow: NotRequired[GroupFlow]
@@ -3139,7 +3139,7 @@ class Admin:
         state_ttl: StateTTL deletes a repository's state once no packet was done for this long, and no
             packet or timer waits. 0 means never. A shorter time reaches the existing states within a day.
         max_depth: MaxDepth is the depth at which the group's handlers can no longer publish next
-            packets. 0 means 16, and 4,294,967,295 means no limit.
+            packets. 0 means 16, or 10,000 after a send or a timer. 4,294,967,295 means no limit.
         """
         request = Request("POST", "/v1/groups", (), {}, {"name": name, "start": start, "max_attempts": max_attempts, "backoff_base": backoff_base, "backoff_max": backoff_max, "lease": lease, "max_batch": max_batch, "order_policy": order_policy, "time_to_live": time_to_live, "strategy": strategy, "rate_limit": rate_limit, "worker_rate": worker_rate, "worker_rate_min": worker_rate_min, "result_ttl": result_ttl, "kind_result_ttl": kind_result_ttl, "variant": variant, "variant_share": variant_share, "variant_match": variant_match, "variant_max_failures": variant_max_failures, "repos": repos, "kinds": kinds, "paused": paused, "newest_by": newest_by, "debounce": debounce, "debounce_max": debounce_max, "stop_superseded": stop_superseded, "rate_period": rate_period, "budget": budget, "budget_period": budget_period, "max_in_flight": max_in_flight, "fair_by": fair_by, "tenant_weight": tenant_weight, "tenant_max_in_flight": tenant_max_in_flight, "tenant_rate_limit": tenant_rate_limit, "tenant_budget": tenant_budget, "more_rate_limits": more_rate_limits, "more_budgets": more_budgets, "limit": limit, "on_expiry": on_expiry, "late_done": late_done, "labels": labels, "stateful": stateful, "state_ttl": state_ttl, "max_depth": max_depth}, "CreateGroupRequest", "CreateGroupResponse", False, False)
         return cast(CreateGroupResponse, self._send(request))
@@ -3283,7 +3283,7 @@ class Admin:
         state_ttl: StateTTL deletes a repository's state once no packet was done for this long, and no
             packet or timer waits. 0 means never. A shorter time reaches the existing states within a day.
         max_depth: MaxDepth is the depth at which the group's handlers can no longer publish next
-            packets. 0 means 16, and 4,294,967,295 means no limit.
+            packets. 0 means 16, or 10,000 after a send or a timer. 4,294,967,295 means no limit.
         """
         request = Request("POST", "/v1/groups/{}", (group,), {}, {"start": start, "max_attempts": max_attempts, "backoff_base": backoff_base, "backoff_max": backoff_max, "lease": lease, "max_batch": max_batch, "order_policy": order_policy, "time_to_live": time_to_live, "strategy": strategy, "rate_limit": rate_limit, "worker_rate": worker_rate, "worker_rate_min": worker_rate_min, "result_ttl": result_ttl, "kind_result_ttl": kind_result_ttl, "variant": variant, "variant_share": variant_share, "variant_match": variant_match, "variant_max_failures": variant_max_failures, "repos": repos, "kinds": kinds, "paused": paused, "newest_by": newest_by, "debounce": debounce, "debounce_max": debounce_max, "stop_superseded": stop_superseded, "rate_period": rate_period, "budget": budget, "budget_period": budget_period, "max_in_flight": max_in_flight, "fair_by": fair_by, "tenant_weight": tenant_weight, "tenant_max_in_flight": tenant_max_in_flight, "tenant_rate_limit": tenant_rate_limit, "tenant_budget": tenant_budget, "more_rate_limits": more_rate_limits, "more_budgets": more_budgets, "limit": limit, "on_expiry": on_expiry, "late_done": late_done, "labels": labels, "stateful": stateful, "state_ttl": state_ttl, "max_depth": max_depth}, "UpdateGroupRequest", "UpdateGroupResponse", False, False)
         return cast(UpdateGroupResponse, self._send(request))
@@ -4773,7 +4773,7 @@ class AsyncAdmin:
         state_ttl: StateTTL deletes a repository's state once no packet was done for this long, and no
             packet or timer waits. 0 means never. A shorter time reaches the existing states within a day.
         max_depth: MaxDepth is the depth at which the group's handlers can no longer publish next
-            packets. 0 means 16, and 4,294,967,295 means no limit.
+            packets. 0 means 16, or 10,000 after a send or a timer. 4,294,967,295 means no limit.
         """
         request = Request("POST", "/v1/groups", (), {}, {"name": name, "start": start, "max_attempts": max_attempts, "backoff_base": backoff_base, "backoff_max": backoff_max, "lease": lease, "max_batch": max_batch, "order_policy": order_policy, "time_to_live": time_to_live, "strategy": strategy, "rate_limit": rate_limit, "worker_rate": worker_rate, "worker_rate_min": worker_rate_min, "result_ttl": result_ttl, "kind_result_ttl": kind_result_ttl, "variant": variant, "variant_share": variant_share, "variant_match": variant_match, "variant_max_failures": variant_max_failures, "repos": repos, "kinds": kinds, "paused": paused, "newest_by": newest_by, "debounce": debounce, "debounce_max": debounce_max, "stop_superseded": stop_superseded, "rate_period": rate_period, "budget": budget, "budget_period": budget_period, "max_in_flight": max_in_flight, "fair_by": fair_by, "tenant_weight": tenant_weight, "tenant_max_in_flight": tenant_max_in_flight, "tenant_rate_limit": tenant_rate_limit, "tenant_budget": tenant_budget, "more_rate_limits": more_rate_limits, "more_budgets": more_budgets, "limit": limit, "on_expiry": on_expiry, "late_done": late_done, "labels": labels, "stateful": stateful, "state_ttl": state_ttl, "max_depth": max_depth}, "CreateGroupRequest", "CreateGroupResponse", False, False)
         return cast(CreateGroupResponse, await self._send(request))
@@ -4917,7 +4917,7 @@ class AsyncAdmin:
         state_ttl: StateTTL deletes a repository's state once no packet was done for this long, and no
             packet or timer waits. 0 means never. A shorter time reaches the existing states within a day.
         max_depth: MaxDepth is the depth at which the group's handlers can no longer publish next
-            packets. 0 means 16, and 4,294,967,295 means no limit.
+            packets. 0 means 16, or 10,000 after a send or a timer. 4,294,967,295 means no limit.
         """
         request = Request("POST", "/v1/groups/{}", (group,), {}, {"start": start, "max_attempts": max_attempts, "backoff_base": backoff_base, "backoff_max": backoff_max, "lease": lease, "max_batch": max_batch, "order_policy": order_policy, "time_to_live": time_to_live, "strategy": strategy, "rate_limit": rate_limit, "worker_rate": worker_rate, "worker_rate_min": worker_rate_min, "result_ttl": result_ttl, "kind_result_ttl": kind_result_ttl, "variant": variant, "variant_share": variant_share, "variant_match": variant_match, "variant_max_failures": variant_max_failures, "repos": repos, "kinds": kinds, "paused": paused, "newest_by": newest_by, "debounce": debounce, "debounce_max": debounce_max, "stop_superseded": stop_superseded, "rate_period": rate_period, "budget": budget, "budget_period": budget_period, "max_in_flight": max_in_flight, "fair_by": fair_by, "tenant_weight": tenant_weight, "tenant_max_in_flight": tenant_max_in_flight, "tenant_rate_limit": tenant_rate_limit, "tenant_budget": tenant_budget, "more_rate_limits": more_rate_limits, "more_budgets": more_budgets, "limit": limit, "on_expiry": on_expiry, "late_done": late_done, "labels": labels, "stateful": stateful, "state_ttl": state_ttl, "max_depth": max_depth}, "UpdateGroupRequest", "UpdateGroupResponse", False, False)
         return cast(UpdateGroupResponse, await self._send(request))

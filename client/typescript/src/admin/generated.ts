@@ -797,8 +797,8 @@ export interface CreateGroupResponse {
    */
   stateTtlMs?: number;
   /**
-   * MaxDepth is the depth at which the group's handlers can no longer publish next packets. 0 means 16, and
-   * 4,294,967,295 means no limit.
+   * MaxDepth is the depth at which the group's handlers can no longer publish next packets. 0 means 16, or
+   * 10,000 after a send or a timer. 4,294,967,295 means no limit.
    */
   maxDepth?: number;
   /** Counts is set by ListGroups, if requested. */
@@ -1122,8 +1122,8 @@ export interface UpdateGroupResponse {
    */
   stateTtlMs?: number;
   /**
-   * MaxDepth is the depth at which the group's handlers can no longer publish next packets. 0 means 16, and
-   * 4,294,967,295 means no limit.
+   * MaxDepth is the depth at which the group's handlers can no longer publish next packets. 0 means 16, or
+   * 10,000 after a send or a timer. 4,294,967,295 means no limit.
    */
   maxDepth?: number;
   /** Counts is set by ListGroups, if requested. */
@@ -1349,8 +1349,8 @@ export interface Group {
    */
   stateTtlMs?: number;
   /**
-   * MaxDepth is the depth at which the group's handlers can no longer publish next packets. 0 means 16, and
-   * 4,294,967,295 means no limit.
+   * MaxDepth is the depth at which the group's handlers can no longer publish next packets. 0 means 16, or
+   * 10,000 after a send or a timer. 4,294,967,295 means no limit.
    */
   maxDepth?: number;
   /** Counts is set by ListGroups, if requested. */
@@ -1543,8 +1543,8 @@ export interface ResolveGroupResponse {
    */
   stateTtlMs?: number;
   /**
-   * MaxDepth is the depth at which the group's handlers can no longer publish next packets. 0 means 16, and
-   * 4,294,967,295 means no limit.
+   * MaxDepth is the depth at which the group's handlers can no longer publish next packets. 0 means 16, or
+   * 10,000 after a send or a timer. 4,294,967,295 means no limit.
    */
   maxDepth?: number;
   /** Counts is set by ListGroups, if requested. */
@@ -3616,8 +3616,8 @@ export interface CreateGroupRequest {
    */
   stateTtlMs?: number | undefined;
   /**
-   * MaxDepth is the depth at which the group's handlers can no longer publish next packets. 0 means 16, and
-   * 4,294,967,295 means no limit.
+   * MaxDepth is the depth at which the group's handlers can no longer publish next packets. 0 means 16, or
+   * 10,000 after a send or a timer. 4,294,967,295 means no limit.
    */
   maxDepth?: number | undefined;
 }
@@ -3798,8 +3798,8 @@ export interface UpdateGroupRequest {
    */
   stateTtlMs?: number | undefined;
   /**
-   * MaxDepth is the depth at which the group's handlers can no longer publish next packets. 0 means 16, and
-   * 4,294,967,295 means no limit.
+   * MaxDepth is the depth at which the group's handlers can no longer publish next packets. 0 means 16, or
+   * 10,000 after a send or a timer. 4,294,967,295 means no limit.
    */
   maxDepth?: number | undefined;
 }

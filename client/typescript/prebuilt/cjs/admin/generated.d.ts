@@ -766,8 +766,8 @@ export interface CreateGroupResponse {
      */
     stateTtlMs?: number;
     /**
-     * MaxDepth is the depth at which the group's handlers can no longer publish next packets. 0 means 16, and
-     * 4,294,967,295 means no limit.
+     * MaxDepth is the depth at which the group's handlers can no longer publish next packets. 0 means 16, or
+     * 10,000 after a send or a timer. 4,294,967,295 means no limit.
      */
     maxDepth?: number;
     /** Counts is set by ListGroups, if requested. */
@@ -1085,8 +1085,8 @@ export interface UpdateGroupResponse {
      */
     stateTtlMs?: number;
     /**
-     * MaxDepth is the depth at which the group's handlers can no longer publish next packets. 0 means 16, and
-     * 4,294,967,295 means no limit.
+     * MaxDepth is the depth at which the group's handlers can no longer publish next packets. 0 means 16, or
+     * 10,000 after a send or a timer. 4,294,967,295 means no limit.
      */
     maxDepth?: number;
     /** Counts is set by ListGroups, if requested. */
@@ -1308,8 +1308,8 @@ export interface Group {
      */
     stateTtlMs?: number;
     /**
-     * MaxDepth is the depth at which the group's handlers can no longer publish next packets. 0 means 16, and
-     * 4,294,967,295 means no limit.
+     * MaxDepth is the depth at which the group's handlers can no longer publish next packets. 0 means 16, or
+     * 10,000 after a send or a timer. 4,294,967,295 means no limit.
      */
     maxDepth?: number;
     /** Counts is set by ListGroups, if requested. */
@@ -1501,8 +1501,8 @@ export interface ResolveGroupResponse {
      */
     stateTtlMs?: number;
     /**
-     * MaxDepth is the depth at which the group's handlers can no longer publish next packets. 0 means 16, and
-     * 4,294,967,295 means no limit.
+     * MaxDepth is the depth at which the group's handlers can no longer publish next packets. 0 means 16, or
+     * 10,000 after a send or a timer. 4,294,967,295 means no limit.
      */
     maxDepth?: number;
     /** Counts is set by ListGroups, if requested. */
@@ -3450,8 +3450,8 @@ export interface CreateGroupRequest {
      */
     stateTtlMs?: number | undefined;
     /**
-     * MaxDepth is the depth at which the group's handlers can no longer publish next packets. 0 means 16, and
-     * 4,294,967,295 means no limit.
+     * MaxDepth is the depth at which the group's handlers can no longer publish next packets. 0 means 16, or
+     * 10,000 after a send or a timer. 4,294,967,295 means no limit.
      */
     maxDepth?: number | undefined;
 }
@@ -3631,8 +3631,8 @@ export interface UpdateGroupRequest {
      */
     stateTtlMs?: number | undefined;
     /**
-     * MaxDepth is the depth at which the group's handlers can no longer publish next packets. 0 means 16, and
-     * 4,294,967,295 means no limit.
+     * MaxDepth is the depth at which the group's handlers can no longer publish next packets. 0 means 16, or
+     * 10,000 after a send or a timer. 4,294,967,295 means no limit.
      */
     maxDepth?: number | undefined;
 }
