@@ -42,7 +42,7 @@ type supersession struct {
 	g          *state.Group
 	r          *state.Repo
 	l          *state.Lane
-	deferred   bool // no packet is superseded now, because a comparison walk will follow
+	deferred   bool // a comparison walk will follow, or NewestBy is off: see defers
 	afterLease bool // the packets were in a lease that has just ended
 	gone       [Priorities][]Seq
 }
@@ -154,8 +154,8 @@ func (m *Machine) linkPeers(g *state.Group, r *state.Repo, peers []*record.Value
 func (s *supersession) supersede(old, successor *record.Valued) error {
 	m, g, r, l := s.m, s.g, s.r, s.l
 	leased := m.state.IsInFlight(l, old.Priority, old.Seq)
-	if s.deferred || leased && !g.Cfg.StopSuperseded || !m.mayBeSuperseded(l, old) {
-		return nil
+	if deferred, err := s.defers(old); deferred || err != nil || leased && !g.Cfg.StopSuperseded || !m.mayBeSuperseded(l, old) {
+		return err
 	}
 	if leased {
 		if err := m.revokeLease(g, r, l, RevokedBySuccessor, old.Seq); err != nil {
@@ -178,6 +178,15 @@ func (s *supersession) supersede(old, successor *record.Valued) error {
 	m.storeUnprocessed(g, r, []Seq{old.Seq}, record.Outcome{Skipped: byte(state.SkippedBySuccessor), Successor: successor.Seq})
 	m.wakeCallers(g, r, old.Seq)
 	return nil
+}
+
+// defers reports whether an outdated packet stays for now. It is left to a comparison only if that comparison will still read it, because
+// an outdated packet is no longer among the newest packets with its value, where its successor could find it.
+func (s *supersession) defers(old *record.Valued) (bool, error) {
+	if !s.deferred || !s.m.state.Supersedes(s.g) {
+		return s.deferred, nil
+	}
+	return s.m.state.WillCompare(s.g, s.r, s.l, old.Priority, old.Seq)
 }
 
 // mayBeSuperseded is always true from feature.SupersedeFailed on. Below that level, a packet that blocks or has blocked its lane is never superseded.

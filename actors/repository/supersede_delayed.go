@@ -109,7 +109,7 @@ func (m *Machine) makeDue(g *state.Group, r *state.Repo, l *state.Lane, priority
 	}
 	m.unlistDelayed(g, r, v)
 	m.storeValued(g, r, v)
-	// If a comparison will still read this packet, it decides, because the stored value may be that of an earlier NewestBy.
+	// If a comparison will still read both this packet and the outdated one, it decides, because their values may be those of an earlier NewestBy.
 	deferred, err := m.state.WillCompare(g, r, l, priority, seq)
 	if err != nil {
 		return err

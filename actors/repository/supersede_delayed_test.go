@@ -99,3 +99,15 @@ func TestDelayedPacketSupersedesAtOnceAtAnOlderLevel(t *testing.T) {
 	c.pushLater(PriorityNormal, hour)
 	testkit.Equal(t, "successor", c.successorOf(1, 1), Seq(2))
 }
+
+// The comparison reads the priorities one after the other. Packet 2 becomes due after packet 1 was read, and before its own turn.
+func TestPacketThatBecomesDueDuringAComparisonSupersedes(t *testing.T) {
+	c := newClusterAt(t, feature.OwnComparePass, newestBy("kind"))
+	c.pushLater(PriorityHigh, 0)
+	c.pushLater(PriorityNormal, minute)
+	c.changeGroup(1, func(g *GroupConfig) { g.StopSuperseded = true })
+	c.do(walkOf(c.planWalk(1)))
+	c.now += minute
+	c.walkAll(9)
+	testkit.Equal(t, "delivered", c.deliver(1), []string{"2 for 1 from "})
+}
