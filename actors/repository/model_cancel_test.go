@@ -174,6 +174,9 @@ func (m *referenceModel) withdrawFromLane(r *modelRepo, g GroupID, p *modelPacke
 	if _, dead := l.dead[p.seq]; dead && (erase || l.blocked == p.seq) {
 		delete(l.dead, p.seq)
 		c.groups = state.InsertSorted(c.groups, g)
+		if loss, lost := l.lost[p.seq]; lost && loss.successor == 0 {
+			l.lost[p.seq] = modelLoss{} // the status now reports this withdrawal instead of an earlier one: see withCancel
+		}
 	}
 	if l.blocked == p.seq {
 		l.blocked = 0
