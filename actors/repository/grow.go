@@ -1,6 +1,9 @@
 package repository
 
-import "github.com/waystation/waystation/actors/repository/internal/state"
+import (
+	"github.com/waystation/waystation/actors/repository/internal/state"
+	"github.com/waystation/waystation/internal/protocol/feature"
+)
 
 // A "grant ahead" (Grant.Grows) adds packets to a lane's open lease, so that they are sent while the worker still
 // handles the earlier packets (ADR 0051). The token and the worker stay the same, so the lane still has one lease.
@@ -21,7 +24,8 @@ func (m *Machine) mayGrow(g *state.Group, r *state.Repo, l *state.Lane) bool {
 }
 
 // growLease adds the lane's next packets to its open lease. If it adds none, the result's code is Leased. No attempt is counted for the
-// added packets, because attempts are counted only for a lease's first packet.
+// added packets, because attempts are counted only for a lease's first packet. The result has no Expired: the leader keeps that of the
+// lease's first grant.
 func (m *Machine) growLease(g *state.Group, r *state.Repo, l *state.Lane, q *grantRequest) (GrantResult, error) {
 	priority, refused := l.LeasePriority, GrantResult{Code: Leased}
 	// The lease must end at q.after. Otherwise the leader does not know all packets of the lease, and would skip some.
@@ -29,7 +33,11 @@ func (m *Machine) growLease(g *state.Group, r *state.Repo, l *state.Lane, q *gra
 		return refused, nil
 	}
 	// Picking stops at an expired or delayed packet, which the next ordinary grant handles.
-	if _, _, err := m.pickAfter(g, r, l, priority, l.LeaseLast, q.maxAhead, q.maxBytes); err != nil || len(m.picked) == 0 {
+	_, _, err := m.pickAfter(g, r, l, priority, l.LeaseLast, q.maxAhead, q.maxBytes)
+	if err == nil && l.Valued > 0 && m.state.Has(feature.GrownSuccessors) { // successors may remain from an earlier NewestBy
+		_, err = m.pickNewest(g, r, l, priority)
+	}
+	if err != nil || len(m.picked) == 0 {
 		return refused, err
 	}
 	l.LeaseLast, l.Dirty = m.picked[len(m.picked)-1].Seq, true

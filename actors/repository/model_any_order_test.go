@@ -28,6 +28,7 @@ type modelAnyOrder struct {
 	oldSeekIn    uint64                  // the entry of the last seek below feature.LateDoneGuards
 	returnedFrom Seq                     // the worker has given up the open lease's packets from here on
 	expiries     map[*modelPacket]uint32 // the attempts that expired leases have counted for a packet, with unlimited attempts
+	leaseExpired *record.ExpiredLeases   // from the grant that opened the lease; the leader uses it for the added packets too
 }
 
 func TestAnyOrderAgainstModel(t *testing.T) {

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/testkit"
 )
 
@@ -81,18 +82,27 @@ func (m *referenceModel) compareGrant(r *modelRepo, g GroupID, got *GrantResult,
 		got.ReadyMs != want.ReadyMs || len(got.Packets) != len(items) {
 		m.t.Fatalf("entry %d grants %q to %d: got %+v, want %+v with %d items", m.index(), r.name, g, got, want, len(items))
 	}
-	if got.Code == OK {
-		m.checkGrantHints(r, r.lanes[g], got)
+	if got.Code != OK {
+		return
+	}
+	l := r.lanes[g]
+	m.checkGrantHints(r, l, got)
+	grown := items[0] != l.held[0]
+	if !grown {
+		l.leaseExpired = got.Expired
 	}
 	for i, p := range items {
-		r.lanes[g].granted = append(r.lanes[g].granted, modelDelivery{got.Token, p})
+		l.granted = append(l.granted, modelDelivery{got.Token, p})
 		if got.Packets[i].Seq != p.seq || got.Packets[i].RedriveOf != p.of || got.Packets[i].FirstSeq != p.first || got.Packets[i].AcceptedMs != p.acceptAt {
 			m.t.Fatalf("entry %d grants %q to %d: item %d is %+v, want %+v", m.index(), r.name, g, i, got.Packets[i], p)
 		}
-		if n := got.Expired.Count(got.Priority, p.seq); i > 0 && n != r.lanes[g].expiries[p] {
-			m.t.Fatalf("entry %d grants %q/%d to %d after %d expired leases, want %d", m.index(), r.name, p.seq, g, n, r.lanes[g].expiries[p])
+		if n := l.leaseExpired.Count(got.Priority, p.seq); (i > 0 || grown) && n != l.expiries[p] {
+			m.t.Fatalf("entry %d grants %q/%d to %d after %d expired leases, want %d", m.index(), r.name, p.seq, g, n, l.expiries[p])
 		}
-		if m.checkReplaces(r, r.lanes[g], &got.Packets[i]); m.isWithdrawnLater(p) {
+		if !grown || m.level() >= feature.GrownSuccessors {
+			m.checkReplaces(r, l, &got.Packets[i])
+		}
+		if m.isWithdrawnLater(p) {
 			continue // its payload is gone by now
 		}
 		for _, rep := range m.replicas {

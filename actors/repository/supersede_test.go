@@ -69,6 +69,16 @@ func TestPacketInFlightIsSupersededOnlyIfItFails(t *testing.T) {
 	}
 }
 
+// A lease can grow once NewestBy is turned off, and a successor may still wait then.
+func TestSuccessorThatJoinsALeaseReportsWhatItSuperseded(t *testing.T) {
+	c := newClusterAt(t, feature.GrownSuccessors, newestBy("kind"))
+	c.push("a", "b", "b")
+	c.changeGroup(1, newestBy(""))
+	grow := Grant{Group: 1, Repo: []byte("r"), MaxPackets: 9, MaxBytes: 1 << 20, Grows: c.mustGrant(1, "r", 1).Token, After: 1}
+	x := c.do(func(e *EntryBuilder) { e.AddGrant(&grow) }).Grants[0]
+	testkit.Equal(t, "token, packet", answer(x.Token, describeGranted(&x.Packets[0])), answer(grow.Grows, "3 for 1 from 2"))
+}
+
 func TestStopSupersededRevokesTheLease(t *testing.T) {
 	c := newCostlyCluster(t, func(g *GroupConfig) { g.NewestBy, g.StopSuperseded = "kind", true })
 	c.push("a", "b")

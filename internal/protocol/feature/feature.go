@@ -100,4 +100,5 @@ const (
 	OwnTrials        = 19 // a failed trial holds only its own group, and not those that share its limit
 	EqualCosts       = 19 // an uncharged retry costs a tenant's budget as much as its group's
 	SpreadRetries    = 19 // leases that expire together are retried at different times
+	GrownSuccessors  = 19 // a packet that is added to an open lease reports the packets that it has superseded
 )
