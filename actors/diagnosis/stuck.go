@@ -118,8 +118,8 @@ func Explain(f *Facts, c Cause) (Status, Cause) {
 			s.Reason, s.Text = Parked, oneLine(f.parkedText())
 		}
 	case CauseFailing, CauseDelayed, CauseLongLease:
-		if s.Reason == NoWorker && f.Lane.Next.Attempts <= 1 && f.Lane.Next.Failure.Silent {
-			break // the worker has ended, which is rarely the packet's fault: suggest a new worker, not a cancel
+		if c == CauseFailing && f.Lane.Next.Failure.Silent && (f.Group.MaxAttempts != 0 || f.Lane.Next.Attempts <= 1) {
+			break // all packets of a dead worker look alike, and only the one at fault becomes a dead letter: suggest no cancel
 		}
 		packet, flags := fmt.Sprint(shell.Quote(f.Repo), " ", f.Lane.Next.Seq), "--sequence --group "+shell.Quote(f.Group.Name)
 		if s.Remedy = "cancel " + packet + " " + flags; strings.HasPrefix(f.Repo, "-") {

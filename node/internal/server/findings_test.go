@@ -168,7 +168,7 @@ func TestEachCauseOfAStuckRepositoryIsFoundAndMendedThroughAnyNode(t *testing.T)
 			"repository_failing default crash c", "repository_delayed default later l", "no_worker default alone a", "dead_letters default park")
 		for i, want := range []string{
 			"repo s --unpark", "dead redrive --group block --repo b2 --sequence 1", "dead redrive --group park --repo p",
-			"cancel c 1 --sequence --group crash", "cancel l 1 --sequence --group later", "work --group alone -- CMD",
+			"workers --group crash", "cancel l 1 --sequence --group later", "work --group alone -- CMD",
 		} {
 			testkit.Equal(t, "command", got.Findings[i].Command, want)
 		}
