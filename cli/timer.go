@@ -84,7 +84,7 @@ func runTimerCancel(ctx context.Context, cmd *command.Invocation) error {
 	}
 	format := "cancelled timer %s of %s\n"
 	if !resp.GetCancelled() {
-		format = "timer %s of %s was not cancelled: there is no such timer, or a worker has started its packet\n"
+		format = "timer %s of %s was not cancelled: there is no such timer, or a worker has started its packet. For that, use `cancel`\n"
 	}
 	err = cmp.Or(cmd.Printf(resp, format, command.Printable(q.GetName()), command.Printable(q.GetRepoId())), reportErasure(cmd, resp.GetErasure()))
 	switch {

@@ -86,7 +86,7 @@ func (c *Client) AllTimers(ctx context.Context, repo string) iter.Seq2[TimerInfo
 	})
 }
 
-// CancelTimer cancels a timer. If the timer has fired, its packet is withdrawn from the groups that have not started it. The result is
+// CancelTimer cancels a timer. If the timer has fired, its packet is withdrawn, unless a group has started it. The result is
 // false if there was no such timer, or a worker has started its packet. A handler uses [Delivery.CancelTimer] instead.
 func (c *Client) CancelTimer(ctx context.Context, repo, name string) (cancelled bool, err error) {
 	resp, err := unary(ctx, c, waystationv1.WaystationClient.CancelTimer, &waystationv1.CancelTimerRequest{RepoId: repo, Name: name})

@@ -30,7 +30,7 @@ func (m *effectsModel) seek(g int) {
 	mark := Mark{Group: m.groups[g], Request: uint64(m.n), Kind: MarkSeek, AtMs: m.now, ResetsState: m.rng.IntN(3) > 0}
 	back := mark.ResetsState && m.rng.IntN(2) == 0
 	for _, r := range m.repos {
-		l := effectsLane{state: r.lanes[g].state, checkpoints: map[Seq]string{}}
+		l := effectsLane{state: r.lanes[g].state, firstLeased: r.lanes[g].firstLeased, checkpoints: map[Seq]string{}}
 		if mark.ResetsState {
 			m.count("state reset", l.state != "")
 			l.state = ""

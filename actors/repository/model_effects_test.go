@@ -44,6 +44,7 @@ type effectsRepo struct {
 }
 
 type effectsLane struct {
+	firstLeased Seq // the lowest sequence that was ever leased, or 0
 	waiting     []Seq
 	token, last Token // of the open lease, and of the latest
 	leased      int   // how many of the waiting packets the lease covers
@@ -95,7 +96,7 @@ func TestEffectsAgainstModel(t *testing.T) {
 		})
 	}
 	for _, what := range []string{
-		"fired", "fire ignored", "withdrawn", "withdrawn from one group", "own timer set again", "lease cut", "stale settlement", "checkpoint", "stale checkpoint",
+		"fired", "fire ignored", "withdrawn", "withdrawn from one group", "kept for a slower group", "lease cut", "stale settlement", "checkpoint", "stale checkpoint",
 		"state reset", "lease revoked", "send arrived", "send repeated", "send refused", "send to a full source", "source full", "stale sent",
 	} {
 		if acted[what] == 0 && *modelSeeds == 0 {
@@ -200,7 +201,7 @@ func (m *effectsModel) anyStep(r *effectsRepo) (step effectsStep) {
 	switch k, l := m.rng.IntN(100), &r.lanes[g]; {
 	case k < 8:
 		p := m.anyTimer()
-		return func(*effectsResults) func(*EntryBuilder) { m.setTimer(r, p, 0); return publishOf(r.name, p) }
+		return func(*effectsResults) func(*EntryBuilder) { m.setTimer(r, p, nil); return publishOf(r.name, p) }
 	case k < 12:
 		return m.cancelStep(r, m.anyName())
 	case k < 14:
@@ -248,6 +249,11 @@ func (l *effectsLane) end(seq Seq) {
 
 func (l *effectsLane) covers(seq Seq) bool { return slices.Contains(l.waiting[:l.leased], seq) }
 
+// hasStarted is also true for a packet that a seek has skipped after the lane's first lease.
+func (l *effectsLane) hasStarted(seq Seq) bool {
+	return l.covers(seq) || !slices.Contains(l.waiting, seq) && l.firstLeased != 0 && seq >= l.firstLeased
+}
+
 func (l *effectsLane) endLease() { l.token, l.leased = 0, 0 }
 
 func (m *effectsModel) grantStep(r *effectsRepo, g int) effectsStep {
@@ -269,6 +275,7 @@ func (m *effectsModel) grantStep(r *effectsRepo, g int) effectsStep {
 				seqs = seqs[:at+1]
 			}
 			l.token, l.last, l.leased = token, token, len(seqs)
+			l.firstLeased = min(cmp.Or(l.firstLeased, seqs[0]), seqs[0])
 		}
 		want.Grants = append(want.Grants, fmt.Sprint(code, seqs))
 		return grantOf(m.groups[g], r.name, uint32(most))
@@ -296,16 +303,14 @@ func (m *effectsModel) settleStep(r *effectsRepo, g int) effectsStep {
 			return settleOf(s)
 		}
 		results := slices.DeleteFunc(slices.Clone(s.Results), func(x SettleResult) bool { return x.Seq > s.Through || !l.covers(x.Seq) })
-		var settled []Seq
 		for _, x := range results {
 			l.end(x.Seq)
-			settled = append(settled, x.Seq)
 		}
 		if l.end(s.Failed); l.leased == 0 || s.Kind != SettleDone {
 			l.endLease()
 		}
 		for i := range results {
-			m.takeEffect(r, g, &results[i], settled)
+			m.takeEffect(r, g, &results[i])
 		}
 		return settleOf(s)
 	}
@@ -331,15 +336,15 @@ func (m *effectsModel) handle(r *effectsRepo, seq Seq) SettleResult {
 	return x
 }
 
-func (m *effectsModel) takeEffect(r *effectsRepo, g int, x *SettleResult, settled []Seq) {
+func (m *effectsModel) takeEffect(r *effectsRepo, g int, x *SettleResult) {
 	if x.State != nil && g == 0 {
 		r.lanes[g].state = string(x.State)
 	}
 	for _, name := range x.CancelTimers {
-		m.cancelTimer(r, name, settled...)
+		m.cancelTimer(r, name, &r.lanes[g])
 	}
 	for i := range x.Next {
-		m.setTimer(r, &x.Next[i], settled...)
+		m.setTimer(r, &x.Next[i], &r.lanes[g])
 	}
 	for _, s := range x.Sends {
 		pair := m.pair(r.name, string(s.Target))

@@ -16,30 +16,32 @@ func (m *effectsModel) anyTimer() *PublishPacket {
 	return p
 }
 
-// setTimer replaces a timer. The last arguments are the packets whose settlement does that.
-func (m *effectsModel) setTimer(r *effectsRepo, p *PublishPacket, settled ...Seq) {
+// setTimer replaces a timer. asking is the lane whose handler does that, or nil.
+func (m *effectsModel) setTimer(r *effectsRepo, p *PublishPacket, asking *effectsLane) {
 	name, atMs := cmp.Or(string(p.Timer.Name), "~"+string(p.Raw)), max(p.Timer.AtMs, m.now)
 	if p.Timer.InMs != 0 {
 		atMs = m.now + p.Timer.InMs + 1
 	}
-	m.cancelTimer(r, name, settled...)
+	m.cancelTimer(r, name, asking)
 	r.timers[name] = effectsTimer{content: string(p.Raw), atMs: atMs}
 }
 
-// cancelTimer reports whether it has removed a pending timer, or a packet that no lease covers.
-func (m *effectsModel) cancelTimer(r *effectsRepo, name string, settled ...Seq) bool {
+// cancelTimer reports whether it has removed a pending timer, or a packet that no group has started.
+func (m *effectsModel) cancelTimer(r *effectsRepo, name string, asking *effectsLane) bool {
 	t, found := r.timers[name]
-	if delete(r.timers, name); t.fired == 0 || slices.Contains(settled, t.fired) {
-		m.count("own timer set again", t.fired != 0)
+	if delete(r.timers, name); t.fired == 0 {
 		return found
 	}
 	started, removed := false, false
 	for g := range r.lanes {
-		if l := &r.lanes[g]; l.covers(t.fired) {
-			started = true
-		} else if slices.Contains(l.waiting, t.fired) {
-			removed = true
-			l.end(t.fired)
+		started = started || r.lanes[g].hasStarted(t.fired)
+	}
+	for g := range r.lanes {
+		if l := &r.lanes[g]; slices.Contains(l.waiting, t.fired) && !l.covers(t.fired) {
+			if m.count("kept for a slower group", started && l != asking); !started || l == asking {
+				removed = true
+				l.end(t.fired)
+			}
 		}
 	}
 	m.count("withdrawn", removed && !started)
@@ -49,7 +51,7 @@ func (m *effectsModel) cancelTimer(r *effectsRepo, name string, settled ...Seq) 
 
 func (m *effectsModel) cancelStep(r *effectsRepo, name string) effectsStep {
 	return func(want *effectsResults) func(*EntryBuilder) {
-		want.Changes = append(want.Changes, ChangeOutcome{Existed: m.cancelTimer(r, name)})
+		want.Changes = append(want.Changes, ChangeOutcome{Existed: m.cancelTimer(r, name, nil)})
 		return cancelTimerOf(r.name, name)
 	}
 }

@@ -104,7 +104,11 @@ func (m *Machine) applyPublish(body []byte, off int, by publisher) error {
 			return err
 		}
 		for _, seq := range p.replaced {
-			if _, err := m.withdrawFired(r, seq); err != nil {
+			var asking *state.Group
+			if by == byNext {
+				asking = m.settledIn
+			}
+			if _, err := m.withdrawFired(r, seq, asking); err != nil {
 				return err
 			}
 		}

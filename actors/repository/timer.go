@@ -177,7 +177,7 @@ func (m *Machine) applyCancelTimers(d *decode.Decoder) error {
 		if d.Err() != nil {
 			return fmt.Errorf("decode cancelled timers: %w", d.Err())
 		}
-		if _, err := m.cancelTimer(m.settledIn.Namespace, m.settledRepo, name); err != nil {
+		if _, err := m.cancelTimer(m.settledIn.Namespace, m.settledRepo, name, m.settledIn); err != nil {
 			return err
 		}
 	}
@@ -209,14 +209,14 @@ func (m *Machine) applyCancelTimer(body []byte) (err error) {
 	out := ChangeOutcome{Code: UnknownNamespace}
 	if ns := m.state.Namespace(namespace.Of(x.Repo)); ns != nil && m.state.Has(feature.Timers) {
 		out.Code = OK
-		out.Existed, err = m.cancelTimer(ns, x.Repo, x.Name)
+		out.Existed, err = m.cancelTimer(ns, x.Repo, x.Name, nil)
 	}
 	m.finishChange(out, x.Tag, x.Erase)
 	return err
 }
 
 // cancelTimer reports whether it has removed a pending timer, or the packet of a fired one from all groups.
-func (m *Machine) cancelTimer(ns *state.Namespace, repo, name []byte) (cancelled bool, err error) {
+func (m *Machine) cancelTimer(ns *state.Namespace, repo, name []byte, asking *state.Group) (cancelled bool, err error) {
 	old, err := m.replaceTimer(ns, string(repo), name, nil)
 	if old.Fired == 0 || err != nil {
 		return old.Index != 0, err
@@ -225,37 +225,45 @@ func (m *Machine) cancelTimer(ns *state.Namespace, repo, name []byte) (cancelled
 	if err != nil {
 		return false, err
 	}
-	return m.withdrawFired(r, old.Fired)
+	return m.withdrawFired(r, old.Fired, asking)
 }
 
-// withdrawFired cancels the packet of a fired timer in the groups that have not started it. It reports whether no group has started it.
-// A handler that sets its own timer again withdraws nothing, so that slower groups still get each of its packets.
-func (m *Machine) withdrawFired(r *state.Repo, seq Seq) (all bool, err error) {
+// withdrawFired cancels the packet of a fired timer in all groups, and reports whether it did so. Once a group has started the packet, it
+// is an event that the other groups must see too. It is then withdrawn only from the group whose handler asks for that, which may be nil.
+func (m *Machine) withdrawFired(r *state.Repo, seq Seq, asking *state.Group) (all bool, err error) {
 	p, priority, err := m.state.FindPublished(r, seq)
-	if err != nil || p.Info.Seq == 0 || m.settled.has(seq) && string(m.settledRepo) == r.ID {
+	if err != nil || p.Info.Seq == 0 {
 		return false, err
 	}
-	var idle []GroupID
-	started := false
+	started, waitsInAsking := false, false
 	for _, g := range m.state.GroupsOf(r) {
 		l, waits, err := m.state.LoadLaneAndWaits(g, r, priority, seq)
-		switch {
-		case err != nil:
+		if err != nil {
 			return false, err
-		case waits && m.state.IsInFlight(l, priority, seq):
+		}
+		if m.hasStarted(l, priority, seq, waits) {
 			started = true
-		case waits:
-			idle = append(idle, g.Cfg.ID)
+		} else if waits && g == asking {
+			waitsInAsking = true
 		}
 	}
+	x := withdrawal{m: m, r: r, cmd: &Withdraw{Repo: []byte(r.ID), Seq: seq}}
 	if !started {
-		x := withdrawal{m: m, r: r, cmd: &Withdraw{Repo: []byte(r.ID), Seq: seq}}
 		err = x.run()
 		return x.removed, err
 	}
-	for i := 0; i < len(idle) && err == nil; i++ {
-		x := withdrawal{m: m, r: r, cmd: &Withdraw{Repo: []byte(r.ID), Seq: seq, Group: idle[i]}}
+	if waitsInAsking {
+		x.cmd.Group = asking.Cfg.ID
 		err = x.cancelInGroup(new(WithdrawOutcome))
 	}
 	return false, err
+}
+
+// hasStarted reports whether a packet is in flight in a lane, has failed there, or has ended. A packet that the lane has passed between two
+// of its leases counts too, because the lane keeps no record of the difference.
+func (m *Machine) hasStarted(l *state.Lane, priority Priority, seq Seq, waits bool) bool {
+	if !waits {
+		return l.Ended[0].Token != 0 && seq > l.Missed && seq <= max(l.Cursors[priority], l.HandedOut[priority]) || l.LeaseCovers(priority, seq)
+	}
+	return m.state.IsInFlight(l, priority, seq) || len(l.Heads[priority].ForPacket(seq).Failures) > 0 || l.BlockedSeq == seq
 }

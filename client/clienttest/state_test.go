@@ -205,6 +205,27 @@ func TestHandlerNeverGetsATimerThatItCancelledOrReplaced(t *testing.T) {
 	}
 }
 
+func TestTimerThatAGroupHasStartedSurvivesItsReplacement(t *testing.T) {
+	withActors(t, client.GroupSettings{}, func(a *actorTest) {
+		testkit.Must(a.c.CreateGroup(a.t.Context(), "slow", client.GroupSettings{}))
+		a.work(func(_ context.Context, d *client.Delivery) error {
+			if d.Kind == "february" {
+				return client.Dead(nil)
+			}
+			return nil
+		})
+		for _, month := range []string{"january", "february", "march"} {
+			a.publish(client.Packet{RepoID: "r", Kind: month, Timer: "premium", TimerIn: time.Second})
+			a.after(2 * time.Second)
+		}
+		testkit.NoError(a.t, a.c.DiscardDeadLetter(a.t.Context(), "g", "r", 2))
+		a.background(func(ctx context.Context) error {
+			return a.c.Work(ctx, "slow", func(_ context.Context, d *client.Delivery) error { a.note("%s", d.Kind); return nil })
+		})
+		a.after(time.Second, "january", "february", "march")
+	})
+}
+
 func TestSendsArriveOnceAndInOrder(t *testing.T) {
 	const sources, each = 5, 600
 	withActors(t, client.GroupSettings{}, func(a *actorTest) {

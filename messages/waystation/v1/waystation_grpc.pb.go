@@ -259,7 +259,7 @@ type WaystationClient interface {
 	DeleteState(ctx context.Context, in *DeleteStateRequest, opts ...grpc.CallOption) (*DeleteStateResponse, error)
 	// ListTimers lists the timers that have not fired, by repository and name. It returns no contents.
 	ListTimers(ctx context.Context, in *ListTimersRequest, opts ...grpc.CallOption) (*ListTimersResponse, error)
-	// CancelTimer cancels a timer. If the timer has fired, its packet is withdrawn from the groups that have not started it.
+	// CancelTimer cancels a timer. If the timer has fired, its packet is withdrawn, unless a group has started it.
 	// It may be repeated. A key needs the permission to publish to the repository, or admin for an erase.
 	CancelTimer(ctx context.Context, in *CancelTimerRequest, opts ...grpc.CallOption) (*CancelTimerResponse, error)
 	// ListRepositories returns the repositories with the largest backlog, the oldest waiting packet,
@@ -1515,7 +1515,7 @@ type WaystationServer interface {
 	DeleteState(context.Context, *DeleteStateRequest) (*DeleteStateResponse, error)
 	// ListTimers lists the timers that have not fired, by repository and name. It returns no contents.
 	ListTimers(context.Context, *ListTimersRequest) (*ListTimersResponse, error)
-	// CancelTimer cancels a timer. If the timer has fired, its packet is withdrawn from the groups that have not started it.
+	// CancelTimer cancels a timer. If the timer has fired, its packet is withdrawn, unless a group has started it.
 	// It may be repeated. A key needs the permission to publish to the repository, or admin for an erase.
 	CancelTimer(context.Context, *CancelTimerRequest) (*CancelTimerResponse, error)
 	// ListRepositories returns the repositories with the largest backlog, the oldest waiting packet,

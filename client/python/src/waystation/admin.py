@@ -3615,9 +3615,9 @@ class Admin:
         erase: bool | None = None,
         wait_ms: int | timedelta | None = None,
     ) -> CancelTimerResponse:
-        """CancelTimer cancels a timer. If the timer has fired, its packet is withdrawn from the groups that
-        have not started it. It may be repeated. A key needs the permission to publish to the repository, or
-        admin for an erase.
+        """CancelTimer cancels a timer. If the timer has fired, its packet is withdrawn, unless a group has
+        started it. It may be repeated. A key needs the permission to publish to the repository, or admin for
+        an erase.
 
         erase: Erase also removes the timer's packet from the disks of all replicas, unless the timer has
             fired. Use ErasePacket then.
@@ -5249,9 +5249,9 @@ class AsyncAdmin:
         erase: bool | None = None,
         wait_ms: int | timedelta | None = None,
     ) -> CancelTimerResponse:
-        """CancelTimer cancels a timer. If the timer has fired, its packet is withdrawn from the groups that
-        have not started it. It may be repeated. A key needs the permission to publish to the repository, or
-        admin for an erase.
+        """CancelTimer cancels a timer. If the timer has fired, its packet is withdrawn, unless a group has
+        started it. It may be repeated. A key needs the permission to publish to the repository, or admin for
+        an erase.
 
         erase: Erase also removes the timer's packet from the disks of all replicas, unless the timer has
             fired. Use ErasePacket then.

@@ -4248,9 +4248,8 @@ export declare class Admin {
     /** ListTimers lists the timers that have not fired, by repository and name. It returns no contents. */
     listTimers(request?: ListTimersRequest, options?: AdminOptions): Promise<ListTimersResponse>;
     /**
-     * CancelTimer cancels a timer. If the timer has fired, its packet is withdrawn from the groups that have
-     * not started it. It may be repeated. A key needs the permission to publish to the repository, or admin for
-     * an erase.
+     * CancelTimer cancels a timer. If the timer has fired, its packet is withdrawn, unless a group has started
+     * it. It may be repeated. A key needs the permission to publish to the repository, or admin for an erase.
      */
     cancelTimer(request?: CancelTimerRequest, options?: AdminOptions): Promise<CancelTimerResponse>;
     /**

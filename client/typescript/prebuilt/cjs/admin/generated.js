@@ -484,9 +484,8 @@ class Admin {
         return (0, convert_js_1.invoke)(this.#send, shapes, route, [], request, options);
     }
     /**
-     * CancelTimer cancels a timer. If the timer has fired, its packet is withdrawn from the groups that have
-     * not started it. It may be repeated. A key needs the permission to publish to the repository, or admin for
-     * an erase.
+     * CancelTimer cancels a timer. If the timer has fired, its packet is withdrawn, unless a group has started
+     * it. It may be repeated. A key needs the permission to publish to the repository, or admin for an erase.
      */
     cancelTimer(request = {}, options) {
         const route = { method: "DELETE", path: "/v1/timers", fixed: "", query: ["repo", "name", "erase", "wait_ms"], request: "CancelTimerRequest", answer: "CancelTimerResponse", idempotent: true, lasts: true };
