@@ -219,7 +219,7 @@ func (m *referenceModel) expectSettle(r *modelRepo, s *Settle) SettleOutcome {
 		if h.seq == p.seq && h.attempts > 0 {
 			h.attempts--
 		}
-		if h.seq == p.seq && h.suspect && spreads {
+		if h.seq == p.seq && h.suspect && spreads && l.group.cfg.MaxAttempts != 0 {
 			h.notBefore = m.now + 1 + int64(seed%1000)
 		}
 		return out

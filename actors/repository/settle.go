@@ -117,7 +117,7 @@ func (m *Machine) settleLane(s *Settle) (SettleOutcome, error) {
 	out := SettleOutcome{Code: OK}
 	if s.Kind != SettleDone || l.Cursors[priority] >= l.LeaseLast {
 		out.Ended = true
-		if s.Kind == SettleRelease {
+		if s.Kind == SettleRelease && g.Cfg.MaxAttempts != 0 { // otherwise there is no last attempt
 			m.delayIfSuspect(r, l)
 		}
 		if out.Dead, err = m.endLease(g, r, l, s); err == nil {
