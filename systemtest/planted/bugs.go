@@ -313,7 +313,7 @@ var bugs = []bug{
 	{
 		name: "a cancelled timer's packet is delivered", promise: "next",
 		file: "actors/repository/timer.go",
-		old:  "return m.withdrawFired(r, old.Fired)", new: "return r != nil, nil",
+		old:  "return m.withdrawFired(r, old.Fired, asking)", new: "return r != nil, nil",
 		pkg: "actors/repository", test: "TestEffectsAgainstModel",
 	},
 	{
