@@ -56,7 +56,9 @@ func JudgeClaims(limits *repository.LimitSet, use *repository.Use, own, others [
 	for i := range order {
 		order[i] = i
 	}
-	slices.SortStableFunc(order, func(a, b int) int { return cmp.Compare(all[b].Urgency, all[a].Urgency) })
+	slices.SortStableFunc(order, func(a, b int) int { // two leaders that both win a tie refuse each other's grants, so the cost decides if it can
+		return cmp.Or(cmp.Compare(all[b].Urgency, all[a].Urgency), cmp.Compare(all[b].Cost, all[a].Cost))
+	})
 	verdicts := make([]TenantVerdict, len(own))
 	var ahead [repository.Priorities]setAmount       // what the claims so far need, as a claim of each priority counts it
 	var longest [repository.Priorities]TenantVerdict // of these claims, the one that fits last
