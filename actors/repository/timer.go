@@ -85,9 +85,14 @@ func (b *repoPublish) storeTimer(name []byte, t *record.Timer) (PublishResult, e
 // replaceTimer replaces the record of a timer, or deletes it if t is nil. It returns the former record without its slices, or zero.
 func (m *Machine) replaceTimer(ns *state.Namespace, repo string, name []byte, t *record.Timer) (old record.Timer, err error) {
 	held, err := m.loadHeld(m.state.Keys.Timer(repo, name), old.Decode)
-	if old.ID, old.Payload = nil, nil; err != nil || held == 0 && t == nil {
-		return old, err
+	if old.ID, old.Payload = nil, nil; err == nil && (held != 0 || t != nil) {
+		m.writeTimer(ns, repo, name, &old, held, t)
 	}
+	return old, err
+}
+
+// writeTimer is replaceTimer for a caller that has loaded the former record and its held bytes.
+func (m *Machine) writeTimer(ns *state.Namespace, repo string, name []byte, old *record.Timer, held uint64, t *record.Timer) {
 	if held != 0 && old.Fired == 0 {
 		m.eff.delete(m.state.Keys.Pending(record.TableTimerDue, old.Due, repo, name))
 	}
@@ -101,7 +106,6 @@ func (m *Machine) replaceTimer(ns *state.Namespace, repo string, name []byte, t 
 		m.eff.setNew(m.state.Keys.Pending(record.TableTimerDue, t.Due, repo, name), nil)
 		m.eff.Results.TimerSet = true
 	}
-	return old, nil
 }
 
 // AddFire adds a command that publishes a timer of View.DueTimers, if it is still pending and due. It requires feature.Timers.
@@ -123,7 +127,8 @@ func (m *Machine) applyFire(body []byte, off int) error {
 		return fmt.Errorf("decode timer: %w", d.Err())
 	}
 	var t record.Timer
-	if found, err := m.state.GetRecord(m.state.Keys.Timer(repo, name), t.Decode); !found || t.Due != due || t.Fired != 0 || due.AtMs > m.state.LogTimeMs {
+	held, err := m.loadHeld(m.state.Keys.Timer(repo, name), t.Decode)
+	if err != nil || held == 0 || t.Due != due || t.Fired != 0 || due.AtMs > m.state.LogTimeMs {
 		return err
 	}
 	by := byNamedTimer
@@ -140,8 +145,8 @@ func (m *Machine) applyFire(body []byte, off int) error {
 		m.eff.set(m.state.Keys.Expiry(m.state.LogTimeMs+fireCheckMs, 0, repo, res.Seq), name)
 	}
 	m.eff.Results.Fired += enum.Bit[int](res.Code == OK)
-	_, err = m.replaceTimer(m.state.FindNamespace(namespace.Of(repo)), repo, name, fired)
-	return err
+	m.writeTimer(m.state.FindNamespace(namespace.Of(repo)), repo, name, &t, held, fired)
+	return nil
 }
 
 // expireFired deletes the record of a fired timer whose packet no longer waits. Otherwise it returns the time of the next check.
