@@ -45,5 +45,4 @@ sqs-stranded: ## Run AWS's SDKs for MINUTES=60 with a visibility timeout of an h
 	go test ./systemtest/clients/sqs -run NoMessageIsStranded -count=1 -v -timeout 0 -stranded $(if $(filter file,$(origin MINUTES)),60,$(MINUTES))
 
 package-test: ## Install the last commit's Python and TypeScript packages outside the checkout, and run the guides' examples
-	@dir=$$(mktemp -d) && trap 'rm -rf "$$dir"' EXIT && \
-	bash systemtest/docs/packages.sh install "$$dir" && bash systemtest/docs/packages.sh examples "$$dir"
+	bash systemtest/docs/packages.sh

@@ -1,9 +1,11 @@
 # Targets for the manual as a static site: included by the Makefile. They need Python 3.11 and Node.js 20, or later.
-.PHONY: docs docs-test lint-docs
+.PHONY: docs docs-test docs-tools lint-docs
 
 DOCS_TOOLS := internal/tools/docs
 
-docs: $(DOCS_TOOLS)/.venv/installed $(DOCS_TOOLS)/node_modules/.installed ## Build the manual with its search: open bin/manual/index.html; fails on a broken link
+docs-tools: $(DOCS_TOOLS)/.venv/installed $(DOCS_TOOLS)/node_modules/.installed
+
+docs: docs-tools ## Build the manual with its search: open bin/manual/index.html; fails on a broken link
 	$(DOCS_TOOLS)/.venv/bin/python $(DOCS_TOOLS)/build.py
 
 docs-test: docs ## Build the manual, and try it in Chromium without a network

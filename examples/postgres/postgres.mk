@@ -1,13 +1,14 @@
 # Targets for the recipe of docs/guides/exactly-once.md: included by the Makefile. They use the clients' tools.
-.PHONY: postgres-test lint-postgres
+.PHONY: postgres-drivers postgres-test lint-postgres
 
-POSTGRES_DRIVERS := bin/psycopg/.installed examples/postgres/node_modules/.installed
-POSTGRES_PYTHON  := PYTHONPATH="$(CURDIR)/bin/psycopg:$(CURDIR)/client/python/src" client/python/.venv/bin/python
+POSTGRES_PYTHON := PYTHONPATH="$(CURDIR)/bin/psycopg:$(CURDIR)/client/python/src" client/python/.venv/bin/python
 
-postgres-test: clients $(POSTGRES_DRIVERS) $(if $(WAYSTATION_BIN),,build) ## Test the recipe for PostgreSQL through kills and freezes; skips without PostgreSQL; ARGS="-k worker" selects tests
+postgres-drivers: clients bin/psycopg/.installed examples/postgres/node_modules/.installed
+
+postgres-test: postgres-drivers $(if $(WAYSTATION_BIN),,build) ## Test the recipe for PostgreSQL through kills and freezes; skips without PostgreSQL; ARGS="-k worker" selects tests
 	WAYSTATION_BIN="$(or $(WAYSTATION_BIN),$(CURDIR)/bin/waystation)" $(POSTGRES_PYTHON) -m pytest -ra -n 2 --dist worksteal --timeout 300 examples/postgres $(ARGS)
 
-lint-postgres: clients $(POSTGRES_DRIVERS) ## Run ruff, mypy, tsc and eslint on the recipe for PostgreSQL
+lint-postgres: postgres-drivers ## Run ruff, mypy, tsc and eslint on the recipe for PostgreSQL
 	$(POSTGRES_PYTHON) -m ruff check --config client/python/pyproject.toml examples/postgres
 	$(POSTGRES_PYTHON) -m ruff format --check --config client/python/pyproject.toml examples/postgres
 	$(POSTGRES_PYTHON) -m mypy --strict examples/postgres/*.py

@@ -1,14 +1,12 @@
 #!/usr/bin/env bash
 # Tests the Python and TypeScript packages of the last commit as a user gets them, outside the checkout.
+# It installs each from its built package and from a git URL, and runs the docs' examples with both, each against a new node.
 #
-#   packages.sh install DIR    installs each from its built package into DIR/built, and from a git URL into DIR/git
-#   packages.sh examples DIR   runs the docs' examples with both, each against a new node
-#
-# An example is a fenced block below `<!-- example: FILE -->`. It must end by itself with exit code 0. The steps
-# are separate because only the first may run at a low priority.
+# An example is a fenced block below `<!-- example: FILE -->`. It must end by itself with exit code 0.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
-checkout=$PWD dir=$2
+checkout=$PWD dir=$(mktemp -d)
+trap 'wait; rm -rf "$dir"' EXIT
 unset "${!WAYSTATION_@}"
 
 fail() { echo "$1" >&2; exit 1; }
@@ -21,8 +19,7 @@ install_into() { # FOLDER PYTHON_REQUIREMENT NPM_PACKAGE
 		python3 -m venv .venv
 		.venv/bin/pip install --quiet --disable-pip-version-check --no-compile "$2"
 		echo '{"private": true}' > package.json
-		# npm's timeout of five minutes also ends git, which can need longer at a low priority.
-		npm install --ignore-scripts --no-audit --no-fund --prefer-offline --loglevel=error --fetch-timeout=1800000 "$3"
+		npm install --ignore-scripts --no-audit --no-fund --prefer-offline --loglevel=error "$3"
 		.venv/bin/python -c 'import importlib.resources as r; assert r.files("waystation").joinpath("py.typed").is_file()'
 		node --input-type=commonjs -e 'require("waystation").Client.name; require("waystation/testing")'
 		node --input-type=module -e 'import { Client } from "waystation"; import { temporaryNode } from "waystation/testing"'
@@ -78,14 +75,8 @@ run_examples() { # FOLDER
 	done
 }
 
-case $1 in
-install) install_all ;;
-examples)
-	run_examples git > "$dir/git.log" 2>&1 & # the examples mostly wait
-	trap wait EXIT
-	run_examples built
-	wait $! || fail "$(cat "$dir/git.log")"
-	echo "-- every example works with both installations"
-	;;
-*) fail "usage: packages.sh install|examples DIR" ;;
-esac
+(install_all)
+run_examples git > "$dir/git.log" 2>&1 & # the examples mostly wait
+run_examples built
+wait $! || fail "$(cat "$dir/git.log")"
+echo "-- every example works with both installations"
