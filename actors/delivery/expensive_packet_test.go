@@ -67,13 +67,20 @@ func TestSlowTenantsWithBacklogsStarveNoExpensivePacket(t *testing.T) {
 	})
 }
 
-func TestCheapPacketsOfAnotherGroupStarveNoExpensiveOne(t *testing.T) {
+// withSharedBudget runs a test with two groups that share a budget of 1,000: "h" takes the kind "small", and "documents" the kind "big".
+func withSharedBudget(t *testing.T, test func(*testing.T, *deliveryHarness)) {
 	var budget repository.LimitSet
 	budget.SetWindows(repository.ResourceCost, []repository.Limit{{Most: 1000, Period: repository.Period(budgetPeriod.Milliseconds())}})
 	withLimits(t, 5*time.Millisecond, func(*repository.GroupConfig) {}, func(t *testing.T, d *deliveryHarness) {
 		d.groupOfKinds("h", "small")
 		d.groupOfKinds("documents", "big")
 		d.shareLimit(budget, "documents")
+		test(t, d)
+	})
+}
+
+func TestCheapPacketsOfAnotherGroupStarveNoExpensiveOne(t *testing.T) {
+	withSharedBudget(t, func(t *testing.T, d *deliveryHarness) {
 		trickle := func(i int) {
 			d.publish(actorstest.Packet(wire.PacketFields{RepoID: fmt.Sprint("c", i), Kind: "small", Cost: 20}))
 		}

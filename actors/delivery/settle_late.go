@@ -48,7 +48,7 @@ func (g *consumerGroup) settleLate(cb *commandBatch, s *session, pl *partitionLe
 		return
 	}
 	if buried && len(x.Next) > 0 { // Apply checks whether x repeats a settlement that exceeded the depth limit
-		x, packet = tooDeep(0, x), repository.GrantedPacket{} // the error text of a repetition is not stored
+		x, packet = asDead(x, ""), repository.GrantedPacket{} // the error text of a repetition is not stored
 	}
 	cmd := lateCommand(g.id, x, anyOrder)
 	if cmd.Late = late && x.Outcome == OutcomeDone; packet.Seq != 0 {

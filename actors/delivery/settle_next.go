@@ -77,7 +77,7 @@ func (pl *partitionLeader) resolveExtras(cfg *repository.GroupConfig, x *Settlem
 	case refusal != nil:
 		return nil, nil, refusal
 	case parent.Depth >= limit && slices.ContainsFunc(x.Next, func(p *waystationv1.CodePacket) bool { return !actors.IsTimer(p) }):
-		return tooDeep(limit, x), &lease.Extras{Cost: x.Cost}, nil
+		return asDead(x, fmt.Sprintf(tooDeep, limit)), &lease.Extras{Cost: x.Cost}, nil
 	case full != nil && !repeated: // accept a repeated settlement, because its own next packets may have filled the backlog
 		return nil, nil, full
 	}
@@ -96,11 +96,7 @@ func depthLimit(cfg *repository.GroupConfig, packet []byte) uint32 {
 	if cfg.MaxDepth != 0 {
 		return uint32(cfg.MaxDepth)
 	}
-	if wire.IsPacked(packet) {
-		view, _ := wire.ParsePacked(packet) // a malformed packet has no fields
-		packet = view.Fields
-	}
-	if string(wire.ProvenanceOf(packet).Root) == wire.NoRoot {
+	if string(wire.ProvenanceOf(wire.OtherFields(packet)).Root) == wire.NoRoot {
 		return wire.MaxActorDepth
 	}
 	return 0
@@ -132,11 +128,11 @@ func (pl *partitionLeader) readSettled(ref repository.Ref) ([]byte, *refuse.Refu
 	return raw, nil
 }
 
-// tooDeep returns a dead-letter settlement to replace x. It is used if the packets that x publishes would exceed the depth limit.
-func tooDeep(limit uint32, x *Settlement) *Settlement {
-	return &Settlement{
-		Repo: x.Repo, Seq: x.Seq, Token: x.Token, Outcome: OutcomeDead,
-		Error: fmt.Sprintf("the chain of next packets has reached the greatest depth, %d: check whether a group receives the packets that it publishes, "+
-			"or raise the limit with `group set --max-depth`", limit),
-	}
+// tooDeep is the error of a dead letter whose next packets would have exceeded the depth limit.
+const tooDeep = "the chain of next packets has reached the greatest depth, %d: check whether a group receives the packets that it publishes, " +
+	"or raise the limit with `group set --max-depth`"
+
+// asDead returns a dead-letter settlement to replace x.
+func asDead(x *Settlement, reason string) *Settlement {
+	return &Settlement{Repo: x.Repo, Seq: x.Seq, Token: x.Token, Outcome: OutcomeDead, Error: reason}
 }

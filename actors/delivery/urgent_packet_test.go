@@ -155,12 +155,7 @@ func TestExpensiveUrgentPacketGoesBeforeCheapOnes(t *testing.T) {
 }
 
 func TestUrgentPacketsPassWhileAnotherGroupSavesUp(t *testing.T) {
-	var budget repository.LimitSet
-	budget.SetWindows(repository.ResourceCost, []repository.Limit{{Most: 1000, Period: repository.Period(budgetPeriod.Milliseconds())}})
-	withLimits(t, 5*time.Millisecond, func(*repository.GroupConfig) {}, func(t *testing.T, d *deliveryHarness) {
-		d.groupOfKinds("h", "small")
-		d.groupOfKinds("documents", "big")
-		d.shareLimit(budget, "documents")
+	withSharedBudget(t, func(t *testing.T, d *deliveryHarness) {
 		d.sendEach(2, 1, wire.PacketFields{RepoID: "big/", Kind: "big", Cost: 600})
 		documents := d.hire("documents", crew{4, time.Millisecond})
 		testkit.Equal(t, "expensive packets at once", len(documents.runFor(2*time.Second)), 1)

@@ -8,8 +8,8 @@ import (
 )
 
 // The saving for an expensive packet belongs to the packet's priority. More urgent packets pass it, and the others do not. A partition
-// asks for one lane at a time, so an urgent lane interrupts the partition's request for the expensive one. The Lender then goes on
-// saving for that packet, and tells the partition when the packet's priority has the turn.
+// asks for one lane at a time, so an urgent lane interrupts the partition's request for the expensive one. The Lender then continues
+// to save for that packet, and tells the partition when the packet's priority has the turn.
 
 // saver is the first request of a priority that waits for budget. High priority needs none, because nothing interrupts it.
 type saver struct {
@@ -26,7 +26,7 @@ func (s *saver) isPassed(x *asker, r repository.Priority) bool {
 	return s.is(x) && s.wait != 0 && (x.Priority != r || x.Ticket == 0)
 }
 
-// endSavings notices the waits that have ended without a loan, because the partition has reused its share or the packet is gone.
+// endSavings notices the waits that have ended without a loan, because the partition has reused its share or the packet has left its lane.
 func (l *loanQueue) endSavings(x *asker) {
 	for r := range repository.Priority(repository.Priorities) {
 		if s := &l.savers[r]; s.is(x) && s.wait != x.Waits[r] {

@@ -22,7 +22,7 @@ type ShareRequest struct {
 	// Priority is the highest priority among the partition's lanes. More is true if another lane will need a loan soon.
 	Priority repository.Priority
 	More     bool
-	// Waits holds, for each priority, the ticket with which its lane began to wait, or 0. The wait goes on while more urgent lanes pass.
+	// Waits holds, for each priority, the ticket with which its lane began to wait, or 0. The wait continues while more urgent lanes pass.
 	Waits [repository.Priorities]uint64
 	// Tenants lists the waiting lane's tenant, and then other tenants with ready lanes. It is empty in a group without tenants.
 	// Packets is the most packets of the waiting lane's grant.

@@ -9,9 +9,8 @@ type WorkResponseView struct {
 	Deliveries  [][]byte
 	Settlements []SettlementResultView
 	Renewals    []RenewResultView
-	// Ready, Draining, Returnable, Ranges and Returned are as in WorkResponse.
+	// Ready, Draining, Returnable and Ranges are as in WorkResponse.
 	Ready, Draining, Returnable, Ranges bool
-	Returned                            uint32
 }
 
 // SettlementResultView is a SettlementResult. Error is nil if the settlement was accepted.
@@ -53,8 +52,6 @@ func (r *WorkResponseView) Parse(message []byte) error {
 			r.Draining = s.value != 0
 		case 6<<3 | varint:
 			r.Returnable = s.value != 0
-		case 7<<3 | varint:
-			r.Returned = uint32(s.value)
 		case 8<<3 | varint:
 			r.Ranges = s.value != 0
 		}

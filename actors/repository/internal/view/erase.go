@@ -143,7 +143,7 @@ func (m *View) StripResend(repo []byte, p *PublishPacket, now int64) {
 		id, known, _ = m.state.FindID(string(repo), p.ID, max(now, m.state.LogTimeMs)) // a read error is left for Apply to report
 	}
 	if known {
-		from, now := wire.ProvenanceOf(fieldsOf(p.Raw)), max(now, m.state.LogTimeMs)
+		from, now := wire.ProvenanceOf(wire.OtherFields(p.Raw)), max(now, m.state.LogTimeMs)
 		stored, decided, _ := m.state.FindCopy(string(repo), p.ID, wire.ParsePlace(string(from.Origin)), &id, now)
 		c, _ := m.state.LoadCancelRecord(string(repo), id.Seq)
 		if known = c.ErasedAt != 0 && (stored || !decided) && !m.state.IsOutlived(string(repo), &id, &from, now); known && stored {
@@ -157,7 +157,7 @@ func (m *View) StripResend(repo []byte, p *PublishPacket, now int64) {
 	if !known {
 		return
 	}
-	differs := id.Fingerprint().Differs(record.FingerprintOf(p.ContentCRC, wire.KindOf(fieldsOf(p.Raw))))
+	differs := id.Fingerprint().Differs(record.FingerprintOf(p.ContentCRC, wire.KindOf(wire.OtherFields(p.Raw))))
 	if p.Raw, p.Tail, p.RawCRC = nil, nil, 0; differs {
 		p.ContentCRC = ^id.CRC // hide the real checksum, but keep a mismatch so that the receipt reports different content
 	}

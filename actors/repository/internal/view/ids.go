@@ -62,14 +62,6 @@ func (m *View) anyBucketExpired(now int64) bool {
 		slices.ContainsFunc(m.state.SharedBuckets, func(b state.DedupBucket) bool { return m.state.BucketExpired(&b, now) })
 }
 
-// fieldsOf returns the encoded fields of a payload, which may be packed.
-func fieldsOf(payload []byte) []byte {
-	if v, err := wire.ParsePacked(payload); wire.IsPacked(payload) && err == nil {
-		return v.Fields
-	}
-	return payload
-}
-
 // IsRenewed reports whether p would be accepted as a new packet although its id is known. The id's expiry is checked at
 // the given time, or at the log time if that is later.
 func (m *View) IsRenewed(repo []byte, p *wire.Packet, now int64) (bool, error) {
