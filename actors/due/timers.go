@@ -15,8 +15,8 @@ import (
 const (
 	smallestRound = 8
 	rest          = time.Millisecond
-	// timersPerCoreMs is the least speed. If a round was slower than that, the next one makes up for it.
-	timersPerCoreMs = 6
+	// timersPerCoreSecond is the least speed: two cores fire 100,000 timers within 10 s. If a round was slower, the next one makes up for it.
+	timersPerCoreSecond = 5400
 	// overdueMs is the lateness from which timers fire in full rounds.
 	overdueMs = 10_000
 )
@@ -35,7 +35,7 @@ func (r *Runner) fireTimers(ctx context.Context, p *actors.Partition) (nextMs in
 			cadence.Sleep(ctx, rest)
 		}
 		nowMs := r.cfg.NowMs()
-		owed := (nowMs - beganMs) * timersPerCoreMs * int64(runtime.GOMAXPROCS(0)) / r.firing.Load()
+		owed := (nowMs - beganMs) * timersPerCoreSecond * int64(runtime.GOMAXPROCS(0)) / (1000 * r.firing.Load())
 		if size = min(max(int(owed), smallestRound), round.Packets); nowMs-list[0].Due.AtMs > overdueMs {
 			size = round.Packets
 		}
