@@ -7,12 +7,14 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
 	"github.com/waystation/waystation/internal/testkit"
 	"github.com/waystation/waystation/storage/internal/disktest"
@@ -255,5 +257,34 @@ func TestScrubOfTheStateRunsBesideCommits(t *testing.T) {
 		if v, err := s.Get(key(i)); err != nil || !bytes.Equal(v, disktest.NoiseOf(uint64(i), 4000)) {
 			t.Fatalf("record %d: %v", i, err)
 		}
+	}
+}
+
+// A table from before the first large payload spans the boundaries of all partitions that could exist.
+func TestScrubWritesNoTablesForEmptyRanges(t *testing.T) {
+	var tables atomic.Int64
+	fs := vfs.NewMem()
+	c := DefaultStateConfig("state")
+	c.Logger = slog.New(slog.DiscardHandler)
+	c.FS = errorfs.Wrap(fs, errorfs.InjectorFunc(func(op errorfs.Op) error {
+		if op.Kind == errorfs.OpCreate && strings.HasSuffix(op.Path, ".sst") {
+			tables.Add(1)
+		}
+		return nil
+	}))
+	c.NextBoundary = func(key []byte) []byte { return PrefixEnd(key[:1]) }
+	s := testkit.Must(OpenState(c))
+	defer s.Close()
+	fillStateWithSecret(t, s)
+	setAndFlush(t, s, "\xff-last", disktest.NoiseOf(1, 3<<20))
+	testkit.NoError(t, s.Compact(t.Context(), []byte("a"), []byte("\xff\xff")))
+	installNothing(t, s, "bbb", "bbc")
+	s.AdmitPayloads(3 << 20)
+
+	tables.Store(0)
+	testkit.NoError(t, scrubState(t.Context(), s))
+	testkit.Equal(t, "found", fmt.Sprint(disktest.FilesWithSecret(t, fs, "state")), "[]")
+	if n := tables.Load(); n > 20 {
+		t.Errorf("the scrub wrote %d tables for three records", n)
 	}
 }

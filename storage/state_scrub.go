@@ -163,12 +163,13 @@ func (p *pebbleKV) waitForSnapshots(ctx context.Context) error {
 	})
 }
 
-// virtualParts returns the range of each virtual table.
+// virtualParts returns a part for each virtual table. The part has only the table's first key, which makes a compaction rewrite the
+// whole table. A marker across the table would be cut into one file for each StateConfig.NextBoundary, even where there are no records.
 func (p *pebbleKV) virtualParts() (parts []RangePart, err error) {
 	levels, err := p.db.SSTables()
 	for _, t := range slices.Concat(levels...) {
 		if t.Virtual {
-			parts = append(parts, RangePart{Lower: bytes.Clone(t.Smallest.UserKey), Upper: keyAfter(t.Largest.UserKey), Bytes: int64(t.Size)})
+			parts = append(parts, RangePart{Lower: bytes.Clone(t.Smallest.UserKey), Upper: keyAfter(t.Smallest.UserKey), Bytes: int64(t.Size)})
 		}
 	}
 	return parts, p.readErr(nil, err)
