@@ -30,11 +30,13 @@ type tableSplitter struct {
 	wanted       atomic.Bool
 	// largePayloads is set from the first large batch until the state is too small to contain one.
 	largePayloads atomic.Bool
+	// roomWanted is set once work has waited for disk space. The disk need not look scarce then, because the node leaves its reserve alone.
+	roomWanted atomic.Bool
 }
 
 // spanPolicy implements pebble.SpanPolicyFunc.
 func (s *tableSplitter) spanPolicy(first []byte) (policy pebble.SpanPolicy, end []byte, err error) {
-	if s.wanted.Load() || s.largePayloads.Load() {
+	if s.wanted.Load() || s.largePayloads.Load() || s.roomWanted.Load() {
 		end = s.nextBoundary(first)
 	}
 	return policy, end, nil
@@ -55,6 +57,13 @@ func (s *tableSplitter) update(kv KV) {
 func (s *tableSplitter) diskIsScarce() bool {
 	usage, err := s.fs.GetDiskUsage(s.dir)
 	return err == nil && int64(usage.AvailBytes) < scarceDiskFactor*s.minBytes
+}
+
+// wantRoom turns the splitter on until the state is closed. s may be nil.
+func (s *tableSplitter) wantRoom() {
+	if s != nil {
+		s.roomWanted.Store(true)
+	}
 }
 
 // expect announces a batch with that many bytes of payloads. s may be nil.

@@ -3,6 +3,7 @@ package storage
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -56,6 +57,45 @@ func (s *State) Compact(ctx context.Context, lower, upper []byte) error {
 		return fmt.Errorf("compact state: %w", err)
 	}
 	return nil
+}
+
+// FreeReplaced frees the disk space of the ranges that Install has replaced. A file that also holds other ranges stays whole
+// until all of those are compacted, which may never happen without writes to them. FreeReplaced skips the files for which the
+// pacer has no room. It blocks until the others are rewritten. They are deleted when their last reader is closed.
+//
+// From then on, new tables end at StateConfig.NextBoundary. Otherwise a later call would need room to rewrite the whole state.
+func (s *State) FreeReplaced(ctx context.Context, p ScrubPacer) error {
+	kv, ok := s.kv.(*pebbleKV)
+	if !ok {
+		return nil
+	}
+	s.splitter.wantRoom()
+	files, err := kv.virtualFiles()
+	for i := 0; i < len(files) && err == nil; i++ {
+		if err = kv.rewriteFile(ctx, files[i], p); errors.Is(err, ErrNoRoom) {
+			err = nil
+		}
+	}
+	if err != nil {
+		return fmt.Errorf("free replaced ranges: %w", err)
+	}
+	return nil
+}
+
+// rewriteFile begins only if there is room for all of a file's virtual tables. A copy of some of them would only use space.
+func (p *pebbleKV) rewriteFile(ctx context.Context, tables []RangePart, pacer ScrubPacer) error {
+	var needed int64
+	for _, t := range tables {
+		s, err := p.surveyRange(t.Lower, t.Upper)
+		if err != nil {
+			return err
+		}
+		needed += s.compactionBytes
+	}
+	if !pacer.HasRoom(needed) {
+		return ErrNoRoom
+	}
+	return p.rewriteParts(ctx, tables, pacer)
 }
 
 func (p *pebbleKV) compact(ctx context.Context, lower, upper []byte) error {

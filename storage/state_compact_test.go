@@ -3,6 +3,7 @@ package storage
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -101,4 +102,33 @@ func TestPartsAreInKeyOrderAndNeverEmpty(t *testing.T) {
 		}
 		testkit.Equal(t, "parts", got, want)
 	}
+}
+
+// The replaced range lies in the middle of a file, so both ends must be copied before the file is freed.
+func TestFreeReplacedCopiesAllOfAFileOrNothing(t *testing.T) {
+	const kept, replaced = 200 << 10, 1 << 20
+	fs := vfs.NewMem()
+	s, _ := stateOn(t, fs)
+	defer s.Close()
+	b := s.NewBatch()
+	b.Set([]byte("aaa"), disktest.NoiseOf(1, kept))
+	b.Set([]byte("bbb"), slices.Concat(disktest.NoiseOf(2, replaced), disktest.TestSecret()))
+	b.Set([]byte("ccc"), disktest.NoiseOf(3, kept))
+	testkit.NoError(t, errors.Join(b.Commit(), s.Flush()))
+	compactAll(t, s)
+	installNothing(t, s, "bbb", "bbc")
+
+	copies := 0
+	pacer := disktest.ScrubPacer{Pacer: disktest.Pacer{Copying: func(int) bool { copies++; return true }}}
+	pacer.Room = func(n int64) bool { return n <= kept*3/2 }
+	testkit.NoError(t, s.FreeReplaced(t.Context(), pacer))
+	testkit.Equal(t, "copies with room for one end", copies, 0)
+	testkit.Equal(t, "files with the replaced range", len(disktest.FilesWithSecret(t, fs, "state")), 1)
+
+	pacer.Room = nil
+	testkit.NoError(t, s.FreeReplaced(t.Context(), pacer))
+	testkit.Until(t, 20*time.Second, scrubPollInterval, "the file's deletion", func() bool { return len(disktest.FilesWithSecret(t, fs, "state")) == 0 })
+	var keys []string
+	testkit.NoError(t, s.Scan(nil, nil, func(k, _ []byte) bool { keys = append(keys, string(k)); return true }))
+	testkit.Equal(t, "records", fmt.Sprint(keys), "[aaa ccc]")
 }

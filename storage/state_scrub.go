@@ -138,10 +138,11 @@ func (p *pebbleKV) scrub(ctx context.Context, lower, upper []byte, pacer ScrubPa
 		return nil, err
 	}
 	// Listed last, because an Install may have cut a table of the range meanwhile.
-	if parts, err = p.virtualParts(); err != nil {
+	files, err := p.virtualFiles()
+	if err != nil {
 		return nil, err
 	}
-	if err := p.rewriteParts(ctx, parts, pacer); err != nil {
+	if err := p.rewriteParts(ctx, slices.Concat(files...), pacer); err != nil {
 		return nil, err
 	}
 	return p.unlistedTables()
@@ -163,16 +164,24 @@ func (p *pebbleKV) waitForSnapshots(ctx context.Context) error {
 	})
 }
 
-// virtualParts returns a part for each virtual table. The part has only the table's first key, which makes a compaction rewrite the
-// whole table. A marker across the table would be cut into one file for each StateConfig.NextBoundary, even where there are no records.
-func (p *pebbleKV) virtualParts() (parts []RangePart, err error) {
+// virtualFiles returns a part for each virtual table, grouped by the file that holds the table. The part has only the table's first key,
+// which makes a compaction rewrite the whole table. A marker across the table would be cut into one file for each
+// StateConfig.NextBoundary, even where there are no records.
+func (p *pebbleKV) virtualFiles() (files [][]RangePart, err error) {
 	levels, err := p.db.SSTables()
+	places := map[string]int{}
 	for _, t := range slices.Concat(levels...) {
-		if t.Virtual {
-			parts = append(parts, RangePart{Lower: bytes.Clone(t.Smallest.UserKey), Upper: keyAfter(t.Smallest.UserKey), Bytes: int64(t.Size)})
+		if !t.Virtual {
+			continue
 		}
+		at, known := places[tableFileName(&t)]
+		if !known {
+			at, files = len(files), append(files, nil)
+			places[tableFileName(&t)] = at
+		}
+		files[at] = append(files[at], RangePart{Lower: bytes.Clone(t.Smallest.UserKey), Upper: keyAfter(t.Smallest.UserKey), Bytes: int64(t.Size)})
 	}
-	return parts, p.readErr(nil, err)
+	return files, p.readErr(nil, err)
 }
 
 func keyAfter(key []byte) []byte { return append(bytes.Clone(key), 0) }

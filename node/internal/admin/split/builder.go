@@ -64,6 +64,7 @@ type Builder struct {
 	carried   *storage.ChangeLog // the writes around the opening of view, which may be before or after it
 	written   [2]bool            // the child's key range may have records from this Builder, and is not finished
 	release   func()             // ends the hold on the parent's scrubs; nil while no child may lack an erase
+	lacksRoom bool               // the last check of the disk has failed
 
 	copied, total atomic.Int64
 }

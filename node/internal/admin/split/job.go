@@ -89,6 +89,9 @@ func (j *job) run(ctx context.Context) {
 		}
 		if j.report(ctx, err); err != nil {
 			pause = retryPause
+			if err := j.builder.MakeRoom(ctx); err != nil && ctx.Err() == nil {
+				j.cfg.Logger.Warn("cannot reclaim disk space from the state", "err", err)
+			}
 		}
 	}
 	if err := j.builder.Discard(); err != nil {

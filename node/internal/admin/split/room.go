@@ -1,6 +1,9 @@
 package split
 
 import (
+	"context"
+	"time"
+
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/cluster"
 	"github.com/waystation/waystation/storage"
@@ -57,8 +60,28 @@ func (r *round) checkRoom(bytes int64) error {
 		return nil
 	}
 	err := r.cfg.CheckSpace(bytes)
-	if err != nil {
-		r.cfg.Engine.WantRoom() // the log's files may still hold the payloads of earlier parents
-	}
+	r.lacksRoom = err != nil
 	return err
 }
+
+// MakeRoom frees what earlier parents have left in the log's files and in the tables that they shared with other partitions.
+// It does nothing unless a round has just failed for lack of room. It blocks while tables are rewritten.
+func (b *Builder) MakeRoom(ctx context.Context) error {
+	if !b.lacksRoom {
+		return nil
+	}
+	b.lacksRoom = false
+	b.cfg.Engine.WantRoom()
+	return b.cfg.State.FreeReplaced(ctx, roomPacer{b.cfg})
+}
+
+// roomPacer is a storage.ScrubPacer for background work that stays above the disk reserve.
+type roomPacer struct{ cfg BuilderConfig }
+
+func (p roomPacer) HasRoom(bytes int64) bool { return p.cfg.CheckSpace(bytes) == nil }
+
+func (p roomPacer) BeforeCopy(bytes int) bool {
+	return p.HasRoom(int64(bytes)) && p.cfg.Engine.PaceBackground(bytes)
+}
+
+func (roomPacer) AfterRemoval(int64, time.Duration) bool { return true }
