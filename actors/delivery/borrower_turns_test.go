@@ -93,8 +93,13 @@ func underEachLimit(t *testing.T, lowIn string, f func(t *testing.T, d *delivery
 func TestUrgentPacketOvertakesUnderALimit(t *testing.T) {
 	underEachLimit(t, allPartitions, func(t *testing.T, d *deliveryHarness, w *slowWorker) {
 		d.sendPriority("h", 1, "3")
-		if got := w.priorities(t, 16); !strings.Contains(got, "h") { // a few low-priority packets may start first, because they already have a grant or share
-			t.Fatalf("the next packets are %s", got)
+		var starts []time.Time
+		for w.priorities(t, 1) != "h" {
+			starts = append(starts, time.Now())
+		}
+		// A few low-priority packets may start earlier, because they already have a grant or share. Those of the same moment have no order.
+		if earlier := slices.DeleteFunc(starts, time.Now().Equal); len(earlier) >= 16 {
+			t.Fatalf("%d low-priority packets started earlier", len(earlier))
 		}
 	})
 }
