@@ -74,8 +74,11 @@ type effectsResults struct {
 
 func TestEffectsAgainstModel(t *testing.T) {
 	acted := map[string]int{}
+	seeds := []uint64{107, 186} // these withdraw a fired timer that a group has finished within its first, still open lease
 	for i := range uint64(cmp.Or(*modelSeeds, 6)) {
-		seed := *modelFirst + i
+		seeds = append(seeds, *modelFirst+i)
+	}
+	for _, seed := range seeds {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			m := newEffectsModel(t, seed, acted)
 			for round := range uint64(3) {

@@ -268,7 +268,8 @@ func (m *Machine) withdrawFired(r *state.Repo, seq Seq, asking *state.Group) (al
 // of its leases counts too, because the lane keeps no record of the difference.
 func (m *Machine) hasStarted(l *state.Lane, priority Priority, seq Seq, waits bool) bool {
 	if !waits {
-		return l.Ended[0].Token != 0 && seq > l.Missed && seq <= max(l.Cursors[priority], l.HandedOut[priority]) || l.LeaseCovers(priority, seq)
+		wasLeased := l.Token != 0 || l.Ended[0].Token != 0
+		return wasLeased && seq > l.Missed && seq <= max(l.Cursors[priority], l.HandedOut[priority]) || l.LeaseCovers(priority, seq)
 	}
 	return m.state.IsInFlight(l, priority, seq) || len(l.Heads[priority].ForPacket(seq).Failures) > 0 || l.BlockedSeq == seq
 }
