@@ -52,11 +52,7 @@ func TestCompact(t *testing.T) {
 	if n := usage(); n > size/10 {
 		t.Errorf("%d bytes are still used", n)
 	}
-	for end := time.Now().Add(time.Minute); s.DiskBytes() > size; time.Sleep(time.Millisecond) { // files are deleted in the background
-		if time.Now().After(end) {
-			t.Fatalf("%d bytes are still on disk", s.DiskBytes())
-		}
-	}
+	testkit.Until(t, time.Minute, time.Millisecond, "the deletion of the files", func() bool { return s.DiskBytes() <= size })
 	for i := range number {
 		if v, err := s.Get(fmt.Appendf(nil, "kept%d", i)); err != nil || string(v) != string(disktest.NoiseOf(uint64(i), 1000)) {
 			t.Errorf("kept%d: %v", i, err)
