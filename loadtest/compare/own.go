@@ -31,6 +31,7 @@ func scenarioFigure(format, name string) ownFigure {
 
 var (
 	acked      = ownFigure{"%s/s", func(r *report.Report) float64 { return r.AckedPerS }}
+	settled    = ownFigure{"%s settled/s", func(r *report.Report) float64 { return r.SettledPerS }}
 	receiptP50 = ownFigure{"receipt p50 %s ms", func(r *report.Report) float64 { return r.AckMs.P50 }}
 	receiptP99 = ownFigure{"p99 %s ms", func(r *report.Report) float64 { return r.AckMs.P99 }}
 	slowest    = ownFigure{"the slowest receipt took %s ms", func(r *report.Report) float64 { return r.AckMs.Max }}
@@ -67,6 +68,19 @@ var ownLoads = []ownLoad{
 	{"namespaces: 10,000 on an idle node", "--scenario namespaces --duration 1s", []ownFigure{
 		scenarioFigure("%s MiB without them", "without_rss_mib"), scenarioFigure("%s MiB with them", "restarted_rss_mib"),
 		scenarioFigure("a restart takes %s s", "restart_s"),
+	}},
+	{"state: a counter", "--scenario counter", []ownFigure{settled}},
+	{"state: the same load without it", "--scenario counter:state=false", []ownFigure{settled}},
+	{"timers: 10,000 within 20 s", "--scenario timers", []ownFigure{scenarioFigure("p99 %s ms late", "late_p99_ms")}},
+	{"timers: 100,000 in one second", "--scenario timer-burst", []ownFigure{
+		scenarioFigure("all arrive within %s s", "all_fired_s"),
+		scenarioFigure("receipt p99 %s ms before", "ack_before_p99_ms"), scenarioFigure("%s ms meanwhile", "ack_during_p99_ms"),
+	}},
+	{"timers: ten million that wait, and a million states", "--scenario waiting --nodes 3 --duration 1s", []ownFigure{
+		scenarioFigure("%s MiB without them", "without_rss_mib"), scenarioFigure("%s MiB after the filling", "created_rss_mib"),
+		scenarioFigure("%s MiB after a restart", "restarted_rss_mib"),
+		scenarioFigure("an election takes %s s", "election_s"), scenarioFigure("%s s without them", "empty_election_s"),
+		scenarioFigure("a restart takes %s s", "restart_s"), scenarioFigure("%s s without them", "empty_restart_s"),
 	}},
 }
 
