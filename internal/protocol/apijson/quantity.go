@@ -83,7 +83,7 @@ func ParseCount(text string) (uint64, error) {
 	return n.Num().Uint64(), nil
 }
 
-// ParsePerSecond parses a rate in any form that SetRate accepts, and converts it to a rate per second.
+// ParsePerSecond parses one rate, such as 50/min, and converts it to a rate per second.
 func ParsePerSecond(text string) (float64, error) {
 	n, period, err := parseRate(text)
 	if err != nil {

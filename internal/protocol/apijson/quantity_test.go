@@ -58,10 +58,17 @@ func FuzzRate(f *testing.F) {
 	for text := range writtenRates {
 		f.Add(text)
 	}
+	f.Add("40,000/m,0")
 	f.Fuzz(func(t *testing.T, text string) {
 		written, _ := ParsePerSecond(text)
 		if whole, err := ParseWholePerSecond(text); err == nil && float64(whole) != written {
 			t.Fatalf("%q is both %d and %g a second", text, whole, written)
+		}
+		if list, _ := ParseWindows(text); len(list) > 1 { // several windows have no single rate
+			if again, err := ParseWindows(FormatWindows(list)); FormatWindows(again) != FormatWindows(list) {
+				t.Fatalf("%s reads as %s, %v", FormatWindows(list), FormatWindows(again), err)
+			}
+			return
 		}
 		n, period, err := readBudget(text)
 		if err != nil || period != 0 && period < time.Second { // the node refuses such a period
