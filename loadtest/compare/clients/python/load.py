@@ -15,6 +15,7 @@ class Job:
     publisher: str
     worker: str
     address: str
+    admin: str
     queue: str
     queue_type: str
     streams: int
