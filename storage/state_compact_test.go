@@ -106,6 +106,7 @@ func TestFreeReplacedCopiesAllOfAFileOrNothing(t *testing.T) {
 	fs := vfs.NewMem()
 	s, _ := stateOn(t, fs)
 	defer s.Close()
+	testkit.NoError(t, s.Flush()) // opening deletes a key, and Pebble would rewrite a file with that tombstone by itself
 	b := s.NewBatch()
 	b.Set([]byte("aaa"), disktest.NoiseOf(1, kept))
 	b.Set([]byte("bbb"), slices.Concat(disktest.NoiseOf(2, replaced), disktest.TestSecret()))
