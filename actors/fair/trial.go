@@ -27,7 +27,7 @@ import (
 type trialRule uint8
 
 const (
-	trialUsual  trialRule = iota // the lane that would be next without a hold, such as a promoted one; if tenants rotate, as trialOldest
+	trialUsual  trialRule = iota // a promoted lane, or else the first lane to ask; if tenants rotate, as trialOldest
 	trialNewest                  // the newest lane whose packet was never tried
 	trialOldest                  // the lane that has waited longest since its arrival or its last failure
 	trialRandom                  // any lane whose packet was never tried
@@ -156,6 +156,7 @@ type trialSearch struct {
 	offer   *trialOffer
 	out     *peerv1.TenantUse
 	tenant  string
+	windows []*Window
 	lanes   [][]trialLane // of each window
 	rotates bool
 	winners []uint64
@@ -165,7 +166,7 @@ type trialSearch struct {
 func (s *Scheduler) beginSearch(tenant string, untilMs int64, out *peerv1.TenantUse, now Time) trialSearch {
 	x := trialSearch{offer: s.trials.offer(tenant, untilMs, now), out: out, tenant: tenant, rotates: tenant == "" && s.cfg.FairBy != ""}
 	if x.offer.best == nil {
-		x.winners = slices.Clone(s.trials.winners)
+		x.winners, x.windows = slices.Clone(s.trials.winners), slices.Clone(s.windows)
 		for _, w := range s.windows {
 			x.lanes = append(x.lanes, w.trialLanes(tenant))
 		}
@@ -193,7 +194,7 @@ func (w *Window) trialLanes(tenant string) (list []trialLane) {
 	return list
 }
 
-// read reads the oldest and the newest lanes of each window, and the oldest of each tenant.
+// read reads the oldest, the newest and the promoted lanes of each window, and the oldest of each tenant.
 func (x *trialSearch) read(nowMs int64) {
 	for _, lanes := range x.lanes {
 		slices.SortFunc(lanes, func(a, b trialLane) int {
@@ -207,6 +208,24 @@ func (x *trialSearch) read(nowMs int64) {
 			seen[l.Tenant] = true
 		}
 	}
+	if x.rotates { // the promoted lanes take their turns like a tenant
+		return
+	}
+	for _, w := range x.windows {
+		_ = w.replica.View(func(m *repository.View) error { return x.readPromoted(m, w, nowMs) })
+	}
+}
+
+// readPromoted ranks the promoted lanes that are ready. It asks the state, because the window forgets the promotion of a parked lane.
+func (x *trialSearch) readPromoted(m *repository.View, w *Window, nowMs int64) error {
+	lanes, err := m.PromotedLanes(w.group)
+	for _, e := range lanes {
+		preview := ReadPreview(m, w.group, e.Repo, nowMs)
+		if preview.IsReady(nowMs) && (x.tenant == "" || x.tenant == w.fairness.TenantOf(e.Repo, preview.tenant)) {
+			x.rank(trialUsual, trialLane{LaneEvent: e, w: w}, math.MaxUint64-uint64(e.IndexMs))
+		}
+	}
+	return err
 }
 
 // readLane ranks a lane if it is ready. A group's trial avoids the held and paused tenants.

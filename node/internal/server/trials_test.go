@@ -37,6 +37,7 @@ func TestBadPacketsDoNotGetAllTrials(t *testing.T) {
 			advance(2 * time.Millisecond)
 		}
 	}
+	promote := func(c team, name string) { c.do("POST /v1/groups/g/promote", `{"repo_id":"acme/`+name+`"}`, nil) }
 	backlogs := map[string]func(c team, hold string){
 		"behind many": func(c team, _ string) {
 			send(c, "bad", "normal", 60)
@@ -55,6 +56,26 @@ func TestBadPacketsDoNotGetAllTrials(t *testing.T) {
 		"before many urgent ones": func(c team, _ string) {
 			send(c, "good", "low", 1)
 			send(c, "bad", "high", 60)
+		},
+		"promoted among many": func(c team, hold string) {
+			send(c, "bad", "high", 40)
+			send(c, "good", "low", 1)
+			send(c, "worse", "high", 40)
+			c.trialsUntilGood(hold, 3)
+			promote(c, "good0")
+		},
+		"promoted and unordered": func(c team, hold string) {
+			send(c, "bad", "high", 40)
+			c.send("acme/good", 1, "Waystation-Priority", "low", "Waystation-Unordered", "true")
+			send(c, "worse", "high", 40)
+			c.trialsUntilGood(hold, 3)
+			promote(c, "good")
+		},
+		"behind a promoted one": func(c team, hold string) {
+			send(c, "bad", "normal", 60)
+			promote(c, "bad30")
+			c.trialsUntilGood(hold, 5)
+			send(c, "good", "normal", 1)
 		},
 	}
 	for name, x := range map[string]struct{ settings, hold string }{
