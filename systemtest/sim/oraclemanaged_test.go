@@ -106,7 +106,7 @@ type entryCheck struct {
 	least         map[namespace.ID]repository.Limits // the lowest limits during the entry
 	deadWrites    []deadLetterWrite
 	expiries      []expiry
-	accepted      map[string]int  // packets, by repository
+	fullest       map[string]int  // by repository, the most stored packets after one was accepted, including those that are evicted
 	refused       map[string]bool // repositories whose backlog was full
 	droppedNow    []*consumerModel
 	withdrawnSeen int
@@ -129,7 +129,7 @@ type expiry struct {
 func (o *oracle) checkManaged(g *raftGroup, index uint64, x *proposedEntry, eff *repository.Effects, m *repository.Machine) {
 	e := &entryCheck{
 		groupModel: o.groups[g.id], w: o.w, partition: g.id, index: index, m: m, res: &eff.Results,
-		least: map[namespace.ID]repository.Limits{}, accepted: map[string]int{}, refused: map[string]bool{},
+		least: map[namespace.ID]repository.Limits{}, fullest: map[string]int{}, refused: map[string]bool{},
 	}
 	for id := range e.managed.namespaces {
 		e.least[id] = e.limits(e.w, id)
@@ -462,7 +462,7 @@ func (e *entryCheck) publish(p *sentPacket, res *repository.PublishResult) {
 	}
 	f := &packetFate{index: e.index, stored: true, level: e.level}
 	r.fates[res.Seq] = f
-	e.accepted[p.repo]++
+	e.fullest[p.repo] = max(e.fullest[p.repo], r.storedPackets())
 	for id, g := range e.managed.groups {
 		c := e.consumers[id]
 		started := g.sought || c.StartMs <= e.timeMs && (c.Start != repository.StartLatest || g.since < e.index)

@@ -93,6 +93,15 @@ func (e *entryCheck) eachStored(visit func(groups []*consumerModel, r *repoModel
 	}
 }
 
+func (r *repoModel) storedPackets() (n int) {
+	for seq := r.floor + 1; seq <= r.head; seq++ {
+		if r.fates[seq].stored {
+			n++
+		}
+	}
+	return n
+}
+
 // noteReleased starts the time for which packets are kept. A packet that is settled again after a seek
 // may be deleted by its first time.
 func (e *entryCheck) noteReleased() {
@@ -114,10 +123,10 @@ func (e *entryCheck) noteReleased() {
 // checkStored checks that each packet which the entry has deleted was allowed to go, and that no
 // packet has returned.
 func (e *entryCheck) checkStored() {
-	evicted, before := map[string][]repository.Seq{}, map[string]int{}
+	evicted := map[string][]repository.Seq{}
 	e.eachStored(func(groups []*consumerModel, r *repoModel, seq repository.Seq) {
 		repo := r.bySeq[seq].repo
-		if before[repo]++; e.stored[repo][seq] {
+		if e.stored[repo][seq] {
 			return
 		}
 		if !e.mayEnd(groups, r, seq) {
@@ -138,7 +147,7 @@ func (e *entryCheck) checkStored() {
 		if total += len(evicted[repo]); len(evicted[repo]) > 0 && total > e.res.Evicted {
 			e.w.violate("%s is lost: no group has settled it, or it should be kept", e.repos[repo].bySeq[evicted[repo][0]])
 		}
-		e.checkBacklog(repo, before[repo], evicted[repo])
+		e.checkBacklog(repo, evicted[repo])
 	}
 }
 
@@ -164,11 +173,11 @@ func (e *entryCheck) mayEnd(groups []*consumerModel, r *repoModel, seq repositor
 }
 
 // checkBacklog checks that only a full backlog evicts or refuses, that it evicts its oldest unclaimed
-// packets, and that it refuses only if it has none. packets includes those that the entry has deleted.
-func (e *entryCheck) checkBacklog(repo string, packets int, evicted []repository.Seq) {
+// packets, and that it refuses only if it has none.
+func (e *entryCheck) checkBacklog(repo string, evicted []repository.Seq) {
 	ns, r := namespace.Of(repo), e.repos[repo]
 	limit := int(e.least[ns].BacklogPackets)
-	if len(evicted) > 0 && (e.accepted[repo] == 0 || packets <= limit) {
+	if len(evicted) > 0 && e.fullest[repo] <= limit {
 		e.w.violate("%s is evicted from a backlog that is not full", r.bySeq[evicted[0]])
 	}
 	e.w.acted[packetEvicted] += len(evicted)

@@ -162,7 +162,7 @@ func (w *world) tenantOfLane(m *repository.Machine, c *repository.GroupConfig, r
 func (e *entryCheck) tenantOf(x *proposedEntry, grant *repository.Grant) string {
 	c, _ := e.m.GroupByID(grant.Group)
 	repo := string(grant.Repo)
-	published := e.accepted[repo] > 0 || len(e.res.Scheduled) > 0 || slices.ContainsFunc(x.packets, func(q queuedPacket) bool { return q.p.repo == repo })
+	published := e.fullest[repo] > 0 || len(e.res.Scheduled) > 0 || slices.ContainsFunc(x.packets, func(q queuedPacket) bool { return q.p.repo == repo })
 	if len(c.TenantLimits) == 0 || c.HasTenantMetadata() && published {
 		return ""
 	}
