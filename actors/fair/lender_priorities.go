@@ -45,7 +45,7 @@ func (l *loanQueue) serveByPriority(accounts []account) {
 		if x.packets == 0 && x.asks() && !x.chooseTenant() || !x.take(n) {
 			continue
 		}
-		if turns.take(priority, n*costs[priority], &costs); x.asks() {
+		if turns.take(priority, n*costs[priority], &costs); x.asks() && !x.isForWrongTenant() { // chargeTurns holds such a loan back
 			l.turns.take(priority, n*costs[priority], &costs)
 		}
 		if x.nextPart() > 0 {

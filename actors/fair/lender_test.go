@@ -81,3 +81,25 @@ func TestLenderReservesOnlyIfAllPartitionsReport(t *testing.T) {
 		testkit.Equal(t, "the flood gets a loan", len(lends) > 0, olderNode)
 	}
 }
+
+// The Lender plans again for each request of any partition. If a loan that it holds back used a turn each time, the
+// priorities would keep changing places, and each change would cause further answers and requests.
+func TestLoanThatIsHeldBackUsesNoTurnOfItsPriority(t *testing.T) {
+	var l loanQueue
+	ask := func(p repository.PartitionID, ticket uint64, r repository.Priority, tenants [ListedTenants]string) {
+		l.Put(p, &ShareRequest{Ticket: ticket, Priority: r, Tenants: tenants, Packets: 1, Need: cost(100), Want: cost(100), Cap: noCaps()})
+	}
+	ask(0, 1, repository.PriorityHigh, [ListedTenants]string{"served", "next"})
+	l.Plan(0, budgetHome(0, 0))
+	ask(0, 2, repository.PriorityHigh, [ListedTenants]string{"served", "next"})
+	ask(1, 1, repository.PriorityNormal, [ListedTenants]string{"other"})
+	for range 10 {
+		lends, replies := l.Plan(0, budgetHome(0, 0))
+		if len(lends) > 0 || replies[0].Tenant != "next" {
+			t.Fatalf("before the urgent partition has asked for the tenant whose turn it is: %+v", lends)
+		}
+	}
+	ask(0, 2, repository.PriorityHigh, [ListedTenants]string{"next", "served"})
+	lends, _ := l.Plan(0, budgetHome(0, 0))
+	testkit.Equal(t, "commands", lends, []repository.Lend{{Want: cost(100)}})
+}

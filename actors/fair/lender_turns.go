@@ -181,7 +181,7 @@ func (l *loanQueue) chargeTurns(accounts []account) {
 		switch {
 		case x.waits() && (behind[key] || x.next == ""): // its tenant may change several times before its turn comes
 			continue
-		case x.next != x.Tenants[0]:
+		case x.isForWrongTenant():
 			x.target, x.answer.Tenant = x.share, x.next
 		case !x.waits():
 			if x.charged = true; x.next != "" {
@@ -194,6 +194,9 @@ func (l *loanQueue) chargeTurns(accounts []account) {
 		behind[key] = true
 	}
 }
+
+// isForWrongTenant reports whether the waiting lane is not that of the tenant whose turn it is.
+func (x *account) isForWrongTenant() bool { return !x.charged && x.next != x.Tenants[0] }
 
 // chargeReusedSlot counts a wait for a slot that has ended without a loan: the partition has reused a slot of its own. Otherwise the
 // turns would stand still, and each answer would name the same tenants.
