@@ -30,3 +30,23 @@ func TestBorrowerGivesBackWhatOthersWaitFor(t *testing.T) {
 	keep, _ = b.GiveBack(a, false, keepIdle)
 	testkit.Equal(t, "kept without", keep[repository.ResourceCost], uint64(0))
 }
+
+// The home derives its answer from the waiting lane's cost. If that answer replaced a less urgent lane, the next answer could
+// bring the lane back, and so on without end.
+func TestTurnFromTheHomeReplacesNoLessUrgentLane(t *testing.T) {
+	b, a := newLedger(0), &repository.Allowance{Limit: cost(100), OnePerLease: true}
+	normal := Claim{Repo: "normal", Priority: repository.PriorityNormal, Cost: 1, Packets: 1}
+	fronts := Fronts{Repos: [repository.Priorities]string{repository.PriorityNormal: "normal", repository.PriorityLow: "low"}}
+	for served := range uint64(4) {
+		b.Wait(normal)
+		b.Choose(a, fronts, 0)
+		a.Share = cost(served + 1)
+		b.Serve(a, 0)
+		b.Reserve(a, normal, 0)
+	}
+	b.Wait(normal)
+	testkit.Equal(t, "the low lane gets its turn", b.Choose(a, fronts, 0), true)
+	q := b.Request(a)
+	b.Answered(a, &q, &ShareAnswer{Cap: noCaps(), Turn: repository.PriorityNormal})
+	testkit.Equal(t, "it is replaced", b.Choose(a, fronts, 0), false)
+}

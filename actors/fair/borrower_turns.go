@@ -38,7 +38,7 @@ func (b *ledger) Choose(a *repository.Allowance, f Fronts, now time.Duration) (c
 	priority, ok := b.turns.next(b.nextCosts())
 	hasTurn := b.turnOf > repository.PriorityHigh && b.costs[b.turnOf] > 0
 	if hasTurn {
-		priority = b.turnOf
+		priority = max(priority, b.turnOf) // it precedes only more urgent lanes
 	}
 	b.active = now-b.usedAt < b.patience()
 	if b.more = ok && b.byPriority && b.active; !ok {
@@ -64,7 +64,7 @@ func (b *ledger) Choose(a *repository.Allowance, f Fronts, now time.Duration) (c
 		b.priority++
 	}
 	if hasTurn { // the home must count the loan as that turn
-		b.priority = priority
+		b.priority = b.turnOf
 	}
 	return changed
 }
