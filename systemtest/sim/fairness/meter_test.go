@@ -55,7 +55,7 @@ func (m *meter) String() string {
 func (m *meter) need(p *packet) uint64 { return m.resource.Need(p.cost) }
 
 func (m *meter) add(d delivery) {
-	if m.period > 0 {
+	if refunded := d.fails && m.tenant != ""; m.period > 0 && !refunded { // a packet fails with an uncharged retry
 		d.to = d.from + m.period
 	}
 	m.charges, m.longest = append(m.charges, charge{d.from, d.to, m.need(d.packet)}), max(m.longest, d.to-d.from)
