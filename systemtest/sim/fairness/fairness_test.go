@@ -29,7 +29,7 @@ func TestAgainstTheIdeal(t *testing.T) {
 
 func TestHeavyTenantKeepsItsTurnsAmongManyOthers(t *testing.T) { compareWithIdeal(t, 214) }
 
-func TestTrialsOfAFailingTenantDoNotUseItsRateLimit(t *testing.T) { compareWithIdeal(t, 485) }
+func TestFailingTenantStaysWithinItsRateLimit(t *testing.T) { compareWithIdeal(t, 485) }
 
 func compareWithIdeal(t *testing.T, seed uint64) {
 	t.Helper()
