@@ -36,24 +36,34 @@ type asker struct {
 	partition repository.PartitionID
 	ShareRequest
 	lastNeed, lastWant repository.Amount // Need and Want of the partition's latest ticket
-	lastTenant         string            // the tenant of that ticket
+	lentFor            string            // the tenant of the latest loan before this request
 	bids               []string          // the listed tenants, in the order of their turns
 	next               string            // the listed tenant whose turn it is
 	overdue            bool              // the first of bids, or the group, is overdue
+	redirected         bool              // a reply has named another tenant, so the waiting lane is being replaced
 	charged            bool              // the ticket has used the turns of its tenant and its group
 	counted            *Report           // the latest report whose grants are counted
+}
+
+// loanTenant returns the tenant of the latest ticket that got a loan. The next ticket may ask for another tenant while the grant that
+// uses this loan is still in flight.
+func (x *asker) loanTenant() string {
+	if x.charged {
+		return x.Tenants[0]
+	}
+	return x.lentFor
 }
 
 // Put records a partition's latest request for a group. A request for a new wait (a new q.Ticket) goes to the end of the queue,
 // unless it resumes an interrupted saving.
 func (l *loanQueue) Put(p repository.PartitionID, q *ShareRequest) {
-	x := asker{partition: p, ShareRequest: *q, lastNeed: q.Need, lastWant: q.Want, lastTenant: q.Tenants[0]}
+	x := asker{partition: p, ShareRequest: *q, lastNeed: q.Need, lastWant: q.Want}
 	i := slices.IndexFunc(l.askers, func(x asker) bool { return x.partition == p && x.Group == q.Group })
 	if i >= 0 {
-		x.counted = l.askers[i].counted
+		x.counted, x.lentFor = l.askers[i].counted, l.askers[i].loanTenant()
 	}
 	if i >= 0 && q.Ticket == 0 {
-		x.lastNeed, x.lastWant, x.lastTenant = l.askers[i].lastNeed, l.askers[i].lastWant, l.askers[i].lastTenant
+		x.lastNeed, x.lastWant = l.askers[i].lastNeed, l.askers[i].lastWant
 	}
 	l.endSavings(&x)
 	if s := &l.savers[q.Priority]; i >= 0 && s.isPassed(&l.askers[i], q.Priority) && !s.isPassed(&x, q.Priority) {
@@ -144,6 +154,7 @@ func (l *loanQueue) Plan(now time.Duration, homes ...*Home) (lends []repository.
 			lends = append(lends, lend)
 		default:
 			replies = append(replies, x.reply(settled))
+			x.redirected = x.redirected || x.answer.Tenant != ""
 		}
 	}
 	return append(lends, raises...), replies

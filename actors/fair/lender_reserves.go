@@ -72,7 +72,7 @@ func (x *account) readReport() {
 	for r, share := range x.share {
 		unused[r] = minus(share, x.Report.Used[r])
 	}
-	x.countLoan(x.lastTenant, &unused)
+	x.countLoan(x.loanTenant(), &unused)
 }
 
 func (x *account) lacksOwnLimit() bool {

@@ -103,3 +103,46 @@ func TestLoanThatIsHeldBackUsesNoTurnOfItsPriority(t *testing.T) {
 	lends, _ := l.Plan(0, budgetHome(0, 0))
 	testkit.Equal(t, "commands", lends, []repository.Lend{{Want: cost(100)}})
 }
+
+// Two packets of the budget are left. The flood has borrowed for one of them, and its grant is not in a report yet.
+func TestLoanCountsForItsTenantWhileTheNextTicketAsksForAnother(t *testing.T) {
+	var l loanQueue
+	ask := func(p repository.PartitionID, ticket uint64, tenant string, used uint64) {
+		l.Put(p, &ShareRequest{
+			Loan: repository.Loan{Lent: cost(used)}, Used: cost(used), Ticket: ticket, Tenants: [ListedTenants]string{tenant},
+			Packets: 1, Need: cost(1), Want: cost(1), Cap: noCaps(),
+			Report: &Report{Tenants: []TenantReport{{Tenant: tenant, Work: Work{Waiting: 100, Leases: 1}}}},
+		})
+	}
+	plan := func(lent uint64) []repository.Lend {
+		home := budgetHome(lent, 0, 98)
+		home.Periods[repository.ResourceCost] = time.Hour
+		lends, _ := l.Plan(0, home)
+		return lends
+	}
+	ask(0, 1, "flood", 0)
+	testkit.Equal(t, "the first loan", plan(0), []repository.Lend{{Want: cost(1)}})
+	ask(0, 2, "small", 1)
+	ask(1, 1, "flood", 0)
+	testkit.Equal(t, "the last loan", plan(1), []repository.Lend{{Loan: repository.Loan{Lent: cost(1)}, Used: cost(1), Want: cost(2)}})
+}
+
+// The partition replaces its waiting lane as soon as the reply arrives, so it would use the loan for the named tenant.
+func TestPartitionGetsNoLoanUntilItHasAskedAgainForANamedTenant(t *testing.T) {
+	var l loanQueue
+	ask := func(p repository.PartitionID, ticket, need uint64, tenants [ListedTenants]string) {
+		l.Put(p, &ShareRequest{Ticket: ticket, Tenants: tenants, Packets: 1, Need: cost(need), Want: cost(need), Cap: noCaps()})
+	}
+	ask(0, 1, 10, [ListedTenants]string{"served"})
+	l.Plan(0, budgetHome(0, 0))
+	ask(0, 2, 10, [ListedTenants]string{"served", "next"})
+	ask(1, 1, 50, [ListedTenants]string{"next"})
+	lends, replies := l.Plan(0, budgetHome(0, 0))
+	testkit.Equal(t, "the named tenant, which also borrows elsewhere", []any{replies[0].Tenant, lends}, []any{"next", []repository.Lend{{Partition: 1, Want: cost(50)}}})
+
+	lends, _ = l.Plan(0, budgetHome(0, 50))
+	testkit.Equal(t, "commands for the outdated request", len(lends), 0)
+	ask(0, 2, 10, [ListedTenants]string{"served", "next"})
+	lends, _ = l.Plan(0, budgetHome(0, 50))
+	testkit.Equal(t, "commands for the next request", lends, []repository.Lend{{Want: cost(10)}})
+}

@@ -195,8 +195,11 @@ func (l *loanQueue) chargeTurns(accounts []account) {
 	}
 }
 
-// isForWrongTenant reports whether the waiting lane is not that of the tenant whose turn it is.
-func (x *account) isForWrongTenant() bool { return !x.charged && x.next != x.Tenants[0] }
+// isForWrongTenant reports whether the waiting lane is not that of the tenant whose turn it is. After a reply has named another tenant, the
+// lane is unknown until the next request. A loan would then use one tenant's turn for another tenant's packet.
+func (x *account) isForWrongTenant() bool {
+	return !x.charged && (x.redirected || x.next != x.Tenants[0])
+}
 
 // chargeReusedSlot counts a wait for a slot that has ended without a loan: the partition has reused a slot of its own. Otherwise the
 // turns would stand still, and each answer would name the same tenants.
