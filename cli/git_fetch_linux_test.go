@@ -22,8 +22,11 @@ func TestCommandsWaitForTheUpdatesOfAFetch(t *testing.T) {
 	for i, args := range [][]string{{"outbox", "flush", state + "/outbox"}, {"git", "status", "-C", dir}, {"git", "uninstall", "-C", dir}} {
 		withoutHooks(t, dir, fmt.Sprint("git tag v", i))
 		shell := exec.CommandContext(t.Context(), "cat")
-		input := testkit.Must(shell.StdinPipe())
+		input, output := testkit.Must(shell.StdinPipe()), testkit.Must(shell.StdoutPipe())
 		testkit.NoError(t, shell.Start())
+		// Wait for an echo. Start can return while Linux still shows no command line, as for a process that has ended.
+		testkit.Must(input.Write([]byte("\n")))
+		testkit.Must(output.Read(make([]byte, 1)))
 		testkit.NoError(t, os.WriteFile(state+"/fetch", fmt.Appendln(nil, 1, "refs/tags/first", shell.Process.Pid), 0o600))
 		ended := make(chan commandResult, 1)
 		go func() { ended <- cli(t, "", args...) }()
