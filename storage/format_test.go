@@ -66,7 +66,7 @@ func TestFormatRefused(t *testing.T) {
 func TestStateRaised(t *testing.T) {
 	fs := vfs.NewMem()
 	cfg := smallState(fs)
-	for _, version := range []string{"6", "11", "7", "8", "9", "10", "11", "18", "19", "20", "21"} {
+	for _, version := range []string{"6", "11", "7", "8", "9", "10", "11", "18", "19", "20", "21", "22"} {
 		earlier := version != "6" && version != "11"
 		want := "waystation state " + version + "\n"
 		if earlier {

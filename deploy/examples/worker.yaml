@@ -35,7 +35,7 @@ spec:
       containers:
         - name: worker
           # No image is published yet: name your own build here.
-          image: ghcr.io/waystation/waystation:0.6.0
+          image: ghcr.io/waystation/waystation:0.7.0
           args: [work, --group, reviewers, --concurrency, "16", --forward, "http://127.0.0.1:8080/"]
           env:
             - {name: WAYSTATION_ADDR, value: "waystation.waystation.svc.cluster.local:7400"}

@@ -7,7 +7,7 @@ import (
 )
 
 // release is the version of this source, or of its next release.
-const release = "0.6.0"
+const release = "0.7.0"
 
 const modulePath = "github.com/waystation/waystation"
 

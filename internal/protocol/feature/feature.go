@@ -5,7 +5,7 @@
 package feature
 
 // Newest is the level of a new cluster. A release adds at most one level.
-const Newest = 19
+const Newest = 20
 
 // The behaviours. A cluster's level is stored on disk: never change the number of a behaviour that was released.
 const (
@@ -101,4 +101,12 @@ const (
 	EqualCosts       = 19 // an uncharged retry costs a tenant's budget as much as its group's
 	SpreadRetries    = 19 // leases that expire together are retried at different times
 	GrownSuccessors  = 19 // a packet that is added to an open lease reports the packets that it has superseded
+
+	BlockByDefault   = 20 // the order policy block-unless-rejected, which new groups have
+	RetryKeepsDelays = 20 // a retry of all repositories ends only back-offs
+	NeededStays      = 20 // no retention ends what a stateful group needs, or lets a packet pass a blocker
+	UntakenStays     = 20 // a packet that no group takes is kept like a dead letter, and is never evicted
+	EndlessChains    = 20 // a chain of packets ends only at a depth that its group has set
+	IDConflicts      = 20 // an id that returns with another kind or content is refused
+	KnownOutcomes    = 20 // a group knows which packets its workers have finished
 )

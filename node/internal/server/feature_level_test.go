@@ -99,7 +99,7 @@ func TestUpdateKeepsTheWayBackUntilTheUpgrade(t *testing.T) {
 		resp, err := second.rpc.UpgradeCluster(t.Context(), &waystationv1.UpgradeClusterRequest{})
 		return err == nil && resp.GetFeatureLevel() == meta.Supported().Max
 	})
-	if formats() != "21 21 21 " {
+	if formats() != "22 22 22 " {
 		t.Errorf("after the upgrade: formats %s", formats())
 	}
 	await(t, "a refusal by the corrected rules", func() bool {
