@@ -31,6 +31,8 @@ type relayMetrics struct {
 	deadLetters                *metric.CounterVec
 	kinds                      *kindCounters
 	superseded, dropped        *metric.CounterVec
+	deleted                    *metric.CounterVec
+	unlogged                   unloggedDeletions
 	contentHits, contentMisses prometheus.Counter
 }
 
@@ -53,6 +55,7 @@ func newRelayMetrics(names namespace.Names) *relayMetrics {
 		deadLetters:     metric.NewCounterVec(names, "waystation_dead_letters_total", "Packets that became dead letters, by group and reason.", "reason"),
 		superseded:      metric.NewCounterVec(names, "waystation_superseded_total", "Packets that a later packet has replaced, by group."),
 		dropped:         metric.NewCounterVec(names, "waystation_expired_deleted_total", "Packets that expired without a dead letter, by group."),
+		deleted:         metric.NewCounterVec(names, "waystation_deleted_by_time_total", "Unprocessed packets and dead letters that were deleted because time went by.", "what"),
 		contentHits:     contentIDs.WithLabelValues("hit"),
 		contentMisses:   contentIDs.WithLabelValues("miss"),
 	}
@@ -88,6 +91,7 @@ func (r *Relay) registerMetrics(reg prometheus.Registerer) error {
 	metric.Add(s, deadLetterCollector{r.metrics.deadLetters, r})
 	metric.Add(s, groupCounterCollector{r.metrics.superseded, r})
 	metric.Add(s, groupCounterCollector{r.metrics.dropped, r})
+	metric.Add(s, groupCounterCollector{r.metrics.deleted, r})
 	metric.Add(s, r.newDepthCollector(r.depthsForMetrics))
 	metric.Add(s, metric.NewGroupDesc(r.cfg.Namespaces, "waystation_dead_letters_held", "Dead letters that a group has now.").Gauge(r.sendHeld))
 	return s.Register(reg)
@@ -145,7 +149,7 @@ type groupCounterCollector struct {
 
 func (c groupCounterCollector) Collect(ch chan<- prometheus.Metric) {
 	for _, group := range c.Groups() {
-		if exists := c.relay.cfg.HasGroup; exists != nil && !exists(group) {
+		if exists := c.relay.cfg.HasGroup; exists != nil && namespace.Plain(group) != "" && !exists(group) {
 			c.Delete(group)
 		}
 	}

@@ -314,6 +314,9 @@ func (p *Partition) countResults(res *repository.Results) {
 	for _, x := range res.Dropped {
 		m.dropped.With(p.groupName(x.Group)).Add(uint64(x.Count))
 	}
+	for _, x := range res.Deleted {
+		p.countDeleted(x)
+	}
 	for _, x := range res.NewDeadLetters {
 		m.deadLetters.With(p.groupName(x.Group), x.Reason.String()).Add(uint64(x.Count))
 	}

@@ -1,5 +1,7 @@
 package repository
 
+import "github.com/waystation/waystation/internal/protocol/namespace"
+
 // SettleOutcome is the outcome of one settlement.
 type SettleOutcome struct {
 	Code  Code
@@ -20,6 +22,24 @@ type DeadLetterCount struct {
 type GroupCount struct {
 	Group GroupID
 	Count int
+}
+
+// Deleted names a kind of unprocessed work that time deletes. It is a label of a metric, and docs/reference/events.md lists the values.
+type Deleted string
+
+// The kinds of deleted work.
+const (
+	DeletedDeadLetters Deleted = "dead_letters"    // at the end of the dead letters' retention
+	DeletedExpired     Deleted = "expired_packets" // in a group that makes no dead letters of them
+	DeletedUnused      Deleted = "unused_group"    // the packets and dead letters of a group that has had no worker
+)
+
+// DeletedCount counts the unprocessed work of one kind that an entry has deleted because time went by.
+type DeletedCount struct {
+	Namespace namespace.ID
+	Group     GroupID // 0: the work belonged to no group
+	What      Deleted
+	Count     int
 }
 
 // DeadOutcome is the outcome of one command about dead letters.
@@ -65,7 +85,8 @@ type Results struct {
 	changedGroups  []GroupID
 	Superseded     []GroupCount
 	Dropped        []GroupCount // packets that expired without a dead letter
-	Held           []GroupID    // groups for which a settlement has started a hold
+	Deleted        []DeletedCount
+	Held           []GroupID // groups for which a settlement has started a hold
 	Outputs        []OutputOutcome
 	Expedited      []ExpediteOutcome
 	Reclaimed      int64 // bytes that reclaim commands have freed
@@ -83,7 +104,7 @@ type Results struct {
 // Reset empties r and keeps its memory.
 func (r *Results) Reset() {
 	*r = Results{
-		Scheduled: r.Scheduled[:0], Changes: r.Changes[:0],
+		Scheduled: r.Scheduled[:0], Changes: r.Changes[:0], Deleted: r.Deleted[:0],
 		Publish: r.Publish[:0], Grants: r.Grants[:0], Settles: r.Settles[:0], Dead: r.Dead[:0],
 		Lanes: r.Lanes[:0], NewDeadLetters: r.NewDeadLetters[:0], items: r.items[:0],
 		Revoked: r.Revoked[:0], Withdrawn: r.Withdrawn[:0], withdrawnKeys: r.withdrawnKeys[:0], changedGroups: r.changedGroups[:0],
@@ -99,6 +120,17 @@ func (r *Results) countEnded(g GroupID, reason Reason, n int) {
 		}
 	}
 	r.NewDeadLetters = append(r.NewDeadLetters, DeadLetterCount{Group: g, Reason: reason, Count: n})
+}
+
+// countDeleted counts one packet or dead letter that time has deleted, so that the leader logs it.
+func (r *Results) countDeleted(ns namespace.ID, g GroupID, what Deleted) {
+	for i := range r.Deleted {
+		if x := &r.Deleted[i]; x.Namespace == ns && x.Group == g && x.What == what {
+			x.Count++
+			return
+		}
+	}
+	r.Deleted = append(r.Deleted, DeletedCount{Namespace: ns, Group: g, What: what, Count: 1})
 }
 
 func (r *Results) countSuperseded(g GroupID, n int) { r.Superseded = addCount(r.Superseded, g, n) }

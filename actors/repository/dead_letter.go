@@ -103,7 +103,7 @@ func (m *Machine) sweepDead(limit int) error {
 		m.eff.Results.WorkDone++
 		gid := GroupID(binary.BigEndian.Uint32(id))
 		if g := m.state.Group(gid); g != nil {
-			_, err = m.discardDeadLetter(g, string(name), seq)
+			err = m.expireDeadLetter(g, string(name), seq)
 		} else if g = m.state.DeletedGroup(gid); g != nil { // a deleted group's lanes need no update
 			err = m.deleteDeadIfAny(g, string(name), seq)
 		}
@@ -112,6 +112,15 @@ func (m *Machine) sweepDead(limit int) error {
 		}
 	}
 	return nil
+}
+
+// expireDeadLetter deletes a dead letter at the end of its retention.
+func (m *Machine) expireDeadLetter(g *state.Group, repo string, seq Seq) error {
+	done, err := m.discardDeadLetter(g, repo, seq)
+	if done {
+		m.eff.Results.countDeleted(g.Namespace.Cfg.ID, g.Cfg.ID, DeletedDeadLetters)
+	}
+	return err
 }
 
 // loadDeadWithLane loads a dead letter with its repository and lane; x is nil if there is none. If the group no longer

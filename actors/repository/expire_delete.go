@@ -26,6 +26,7 @@ func (m *Machine) dropIfExpired(g *state.Group, r *state.Repo, priority Priority
 	m.storeSkipped(g, r, x, state.SkippedByExpiry)
 	res := &m.eff.Results
 	res.Dropped = addCount(res.Dropped, g.Cfg.ID, 1)
+	res.countDeleted(g.Namespace.Cfg.ID, g.Cfg.ID, DeletedExpired)
 	res.withdrawnKeys = append(res.withdrawnKeys, state.CloneKey(m.state.Keys.Dead(g.Cfg.ID, r.ID, x.Info.Seq))) // the cursor may stay below the packet
 	return true, nil
 }

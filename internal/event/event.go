@@ -30,6 +30,7 @@ const (
 	ReplicaStopped     Name = "replica_stopped"
 	PacketsLost        Name = "packets_lost"
 	Refused            Name = "refused"
+	DeletedByTime      Name = "deleted_by_time"
 	RepositoryStopped  Name = "repository_stopped"
 	VariantStopped     Name = "variant_stopped"
 	IDReused           Name = "id_reused"
@@ -38,7 +39,7 @@ const (
 // Names lists all kinds.
 func Names() []Name {
 	return []Name{
-		NodePaused, NodeUnreachable, NodeReachable, NoLeader, LeadersOK, DiskSlow, DiskLow, DiskFull, DiskOK, ClockOff, ClockOK,
+		NodePaused, NodeUnreachable, NodeReachable, NoLeader, LeadersOK, DiskSlow, DiskLow, DiskFull, DiskOK, ClockOff, ClockOK, DeletedByTime,
 		ReplicaQuarantined, ReplicaStopped, PacketsLost, Refused, RepositoryStopped, VariantStopped, IDReused,
 	}
 }

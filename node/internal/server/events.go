@@ -14,6 +14,7 @@ import (
 	"github.com/waystation/waystation/cluster/identity"
 	"github.com/waystation/waystation/internal/cadence"
 	"github.com/waystation/waystation/internal/event"
+	"github.com/waystation/waystation/internal/protocol/namespace"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
@@ -67,6 +68,25 @@ func watchRefusals(ctx context.Context, logger *slog.Logger, totals func() []act
 			logged[o.Reason], loggedAt[o.Reason] = o.Total, now
 			logger.Warn("refused for lack of room", slog.String("reason", o.Reason), slog.Uint64("count", count),
 				event.Refused.Of(o.Reason, fmt.Sprintf("%s, %d since the node started: %s", o.Reason, o.Total, o.Message)))
+		}
+	}
+}
+
+// deletionLogInterval is the time for which one log line sums up the deletions of one kind in one group.
+const deletionLogInterval = 10 * time.Second
+
+// watchDeletions logs the unprocessed work that time has deleted, until ctx ends.
+func (n *node) watchDeletions(ctx context.Context) {
+	for running := true; running; {
+		running = cadence.Next(ctx, deletionLogInterval, nil)
+		for d, count := range n.relay.TakeDeletions() {
+			owner := ""
+			if group := namespace.Plain(d.Owner); group != "" {
+				owner = fmt.Sprintf(" of group %q", group)
+			}
+			where := namespace.Names(n.admin.NamespaceName).Where(d.Owner)
+			cause := fmt.Sprintf("%s%s%s: %d deleted", d.What, owner, where, count)
+			n.logger.Warn("unprocessed work was deleted", event.DeletedByTime.Of(d.Owner+" "+string(d.What), cause))
 		}
 	}
 }

@@ -153,6 +153,7 @@ func openNode(ctx context.Context, in *instance, mc member.Config) (_ *node, err
 	n.tasks.Go(func() { n.admin.Run(background) })
 	overloads := func() []actors.Overload { return append(n.relay.Overloads(), in.ports.overloads()...) }
 	n.tasks.Go(func() { watchRefusals(background, n.logger, overloads) })
+	n.tasks.Go(func() { n.watchDeletions(background) })
 	n.tasks.Go(func() { n.watchStrain(background, in) })
 	n.tasks.Go(func() { n.security.gate.Run(background) })
 	n.tasks.Go(func() { n.security.audit.Run(background) })
