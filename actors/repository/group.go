@@ -26,7 +26,8 @@ func (m *Machine) applySetGroup(body []byte) error {
 				}
 			}
 			c.Start, c.StartMs, c.Filter, c.Stateful = g.Cfg.Start, g.Cfg.StartMs, g.Cfg.Filter, g.Cfg.Stateful // these cannot change
-			if g.Cfg.OrderPolicy == OrderBlock && c.OrderPolicy != OrderBlock && g.Dead > 0 && m.state.Has(feature.Unblocking) {
+			unblocks := g.Cfg.OrderPolicy.MayBlock() && c.OrderPolicy != g.Cfg.OrderPolicy && c.OrderPolicy != OrderBlock
+			if unblocks && g.Dead > 0 && m.state.Has(feature.Unblocking) {
 				m.eff.set(m.state.Keys.Parking(c.ID, ""), nil)
 			}
 			if c.FairBy != g.Cfg.FairBy {

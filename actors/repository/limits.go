@@ -117,12 +117,12 @@ func (m *Machine) endTooCostly(g *state.Group, r *state.Repo, l *state.Lane, pri
 	if err := m.addDeadLetter(g, r, priority, &head, ReasonBudget, &attempts); err != nil {
 		return err
 	}
-	// The order policy is for packets that failed in a worker. But a state must come from every packet, in order.
-	if m.state.Has(feature.OverBudgetSkips) && !g.Cfg.Stateful {
+	blocks := g.Cfg.Blocks(r.ID, ReasonBudget) && !m.state.MayStopNewer(g, l, &head)
+	if m.state.Has(feature.OverBudgetSkips) && !blocks { // nor does it park the lane
 		return m.advanceCursor(g, r, l, priority, head.Info.Seq)
 	}
 	l.LeasePriority = priority // the priority that the order policy acts on
-	return m.applyOrderPolicy(g, r, l, head.Info.Seq)
+	return m.applyOrderPolicy(g, r, l, head.Info.Seq, ReasonBudget)
 }
 
 // dischargeLease updates the group's use of its limits when a lease ends. The lease no longer counts as in flight, unstarted packets are

@@ -6,17 +6,18 @@ import (
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/actors/repository/internal/state"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/storage"
 )
 
 // applyOrderPolicy skips, blocks or parks a lane whose head has just become a dead letter.
-func (m *Machine) applyOrderPolicy(g *state.Group, r *state.Repo, l *state.Lane, seq Seq) error {
-	switch g.Cfg.OrderPolicy {
-	case OrderBlock: // the cursor stays below the dead letter
+func (m *Machine) applyOrderPolicy(g *state.Group, r *state.Repo, l *state.Lane, seq Seq, reason Reason) error {
+	switch {
+	case g.Cfg.Blocks(r.ID, reason), g.Cfg.OrderPolicy == OrderBlock && !m.state.Has(feature.OverBudgetSkips): // the cursor stays below the dead letter
 		l.BlockedSeq, l.BlockedPriority, l.Dirty = seq, l.LeasePriority, true
 		m.touchLane(g, r, l)
 		return nil
-	case OrderPark:
+	case g.Cfg.OrderPolicy == OrderPark:
 		if err := m.advanceCursor(g, r, l, l.LeasePriority, seq); err != nil {
 			return err
 		}
@@ -111,7 +112,7 @@ func (m *Machine) endParking(g *state.Group, r *state.Repo, l *state.Lane) {
 	m.touchLane(g, r, l)
 }
 
-// When a group's order policy changes away from block, its blocked lanes must continue. There may
+// When a group's order policy changes, the lanes that the new policy does not block must continue. There may
 // be any number of them, so each park command unblocks only some. The task is stored as a record of
 // the parking table with an empty repository name. Its value is the place in the group's dead
 // letters at which to continue.
@@ -169,13 +170,19 @@ func (m *Machine) nextRepoWithDead(prefix, from []byte) (name []byte, err error)
 	return name, err
 }
 
-// unblockLane applies the group's current order policy to a blocked lane.
+// unblockLane applies the group's current order policy to a blocked lane. The caller excludes OrderBlock, which keeps every blocker.
 func (m *Machine) unblockLane(g *state.Group, name []byte) error {
 	r, l, err := m.loadFreedLane(g, name)
 	if err != nil || l.BlockedSeq == 0 {
 		return err
 	}
 	seq := l.BlockedSeq
+	if g.Cfg.OrderPolicy.MayBlock() {
+		dead, _, err := m.state.LoadDead(g.Cfg.ID, r.ID, seq)
+		if err != nil || g.Cfg.Blocks(r.ID, dead.Reason) {
+			return err
+		}
+	}
 	l.BlockedSeq, l.Dirty = 0, true
 	if err := m.advanceCursor(g, r, l, l.BlockedPriority, seq); err != nil || g.Cfg.OrderPolicy != OrderPark {
 		return err

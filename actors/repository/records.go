@@ -93,18 +93,19 @@ const (
 	MarkSeek      = record.MarkSeek
 	MarkPurge     = record.MarkPurge
 
-	ExpiryDelete  = record.ExpiryDelete
-	OrderSkip     = record.OrderSkip
-	OrderBlock    = record.OrderBlock
-	OrderPark     = record.OrderPark
-	StartEarliest = record.StartEarliest
-	StartLatest   = record.StartLatest
-	StartTime     = record.StartTime
-	LeastLoaded   = record.LeastLoaded
-	RoundRobin    = record.RoundRobin
-	Random        = record.Random
-	Weighted      = record.Weighted
-	Sticky        = record.Sticky
+	ExpiryDelete             = record.ExpiryDelete
+	OrderSkip                = record.OrderSkip
+	OrderBlock               = record.OrderBlock
+	OrderPark                = record.OrderPark
+	OrderBlockUnlessRejected = record.OrderBlockUnlessRejected
+	StartEarliest            = record.StartEarliest
+	StartLatest              = record.StartLatest
+	StartTime                = record.StartTime
+	LeastLoaded              = record.LeastLoaded
+	RoundRobin               = record.RoundRobin
+	Random                   = record.Random
+	Weighted                 = record.Weighted
+	Sticky                   = record.Sticky
 
 	HundredPercent   = record.HundredPercent
 	MaxTenantWeights = record.MaxTenantWeights

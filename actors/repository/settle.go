@@ -225,7 +225,7 @@ func (m *Machine) endLease(g *state.Group, r *state.Repo, l *state.Lane, s *Sett
 	}
 	if !dead {
 		m.state.NoteSuspect(g.Cfg.ID, r.ID, len(l.Heads[priority].Failures))
-	} else if g.Cfg.OrderPolicy != OrderSkip {
+	} else if l.BlockedSeq != 0 || g.Cfg.OrderPolicy == OrderPark {
 		m.state.NoteSuspect(g.Cfg.ID, r.ID, state.LastingSuspect)
 	}
 	if s.HoldGroup && m.state.Has(feature.ResumeEndsHold) || s.HoldTenant { // only the hold delays the packet, so that a resume ends the delay
@@ -317,7 +317,7 @@ func (m *Machine) failCharged(g *state.Group, r *state.Repo, l *state.Lane, x *r
 	if m.state.MayStopNewer(g, l, x) {
 		return true, m.advanceCursor(g, r, l, l.LeasePriority, x.Info.Seq)
 	}
-	return true, m.applyOrderPolicy(g, r, l, x.Info.Seq)
+	return true, m.applyOrderPolicy(g, r, l, x.Info.Seq, reason)
 }
 
 // checkRepeat decides a settlement whose token is not the current lease's. It returns OK if the

@@ -204,6 +204,9 @@ func msToProto(ms uint64) *durationpb.Duration {
 // requireFeatureLevel raises the cluster's feature level to the one that the settings need. This
 // keeps out nodes of older builds, whose partitions would stop at such settings.
 func (g *Groups) requireFeatureLevel(ctx context.Context, c *repository.GroupConfig, labels []meta.Label) error {
+	if c.OrderPolicy == repository.OrderBlockUnlessRejected && g.Meta.View().Cluster.FeatureLevel < feature.BlockByDefault {
+		return refuse.Invalid("order_policy", "block-unless-rejected needs feature level 20: update all nodes, then run `waystation upgrade --yes`")
+	}
 	// Ask only for the highest level. Otherwise a request could raise the level for one setting, and then be refused for another.
 	highest, what := uint32(0), ""
 	if c.MaxAttempts == 0 {

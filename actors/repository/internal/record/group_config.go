@@ -10,6 +10,7 @@ import (
 	"github.com/waystation/waystation/internal/decode"
 	"github.com/waystation/waystation/internal/enum"
 	"github.com/waystation/waystation/internal/protocol/filter"
+	"github.com/waystation/waystation/internal/protocol/wire"
 )
 
 // GroupConfig is a consumer group's settings. Times are milliseconds.
@@ -111,8 +112,7 @@ func (c *GroupConfig) Backoff(failed uint32, seed uint64) int64 {
 	return int64(delay * (1 + spread*float64(c.JitterPercent)/100))
 }
 
-// OrderPolicy says what happens to a lane when one of its packets fails permanently. A packet that
-// ends by its time to live or by retention is always skipped.
+// OrderPolicy says what happens to a lane when one of its packets becomes a dead letter. See GroupConfig.Blocks.
 type OrderPolicy uint8
 
 // The policies. They are stored: never renumber.
@@ -120,11 +120,35 @@ const (
 	OrderSkip  OrderPolicy = 0 // the lane continues with the next packet
 	OrderBlock OrderPolicy = 1 // the lane waits until the dead letter is redriven or discarded
 	OrderPark  OrderPolicy = 2 // the waiting packets become dead letters too; later packets are delivered
+	// OrderBlockUnlessRejected is OrderSkip if somebody decided that the packet ends, and OrderBlock otherwise. It
+	// requires feature.BlockByDefault.
+	OrderBlockUnlessRejected OrderPolicy = 3
 )
 
 // String returns the policy's name in the API.
 func (p OrderPolicy) String() string {
-	return enum.Name(p, "policy", []string{OrderSkip: "skip", OrderBlock: "block", OrderPark: "park"})
+	return enum.Name(p, "policy", []string{
+		OrderSkip:                "skip",
+		OrderBlock:               "block",
+		OrderPark:                "park",
+		OrderBlockUnlessRejected: "block-unless-rejected",
+	})
+}
+
+// MayBlock reports whether any dead letter blocks its lane under this policy.
+func (p OrderPolicy) MayBlock() bool { return p == OrderBlock || p == OrderBlockUnlessRejected }
+
+// Blocks reports whether a packet that becomes a dead letter for the given reason blocks its repository. It checks no
+// feature level, because a group cannot have the settings that matter below their levels.
+func (c *GroupConfig) Blocks(repo string, reason Reason) bool {
+	failed := reason == ReasonAttempts || reason == ReasonPoison
+	switch c.OrderPolicy {
+	case OrderBlock: // for packets that failed in a worker; but a state must come from every packet, in order
+		return failed || reason == ReasonRejected || reason == ReasonBudget && c.Stateful
+	case OrderBlockUnlessRejected: // no packet waits for an unordered one
+		return (failed || reason == ReasonBudget || reason == ReasonRetention) && !wire.IsUnorderedRepo(repo)
+	}
+	return false
 }
 
 // Start says where a new group begins in the retained packets.

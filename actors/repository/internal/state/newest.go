@@ -90,7 +90,7 @@ func (st *Partition) IsOutdated(g *Group, r *Repo, l *Lane, seq record.Seq) (boo
 // MayStopNewer reports whether a dead letter must not block or park its lane. This applies to a redriven packet in a group with NewestBy:
 // no newer packet can supersede it, so it would hold up the newer packets until an operator acts.
 func (st *Partition) MayStopNewer(g *Group, l *Lane, p *record.Packet) bool {
-	return p.RedriveOf != 0 && st.Supersedes(g) && st.Has(feature.SupersedeFailed) && (g.Cfg.OrderPolicy == record.OrderBlock || l.Valued > 0)
+	return p.RedriveOf != 0 && st.Supersedes(g) && st.Has(feature.SupersedeFailed) && (g.Cfg.OrderPolicy.MayBlock() || l.Valued > 0)
 }
 
 // ReplacedBy describes the packets that a waiting packet has superseded. It returns nil if there are none.
