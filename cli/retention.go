@@ -24,7 +24,7 @@ func checkRetention(fs *pflag.FlagSet, retention time.Duration) error {
 // longer retention.
 func warnOverdue(w io.Writer, command, again string, o *backup.Overdue) {
 	if o.Packets > 0 {
-		fmt.Fprintf(w, "waystation: %s: WARNING: %d packets are older than the cluster's retention of %v, or their namespace's: as soon as the node starts, they become dead letters (reason retention)\n",
+		fmt.Fprintf(w, "waystation: %s: WARNING: %d packets are older than the cluster's retention of %v, or their namespace's: as soon as the node starts, they become dead letters (reason retention) or wait behind one, except in a stateful group\n",
 			command, o.Packets, o.Retention)
 	}
 	if o.Dead > 0 {

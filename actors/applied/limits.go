@@ -15,15 +15,20 @@ type limitsCache struct {
 	others        sync.Map // from namespace.ID to *publishLimits; only those that were asked for
 	settingsIndex uint64   // the Machine's, for which the values are valid
 
-	fullOfExtended atomic.Bool // after the last entry
+	fullOfExtended atomic.Bool // after a recent entry
 }
 
 // publishLimits are the limits that the leader checks before it proposes a packet.
 type publishLimits struct{ retentionMs, packetBytes uint64 }
 
+// groupsPerEntry limits how many groups the search for extended packets visits for each entry, on average.
+const groupsPerEntry = 64
+
 // update refreshes the default namespace's limits and forgets the others, after any change of settings.
 func (c *limitsCache) update(m *repository.View) {
-	c.fullOfExtended.Store(m.IsFullOfExtended())
+	if m.Applied()%uint64(1+m.GroupCount()/groupsPerEntry) == 0 {
+		c.fullOfExtended.Store(m.IsFullOfExtended())
+	}
 	if index := m.SettingsIndex(); index != c.settingsIndex || c.ofDefault.Load() == nil {
 		_, limits, _ := m.Namespace(namespace.Default)
 		c.ofDefault.Store(&publishLimits{limits.RetentionMs, limits.PacketBytes})
@@ -77,5 +82,5 @@ func (s *State) PacketBytes(id namespace.ID) (limit uint64, known bool) {
 	return 0, false
 }
 
-// IsFullOfExtended is [repository.View.IsFullOfExtended], and does not wait for Apply.
+// IsFullOfExtended is [repository.View.IsFullOfExtended] after a recent entry, and does not wait for Apply.
 func (s *State) IsFullOfExtended() bool { return s.limits.fullOfExtended.Load() }

@@ -18,6 +18,10 @@ type Usage struct {
 	Group   string // the plain name of the group for which the packets wait, if any
 	// Used and Most are in the limit's unit. Packets that would be evicted to make room do not count.
 	Used, Most uint64
+	// Then says what happens at a limit on an age, as a sentence. It may be empty.
+	Then string
+	// Early is true if the limit deletes work so soon that the usual share of it would leave too little time to act.
+	Early bool
 }
 
 // busiestRepos is how many of the repositories that got packets in the last minute are checked in each partition.
@@ -58,7 +62,7 @@ func storageUsage(m *repository.View, w *WatchedPartition) (list []Usage) {
 		}
 	}
 	most := share + extra
-	if slices.ContainsFunc(w.Groups, func(g WatchedGroup) bool { return g.Unsettled > 0 && extendsRetention(m, g.ID) }) {
+	if slices.ContainsFunc(w.Groups, func(g WatchedGroup) bool { return g.Unsettled > 0 && m.Extends(g.ID) }) {
 		most -= most / 4 // see View.IsFullOfExtended
 	}
 	return append(list, Usage{Limit: "retention_bytes", Wide: true, Used: live, Most: most})
@@ -69,27 +73,30 @@ func namespacesOf(m *repository.View) (ids []namespace.ID) {
 	return ids
 }
 
-// extendsRetention reports whether a group's own time to live replaces the retention.
-func extendsRetention(m *repository.View, id repository.GroupID) bool {
-	g, _ := m.GroupByID(id)
-	return g.OnExpiry == repository.ExpiryDelete && g.TimeToLiveMs != 0
-}
-
 // retentionUsage compares the age of each group's oldest watched packet with the retention. It ignores packets that are not
-// due yet, and blocked repositories, which the retention spares.
+// due yet, and those that the retention spares, as in a blocked repository.
 func retentionUsage(m *repository.View, w *WatchedPartition, nowMs int64) (list []Usage) {
 	for _, g := range w.Groups {
 		_, limits, _ := m.Namespace(namespace.Of(g.Name))
 		oldest := Usage{Limit: "retention", Group: namespace.Plain(g.Name), Most: limits.RetentionMs}
 		for i := range g.Lanes {
 			l := &g.Lanes[i]
-			if age := nowMs - earlier(l.DueMs, l.Next.AcceptedMs); l.Blocked == 0 && l.DueMs != 0 && l.DueMs <= nowMs && uint64(age) > oldest.Used {
+			age := max(nowMs-max(earlier(l.DueMs, l.Next.AcceptedMs), l.RestartedMs), 0)
+			if l.Blocked == 0 && l.DueMs != 0 && l.DueMs <= nowMs && uint64(age) > oldest.Used {
 				oldest.Subject, oldest.Used = l.Repo, uint64(age)
 			}
 		}
-		if oldest.Used > oldest.Most/2 && !extendsRetention(m, g.ID) {
-			list = append(list, oldest)
+		switch rule := m.RetentionRule(g.ID, oldest.Subject); {
+		case rule.Spares || oldest.Used <= oldest.Most/2:
+			continue
+		case rule.Deletes:
+			oldest.Then, oldest.Early = "It is then deleted, without a dead letter", true
+		case rule.Blocks:
+			oldest.Then = "It then becomes a dead letter, and blocks its repository"
+		default:
+			oldest.Then = "It then becomes a dead letter, and later packets pass it"
 		}
+		list = append(list, oldest)
 	}
 	return list
 }
@@ -116,16 +123,25 @@ func timeToLiveUsage(w *WatchedPartition, nowMs int64) (list []Usage) {
 	return list
 }
 
-// deadRetentionUsage compares the age of the partition's oldest dead letter with the time for which it is kept.
-func deadRetentionUsage(m *repository.View, w *WatchedPartition, nowMs int64) []Usage {
-	keptMs := m.Config().DeadRetentionMs
-	id, atMs, err := m.OldestDeadLetter(nowMs - int64(keptMs/2))
-	at := slices.IndexFunc(w.Groups, func(g WatchedGroup) bool { return g.ID == id })
-	if err != nil || atMs == 0 || at < 0 {
-		return nil
+// deadRetentionUsage compares the age of each group's oldest dead letter with the time for which it is kept.
+func deadRetentionUsage(m *repository.View, w *WatchedPartition, nowMs int64) (list []Usage) {
+	for _, g := range w.Groups {
+		x, ok := w.oldestDead[g.ID]
+		if !ok || x.AtMs > nowMs {
+			continue
+		}
+		u := Usage{
+			Limit: "dead_retention", Subject: cmp.Or(x.Blocked, namespace.Of(g.Name).Qualify("")), Group: namespace.Plain(g.Name),
+			Used: uint64(nowMs - x.AtMs), Most: m.Config().DeadRetentionMs,
+		}
+		if x.Blocked != "" && m.RetentionRule(g.ID, x.Blocked).Blocks {
+			u.Then = "Each packet that waits behind it is deleted too, once the --retention and the --dead-retention have both passed for that packet"
+		} else if x.Blocked != "" {
+			u.Then = "Its repository then continues without it"
+		}
+		list = append(list, u)
 	}
-	name := w.Groups[at].Name
-	return []Usage{{Limit: "dead_retention", Subject: namespace.Of(name).Qualify(""), Group: namespace.Plain(name), Used: uint64(nowMs - atMs), Most: keptMs}}
+	return list
 }
 
 // backlogsToCheck returns the repositories whose backlog is most likely to be large: those that are watched, and those that grow fastest.

@@ -46,6 +46,7 @@ type WatchedPartition struct {
 	repeated          bool
 	readAt, restUntil time.Time
 	unindexed         unindexedLanes
+	oldestDead        map[repository.GroupID]repository.OldestDead
 }
 
 // Watch describes the partitions that this node leads and can read. It waits for a new pass over them. If ctx ends
@@ -128,6 +129,9 @@ func (c *Census) readWatched(p Partition, w *WatchedPartition, led int) (reads i
 	if w.unindexed, err = c.findUnindexed(p, w.unindexed, totals, front, led); err != nil {
 		return 0, err
 	}
+	if w.oldestDead, reads, err = c.findOldestDead(p, totals); err != nil {
+		return 0, err
+	}
 	var leased map[repository.GroupID][]string
 	if c.OldestLeases != nil {
 		leased = c.OldestLeases(p.ID(), front)
@@ -140,6 +144,20 @@ func (c *Census) readWatched(p Partition, w *WatchedPartition, led int) (reads i
 		w.Groups, reads = append(w.Groups, g), reads+n
 	}
 	return reads, nil
+}
+
+// findOldestDead returns each group's next dead letter to be deleted. It locks the state for each page separately.
+func (c *Census) findOldestDead(p Partition, totals []repository.GroupTotal) (found map[repository.GroupID]repository.OldestDead, pages int, err error) {
+	found = map[repository.GroupID]repository.OldestDead{}
+	missing := func(t repository.GroupTotal) bool { return t.Dead > 0 && found[t.ID].AtMs == 0 }
+	var next []byte
+	for ; err == nil && (pages == 0 || next != nil) && slices.ContainsFunc(totals, missing); pages++ {
+		err = p.View(func(m *repository.View) (err error) {
+			next, err = m.FindOldestDead(found, next)
+			return cmp.Or(err, c.ctx.Err())
+		})
+	}
+	return found, pages, err
 }
 
 // watchGroup reads the lanes that are listed by the indexes or by the caller. It then reads recently failed lanes, until `limit` of them

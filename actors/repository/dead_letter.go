@@ -13,6 +13,11 @@ import (
 // caller advances the cursor. A packet that a pending mark passes ends without a dead letter, unless a
 // worker has failed it. An expired packet may also need none: see dropIfExpired.
 func (m *Machine) addDeadLetter(g *state.Group, r *state.Repo, priority Priority, x *record.Packet, reason Reason, h *record.HeadAttempts) error {
+	return m.addDeadLetterAt(g, r, priority, x, reason, h, m.state.LogTimeMs)
+}
+
+// addDeadLetterAt is addDeadLetter for a dead letter whose retention counts from the given log time.
+func (m *Machine) addDeadLetterAt(g *state.Group, r *state.Repo, priority Priority, x *record.Packet, reason Reason, h *record.HeadAttempts, atMs int64) error {
 	seq := x.Info.Seq
 	if g.Walk != nil {
 		if reason == ReasonExpired || reason == ReasonRetention || reason == ReasonParked {
@@ -34,7 +39,7 @@ func (m *Machine) addDeadLetter(g *state.Group, r *state.Repo, priority Priority
 		return err
 	}
 	dead := record.Dead{
-		Reason: reason, Priority: priority, Attempts: h.Attempts, AtMs: m.state.LogTimeMs, AcceptedMs: x.AcceptedMs,
+		Reason: reason, Priority: priority, Attempts: h.Attempts, AtMs: atMs, AcceptedMs: x.AcceptedMs,
 		RedriveOf: x.RedriveOf, Ref: x.Ref, Failures: h.Failures, EarlierSeqs: x.EarlierSeqs,
 	}
 	if x.Info.DeliverAtMs > m.state.LogTimeMs && m.state.Has(feature.RedriveKeepsDelay) {
@@ -50,7 +55,9 @@ func (m *Machine) addDeadLetter(g *state.Group, r *state.Repo, priority Priority
 	key := m.state.Keys.Dead(g.Cfg.ID, r.ID, seq)
 	g.DeadFloor.NoteWrite(key)
 	m.eff.set(key, m.vbuf)
-	m.eff.set(m.state.Keys.DeadAge(m.state.LogTimeMs, g.Cfg.ID, r.ID, seq), nil)
+	if !m.state.KeepsDeadLetter(g, r.ID, reason) {
+		m.eff.set(m.state.Keys.DeadAge(atMs, g.Cfg.ID, r.ID, seq), nil)
+	}
 	m.addPayloadRef(&x.Ref, record.PayloadDead, g.Cfg.ID, r.ID, seq)
 	m.spillSeparately(x.Ref)
 	m.scheduleCheck(r)
@@ -93,34 +100,42 @@ func (m *Machine) sweepDead(limit int) error {
 	if err != nil {
 		return err
 	}
-	for i := range list {
+	for i := 0; i < len(list) && limit > 0; i++ {
 		id := list[i].suffix
 		name, seq, ok := record.SplitSeq(id[min(4, len(id)):])
 		if !ok {
 			return state.Corrupt(list[i].key, "dead letter age index")
 		}
 		m.eff.delete(list[i].key)
-		m.eff.Results.WorkDone++
+		dropped := 0
 		gid := GroupID(binary.BigEndian.Uint32(id))
 		if g := m.state.Group(gid); g != nil {
-			err = m.expireDeadLetter(g, string(name), seq)
+			dropped, err = m.expireDeadLetter(g, string(name), seq, limit-1)
 		} else if g = m.state.DeletedGroup(gid); g != nil { // a deleted group's lanes need no update
 			err = m.deleteDeadIfAny(g, string(name), seq)
 		}
 		if err != nil {
 			return err
 		}
+		limit -= 1 + dropped
+		m.eff.Results.WorkDone += 1 + dropped
 	}
 	return nil
 }
 
-// expireDeadLetter deletes a dead letter at the end of its retention.
-func (m *Machine) expireDeadLetter(g *state.Group, repo string, seq Seq) error {
-	done, err := m.discardDeadLetter(g, repo, seq)
-	if done {
-		m.eff.Results.countDeleted(g.Namespace.Cfg.ID, g.Cfg.ID, DeletedDeadLetters)
+// expireDeadLetter deletes a dead letter at the end of its retention, and at most limit packets that waited behind it: see passBlockOn.
+func (m *Machine) expireDeadLetter(g *state.Group, repo string, seq Seq, limit int) (dropped int, err error) {
+	x, r, l, err := m.loadDeadWithLane(g, repo, seq)
+	if err != nil || x == nil || m.state.KeepsDeadLetter(g, repo, x.Reason) { // such a dead letter is from below feature.NeededStays
+		return 0, err
 	}
-	return err
+	blocked, unblockedMs := l.BlockedSeq == seq, l.UnblockedMs
+	m.eff.Results.countDeleted(g.Namespace.Cfg.ID, g.Cfg.ID, DeletedDeadLetters)
+	if _, err = m.discardDeadLetter(g, repo, seq); err != nil || !blocked || !g.BlocksAtRetention(repo) {
+		return 0, err
+	}
+	l.UnblockedMs = unblockedMs // nobody has decided
+	return m.passBlockOn(g, r, l, seq, limit)
 }
 
 // loadDeadWithLane loads a dead letter with its repository and lane; x is nil if there is none. If the group no longer
@@ -145,7 +160,7 @@ func (m *Machine) discardDeadLetter(g *state.Group, repo string, seq Seq) (done 
 	}
 	m.deleteDeadLetter(g, repo, seq, x)
 	if l.BlockedSeq == seq {
-		l.BlockedSeq = 0
+		m.unblockByDecision(g, r, l)
 		err = m.advanceCursor(g, r, l, l.BlockedPriority, seq)
 	}
 	if err != nil || !m.state.Has(feature.InstantMarks) {
@@ -188,7 +203,8 @@ func (m *Machine) redriveDeadLetter(g *state.Group, repo string, seq Seq) (done 
 				return false, err
 			}
 		}
-		l.BlockedSeq, l.Heads[l.BlockedPriority], l.Dirty = 0, record.HeadAttempts{}, true
+		m.unblockByDecision(g, r, l)
+		l.Heads[l.BlockedPriority] = record.HeadAttempts{}
 		m.touchLane(g, r, l)
 	} else {
 		m.redriveToTail(g, r, l, x, seq)

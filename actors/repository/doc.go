@@ -84,6 +84,7 @@
 //	skip, block or park                 order_policy.go     applyOrderPolicy
 //	expiry by a group's time to live    expire.go           expireHeadByGroupTTL
 //	expiry without a dead letter        expire_delete.go    dropIfExpired, extendedRetentionMs
+//	a packet beyond its retention       sweep_lane.go       sweepLane, passBlockOn; state/retention.go
 //	when a lane is ready                state/lane_reads.go ReadyTimes
 //	when a settled packet is deleted    retained.go         advanceCursor
 //	the same with kinds, keep or a seek unclaimed.go        releasePassed

@@ -23,20 +23,28 @@ func (m *Machine) dropIfExpired(g *state.Group, r *state.Repo, priority Priority
 			return false, err
 		}
 	}
+	m.dropExpired(g, r, x)
+	return true, nil
+}
+
+// dropExpired records that a packet has expired without a dead letter. The caller advances the cursor.
+func (m *Machine) dropExpired(g *state.Group, r *state.Repo, x *record.Packet) {
 	m.storeSkipped(g, r, x, state.SkippedByExpiry)
 	res := &m.eff.Results
 	res.Dropped = addCount(res.Dropped, g.Cfg.ID, 1)
 	res.countDeleted(g.Namespace.Cfg.ID, g.Cfg.ID, DeletedExpired)
 	res.withdrawnKeys = append(res.withdrawnKeys, state.CloneKey(m.state.Keys.Dead(g.Cfg.ID, r.ID, x.Info.Seq))) // the cursor may stay below the packet
-	return true, nil
 }
 
 // retainedUntilMs returns the log time at which a packet's retention ends for one group. A redrive restarts the
-// retention, and cancels the time to live.
+// retention, and cancels the time to live. For the packets behind a blocker, see unblockByDecision.
 func (m *Machine) retainedUntilMs(g *state.Group, l *state.Lane, priority Priority, x *record.Packet) int64 {
 	retentionMs := int64(g.Namespace.Limits.RetentionMs)
 	if atMs, ok := l.RedrivenInPlaceAt(priority, x.Info.Seq); ok {
 		return atMs + retentionMs
+	}
+	if g.Cfg.OnExpiry != record.ExpiryDelete {
+		return max(x.AcceptedMs, l.UnblockedMs) + retentionMs
 	}
 	if x.RedriveOf != 0 || !m.state.ExtendsRetention(g) {
 		return x.AcceptedMs + retentionMs

@@ -1,6 +1,7 @@
 package repository
 
 import (
+	"cmp"
 	"encoding/binary"
 	"testing"
 
@@ -167,7 +168,12 @@ func (c *stateRecount) record(table byte, k, v []byte) {
 		c.must(x.Decode(v))
 		c.dead[g]++
 		repo := name()
-		c.note(record.TableDeadAge|0x80, indexTarget{uint64(x.AtMs), g, repo, string(k)})
+		target, live := indexTarget{uint64(x.AtMs), g, repo, string(k)}, c.m.state.Group(g)
+		_, indexed, err := c.m.state.Reader.Get(c.m.state.Keys.DeadAge(x.AtMs, g, repo, record.LastSeqOf(k)))
+		c.must(err)
+		if indexed || !c.m.state.KeepsDeadLetter(cmp.Or(live, c.m.state.DeletedGroup(g)), repo, x.Reason) {
+			c.note(record.TableDeadAge|0x80, target)
+		}
 		c.refers(&x.Ref, record.PayloadDead, g, repo, k)
 	case record.TableRedriven:
 		g := group()

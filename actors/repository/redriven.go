@@ -110,6 +110,10 @@ func (m *Machine) expireRedriven(r *state.Repo, priority Priority, seq Seq) (kee
 		if x == nil {
 			continue
 		}
+		if m.state.KeepsOrder(g, r.ID) {
+			_, keepMs, err = m.sweepLane(g, r, priority, 1)
+			return keepMs, err
+		}
 		if keepMs := l.ExemptionMs(priority, seq); keepMs != 0 {
 			return keepMs, nil
 		}

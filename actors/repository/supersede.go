@@ -165,7 +165,7 @@ func (s *supersession) supersede(old, successor *record.Valued) error {
 		successor.SinceMs = min(successor.SinceMs, old.SinceMs)
 	}
 	if l.BlockedSeq == old.Seq { // unblock the lane, but keep the dead letter
-		l.BlockedSeq = 0
+		m.unblockByDecision(g, r, l)
 	}
 	if old.Oldest != successor.Oldest { // after a seek both packets can share one metadata record, which must then stay
 		m.eff.delete(m.state.Keys.OldestMetadata(g.Cfg.ID, r.ID, max(old.Oldest, successor.Oldest)))

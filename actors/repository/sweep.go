@@ -187,11 +187,17 @@ func (m *Machine) sweepPacket(r *state.Repo, priority Priority, x *record.Run, i
 	h := x.Packet(i)
 	seq := h.Info.Seq
 	forMs, err := m.extendedRetentionMs(r, priority, &h)
+	held := false
 	if forMs == 0 && err == nil {
+		held, err = m.isHeld(r, priority, seq)
+	}
+	if held {
+		ended, forMs, err = m.sweepEachLane(r, priority, limit)
+	} else if forMs == 0 && err == nil {
 		forMs, err = m.sweepExemptionMs(r, priority, seq)
 	}
 	if forMs = max(forMs, m.heldExemptionMs(r, &h)); forMs != 0 || err != nil {
-		return 0, max(x.AcceptedMs, m.state.LogTimeMs-retentionMs+forMs), err
+		return ended, max(x.AcceptedMs, m.state.LogTimeMs-retentionMs+forMs), err
 	}
 	if m.state.Has(feature.RedrivenRetention) {
 		if ended, err = m.sweepRedriven(r, priority, seq, limit); err != nil || ended == limit {
@@ -244,6 +250,9 @@ func (m *Machine) sweepRedriven(r *state.Repo, priority Priority, before Seq, li
 }
 
 func (m *Machine) sweepRedrivenOfLane(g *state.Group, r *state.Repo, l *state.Lane, priority Priority, before Seq, limit int) (ended int, err error) {
+	if m.state.KeepsOrder(g, r.ID) { // their deadlines lead to sweepLane
+		return 0, nil
+	}
 	for ; l.Redriven[priority] > 0 && ended < limit; ended++ {
 		list, err := m.state.ListRedriven(g, r, priority, l.Cursors[priority], 1)
 		if err != nil || len(list) == 0 || list[0].Seq > before {

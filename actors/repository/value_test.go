@@ -22,6 +22,7 @@ func effectRecords() []goldenRecord {
 	effects := SettleResult{Seq: 5, State: []byte("s"), CancelTimers: []string{"a", "b"}, Next: []PublishPacket{*timer}, Sends: []Send{{Target: target, Packet: []byte("p")}}}
 	clone := func(b []byte) []byte { return append([]byte(nil), b...) }
 	return []goldenRecord{
+		{"value/lane-unblocked", (&record.Lane{LaneExtras: record.LaneExtras{UnblockedMs: 1_700_000_000_123}}).Append(nil)},
 		{"key/value", clone(keys.Value(3, repo, 7))},
 		{"key/state-check", clone(keys.Expiry(due.AtMs, 3, repo, stateCheck))},
 		{"key/timer", clone(keys.Timer(repo, name))},

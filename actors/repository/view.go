@@ -56,6 +56,7 @@ type (
 	Output         = view.Output
 	WalkStep       = view.WalkStep
 	WatchedLane    = view.WatchedLane
+	OldestDead     = view.OldestDead
 	FilterLoader   = view.FilterLoader
 	Lender         = view.Lender
 	Home           = view.Home

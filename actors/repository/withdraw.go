@@ -208,7 +208,7 @@ func (x *withdrawal) removeCopy(c *packetCopy) error {
 	}
 	if c.dead != nil {
 		if l.BlockedSeq == c.seq {
-			l.BlockedSeq, l.Dirty = 0, true // the packet is still the lane's head, and is removed next
+			m.unblockByDecision(g, r, l) // the packet is still the lane's head, and is removed next
 		} else if !x.erase {
 			return nil
 		}

@@ -67,7 +67,7 @@ func (c *Config) clusterFlags() *pflag.FlagSet {
 	fs.IntVar(&c.Replication, "replication", c.Replication, "keep `N` voting replicas of each partition, once there are enough nodes: 1, 3 or 5")
 	fs.BoolVar(&c.Replace, "replace", c.Replace, "if the data folder is empty or cannot be opened, join as a new member in place of the lost one that has this node's name")
 	fs.DurationVar(&c.ReplaceAfter, "replace-after", c.ReplaceAfter, "move a node's replicas to other nodes once it has been down for `DURATION`")
-	fs.DurationVar(&c.UnusedGroups, "unused-groups", c.UnusedGroups, "delete a consumer group, with everything that waits for it, once it has had no worker for `DURATION`; 0: never")
+	fs.DurationVar(&c.UnusedGroups, "unused-groups", c.UnusedGroups, "delete a group without state, with everything that waits for it, once it has had no worker for `DURATION`; 0: never")
 	fs.StringVar(&c.GossipKeyFile, "gossip-key-file", c.GossipKeyFile, "`FILE` of base64 keys, one per line; the first key encrypts gossip")
 	fs.StringVar(&c.PeerCert, "peer-cert", c.PeerCert, "PEM `FILE` with this node's certificate for TLS between the nodes")
 	fs.StringVar(&c.PeerKey, "peer-key", c.PeerKey, "PEM `FILE` with the key of --peer-cert")
@@ -98,9 +98,9 @@ func (c *Config) limitFlags() *pflag.FlagSet {
 func (c *Config) seedFlags() *pflag.FlagSet {
 	fs, s := newFlagSet(), &c.Seed
 	fs.DurationVar(&s.DedupWindow, "dedup-window", s.DedupWindow, "remember a packet id for `DURATION`")
-	fs.DurationVar(&s.Retention, "retention", s.Retention, "keep a packet for at most `DURATION`")
+	fs.DurationVar(&s.Retention, "retention", s.Retention, "let a packet wait for `DURATION`; no limit in a stateful group")
 	fs.Var(&s.RetentionBytes, "retention-bytes", "maximum `SIZE` of the stored packets of all repositories together; 0: no limit")
-	fs.DurationVar(&s.DeadRetention, "dead-retention", s.DeadRetention, "keep a dead letter for `DURATION`")
+	fs.DurationVar(&s.DeadRetention, "dead-retention", s.DeadRetention, "keep a dead letter for `DURATION`, unless it blocks a stateful group")
 	fs.DurationVar(&s.ProducerIdle, "producer-idle", s.ProducerIdle, "remember an idle producer's position for `DURATION`")
 	fs.Int64Var(&s.BacklogPackets, "backlog-packets", s.BacklogPackets, "store up to `N` packets for one repository")
 	fs.Var(&s.BacklogBytes, "backlog-bytes", "maximum `SIZE` of the stored packets of one repository")

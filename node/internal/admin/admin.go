@@ -123,8 +123,9 @@ type Admin struct {
 	groupControl *groupcontrol.Control
 	lastBackup   *lastBackup
 
-	timedOutPoll    atomic.Pointer[timedOutPoll] // the latest call of PollWorkers that timed out
-	levelEverywhere atomic.Uint32                // meta and all partitions are known to have this feature level
+	timedOutPoll    atomic.Pointer[timedOutPoll]   // the latest call of PollWorkers that timed out
+	unusedSoon      atomic.Pointer[[]census.Usage] // the result of the latest check for unused groups
+	levelEverywhere atomic.Uint32                  // meta and all partitions are known to have this feature level
 
 	// Only Reconcile uses the fields below.
 	lastUnusedCheck time.Time

@@ -13,7 +13,7 @@ func (a *Admin) newOverview() *overview.Overview {
 		Self: a.Self, Member: a.Member, Relay: a.Relay, Census: a.Census, Delivery: a.delivery,
 		Describe: a.Describe, Groups: a.existingGroups, GroupID: a.GroupID, FallsBehind: a.fallsBehind, NamespaceName: a.NamespaceName,
 		MachineFindings: a.MachineFindings, LastBackupMs: a.lastBackup.startedMs.Load, NowMs: a.Clock.NowMs, Workers: a.PollWorkers,
-		Meta: a.Meta, Gate: a.Gate, PortUsage: a.PortUsage,
+		Meta: a.Meta, Gate: a.Gate, PortUsage: a.PortUsage, UnusedGroups: a.unusedUsage,
 	})
 }
 

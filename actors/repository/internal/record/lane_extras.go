@@ -29,6 +29,8 @@ type LaneExtras struct {
 
 	Checkpoints *Checkpoints // requires feature.Checkpoints
 	DoneMs      int64        // the log time at which a packet was last done; only in a stateful group
+
+	UnblockedMs int64 // the log time at which a decision last restarted the waiting packets' retention, or 0; requires feature.NeededStays
 }
 
 // Wait identifies a waiting packet. SinceMs is when that packet, or the oldest packet that it has superseded, began to wait.
@@ -47,6 +49,8 @@ const leaseOutletSection, leaseRenewedSection, leaseLeftSection = 0x58, 0x59, 0x
 const tenantNamingSection, missedSection = 0x60, 0x61
 
 const checkpointsSection, doneSection = 0x68, 0x69
+
+const unblockedSection = 0x74
 
 func (x *LaneExtras) appendExtras(b []byte) []byte {
 	b = AppendUvarints(AppendUvarints(AppendUvarints(b, x.Gaps[:]...), x.GapFloors[:]...), uint64(x.Valued), uint64(x.OutputThrough))
@@ -92,6 +96,9 @@ func (x *LaneExtras) appendExtras(b []byte) []byte {
 	}
 	if x.DoneMs != 0 {
 		b = AppendUvarints(append(b, doneSection), uint64(x.DoneMs))
+	}
+	if x.UnblockedMs != 0 {
+		b = AppendUvarints(append(b, unblockedSection), uint64(x.UnblockedMs))
 	}
 	c := x.Charge
 	if c == nil {
@@ -155,6 +162,9 @@ func (x *LaneExtras) decodeExtras(d *decode.Decoder) {
 	}
 	if d.Tag(doneSection) {
 		x.DoneMs = int64(d.Uvarint())
+	}
+	if d.Tag(unblockedSection) {
+		x.UnblockedMs = int64(d.Uvarint())
 	}
 	tenant, windows := "", WindowSet{}
 	if d.Tag(chargedTenantSection) {

@@ -111,7 +111,7 @@ func (m *View) ScanRepos(s *RepoScan, limit int, visit func(*RepoLoad) error) er
 	for i := 0; i < len(page) && err == nil; i++ {
 		if ns := m.state.Namespace(namespace.Of(page[i].Name)); ns != nil { // otherwise it is being removed
 			page[i].HasGroups = len(ns.Groups) > 0
-			if page[i].NotBeforeMs <= m.state.LogTimeMs-int64(ns.Limits.RetentionMs)+ns.MaxSweepDelayMs() || m.state.Cfg.RetentionBytes != 0 && m.WouldExtend([]byte(page[i].Name), nil) {
+			if page[i].NotBeforeMs <= m.state.LogTimeMs-int64(ns.Limits.RetentionMs)+ns.MaxSweepDelayMs() || m.state.Cfg.RetentionBytes != 0 {
 				page[i].NotBeforeMs = 1 // the sweep may have postponed its look at a packet that is leased, blocks a lane or is retained longer
 			}
 			err = visit(&page[i])

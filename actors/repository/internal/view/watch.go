@@ -3,7 +3,6 @@ package view
 import (
 	"bytes"
 	"cmp"
-	"encoding/binary"
 	"maps"
 	"slices"
 
@@ -109,6 +108,8 @@ type WatchedLane struct {
 	BehindDueMs int64
 	// LivesFromMs and ExpiresMs enclose the time to live of the lane's next packet. ExpiresMs is 0 if it has none.
 	LivesFromMs, ExpiresMs int64
+	// RestartedMs is the time at which a decision about a blocker restarted the retention of the lane's next packet, or 0.
+	RestartedMs int64
 }
 
 // watchedRecords bounds the packets and dead letters that WatchLane reads.
@@ -154,6 +155,10 @@ func (m *View) watchPriority(g *state.Group, r *state.Repo, l *state.Lane, prior
 	if x.DueMs = earlier(x.DueMs, &head); head.Info.Seq != x.Next.Seq {
 		return nil
 	}
+	x.RestartedMs = l.UnblockedMs
+	if atMs, ok := l.RedrivenInPlaceAt(priority, head.Info.Seq); ok {
+		x.RestartedMs = atMs
+	}
 	x.LivesFromMs, x.ExpiresMs = g.TTLStartMs(head.AcceptedMs, &head.Info), g.ExpiryMs(head.AcceptedMs, &head.Info, head.RedriveOf != 0 || l.IsRedrivenInPlace(priority, head.Info.Seq))
 	if h := l.Heads[priority].ForPacket(head.Info.Seq); len(h.Failures) > 0 {
 		x.Failures, x.FailedMs = len(h.Failures), h.Failures[0].AtMs
@@ -177,17 +182,6 @@ func (m *View) DueMs(id record.GroupID, repo string) (int64, error) {
 	var x WatchedLane
 	err := m.watchPriorities(g, repo, &x)
 	return x.DueMs, err
-}
-
-// OldestDeadLetter returns the group and the time of the partition's oldest dead letter. atMs is 0 if none was made until the given log time.
-func (m *View) OldestDeadLetter(untilMs int64) (id record.GroupID, atMs int64, err error) {
-	err = m.state.ScanDue(m.state.Reader.Scan, record.TableDeadAge, untilMs, func(k, _ []byte) bool {
-		if len(k) >= 15 {
-			id, atMs = record.GroupID(binary.BigEndian.Uint32(k[11:])), int64(binary.BigEndian.Uint64(k[3:]))
-		}
-		return false
-	})
-	return id, atMs, err
 }
 
 // Suspects returns the repositories in which a group recently had a failure or a long delay. Those most likely to be stuck are listed first.

@@ -69,6 +69,12 @@ func (l *Listings) addCounts(ctx context.Context, groups []*waystationv1.Group, 
 	return workers, unanswered, nil
 }
 
+// CountsIn returns the counts of a namespace's groups by their plain names. It omits the partitions that do not answer.
+func (l *Listings) CountsIn(ctx context.Context, id namespace.ID) map[string]*peerv1.CountedGroup {
+	counts, _ := l.countEverywhere(namespace.NewContext(ctx, namespace.Ref{ID: id}), 0)
+	return counts
+}
+
 func (l *Listings) countEverywhere(ctx context.Context, only repository.GroupID) (counts map[string]*peerv1.CountedGroup, unanswered []uint32) {
 	ctx, cancel := context.WithTimeout(ctx, countTimeout)
 	defer cancel()

@@ -38,7 +38,8 @@ var limitTexts = map[string]limitText{
 	"retention":         {"a packet has waited for %.0f%% of the --retention. It expires in %v", whyItWaits + "Or raise the limit with `namespace set --retention`, or delete the group if it is unused.", "repos --by age"},
 	"time_to_live":      {"a packet has waited for %.0f%% of its time to live. It expires in %v", whyItWaits + "Or raise the group's --time-to-live. A packet's own time to live cannot be raised.", "repos --by age"},
 	"dead_retention":    {"a dead letter has been kept for %.0f%% of the --dead-retention. It is deleted in %v", "Redrive the dead letters that you need, and discard the others.", "group list"},
-	"retention_bytes":   {"bytes of a partition's share of --retention-bytes", "Let workers process the backlog, or delete unused groups. At the limit, the oldest waiting packets become dead letters.", "namespace list"},
+	"unused_groups":     {"the group has had no worker for %.0f%% of the time in --unused-groups. It is deleted in %v", "Start a worker, or pause the group to keep it.", "group list"},
+	"retention_bytes":   {"bytes of a partition's share of --retention-bytes", "Let workers process the backlog, or delete unused groups. At the limit, senders are refused, or the oldest waiting packets become dead letters.", "namespace list"},
 	"groups":            {"groups", "Delete unused groups. If the limit is the namespace's own, raise it with `namespace set --max-groups`.", "group list"},
 	"unfiltered_groups": {"groups that take all repositories", "Delete unused groups, or give new groups a filter with --repos.", "group list"},
 	"label_bytes":       {"bytes for the labels of groups", "Remove labels, or delete unused groups.", "group list"},
@@ -60,7 +61,7 @@ func share(u census.Usage) float64 { return float64(u.Used) / float64(u.Most) }
 
 // usage returns the limits that this node knows to be at least half used, the fullest first.
 func (o *Overview) usage(watched []*census.WatchedPartition) []census.Usage {
-	list := append(o.cfg.Census.Usage(watched), o.cfg.PortUsage()...)
+	list := slices.Concat(o.cfg.Census.Usage(watched), o.cfg.PortUsage(), o.cfg.UnusedGroups())
 	for _, u := range o.cfg.Meta.Usage(o.cfg.Gate.Revoked) { // new keys replace revoked ones
 		list = append(list, census.Usage{Limit: u.Table, Subject: u.Namespace.Qualify(""), Wide: u.Cluster, Used: u.Used, Most: u.Most})
 	}
@@ -91,13 +92,19 @@ func (o *Overview) namespaceOf(u census.Usage) string {
 
 func (o *Overview) limitFindings(watched []*census.WatchedPartition) (list []*waystationv1.Finding) {
 	for _, u := range o.usage(watched) {
-		if share(u) < nearShare || len(list) == maxOfAKind {
+		if len(list) == maxOfAKind {
 			break
+		}
+		if share(u) < nearShare && !u.Early {
+			continue
 		}
 		text, ns := limitTexts[u.Limit], o.namespaceOf(u)
 		reason := fmt.Sprintf("%d of the %d %s are used (%.0f%%)", u.Used, u.Most, text.what, 100*share(u))
 		if strings.Contains(text.what, "%v") {
 			reason = fmt.Sprintf(text.what, 100*share(u), (time.Duration(u.Most-min(u.Used, u.Most)) * time.Millisecond).Round(time.Second))
+		}
+		if u.Then != "" {
+			reason += ". " + u.Then
 		}
 		f := NewFinding(limitNear, reason, inNamespace(text.command, ns))
 		f.Remedy, f.Namespace, f.Group, f.RepoId = text.remedy, ns, u.Group, namespace.Plain(u.Subject)

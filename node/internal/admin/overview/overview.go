@@ -53,6 +53,8 @@ type Config struct {
 	MachineFindings func() []*waystationv1.Finding
 	// PortUsage returns the use of this node's limits on connections.
 	PortUsage func() []census.Usage
+	// UnusedGroups returns the groups with unprocessed work that --unused-groups will delete, if this node decides that.
+	UnusedGroups func() []census.Usage
 	// LastBackupMs returns the start of the last backup that this node knows of, or 0.
 	LastBackupMs func() int64
 	// NowMs returns the log time.
