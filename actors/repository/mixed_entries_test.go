@@ -92,6 +92,9 @@ func (x *mixedRun) setNamespace(id namespace.ID) func(*EntryBuilder) {
 func (x *mixedRun) setGroup(id namespace.ID, g GroupID) func(*EntryBuilder) {
 	c := DefaultGroupConfig(id.Qualify(fmt.Sprint("g", g)))
 	c.ID, c.Version, c.MaxAttempts, c.OrderPolicy = g, x.next(), x.oneOf(1, 2), OrderPolicy(x.rng.IntN(3))
+	if c.OrderPolicy == OrderBlock && x.rng.IntN(2) == 0 && x.first().state.Has(feature.NeededStays) {
+		c.OrderPolicy = OrderBlockUnlessRejected
+	}
 	c.TimeToLiveMs, c.ResultTTLMs = x.oneOf(0, 0, 20*minute), x.oneOf(0, 2*hour)
 	if c.Start = Start(x.rng.IntN(3)); c.Start == StartTime {
 		c.StartMs = x.now + 5*minute - int64(x.rng.IntN(hour))

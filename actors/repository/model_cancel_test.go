@@ -179,7 +179,7 @@ func (m *referenceModel) withdrawFromLane(r *modelRepo, g GroupID, p *modelPacke
 		}
 	}
 	if l.blocked == p.seq {
-		l.blocked = 0
+		m.decideBlocker(r, l)
 	}
 	if erase {
 		delete(l.results, p.seq)

@@ -45,19 +45,13 @@ func (m *referenceModel) dead() map[GroupID]map[deadKey]DeadLetter {
 // adoptSwept copies into the model which packets the sweep ended, if it was allowed to.
 func (m *referenceModel) adoptSwept() {
 	for g, list := range m.dead() {
-		for _, d := range list {
-			if d.Reason != ReasonRetention { // perhaps of a packet from a later command
-				continue
+		for _, r := range m.repos {
+			for _, p := range r.packets {
+				l := r.lanes[g]
+				if list[deadKey{r.name, p.seq}].Reason == ReasonRetention && l.settled[p.seq] == "" && l.blocked != p.seq {
+					m.retire(r, l, p)
+				}
 			}
-			r := m.repo(d.Repo)
-			l, p := r.lanes[g], r.packets[d.Seq-1]
-			if l.settled[d.Seq] != "" {
-				continue
-			}
-			if l.exempts(p) != 0 || max(p.acceptAt, l.renewed[p.seq], p.retireAt-modelRetention)+modelRetention > m.now {
-				m.t.Fatalf("%q/%d swept at %d, accepted %d, exempt %d", d.Repo, d.Seq, m.now, p.acceptAt, r.exempt(p))
-			}
-			m.addDeadLetter(r, l, p, ReasonRetention)
 		}
 	}
 	for _, r := range m.repos { // packets that no group received

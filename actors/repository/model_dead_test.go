@@ -193,7 +193,7 @@ func (m *referenceModel) endOne(action DeadAction, g GroupID, r *modelRepo, seq 
 	delete(l.dead, seq)
 	held := l.blocked == seq
 	if held {
-		l.blocked = 0
+		m.decideBlocker(r, l)
 	}
 	if action == DeadDiscard {
 		r.lose(l, p, m.now)

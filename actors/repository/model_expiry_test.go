@@ -3,9 +3,11 @@ package repository
 import (
 	"cmp"
 	"slices"
+
+	"github.com/waystation/waystation/internal/protocol/wire"
 )
 
-// This file models the time to live of packets and of groups.
+// This file models the time to live of packets and of groups, and the retention.
 
 func (l *modelLane) holds(p *modelPacket) bool {
 	for _, h := range l.held {
@@ -81,10 +83,15 @@ func (m *referenceModel) expire(limit int) {
 		keep := r.exempt(d.p)
 		if keep == 0 && d.p.only != 0 && d.p.retireAt > m.now { // it was redriven again, in place
 			keep = d.p.retireAt - m.now
+		} else if l := r.lanes[d.p.only]; keep == 0 && l != nil && l.blocksAtRetention(r) {
+			keep = modelRecheck
+			if head := r.next(l, d.p.priority)[0]; m.mayRetire(r, l, head) {
+				m.retire(r, l, head)
+			}
 		} else {
 			m.expirePacket(r, d.p)
 		}
-		if next := (modelDue{m.now + keep, d.p}); !d.p.gone && !slices.Contains(m.due[n:], next) {
+		if next := (modelDue{m.now + keep, d.p}); (!d.p.gone || keep == modelRecheck) && !slices.Contains(m.due[n:], next) {
 			m.due = append(m.due, next)
 		}
 	}
@@ -120,5 +127,42 @@ func (m *referenceModel) adoptGroupExpiry() {
 				}
 			}
 		}
+	}
+}
+
+func (l *modelLane) blocksAtRetention(r *modelRepo) bool {
+	return l.group.cfg.OrderPolicy == OrderBlockUnlessRejected && l.group.cfg.OnExpiry != ExpiryDelete && !wire.IsUnorderedRepo(r.name)
+}
+
+func (m *referenceModel) decideBlocker(r *modelRepo, l *modelLane) {
+	if l.blocked = 0; l.blocksAtRetention(r) {
+		l.decided = m.now
+	}
+}
+
+// mayRetire reports whether the retention may end a packet in a lane.
+func (m *referenceModel) mayRetire(r *modelRepo, l *modelLane, p *modelPacket) bool {
+	fromMs := max(p.acceptAt, l.renewed[p.seq], p.retireAt-modelRetention)
+	if l.blocksAtRetention(r) {
+		if l.blocked != 0 || l.lease != 0 || l.parkTo != 0 || r.next(l, p.priority)[0] != p {
+			return false
+		}
+		if !l.inPlace[p.seq] {
+			fromMs = max(fromMs, l.decided)
+		}
+	}
+	return l.exempts(p) == 0 && fromMs+modelRetention <= m.now
+}
+
+// retire turns a packet into a dead letter at the end of its retention.
+func (m *referenceModel) retire(r *modelRepo, l *modelLane, p *modelPacket) {
+	if !m.mayRetire(r, l, p) {
+		m.t.Fatalf("%q/%d swept at %d, accepted %d, exempt %d", r.name, p.seq, m.now, p.acceptAt, r.exempt(p))
+	}
+	if l.blocksAtRetention(r) && (p.only == 0 || l.group.cfg.NewestBy == "") {
+		m.recordDeadLetter(l, p, ReasonRetention)
+		l.blocked = p.seq
+	} else {
+		m.addDeadLetter(r, l, p, ReasonRetention)
 	}
 }

@@ -121,14 +121,14 @@ func (m *referenceModel) adoptSweptSelection() {
 	for _, r := range m.repos {
 		for id, l := range r.lanes {
 			waiting := m.waitingIn(id, r.name)
+			blocker := m.lane(id, r.name).Blocked
 			for _, p := range r.packets {
-				if p.gone || l.settled[p.seq] != "" || waiting[p.seq] {
-					continue
+				if !p.gone && l.settled[p.seq] == "" && !waiting[p.seq] {
+					m.retire(r, l, p)
 				}
-				if l.exempts(p) != 0 || max(p.acceptAt, l.renewed[p.seq], p.retireAt-modelRetention)+modelRetention > m.now {
-					m.t.Fatalf("%q/%d swept at %d, accepted %d", r.name, p.seq, m.now, p.acceptAt)
-				}
-				m.addDeadLetter(r, l, p, ReasonRetention)
+			}
+			if blocker != 0 && blocker != l.blocked {
+				m.retire(r, l, r.packets[blocker-1])
 			}
 		}
 	}

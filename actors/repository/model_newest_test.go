@@ -277,7 +277,8 @@ func (m *referenceModel) makeDue(r *modelRepo, l *modelLane, p *modelPacket) {
 func (m *referenceModel) supersede(r *modelRepo, l *modelLane, older, newer Seq) {
 	old, v := l.values[older], l.values[newer]
 	if l.blocked == older {
-		l.blocked, old.since = 0, v.since
+		m.decideBlocker(r, l)
+		old.since = v.since
 		m.sel.seen["unblocked by a successor"]++
 	}
 	v.replaces, v.oldest, v.since = v.replaces+1+old.replaces, min(v.oldest, old.oldest), min(v.since, old.since)

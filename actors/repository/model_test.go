@@ -20,6 +20,7 @@ import (
 const (
 	modelGroups    = 3
 	modelRetention = 6 * hour
+	modelRecheck   = modelRetention / 16 // of a packet that stays beyond its retention
 	modelIdle      = 4 * hour
 	modelBacklog   = 60
 )
@@ -74,7 +75,8 @@ type modelLane struct {
 	namedIn  uint64 // the entry that did so, from feature.State on
 	settled  map[Seq]string
 	dead     map[Seq]modelDead
-	blocked  Seq // the dead letter that blocks the lane
+	blocked  Seq   // the dead letter that blocks the lane
+	decided  int64 // when a decision about a blocker last restarted the retention
 	parkTo   Seq
 	lease    Token
 	worker   Worker
@@ -304,7 +306,7 @@ func (m *referenceModel) drain() {
 		m.run(append(list, m.parkSome(1000), m.sweep(100))...)
 		m.now += 10 * minute // packets that no group received end with their retention
 	}
-	m.now += 2 * minute
+	m.now += modelRecheck
 	m.run(modelCommand{func(e *EntryBuilder) { e.AddExpire(1000) }, func(*Results) {
 		m.expire(1000)
 		m.adoptGroupExpiry()

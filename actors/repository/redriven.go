@@ -110,15 +110,15 @@ func (m *Machine) expireRedriven(r *state.Repo, priority Priority, seq Seq) (kee
 		if x == nil {
 			continue
 		}
-		if m.state.KeepsOrder(g, r.ID) {
-			_, keepMs, err = m.sweepLane(g, r, priority, 1)
-			return keepMs, err
-		}
 		if keepMs := l.ExemptionMs(priority, seq); keepMs != 0 {
 			return keepMs, nil
 		}
 		if keepMs := m.retentionLeftMs(g, l, priority, x); keepMs > 0 && m.state.Has(feature.RedrivenRetention) {
 			return keepMs, nil // the retention was extended, or a redrive in place has restarted it
+		}
+		if m.state.KeepsOrder(g, r.ID) { // at most the lane's head ends
+			_, _, err := m.sweepLane(g, r, priority, 1)
+			return g.Namespace.MaxSweepDelayMs(), err
 		}
 		return 0, m.deadLetterRedriven(g, r, l, priority, x, ReasonRetention)
 	}

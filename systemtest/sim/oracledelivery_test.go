@@ -10,6 +10,7 @@ import (
 
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/internal/protocol/feature"
+	"github.com/waystation/waystation/internal/protocol/wire"
 	"github.com/waystation/waystation/storage"
 )
 
@@ -149,6 +150,12 @@ func (t *groupModel) lookupDeadLetter(part repository.PartitionID, g repository.
 	return x, is
 }
 
+// blocksAtRetention reports whether a packet blocks its lane at the end of its retention (P7).
+func (t *groupModel) blocksAtRetention(k laneKey) bool {
+	c := t.consumers[k.group]
+	return c.OrderPolicy == repository.OrderBlockUnlessRejected && c.OnExpiry != expiryDelete && !wire.IsUnorderedRepo(k.repo)
+}
+
 // checkExpired records the dead letters that expiry or parking created, and checks that no packet
 // expired early or under a live lease.
 func (t *groupModel) checkExpired(w *world, part repository.PartitionID) {
@@ -187,7 +194,11 @@ func (t *groupModel) checkExpired(w *world, part repository.PartitionID) {
 				case l.token != 0 && slices.Contains(l.items, seq):
 					w.violate("packet %d of %s ended under the live token %d", seq, repo, l.token)
 				}
-				l.ended[seq] = true
+				if is && x.reason == repository.ReasonRetention && t.blocksAtRetention(laneKey{id, repo}) {
+					l.blocked = seq
+				} else {
+					l.ended[seq] = true
+				}
 				w.trace("packet %d of %s expired for %d", seq, repo, id)
 			}
 		}

@@ -261,7 +261,11 @@ func (e *entryCheck) expire(now func(*expiry) bool) {
 			e.w.violate("packet %d of %q expired under a lease of group %d", y.seq, y.repo, y.group)
 		}
 		y.waited = true
-		e.leave(e.lane(y.group, y.repo), y.repo, y.seq)
+		if y.reason == repository.ReasonRetention && e.blocksAtRetention(y.laneKey) && !e.couldStopNewer(y.laneKey, y.seq) {
+			e.lane(y.group, y.repo).blocked = y.seq
+		} else {
+			e.leave(e.lane(y.group, y.repo), y.repo, y.seq)
+		}
 	}
 }
 

@@ -129,7 +129,8 @@ func (d *partitionLeader) stepStateful(r *rand.Rand) bool {
 		return false
 	}
 	if _, ok := d.g.part.machine.GroupByID(statefulGroup); !ok {
-		x.adds = append(x.adds, addStatefulGroup)
+		level := d.g.part.machine.Config().FeatureLevel
+		x.adds = append(x.adds, func(b *repository.EntryBuilder) { addStatefulGroup(b, level) })
 	} else {
 		owned := slices.DeleteFunc(slices.Clone(s.repos), func(repo *statefulRepo) bool { return w.heir(repo.home, repo.name) != d.g.id })
 		for _, repo := range owned {
@@ -165,11 +166,14 @@ func (w *world) healStateful(do func(op) error) error {
 	return nil
 }
 
-func addStatefulGroup(b *repository.EntryBuilder) {
-	const forEver = 1 << 40
+func addStatefulGroup(b *repository.EntryBuilder, level uint64) {
+	retentionMs := uint64(4000) // the group's packets must outlast it
+	if level < feature.NeededStays {
+		retentionMs = 1 << 40
+	}
 	c := repository.DefaultGroupConfig(statefulNamespace.Qualify("stateful"))
 	c.ID, c.Stateful = statefulGroup, true
-	b.AddSetNamespace(&repository.NamespaceConfig{ID: statefulNamespace, Version: 1, Limits: repository.Limits{RetentionMs: forEver, BacklogPackets: 2}})
+	b.AddSetNamespace(&repository.NamespaceConfig{ID: statefulNamespace, Version: 1, Limits: repository.Limits{RetentionMs: retentionMs, BacklogPackets: 2}})
 	b.AddSetGroup(&c)
 	b.AddBackfill(statefulGroup, statefulRepos)
 }
