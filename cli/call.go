@@ -200,9 +200,6 @@ func noteUnknownRepo(ctx context.Context, cmd *command.Invocation, repo string, 
 // showResult prints a worker's result unchanged. It fails if the packet is dead, cancelled, superseded
 // or not settled yet.
 func showResult(cmd *command.Invocation, x *client.PacketResult) error {
-	if n := len(x.Value); n == command.MaxResultBytes || n == command.ForwardedResultBytes {
-		fmt.Fprintf(cmd.Err, "waystation: the result is probably truncated: it has exactly %d bytes, which is a limit of `work`. See the worker's log\n", n)
-	}
 	if cmd.JSON() {
 		if err := command.PrintJSON(cmd.Out, resultJSON(x)); err != nil {
 			return err

@@ -30,7 +30,7 @@ func TestAModelsAnswerIsWholeOrDead(t *testing.T) {
 		{6000, 1, "--forward", ""},
 		{6000, 1, "--stream-output --forward", ""},
 		{4500, 1, viaFallback, ""}, // this answer fits into a result only if the fallback's JSON wrapper is not added
-		{500, 1, "--max-result 65536 --forward", "probably truncated"},
+		{500, 1, "--max-result 65536 --forward", "raise --max-result"},
 		{20, 60_000, "--forward", "shorter answer"},
 		{20, 60_000, viaFallback, "shorter answer"},
 	} {
@@ -47,17 +47,42 @@ func TestAModelsAnswerIsWholeOrDead(t *testing.T) {
 	}
 }
 
-func TestNoCutIsSilent(t *testing.T) {
+func TestAResultIsWholeOrDead(t *testing.T) {
+	startNode(t)
+	page := serveForward(t, func(w http.ResponseWriter, r *http.Request) {
+		body, _ := io.ReadAll(r.Body)
+		_, _ = w.Write(body)
+	})
+	for i, x := range []struct {
+		size        int
+		flags, says string
+	}{
+		{100_000, "--forward " + page, ""},
+		{command.MaxResultBytes, "--forward " + page, ""},
+		{command.MaxResultBytes + 1, "--forward " + page, "--max-result 0"},
+		{command.MaxResultBytes + 1, "--stream-output --forward " + page, "--max-result 0"},
+		{10, "--max-result 10 --forward " + page, ""},
+		{11, "--max-result 10 --forward " + page, "more than 10 bytes"},
+		{command.MaxResultBytes, "--keep-output -- cat", ""},
+		{command.MaxResultBytes + 1, "--keep-output -- cat", "omit --keep-output"},
+	} {
+		g, content := fmt.Sprint("g", i), strings.Repeat("x", x.size)
+		mustRun(t, "", "group", "create", g, "--repos", g)
+		startCommand(t, strings.Fields("work --max 1 --group "+g+" "+x.flags)...)
+		r := line(t, content, "call --repo "+g+" --group "+g)
+		whole, dead := r.code == exitOK && r.out == content, r.code == exitFailure && r.out == ""
+		if whole != (x.says == "") || whole == dead || !strings.Contains(r.err, x.says) {
+			t.Errorf("%+v: exit code %d, %d bytes, %s", x, r.code, len(r.out), r.err)
+		}
+	}
+}
+
+func TestWithoutAResultAResponseMayHaveAnySize(t *testing.T) {
 	startNode(t)
 	mustRun(t, "", "group", "create", "g")
 	page := fakemodel.Response{Status: 200, Body: strings.Repeat("x", command.MaxResultBytes+1)}
-	w := startCommand(t, "work", "--group", "g", "--stream-output", "--forward", serveForward(t, page.ServeHTTP))
-	for _, flags := range []string{"", "--follow", "--follow --output json"} {
-		r := line(t, "x", "call --repo r --group g --id a "+flags)
-		r.out = ""
-		r.says(t, exitOK, "truncated")
-	}
-	w.stop().says(t, exitOK, "r #1: the result is truncated", "--max-result")
+	startCommand(t, "work", "--group", "g", "--max-result", "0", "--forward", serveForward(t, page.ServeHTTP))
+	testkit.Equal(t, "result", mustRun(t, "x", "call", "--repo", "r", "--group", "g").out, "")
 }
 
 func TestUsageIsTheCost(t *testing.T) {

@@ -30,11 +30,11 @@ func TestForwardStreamsAndReportsItsCost(t *testing.T) {
 	line(t, "", "group create g --newest-by kind --kinds k --budget 100/h").says(t, exitOK)
 	line(t, "x", "send --repo r --kind k --meta base=first").says(t, exitOK)
 	line(t, "x", "send --repo r --kind k --meta base=second --cost 90").says(t, exitOK)
-	startCommand(t, strings.Fields("work --group g --stream-output --max-result 4 --then-kind next --drain-timeout 0s --forward "+s.URL)...)
+	startCommand(t, strings.Fields("work --group g --stream-output --then-kind next --drain-timeout 0s --forward "+s.URL)...)
 	startCommand(t, "result", "r", "2", "--group", "g", "--follow").await(t, "cost 90, replaces 1 from first;")
 	close(proceed)
 	testkit.Equal(t, "after the refund", line(t, "x", "call --repo other --kind k --group g --cost 95 --follow"), commandResult{out: "cost 95, replaces  from ; end"})
-	testkit.Equal(t, "result", line(t, "", "result r 2 --group g"), commandResult{out: "cost"})
+	testkit.Equal(t, "result", line(t, "", "result r 2 --group g"), commandResult{out: "cost 90, replaces 1 from first; end"})
 	line(t, "", "tail r").says(t, exitOK, "from first; end\tkind next")
 }
 

@@ -43,7 +43,7 @@ func (o *forwardOptions) flags(fs *pflag.FlagSet) {
 	fs.Var(&o.config.Retry, add("retry-status"), "comma-separated `LIST` of statuses (or 3xx, 4xx) that are retried and count for --breaker")
 	fs.DurationVar(&o.config.OutageGrace, add("outage-grace"), o.config.OutageGrace, "charge no attempt for `DURATION` while a failure may be either an outage or a bad packet")
 	fs.BoolVar(&o.exitWhenGone, add("exit-when-gone"), false, "exit with code 1 once the service responds with 410 Gone")
-	fs.IntVar(&o.config.MaxResult, add("max-result"), o.config.MaxResult, "store up to `N` bytes of a 2xx response as the packet's result, at most 1048576; without this flag, a model's answer is never cut")
+	fs.IntVar(&o.config.MaxResult, add("max-result"), o.config.MaxResult, "store a 2xx response of up to `N` bytes as the packet's result; a longer one makes a dead letter; 0: store no result, and accept any size")
 	fs.IntVar(&p.KeepMin, add("connections-min"), p.KeepMin, "once opened, keep `N` connections to a service until the worker exits")
 	fs.IntVar(&p.KeepMax, add("connections-max"), p.KeepMax, "keep up to `N` connections open, as long as each is used at least every 90s")
 	fs.IntVar(&p.Burst, add("connections-burst"), p.Burst, "open up to `N` more connections, each closed after one request")
@@ -67,14 +67,11 @@ func (o *forwardOptions) firstGivenFlag(fs *pflag.FlagSet) string {
 // run runs a worker that posts each packet to an HTTP service.
 func (o *forwardOptions) run(ctx context.Context, cmd *command.Invocation, work *options) (err error) {
 	o.config.Group, o.config.Timeout, o.config.HoldGroup, o.config.StreamOutput = work.group, work.timeout, work.holdGroup, work.streamOutput
-	o.config.WholeAnswers = !cmd.Changed("max-result")
 	o.config.Warn = func(d *client.Delivery, text string) {
 		fmt.Fprintf(cmd.Err, "waystation: %s: %s\n", command.PacketLabel(d.RepoID, d.PacketID, d.Sequence), text)
 	}
 	if work.thenKind != "" {
-		o.config.Next = func(d *client.Delivery, body []byte, truncated bool) error {
-			return publishNext(d, work.thenKind, body, truncated)
-		}
+		o.config.Next = func(d *client.Delivery, body []byte) error { return publishNext(d, work.thenKind, body) }
 	}
 	if err := o.readKeys(); err != nil {
 		return command.Usagef("work: --secret-file: %v", err)

@@ -15,16 +15,12 @@ import (
 	"github.com/waystation/waystation/internal/protocol/wire"
 )
 
-// resultBuffer keeps the start of a command's standard output as its packet's result.
-type resultBuffer struct {
-	data      []byte
-	truncated bool
-}
+// resultBuffer keeps a command's standard output, up to one byte more than a result may have, so that an excess can be detected.
+type resultBuffer struct{ data []byte }
 
 func (b *resultBuffer) Write(p []byte) (int, error) {
-	n := min(len(p), command.MaxResultBytes-len(b.data))
+	n := min(len(p), command.MaxResultBytes+1-len(b.data))
 	b.data = append(b.data, p[:n]...)
-	b.truncated = b.truncated || n < len(p)
 	return len(p), nil
 }
 
@@ -55,23 +51,24 @@ func (o outputOptions) newOutput(d *client.Delivery, stdout io.Writer) *commandO
 
 // attachTo stores a successful command's output as the packet's result, as a follow-up packet, or both, depending on the options. The
 // returned error decides the packet's settlement.
-func (o *commandOutput) attachTo(d *client.Delivery, stderr io.Writer) error {
+func (o *commandOutput) attachTo(d *client.Delivery) error {
 	if o.keepOutput {
+		if len(o.kept.data) > command.MaxResultBytes { // do not retry, because the command would repeat its work for the same output
+			return client.Dead(fmt.Errorf("%w: the command has succeeded, but its output has more than %d bytes: store it elsewhere and print its address, or omit --keep-output",
+				client.ErrResultTooLarge, command.MaxResultBytes))
+		}
 		d.SetResult(o.kept.data)
 	}
-	if o.thenKind != "" {
-		return publishNext(d, o.thenKind, o.kept.data, o.kept.truncated)
+	if o.thenKind == "" {
+		return nil
 	}
-	if o.kept.truncated {
-		fmt.Fprintf(stderr, "waystation: %s: the result is truncated: only the first %d bytes of the command's output are kept\n", command.PacketLabel(d.RepoID, d.PacketID, d.Sequence), command.MaxResultBytes)
-	}
-	return nil
+	return publishNext(d, o.thenKind, o.kept.data)
 }
 
 // publishNext publishes the output as a follow-up packet of d, unless the output is empty. The returned error decides the settlement of d.
-func publishNext(d *client.Delivery, kind string, output []byte, truncated bool) error {
+func publishNext(d *client.Delivery, kind string, output []byte) error {
 	switch {
-	case truncated: // give up, because the next worker could not detect the truncation, and a retry would be charged again
+	case len(output) > command.MaxResultBytes: // give up, because the next worker could not detect the truncation, and a retry would be charged again
 		return client.Dead(fmt.Errorf("%w: the output for --then-kind has more than %d bytes: store it elsewhere, and print its address", client.ErrResultTooLarge, command.MaxResultBytes))
 	case len(output) == 0:
 		return nil

@@ -62,9 +62,9 @@ func (r *commandRunner) handle(lease context.Context, d *client.Delivery) error 
 	}
 	switch {
 	case err == nil && d.Stateful():
-		return errors.Join(state.attachTo(d), stdout.attachTo(d, r.streams.Err))
+		return errors.Join(state.attachTo(d), stdout.attachTo(d))
 	case err == nil:
-		return stdout.attachTo(d, r.streams.Err)
+		return stdout.attachTo(d)
 	case errors.Is(err, errTimedOut):
 		return errors.New(strings.TrimSuffix(fmt.Sprintf("%v after %v (--timeout), and was stopped: %s", err, r.timeout, stderr.text()), ": "))
 	case cmd.Process == nil && failsForEveryPacket(err):

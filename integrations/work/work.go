@@ -85,7 +85,7 @@ func addFlags(fs *pflag.FlagSet) *options {
 	fs.IntVar(&o.minConcurrency, "concurrency-min", 0, "adapt the concurrency to the packets' latency, between `N` and --concurrency; 0: do not adapt")
 	fs.Float64Var(&o.rate, "rate", 0, "start at most `N` packets per second, or a rate such as 50/min; 0: no limit")
 	command.AlsoParse(fs, "rate", apijson.ParsePerSecond)
-	fs.BoolVar(&o.keepOutput, "keep-output", false, "store up to 1 MiB of the command's standard output as the packet's result, which the call command prints")
+	fs.BoolVar(&o.keepOutput, "keep-output", false, "store the command's standard output as the packet's result, which the call command prints; more than 1 MiB makes a dead letter")
 	fs.BoolVar(&o.streamOutput, "stream-output", false, "send the command's standard output, or the body of a 2xx response, to the readers of result --follow as it is written")
 	fs.StringVar(&o.thenKind, "then-kind", "", "with the settlement, publish the command's standard output, or the body of a 2xx response, as a packet of the kind `NAME` in the same repository; empty output publishes nothing, and more than 1 MiB makes a dead letter")
 	fs.DurationVar(&o.timeout, "timeout", forward.DefaultConfig().Timeout, "allow `DURATION` for a request and its response, or for a command, which is then stopped and charged an attempt; a command has no limit unless this flag is given")

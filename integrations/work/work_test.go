@@ -22,21 +22,6 @@ import (
 	"github.com/waystation/waystation/internal/testkit/fakenode"
 )
 
-// Output beyond the node's limit for results is truncated, with a notice.
-func TestKeptOutputIsBounded(t *testing.T) {
-	var d client.Delivery
-	var notes strings.Builder
-	f := outputOptions{keepOutput: true}.newOutput(&d, nil)
-	for range 3 {
-		if n, err := f.writer.Write(make([]byte, command.MaxResultBytes/2)); n != command.MaxResultBytes/2 || err != nil {
-			t.Fatalf("write: %d, %v", n, err)
-		}
-	}
-	if f.attachTo(&d, &notes) != nil || len(d.Result()) != command.MaxResultBytes || !strings.Contains(notes.String(), "truncated") {
-		t.Errorf("%d bytes, %q", len(d.Result()), notes.String())
-	}
-}
-
 // HTTP headers give lower-case names; other senders use any case.
 func TestMetaVariablesThatDifferInCase(t *testing.T) {
 	for range 20 { // a map has another order each time

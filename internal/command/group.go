@@ -43,8 +43,5 @@ func GroupCommandLine(ctx context.Context, verb, group, flags string) string {
 	return "group " + verb + " " + ShellWord(group) + flags
 }
 
-// The sizes at which `work` truncates a result. `call` warns of a result that has exactly such a size.
-const (
-	MaxResultBytes       = 1 << 20  // of a command's standard output; it equals the node's limit for a result
-	ForwardedResultBytes = 64 << 10 // of a response, by default
-)
+// MaxResultBytes is the node's limit for a result.
+const MaxResultBytes = 1 << 20

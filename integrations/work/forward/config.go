@@ -40,10 +40,9 @@ type Config struct {
 	Retry Statuses
 	// Timeout limits one request, including its response.
 	Timeout time.Duration
-	// MaxResult limits how many bytes of a 2xx response become the result. The rest is dropped.
+	// MaxResult is the size of the largest 2xx response, in bytes. The response becomes the result, and a longer one makes a dead letter.
+	// With 0, no result is stored, and a response may have any size.
 	MaxResult int
-	// If WholeAnswers is true, a language model's answer is kept as the result even if it is longer than MaxResult.
-	WholeAnswers bool
 	// If UsageCost is true, the packet's cost is set to the number of tokens that the model reports.
 	UsageCost bool
 	// If SkipCached is true, cached tokens are subtracted from the model's token count.
@@ -56,8 +55,9 @@ type Config struct {
 	OutageGrace time.Duration
 	// If StreamOutput is true, the body of a 2xx response is copied to the packet's live output as it arrives.
 	StreamOutput bool
-	// If Next is set, it is called with the first MiB of a 2xx response. The error that it returns decides the packet's settlement.
-	Next func(d *client.Delivery, body []byte, truncated bool) error
+	// If Next is set, it is called with a 2xx response, of which at most one byte beyond the largest result is kept.
+	// The error that it returns decides the packet's settlement.
+	Next func(d *client.Delivery, body []byte) error
 	// Pool limits the connections to URL, and separately those to Fallback.
 	Pool PoolConfig
 }
@@ -73,16 +73,14 @@ type PoolConfig struct {
 
 const (
 	minHeaderBytes, maxHeaderBytes = 1 << 10, 1 << 20
-	// maxResultBytes is the node's limit for a result.
-	maxResultBytes = 1 << 20
 	maxConns       = 1 << 16
 )
 
 // DefaultConfig returns the default settings.
 func DefaultConfig() Config {
 	return Config{
-		Timeout: 30 * time.Second, MaxResult: command.ForwardedResultBytes, MaxHeaders: 15 << 10, Retry: defaultRetry(), OutageGrace: provider.DefaultGrace,
-		WholeAnswers: true, Warn: func(*client.Delivery, string) {},
+		Timeout: 30 * time.Second, MaxResult: command.MaxResultBytes, MaxHeaders: 15 << 10, Retry: defaultRetry(), OutageGrace: provider.DefaultGrace,
+		Warn: func(*client.Delivery, string) {},
 		Pool: PoolConfig{KeepMin: 5, KeepMax: 20, Burst: 10, Wait: 30 * time.Second},
 	}
 }
@@ -100,7 +98,7 @@ func (c *Config) Validate() error {
 	p := c.Pool
 	errs.AddIf(c.Timeout <= 0, "timeout: %v must be positive", c.Timeout)
 	errs.AddIf(c.OutageGrace < 0, "outage grace: %v must not be negative", c.OutageGrace)
-	errs.AddIf(c.MaxResult < 0 || c.MaxResult > maxResultBytes, "result: %d bytes are not between 0 and %d", c.MaxResult, maxResultBytes)
+	errs.AddIf(c.MaxResult < 0 || c.MaxResult > command.MaxResultBytes, "result: %d bytes are not between 0 and %d", c.MaxResult, command.MaxResultBytes)
 	errs.AddIf(p.KeepMin < 0 || p.KeepMax < p.KeepMin || p.KeepMax > maxConns,
 		"connections: %d to %d kept, want 0 to %d, with the minimum first", p.KeepMin, p.KeepMax, maxConns)
 	errs.AddIf(p.Burst < 0 || p.Burst > maxConns || p.KeepMax+p.Burst < 1, "connections: a burst of %d, want at least one connection in total", p.Burst)

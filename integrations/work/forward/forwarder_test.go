@@ -213,15 +213,6 @@ func TestFallback(t *testing.T) {
 	}
 }
 
-func TestResultIsBounded(t *testing.T) {
-	url := service(t, func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, strings.Repeat("x", 1000)) })
-	d := delivery()
-	err := forwarder(t, url, func(c *Config) { c.MaxResult = 10 }).Handler()(within(t), d)
-	if err != nil || string(d.Result()) != "xxxxxxxxxx" {
-		t.Errorf("result %q, %v", d.Result(), err)
-	}
-}
-
 func TestRetryAfter(t *testing.T) {
 	now := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 	for text, want := range map[string]time.Duration{

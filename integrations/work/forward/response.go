@@ -10,6 +10,7 @@ import (
 
 	"github.com/waystation/waystation/client"
 	"github.com/waystation/waystation/client/provider"
+	"github.com/waystation/waystation/internal/command"
 )
 
 // costHeader carries the packet's estimated cost in a request. In a response or its trailer, it carries the real cost.
@@ -39,8 +40,8 @@ func (f *Forwarder) readBody(resp *http.Response, d *client.Delivery, abort func
 		return r, nil
 	}
 	r.Asked = (f.cfg.MaxResult > 0 || f.cfg.StreamOutput || f.cfg.Next != nil) && provider.AskedModel(resp, d.Content)
-	raw, joined := &prefixWriter{room: maxResultBytes + 1}, &prefixWriter{room: maxResultBytes + 1}
-	joiner := &provider.Joiner{To: joined, After: maxResultBytes / 2, Answer: &r.Answer}
+	raw, joined := &prefixWriter{room: command.MaxResultBytes + 1}, &prefixWriter{room: command.MaxResultBytes + 1}
+	joiner := &provider.Joiner{To: joined, After: command.MaxResultBytes / 2, Answer: &r.Answer}
 	if f.cfg.StreamOutput {
 		joiner.To = io.MultiWriter(joined, d.Output())
 	}
@@ -61,12 +62,9 @@ func (f *Forwarder) readBody(resp *http.Response, d *client.Delivery, abort func
 		closing.Stop()
 	case costFollows || failure == nil && f.cfg.StreamOutput:
 		_, err = io.Copy(io.Discard, from)
+	case failure == nil && (f.cfg.MaxResult > 0 || f.cfg.Next != nil):
+		_, err = io.Copy(io.Discard, io.LimitReader(from, int64(raw.room)))
 	case failure == nil:
-		needed := f.cfg.MaxResult - len(raw.bytes)
-		if f.cfg.Next != nil {
-			needed = raw.room
-		}
-		_, err = io.Copy(io.Discard, io.LimitReader(from, int64(needed)))
 		_, _ = io.CopyN(io.Discard, from, maxDiscardBytes) // on an error, the connection is just not reused
 	}
 	if failure == nil && err != nil {

@@ -8,23 +8,23 @@ import (
 	"strconv"
 
 	"github.com/waystation/waystation/client"
+	"github.com/waystation/waystation/internal/command"
 )
 
 // finish stores the body of a successful response as the packet's result, and passes the body to Config.Next if that is set.
+// A result is never cut. A body that is too long is not retried, because the service would repeat its work for the same answer.
 func (f *Forwarder) finish(d *client.Delivery, r *reply) error {
-	limit, tooLarge := f.cfg.MaxResult, len(r.body) > maxResultBytes
-	if f.cfg.WholeAnswers && (r.Asked || r.FromModel) {
-		if limit = maxResultBytes; tooLarge { // do not retry, because the provider would charge for the answer again
-			return client.Dead(fmt.Errorf("%w: the model's answer has more than %d bytes: ask for a shorter answer, or store none with --max-result 0", client.ErrResultTooLarge, maxResultBytes))
+	if limit := f.cfg.MaxResult; limit > 0 {
+		if len(r.body) > limit {
+			return client.Dead(fmt.Errorf("%w: the service has processed the packet, but its answer has more than %d bytes: "+
+				"ask for a shorter answer, raise --max-result up to %d, or store no result with --max-result 0", client.ErrResultTooLarge, limit, command.MaxResultBytes))
 		}
-	}
-	if d.SetResult(r.body[:min(len(r.body), limit)]); len(r.body) > limit && limit > 0 {
-		f.cfg.Warn(d, fmt.Sprintf("the result is truncated to %d bytes: --max-result keeps up to %d, or with 0 no result", limit, maxResultBytes))
+		d.SetResult(r.body)
 	}
 	if err := f.cfg.takeState(r.header, d); err != nil || f.cfg.Next == nil {
 		return err
 	}
-	return f.cfg.Next(d, r.body[:min(len(r.body), maxResultBytes)], tooLarge)
+	return f.cfg.Next(d, r.body)
 }
 
 // reportCost sets the attempt's cost from the response's header or trailer, or else from the model's usage.
