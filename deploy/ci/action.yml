@@ -15,11 +15,13 @@ inputs:
   base:
     description: A branch or a full commit id. The diff starts where the job's commit has left it. The default depends on the event.
   kind:
-    description: The packet's kind. The default is push, so choose another one if Git's hooks send to the same repository.
+    description: The packet's kind. The default is check.
   meta:
     description: More metadata, with one KEY=VALUE on each line.
   max-bytes:
-    description: A larger diff is left out of the packet. The default is 8388608.
+    description: The largest diff to send. The default is 8388608.
+  worker-fetches:
+    description: Set it to true if the worker fetches the commit itself. A diff above max-bytes is then left out, instead of failing the job.
   source:
     description: "URL#REF of the Git repository to build waystation from, if it is not on PATH. The default is this action's own checkout."
 
@@ -44,6 +46,7 @@ runs:
         WAYSTATION_CI_KIND: ${{ inputs.kind }}
         WAYSTATION_CI_META: ${{ inputs.meta }}
         WAYSTATION_CI_MAX_BYTES: ${{ inputs.max-bytes }}
+        WAYSTATION_CI_WORKER_FETCHES: ${{ inputs.worker-fetches }}
         WAYSTATION_CI_SOURCE: ${{ inputs.source }}
         EVENT_BEFORE: ${{ github.event.before }}
         EVENT_DELETED: ${{ github.event.deleted }}

@@ -4,6 +4,7 @@ package cisteps
 
 import (
 	"cmp"
+	"math/rand/v2"
 	"strings"
 	"testing"
 
@@ -136,14 +137,28 @@ func TestRepositoryCannotHideAChange(t *testing.T) {
 	}
 }
 
-func TestLargeDiffIsLeftOut(t *testing.T) {
+func TestChangeThatIsTooLargeToSendFails(t *testing.T) {
+	t.Parallel()
+	for _, system := range systems {
+		r := runner{system, newRelay(t), newForge(t)}
+		w := r.relay.newWorker("review")
+		first := r.forge.commit("a.txt", "one\n")
+		r.forge.commit("z.txt", "FIXME\n")
+		binary := make([]byte, 7_000_000)
+		_, _ = rand.NewChaCha8([32]byte{}).Read(binary)
+		r.start(t, job{event: push(mainRef, first, r.forge.commit("a.bin", string(binary)))}).ends(5, "failed", "not checked", "worker-fetches")
+		testkit.Equal(t, "runs", w.runs(), 0)
+	}
+}
+
+func TestLargeDiffIsLeftOutIfTheWorkerFetches(t *testing.T) {
 	t.Parallel()
 	r := runner{github, newRelay(t), newForge(t)}
 	w := r.relay.newWorker("review")
 	first := r.forge.commit("a.txt", "one\n")
 	for limit, size := range map[string]int{"": 9 << 20, "1000": 1000} {
 		commit := r.forge.commit("a.txt", strings.Repeat("x", size))
-		r.start(t, job{event: push(mainRef, first, commit), inputs: map[string]string{"max-bytes": limit}}).
+		r.start(t, job{event: push(mainRef, first, commit), inputs: map[string]string{"max-bytes": limit, "worker-fetches": "true"}}).
 			ends(0, "passed", "larger than "+cmp.Or(limit, "8388608"))
 		metadata, content := w.lastPacket()
 		testkit.Prints(t, "packet", "none true 0 "+commit, metadata["format"], metadata["too_large"], len(content), metadata["commit"])

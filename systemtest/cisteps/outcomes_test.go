@@ -117,6 +117,16 @@ func TestLaterGroupWithKindsGetsANewPacket(t *testing.T) {
 	}
 }
 
+func TestLateJobSupersedesNoPush(t *testing.T) {
+	t.Parallel()
+	r := runner{github, newRelay(t), newForge(t)}
+	r.relay.newWorker("review")
+	r.relay.run("group create index --kinds push --newest-by meta:ref")
+	r.relay.run("send --repo acme/api --kind push --text newer --meta ref=" + mainRef)
+	r.start(t, r.nextPush(nil)).ends(0, "passed")
+	testkit.Equal(t, "the push", r.relay.run("work --group index --max 1 -- cat"), "newer")
+}
+
 func TestNewerPushSupersedesAndCancelLeavesThePacket(t *testing.T) {
 	t.Parallel()
 	r := runner{github, newRelay(t), newForge(t)}

@@ -11,7 +11,7 @@ echo '// FIXME' > main.go
 git add main.go
 git commit --quiet --message 'Add a program'
 exit_code=1 expect ci-by-hand '^Remove the FIXME' 'has rejected the change'
-WAYSTATION_CI_MAX_BYTES=10 exit_code=1 expect ci-by-hand '^Split this change'
+WAYSTATION_CI_MAX_BYTES=10 exit_code=5 expect ci-by-hand 'was not checked'
 
 # A job that runs late must not replace a newer push of a Git server's hook.
 waystation group create index --kinds push --newest-by meta:ref --start latest > /dev/null
