@@ -129,15 +129,6 @@ func TestDurationsWithoutAUnitAreLogged(t *testing.T) {
 	}, log.option(), WithRetry(RetryPolicy{GiveUpAfter: 30}))
 }
 
-func TestErrorWithAWholeBatchDoneIsLogged(t *testing.T) {
-	var log warningLog
-	withScript(t, "a:1", func(t *testing.T, s *scriptedClient) {
-		go s.WorkBatch(t.Context(), "g", func(_ context.Context, batch []*Delivery) (int, error) { return len(batch), errors.New("commit") })
-		s.next("a:1", 0).send(grantOf("r", 1), grantOf("r", 2))
-		mentions(t, strings.Join(log.take(), ""), "AllOrNothing", "from=1 to=2")
-	}, log.option())
-}
-
 func TestOnlyTransportFailuresGetARemedy(t *testing.T) {
 	for _, x := range []struct {
 		code, message string

@@ -189,10 +189,6 @@ func (w *worker) callWithRecover(ctx context.Context, h BatchHandler, batch []*D
 	}()
 	acceptEffects(batch)
 	done, err = h(ctx, batch)
-	if err != nil && done == len(batch) && done > 1 {
-		w.c.cfg.logger.Warn("batch handler returned an error with all packets done: only the last one fails; use AllOrNothing for a transaction",
-			"group", w.cfg.group, "repo", batch[0].RepoID, "from", batch[0].Sequence, "to", batch[done-1].Sequence)
-	}
 	done, err = checkBatchResult(len(batch), done, err)
 	closeEffects(ctx, batch[:done])
 	return done, err
