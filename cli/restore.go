@@ -119,14 +119,11 @@ func (c *restoreCommand) restoreFromStore(ctx context.Context) error {
 		return err
 	}
 	defer done()
-	name, mixed := c.source, false
+	name := c.source
 	if name == "" {
-		if name, mixed, err = backup.Newest(ctx, store, time.Now()); err != nil {
+		if name, err = backup.Newest(ctx, store, time.Now()); err != nil {
 			return fmt.Errorf("restore: %w", err)
 		}
-	}
-	if mixed {
-		fmt.Fprintf(c.Err, "waystation: restore: WARNING: %s has backups of several clusters: check with `backups` that the newest is the right one\n", c.from)
 	}
 	fmt.Fprintf(c.Err, "waystation: restore: reading %s\n", store.Path(name, ""))
 	restored, err := backup.RestoreFrom(ctx, store, name, c.RestoreOptions)

@@ -120,25 +120,29 @@ func (e *Entry) mayHaveFiles(ctx context.Context, s Store) bool {
 // clockTolerance is how far the clock of a backup's writer may be ahead of its reader's.
 const clockTolerance = time.Hour
 
-// Newest returns the name of the newest complete backup in a store, and whether the store also has
-// backups of other clusters. It fails instead of risking older data: if that backup's manifest is
-// unusable, or if its date is in the future and so says nothing about the order.
-func Newest(ctx context.Context, s Store, now time.Time) (name string, mixed bool, err error) {
+var errSeveralClusters = errors.New("has backups of several clusters")
+
+// Newest returns the name of the newest complete backup in a store. It fails instead of risking the wrong data: if that backup's
+// manifest is unusable, if its date is in the future and so says nothing about the order, or if the store has backups of several clusters.
+func Newest(ctx context.Context, s Store, now time.Time) (string, error) {
 	list, err := listNames(ctx, s)
 	if err != nil {
-		return "", false, err
+		return "", err
 	}
 	for _, e := range slices.Backward(list) {
 		if err := e.load(ctx, s); err != nil {
-			return "", false, err
+			return "", err
 		}
 		if errors.Is(e.Problem, ErrIncomplete) {
 			continue
 		}
 		if len(list) > 1 && e.Start.Sub(now) > clockTolerance {
-			return "", false, fmt.Errorf("%s %w: check the clocks, or name the backup to restore", s.Path(e.Name, ""), errFutureBackup)
+			return "", fmt.Errorf("%s %w: check the clocks, or name the backup to restore", s.Path(e.Name, ""), errFutureBackup)
 		}
-		return e.Name, slices.ContainsFunc(list, func(other Entry) bool { return other.tag != e.tag && other.mayHaveFiles(ctx, s) }), e.Problem
+		if slices.ContainsFunc(list, func(other Entry) bool { return other.tag != e.tag && other.mayHaveFiles(ctx, s) }) {
+			return "", fmt.Errorf("%s %w, and the newest may be that of an empty one: `backups` lists them; name the backup to restore", s.Path("", ""), errSeveralClusters)
+		}
+		return e.Name, e.Problem
 	}
-	return "", false, fmt.Errorf("%w in %s: name the place that `backup --to` writes to", ErrNoBackup, s.Path("", ""))
+	return "", fmt.Errorf("%w in %s: name the place that `backup --to` writes to", ErrNoBackup, s.Path("", ""))
 }

@@ -234,26 +234,26 @@ func TestRepeatedExportReplacesItsFile(t *testing.T) {
 
 func TestNewestIsCompleteAndNeverOlderDataBySurprise(t *testing.T) {
 	eachStore(t, func(f storeFixture) {
-		check := func(want string, wantMixed bool, wantErr error) {
+		check := func(want string, wantErr error) {
 			f.Helper()
-			if name, mixed, err := Newest(f.Context(), f.Store, f.job(ours, 6).Start); name != want || mixed != wantMixed || !errors.Is(err, wantErr) {
-				f.Errorf("got %q, %v, %v; want %q, %v, %v", name, mixed, err, want, wantMixed, wantErr)
+			if name, err := Newest(f.Context(), f.Store, f.job(ours, 6).Start); name != want || !errors.Is(err, wantErr) {
+				f.Errorf("got %q, %v; want %q, %v", name, err, want, wantErr)
 			}
 		}
-		check("", false, ErrNoBackup)
+		check("", ErrNoBackup)
 		f.kill(ours, 5)
-		check("", false, ErrNoBackup)
+		check("", ErrNoBackup)
 		f.save(ours, 1)
 		newest := f.save(ours, 2).Name()
-		check(newest, false, nil)
-		f.save(theirs, 0)
-		check(newest, true, nil)
+		check(newest, nil)
 		f.must(f.put(f.Context(), newest, manifestName, []byte("{")))
-		check(newest, true, ErrDamaged)
+		check(newest, ErrDamaged)
 		ahead := f.save(ours, 7).Name()
-		check(ahead, true, nil)
+		check(ahead, nil)
+		f.save(theirs, 0)
+		check("", errSeveralClusters)
 		f.save(ours, 24*365) // by a machine with a wrong clock
-		check("", false, errFutureBackup)
+		check("", errFutureBackup)
 	})
 }
 
@@ -311,7 +311,7 @@ func TestFolderOfAnotherUserStopsNoRetention(t *testing.T) {
 	f.save(ours, 0)
 	f.save(ours, 1)
 	f.Store = foreignFolder{f.Store, f.save(ours, 2).Name()}
-	if _, _, err := Newest(f.Context(), f.Store, f.job(ours, 3).Start); !errors.Is(err, os.ErrPermission) {
+	if _, err := Newest(f.Context(), f.Store, f.job(ours, 3).Start); !errors.Is(err, os.ErrPermission) {
 		t.Errorf("the newest backup is unreadable: %v", err)
 	}
 	f.kill(ours, 3)
@@ -332,8 +332,8 @@ func TestDeletedBackupsOfAVersionedBucketStayDeleted(t *testing.T) {
 		if after := f.service.DeleteMarkers(); !maps.Equal(before, after) {
 			f.Errorf("a run that deletes nothing has changed the delete markers from %v to %v", before, after)
 		}
-		if _, mixed, err := Newest(f.Context(), f.Store, f.job(ours, 49).Start); mixed || err != nil {
-			f.Errorf("backups of several clusters: %v, %v", mixed, err)
+		if _, err := Newest(f.Context(), f.Store, f.job(ours, 49).Start); err != nil {
+			f.Errorf("the deleted backup of another cluster counts: %v", err)
 		}
 	})
 }
