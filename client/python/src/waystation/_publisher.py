@@ -36,6 +36,7 @@ from ._errors import (
     WindowFullError,
     error_from_proto,
 )
+from ._exit_code import fail_exit
 from ._frame import Bundle, BundleFrame, Frame
 from ._id_warning import IdWarning
 from ._lane import Ended, Lane, Refusal
@@ -205,6 +206,7 @@ class Publisher:
                 _runtime.run(self._drain(0))
         except UnsentError as unsent:
             report_unsent(unsent)
+            fail_exit()
 
     def _pump(self) -> None:
         self._take_new()

@@ -29,10 +29,10 @@ def start(source, *args):
     return subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
 
 
-def run(source, *args):
+def run(source, *args, code=0):
     program = start(source, *args)
     _, errors = program.communicate(timeout=100)
-    assert program.returncode == 0, errors
+    assert program.returncode == code, errors
     return errors
 
 
@@ -52,8 +52,8 @@ def test_the_end_of_a_program_sends_its_queue(team, relay, repo, stored, kind):
     assert stored(relay, repo) == [b"%d" % n for n in range(500)]
 
 
-def test_the_end_of_a_program_names_what_was_not_sent(nowhere):
-    errors = run("Client(address, timeout=1).publish_nowait(repo, 'x', id='lost')", nowhere, "acme/api")
+def test_the_end_of_a_program_fails_and_names_what_was_not_sent(nowhere):
+    errors = run("Client(address, timeout=1).publish_nowait(repo, 'x', id='lost')", nowhere, "acme/api", code=120)
     assert "1 packet has no receipt" in errors
     assert "acme/api (id lost)" in errors
 

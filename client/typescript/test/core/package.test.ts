@@ -53,7 +53,9 @@ test("a program says what it could not send", LIMIT, async () => {
   const unreachable = await run("unreachable.cjs", program, { WAYSTATION_ADDR: await freeAddress() });
   assert.ok(unreachable.failed);
   assert.match(unreachable.stderr, /the packet for "acme\/api"/);
-  assert.match((await run("exit.cjs", `${program} process.exit(0);`)).stderr, /"acme\/api".*no receipt.*await close\(\)/);
+  const exited = await run("exit.cjs", `${program} process.exit(0);`);
+  assert.ok(exited.failed);
+  assert.match(exited.stderr, /"acme\/api".*no receipt.*await close\(\)/);
 });
 
 test("import and require share their classes", LIMIT, async () => {
