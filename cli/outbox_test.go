@@ -88,13 +88,14 @@ func TestOutboxReportsWhatItSetAside(t *testing.T) {
 	mustRun(t, "late", append(send, "--deliver-after", "400d")...)
 	mustRun(t, "next", send...)
 	cli(t, "", "outbox", "flush", dir).says(t, exitFailure, "set aside")
-	testkit.Equal(t, "sent", outboxContents(t, c, "r"), []string{"next"})
-	cli(t, "", "outbox", dir).says(t, exitFailure, "SET ASIDE", "deliver_after: ", "outbox retry")
+	cli(t, "", "outbox", dir).says(t, exitFailure, "SET ASIDE", "deliver_after: ", "waits behind", "outbox retry")
 	cli(t, "later", send...).says(t, exitOK, "set aside")
 	cli(t, "", "outbox", "retry", dir, "1").says(t, exitOK, "queued 1 packet")
 	cli(t, "", "outbox", "flush", dir).says(t, exitFailure)
-	testkit.Equal(t, "its new number", outboxStatus(t, dir).SetAside[0].Number, 4)
+	testkit.Equal(t, "its number", outboxStatus(t, dir).SetAside[0].Number, 1)
 	cli(t, "", "outbox", "drop", dir, "--all").says(t, exitOK, "dropped 1 packet")
+	mustRun(t, "", "outbox", "flush", dir)
+	testkit.Equal(t, "sent", outboxContents(t, c, "r"), []string{"next", "later"})
 	cli(t, "", "outbox", dir).says(t, exitOK, "0 packets")
 }
 

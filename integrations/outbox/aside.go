@@ -7,14 +7,21 @@ import (
 	"io/fs"
 	"os"
 	"slices"
+	"strings"
 )
 
 // reasonSuffix is the suffix of the file that records why a packet was set aside.
 const reasonSuffix = ".reason"
 
-// barredPrefix begins the reason of a packet whose repository the key or rule does not reach. Such a packet keeps its place in the
-// repository's order: the sender tries it again from time to time, and before any later packet.
-const barredPrefix = "no access: "
+// A barred packet is set aside, but keeps its place in its repository's order: the sender tries it again before any later packet.
+// Its reason begins with one of these texts.
+const (
+	noAccessPrefix = "no access: "                   // the key or rule does not reach the packet's repository
+	blockingPrefix = "blocks its repository: "       // the packet itself is at fault
+	behindReason   = "waits behind a refused packet" // an earlier packet is at fault
+)
+
+var barredPrefixes = []string{noAccessPrefix, blockingPrefix, behindReason}
 
 // setAside moves a refused packet out of the queue. If a power failure undoes the move, the packet is only sent and refused again.
 // For a packet that is already set aside, it replaces the reason and returns fs.ErrNotExist.
@@ -28,14 +35,17 @@ func (o *Outbox) setAside(number int64, reason string) error {
 }
 
 // listBarred returns the set-aside packets that keep their place, oldest first.
-func (o *Outbox) listBarred() ([]entry, error) {
+func (o *Outbox) listBarred() ([]entry, error) { return o.listAside(barredPrefixes...) }
+
+// listAside returns the set-aside packets whose reason begins with one of the prefixes, oldest first.
+func (o *Outbox) listAside(prefixes ...string) ([]entry, error) {
 	aside, err := o.list(asideDir)
-	return slices.DeleteFunc(aside, func(e entry) bool { return !o.isBarred(e) }), err
+	return slices.DeleteFunc(aside, func(e entry) bool { return !o.reasonBegins(e, prefixes...) }), err
 }
 
-func (o *Outbox) isBarred(e entry) bool {
-	start, _ := readStart(o.packetPath(asideDir, e.number)+reasonSuffix, len(barredPrefix)) // a reason may be missing
-	return string(start) == barredPrefix
+func (o *Outbox) reasonBegins(e entry, prefixes ...string) bool {
+	reason, _ := os.ReadFile(o.packetPath(asideDir, e.number) + reasonSuffix) // a reason may be missing
+	return slices.ContainsFunc(prefixes, func(prefix string) bool { return strings.HasPrefix(string(reason), prefix) })
 }
 
 // HasSetAside reports whether any packet was set aside. It does not need to list all such packets.
@@ -44,7 +54,7 @@ func (o *Outbox) HasSetAside() bool {
 	return found
 }
 
-// Retry returns the given set-aside packets to the queue. Those that lacked access get their old place, and the others join the
+// Retry returns the given set-aside packets to the queue. Those that are barred get their old place, and the others join the
 // end, oldest first. An empty list selects all set-aside packets. Retry returns the number of packets moved.
 func (o *Outbox) Retry(numbers []int64) (int, error) {
 	chosen, err := o.chooseAside(numbers)
@@ -58,7 +68,7 @@ func (o *Outbox) Retry(numbers []int64) (int, error) {
 func (o *Outbox) requeue(chosen []entry) (int, error) {
 	return o.takeAside(chosen, func(l *ledger, e entry) error {
 		number := l.Last + 1
-		if o.isBarred(e) {
+		if o.reasonBegins(e, barredPrefixes...) {
 			number = e.number
 		}
 		err := os.Rename(o.packetPath(asideDir, e.number), o.packetPath(waitingDir, number))
@@ -69,19 +79,31 @@ func (o *Outbox) requeue(chosen []entry) (int, error) {
 	})
 }
 
-// Drop deletes the given set-aside packets, or all of them if the list is empty. It returns the number of packets deleted.
+// Drop deletes the given set-aside packets. An empty list selects all, except those that only wait behind a refused packet.
+// Those return to the queue. Drop returns the number of packets deleted.
 func (o *Outbox) Drop(numbers []int64) (int, error) {
 	chosen, err := o.chooseAside(numbers)
 	if err != nil {
 		return 0, err
 	}
-	return o.takeAside(chosen, func(l *ledger, e entry) error {
+	if len(numbers) == 0 {
+		chosen = slices.DeleteFunc(chosen, func(e entry) bool { return o.reasonBegins(e, behindReason) })
+	}
+	n, err := o.takeAside(chosen, func(l *ledger, e entry) error {
 		err := os.Remove(o.packetPath(asideDir, e.number))
 		if err == nil {
 			l.Used = l.Used.minus(usage{1, e.size})
 		}
 		return err
 	})
+	if err != nil {
+		return n, err
+	}
+	behind, err := o.listAside(behindReason)
+	if err == nil {
+		_, err = o.requeue(behind)
+	}
+	return n, err
 }
 
 // takeAside runs a function on each chosen set-aside packet. It takes the lock once per packet, so that storing is not blocked for long.
@@ -101,7 +123,7 @@ func (o *Outbox) takeAside(chosen []entry, take func(*ledger, entry) error) (tak
 		})
 		if err == nil {
 			taken++
-		} else if !errors.Is(err, fs.ErrNotExist) { // the sender may just have sent a packet that lacked access
+		} else if !errors.Is(err, fs.ErrNotExist) { // the sender may just have sent a barred packet
 			return taken, fmt.Errorf("packet %d: %w", e.number, err)
 		}
 	}

@@ -40,8 +40,8 @@ type verdict int
 const (
 	accepted    verdict = iota // the node has the packet
 	vanished                   // the packet's file was deleted
-	barred                     // the key or rule does not reach the packet's repository
-	refused                    // the packet can never be accepted
+	barred                     // the packet is refused, and its repository's later packets wait for it
+	refused                    // the packet is refused, and no other packet waits for it
 	deferred                   // the packet's repository must wait before a retry
 	undecided                  // the repository must wait, but a retry on another node may succeed
 	unreachable                // no node answers
@@ -55,6 +55,7 @@ type outcome struct {
 	field      string // the packet's field that the node has refused
 	retryAfter time.Duration
 	timedOut   bool
+	withdrawn  bool // the packet is a duplicate of a packet that somebody has withdrawn
 }
 
 // attempt sends the oldest packet of a repository. It then removes the file or sets it aside, if the outcome is
@@ -83,13 +84,17 @@ func (s *sender) attempt(ctx context.Context, conn *grpc.ClientConn, e turn) out
 		result = publish(ctx, conn, packet, callTimeout)
 	}
 	switch {
+	case result.verdict == barred && e.barredFor == "":
+		result.reason = noAccessPrefix + result.reason
+	case result.verdict == refused && e.repo != "" && !packet.GetUnordered() && !result.withdrawn:
+		result = outcome{verdict: barred, reason: blockingPrefix + result.reason}
+	}
+	switch {
 	case result.verdict > refused:
 		return result
 	case !s.outbox.ownsLock(s.lock): // the folder was replaced, so path may name another packet
 		err = errGone
-	case result.verdict == barred:
-		err = s.outbox.setAside(e.number, barredPrefix+result.reason)
-	case result.verdict == refused:
+	case result.verdict >= barred:
 		err = s.outbox.setAside(e.number, result.reason)
 	default:
 		err = os.Remove(path) // not synced: if a power failure restores the file, the node recognises the resend
@@ -137,7 +142,7 @@ func publish(ctx context.Context, conn *grpc.ClientConn, packet *waystationv1.Co
 	resp, err := waystationv1.NewWaystationClient(conn).Publish(ctx, &waystationv1.PublishRequest{Packet: packet})
 	// The packet was cancelled in the cluster. Set it aside, so that the user notices. An erased packet is deleted instead: no copy may remain.
 	if why := resp.GetReceipt().GetWithdrawn(); why != "" && !strings.HasPrefix(why, "erased") {
-		return outcome{verdict: refused, reason: why}
+		return outcome{verdict: refused, reason: why, withdrawn: true}
 	}
 	return outcomeOf(err, limit)
 }

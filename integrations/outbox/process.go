@@ -37,11 +37,11 @@ func (o *Outbox) Start(cmd *exec.Cmd) error {
 }
 
 // hasWork reports whether any packet is waiting, or optionally whether any awaits access.
-func (o *Outbox) hasWork(orBarred bool) (bool, error) {
-	if waits, err := o.hasPackets(waitingDir); waits || err != nil || !orBarred {
+func (o *Outbox) hasWork(orAwaitsAccess bool) (bool, error) {
+	if waits, err := o.hasPackets(waitingDir); waits || err != nil || !orAwaitsAccess {
 		return waits, err
 	}
-	barred, err := o.listBarred()
+	barred, err := o.listAside(noAccessPrefix)
 	return len(barred) > 0, err
 }
 
@@ -51,7 +51,7 @@ func (o *Outbox) Serve(ctx context.Context, dial Dial) error {
 	return o.send(ctx, o.inheritedLock(), dial, linger)
 }
 
-// Flush blocks until no packet is waiting. It first retries the packets that lacked access. If another process is sending, Flush ends
+// Flush blocks until no packet is waiting. It first retries the barred packets. If another process is sending, Flush ends
 // that process's back-off; otherwise Flush sends the packets itself.
 // Afterwards the caller must call Start, because the packets that remain may have no sending process.
 func (o *Outbox) Flush(ctx context.Context, dial Dial) error {

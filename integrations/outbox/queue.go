@@ -3,6 +3,7 @@ package outbox
 import (
 	"cmp"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/waystation/waystation/internal/cadence"
@@ -32,7 +33,7 @@ func inOrder(barred, waiting []entry) (all []queued) {
 // queue holds the packets of one repository, oldest first. A queue is in one of three states: ready, delayed, or with one call in flight.
 //
 // If the node bars the first packet, the others are set aside one by one without a call, because a later packet would overtake the
-// first if access were granted just then. The queue then awaits access: it is delayed until a new packet arrives, or a back-off has passed.
+// first if the cause ended just then. The queue is then stuck: it is delayed until a new packet arrives, or a back-off has passed.
 type queue struct {
 	repo     string
 	packets  []queued
@@ -40,10 +41,11 @@ type queue struct {
 	timeouts int // how many of those have exceeded their time limit
 	retryAt  time.Time
 
-	next         int    // the index of the next turn's packet; 0 unless packets are being set aside
-	barredFor    string // the node's reason, while packets are being set aside
-	awaitsAccess bool
-	bars         int // how often the node has barred the first packet
+	next        int    // the index of the next turn's packet; 0 unless packets are being set aside
+	barredFor   string // the reason for the later packets, while they are being set aside
+	stuck       bool
+	lacksAccess bool // the first packet was last barred by the key or rule
+	bars        int  // how often the node has barred the first packet
 }
 
 // turn names the packet that a repository sends next.
@@ -55,13 +57,13 @@ type turn struct {
 }
 
 func (q *queue) add(e queued) {
-	if q.packets = append(q.packets, e); q.awaitsAccess {
+	if q.packets = append(q.packets, e); q.stuck {
 		q.retryAt = time.Time{}
 	}
 }
 
 func (q *queue) startTurn() turn {
-	q.awaitsAccess = false
+	q.stuck = false
 	return turn{q.packets[q.next], q.repo, q.barredFor, q.timeouts}
 }
 
@@ -70,18 +72,25 @@ func (q *queue) finishTurn(result outcome) {
 	q.failures, q.timeouts = 0, 0
 	switch {
 	case result.verdict == barred:
-		q.packets[q.next].dir, q.barredFor = asideDir, result.reason
+		q.packets[q.next].dir = asideDir
+		if q.next == 0 {
+			q.lacksAccess = strings.HasPrefix(result.reason, noAccessPrefix)
+			q.barredFor = behindReason
+			if q.lacksAccess {
+				q.barredFor = result.reason
+			}
+		}
 	case q.next == 0:
 		q.packets, q.bars = q.packets[1:], 0
 		return
-	default: // the file has vanished or is damaged
+	default: // the file has vanished, or holds no other packet back
 		q.packets = slices.Delete(q.packets, q.next, q.next+1)
 	}
 	for q.next < len(q.packets) && q.packets[q.next].dir == asideDir {
 		q.next++
 	}
 	if q.next == len(q.packets) {
-		q.next, q.barredFor, q.awaitsAccess = 0, "", true
+		q.next, q.barredFor, q.stuck = 0, "", true
 		q.retryAt, q.bars = time.Now().Add(accessBackoff.Doubled(q.bars)), q.bars+1
 	}
 }

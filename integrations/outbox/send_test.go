@@ -105,7 +105,7 @@ func TestRepositoriesThatMustWaitHoldUpNoOther(t *testing.T) {
 	testkit.Equal(t, "the others", slices.Concat(n.contents("full"), n.contents("silent")), slices.Concat(numbers(3), numbers(3)))
 }
 
-func TestRefusedPacketsAreSetAsideRetriedAndDropped(t *testing.T) {
+func TestARefusedPacketBlocksItsRepositoryUntilItIsRetriedOrDropped(t *testing.T) {
 	t.Parallel()
 	n := startNode(t)
 	n.answerWith(func(_ context.Context, p *waystationv1.CodePacket) error {
@@ -114,21 +114,39 @@ func TestRefusedPacketsAreSetAsideRetriedAndDropped(t *testing.T) {
 	o := newOutbox(t, n.addr)
 	store(t, o, "r", numbers(5)...)
 	flush(t, o)
-	testkit.Equal(t, "sent", n.contents("r"), []string{"0", "2", "4"})
+	store(t, o, "other", "0")
+	flush(t, o)
+	testkit.Equal(t, "sent", [][]string{n.contents("r"), n.contents("other")}, [][]string{{"0"}, {"0"}})
 	var aside []string
 	for _, p := range testkit.Must(o.Status()).SetAside {
 		aside = append(aside, fmt.Sprint(p.Number, " ", p.Repo, " ", p.Reason))
 	}
-	testkit.Equal(t, "set aside", aside, []string{"2 r INVALID_ARGUMENT content", "4 r FENCED producer"})
+	const behind = " r waits behind a refused packet"
+	testkit.Equal(t, "set aside", aside, []string{"2 r blocks its repository: INVALID_ARGUMENT content", "3" + behind, "4" + behind, "5" + behind})
+
+	testkit.Equal(t, "a wrong number is refused", testkit.ErrorOf(o.Drop([]int64{2, 1})) != nil, true)
+	testkit.Equal(t, "dropped", testkit.Must(o.Drop(nil)), 1)
+	store(t, o, "r", "5")
+	flush(t, o)
+	testkit.Equal(t, "sent up to the next refusal", n.contents("r"), []string{"0", "2"})
 
 	n.answerWith(nil)
-	testkit.Equal(t, "a wrong number is refused", testkit.ErrorOf(o.Drop([]int64{2, 3})) != nil, true)
-	testkit.Equal(t, "dropped", testkit.Must(o.Drop([]int64{4, 4})), 1)
-	store(t, o, "r", "5")
-	testkit.Equal(t, "retried", testkit.Must(o.Retry(nil)), 1)
-	flush(t, o)
-	testkit.Equal(t, "sent", n.contents("r"), []string{"0", "2", "4", "5", "1"})
+	testkit.Equal(t, "retried", testkit.Must(o.Retry([]int64{4, 4})), 1)
+	testkit.NoError(t, o.Serve(t.Context(), dial))
+	testkit.Equal(t, "sent", n.contents("r"), []string{"0", "2", "3", "4", "5"})
 	testkit.Equal(t, "still set aside", o.HasSetAside(), false)
+}
+
+func TestTheSenderEndsWhileOnlyTheUserCanUnblockARepository(t *testing.T) {
+	t.Parallel()
+	n := startNode(t)
+	n.answerWith(func(context.Context, *waystationv1.CodePacket) error {
+		return refusal(client.CodeInvalidArgument, "content")
+	})
+	o := newOutbox(t, n.addr)
+	store(t, o, "r", numbers(2)...)
+	testkit.NoError(t, o.Serve(t.Context(), dial))
+	testkit.Equal(t, "set aside", len(testkit.Must(o.Status()).SetAside), 2)
 }
 
 func TestNoPacketOvertakesThoseThatWereSetAsideForLackOfAccess(t *testing.T) {

@@ -99,7 +99,7 @@ func (s *sender) run(ctx context.Context) error {
 		}
 		if s.waiting > 0 {
 			busyAt = time.Now()
-		} else if s.linger == 0 || len(s.queues) == 0 && time.Since(busyAt) >= s.linger {
+		} else if s.linger == 0 || time.Since(busyAt) >= s.linger && !s.keepsTrying() {
 			return nil
 		}
 		if len(s.ready) > 0 {
@@ -170,6 +170,16 @@ func (s *sender) poll() error {
 	s.resume(now.Wakes != s.seen.Wakes)
 	s.seen = now
 	return nil
+}
+
+// keepsTrying reports whether a repository may still continue without the user: access can be granted at any time.
+func (s *sender) keepsTrying() bool {
+	for _, q := range s.queues {
+		if !q.stuck || q.lacksAccess {
+			return true
+		}
+	}
+	return false
 }
 
 func (s *sender) hasBarred() bool {
@@ -270,7 +280,7 @@ func (s *sender) advance(q *queue, e turn, result outcome) {
 	switch q.finishTurn(result); {
 	case len(q.packets) == 0:
 		delete(s.queues, q.repo)
-	case q.awaitsAccess:
+	case q.stuck:
 		s.delayed = append(s.delayed, q)
 	default:
 		s.ready = append(s.ready, q)

@@ -50,7 +50,7 @@ type AsidePacket struct {
 }
 
 // AwaitsAccess reports whether a sending process keeps trying the packet.
-func (p AsidePacket) AwaitsAccess() bool { return strings.HasPrefix(p.Reason, barredPrefix) }
+func (p AsidePacket) AwaitsAccess() bool { return strings.HasPrefix(p.Reason, noAccessPrefix) }
 
 // report is the file in which the sending process says why packets wait.
 type report struct {

@@ -206,10 +206,7 @@ func runOutboxSet(_ context.Context, cmd *command.Invocation) error {
 }
 
 func runOutboxRetry(_ context.Context, cmd *command.Invocation) error {
-	return changeSetAside(cmd, "queued", func(o *outbox.Outbox, numbers []int64) (int, error) {
-		defer startSending(cmd, o)
-		return o.Retry(numbers)
-	})
+	return changeSetAside(cmd, "queued", (*outbox.Outbox).Retry)
 }
 
 func runOutboxDrop(_ context.Context, cmd *command.Invocation) error {
@@ -237,6 +234,7 @@ func changeSetAside(cmd *command.Invocation, done string, change func(*outbox.Ou
 	if err != nil {
 		return err
 	}
+	defer startSending(cmd, o)
 	n, err := change(o, numbers)
 	if err != nil {
 		return err

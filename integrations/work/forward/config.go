@@ -73,7 +73,7 @@ type PoolConfig struct {
 
 const (
 	minHeaderBytes, maxHeaderBytes = 1 << 10, 1 << 20
-	maxConns       = 1 << 16
+	maxConns                       = 1 << 16
 )
 
 // DefaultConfig returns the default settings.
