@@ -71,10 +71,12 @@ func TestEveryDamageIsSetAside(t *testing.T) {
 	}
 	testkit.NoError(t, os.WriteFile(filepath.Join(o.Dir, "waiting", ".DS_Store"), nil, 0o600))
 	flush(t, o)
-	testkit.Equal(t, "sent", n.contents(""), []string{"fix"})
 	aside := testkit.Must(o.Status()).SetAside
-	testkit.Equal(t, "set aside", len(aside), len(files))
-	for _, p := range aside {
+	testkit.Equal(t, "set aside, with the intact packet behind them", len(aside), len(files)+1)
+	testkit.Equal(t, "dropped", testkit.Must(o.Drop(nil)), len(files))
+	flush(t, o)
+	testkit.Equal(t, "sent", n.contents(""), []string{"fix"})
+	for _, p := range aside[:len(files)] {
 		if !strings.Contains(p.Reason, "damaged") {
 			t.Errorf("%+v", p)
 		}
