@@ -113,6 +113,7 @@ variables:
       read_settings() {
       	local name
       	group=${WAYSTATION_CI_GROUP:-} repo=${WAYSTATION_CI_REPO:-$repo} max_bytes=${WAYSTATION_CI_MAX_BYTES:-8388608}
+      	kind=${WAYSTATION_CI_KIND:-check} worker_fetches=${WAYSTATION_CI_WORKER_FETCHES:-false}
       	[ -z "${WAYSTATION_CI_BASE:-}" ] || base='' target=$WAYSTATION_CI_BASE
       	[ -z "${WAYSTATION_CI_AUDIENCE:-}" ] || use_github_token
       	[ -z "$fork" ] || [ -n "${WAYSTATION_KEY:-}${WAYSTATION_KEY_FILE:-}${WAYSTATION_TOKEN_COMMAND:-}" ] ||
@@ -121,6 +122,7 @@ variables:
       	[ -n "$group" ] || misconfigured 'name the consumer group: the input group, or the variable WAYSTATION_CI_GROUP'
       	[ -n "$repo" ] || misconfigured "set the variable WAYSTATION_CI_REPO to the repository's name in Waystation"
       	[[ $max_bytes =~ ^[1-9][0-9]{0,11}$ ]] || misconfigured "the size limit must be a number of bytes, not $max_bytes"
+      	[[ $worker_fetches = true || $worker_fetches = false ]] || misconfigured "whether the worker fetches must be true or false, not $worker_fetches"
       	for name in WAYSTATION_TLS_CA WAYSTATION_TLS_CLIENT_CERT WAYSTATION_TLS_CLIENT_KEY; do
       		[[ ${!name:-} = *-----BEGIN* ]] || continue # the file's text, as a secret holds it
       		printf '%s\n' "${!name}" > "$scratch/$name"
@@ -197,7 +199,8 @@ variables:
       		head -c $((max_bytes + 1)) > "$scratch/diff" || status=$?
       	format=diff too_large=''
       	if (($(wc -c < "$scratch/diff") > max_bytes)); then
-      		echo "waystation: the diff is larger than $max_bytes bytes and is left out: the worker must fetch the commit"
+      		[ "$worker_fetches" = true ] || finish 5 failed "the diff is larger than $max_bytes bytes, so it was not checked. Split the change. Or, if the worker fetches the commit itself, set the input worker-fetches or the variable WAYSTATION_CI_WORKER_FETCHES to true"
+      		echo "waystation: the diff is larger than $max_bytes bytes and is left out: the worker fetches the commit"
       		format=none too_large=true status=0
       		: > "$scratch/diff"
       	fi
@@ -215,7 +218,7 @@ variables:
       # first packet. It does not have the group either, so the jobs of several groups share one packet.
       describe() {
       	local line
-      	packet=("--repo=$repo" "--kind=${WAYSTATION_CI_KIND:-push}")
+      	packet=("--repo=$repo" "--kind=$kind")
       	meta ref "$ref"
       	[[ $ref != refs/heads/* ]] || meta branch "${ref#refs/heads/}"
       	[[ $ref != refs/tags/* ]] || meta tag "${ref#refs/tags/}"
@@ -293,7 +296,7 @@ variables:
       	*:rejected) finish 1 rejected "the group $group has rejected the change: see the output above" ;;
       	*:pending | *:passed) finish 5 timeout "no verdict in time. The packet stays with the group $group: run the job again to go on waiting" ;;
       	*:no-verdict) finish 5 failed "the group $group gave no verdict: mend the cause above, then run the job again" ;;
-      	*) misconfigured "the request failed: see above. The group $group must exist, and the job needs a key in WAYSTATION_KEY, or a rule for its token, with publish and read, if the cluster requires keys" ;;
+      	*) misconfigured "the request failed: see above. The group $group must exist and take the kind $kind, and the job needs a key in WAYSTATION_KEY, or a rule for its token, with publish and read, if the cluster requires keys" ;;
       	esac
       }
 
