@@ -27,7 +27,7 @@ func TestOnlyACompleteStreamIsAResult(t *testing.T) {
 				var next string
 				f := forwarder(t, url, func(c *Config) {
 					c.Fallback, c.StreamOutput = url, live
-					c.Next = func(_ *client.Delivery, body []byte, _ bool) error { next = string(body); return nil }
+					c.Next = func(_ *client.Delivery, body []byte) error { next = string(body); return nil }
 				})
 				for _, h := range []client.Handler{f.Handler(), f.Fallback} {
 					d, want := delivery(), r.Body
