@@ -12,6 +12,7 @@ import (
 	"github.com/waystation/waystation/actors"
 	"github.com/waystation/waystation/actors/census"
 	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/cluster/identity"
 	"github.com/waystation/waystation/cluster/meta"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
@@ -64,9 +65,12 @@ func (a *Admin) deleteUnusedGroups(ctx context.Context) {
 		return
 	}
 	a.lastUnusedCheck = time.Now()
+	asking, cancel := a.Member.WithReportTimeout(ctx)
+	responses := a.askWorkers(asking, &peerv1.WorkersRequest{Limit: 1, Idle: true})
+	cancel()
 	var soon []census.Usage
 	counts := map[namespace.ID]map[string]*peerv1.CountedGroup{}
-	for _, g := range a.unusedGroups(ctx, limit/2) {
+	for _, g := range unusedGroups(a.Meta.View(), responses, limit/2) {
 		ns, plain := namespace.Split(g.name)
 		if counts[ns] == nil {
 			counts[ns] = a.listings.CountsIn(ctx, ns)
@@ -110,11 +114,7 @@ type unusedGroup struct {
 // unusedGroups returns the groups that every node reports as idle for at least the given time. A node that
 // does not answer, or whose build does not report idle groups, may have workers for any group.
 // So may a removed node have had, until its removal.
-func (a *Admin) unusedGroups(ctx context.Context, least time.Duration) (list []unusedGroup) {
-	ctx, cancel := a.Member.WithReportTimeout(ctx)
-	defer cancel()
-	responses := a.askWorkers(ctx, &peerv1.WorkersRequest{Limit: 1, Idle: true})
-	v := a.Meta.View()
+func unusedGroups(v *meta.View, responses map[identity.NodeID]*peerv1.WorkersResponse, least time.Duration) (list []unusedGroup) {
 	sinceRemoval := time.Duration(math.MaxInt64)
 	for _, n := range v.NodesIn(meta.NodeRemoved) {
 		sinceRemoval = min(sinceRemoval, time.Since(time.UnixMilli(n.ChangedMs)))

@@ -30,7 +30,7 @@ func TestUnused(t *testing.T) {
 		"one does not answer":    {map[identity.NodeID]*peerv1.WorkersResponse{a: says(time.Hour, time.Hour, time.Hour)}, 0},
 		"one is of an old build": {map[identity.NodeID]*peerv1.WorkersResponse{a: says(time.Hour, time.Hour, time.Hour), b: says()}, 0},
 	} {
-		if got := unusedGroups(v, c.answers, time.Hour); len(got) != c.want || c.want == 1 && got[0].Name != "idle" {
+		if got := unusedGroups(v, c.answers, time.Hour); len(got) != c.want || c.want == 1 && got[0].name != "idle" {
 			t.Errorf("%s: %v", name, got)
 		}
 		justRemoved := *v
