@@ -22,7 +22,7 @@ from ._work.response import Response
 from ._work.state import join
 
 _MAX_AHEAD = timedelta(days=366)
-_BACKOFF = timedelta(seconds=1)
+_MAX_BACKOFF_SECONDS = 300
 _LONG_AGO = datetime.min.replace(tzinfo=UTC)
 
 
@@ -41,8 +41,9 @@ class SimulatedGroup:
     """A stateful group with one worker, whose clock moves only in `advance`. It needs no node.
 
     `publish` and `advance` call the handler for every packet that is due, including sends and fired timers. A Retry
-    waits at least a second. Any other exception but Dead reaches the test, and the packet stays first in its
-    repository. An async handler runs in a new event loop, so the test itself must be a plain function.
+    waits at least a second, which doubles with each attempt up to five minutes. Any other exception but Dead reaches
+    the test, and the packet stays first in its repository. An async handler runs in a new event loop, so the test
+    itself must be a plain function.
 
     Filters, priorities, expiry, limits on rates and permissions are not simulated: use TemporaryNode for those.
     """
@@ -57,7 +58,7 @@ class SimulatedGroup:
         handler: Callable[[Packet], object],
         *,
         now: datetime | None = None,
-        max_attempts: int = 3,
+        max_attempts: int = 25,
         max_depth: int = 10_000,
     ) -> None:
         self.now, self.dead = (now or datetime.now()).astimezone(UTC), []
@@ -172,8 +173,9 @@ class SimulatedGroup:
             repo.blocked = True
             self.dead.append((packet, verdict.fields["error"]))
         else:
+            backoff = timedelta(seconds=min(2 ** (packet.attempt - 1), _MAX_BACKOFF_SECONDS))
             delivery.attempt += not verdict.fields["uncharged"]
-            repo.retry_at = self.now + max(timedelta(milliseconds=verdict.fields["retry_after_ms"]), _BACKOFF)
+            repo.retry_at = self.now + max(timedelta(milliseconds=verdict.fields["retry_after_ms"]), backoff)
 
     def _apply(self, repo: _Repository, packet: Packet, verdict: Verdict) -> None:
         following = [_proto.CodePacket.FromString(data) for data in verdict.fields.get("next", ())]

@@ -54,7 +54,7 @@ def test_a_failure_has_no_effects():
         if packet.text in ("retry", "dead"):
             raise Retry("later", after=10) if packet.text == "retry" else Dead("never")
 
-    group = SimulatedGroup(handler)
+    group = SimulatedGroup(handler, max_attempts=3)
     with pytest.raises(KeyError):
         group.publish("r", "bug")
     for text in "retry", "ok":
@@ -65,6 +65,18 @@ def test_a_failure_has_no_effects():
     group.publish("s", "dead")
     assert [(packet.attempt, error) for packet, error in group.dead] == [(3, "later"), (1, "never")]
     assert (group.state("r"), len(group.timers("other"))) == (b"b", 1)  # the dead letter blocks "ok"
+
+
+def test_retries_last_for_over_an_hour():
+    def handler(packet):
+        raise Retry("the database is down")
+
+    group = SimulatedGroup(handler)
+    group.publish("r", "")
+    group.advance(3600)
+    assert group.dead == []
+    group.advance(3600)
+    assert [packet.attempt for packet, _ in group.dead] == [25]
 
 
 def test_a_chain_ends_at_the_limit():

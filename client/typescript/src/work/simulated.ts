@@ -22,7 +22,7 @@ import { parseState, State } from "./state.js";
 export interface SimulatedGroupOptions {
   /** The time at which the simulated clock starts. Default: the real time. */
   now?: Date | undefined;
-  /** Default: 3. */
+  /** Default: 25. */
   maxAttempts?: number | undefined;
   /** Default: 10,000, as in a stateful group. */
   maxDepth?: number | undefined;
@@ -31,6 +31,7 @@ export interface SimulatedGroupOptions {
 const GROUP_OPTIONS = new Set(["now", "maxAttempts", "maxDepth"]);
 const PUBLISH_OPTIONS = new Set<string>(PACKET_OPTIONS);
 const BACKOFF_MS = 1000;
+const MAX_BACKOFF_MS = 300_000;
 const NO_BYTES: Uint8Array = new Uint8Array();
 
 /** An accepted packet. `dueAt` is when its timer fires, or when it can run after it has entered its repository. */
@@ -75,7 +76,8 @@ class Repository {
  * A stateful group with one worker, whose clock moves only in `advance`. It needs no node.
  *
  * `publish` and `advance` call the handler for every packet that is due, including sends and fired timers. Await each call before
- * the next. A `Retry` waits at least a second. Any other error but `Dead` reaches the test, and the packet stays first in its repository.
+ * the next. A `Retry` waits at least a second, which doubles with each attempt up to five minutes. Any other error but `Dead` reaches the
+ * test, and the packet stays first in its repository.
  *
  * Filters, priorities, expiry, limits on rates and permissions are not simulated: use `temporaryNode` for those.
  */
@@ -95,7 +97,7 @@ export class SimulatedGroup {
     checkOptions(options, GROUP_OPTIONS);
     this.#runner = singleRunner(handler);
     this.#now = checkNumber("now", Number(options.now ?? Date.now()), 0, Infinity);
-    this.#maxAttempts = checkInteger("maxAttempts", options.maxAttempts ?? 3, 1);
+    this.#maxAttempts = checkInteger("maxAttempts", options.maxAttempts ?? 25, 1);
     this.#maxDepth = checkInteger("maxDepth", options.maxDepth ?? 10_000, 0, 0xffffffff);
   }
 
@@ -221,8 +223,9 @@ export class SimulatedGroup {
       repo.blocked = true;
       this.dead.push({ packet: call.packets[0], error: failure.error });
     } else {
+      const backoffMs = Math.min(BACKOFF_MS * 2 ** (first.attempt - 1), MAX_BACKOFF_MS);
       if (!failure.uncharged) first.attempt++;
-      first.dueAt = this.#now + Math.max(failure.retryAfterMs, BACKOFF_MS);
+      first.dueAt = this.#now + Math.max(failure.retryAfterMs, backoffMs);
     }
   }
 

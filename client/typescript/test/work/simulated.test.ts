@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { Retry } from "../../src/index.js";
 import { SimulatedGroup } from "../../src/testing.js";
 import { append, appendAll, appendAndMark, order, resume } from "./programs/stateful.js";
 
@@ -52,6 +53,15 @@ for (const handler of [appendAll, appendAndMark]) {
     assert.deepEqual(group.dead.map(({ packet }) => [packet.text, packet.attempt]), [["dead", 1]]);
   });
 }
+
+test("simulated retries last for over an hour", async () => {
+  const group = new SimulatedGroup(() => new Retry());
+  await group.publish("r", "");
+  await group.advance(3_600_000);
+  assert.equal(group.dead.length, 0);
+  await group.advance(3_600_000);
+  assert.deepEqual(group.dead.map(({ packet }) => packet.attempt), [25]);
+});
 
 test("a simulated retry gets the checkpoint", async () => {
   const seen: string[] = [];
