@@ -65,7 +65,7 @@ func TestApply(t *testing.T) {
 	cli(t, "", "schedule", "list", "--namespace", "team").says(t, exitOK, "nightly")
 	cli(t, "", "schedule", "show", "nightly").says(t, exitFailure, "no such schedule")
 
-	cli(t, bareApplyFile, "apply", "-f", "-").says(t, exitOK, "max_attempts: 9 -> 5", "retention: 2d -> (not set)", "time_zone: Europe/Berlin -> UTC", "4 updated")
+	cli(t, bareApplyFile, "apply", "-f", "-").says(t, exitOK, "max_attempts: 9 -> 25", "retention: 2d -> (not set)", "time_zone: Europe/Berlin -> UTC", "4 updated")
 	cli(t, bareApplyFile, "apply", "-f", "-", "--output", "json").says(t, exitOK, `"changes":[],"unchanged":4`)
 	resumed := strings.Replace(bareApplyFile, "      ci:\n", "      ci:\n        paused: false\n", 1)
 	cli(t, resumed, "apply", "-f", "-").says(t, exitOK, "paused: true -> false", "1 updated")
@@ -193,7 +193,7 @@ func TestLabelsAndExpiryByFlagsAndByFile(t *testing.T) {
 	const group = "namespaces:\n  default:\n    groups:\n      q:\n        on_expiry: delete\n"
 	cli(t, group+"        max_attempts: 0\n", "apply", "-f", "-").says(t, exitOK, "nothing to change")
 	replaced := group + "        labels: {team: a b}\n"
-	cli(t, replaced, "apply", "-f", "-").says(t, exitOK, "max_attempts: 0 -> 5", `-> {team: "a b"}`)
+	cli(t, replaced, "apply", "-f", "-").says(t, exitOK, "max_attempts: 0 -> 25", `-> {team: "a b"}`)
 	cli(t, replaced, "apply", "-f", "-").says(t, exitOK, "nothing to change")
 	cli(t, "", "group", "set", "q", "--labels", "team=").says(t, exitOK)
 	cli(t, "", "group", "set", "q", "--labels", "team").says(t, exitUsage, "want NAME=TEXT")

@@ -78,6 +78,7 @@ func TestWork(t *testing.T) {
 		args := []string{"send", "--repo", "acme/" + strings.Fields(content)[0], "--id", content, "--meta", "branch=main", "--meta", "Path=evil", "--meta", "PATH=worse", "--meta", "a-b=c", "--meta", "ld preload=x"}
 		mustRun(t, content, args...)
 	}
+	mustRun(t, "", "group", "create", "ci", "--max-attempts", "5", "--order-policy", "skip")
 	out := filepath.Join(t.TempDir(), "seen")
 	t.Setenv("WAYSTATION_META_STALE", "of a packet around us")
 	if r := cli(t, "", "work", "--group", "ci", "--exit-when-empty", "--concurrency", "2", "--", testkit.Must(os.Executable()), childFlag, out); r.code != 0 || !strings.Contains(r.err, "exit status") {

@@ -9,10 +9,10 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// blockedLaneLine describes a repository that a dead letter blocks under the order policy block.
+// blockedLaneLine describes a repository that a dead letter blocks.
 func blockedLaneLine(repo, group string, seq uint64) string {
 	name := fmt.Sprintf("--group %s --repo %s --sequence %d", command.ShellWord(group), command.ShellWord(repo), seq)
-	return fmt.Sprintf("%s: packets wait behind dead letter %d (--order-policy block), until `dead redrive %s` or `dead discard %s`", command.Printable(group), seq, name, name)
+	return fmt.Sprintf("%s: packets wait behind dead letter %d, until `dead redrive %s` or `dead discard %s`", command.Printable(group), seq, name, name)
 }
 
 // unpark makes a repository whose actor was stopped accept packets again.

@@ -97,7 +97,7 @@ func TestUnclaimedPacketsMakeRoomUnderTheDiskLimit(t *testing.T) {
 
 func TestNamespaceShowsItsDeadLetters(t *testing.T) {
 	startNode(t)
-	expectLine(t, exitOK, "", "group create ci --max-attempts 1")
+	expectLine(t, exitOK, "", "group create ci --max-attempts 1 --order-policy skip")
 	expectLine(t, exitOK, "", "send --repo r")
 	cli(t, "", "work", "--group", "ci", "--max", "1", "--", "false")
 	expectLine(t, exitOK, "in all: 0 packets of 0 bytes, and 10.1KiB of dead letters", "namespace show")

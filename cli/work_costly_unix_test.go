@@ -64,7 +64,7 @@ func TestCommandHoldsItsGroup(t *testing.T) {
 // The budget is 100, and each command reports a real cost of 20. The estimate of 80 fits only after part of the earlier 90 is refunded.
 func TestCommandReportsItsCost(t *testing.T) {
 	startNode(t)
-	line(t, "", "group create g --budget 100/h").says(t, exitOK)
+	line(t, "", "group create g --budget 100/h --order-policy skip").says(t, exitOK)
 	for _, cost := range []string{"101", "90", "80", "70"} {
 		line(t, "x", "send --repo r --cost "+cost).says(t, exitOK)
 	}

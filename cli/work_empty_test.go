@@ -13,7 +13,7 @@ import (
 // its idle time.
 func TestWorkWaitsForWhatComesLater(t *testing.T) {
 	startNode(t)
-	cli(t, "", "group", "create", "ci", "--backoff-base", "2s", "--backoff-max", "2s", "--max-attempts", "2").says(t, 0)
+	cli(t, "", "group", "create", "ci", "--backoff-base", "2s", "--backoff-max", "2s", "--max-attempts", "2", "--order-policy", "skip").says(t, 0)
 	cli(t, "exit 3", "send", "--repo", "fails").says(t, 0)
 	cli(t, "later", "send", "--repo", "delayed", "--deliver-after", "3s").says(t, 0)
 	out := filepath.Join(t.TempDir(), "seen")

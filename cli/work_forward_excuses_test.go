@@ -38,7 +38,7 @@ func TestBilledFailuresUseUpTheAttempts(t *testing.T) {
 	down := "http://" + unusedAddr(t)
 	for i, flags := range []string{"--forward", "--hold-group --forward", "--forward " + down + " --fallback", "--breaker 1 --forward " + down + " --fallback"} {
 		g := fmt.Sprint("g", i)
-		line(t, "", "group create "+g+" --repos "+g+"/* --max-attempts 2 --backoff-base 1ms").says(t, exitOK)
+		line(t, "", "group create "+g+" --repos "+g+"/* --max-attempts 2 --order-policy skip --backoff-base 1ms").says(t, exitOK)
 		for _, repo := range []string{"/a", "/a", "/b", "/b"} {
 			mustRun(t, "x", "send", "--repo", g+repo)
 		}

@@ -30,7 +30,7 @@ type GroupSettings struct {
 	// MaxBatch is how many packets of one repository a worker gets at once: 1 to 1,024.
 	MaxBatch *int
 	// OrderPolicy is the effect of a dead letter on the later packets of its repository: "skip",
-	// "block" or "park".
+	// "block", "park" or "block-unless-rejected", which is the default.
 	OrderPolicy *string
 	// TimeToLive applies to packets that have none of their own: 1 s to 365 days, or 0 for none.
 	TimeToLive *time.Duration

@@ -76,8 +76,12 @@ func (w *worker) callWithFallback(ctx context.Context, c *handlerCall, batch []*
 	if errors.Is(second, ErrResultTooLarge) { // do not retry, because the result would be too large again
 		return done, second
 	}
-	if isUncharged(err) && errors.As(second, new(interface{ Costly() })) { // see package provider: free retries would pay the fallback without end
-		return done, fmt.Errorf("fallback: %s; the attempt counts, although it was free after: %s", excerpt.Of(second.Error(), maxError/2), errorText(err))
+	if isUncharged(err) && isCostly(second) { // see package provider: free retries would pay the fallback without end
+		err = fmt.Errorf("fallback: %s; the attempt counts, although it was free after: %s", excerpt.Of(second.Error(), maxError/2), errorText(err))
+		return done, &costlyError{err}
+	}
+	if isCostly(second) {
+		return done, &costlyError{&fallbackError{primary: err, fallback: second}}
 	}
 	if second != nil {
 		return done, &fallbackError{primary: err, fallback: second}
@@ -88,6 +92,15 @@ func (w *worker) callWithFallback(ctx context.Context, c *handlerCall, batch []*
 	c.primaryErr = err
 	return done + 1, nil
 }
+
+// isCostly reports whether a failed attempt may have cost money. The errors of package provider say so.
+func isCostly(err error) bool { return errors.As(err, new(interface{ Costly() })) }
+
+// costlyError keeps that mark of a fallback's error, which must decide nothing else.
+type costlyError struct{ error }
+
+func (e *costlyError) Unwrap() error { return e.error }
+func (*costlyError) Costly()         {}
 
 // fallbackError combines the errors of the handler and the fallback. It unwraps only to the
 // handler's, which decides the settlement.

@@ -106,8 +106,8 @@ type GroupCursor struct {
 	// ReadyAt is when the next packet can be delivered, if it is backing off or delayed.
 	ReadyAt time.Time
 	Waiting uint64
-	// BlockedBy is the sequence of the dead letter that blocks the repository under the order
-	// policy "block"; 0 if there is none.
+	// BlockedBy is the sequence of the dead letter that blocks the repository under the group's order
+	// policy; 0 if there is none.
 	BlockedBy uint64
 	// Worker holds the lease. It gets at most Rate packets per second; 0 means no limit.
 	Worker string

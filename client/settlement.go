@@ -32,6 +32,7 @@ type settlement struct {
 	uncharged  bool          // with outcomeRetry: the attempt does not count
 	holdGroup  bool          // the whole group must be held; used only with outcomeRetry
 	holdTenant bool          // likewise for the packet's tenant
+	paid       bool          // with outcomeRetry: the attempt may have cost money
 	started    bool          // the handler had started and was interrupted; used only with outcomeRelease
 	unstarted  bool          // no work has begun on the packet; used only with outcomeRetry
 	sent       bool
@@ -93,6 +94,7 @@ func newSettlement(d *Delivery, err error) settlement {
 	return settlement{
 		outcome: outcomeRetry, message: errorText(err), reply: reply{cost: d.cost},
 		retryAfter: retryDelayOf(err), uncharged: isUncharged(err), holdGroup: holdsGroup(err), holdTenant: holdsTenant(err), unstarted: isUnstarted(err),
+		paid: isCostly(err),
 	}
 }
 
@@ -114,7 +116,7 @@ func (s *settlement) appendTo(b []byte, repo string, count int) []byte {
 	f := wire.SettlementFields{
 		RepoID: repo, Sequence: s.sequence, LeaseToken: s.token, Outcome: uint8(s.outcome), Error: s.message,
 		Result: s.result, RetryAfterMs: uint32(s.retryAfter.Milliseconds()), Uncharged: s.uncharged, HoldGroup: s.holdGroup, Next: s.next,
-		HasStarted: s.started || s.unstarted, Started: s.started, HoldTenant: s.holdTenant,
+		HasStarted: s.started || s.unstarted, Started: s.started, HoldTenant: s.holdTenant, Paid: s.paid,
 		State: s.newState, CancelTimers: s.cancelledTimers, WithFollowing: s.withFollowing,
 	}
 	if count > 1 {

@@ -64,7 +64,7 @@ func (pl *partitionLeader) resolveExtras(cfg *repository.GroupConfig, x *Settlem
 		return nil, nil, refusedUnorderedState
 	}
 	extras := &lease.Extras{
-		Cost: x.Cost, HoldGroup: x.HoldGroup, HoldTenant: x.HoldTenant, WithFollowing: x.WithFollowing && cfg.Stateful,
+		Cost: x.Cost, HoldGroup: x.HoldGroup, HoldTenant: x.HoldTenant, Paid: x.Paid, WithFollowing: x.WithFollowing && cfg.Stateful,
 		Effects: repository.SettleResult{State: x.State, CancelTimers: x.CancelTimers},
 	}
 	if len(x.Next) == 0 || packet.Seq == 0 {

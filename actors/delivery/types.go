@@ -98,6 +98,8 @@ type Settlement struct {
 	Cost      *uint32
 	// If HoldTenant is true in a retry, deliveries to the packet's tenant stop. It is ignored below feature.TenantHolds.
 	HoldTenant bool
+	// Paid says that a retry's failed attempt may have cost money.
+	Paid bool
 	// Next holds the packets that are published if the outcome is OutcomeDone. The caller must not modify them until the settlement is answered.
 	Next []*waystationv1.CodePacket
 	// These fields are allowed with OutcomeDone, from feature.State on. State replaces the repository's state unless it
@@ -148,6 +150,8 @@ func (x *Settlement) check() *refuse.Refusal {
 		return refuse.Invalid("hold_group", "is allowed only with the outcome retry")
 	case x.HoldTenant && x.Outcome != OutcomeRetry:
 		return refuse.Invalid("hold_tenant", "is allowed only with the outcome retry")
+	case x.Paid && x.Outcome != OutcomeRetry:
+		return refuse.Invalid("paid", "is allowed only with the outcome retry")
 	case x.Uncharged && x.Outcome != OutcomeRetry:
 		return refuse.Invalid("uncharged", "is allowed only with the outcome retry")
 	case x.RetryAfterMs > maxRetryAfterMs:

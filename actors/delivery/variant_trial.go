@@ -95,7 +95,7 @@ func (s *session) countForVariant(settled int, kind repository.SettleKind, attem
 	switch {
 	case kind == repository.SettleDead:
 		how = settledDead
-	case failed > 0 && group.MaxAttempts != 0 && uint64(attempt)+1 >= group.MaxAttempts:
+	case failed > 0 && group.MaxAttempts != 0 && uint64(attempt)+1 >= group.AttemptLimit(true): // the lower limit, so that the verdict takes no hour
 		how = settledLastAttempt
 	}
 	done := max(settled-failed, 0)

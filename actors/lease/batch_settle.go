@@ -28,6 +28,7 @@ type FailureDetail struct {
 type Extras struct {
 	Cost                  *uint32 // the actual cost, or nil to keep the cost that the grant charged
 	HoldGroup, HoldTenant bool    // used only with the outcome Retry
+	Paid                  bool    // likewise
 
 	// These fields are used only with the outcome Done. The batch sets the sequence and the result in Effects.
 	Effects       repository.SettleResult

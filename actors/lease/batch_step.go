@@ -75,7 +75,7 @@ func (b *Batch[T]) addDone(s *Step, it *LeasedPacket) {
 // addExtras copies a settlement's cost and hold into the command. One cost is enough: with a budget, a lease has only one packet.
 func (s *Step) addExtras(x *Extras) {
 	if x != nil {
-		s.Cost, s.HoldGroup, s.HoldTenant = x.Cost, x.HoldGroup, x.HoldTenant
+		s.Cost, s.HoldGroup, s.HoldTenant, s.Paid = x.Cost, x.HoldGroup, x.HoldTenant, x.Paid
 	}
 }
 

@@ -144,6 +144,8 @@ type Settle struct {
 	// With HoldTenant, a SettleRetry stops the deliveries of the lane's tenant in the same way. It has no effect below feature.TenantHolds, or in a
 	// group without tenants.
 	HoldTenant bool
+	// Paid says that the failed attempt of a SettleRetry may have cost money: see GroupConfig.MaxPaidAttempts.
+	Paid bool
 	// Unstarted counts the lease's packets on which no work has begun. If the command ends the lease, they stop counting against the group's
 	// rate and budget. It requires feature.ExactLimits, and has no effect below feature.UnstartedRefund.
 	Unstarted uint32
@@ -164,6 +166,8 @@ const (
 	settleHoldsTenant = 1 << 3
 
 	settleUnstartedShift = 4 // Settle.Unstarted is stored in the flags, shifted left by this number of bits
+
+	settleIsPaid = 1 << (settleUnstartedShift + 32) // above Settle.Unstarted, where older builds ignore it
 )
 
 // SettleResult is a worker's result for one packet. Result is an encoded [WorkerResult], or empty.

@@ -159,19 +159,22 @@ func (e *EntryBuilder) AddGrant(g *Grant) {
 }
 
 func (e *EntryBuilder) beginSettle(s *Settle) {
-	if s.Cost == nil && !s.HoldGroup && !s.HoldTenant && s.Unstarted == 0 && len(s.Ahead) == 0 {
+	if s.Cost == nil && !s.HoldGroup && !s.HoldTenant && !s.Paid && s.Unstarted == 0 && len(s.Ahead) == 0 {
 		e.beginCommand(cmdSettle)
 		return
 	}
-	var flags, cost uint32
+	var flags, cost uint64
 	if s.Cost != nil {
-		flags, cost = settleHasCost, *s.Cost
+		flags, cost = settleHasCost, uint64(*s.Cost)
 	}
 	if s.HoldGroup {
 		flags |= settleHolds
 	}
 	if s.HoldTenant {
 		flags |= settleHoldsTenant
+	}
+	if s.Paid {
+		flags |= settleIsPaid
 	}
 	if s.Late {
 		flags |= settleIsLate
@@ -182,7 +185,7 @@ func (e *EntryBuilder) beginSettle(s *Settle) {
 		e.beginCommand(cmdSettleAhead)
 		e.b = record.AppendSeqs(e.b, s.Ahead)
 	}
-	e.b = record.AppendUvarints(e.b, flags|s.Unstarted<<settleUnstartedShift, cost)
+	e.b = record.AppendUvarints(e.b, flags|uint64(s.Unstarted)<<settleUnstartedShift, cost)
 }
 
 // AddSettle adds a settlement, and what its handlers have stored and published.

@@ -62,6 +62,9 @@ func (m *referenceModel) group(g GroupID) modelCommand {
 	cfg := DefaultGroupConfig(m.ns.Qualify(fmt.Sprintf("g%d", g)))
 	cfg.ID, cfg.MaxAttempts, cfg.MaxBatch = g, uint64(1+m.rng.IntN(4)), uint64(2+m.rng.IntN(5))
 	cfg.OrderPolicy, cfg.LateDone = OrderPolicy(m.rng.IntN(3)), m.anyOrder && g != 1
+	if cfg.OrderPolicy == OrderBlock && m.index()%2 == 0 && m.first().state.Has(feature.BlockByDefault) {
+		cfg.OrderPolicy, cfg.MaxPaidAttempts = OrderBlockUnlessRejected, 1
+	}
 	if m.fails {
 		cfg.MaxAttempts, cfg.BackoffBaseMs, cfg.BackoffMaxMs = uint64(m.anyOf(9, 10, 11, 12, 0)), 1, 1+uint64(m.rng.IntN(100))
 	}

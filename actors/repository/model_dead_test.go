@@ -5,13 +5,14 @@ import (
 	"slices"
 
 	"github.com/waystation/waystation/internal/protocol/feature"
+	"github.com/waystation/waystation/internal/protocol/wire"
 )
 
 // This file models the rules for dead letters.
 
 // applyOrderPolicy ends a permanently failed packet according to the group's policy.
 func (m *referenceModel) applyOrderPolicy(r *modelRepo, l *modelLane, p *modelPacket, reason Reason, policy OrderPolicy) {
-	if policy == OrderBlock {
+	if blocksUnder(policy, r, reason) {
 		m.recordDeadLetter(l, p, reason)
 		l.blocked = p.seq
 		return
@@ -21,6 +22,11 @@ func (m *referenceModel) applyOrderPolicy(r *modelRepo, l *modelLane, p *modelPa
 		l.parkTo = Seq(len(r.packets))
 		m.park(r, l, parkAtOnce)
 	}
+}
+
+// blocksUnder reports whether the dead letter of a failed or too costly packet blocks its lane.
+func blocksUnder(policy OrderPolicy, r *modelRepo, reason Reason) bool {
+	return policy == OrderBlock || policy == OrderBlockUnlessRejected && reason != ReasonRejected && !wire.IsUnorderedRepo(r.name)
 }
 
 // park turns at most limit waiting packets of a lane into dead letters, by priority and sequence.
@@ -101,7 +107,7 @@ func (m *referenceModel) free(id GroupID, limit int) (n int) {
 }
 
 func (m *referenceModel) unblock(r *modelRepo, l *modelLane, policy OrderPolicy) {
-	if l.blocked == 0 || policy == OrderBlock {
+	if l.blocked == 0 || blocksUnder(policy, r, l.dead[l.blocked].reason) {
 		return
 	}
 	p := r.packets[l.blocked-1]

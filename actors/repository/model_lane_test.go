@@ -19,7 +19,7 @@ func newModelLane(g *modelGroup) *modelLane {
 func (m *referenceModel) setGroup(cfg GroupConfig) {
 	if g := m.groups[cfg.ID]; g != nil {
 		if cfg.Version > g.cfg.Version {
-			if g.cfg.OrderPolicy == OrderBlock && cfg.OrderPolicy != OrderBlock && m.anyDead(cfg.ID) {
+			if g.cfg.OrderPolicy.MayBlock() && cfg.OrderPolicy != g.cfg.OrderPolicy && cfg.OrderPolicy != OrderBlock && m.anyDead(cfg.ID) {
 				g.frees, g.freed = true, ""
 			}
 			if cfg.Resumes > g.cfg.Resumes {

@@ -254,6 +254,7 @@ func (m *referenceModel) expectSettle(r *modelRepo, s *Settle) SettleOutcome {
 		return out
 	case s.Kind == SettleDead:
 		reason = ReasonRejected
+	case s.Paid && cfg.MaxPaidAttempts != 0 && uint64(h.attempts) >= cfg.MaxPaidAttempts:
 	case cfg.MaxAttempts == 0 || uint64(h.attempts) < cfg.MaxAttempts:
 		delay := cfg.Backoff(h.attempts, seed)
 		if s.Kind == SettleRetry {
@@ -265,7 +266,7 @@ func (m *referenceModel) expectSettle(r *modelRepo, s *Settle) SettleOutcome {
 		reason = ReasonPoison
 	}
 	policy := cfg.OrderPolicy
-	if p.only != 0 && cfg.NewestBy != "" && m.first().state.Has(feature.SupersedeFailed) && (policy == OrderBlock || len(l.values) > 0) {
+	if p.only != 0 && cfg.NewestBy != "" && m.first().state.Has(feature.SupersedeFailed) && (policy.MayBlock() || len(l.values) > 0) {
 		policy = OrderSkip // a redriven packet must not block or park newer packets
 	}
 	m.applyOrderPolicy(r, l, p, reason, policy)

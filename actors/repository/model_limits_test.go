@@ -192,7 +192,8 @@ func (m *referenceModel) endTooCostly(r *modelRepo, l *modelLane, p *modelPacket
 		h = modelHead{}
 	}
 	policy := l.group.cfg.OrderPolicy
-	if m.first().state.Has(feature.ResumeEndsHold) && !l.group.cfg.Stateful {
+	blocks := l.group.cfg.Stateful || policy == OrderBlockUnlessRejected && (p.only == 0 || l.group.cfg.NewestBy == "")
+	if m.first().state.Has(feature.ResumeEndsHold) && !blocks {
 		policy = OrderSkip
 	}
 	m.applyOrderPolicy(r, l, p, ReasonBudget, policy)
@@ -248,6 +249,7 @@ func (m *referenceModel) addCostlySettlement(r *modelRepo, s *Settle) {
 	if s.Kind != SettleDone {
 		s.Unstarted = uint32(m.index() % 3)
 	}
+	s.Paid = s.Kind == SettleRetry && m.index()%2 == 0
 	s.HoldGroup = s.Uncharged && m.rng.IntN(3) == 0
 	if g := m.groups[s.Group]; g != nil && g.cfg.Shared != nil && s.Kind == SettleRetry {
 		s.HoldGroup, s.Uncharged = true, true

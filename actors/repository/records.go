@@ -118,7 +118,7 @@ const (
 // DefaultConfig returns the documented default settings, at the level of a new cluster.
 func DefaultConfig() Config { return record.DefaultConfig() }
 
-// DefaultGroupConfig returns the documented default settings of a group.
+// DefaultGroupConfig returns the default settings of a group below feature.BlockByDefault.
 func DefaultGroupConfig(name string) GroupConfig { return record.DefaultGroupConfig(name) }
 
 // FingerprintOf returns the fingerprint of a packet with the given content checksum and kind.

@@ -52,6 +52,7 @@ func (m *Machine) applySettle(kind byte, body []byte) error {
 		s.HoldGroup, s.Uncharged = true, true
 	}
 	s.HoldTenant = flags&settleHoldsTenant != 0 && s.Kind == SettleRetry
+	s.Paid = flags&settleIsPaid != 0 && s.Kind == SettleRetry
 	if m.state.Has(feature.UnstartedRefund) {
 		s.Unstarted = uint32(flags >> settleUnstartedShift)
 	}
@@ -218,7 +219,7 @@ func (m *Machine) endLease(g *state.Group, r *state.Repo, l *state.Lane, s *Sett
 		failure.Blame = m.blameOf(s)
 		m.failUncharged(g, l, &x, failure, seed)
 	} else {
-		dead, err = m.failCharged(g, r, l, &x, failure, seed, s.Kind == SettleDead)
+		dead, err = m.failCharged(g, r, l, &x, failure, seed, s)
 	}
 	if s.Kind == SettleExpire && s.Failed > x.Info.Seq && m.retriesForEver(g) {
 		l.Expired = l.Expired.Add(priority, s.Failed)
@@ -300,13 +301,13 @@ func (m *Machine) failUncharged(g *state.Group, l *state.Lane, x *record.Packet,
 
 // failCharged records a failed attempt at a lane's head. It either starts a back-off, or turns the
 // packet into a dead letter and applies the group's order policy.
-func (m *Machine) failCharged(g *state.Group, r *state.Repo, l *state.Lane, x *record.Packet, failure Failure, seed uint64, rejected bool) (dead bool, err error) {
+func (m *Machine) failCharged(g *state.Group, r *state.Repo, l *state.Lane, x *record.Packet, failure Failure, seed uint64, s *Settle) (dead bool, err error) {
 	h := &l.Heads[l.LeasePriority]
 	if h.Seq != x.Info.Seq { // it failed in mid-batch: the grant counted no attempt for it
 		*h = record.HeadAttempts{Seq: x.Info.Seq, Attempts: 1 + l.Expired.Count(l.LeasePriority, x.Info.Seq)}
 	}
 	h.Failures = h.Failures.Add(failure)
-	reason := h.DeadReason(g.Cfg.MaxAttempts, rejected)
+	reason := h.DeadReason(g.Cfg.AttemptLimit(s.Paid), s.Kind == SettleDead)
 	if outdated, err := m.state.IsOutdated(g, r, l, x.Info.Seq); reason == 0 || outdated || err != nil {
 		h.NotBeforeMs = max(m.state.LogTimeMs+g.Cfg.Backoff(h.Attempts, seed), 1)
 		return false, err

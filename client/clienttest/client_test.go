@@ -78,7 +78,7 @@ func TestAFailedCommitFinishesNoPacketOfItsBatch(t *testing.T) {
 func TestKeySurvivesRetriesAndRedrives(t *testing.T) {
 	var outcomes []client.WorkOutcome
 	withRelay(t, 1, func(ctx context.Context, t *testing.T, c *client.Client) {
-		testkit.Must(c.CreateGroup(ctx, "g", client.GroupSettings{MaxAttempts: new(2)}))
+		testkit.Must(c.CreateGroup(ctx, "g", client.GroupSettings{MaxAttempts: new(2), OrderPolicy: new("skip")}))
 		var keys []string
 		for range 3 {
 			testkit.Equal(t, "work", c.Work(ctx, "g", func(_ context.Context, d *client.Delivery) error {

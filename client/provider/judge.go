@@ -218,8 +218,16 @@ type costlyError struct{ error }
 
 func (e *costlyError) Unwrap() error { return e.error }
 
-// Costly makes the worker count the attempt even if the error is a fallback's, and the handler's own failure was free.
+// Costly makes the worker report the attempt as paid. The attempt also counts if the error is a fallback's, and the handler's own failure was free.
 func (*costlyError) Costly() {}
+
+// Costly marks an error that follows a paid request, so that a group with the default attempts gives up after five. It returns nil for nil.
+func Costly(err error) error {
+	if err == nil {
+		return nil
+	}
+	return &costlyError{err}
+}
 
 // IsCostly reports whether a Judge's error is for a request that may have been paid for, and has no excuse.
 func IsCostly(err error) bool { return errors.As(err, new(*costlyError)) }

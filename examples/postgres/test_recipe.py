@@ -128,7 +128,7 @@ def test_worker_applies_once(
     )
     with node.client() as relay:
         # With one attempt, a lost lease makes a dead letter, and its redrive gets a new sequence number.
-        relay.admin.create_group("ledger", max_attempts=1, lease=2)
+        relay.admin.create_group("ledger", max_attempts=1, order_policy="skip", lease=2)
 
         def redrive_until(condition: Callable[[], object]) -> None:
             until(lambda: (relay.admin.redrive_dead_letters("ledger"), condition())[1])

@@ -55,7 +55,7 @@ func TestRestStepByStep(t *testing.T) {
 }
 
 // Packets also wait beside an idle worker if their group has a rate limit.
-func TestCountsAreBlockedOnlyUnderThePolicyBlock(t *testing.T) {
+func TestCountsAreBlockedOnlyUnderAPolicyThatBlocks(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		n, c, _ := fakenode.InMemory(t)
 		for _, x := range []struct {
@@ -63,6 +63,8 @@ func TestCountsAreBlockedOnlyUnderThePolicyBlock(t *testing.T) {
 			want           Remaining
 		}{
 			{"block", "waiting:2 dead:1", Remaining{Packets: 2}},
+			{"block-unless-rejected", "waiting:2 dead:1", Remaining{Packets: 2}},
+			{"block-unless-rejected", `waiting:2 dead:1 limited_by:"budget"`, Remaining{Packets: 2, Runnable: 1}},
 			{"skip", "waiting:2 dead:1", Remaining{Packets: 2, Runnable: 1}},
 			{"park", "waiting:2 dead:1", Remaining{Packets: 2, Runnable: 1}},
 			{"block", "waiting:2", Remaining{Packets: 2, Runnable: 1}},

@@ -14,6 +14,7 @@ import (
 	"github.com/waystation/waystation/client"
 	"github.com/waystation/waystation/internal/command"
 	"github.com/waystation/waystation/internal/protocol/namespace"
+	"github.com/waystation/waystation/internal/protocol/setting"
 )
 
 // The metrics that describe a group's remaining work.
@@ -160,7 +161,7 @@ func remainingOnNodes(ctx context.Context, c *client.Client, nodes []client.Node
 }
 
 // remainingByCounts asks any one node for the group's counts. They do not say which packets are blocked.
-// Waiting packets are taken to be blocked if the group has dead letters, the order policy block and
+// Waiting packets are taken to be blocked if the group has dead letters, an order policy that blocks, no reached limit and
 // nothing else left, because the caller's worker is idle although they wait.
 func remainingByCounts(ctx context.Context, c *client.Client, group string) (Remaining, error) {
 	ctx, cancel := context.WithTimeout(ctx, command.ProbeTimeout)
@@ -170,7 +171,7 @@ func remainingByCounts(ctx context.Context, c *client.Client, group string) (Rem
 		return Remaining{}, err
 	}
 	left := Remaining{Packets: int(n.Waiting + n.InFlight + n.Delayed), Paused: n.Paused}
-	if n.Waiting > 0 && n.Dead > 0 && n.InFlight+n.Delayed == 0 && !n.Counting {
+	if n.Waiting > 0 && n.Dead > 0 && n.InFlight+n.Delayed == 0 && !n.Counting && n.LimitedBy == "" {
 		if blocks, err := deadLettersBlock(ctx, c, group); blocks || err != nil {
 			return left, err
 		}
@@ -181,11 +182,11 @@ func remainingByCounts(ctx context.Context, c *client.Client, group string) (Rem
 	return left, nil
 }
 
-// deadLettersBlock reports whether a group has the order policy block.
+// deadLettersBlock reports whether a group has an order policy that blocks.
 func deadLettersBlock(ctx context.Context, c *client.Client, group string) (bool, error) {
 	g, err := c.Group(ctx, group)
 	if err != nil {
 		return false, err
 	}
-	return g.Settings.OrderPolicy != nil && *g.Settings.OrderPolicy == "block", nil
+	return g.Settings.OrderPolicy != nil && setting.MayBlock(*g.Settings.OrderPolicy), nil
 }

@@ -85,6 +85,9 @@ func (r *testRun) createGroup(ctx context.Context) error {
 	if r.o.Scenario.Durable.Stateful {
 		settings = &waystationv1.GroupSettings{Stateful: new(true)}
 	}
+	if r.o.Scenario.Name == options.Isolation { // the failing repository must drain soon after the load ends
+		settings = &waystationv1.GroupSettings{MaxAttempts: new(uint32(5)), OrderPolicy: new("skip")}
+	}
 	err := r.admin.createGroup(ctx, r.namespace, r.names.group, settings)
 	if status.Code(err) == codes.PermissionDenied {
 		return fmt.Errorf("%w; the load test creates and deletes its own group: use a key with admin, or --phases publish", err)

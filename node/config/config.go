@@ -116,12 +116,20 @@ func Default() Config {
 		Seed: Seed{
 			DedupWindow: time.Hour, Retention: 7 * day, DeadRetention: 30 * day, ProducerIdle: 7 * day,
 			ResultRetention: time.Hour, BacklogPackets: 1_000_000, BacklogBytes: GiB,
-			MaxAttempts: 5, BackoffBase: time.Second, BackoffMax: 5 * time.Minute, Lease: 30 * time.Second, MaxBatch: 32,
+			MaxAttempts: defaultAttempts, BackoffBase: time.Second, BackoffMax: 5 * time.Minute, Lease: 30 * time.Second, MaxBatch: 32,
 		},
 	}
 }
 
 const day = 24 * time.Hour
+
+// defaultAttempts lets the default back-offs add up to more than an hour, whatever their jitter.
+const defaultAttempts = 25
+
+// HasDefaultAttempts reports whether nobody has chosen the attempts of new groups.
+func (c *Config) HasDefaultAttempts() bool {
+	return c.Seed.MaxAttempts == defaultAttempts && !c.Given("max-attempts")
+}
 
 // JoinAddresses returns the gossip addresses in Join, or nil for auto and none.
 func (c *Config) JoinAddresses() []string {

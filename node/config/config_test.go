@@ -66,7 +66,7 @@ func TestDefaultsAreTheContract(t *testing.T) {
 		{"retention bytes", c.Seed.RetentionBytes, Bytes(0)},
 		{"backlog packets", c.Seed.BacklogPackets, int64(1_000_000)},
 		{"backlog bytes", c.Seed.BacklogBytes, GiB},
-		{"max attempts", c.Seed.MaxAttempts, 5},
+		{"max attempts", c.Seed.MaxAttempts, 25},
 		{"back-off base", c.Seed.BackoffBase, time.Second},
 		{"back-off max", c.Seed.BackoffMax, 5 * time.Minute},
 		{"lease", c.Seed.Lease, 30 * time.Second},

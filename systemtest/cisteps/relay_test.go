@@ -46,7 +46,7 @@ type relay struct {
 func newRelay(t *testing.T) *relay {
 	t.Helper()
 	r := &relay{t: t, dir: t.TempDir(), admin: testkit.Must(cluster.NewTeam(t.Context()))}
-	r.run("group create review --max-attempts 1")
+	r.run("group create review --max-attempts 1 --order-policy skip")
 	r.variables = map[string]string{
 		"WAYSTATION_ADDR": r.admin.GRPC, "WAYSTATION_KEY": r.newKey("publish,read"), "WAYSTATION_TLS_CA": read(t, r.admin.CA),
 	}

@@ -241,7 +241,7 @@ var bugs = []bug{
 	{
 		name: "a rejected packet leaves no dead letter", promise: "P7",
 		file: "actors/repository/settle.go",
-		old:  "reason := h.DeadReason(", new: "if rejected { return true, m.applyOrderPolicy(g, r, l, x.Info.Seq, ReasonRejected) }\n\treason := h.DeadReason(",
+		old:  "reason := h.DeadReason(", new: "if s.Kind == SettleDead { return true, m.applyOrderPolicy(g, r, l, x.Info.Seq, ReasonRejected) }\n\treason := h.DeadReason(",
 		pkg: "actors/repository", test: "TestRedriveLeavesOtherGroupsAlone",
 	},
 	{

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/internal/protocol/wire"
 )
 
 // deadLetterModel is the oracle's record of a dead letter.
@@ -21,6 +22,11 @@ func (t *groupModel) recordDeadLetter(g repository.GroupID, repo string, l *lane
 	case repository.OrderBlock:
 		l.blocked = seq
 		return
+	case repository.OrderBlockUnlessRejected:
+		if x.reason != repository.ReasonRejected && !wire.IsUnorderedRepo(repo) {
+			l.blocked = seq
+			return
+		}
 	case repository.OrderPark:
 		l.parkTo = t.repos[repo].head
 	}

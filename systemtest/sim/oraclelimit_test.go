@@ -242,7 +242,8 @@ func (e *entryCheck) endTooCostly(c *repository.Grant, tenant string) {
 		e.w.violate("%s costs %d and is a dead letter of group %d, where %v wait", p, p.cost, k.group, next)
 	}
 	e.checkPolicyAllowsGrant(e.w, k.group, k.repo, l)
-	if x := (deadLetterModel{repository.ReasonBudget, e.timeMs}); e.correctsLimits() {
+	blocks := e.consumers[k.group].OrderPolicy == repository.OrderBlockUnlessRejected && !e.couldStopNewer(k, c.CostOf)
+	if x := (deadLetterModel{repository.ReasonBudget, e.timeMs}); e.correctsLimits() && !blocks {
 		l.dead[c.CostOf], l.ended[c.CostOf] = x, true
 	} else {
 		e.recordDeadLetter(k.group, k.repo, l, c.CostOf, x)

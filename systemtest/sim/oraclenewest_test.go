@@ -256,7 +256,7 @@ func (e *entryCheck) mayBeSuperseded(k laneKey, seq repository.Seq) bool {
 // group that keeps just the newest packets (NewestBy).
 func (t *groupModel) couldStopNewer(k laneKey, dead repository.Seq) bool {
 	l, r, c := t.lane(k.group, k.repo), t.repos[k.repo], t.consumers[k.group]
-	stops := c.OrderPolicy == repository.OrderBlock
+	stops := c.OrderPolicy.MayBlock()
 	for seq := r.floor + 1; seq <= r.head; seq++ {
 		stops = stops || !l.ended[seq] && !r.redriven[seq] && valueOf(c.NewestBy, r.bySeq[seq]) != ""
 	}

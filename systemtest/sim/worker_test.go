@@ -75,6 +75,9 @@ func (w *world) consumerConfig(id repository.GroupID) repository.GroupConfig {
 	if w.settings.Policies > 0 {
 		c.OrderPolicy = repository.OrderPolicy(r.IntN(3))
 	}
+	if c.OrderPolicy == repository.OrderBlock && w.groupLevel(id) >= feature.BlockByDefault && r.IntN(2) == 0 {
+		c.OrderPolicy = repository.OrderBlockUnlessRejected
+	}
 	if w.groupLevel(id) >= feature.Queues {
 		w.completeQueue(&c)
 	}

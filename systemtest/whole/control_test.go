@@ -32,7 +32,7 @@ func (u *randomUser) controlLoop(rng *rand.Rand, a account) {
 	nextName, broken := u.fillPartition(a), map[string]bool{}
 	for nextName != nil && u.pause(rng, 15*time.Second) {
 		e := &episode{script: newScript(w, nextName("r"), broken)}
-		e.policy = pick(rng, "skip", "block", "block", "park")
+		e.policy = pick(rng, "skip", "block", "block", "park", "block-unless-rejected")
 		e.note("policy %s", e.policy)
 		e.run()
 	}

@@ -224,7 +224,8 @@ func (u *randomUser) checkNotBlockedByCost(c *client.Client, repo string) {
 			return err
 		}
 		for _, g := range info.Groups {
-			if g.BlockedBy != 0 && strings.Contains(g.LastError, "budget") {
+			hasChosenPolicy := slices.ContainsFunc(u.groups, func(x *groupLedger) bool { return x.name == g.Group }) // the default blocks
+			if hasChosenPolicy && g.BlockedBy != 0 && strings.Contains(g.LastError, "budget") {
 				u.violate("%s: %s is blocked: %s", g.Group, repo, g.LastError)
 			}
 		}

@@ -85,7 +85,9 @@ func TestPacketThatKillsItsWorker(t *testing.T) {
 // Only the fatal packet becomes a dead letter, even if many packets are lost with the worker and
 // are redelivered together to concurrent handlers.
 func TestPacketThatKillsItsWorkerAmongOthers(t *testing.T) {
-	withCluster(t, 1, config.Default().Seed, func(t *testing.T, c *cluster) {
+	seed := config.Default().Seed
+	seed.MaxAttempts = 5
+	withCluster(t, 1, seed, func(t *testing.T, c *cluster) {
 		repos := []string{"acme/bad"}
 		for i := range 40 {
 			repos = append(repos, fmt.Sprint("acme/r", i))

@@ -127,6 +127,7 @@ func (o options) createGroups(ctx context.Context, c *client.Client) error {
 		return o.createTenantGroup(ctx, c)
 	}
 	s := client.GroupSettings{NewestBy: new("meta:branch"), Debounce: new(o.period / 60), DebounceMax: new(o.period / 6)}
+	s.MaxAttempts, s.OrderPolicy = new(5), new("skip")
 	if o.shared {
 		return o.createSharingGroups(ctx, c, s)
 	}

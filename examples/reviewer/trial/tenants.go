@@ -47,7 +47,7 @@ func (o options) createTenantGroup(ctx context.Context, c *client.Client) error 
 		return err
 	}
 	_, err := c.CreateGroup(ctx, o.groups()[0], client.GroupSettings{
-		Limit: new("provider"), FairBy: new("owner"),
+		Limit: new("provider"), FairBy: new("owner"), MaxAttempts: new(5), OrderPolicy: new("skip"),
 		TenantRateLimit: map[string]string{"*": fmt.Sprint(requests, "/d")}, TenantBudget: map[string]string{"*": fmt.Sprint(tokens, "/d")},
 	})
 	return err

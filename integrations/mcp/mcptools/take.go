@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/waystation/waystation/internal/protocol/setting"
 	"github.com/waystation/waystation/internal/workerid"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
@@ -146,7 +147,7 @@ func (t *tools) noWork(ctx context.Context, group string) *takeOutput {
 		out.Next = "The group is paused. Call take again later, or tell your user."
 	case c.GetWaiting()+c.GetInFlight()+c.GetDelayed() == 0:
 		out.Next = "The group has no work left. The server cannot know whether more will be sent: call take again only if your task or your user says so."
-	case c.GetInFlight()+c.GetDelayed() == 0 && c.GetDead() > 0 && g.GetSettings().GetOrderPolicy() == "block":
+	case c.GetInFlight()+c.GetDelayed() == 0 && c.GetDead() > 0 && setting.MayBlock(g.GetSettings().GetOrderPolicy()):
 		out.Next = "No work is ready. Dead letters may block the remaining work until a person decides on them: tell your user."
 	default:
 		out.Next = "No work is ready: the remaining work is held by an agent, is behind such work, or is delayed or limited. Finish any work that you hold. Call take again to wait for more."

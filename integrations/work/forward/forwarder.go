@@ -59,7 +59,7 @@ func (f *Forwarder) Handler() client.Handler {
 		default:
 			return err
 		}
-		return f.finish(d, body)
+		return provider.Costly(f.finish(d, body))
 	}
 }
 
@@ -70,7 +70,7 @@ func (f *Forwarder) Fallback(ctx context.Context, d *client.Delivery) error {
 	body, failure := f.post(ctx, f.fallback, f.cfg.forFallback(), d)
 	switch err := f.fallbackJudge.Settle(ctx, d, began, markFailure(failure)); {
 	case err == nil:
-		return f.finish(d, body)
+		return provider.Costly(f.finish(d, body))
 	case client.IsDead(err), provider.IsCostly(err):
 		return err
 	}

@@ -42,7 +42,7 @@ func TestCheck(t *testing.T) {
 		`max_attempts:1001`:         "max_attempts: must be 1 to 1000, or 0 for no limit",
 		`lease{seconds:-30}`:        "lease: must be 1s to 1h0m0s",
 		`lease{seconds:9 nanos:-1}`: "lease: must be 1s to 1h0m0s",
-		`order_policy:"x"`:          "order_policy: must be skip, block or park",
+		`order_policy:"x"`:          "order_policy: must be skip, block, park or block-unless-rejected",
 		`rate_limit:1000001`:        "rate_limit: must be at most 1000000 packets, or 0 for no limit",
 		`kind_result_ttl{key:"a" value{seconds:1}} kind_result_ttl{key:"b" value{nanos:1}}`: "kind_result_ttl: must be 1s to 168h0m0s",
 	} {

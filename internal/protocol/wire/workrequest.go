@@ -51,10 +51,11 @@ type SettlementFields struct {
 	State         []byte
 	CancelTimers  []string
 	WithFollowing bool
+	Paid          bool
 }
 
 // The keys of a Settlement that take two bytes.
-const cancelTimersKey, withFollowingKey = 16<<3 | bytes, 17<<3 | varint
+const cancelTimersKey, withFollowingKey, paidKey = 16<<3 | bytes, 17<<3 | varint, 20<<3 | varint
 
 // AppendSettlement appends an element of WorkRequest.settlements to b.
 func AppendSettlement(b []byte, f *SettlementFields) []byte {
@@ -73,7 +74,7 @@ func AppendSettlement(b []byte, f *SettlementFields) []byte {
 	for _, name := range f.CancelTimers {
 		size += 1 + sizeLen(len(name))
 	}
-	b = appendLen(b, 2<<3|byte(bytes), size+sizeWideUint(protowire.EncodeBool(f.WithFollowing)))
+	b = appendLen(b, 2<<3|byte(bytes), size+sizeWideUint(protowire.EncodeBool(f.WithFollowing))+sizeWideUint(protowire.EncodeBool(f.Paid)))
 	b = appendBytes(b, 1<<3|byte(bytes), f.RepoID)
 	b = appendUint(b, 2<<3|byte(varint), f.Sequence)
 	b = appendUint(b, 3<<3|byte(varint), f.LeaseToken)
@@ -100,7 +101,8 @@ func AppendSettlement(b []byte, f *SettlementFields) []byte {
 	for _, name := range f.CancelTimers {
 		b = protowire.AppendString(protowire.AppendVarint(b, cancelTimersKey), name)
 	}
-	return appendWideUint(b, withFollowingKey, protowire.EncodeBool(f.WithFollowing))
+	b = appendWideUint(b, withFollowingKey, protowire.EncodeBool(f.WithFollowing))
+	return appendWideUint(b, paidKey, protowire.EncodeBool(f.Paid))
 }
 
 // AppendRenewal appends an element of WorkRequest.renewals to b.

@@ -2445,6 +2445,9 @@ type Settlement struct {
 	// the lease's following packet. Set it for all packets of a batch but the last, which carries the batch's state. If
 	// one of them fails, none is done, and the first is retried alone without using an attempt.
 	WithFollowing bool `protobuf:"varint,17,opt,name=with_following,json=withFollowing,proto3" json:"with_following,omitempty"`
+	// Paid applies only to RETRY, and says that the failed attempt may have cost money. Unless somebody has set the group's
+	// max_attempts, such a failure makes a dead letter from the fifth attempt on.
+	Paid          bool `protobuf:"varint,20,opt,name=paid,proto3" json:"paid,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2594,6 +2597,13 @@ func (x *Settlement) GetCancelTimers() []string {
 func (x *Settlement) GetWithFollowing() bool {
 	if x != nil {
 		return x.WithFollowing
+	}
+	return false
+}
+
+func (x *Settlement) GetPaid() bool {
+	if x != nil {
+		return x.Paid
 	}
 	return false
 }
@@ -6129,8 +6139,8 @@ type GroupCursor struct {
 	Worker string `protobuf:"bytes,8,opt,name=worker,proto3" json:"worker,omitempty"`
 	// Rate is that worker's limit in packets per second; 0 means no limit.
 	Rate float64 `protobuf:"fixed64,9,opt,name=rate,proto3" json:"rate,omitempty"`
-	// BlockedBy is the sequence of the dead letter that blocks the repository under the order policy
-	// block; 0 if there is none.
+	// BlockedBy is the sequence of the dead letter that blocks the repository under the group's order
+	// policy; 0 if there is none.
 	BlockedBy uint64      `protobuf:"varint,10,opt,name=blocked_by,json=blockedBy,proto3" json:"blocked_by,omitempty"`
 	Status    *LaneStatus `protobuf:"bytes,11,opt,name=status,proto3" json:"status,omitempty"`
 	// DeadLetters counts the group's dead letters of this repository.
@@ -7709,7 +7719,8 @@ type GroupSettings struct {
 	Lease *durationpb.Duration `protobuf:"bytes,5,opt,name=lease,proto3" json:"lease,omitempty"`
 	// MaxBatch is how many packets of one repository a worker gets at once. If it is 32 or more, a lease may grow beyond it.
 	MaxBatch *uint32 `protobuf:"varint,6,opt,name=max_batch,json=maxBatch,proto3,oneof" json:"max_batch,omitempty"`
-	// OrderPolicy is the effect of a dead letter on the later packets of its repository.
+	// OrderPolicy is the effect of a dead letter on the later packets of its repository. Under block-unless-rejected, the default,
+	// they wait unless a handler rejected the packet, a newer packet supersedes it, or its time to live ended.
 	OrderPolicy *string `protobuf:"bytes,7,opt,name=order_policy,json=orderPolicy,proto3,oneof" json:"order_policy,omitempty"`
 	// TimeToLive applies to packets that do not set their own time to live; 0 means no limit. It counts from the time when a
 	// packet may first be delivered. Expired packets become dead letters of this group.
@@ -23267,7 +23278,7 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\x17SupersededMetadataEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\b\n" +
-	"\x06_state\"\xd9\x05\n" +
+	"\x06_state\"\xed\x05\n" +
 	"\n" +
 	"Settlement\x12\x17\n" +
 	"\arepo_id\x18\x01 \x01(\tR\x06repoId\x12\x1a\n" +
@@ -23290,7 +23301,8 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\x05count\x18\x0e \x01(\rR\x05count\x12\x19\n" +
 	"\x05state\x18\x0f \x01(\fH\x02R\x05state\x88\x01\x01\x12#\n" +
 	"\rcancel_timers\x18\x10 \x03(\tR\fcancelTimers\x12%\n" +
-	"\x0ewith_following\x18\x11 \x01(\bR\rwithFollowing:\x8d\x01\xd2\xf3\x18A\n" +
+	"\x0ewith_following\x18\x11 \x01(\bR\rwithFollowing\x12\x12\n" +
+	"\x04paid\x18\x14 \x01(\bR\x04paid:\x8d\x01\xd2\xf3\x18A\n" +
 	"\n" +
 	"state_text\x12)StateText replaces state with plain text.\x1a\x06string(\x01\xd2\xf3\x18D\n" +
 	"\vresult_text\x12+ResultText replaces result with plain text.\x1a\x06string(\x01B\a\n" +
@@ -23750,7 +23762,7 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\tdiscarded\x18\x01 \x01(\x04R\tdiscarded\x12\x16\n" +
 	"\x06cursor\x18\x02 \x01(\tR\x06cursor\x12\x1e\n" +
 	"\x06looked\x18\x03 \x01(\x04B\x06\xe2\xf3\x18\x02\b\x05R\x06looked:z\xd2\xf3\x18v\n" +
-	"\x05scope\x12XScope is set if the request had no filter, and so covered all dead letters of the group.\x1a\x06string0\x03:\tdiscarded\"\x8eI\n" +
+	"\x05scope\x12XScope is set if the request had no filter, and so covered all dead letters of the group.\x1a\x06string0\x03:\tdiscarded\"\xa6I\n" +
 	"\rGroupSettings\x12\xbe\x01\n" +
 	"\x05start\x18\x01 \x01(\tB\xa2\x01\xe2\xf3\x18\x02\b\x01\xe2\xf9\x18\x97\x01\n" +
 	"\x8b\x01where the group starts: earliest (the default), latest, or at the packets accepted since a `TIME`, such as 2026-12-01T08:00:00Z, -2h or -7d\x1a\x05startX\x01H\x00R\x05start\x88\x01\x01\x12\x94\x01\n" +
@@ -23764,9 +23776,9 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\x05lease\x18\x05 \x01(\v2\x19.google.protobuf.DurationBg\xe2\xf3\x18\x02\b\x01\xe2\xf9\x18]\n" +
 	"Ha worker may hold a repository for `DURATION` without renewing its lease\x1a\x05lease*\x021s2\x061h0m0sR\x05lease\x12\xb7\x01\n" +
 	"\tmax_batch\x18\x06 \x01(\rB\x94\x01\xe2\xf3\x18\x02\b\x01\xe2\xf9\x18\x89\x01\n" +
-	"sgive a worker up to `N` packets of one repository at a time; from 32 on, a fast worker's lease may grow beyond that\x1a\tmax batch*\x0112\x041024H\x02R\bmaxBatch\x88\x01\x01\x12\x98\x01\n" +
-	"\forder_policy\x18\a \x01(\tBp\xe2\xf3\x18\x02\b\x01\xe2\xf9\x18f\n" +
-	"C`NAME` of the policy for a repository's packets after a dead letter\x1a\forder policyJ\x04skipJ\x05blockJ\x04parkH\x03R\vorderPolicy\x88\x01\x01\x12\xcd\x01\n" +
+	"sgive a worker up to `N` packets of one repository at a time; from 32 on, a fast worker's lease may grow beyond that\x1a\tmax batch*\x0112\x041024H\x02R\bmaxBatch\x88\x01\x01\x12\xb0\x01\n" +
+	"\forder_policy\x18\a \x01(\tB\x87\x01\xe2\xf3\x18\x02\b\x01\xe2\xf9\x18}\n" +
+	"C`NAME` of the policy for a repository's packets after a dead letter\x1a\forder policyJ\x04skipJ\x05blockJ\x04parkJ\x15block-unless-rejectedH\x03R\vorderPolicy\x88\x01\x01\x12\xcd\x01\n" +
 	"\ftime_to_live\x18\b \x01(\v2\x19.google.protobuf.DurationB\x8f\x01\xe2\xf3\x18\x02\b\x01\xe2\xf9\x18\x84\x01\n" +
 	"ca packet without its own time to live becomes a dead letter after waiting for `DURATION`; 0s: never\x1a\ftime to live*\x021s2\t8760h0m0sB\x00R\n" +
 	"timeToLive\x12\xc3\x01\n" +

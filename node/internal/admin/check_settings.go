@@ -14,12 +14,12 @@ import (
 )
 
 // CheckSettings validates the settings of a group, namespace, schedule or shared limit, and returns them as they would be stored.
-func (a *Admin) CheckSettings(_ context.Context, q *waystationv1.CheckSettingsRequest) (*waystationv1.CheckSettingsResponse, error) {
+func (a *Admin) CheckSettings(ctx context.Context, q *waystationv1.CheckSettingsRequest) (*waystationv1.CheckSettingsResponse, error) {
 	var err error
 	resp := &waystationv1.CheckSettingsResponse{}
 	switch x := q.GetSettings().(type) {
 	case *waystationv1.CheckSettingsRequest_Group:
-		resp.Group, err = a.checkGroup(q.GetName(), x.Group)
+		resp.Group, err = a.checkGroup(ctx, q.GetName(), x.Group)
 	case *waystationv1.CheckSettingsRequest_Namespace:
 		resp.Namespace, err = a.checkNamespace(q.GetName(), x.Namespace)
 	case *waystationv1.CheckSettingsRequest_Schedule:
@@ -38,13 +38,16 @@ func (a *Admin) CheckSettings(_ context.Context, q *waystationv1.CheckSettingsRe
 	return resp, nil
 }
 
-func (a *Admin) checkGroup(name string, s *waystationv1.GroupSettings) (*waystationv1.GroupSettings, error) {
+func (a *Admin) checkGroup(ctx context.Context, name string, s *waystationv1.GroupSettings) (*waystationv1.GroupSettings, error) {
 	if err := delivery.CheckNewGroup(name); err != nil {
 		return nil, err
 	}
-	cfg := defaultGroupConfig(&a.Settings.Seed, name)
+	cfg, err := a.newGroupConfig(ctx, name)
+	if err != nil {
+		return nil, err
+	}
 	changes, err := labelChanges(nil, s)
-	if err := cmp.Or(applyGroupSettings(&cfg, s, true), err); err != nil {
+	if err := cmp.Or(applyGroupSettings(&cfg, s, true), err, a.checkOrderPolicy(ctx, &cfg)); err != nil {
 		return nil, err
 	}
 	if s.GetLimit() != "" { // the limit need not exist yet

@@ -121,7 +121,10 @@ func (g *Groups) createOnDemand(ctx context.Context, name string) (repository.Gr
 	if _, err := g.admin.views.toFind(ctx, listsGroup(name)); err != nil { // catch up with meta, because the group may already exist
 		return repository.GroupConfig{}, err
 	}
-	settings := defaultGroupConfig(&g.Settings.Seed, name)
+	settings, err := g.admin.newGroupConfig(ctx, name)
+	if err != nil {
+		return repository.GroupConfig{}, err
+	}
 	if err := g.checkLimit(ctx, &settings); err != nil {
 		return repository.GroupConfig{}, err
 	}

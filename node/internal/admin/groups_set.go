@@ -34,7 +34,10 @@ func (a *Admin) CreateGroup(ctx context.Context, q *waystationv1.CreateGroupRequ
 	if err := delivery.CheckNewGroup(q.GetName()); err != nil {
 		return nil, err
 	}
-	cfg := defaultGroupConfig(&g.Settings.Seed, name)
+	cfg, err := a.newGroupConfig(ctx, name)
+	if err != nil {
+		return nil, err
+	}
 	labels, err := labelChanges(nil, s)
 	if err := cmp.Or(api.CheckNewFilter(s), applyGroupSettings(&cfg, s, true), err); err != nil {
 		return nil, err
@@ -204,8 +207,8 @@ func msToProto(ms uint64) *durationpb.Duration {
 // requireFeatureLevel raises the cluster's feature level to the one that the settings need. This
 // keeps out nodes of older builds, whose partitions would stop at such settings.
 func (g *Groups) requireFeatureLevel(ctx context.Context, c *repository.GroupConfig, labels []meta.Label) error {
-	if c.OrderPolicy == repository.OrderBlockUnlessRejected && g.Meta.View().Cluster.FeatureLevel < feature.BlockByDefault {
-		return refuse.Invalid("order_policy", "block-unless-rejected needs feature level 20: update all nodes, then run `waystation upgrade --yes`")
+	if err := g.admin.checkOrderPolicy(ctx, c); err != nil {
+		return err
 	}
 	// Ask only for the highest level. Otherwise a request could raise the level for one setting, and then be refused for another.
 	highest, what := uint32(0), ""

@@ -37,6 +37,9 @@ func applyGroupSettings(c *repository.GroupConfig, s *waystationv1.GroupSettings
 	var more [2][]repository.Limit
 	*c, more = shortestFirst(c)
 	x.store(groupFields(), s, c)
+	if s.MaxAttempts != nil { // whoever sets the attempts also decides how often a packet is paid for
+		c.MaxPaidAttempts = 0
+	}
 	x.periods(c)
 	x.windows(c, was, more)
 	x.newest(c)

@@ -8,8 +8,11 @@ import (
 	"time"
 
 	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/cluster/meta"
 	"github.com/waystation/waystation/internal/parallel"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/node/config"
 )
 
@@ -66,6 +69,42 @@ func defaultGroupConfig(s *config.Seed, name string) repository.GroupConfig {
 	c.BackoffBaseMs, c.BackoffMaxMs = ms(s.BackoffBase), ms(s.BackoffMax)
 	c.ResultTTLMs = ms(s.ResultRetention)
 	return c
+}
+
+// newGroupConfig returns the settings with which a new group starts, at the cluster's present feature level.
+func (a *Admin) newGroupConfig(ctx context.Context, name string) (repository.GroupConfig, error) {
+	c := defaultGroupConfig(&a.Settings.Seed, name)
+	v, err := a.views.toFind(ctx, blocksByDefault) // another node may just have raised the level
+	if err != nil {
+		return c, err
+	}
+	if blocksByDefault(v) {
+		c.OrderPolicy = repository.OrderBlockUnlessRejected
+	}
+	switch {
+	case !a.Settings.HasDefaultAttempts():
+	case blocksByDefault(v):
+		c.MaxPaidAttempts = paidAttempts
+	default: // Apply cannot tell the paid attempts from the others yet
+		c.MaxAttempts = paidAttempts
+	}
+	return c, nil
+}
+
+// paidAttempts is how often a packet is paid for, unless somebody sets its group's attempts.
+const paidAttempts = 5
+
+func blocksByDefault(v *meta.View) bool { return v.Cluster.FeatureLevel >= feature.BlockByDefault }
+
+// checkOrderPolicy refuses a policy that the cluster's feature level lacks.
+func (a *Admin) checkOrderPolicy(ctx context.Context, c *repository.GroupConfig) error {
+	if c.OrderPolicy != repository.OrderBlockUnlessRejected {
+		return nil
+	}
+	if v, err := a.views.toFind(ctx, blocksByDefault); err != nil || blocksByDefault(v) {
+		return err
+	}
+	return refuse.Invalid("order_policy", "block-unless-rejected needs feature level 20: update all nodes, then run `waystation upgrade --yes`")
 }
 
 func ms(d time.Duration) uint64 { return uint64(d.Milliseconds()) }

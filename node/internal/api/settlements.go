@@ -18,7 +18,7 @@ func SettlementOf(s *waystationv1.Settlement) delivery.Settlement {
 	x := delivery.Settlement{
 		Repo: s.GetRepoId(), Seq: repository.Seq(s.GetSequence()), Token: repository.Token(s.GetLeaseToken()),
 		Outcome: outcomeCode(s.GetOutcome()), Error: s.GetError(), Result: s.GetResult(), RetryAfterMs: s.GetRetryAfterMs(),
-		Uncharged: s.GetUncharged(), HoldGroup: s.GetHoldGroup(), HoldTenant: s.GetHoldTenant(), Next: s.GetNext(),
+		Uncharged: s.GetUncharged(), HoldGroup: s.GetHoldGroup(), HoldTenant: s.GetHoldTenant(), Paid: s.GetPaid(), Next: s.GetNext(),
 		State: s.GetState(), CancelTimers: s.GetCancelTimers(), WithFollowing: s.GetWithFollowing(),
 	}
 	if s != nil {

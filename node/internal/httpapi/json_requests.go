@@ -103,6 +103,8 @@ func (r *jsonReader) settlement(s *waystationv1.Settlement, l *wire.Limits) {
 			s.HoldGroup = r.bool()
 		case "hold_tenant":
 			s.HoldTenant = r.bool()
+		case "paid":
+			s.Paid = r.bool()
 		case "count":
 			s.Count = r.uint32()
 		case "state", "state_text":

@@ -59,7 +59,7 @@ func fillSettlement(p *waystationv1.Settlement, s *delivery.Settlement) {
 	p.RepoId, p.Sequence, p.LeaseToken = s.Repo, uint64(s.Seq), uint64(s.Token)
 	p.Outcome, p.Error, p.Result, p.RetryAfterMs = waystationv1.Outcome(s.Outcome), s.Error, s.Result, s.RetryAfterMs
 	p.Uncharged, p.HoldGroup, p.HoldTenant, p.Cost, p.Next = s.Uncharged, s.HoldGroup, s.HoldTenant, s.Cost, s.Next
-	p.State, p.CancelTimers, p.WithFollowing = s.State, s.CancelTimers, s.WithFollowing
+	p.State, p.CancelTimers, p.WithFollowing, p.Paid = s.State, s.CancelTimers, s.WithFollowing, s.Paid
 	if p.Started = nil; s.Unstarted || s.Outcome == delivery.OutcomeRelease {
 		p.Started = new(!s.Unstarted)
 	}

@@ -100,7 +100,7 @@ func TestMonitorSeesNoErrorTexts(t *testing.T) {
 		pulled.GetDeliveries()[0].GetLeaseToken()), nil)
 	acme.create("reader", grantRead).want("GetRepository", `{"repo_id":"r"}`, codes.OK, "card 4711")
 	for _, h := range []keyHolder{acme.create("monitor", grantMonitor), acme.create("narrow", `"grant":{"allow":["monitor","read"],"repos":["web"]}`)} {
-		h.want("GetRepository", `{"repo_id":"r"}`, codes.OK, "packet 1 failed 1 of 5 attempts")
+		h.want("GetRepository", `{"repo_id":"r"}`, codes.OK, "packet 1 failed 1 of 25 attempts")
 		for call, request := range map[string]string{"GetRepository": `{"repo_id":"r"}`, "GET /v1/repos/r": "", "GET /v1/groups?counts=true": "", "GET /v1/repos": "", "GET /v1/workers": ""} {
 			if text := h.want(call, request, codes.OK); strings.Contains(text, "card") {
 				t.Errorf("%s shows an error text: %s", call, text)

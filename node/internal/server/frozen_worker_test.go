@@ -65,7 +65,7 @@ func (f *fixture) wantWorker(want string) {
 func withShortLeases(t *testing.T, test func(c team, leader *fixture, repo string)) {
 	withTimedCluster(t, func(_ *testing.T, nodes []*fixture) {
 		c := team{fixture: nodes[1]}
-		c.do("POST /v1/groups", `{"name":"g","lease":"4s","backoff_base":"10ms"}`, nil)
+		c.do("POST /v1/groups", `{"name":"g","lease":"4s","backoff_base":"10ms","max_attempts":5}`, nil)
 		test(c, nodes[0], c.repoIn(0))
 	})
 }

@@ -120,7 +120,7 @@ func TestOnlyLastAttemptsWaitForEachOther(t *testing.T) {
 // The harmless packet has another group, and an ordinary failure has brought it to its last attempt first.
 func TestCrashesSpareTheOtherGroupsOfTheProcess(t *testing.T) {
 	withShortLeases(t, func(c team, _ *fixture, _ string) {
-		c.do("POST /v1/groups", `{"name":"other","lease":"4s","backoff_base":"10ms"}`, nil)
+		c.do("POST /v1/groups", `{"name":"other","lease":"4s","backoff_base":"10ms","max_attempts":5}`, nil)
 		c.send("a", 1)
 		first := openInProcess(c.fixture, "other", "")
 		d := first.running()[0]

@@ -33,6 +33,9 @@ type GroupConfig struct {
 	Variant       Variant
 	Filter        filter.Filter // cannot change, like the start
 	Paused        bool          // no lane is granted
+	// MaxPaidAttempts, if not 0, replaces MaxAttempts for a failure that may have cost money. Only a group whose MaxAttempts
+	// nobody has set has it. It requires feature.BlockByDefault.
+	MaxPaidAttempts uint64
 	Dispatch
 	Newest
 	Quota
@@ -42,7 +45,7 @@ type GroupConfig struct {
 	Handlers
 }
 
-// DefaultGroupConfig returns the documented default settings of a group.
+// DefaultGroupConfig returns the default settings of a group below feature.BlockByDefault.
 func DefaultGroupConfig(name string) GroupConfig {
 	return GroupConfig{
 		Name: name, Version: 1, MaxAttempts: 5,
@@ -61,7 +64,7 @@ func (c *GroupConfig) Append(b []byte) []byte {
 	b = append(b, byte(c.Start), byte(c.OrderPolicy))
 	b = c.appendFilterAndPause(c.appendStart(c.appendDispatch(c.appendTTLs(b))))
 	b = c.appendQueue(c.appendTenantLimits(c.appendMoreLimits(c.appendFairness(c.appendQuota(c.appendNewest(b))))))
-	return c.appendVariant(c.appendHandlers(b))
+	return c.appendVariant(c.appendPaid(c.appendHandlers(b)))
 }
 
 // Decode reads what Append wrote.
@@ -83,6 +86,7 @@ func (c *GroupConfig) Decode(b []byte) error {
 	c.decodeTenantLimits(&d)
 	c.decodeQueue(&d)
 	c.decodeHandlers(&d)
+	c.decodePaid(&d)
 	if err := cmp.Or(c.decodeVariant(&d), d.Err()); err != nil {
 		return fmt.Errorf("decode group settings: %w", err)
 	}
@@ -93,6 +97,30 @@ func (c *GroupConfig) fields() []*uint64 {
 	return []*uint64{
 		&c.Version, &c.MaxAttempts, &c.BackoffBaseMs, &c.BackoffMaxMs, &c.BackoffFactor, &c.JitterPercent,
 		&c.LeaseMs, &c.MaxBatch,
+	}
+}
+
+// AttemptLimit returns the attempt from which a failure makes a dead letter, or 0 if there is none.
+func (c *GroupConfig) AttemptLimit(paid bool) uint64 {
+	if paid && c.MaxPaidAttempts != 0 {
+		return c.MaxPaidAttempts
+	}
+	return c.MaxAttempts
+}
+
+// paidSection tags MaxPaidAttempts in a group's settings. The number is stored.
+const paidSection = 36
+
+func (c *GroupConfig) appendPaid(b []byte) []byte {
+	if c.MaxPaidAttempts == 0 {
+		return b
+	}
+	return binary.AppendUvarint(append(b, paidSection), c.MaxPaidAttempts)
+}
+
+func (c *GroupConfig) decodePaid(d *decode.Decoder) {
+	if d.Tag(paidSection) {
+		c.MaxPaidAttempts = d.Uvarint()
 	}
 }
 

@@ -78,7 +78,7 @@ const (
 	ReasonExpired   Reason = 2 // its time to live passed
 	ReasonRejected  Reason = 3 // a worker settled it as dead
 	ReasonRetention Reason = 4 // older than the retention, and not settled
-	ReasonPoison    Reason = 5 // failed max_attempts times, each time by lease expiry
+	ReasonPoison    Reason = 5 // failed max_attempts times, and all recorded failures are lease expiries
 	ReasonParked    Reason = 6 // waited behind a dead letter in a group that parks
 	ReasonBudget    Reason = 7 // the packet costs more than the group's whole budget
 )

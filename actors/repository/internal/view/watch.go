@@ -35,9 +35,9 @@ func (m *View) LanesToWatch(id record.GroupID, now int64, limit, front int) (nam
 	if g == nil {
 		return nil, false, nil
 	}
-	dead, err := m.reposWithDead(g, limit)
+	dead, capped, err := m.reposWithDead(g, limit)
 	if err != nil || m.unsettledTotal(g) == 0 && g.IsCountFinal() {
-		return dead, len(dead) == limit, err
+		return dead, capped, err
 	}
 	delayed, err := m.reposReadyFrom(g, now+state.LongDelayMs, limit)
 	for priority := record.Priority(0); priority < record.Priorities && err == nil; priority++ {
@@ -50,14 +50,33 @@ func (m *View) LanesToWatch(id record.GroupID, now int64, limit, front int) (nam
 			names = append(names, l.Repo)
 		}
 	}
-	return slices.Concat(names, dead, delayed), len(m.state.Suspects[id]) == state.MaxSuspects || len(dead) == limit || len(delayed) == limit, err
+	return slices.Concat(names, dead, delayed), len(m.state.Suspects[id]) == state.MaxSuspects || capped || len(delayed) == limit, err
 }
 
-// reposWithDead returns the first repositories with dead letters, if the group's order policy is block or park.
-func (m *View) reposWithDead(g *state.Group, limit int) (names []string, err error) {
+// searchedPerBlocked is how many repositories with dead letters are read to find one blocked lane.
+const searchedPerBlocked = 32
+
+// reposWithDead returns the first repositories whose dead letters may have blocked or parked their lane, and whether there may be more.
+func (m *View) reposWithDead(g *state.Group, limit int) (names []string, capped bool, err error) {
 	if g.Dead == 0 || g.Cfg.OrderPolicy == record.OrderSkip {
-		return nil, nil
+		return nil, false, nil
 	}
+	if g.Cfg.OrderPolicy != record.OrderBlockUnlessRejected {
+		names, err = m.firstReposWithDead(g, limit)
+		return names, len(names) == limit, err
+	}
+	defer m.state.Repos.Trim()
+	all, err := m.firstReposWithDead(g, limit*searchedPerBlocked) // the rejected packets must not hide the blockers
+	for i := 0; i < len(all) && len(names) < limit && err == nil; i++ {
+		var l *state.Lane
+		if _, l, err = m.state.LoadRepoLane(g, []byte(all[i])); err == nil && l.BlockedSeq != 0 {
+			names = append(names, all[i])
+		}
+	}
+	return names, len(names) == limit || len(all) == limit*searchedPerBlocked, err
+}
+
+func (m *View) firstReposWithDead(g *state.Group, limit int) (names []string, err error) {
 	prefix := bytes.Clone(m.state.Keys.GroupPrefix(record.TableDead, g.Cfg.ID))
 	for lower := prefix; lower != nil && len(names) < limit && err == nil; {
 		from := lower

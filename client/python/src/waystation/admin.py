@@ -339,7 +339,7 @@ class GroupCursor(TypedDict):
     rate: NotRequired[float]
     """Rate is that worker's limit in packets per second; 0 means no limit."""
     blocked_by: NotRequired[int]
-    """BlockedBy is the sequence of the dead letter that blocks the repository under the order policy block; 0
+    """BlockedBy is the sequence of the dead letter that blocks the repository under the group's order policy; 0
     if there is none."""
     dead_letters: NotRequired[int]
     """DeadLetters counts the group's dead letters of this repository."""
@@ -528,7 +528,9 @@ class CreateGroupResponse(TypedDict):
     """MaxBatch is how many packets of one repository a worker gets at once. If it is 32 or more, a lease may
     grow beyond it."""
     order_policy: str
-    """OrderPolicy is the effect of a dead letter on the later packets of its repository."""
+    """OrderPolicy is the effect of a dead letter on the later packets of its repository. Under
+    block-unless-rejected, the default, they wait unless a handler rejected the packet, a newer packet
+    supersedes it, or its time to live ended."""
     strategy: str
     """Strategy chooses which waiting worker gets a repository's packets."""
     time_to_live: float
@@ -760,7 +762,9 @@ class UpdateGroupResponse(TypedDict):
     """MaxBatch is how many packets of one repository a worker gets at once. If it is 32 or more, a lease may
     grow beyond it."""
     order_policy: str
-    """OrderPolicy is the effect of a dead letter on the later packets of its repository."""
+    """OrderPolicy is the effect of a dead letter on the later packets of its repository. Under
+    block-unless-rejected, the default, they wait unless a handler rejected the packet, a newer packet
+    supersedes it, or its time to live ended."""
     strategy: str
     """Strategy chooses which waiting worker gets a repository's packets."""
     time_to_live: float
@@ -923,7 +927,9 @@ class Group(TypedDict):
     """MaxBatch is how many packets of one repository a worker gets at once. If it is 32 or more, a lease may
     grow beyond it."""
     order_policy: str
-    """OrderPolicy is the effect of a dead letter on the later packets of its repository."""
+    """OrderPolicy is the effect of a dead letter on the later packets of its repository. Under
+    block-unless-rejected, the default, they wait unless a handler rejected the packet, a newer packet
+    supersedes it, or its time to live ended."""
     strategy: str
     """Strategy chooses which waiting worker gets a repository's packets."""
     time_to_live: float
@@ -1055,7 +1061,9 @@ class ResolveGroupResponse(TypedDict):
     """MaxBatch is how many packets of one repository a worker gets at once. If it is 32 or more, a lease may
     grow beyond it."""
     order_policy: str
-    """OrderPolicy is the effect of a dead letter on the later packets of its repository."""
+    """OrderPolicy is the effect of a dead letter on the later packets of its repository. Under
+    block-unless-rejected, the default, they wait unless a handler rejected the packet, a newer packet
+    supersedes it, or its time to live ended."""
     strategy: str
     """Strategy chooses which waiting worker gets a repository's packets."""
     time_to_live: float
@@ -3061,6 +3069,8 @@ class Admin:
         max_batch: MaxBatch is how many packets of one repository a worker gets at once. If it is 32 or
             more, a lease may grow beyond it.
         order_policy: OrderPolicy is the effect of a dead letter on the later packets of its repository.
+            Under block-unless-rejected, the default, they wait unless a handler rejected the packet, a newer
+            packet supersedes it, or its time to live ended.
         time_to_live: TimeToLive applies to packets that do not set their own time to live; 0 means no
             limit. It counts from the time when a packet may first be delivered. Expired packets become dead
             letters of this group.
@@ -3205,6 +3215,8 @@ class Admin:
         max_batch: MaxBatch is how many packets of one repository a worker gets at once. If it is 32 or
             more, a lease may grow beyond it.
         order_policy: OrderPolicy is the effect of a dead letter on the later packets of its repository.
+            Under block-unless-rejected, the default, they wait unless a handler rejected the packet, a newer
+            packet supersedes it, or its time to live ended.
         time_to_live: TimeToLive applies to packets that do not set their own time to live; 0 means no
             limit. It counts from the time when a packet may first be delivered. Expired packets become dead
             letters of this group.
@@ -4695,6 +4707,8 @@ class AsyncAdmin:
         max_batch: MaxBatch is how many packets of one repository a worker gets at once. If it is 32 or
             more, a lease may grow beyond it.
         order_policy: OrderPolicy is the effect of a dead letter on the later packets of its repository.
+            Under block-unless-rejected, the default, they wait unless a handler rejected the packet, a newer
+            packet supersedes it, or its time to live ended.
         time_to_live: TimeToLive applies to packets that do not set their own time to live; 0 means no
             limit. It counts from the time when a packet may first be delivered. Expired packets become dead
             letters of this group.
@@ -4839,6 +4853,8 @@ class AsyncAdmin:
         max_batch: MaxBatch is how many packets of one repository a worker gets at once. If it is 32 or
             more, a lease may grow beyond it.
         order_policy: OrderPolicy is the effect of a dead letter on the later packets of its repository.
+            Under block-unless-rejected, the default, they wait unless a handler rejected the packet, a newer
+            packet supersedes it, or its time to live ended.
         time_to_live: TimeToLive applies to packets that do not set their own time to live; 0 means no
             limit. It counts from the time when a packet may first be delivered. Expired packets become dead
             letters of this group.

@@ -15,7 +15,7 @@ pytestmark = pytest.mark.timeout(300)
 
 def create_queue(team, max_attempts):
     group = {"name": "celery.celery", "repos": ["celery/queue/celery/*"], "max_attempts": max_attempts}
-    team.request("POST", "/v1/groups", group)
+    team.request("POST", "/v1/groups", group | {"order_policy": "skip"})
 
 
 def count_waiting(site):

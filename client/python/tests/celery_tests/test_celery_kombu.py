@@ -116,7 +116,7 @@ def test_a_key_without_admin_sends_and_is_told_which_group_it_needs(tmp_path):
                 assert key in clone.connect().client.as_uri(include_password=True)
             with pytest.raises(
                 PermissionDeniedError,
-                match=r"group create 'celery.mail' --repos 'celery/queue/mail/\*' --max-attempts 10",
+                match=r"group create 'celery.mail' --repos 'celery/queue/mail/\*'",
             ):
                 consume(connection, Queue("mail"))
             admin.admin.create_group("celery.mail", repos=["celery/queue/mail/*"])

@@ -27,6 +27,7 @@ class Queue:
         self.client, self.async_client, self.http = team.client(), team.async_client, team.request
         self._stops, self._processes = [], []
         self.http("POST", "/v1/groups", {"name": "g", "backoff_base": "10ms", "backoff_max": "10ms"})
+        self.set(max_attempts=5, order_policy="skip")  # so that one repository can show several failures
 
     def set(self, **settings):
         self.http("POST", "/v1/groups/g", settings)

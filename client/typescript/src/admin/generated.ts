@@ -425,8 +425,8 @@ export interface GroupCursor {
   /** Rate is that worker's limit in packets per second; 0 means no limit. */
   rate?: number;
   /**
-   * BlockedBy is the sequence of the dead letter that blocks the repository under the order policy block; 0
-   * if there is none.
+   * BlockedBy is the sequence of the dead letter that blocks the repository under the group's order policy;
+   * 0 if there is none.
    */
   blockedBy?: number;
   /** DeadLetters counts the group's dead letters of this repository. */
@@ -637,7 +637,11 @@ export interface CreateGroupResponse {
    * grow beyond it.
    */
   maxBatch: number;
-  /** OrderPolicy is the effect of a dead letter on the later packets of its repository. */
+  /**
+   * OrderPolicy is the effect of a dead letter on the later packets of its repository. Under
+   * block-unless-rejected, the default, they wait unless a handler rejected the packet, a newer packet
+   * supersedes it, or its time to live ended.
+   */
   orderPolicy: string;
   /** Strategy chooses which waiting worker gets a repository's packets. */
   strategy: string;
@@ -962,7 +966,11 @@ export interface UpdateGroupResponse {
    * grow beyond it.
    */
   maxBatch: number;
-  /** OrderPolicy is the effect of a dead letter on the later packets of its repository. */
+  /**
+   * OrderPolicy is the effect of a dead letter on the later packets of its repository. Under
+   * block-unless-rejected, the default, they wait unless a handler rejected the packet, a newer packet
+   * supersedes it, or its time to live ended.
+   */
   orderPolicy: string;
   /** Strategy chooses which waiting worker gets a repository's packets. */
   strategy: string;
@@ -1189,7 +1197,11 @@ export interface Group {
    * grow beyond it.
    */
   maxBatch: number;
-  /** OrderPolicy is the effect of a dead letter on the later packets of its repository. */
+  /**
+   * OrderPolicy is the effect of a dead letter on the later packets of its repository. Under
+   * block-unless-rejected, the default, they wait unless a handler rejected the packet, a newer packet
+   * supersedes it, or its time to live ended.
+   */
   orderPolicy: string;
   /** Strategy chooses which waiting worker gets a repository's packets. */
   strategy: string;
@@ -1383,7 +1395,11 @@ export interface ResolveGroupResponse {
    * grow beyond it.
    */
   maxBatch: number;
-  /** OrderPolicy is the effect of a dead letter on the later packets of its repository. */
+  /**
+   * OrderPolicy is the effect of a dead letter on the later packets of its repository. Under
+   * block-unless-rejected, the default, they wait unless a handler rejected the packet, a newer packet
+   * supersedes it, or its time to live ended.
+   */
   orderPolicy: string;
   /** Strategy chooses which waiting worker gets a repository's packets. */
   strategy: string;
@@ -3461,7 +3477,11 @@ export interface CreateGroupRequest {
    * grow beyond it.
    */
   maxBatch?: number | undefined;
-  /** OrderPolicy is the effect of a dead letter on the later packets of its repository. */
+  /**
+   * OrderPolicy is the effect of a dead letter on the later packets of its repository. Under
+   * block-unless-rejected, the default, they wait unless a handler rejected the packet, a newer packet
+   * supersedes it, or its time to live ended.
+   */
   orderPolicy?: string | undefined;
   /**
    * TimeToLive applies to packets that do not set their own time to live; 0 means no limit. It counts from
@@ -3643,7 +3663,11 @@ export interface UpdateGroupRequest {
    * grow beyond it.
    */
   maxBatch?: number | undefined;
-  /** OrderPolicy is the effect of a dead letter on the later packets of its repository. */
+  /**
+   * OrderPolicy is the effect of a dead letter on the later packets of its repository. Under
+   * block-unless-rejected, the default, they wait unless a handler rejected the packet, a newer packet
+   * supersedes it, or its time to live ended.
+   */
   orderPolicy?: string | undefined;
   /**
    * TimeToLive applies to packets that do not set their own time to live; 0 means no limit. It counts from

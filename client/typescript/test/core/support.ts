@@ -42,7 +42,7 @@ export function numbers(count: number, from = 0): string[] {
 
 /** Creates a group that takes only the repository `name`, and runs a worker for that group until the test ends. */
 export async function serve(t: TestContext, relay: Client, name: string, handler: (packet: Packet) => unknown): Promise<void> {
-  await relay.admin.createGroup({ name, repos: [name], backoffBaseMs: 10, maxAttempts: 2 });
+  await relay.admin.createGroup({ name, repos: [name], backoffBaseMs: 10, maxAttempts: 2, orderPolicy: "skip" });
   const stop = new AbortController();
   const worker = relay.work(name, handler, { signal: stop.signal, onWarning: () => undefined });
   t.after(() => {

@@ -109,7 +109,7 @@ describe("state", () => {
   });
 
   it("cannot be set in another group", LIMIT, async () => {
-    const g = await newGroup({ stateful: false, maxAttempts: 1 });
+    const g = await newGroup({ stateful: false, maxAttempts: 1, orderPolicy: "skip" });
     await publish(`${g}/a`, ["a"]);
     await client.work(g, handlers.append, until(1));
     assert.match(JSON.stringify(await client.admin.listDeadLetters(g)), /group create --stateful/);

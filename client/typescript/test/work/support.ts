@@ -95,8 +95,9 @@ export function groups(options?: TeamOptions): (settings?: object) => Promise<Gr
   let count = 0;
   return async (settings = {}) => {
     const group = new Group(team(), `g${++count}`);
-    // The lease is long, so that a test times out if a worker fails to release its lease.
-    await group.api("POST", "/v1/groups", { name: group.name, repos: [group.repo("*")], lease: "10m", backoff_base: "10ms", ...settings });
+    // The lease is long, so that a test times out if a worker fails to release its lease. With skip, one repository can show several failures.
+    const usual = { lease: "10m", backoff_base: "10ms", max_attempts: 5, ...(!("stateful" in settings) && { order_policy: "skip" }) };
+    await group.api("POST", "/v1/groups", { name: group.name, repos: [group.repo("*")], ...usual, ...settings });
     return group;
   };
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/waystation/waystation/cluster/meta"
 	"github.com/waystation/waystation/internal/cadence"
 	"github.com/waystation/waystation/internal/protocol/namespace"
+	"github.com/waystation/waystation/internal/protocol/setting"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 	"github.com/waystation/waystation/node/internal/admin/flow"
 )
@@ -143,7 +144,7 @@ func outlookOf(g *waystationv1.Group, r flow.Rates) (state string, catchUp time.
 	if (ofTenant || c.GetLimitPeriod().AsDuration() > time.Minute) && state != flow.KeepingUp {
 		return flow.Limited, 0
 	}
-	failed := c.GetBackingOff() > 0 || c.GetWaiting() > 0 && c.GetDead() > 0 && g.GetSettings().GetOrderPolicy() == "block"
+	failed := c.GetBackingOff() > 0 || c.GetWaiting() > 0 && c.GetDead() > 0 && setting.MayBlock(g.GetSettings().GetOrderPolicy())
 	if oldest := c.GetOldestAcceptedAt(); state == flow.KeepingUp && failed && !ofTenant && oldest != nil && time.Since(oldest.AsTime()) >= stuckAge {
 		return flow.FallingBehind, 0
 	}

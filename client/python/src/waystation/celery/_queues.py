@@ -23,9 +23,6 @@ from ._room import is_optional
 
 _PRIORITY_ORDERS = {"redis": ("high", "normal", "low"), "rabbitmq": ("low", "normal", "high")}  # from 0 to 9
 
-# The node's default of 5 is too low, because each task that a worker has prefetched loses an attempt if the worker is
-# killed.
-_MAX_ATTEMPTS = 10
 _MAX_NAME = 128 - len("celery.")  # a group's name has at most 128 bytes
 _ARGUMENTS = ("x-max-priority", "x-message-ttl", "x-queue-type", "x-queue-mode", "x-ha-policy")
 
@@ -78,12 +75,12 @@ class Queues:
     def create(self, queue: str) -> None:
         """Make sure that the queue's group exists. An existing group keeps its settings."""
         group, repos = group_of(queue), [_prefix(queue) + "*"]
-        flags = f"--repos '{repos[0]}' --max-attempts {_MAX_ATTEMPTS}"
+        flags = f"--repos '{repos[0]}'"
         try:
             found = self._link.call("GET", _path(queue))
         except NotFoundError as missing:
             try:
-                self._link.call("POST", "/v1/groups", {"name": group, "repos": repos, "max_attempts": _MAX_ATTEMPTS})
+                self._link.call("POST", "/v1/groups", {"name": group, "repos": repos})
             except PermissionDeniedError:
                 remedy = f"an admin must run: waystation group create {_shell_word(group)} {flags}"
                 if named := re.search(r"\(in namespace (\S+)\)$", str(missing)):  # the error names the key's namespace
