@@ -22,6 +22,7 @@ func runApply(ctx context.Context, cmd *command.Invocation) error {
 	_ = cmd.MarkHidden("namespace") // cannot fail, because every command that connects to a node has this flag
 	files := cmd.StringArrayP("file", "f", nil, "YAML or JSON `FILE` with namespaces, groups, schedules, keys and rules, or - for standard input (required)")
 	dryRun := cmd.Bool("dry-run", false, "show the difference, and change nothing")
+	yes := lossFlag(cmd)
 	if err := cmd.ParseFlags("-f FILE [flags]"); err != nil {
 		return err
 	}
@@ -40,6 +41,12 @@ func runApply(ctx context.Context, cmd *command.Invocation) error {
 	if err != nil {
 		return explainFaults(err)
 	}
+	if !*dryRun {
+		if err := confirmLoss(cmd, plan.Loss(), *yes); err != nil {
+			return err
+		}
+	}
+	plan.AcceptLoss = *yes
 	return runPlan(ctx, cmd.Streams, plan, cmd.JSON(), *dryRun)
 }
 
@@ -132,6 +139,9 @@ func printChange(w io.Writer, c *apply.Change) {
 		} else {
 			fmt.Fprintf(w, "  %s: %s -> %s\n", f.Field, cmp.Or(f.From, "(not set)"), cmp.Or(f.To, "(not set)"))
 		}
+	}
+	if c.Loss != "" {
+		fmt.Fprintf(w, "  needs --yes, to %s\n", c.Loss)
 	}
 }
 

@@ -65,11 +65,9 @@ func TestApply(t *testing.T) {
 	cli(t, "", "schedule", "list", "--namespace", "team").says(t, exitOK, "nightly")
 	cli(t, "", "schedule", "show", "nightly").says(t, exitFailure, "no such schedule")
 
-	cli(t, bareApplyFile, "apply", "-f", "-").says(t, exitOK, "max_attempts: 9 -> 25", "retention: 2d -> (not set)", "time_zone: Europe/Berlin -> UTC", "4 updated")
 	cli(t, bareApplyFile, "apply", "-f", "-", "--output", "json").says(t, exitOK, `"changes":[],"unchanged":4`)
 	resumed := strings.Replace(bareApplyFile, "      ci:\n", "      ci:\n        paused: false\n", 1)
 	cli(t, resumed, "apply", "-f", "-").says(t, exitOK, "paused: true -> false", "1 updated")
-	cli(t, "", "apply", "-f", full).says(t, exitOK, "4 updated")
 	cli(t, "", "apply", "-f", full).says(t, exitOK, "nothing to change")
 }
 
@@ -92,9 +90,9 @@ func TestApplyLimits(t *testing.T) {
 	cli(t, "", "limit", "set", "provider", "--budget", "5/m", "--namespace", "team").says(t, exitOK, "50/m,1000/d", "5/m")
 	cli(t, "", "group", "set", "ci", "--namespace", "team", "--tenant-rate-limit", "acme=", "--tenant-rate-limit", "paid=9/m,99/h", "--budget", "40000/m").
 		says(t, exitOK, "rate limit of each tenant", "9/m,99/h")
-	cli(t, limits+group, "apply", "-f", "-").says(t, exitOK, "budget: 5/m -> (not set)", "budget: 40000/m -> 40000/m,1000000/d", "2 updated")
+	cli(t, limits+group, "apply", "-f", "-").says(t, exitOK, "budget: 40000/m -> 40000/m,1000000/d", "1 updated")
 	cli(t, limits+group, "apply", "-f", "-").says(t, exitOK, "nothing to change")
-	cli(t, "namespaces:\n  team:\n    groups:\n      ci:\n", "apply", "-f", "-").says(t, exitOK, "limit: provider -> (not set)", "left alone: limit team/provider")
+	cli(t, "namespaces:\n  team:\n    groups:\n      ci: {limit: ''}\n", "apply", "-f", "-").says(t, exitOK, "limit: provider -> (not set)", "left alone: limit team/provider")
 	cli(t, "", "limit", "delete", "provider", "--namespace", "team").says(t, exitOK, "deleted: provider")
 	cli(t, "", "limit", "show", "provider", "--namespace", "team").says(t, exitFailure, "no shared limit")
 }
@@ -118,7 +116,7 @@ func TestApplyChecksEverythingFirst(t *testing.T) {
         cron: 0 0 30 2 *
   last:
     dedup_window: 1ns
-`, "apply", "-f", "-").says(t, exitUsage, "nothing was changed", ":6: group default/old: start cannot change", "write `start: latest`", ":7: group default/old: kinds",
+`, "apply", "-f", "-").says(t, exitUsage, "nothing was changed", ":7: group default/old: kinds: cannot be changed",
 		":9: group default/new: lease", ":11: schedule default/big: content", ":14: schedule default/never: cron", ":16: namespace last: dedup_window")
 	cli(t, "namespaces: {first: }", "apply", "-f", "-", "--dry-run").says(t, exitOK, "1 to create")
 	cli(t, "", "apply", "-f", "-").says(t, exitUsage, "is empty")
@@ -192,8 +190,8 @@ func TestLabelsAndExpiryByFlagsAndByFile(t *testing.T) {
 		says(t, exitOK, "unlimited", "delete", `{"a":1,"b":"c=d"}`, "label team")
 	const group = "namespaces:\n  default:\n    groups:\n      q:\n        on_expiry: delete\n"
 	cli(t, group+"        max_attempts: 0\n", "apply", "-f", "-").says(t, exitOK, "nothing to change")
-	replaced := group + "        labels: {team: a b}\n"
-	cli(t, replaced, "apply", "-f", "-").says(t, exitOK, "max_attempts: 0 -> 25", `-> {team: "a b"}`)
+	replaced := group + "        labels: {team: a b, policy: ''}\n"
+	cli(t, replaced, "apply", "-f", "-").says(t, exitOK, `-> {team: "a b"}`)
 	cli(t, replaced, "apply", "-f", "-").says(t, exitOK, "nothing to change")
 	cli(t, "", "group", "set", "q", "--labels", "team=").says(t, exitOK)
 	cli(t, "", "group", "set", "q", "--labels", "team").says(t, exitUsage, "want NAME=TEXT")

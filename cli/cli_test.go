@@ -149,7 +149,7 @@ func TestWork(t *testing.T) {
 	if r := cli(t, "", "dead", "redrive", "--group", "ci", "--reason", "attempts", "--rate", "100"); r.code != 0 || r.out != "redriven: 1\n" {
 		t.Errorf("redrive: %+v", r)
 	}
-	if r := cli(t, "", "dead", "discard", "--group", "ci", "--all", "--output", "json"); r.code != 0 || !strings.Contains(r.out, `"discarded":"1"`) {
+	if r := cli(t, "", "dead", "discard", "--group", "ci", "--all", "--yes", "--output", "json"); r.code != 0 || !strings.Contains(r.out, `"discarded":"1"`) {
 		t.Errorf("discard: %+v", r)
 	}
 	if r := cli(t, "", "dead", "list", "--group", "ci"); r.code != 0 || len(r.lines()) != 1 {

@@ -24,7 +24,7 @@ func TestEveryCallHasItsDeadline(t *testing.T) {
 		{"tail r", "ReadPackets", 0, 15 * time.Second},
 		{"dead export --group g", "ListDeadLetters", 0, 15 * time.Second},
 		{"dead redrive --group g --all", "RedriveDeadLetters", 0, time.Minute},
-		{"dead discard --group g --all", "DiscardDeadLetters", 0, time.Minute},
+		{"dead discard --group g --all --yes", "DiscardDeadLetters", 0, time.Minute},
 		{"call --repo r --group g --wait 1h", "Call", 30 * time.Minute, time.Hour},
 		{"verify --limit 1h", "VerifyCluster", 30 * time.Minute, time.Hour + 15*time.Second},
 	} {

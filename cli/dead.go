@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -114,7 +115,7 @@ func runDeadRedrive(ctx context.Context, cmd *command.Invocation) error {
 		return err
 	}
 	p := cmd.WithFailover(ctx, time.Minute)
-	return changeDeadLetters(ctx, cmd, p, req, "redriven", func(count uint64, cursor string) command.Paged {
+	return changeDeadLetters(ctx, cmd, countSelected(ctx, p, req), req, "redriven", func(count uint64, cursor string) command.Paged {
 		return &waystationv1.RedriveDeadLettersResponse{Redriven: count, Cursor: cursor}
 	}, func(req *waystationv1.RedriveDeadLettersRequest) (done, looked uint64, cursor string, err error) {
 		a, err := p.RedriveDeadLetters(ctx, req, command.Within(chunkTimeout))
@@ -123,32 +124,60 @@ func runDeadRedrive(ctx context.Context, cmd *command.Invocation) error {
 }
 
 func runDeadDiscard(ctx context.Context, cmd *command.Invocation) error {
+	yes := cmd.Bool("yes", false, "delete the dead letters; without it they are only counted, unless --sequence or --letter names them")
 	req, err := parseDeadSelection(ctx, cmd, false)
 	if err != nil {
 		return err
 	}
 	p := cmd.WithFailover(ctx, time.Minute)
-	return changeDeadLetters(ctx, cmd, p, req, "discarded", func(count uint64, cursor string) command.Paged {
+	selected := countSelected(ctx, p, req)
+	if err := confirmDiscard(ctx, cmd, p, req, selected, *yes); err != nil {
+		return err
+	}
+	return changeDeadLetters(ctx, cmd, selected, req, "discarded", func(count uint64, cursor string) command.Paged {
 		return &waystationv1.DiscardDeadLettersResponse{Discarded: count, Cursor: cursor}
 	}, func(req *waystationv1.RedriveDeadLettersRequest) (done, looked uint64, cursor string, err error) {
 		a, err := p.DiscardDeadLetters(ctx, &waystationv1.DiscardDeadLettersRequest{
 			Group: req.GetGroup(), RepoId: req.GetRepoId(), Sequence: req.GetSequence(), Reason: req.GetReason(),
 			Limit: req.GetLimit(), Cursor: req.GetCursor(), Since: req.GetSince(), Until: req.GetUntil(),
-			ErrorGroup: req.GetErrorGroup(), ErrorText: req.GetErrorText(), Letters: req.GetLetters(),
+			ErrorGroup: req.GetErrorGroup(), ErrorText: req.GetErrorText(), Letters: req.GetLetters(), All: apijson.SelectsAll(req),
 		}, command.Within(chunkTimeout))
 		return a.GetDiscarded(), a.GetLooked(), a.GetCursor(), err
 	})
+}
+
+// confirmDiscard states how many dead letters a discard deletes, unless the command names each of them.
+func confirmDiscard(ctx context.Context, cmd *command.Invocation, node waystationv1.WaystationClient, req *waystationv1.RedriveDeadLettersRequest, x selection, yes bool) error {
+	if req.GetSequence() != 0 || len(req.GetLetters()) > 0 {
+		return nil
+	}
+	bound := ""
+	if req.GetLimit() != 0 || req.GetCursor() != "" {
+		whole := proto.CloneOf(req)
+		whole.Limit, whole.Cursor = 0, ""
+		x, bound = countSelected(ctx, node, whole), "up to "
+		x.count = min(x.count, cmp.Or(uint64(req.GetLimit()), x.count))
+	}
+	switch {
+	case x.err != nil && !yes:
+		return x.err
+	case x.until == nil:
+		return confirmLoss(cmd, "delete dead letters that could not be counted now", yes)
+	case x.count == 0:
+		return nil
+	}
+	return confirmLoss(cmd, "delete "+bound+command.CountOf(x.count, "dead letter")+", and let the repositories that they block continue", yes)
 }
 
 // changeDeadLetters redrives or discards the selected dead letters, and prints their number.
 //
 // A leader that fails may have done a part of the work without answering. The repeated call does the rest, but cannot count
 // that part. So the selected dead letters are counted first, and that number is printed after a failure.
-func changeDeadLetters(ctx context.Context, cmd *command.Invocation, node waystationv1.WaystationClient, req *waystationv1.RedriveDeadLettersRequest,
+func changeDeadLetters(ctx context.Context, cmd *command.Invocation, selected selection, req *waystationv1.RedriveDeadLettersRequest,
 	what string, answer func(count uint64, cursor string) command.Paged, do func(*waystationv1.RedriveDeadLettersRequest) (done, looked uint64, cursor string, err error),
 ) error {
 	first, cutShort := proto.CloneOf(req), false
-	selected, until := countSelected(ctx, node, req)
+	until := selected.until
 	if until != nil {
 		first.Cursor = fmt.Sprint("@", until.AsTime().UnixMilli()) // only an end time: a repeated call must not redrive a packet that has failed again
 	}
@@ -163,30 +192,36 @@ func changeDeadLetters(ctx context.Context, cmd *command.Invocation, node waysta
 	case err != nil:
 		return withPartialProgress(orOlderNode(req, err), what, count, cursor)
 	case failed && until != nil:
-		count = max(count, selected)
+		count = max(count, selected.count)
 	case cmd.HasReconnected():
 		fmt.Fprintf(cmd.Err, "waystation: %s: the number may be too low, because it lacks what the failed call has done\n", cmd.Name())
 	}
 	return printDeadCount(ctx, cmd, req, what, count, answer(count, cursor))
 }
 
-// countSelected counts the dead letters that a redrive or discard selects, up to the returned time. The time is nil if the count is
+// selection is the number of dead letters that a redrive or discard selects, up to a time. The time is nil if the count is
 // not possible, for example because a partition does not answer.
-func countSelected(ctx context.Context, node waystationv1.WaystationClient, q *waystationv1.RedriveDeadLettersRequest) (count uint64, until *timestamppb.Timestamp) {
+type selection struct {
+	count uint64
+	until *timestamppb.Timestamp
+	err   error
+}
+
+func countSelected(ctx context.Context, node waystationv1.WaystationClient, q *waystationv1.RedriveDeadLettersRequest) (x selection) {
 	if q.GetSequence() != 0 || len(q.GetLetters()) > 0 || q.GetLimit() != 0 || q.GetCursor() != "" {
-		return 0, nil
+		return x
 	}
 	complete := true
 	err := command.EachPage(ctx, node.CountDeadLetters, &waystationv1.CountDeadLettersRequest{
 		Group: q.GetGroup(), RepoId: q.GetRepoId(), Reason: q.GetReason(), Since: q.GetSince(), Until: q.GetUntil(), ErrorGroup: q.GetErrorGroup(), ErrorText: q.GetErrorText(),
 	}, func(step *waystationv1.CountDeadLettersResponse) error {
-		count, until, complete = count+step.GetCount(), step.GetUntil(), complete && len(step.GetUnanswered()) == 0
+		x.count, x.until, complete = x.count+step.GetCount(), step.GetUntil(), complete && len(step.GetUnanswered()) == 0
 		return nil
 	})
 	if err != nil || !complete {
-		return 0, nil // the redrive or discard reports any error that matters
+		return selection{err: err}
 	}
-	return count, until
+	return x
 }
 
 const (

@@ -61,7 +61,7 @@ func TestDeadFiles(t *testing.T) {
 		line.ContentEncoding != "gzip" || line.Reason != "rejected" || line.Attempts != 1 || len(line.Failures) != 1 || !strings.Contains(line.Failures[0].Error, "because it says so") {
 		t.Errorf("line: %s", first)
 	}
-	mustRun(t, "", "dead", "discard", "--group", "ci", "--all")
+	mustRun(t, "", "dead", "discard", "--group", "ci", "--all", "--yes")
 	if r := cli(t, "", "dead", "import", path); r.code != 0 || len(r.lines()) != 2 || strings.Contains(r.out, "duplicate") {
 		t.Errorf("import: %+v", r)
 	}

@@ -25,7 +25,7 @@ func TestFailoverMovesOn(t *testing.T) {
 	a, b := fakenode.Start(t), fakenode.Start(t)
 	a.Script(0, fmt.Sprintf(`DescribeCluster nodes{addresses{grpc:%q}} nodes{}`, b.Addr), "DiscardDeadLetters !UNAVAILABLE away", "DiscardDeadLetters discarded:7")
 	b.Script(0, "DiscardDeadLetters !DEADLINE_EXCEEDED slow")
-	r := cli(t, "", "dead", "discard", "--group", "g", "--repo", "r", "--addr", a.Addr)
+	r := cli(t, "", "dead", "discard", "--group", "g", "--repo", "r", "--sequence", "1", "--addr", a.Addr)
 	testkit.Equal(t, "result", r, commandResult{out: "discarded: 7\n", err: "waystation: dead discard: could not reach " + a.Addr + ": away: retrying until a node answers\n" +
 		"waystation: dead discard: the number may be too low, because it lacks what the failed call has done\n"})
 	testkit.Equal(t, "calls of the second node", len(b.Requests()), 2)

@@ -28,7 +28,7 @@ func TestValidFlagsHideNoMistake(t *testing.T) {
 		{"dead list --group g %s", dead + "|--limit 1|--cursor c", badDead},
 		{"dead export --group g %s", dead, badDead},
 		{"dead redrive --group g --all %s", dead + "|--limit 1|--rate 1", badDead + "|--sequence 0|--repo= --sequence 1"},
-		{"dead discard --group g --all %s", dead + "|--limit 1", badDead + "|--sequence 0|--repo= --sequence 1"},
+		{"dead discard --group g --all --yes %s", dead + "|--limit 1", badDead + "|--sequence 0|--repo= --sequence 1"},
 		{"dead discard --group g %s", "--limit 1|--cursor c", "--all=false"},
 		{"verify %s", "--limit 1s|--output json", "--limit 999ms|--limit 1h1s|stray"},
 		{"work --group g %s -- " + os.Args[0] + " -test.list=^$", work + "|--keep-output", badWork},
@@ -48,7 +48,7 @@ func TestValidFlagsHideNoMistake(t *testing.T) {
 func TestOneFilterSelectsDeadLetters(t *testing.T) {
 	n := fakenode.Start(t)
 	for _, filter := range []string{"--repo=r", "--reason=expired", "--older-than=1h", "--newer-than=1h", "--all"} {
-		if r := cli(t, "", "--addr", n.Addr, "dead", "discard", "--group", "g", filter); r.code != 0 {
+		if r := cli(t, "", "--addr", n.Addr, "dead", "discard", "--group", "g", "--yes", filter); r.code != 0 {
 			t.Errorf("%s: %+v", filter, r)
 		}
 	}

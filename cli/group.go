@@ -29,7 +29,10 @@ func groupCommands() []command.Command {
 
 func runGroupPut(ctx context.Context, cmd *command.Invocation) error {
 	name, creating := cmd.Name(), cmd.Name() == "group create"
-	settings := groupFlags(cmd.FlagSet, creating)
+	settings, yes := groupFlags(cmd.FlagSet, creating), new(false)
+	if !creating {
+		yes = lossFlag(cmd)
+	}
 	if err := cmd.ParseFlags("GROUP [flags]"); err != nil {
 		return err
 	}
@@ -59,8 +62,11 @@ func runGroupPut(ctx context.Context, cmd *command.Invocation) error {
 			}
 		}
 	} else {
-		resp, callErr := cmd.Node.UpdateGroup(ctx, &waystationv1.UpdateGroupRequest{Name: cmd.Arg(0), Settings: given})
-		g, err = resp.GetGroup(), callErr
+		err = changeSettings(cmd, *yes, func(acceptLoss bool) error {
+			resp, err := cmd.Node.UpdateGroup(ctx, &waystationv1.UpdateGroupRequest{Name: cmd.Arg(0), Settings: given, AcceptLoss: acceptLoss})
+			g = resp.GetGroup()
+			return err
+		})
 	}
 	if err == nil {
 		err = checkSettingsKnown(given, g)
@@ -85,12 +91,15 @@ func showGroup(cmd *command.Invocation, g *waystationv1.Group) error {
 }
 
 func runGroupDelete(ctx context.Context, cmd *command.Invocation) error {
-	yes := cmd.Bool("yes", false, "confirm the deletion, which cannot be undone (required)")
+	yes := cmd.Bool("yes", false, "confirm the deletion, which cannot be undone; without it, only show what would be deleted")
 	if err := cmd.ParseOperands("GROUP --yes", 1, "want one group"); err != nil {
 		return err
 	}
-	if !*yes {
-		return command.Usagef("group delete: this deletes the group's states, dead letters and results, and the packets that only it still needs, and stops its workers: confirm with --yes")
+	if cmd.Arg(0) == "" { // an empty name would count the whole namespace
+		return command.Usagef("group delete: the group's name is empty")
+	}
+	if err := confirmDeletion(ctx, cmd, cmd.Arg(0), "delete the group with its settings and results, and stop its workers", *yes); err != nil {
+		return err
 	}
 	if _, err := cmd.Node.DeleteGroup(ctx, &waystationv1.DeleteGroupRequest{Name: cmd.Arg(0)}); err != nil {
 		return err

@@ -1,16 +1,13 @@
 package cli
 
 import (
-	"bufio"
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"strings"
 	"time"
 
 	"github.com/waystation/waystation/internal/command"
-	"github.com/waystation/waystation/internal/host"
 	"github.com/waystation/waystation/internal/protocol/apijson"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
@@ -114,32 +111,24 @@ func countedPackets(x *waystationv1.PurgeGroupResponse) string {
 	return text
 }
 
-const statefulSeekWarning = "packets that run again repeat their sends and timers, so other repositories can get them twice. " +
-	"A reset deletes all states for good, and only the packets that the namespace's --keep has stored can build them again."
-
 func runGroupSeek(ctx context.Context, cmd *command.Invocation) error {
 	to := cmd.String("to", "", "continue with the stored packets that were accepted since `TIME`: -2h, -7d, 2026-12-01T08:00:00Z, now or earliest (required)")
-	state := cmd.String("state", "", "`MODE` for a stateful group: keep its states, or reset them, which deletes them all; a terminal asks for it")
-	yes := cmd.Bool("yes", false, "confirm a seek with --state")
+	state := cmd.String("state", "", "`MODE` for a stateful group: keep its states, or reset them, which deletes them all")
+	yes := cmd.Bool("yes", false, "confirm a seek with --state, or one that skips unprocessed packets; without it they are only counted")
 	if err := parseGroupArgs(cmd, "--to TIME"); err != nil {
 		return err
 	}
 	if *to == "" {
 		return command.Usagef("group seek: --to is required, as in --to -2h")
 	}
-	if *state != "" && !*yes {
-		return command.Usagef("group seek: %s Confirm with --yes", statefulSeekWarning)
-	}
-	req := &waystationv1.SeekGroupRequest{Group: cmd.Arg(0), State: *state}
+	req := &waystationv1.SeekGroupRequest{Group: cmd.Arg(0), State: *state, AcceptLoss: *yes}
 	if err := apijson.ParseSeekTime(*to, req); err != nil {
 		return command.Usagef("group seek: --to %q: %v", *to, err)
 	}
-	resp, err := cmd.Node.SeekGroup(ctx, req)
-	if err != nil && *state == "" && isStateful(ctx, cmd, req.GetGroup()) { // the seek was refused
-		if req.State, err = askAboutState(ctx, cmd, req.GetGroup()); err == nil {
-			resp, err = cmd.Node.SeekGroup(ctx, req)
-		}
+	if err := confirmSeek(ctx, cmd, req, *to); err != nil {
+		return err
 	}
+	resp, err := cmd.Node.SeekGroup(ctx, req)
 	switch {
 	case err != nil:
 		return err
@@ -150,36 +139,28 @@ func runGroupSeek(ctx context.Context, cmd *command.Invocation) error {
 	default:
 		fmt.Fprintf(cmd.Out, "group %s continues with the packets accepted since %s\n", command.Printable(cmd.Arg(0)), resp.GetTo().AsTime().Format(time.RFC3339Nano))
 	}
-	if resp.GetWarning() != "" {
-		fmt.Fprintf(cmd.Err, "waystation: %s\n", command.Printable(resp.GetWarning()))
-	}
 	return nil
+}
+
+// confirmSeek states what a seek destroys.
+func confirmSeek(ctx context.Context, cmd *command.Invocation, req *waystationv1.SeekGroupRequest, to string) error {
+	yes := req.GetAcceptLoss()
+	if req.GetState() == "" && isStateful(ctx, cmd, req.GetGroup()) {
+		return command.Usagef("group seek: group %s is stateful, so nothing was changed: add --state keep to apply the packets to the present states, "+
+			"or --state reset to delete all states first", command.Printable(req.GetGroup()))
+	}
+	counted, err := cmd.Node.CountLoss(ctx, &waystationv1.CountLossRequest{Group: req.GetGroup(), SeekTo: to, SeekState: req.GetState()})
+	if err != nil && !yes { // with a yes, the seek reports any error that matters
+		return err
+	}
+	loss := counted.GetLoss().GetText()
+	if req.GetState() != "" {
+		loss = strings.TrimPrefix(loss+", repeat the sends and timers of the packets that run again", ", ")
+	}
+	return confirmLoss(cmd, loss, yes)
 }
 
 func isStateful(ctx context.Context, cmd *command.Invocation, group string) bool {
 	resp, _ := cmd.Node.ResolveGroup(ctx, &waystationv1.ResolveGroupRequest{Name: group}) // the caller reports the error of its own call
 	return resp.GetGroup().GetSettings().GetStateful()
-}
-
-// askAboutState asks at a terminal whether a seek keeps or resets a group's states. Without an answer, it returns a usage error.
-func askAboutState(ctx context.Context, cmd *command.Invocation, group string) (string, error) {
-	if in, ok := cmd.In.(*os.File); ok && host.IsTerminal(in) {
-		fmt.Fprintf(cmd.Err, "Group %s is stateful: %s\nApply the packets to its present states (keep), or delete all states first (reset)? ",
-			command.Printable(group), statefulSeekWarning)
-		answer := make(chan string, 1)
-		go func() { // a signal does not interrupt the read
-			line, _ := bufio.NewReader(in).ReadString('\n')
-			answer <- strings.ToLower(strings.TrimSpace(line))
-		}()
-		select {
-		case choice := <-answer:
-			if choice == "keep" || choice == "reset" {
-				return choice, nil
-			}
-		case <-ctx.Done():
-			return "", ctx.Err()
-		}
-	}
-	return "", command.Usagef("group seek: group %s is stateful, so nothing was changed: add --state keep to apply the packets to the present states, "+
-		"or --state reset to delete all states first", command.Printable(group))
 }

@@ -51,7 +51,7 @@ func TestPausePurgeAndSeek(t *testing.T) {
 	cli(t, "", "group", "seek", "ci").says(t, 2, "--to is required")
 	cli(t, "", "group", "seek", "ci", "--to", "2h").says(t, 2, "did you mean -2h?")
 	cli(t, "", "group", "seek", "ci", "--to", "2999-01-01T00:00:00Z").says(t, 2, "in the future")
-	cli(t, "", "group", "seek", "ci", "--to", "-2h").says(t, 0, "accepted since", "namespace set default --keep")
+	cli(t, "", "group", "seek", "ci", "--to", "-2h").says(t, 0, "accepted since")
 	unsettled("2 packets")
 	cli(t, "", "group", "resume", "ci").says(t, 0, "resumed: ci")
 	cli(t, "", "group", "purge", "ci", "--yes", "--output", "json").says(t, 0, `"purged"`, "true")

@@ -41,7 +41,7 @@ func TestLimitsInAFile(t *testing.T) {
 	}
 	apply("rate_limit: 50/m, budget: 9, budget_period: 1h, newest_by: repo, debounce: 2s").says(t, exitOK, "rate_limit: 50/m", "budget: 9/h", "1 created")
 	apply("rate_limit: 50, rate_period: 60s, budget: 9/h, newest_by: repo, debounce: 2s").says(t, exitOK, "nothing to change")
-	apply("rate_limit: 60/m, budget: 9/s").says(t, exitOK, "50/m -> 60/m", "9/h -> 9\n", "debounce: 2s -> (not set)")
+	apply("rate_limit: 60/m, budget: 9/s, debounce: 0s").says(t, exitOK, "50/m -> 60/m", "9/h -> 9\n", "debounce: 2s -> (not set)")
 	apply("rate_limit: 60/m, budget: 9").says(t, exitOK, "nothing to change")
 	apply("rate_limit: 60/m, rate_period: 1h").says(t, exitUsage, "keep one of the two")
 	apply("rate_period: 1h, rate_limit: 60/m").says(t, exitUsage, "want a bare number")

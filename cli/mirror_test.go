@@ -126,7 +126,7 @@ func TestMirrorRefused(t *testing.T) {
 	if r := cli(t, "", "dead", "list", "--addr", source, "--group", "m"); !strings.Contains(r.out, "content") || !strings.Contains(r.out, "rejected") {
 		t.Errorf("dead letters: %+v", r)
 	}
-	if r := cli(t, "", "dead", "discard", "--addr", source, "--group", "m", "--repo", "acme/api"); r.out != "discarded: 1\n" {
+	if r := cli(t, "", "dead", "discard", "--addr", source, "--group", "m", "--repo", "acme/api", "--yes"); r.out != "discarded: 1\n" {
 		t.Errorf("discard: %+v", r)
 	}
 	if x := mirrorStats(t, "--addr", source, "--to", target, "--group", "m"); x.Forwarded != "1" {

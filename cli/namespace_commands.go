@@ -11,9 +11,9 @@ import (
 	"github.com/spf13/pflag"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/waystation/waystation/cli/apply"
 	"github.com/waystation/waystation/internal/command"
 	"github.com/waystation/waystation/internal/protocol/namespace"
+	"github.com/waystation/waystation/internal/protocol/nsmeta"
 	"github.com/waystation/waystation/internal/protocol/setting"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
@@ -46,9 +46,9 @@ func namespaceOperand(ctx context.Context, fs *pflag.FlagSet, required bool) (st
 }
 
 func runNamespacePut(ctx context.Context, cmd *command.Invocation) error {
-	usage, creating := "[NAME] [flags]", cmd.Name() == "namespace create"
-	if creating {
-		usage = "NAME [flags]"
+	usage, creating, yes := "NAME [flags]", cmd.Name() == "namespace create", new(false)
+	if !creating {
+		usage, yes = "[NAME] [flags]", lossFlag(cmd)
 	}
 	given := &waystationv1.NamespaceSettings{}
 	read, limits := settingFlags(cmd.FlagSet, given), limitFlags(cmd.FlagSet, &given.Limits)
@@ -68,9 +68,10 @@ func runNamespacePut(ctx context.Context, cmd *command.Invocation) error {
 	if creating {
 		_, err = cmd.Node.CreateNamespace(ctx, &waystationv1.CreateNamespaceRequest{Name: name, Settings: given})
 	} else {
-		warnings, _ := apply.Deletions(ctx, cmd.Node, name, given) // ignore the error, because UpdateNamespace reports the same problem
-		command.PrintWarnings(cmd.Streams, cmd.Name(), warnings)
-		_, err = cmd.Node.UpdateNamespace(ctx, &waystationv1.UpdateNamespaceRequest{Name: name, Settings: given})
+		err = changeSettings(cmd, *yes, func(acceptLoss bool) error {
+			_, err := cmd.Node.UpdateNamespace(ctx, &waystationv1.UpdateNamespaceRequest{Name: name, Settings: given, AcceptLoss: acceptLoss})
+			return err
+		})
 	}
 	if err != nil && strings.HasPrefix(err.Error(), "namespace: ") { // the name was valid
 		err = command.AsFailure(err)
@@ -162,9 +163,9 @@ func runNamespaceDelete(ctx context.Context, cmd *command.Invocation) error {
 		return err
 	}
 	contents := fmt.Sprintf("%s; %s", command.CountOf(uint64(resp.GetGroups()), "group"), storedInNamespace(resp))
-	if !*yes {
-		return command.Usagef("namespace delete: this deletes %s (%s) with its schedules, dead letters, results and packet ids, "+
-			"and stops its workers and publishers: confirm with --yes", name, contents)
+	effect := fmt.Sprintf("delete %s (%s) with its schedules, results and packet ids, and stop its workers and publishers", name, contents)
+	if err := confirmDeletion(nsmeta.NewContext(ctx, name), cmd, "", effect, *yes); err != nil {
+		return err
 	}
 	if _, err := cmd.Node.DeleteNamespace(ctx, &waystationv1.DeleteNamespaceRequest{Name: name}); err != nil {
 		return err

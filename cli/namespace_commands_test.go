@@ -32,7 +32,7 @@ func TestNamespaceCommands(t *testing.T) {
 		{"namespace show shop --output json", 0, `"packets":"1"`},
 		{"namespace delete default --yes", 2, "cannot be deleted"},
 		{"namespace delete --namespace shop --yes", 2, "want one namespace"},
-		{"namespace delete shop", 2, "this deletes shop (1 group; 1 packet, "},
+		{"namespace delete shop", 2, "delete shop (1 group; 1 packet, "},
 		{"namespace delete shop --yes", 0, "deleted: shop"},
 		{"namespace show shop", 1, "there is no namespace"},
 		{"namespace create shop", 0, "groups 0 stored 0 packets, 0 bytes"},

@@ -35,6 +35,7 @@ func TestHeldRepository(t *testing.T) {
 		return strings.Contains(cli(t, "", "dead", "list", "--group", "park").out, "parked")
 	})
 	cli(t, "", "repo", "acme/api", "--unpark").says(t, exitFailure, "not stopped", "dead redrive --group park --repo acme/api")
+	cli(t, "", "dead", "discard", "--group", "block", "--all").says(t, exitUsage, "would delete 1 dead letter", "--yes")
 	cli(t, "", "dead", "discard", "--group", "block", "--repo", "acme/api", "--sequence", "1").says(t, exitOK, "discarded: 1")
 	if r := cli(t, "", "repo", "acme/api"); r.code != exitOK || strings.Contains(r.out, "blocks this repository") {
 		t.Errorf("no dead letter holds it any more: %+v", r)

@@ -81,7 +81,7 @@ func TestNewDeadFiltersMakeAnOlderNodeRefuse(t *testing.T) {
 	n := fakenode.Start(t)
 	for _, flag := range []string{"--error-text=x", "--error-group=0123456789abcdef", "--letter=r:1"} {
 		n.Script(0, "DiscardDeadLetters !INVALID_ARGUMENT must be attempts, expired, rejected, retention, poison or parked")
-		wantOutput(t, "dead discard --group ci --addr "+n.Addr+" "+flag, exitFailure, "update it")
+		wantOutput(t, "dead discard --group ci --yes --addr "+n.Addr+" "+flag, exitFailure, "update it")
 		if sent := strings.Join(n.Requests(), "\n"); !strings.Contains(sent, `"reason":"+"`) {
 			t.Errorf("%s: the request has no mark: %s", flag, sent)
 		}

@@ -47,15 +47,18 @@ func runLimitCreate(ctx context.Context, cmd *command.Invocation) error {
 }
 
 func runLimitSet(ctx context.Context, cmd *command.Invocation) error {
+	yes := lossFlag(cmd)
 	s, err := parseLimitSettings(cmd)
 	if err != nil {
 		return err
 	}
-	resp, err := cmd.Node.UpdateSharedLimit(ctx, &waystationv1.UpdateSharedLimitRequest{Name: cmd.Arg(0), Settings: s})
-	if err != nil {
-		return err
-	}
-	return showSharedLimit(cmd, resp.GetLimit())
+	return changeSettings(cmd, *yes, func(acceptLoss bool) error {
+		resp, err := cmd.Node.UpdateSharedLimit(ctx, &waystationv1.UpdateSharedLimitRequest{Name: cmd.Arg(0), Settings: s, AcceptLoss: acceptLoss})
+		if err != nil {
+			return err
+		}
+		return showSharedLimit(cmd, resp.GetLimit())
+	})
 }
 
 func runLimitDelete(ctx context.Context, cmd *command.Invocation) error {

@@ -35,7 +35,7 @@ func TestSendSaysThatTheFirstPacketWasWithdrawn(t *testing.T) {
 	startNode(t)
 	expectLine(t, exitOK, "", "group create ci")
 	for cause, withdraw := range map[string]string{
-		"cancelled": "cancel cancelled job-7", "erased": "erase erased job-7", "purged": "group purge ci --yes", "skipped": "group seek ci --to now",
+		"cancelled": "cancel cancelled job-7", "erased": "erase erased job-7", "purged": "group purge ci --yes", "skipped": "group seek ci --to now --yes",
 	} {
 		send := "send --id job-7 --repo " + cause
 		expectLine(t, exitOK, "", send+" --deliver-after 1h")
@@ -101,16 +101,4 @@ func TestNamespaceShowsItsDeadLetters(t *testing.T) {
 	expectLine(t, exitOK, "", "send --repo r")
 	cli(t, "", "work", "--group", "ci", "--max", "1", "--", "false")
 	expectLine(t, exitOK, "in all: 0 packets of 0 bytes, and 10.1KiB of dead letters", "namespace show")
-}
-
-func TestLoweringKeepIsAnnounced(t *testing.T) {
-	startNode(t)
-	lower := file(t, "queues.yaml", "namespaces:\n  default:\n    retention: 1h\n")
-	if r := cli(t, "", "namespace", "set", "default", "--keep", "2d"); r.code != exitOK || r.err != "" {
-		t.Errorf("raising it: %+v", r)
-	}
-	expectLine(t, exitOK, "WARNING: lowering keep of default from 2d deletes the packets that were settled more than 1h ago at once", "namespace set default --keep 1h")
-	expectLine(t, exitOK, "WARNING: lowering keep of default from 1h deletes all kept packets at once", "apply --dry-run -f "+lower)
-	expectLine(t, exitOK, "WARNING: lowering the retention of default from 7d", "apply -f "+lower)
-	expectLine(t, exitOK, "WARNING: if the cluster's retention is below 1h", "namespace set default --retention cluster")
 }

@@ -25,7 +25,7 @@ func TestCommandChangesTheStateInItsFile(t *testing.T) {
 		r := cli(t, "", workScript("--group g --max "+x.packets, `F=$WAYSTATION_STATE_FILE; printf '[%s]' "$(cat "$F")"; eval "$(cat)"`)...)
 		r.says(t, exitOK, x.says)
 		testkit.Equal(t, "states", r.out, x.states)
-		line(t, "", "dead discard --group g --repo r")
+		line(t, "", "dead discard --group g --repo r --yes")
 	}
 }
 
@@ -44,7 +44,7 @@ func TestServiceChangesTheStateInAHeader(t *testing.T) {
 	}
 	for _, x := range [][2]string{{"3", "not one value in base64"}, {"1", "--max-headers"}, {"2", ""}} {
 		line(t, "", "work --group g --max "+x[0]+" --forward "+url).says(t, exitOK, x[1])
-		line(t, "", "dead discard --group g --repo r")
+		line(t, "", "dead discard --group g --repo r --yes")
 	}
 	for _, want := range []string{"", "a", "a", "a", "a", ""} {
 		testkit.Equal(t, "state", <-seen, want)

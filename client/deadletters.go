@@ -44,7 +44,7 @@ type Failure struct {
 }
 
 // DeadLetterQuery selects dead letters. Only Group is required. An empty field matches everything,
-// so a query with only Group selects all of the group's dead letters.
+// so a query with only Group selects all of the group's dead letters. To discard them all, also set All.
 type DeadLetterQuery struct {
 	Group  string
 	RepoID string
@@ -59,6 +59,8 @@ type DeadLetterQuery struct {
 	Limit int
 	// Cursor continues a previous call, which returned it.
 	Cursor string
+	// All allows [Client.DiscardDeadLetters] to run without a condition.
+	All bool
 }
 
 // DeadLetters returns one page of dead letters, lowest sequence first, and the cursor of the next
@@ -115,13 +117,13 @@ func (c *Client) RedriveDeadLetters(ctx context.Context, q DeadLetterQuery, perS
 // DiscardDeadLetters deletes the dead letters that q selects. A repository that one of them blocks
 // continues. The return values are those of [Client.RedriveDeadLetters].
 //
-// With only q.Group set, it deletes ALL of the group's dead letters, like `dead discard --all`.
+// A query without a condition is refused, unless q.All is true.
 // With q.RepoID but no q.Sequence, it deletes all of that repository's. This cannot be undone.
 // [Client.DiscardDeadLetter] deletes exactly one.
 func (c *Client) DiscardDeadLetters(ctx context.Context, q DeadLetterQuery) (discarded uint64, cursor string, err error) {
 	req := &waystationv1.DiscardDeadLettersRequest{
 		Group: q.Group, RepoId: q.RepoID, Sequence: q.Sequence, Reason: q.Reason, Limit: clampU32(q.Limit), Cursor: q.Cursor,
-		Since: timestampOf(q.Since), Until: timestampOf(q.Until),
+		Since: timestampOf(q.Since), Until: timestampOf(q.Until), All: q.All,
 	}
 	resp, err := unary(ctx, c, waystationv1.WaystationClient.DiscardDeadLetters, req)
 	if err != nil {

@@ -38,19 +38,31 @@ func (c *Client) PurgeGroup(ctx context.Context, name, mark string) error {
 	return wrapf(err, "purge group %q", name)
 }
 
+type acceptLossKey struct{}
+
+// AcceptLoss returns a context in which a seek or a change of settings may destroy data, like --yes on the command line. Otherwise such
+// a call changes nothing. Its error then has the code [CodeInvalidArgument], the field "accept_loss", and the counts in its message.
+func AcceptLoss(ctx context.Context) context.Context {
+	return context.WithValue(ctx, acceptLossKey{}, true)
+}
+
+func acceptsLoss(ctx context.Context) bool { return ctx.Value(acceptLossKey{}) != nil }
+
 // SeekGroup makes a group continue with the stored packets that were accepted at or after a time: it
 // skips earlier packets, and gets later ones again even if it has settled them. Settled packets are
 // stored only while another group needs them or the namespace keeps them. time.Unix(0, 0) selects all
-// stored packets. SeekGroup blocks until every partition has stored the request.
+// stored packets. Skipping a packet needs [AcceptLoss], and a time whose packets may be deleted is refused.
+// SeekGroup blocks until every partition has stored the request.
 func (c *Client) SeekGroup(ctx context.Context, name string, to time.Time) error {
-	_, err := unary(ctx, c, waystationv1.WaystationClient.SeekGroup, &waystationv1.SeekGroupRequest{Group: name, To: timestamppb.New(to)})
+	req := &waystationv1.SeekGroupRequest{Group: name, To: timestamppb.New(to), AcceptLoss: acceptsLoss(ctx)}
+	_, err := unary(ctx, c, waystationv1.WaystationClient.SeekGroup, req)
 	return wrapf(err, "seek group %q", name)
 }
 
 // SeekStatefulGroup is like [Client.SeekGroup] for a stateful group. If resetState is true, the states of all its repositories are
 // deleted. Otherwise they stay, although they may include packets that the group now gets again.
 func (c *Client) SeekStatefulGroup(ctx context.Context, name string, to time.Time, resetState bool) error {
-	req := &waystationv1.SeekGroupRequest{Group: name, To: timestamppb.New(to), State: "keep"}
+	req := &waystationv1.SeekGroupRequest{Group: name, To: timestamppb.New(to), State: "keep", AcceptLoss: acceptsLoss(ctx)}
 	if resetState {
 		req.State = "reset"
 	}

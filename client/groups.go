@@ -99,12 +99,13 @@ func (c *Client) CreateGroup(ctx context.Context, name string, settings GroupSet
 }
 
 // UpdateGroup changes the settings that are not nil, and blocks until every partition has applied
-// them. If there is no such group, the error has the code [CodeNotFound].
+// them. If there is no such group, the error has the code [CodeNotFound]. A change that destroys data needs [AcceptLoss].
 func (c *Client) UpdateGroup(ctx context.Context, name string, settings GroupSettings) (*GroupInfo, error) {
 	if err := settings.checkSupport(ctx, c); err != nil {
 		return nil, fmt.Errorf("update group %q: %w", name, err)
 	}
-	resp, err := unary(ctx, c, waystationv1.WaystationClient.UpdateGroup, &waystationv1.UpdateGroupRequest{Name: name, Settings: settings.proto()})
+	req := &waystationv1.UpdateGroupRequest{Name: name, Settings: settings.proto(), AcceptLoss: acceptsLoss(ctx)}
+	resp, err := unary(ctx, c, waystationv1.WaystationClient.UpdateGroup, req)
 	if err == nil {
 		err = settings.checkKnown(resp.GetGroup().GetSettings())
 	}

@@ -35,8 +35,10 @@ func (c *Client) CreateSharedLimit(ctx context.Context, name string, settings Sh
 }
 
 // UpdateSharedLimit changes the settings that are not nil, and blocks until all groups of the limit use them.
+// A budget below the cost of a waiting packet needs [AcceptLoss].
 func (c *Client) UpdateSharedLimit(ctx context.Context, name string, settings SharedLimitSettings) (*SharedLimit, error) {
-	resp, err := unary(ctx, c, waystationv1.WaystationClient.UpdateSharedLimit, &waystationv1.UpdateSharedLimitRequest{Name: name, Settings: settings.proto()})
+	req := &waystationv1.UpdateSharedLimitRequest{Name: name, Settings: settings.proto(), AcceptLoss: acceptsLoss(ctx)}
+	resp, err := unary(ctx, c, waystationv1.WaystationClient.UpdateSharedLimit, req)
 	if err != nil {
 		return nil, err
 	}

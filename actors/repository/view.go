@@ -32,6 +32,7 @@ type (
 	RetainedPacket = view.RetainedPacket
 	MaintenanceDue = view.MaintenanceDue
 	Scope          = view.Scope
+	Change         = view.Change
 	GroupTotal     = view.GroupTotal
 	RepoLoad       = view.RepoLoad
 	RepoScan       = view.RepoScan
@@ -132,3 +133,9 @@ func KeyRange(p PartitionID) (lower, upper []byte) { return view.KeyRange(p) }
 
 // StepBack returns seq-n, but does not go back across a restore, at which the sequences jump ahead.
 func StepBack(seq, n Seq) Seq { return view.StepBack(seq, n) }
+
+// IsLowered reports whether a limit becomes stricter. 0 means no limit.
+func IsLowered(from, to uint64) bool { return view.IsLowered(from, to) }
+
+// Compares reports whether a group's new settings supersede packets that the old ones let wait.
+func Compares(from, to *GroupConfig) bool { return view.Compares(from, to) }

@@ -3,15 +3,12 @@ package apply
 import (
 	"crypto/sha256"
 	"fmt"
-	"maps"
+	"slices"
 	"strings"
 	"unicode/utf8"
 
 	"google.golang.org/protobuf/proto"
-	"google.golang.org/protobuf/reflect/protoreflect"
-	"google.golang.org/protobuf/types/known/durationpb"
 
-	"github.com/waystation/waystation/internal/protocol/apijson"
 	"github.com/waystation/waystation/internal/protocol/setting"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
@@ -42,81 +39,37 @@ func diffNamespaces(have, want *waystationv1.NamespaceSettings) []FieldChange {
 	return list
 }
 
-// copySetting sets a field of an update to its wanted value. A setting that want does not have is
-// set to zero, because an absent field would leave it unchanged.
-func copySetting(update, want proto.Message, name string) {
-	to, from := update.ProtoReflect(), want.ProtoReflect()
-	f := from.Descriptor().Fields().ByName(protoreflect.Name(name))
-	if from.Has(f) {
-		to.Set(f, from.Get(f))
-	} else {
-		to.Set(f, to.NewField(f))
+// groupUpdate returns the file's settings of a group, without those that act even if they do not change: setting a variant
+// restarts a stopped one, and `paused: false` ends holds.
+func groupUpdate(given *waystationv1.GroupSettings, changes []FieldChange) *waystationv1.GroupSettings {
+	update := proto.CloneOf(given)
+	if !slices.ContainsFunc(changes, func(c FieldChange) bool { return strings.HasPrefix(c.Field, "variant") }) {
+		update.Variant, update.VariantShare, update.VariantMatch, update.VariantMaxFailures = nil, nil, nil, nil
 	}
-	for _, part := range []protoreflect.FieldDescriptor{apijson.PeriodOf(f), apijson.MoreOf(f)} {
-		if part != nil && from.Has(part) {
-			to.Set(part, from.Get(part))
+	if !slices.ContainsFunc(changes, func(c FieldChange) bool { return c.Field == "paused" }) {
+		update.Paused = nil
+	}
+	return update
+}
+
+// keepOmitted completes a schedule of the file from the existing one, because an update replaces the whole definition.
+func (s *wantedSchedule) keepOmitted(have *waystationv1.ScheduleDefinition) {
+	to, from := s.definition.GetPacket(), have.GetPacket()
+	for key, keep := range map[string]func(){
+		"time_zone":    func() { s.definition.TimeZone = have.GetTimeZone() },
+		"content":      func() { to.Content = from.GetContent() },
+		"kind":         func() { to.Kind = from.GetKind() },
+		"metadata":     func() { to.Metadata = from.GetMetadata() },
+		"priority":     func() { to.Priority = from.GetPriority() },
+		"time_to_live": func() { to.TimeToLive = from.GetTimeToLive() },
+	} {
+		if s.lines[key] == 0 {
+			keep()
 		}
 	}
-}
-
-func namespaceUpdate(want *waystationv1.NamespaceSettings, changes []FieldChange) *waystationv1.NamespaceSettings {
-	update := &waystationv1.NamespaceSettings{}
-	for _, c := range changes {
-		copySetting(update, want, c.Field)
+	if s.lines["content"] == 0 && s.lines["encoding"] == 0 { // the encoding describes the content
+		to.ContentEncoding = from.GetContentEncoding()
 	}
-	if update.Limits != nil { // it has all values that are not 0, and this tier clears the others
-		update.Limits = proto.CloneOf(update.Limits)
-		update.Limits.Tier = new("unlimited")
-	}
-	return update
-}
-
-// keepQueueLabels copies the labels that make a group a queue of SQS into its wanted settings. It reports whether there are any.
-func keepQueueLabels(have, want *waystationv1.GroupSettings) (isQueue bool) {
-	labels := maps.Clone(have.GetLabels())
-	if maps.DeleteFunc(labels, func(name, _ string) bool { return !strings.HasPrefix(name, "sqs.") }); len(labels) == 0 {
-		return false
-	}
-	maps.Copy(labels, want.GetLabels())
-	want.Labels = labels
-	return true
-}
-
-// groupUpdate returns the update that turns have into want. given are the file's own settings. The
-// update leaves out what is equal, because setting a variant again would restart a stopped one.
-func groupUpdate(have, want, given *waystationv1.GroupSettings, changes []FieldChange) *waystationv1.GroupSettings {
-	update := &waystationv1.GroupSettings{}
-	for _, c := range changes {
-		switch {
-		case c.Field == "kind_result_ttl":
-			update.KindResultTtl = replaceEntries(have.GetKindResultTtl(), want.GetKindResultTtl(), durationpb.New(0))
-		case c.Field == "tenant_weight":
-			update.TenantWeight = replaceEntries(have.GetTenantWeight(), want.GetTenantWeight(), 0)
-		case c.Field == "tenant_max_in_flight":
-			update.TenantMaxInFlight = replaceEntries(have.GetTenantMaxInFlight(), want.GetTenantMaxInFlight(), "")
-		case c.Field == "tenant_rate_limit":
-			update.TenantRateLimit = replaceEntries(have.GetTenantRateLimit(), want.GetTenantRateLimit(), "")
-		case c.Field == "tenant_budget":
-			update.TenantBudget = replaceEntries(have.GetTenantBudget(), want.GetTenantBudget(), "")
-		case c.Field == "labels":
-			update.Labels = replaceEntries(have.GetLabels(), want.GetLabels(), "")
-		case strings.HasPrefix(c.Field, "worker_rate"): // the default minimum depends on the rate
-			update.WorkerRate, update.WorkerRateMin = new(given.GetWorkerRate()), new(given.GetWorkerRateMin())
-		default:
-			copySetting(update, want, c.Field)
-		}
-	}
-	return update
-}
-
-// replaceEntries returns the update that turns one map into another. In an update, the value `removes` deletes an entry.
-func replaceEntries[V any](have, want map[string]V, removes V) map[string]V {
-	update := map[string]V{}
-	for key := range have {
-		update[key] = removes
-	}
-	maps.Copy(update, want)
-	return update
 }
 
 func diffSchedules(have, want *waystationv1.ScheduleDefinition) (list []FieldChange) {

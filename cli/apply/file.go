@@ -2,7 +2,7 @@
 // It uses only the public API.
 //
 // [Parse] reads the file. [NewPlan] compares the file with the cluster, and asks the cluster to validate every setting.
-// [Plan.Apply] makes the changes. Only the last step changes anything. Nothing is ever deleted.
+// [Plan.Apply] makes the changes. Only the last step changes anything. No object is ever deleted, and a setting that the file omits stays as it is.
 package apply
 
 import (
@@ -57,6 +57,8 @@ type wantedNamespace struct {
 	groups       []*wantedGroup
 	schedules    []*wantedSchedule
 	access       wantedAccess
+
+	maxPacketBytes uint64 // once the settings are applied
 }
 
 type wantedGroup struct {

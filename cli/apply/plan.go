@@ -53,6 +53,8 @@ type Change struct {
 	Action string `json:"action"`
 	Object
 	Fields []FieldChange `json:"fields"`
+	// Loss says what the change destroys, as in "delete 2 states".
+	Loss string `json:"loss,omitempty"`
 
 	do func(context.Context) error
 }
@@ -66,8 +68,10 @@ type Plan struct {
 	// NotInFile lists the other shared limits, groups and schedules of the file's namespaces. It also lists
 	// the other keys, rules and issuers, where the file has a section for them.
 	NotInFile []Object
-	// Warnings tell the user if the changes would remove stored packets or raise the feature level, or if a preferred zone has no nodes.
+	// Warnings tell the user if the changes would raise the feature level, or if a preferred zone has no nodes.
 	Warnings []string
+	// AcceptLoss lets Apply make changes that destroy data.
+	AcceptLoss bool
 
 	home string // see homeAmong
 }
@@ -77,6 +81,7 @@ type planner struct {
 	plan   Plan
 	faults Faults
 	needs  map[Object]levelNeed
+	losses map[Object]string
 
 	issuerURLs map[string]string // of the file's issuers, by name
 }
@@ -84,7 +89,7 @@ type planner struct {
 // NewPlan compares a file with the cluster, and changes nothing. The client's connection must have
 // nsmeta.DialOptions. The error is a *[Faults] if the cluster would refuse settings of the file.
 func NewPlan(ctx context.Context, client waystationv1.WaystationClient, f *File) (*Plan, error) {
-	p := &planner{client: client, faults: Faults{file: f.name}, needs: map[Object]levelNeed{}, issuerURLs: map[string]string{}}
+	p := &planner{client: client, faults: Faults{file: f.name}, needs: map[Object]levelNeed{}, losses: map[Object]string{}, issuerURLs: map[string]string{}}
 	existing, err := p.listNamespaces(nsmeta.NewContext(ctx, ""))
 	if err != nil {
 		return nil, err
@@ -135,6 +140,17 @@ func homeAmong(existing map[string]*waystationv1.Namespace, f *File) string {
 	return ""
 }
 
+// Loss says what all changes destroy, or is empty.
+func (p *Plan) Loss() string {
+	var list []string
+	for _, c := range p.Changes {
+		if c.Loss != "" {
+			list = append(list, fmt.Sprintf("%s (%s)", c.Loss, c.Object))
+		}
+	}
+	return strings.Join(list, "; ")
+}
+
 // Apply makes the changes in order, and calls done after each. It stops at the first error; a new
 // plan then has the remaining changes.
 func (p *Plan) Apply(ctx context.Context, done func(*Change)) error {
@@ -152,9 +168,9 @@ func (p *Plan) Apply(ctx context.Context, done func(*Change)) error {
 func (p *planner) add(o Object, exists bool, fields []FieldChange, create, update func(context.Context) error) {
 	switch {
 	case !exists:
-		p.plan.Changes = append(p.plan.Changes, Change{Create, o, append([]FieldChange{}, fields...), create})
+		p.plan.Changes = append(p.plan.Changes, Change{Action: Create, Object: o, Fields: append([]FieldChange{}, fields...), do: create})
 	case len(fields) > 0:
-		p.plan.Changes = append(p.plan.Changes, Change{Update, o, fields, update})
+		p.plan.Changes = append(p.plan.Changes, Change{Action: Update, Object: o, Fields: fields, Loss: p.losses[o], do: update})
 	default:
 		p.plan.Unchanged++
 	}
@@ -163,7 +179,11 @@ func (p *planner) add(o Object, exists bool, fields []FieldChange, create, updat
 // check has the cluster validate an object. It returns nil and no error after recording a fault.
 func (p *planner) check(ctx context.Context, o Object, at *place, q *waystationv1.CheckSettingsRequest) (*waystationv1.CheckSettingsResponse, error) {
 	q.Name = o.Name
+	if q.GetExisting() {
+		ctx = nsmeta.NewContext(ctx, o.Namespace)
+	}
 	resp, err := p.client.CheckSettings(ctx, q)
+	p.losses[o] = resp.GetLoss().GetText()
 	return resp, p.noteFault(o, at, err)
 }
 
@@ -239,32 +259,29 @@ func (p *planner) listContents(ctx context.Context, groups map[string]*waystatio
 
 func (p *planner) compareLimits(ctx context.Context, ns *wantedNamespace, have *waystationv1.Namespace) error {
 	o := Object{kindNamespace, ns.name, ns.name}
-	checked, err := p.check(ctx, o, &ns.place, &waystationv1.CheckSettingsRequest{Settings: &waystationv1.CheckSettingsRequest_Namespace{Namespace: ns.settings}})
+	checked, err := p.check(ctx, o, &ns.place, &waystationv1.CheckSettingsRequest{
+		Settings: &waystationv1.CheckSettingsRequest_Namespace{Namespace: ns.settings}, Existing: have != nil,
+	})
 	if checked == nil {
 		return err
 	}
 	fields := diffNamespaces(have.GetSettings(), checked.GetNamespace())
-	update := namespaceUpdate(checked.GetNamespace(), fields)
-	if have != nil {
-		warnings, err := Deletions(ctx, p.client, ns.name, update)
-		if err != nil {
-			return err
-		}
-		p.plan.Warnings = append(p.plan.Warnings, warnings...)
-	}
+	ns.maxPacketBytes = checked.GetNamespace().GetMaxPacketBytes()
 	p.needForNamespace(o, ns, fields)
 	p.add(o, have != nil, fields, func(ctx context.Context) error {
 		_, err := p.client.CreateNamespace(ctx, &waystationv1.CreateNamespaceRequest{Name: ns.name, Settings: ns.settings})
 		return err
 	}, func(ctx context.Context) error {
-		_, err := p.client.UpdateNamespace(ctx, &waystationv1.UpdateNamespaceRequest{Name: ns.name, Settings: update})
+		_, err := p.client.UpdateNamespace(ctx, &waystationv1.UpdateNamespaceRequest{Name: ns.name, Settings: ns.settings, AcceptLoss: p.plan.AcceptLoss})
 		return err
 	})
 	return nil
 }
 
 func (p *planner) compareGroup(ctx context.Context, o Object, g *wantedGroup, existing *waystationv1.Group) error {
-	checked, err := p.check(ctx, o, &g.place, &waystationv1.CheckSettingsRequest{Settings: &waystationv1.CheckSettingsRequest_Group{Group: g.settings}})
+	checked, err := p.check(ctx, o, &g.place, &waystationv1.CheckSettingsRequest{
+		Settings: &waystationv1.CheckSettingsRequest_Group{Group: g.settings}, Existing: existing != nil,
+	})
 	if checked == nil {
 		return err
 	}
@@ -277,17 +294,11 @@ func (p *planner) compareGroup(ctx context.Context, o Object, g *wantedGroup, ex
 	if s, ignored := setting.Ignored(g.settings, want); ignored {
 		p.faults.add(g.lineOf(s.Name()), "%s: the node runs a version without %s: update all nodes first", o, s.Name())
 	}
-	isQueue := keepQueueLabels(have, want)
-	fields := slices.DeleteFunc(diffSettings(have, want), func(c FieldChange) bool {
-		// Of a new group only the file's own settings are shown. A pause may be an operator's, labels another program's,
-		// and a queue's settings are those of its clients.
-		return g.lines[c.Field] == 0 && (existing == nil || isQueue || c.Field == "paused" || c.Field == "labels")
-	})
-	for i, c := range fields {
-		if existing == nil {
+	fields := diffSettings(have, want)
+	if existing == nil { // of a new group, only the file's own settings are shown
+		fields = slices.DeleteFunc(fields, func(c FieldChange) bool { return g.lines[c.Field] == 0 })
+		for i := range fields {
 			fields[i].From = ""
-		} else if s, _ := setting.Find(want, c.Field); s.GetFixed() {
-			p.failFixed(o, g.lineOf(c.Field), c)
 		}
 	}
 	p.needForGroup(o, g, want)
@@ -295,24 +306,19 @@ func (p *planner) compareGroup(ctx context.Context, o Object, g *wantedGroup, ex
 		_, err := p.client.CreateGroup(ctx, &waystationv1.CreateGroupRequest{Name: g.name, Settings: g.settings})
 		return err
 	}, func(ctx context.Context) error {
-		_, err := p.client.UpdateGroup(ctx, &waystationv1.UpdateGroupRequest{Name: g.name, Settings: groupUpdate(have, want, g.settings, fields)})
+		_, err := p.client.UpdateGroup(ctx, &waystationv1.UpdateGroupRequest{Name: g.name, Settings: groupUpdate(g.settings, fields), AcceptLoss: p.plan.AcceptLoss})
 		return err
 	})
 	return nil
 }
 
-func (p *planner) failFixed(o Object, line int, c FieldChange) {
-	remedy := fmt.Sprintf("write `%s: %s`", c.Field, c.From)
-	if c.From == "" {
-		remedy = "remove " + c.Field
-	}
-	p.faults.add(line, "%s: %s cannot change once a group exists: %s, or give the group a new name", o, c.Field, remedy)
-}
-
 func (p *planner) compareSchedule(ctx context.Context, ns *wantedNamespace, s *wantedSchedule, existing *waystationv1.Schedule) error {
 	o := Object{kindSchedule, ns.name, s.name}
+	if existing != nil {
+		s.keepOmitted(existing.GetDefinition())
+	}
 	checked, err := p.check(ctx, o, &s.place, &waystationv1.CheckSettingsRequest{
-		Settings: &waystationv1.CheckSettingsRequest_Schedule{Schedule: s.definition}, MaxPacketBytes: ns.settings.GetMaxPacketBytes(),
+		Settings: &waystationv1.CheckSettingsRequest_Schedule{Schedule: s.definition}, MaxPacketBytes: ns.maxPacketBytes,
 	})
 	if checked == nil {
 		return err

@@ -63,7 +63,9 @@ func (p *planner) compareSharedLimits(ctx context.Context, ns *wantedNamespace, 
 }
 
 func (p *planner) compareSharedLimit(ctx context.Context, o Object, x *wantedLimit, existing *waystationv1.SharedLimit) error {
-	checked, err := p.check(ctx, o, &x.place, &waystationv1.CheckSettingsRequest{Settings: &waystationv1.CheckSettingsRequest_SharedLimit{SharedLimit: x.settings}})
+	checked, err := p.check(ctx, o, &x.place, &waystationv1.CheckSettingsRequest{
+		Settings: &waystationv1.CheckSettingsRequest_SharedLimit{SharedLimit: x.settings}, Existing: existing != nil,
+	})
 	if checked == nil {
 		return err
 	}
@@ -73,7 +75,7 @@ func (p *planner) compareSharedLimit(ctx context.Context, o Object, x *wantedLim
 		_, err := p.client.CreateSharedLimit(ctx, &waystationv1.CreateSharedLimitRequest{Name: x.name, Settings: want})
 		return err
 	}, func(ctx context.Context) error {
-		_, err := p.client.UpdateSharedLimit(ctx, &waystationv1.UpdateSharedLimitRequest{Name: x.name, Settings: want})
+		_, err := p.client.UpdateSharedLimit(ctx, &waystationv1.UpdateSharedLimitRequest{Name: x.name, Settings: x.settings, AcceptLoss: p.plan.AcceptLoss})
 		return err
 	})
 	return nil

@@ -216,7 +216,12 @@ for (const way of ["buttons", "commands"]) {
       await node.send(repo, { text: "after the count" });
     });
     await eventually(async () => assert.equal(await waiting(node, repo), "1"));
-    await act("Seek", () => fillIn(page, { "Continue at": "now" }));
+    await button(page, "Seek").click();
+    await fillIn(page, { "Continue at": "now" });
+    await button(dialogOf(page), "Seek").click();
+    await see(dialogOf(page), "This will drop 1 unprocessed packet.");
+    assert.equal(await waiting(node, repo), "1");
+    await (way === "buttons" ? confirm(page, "Seek anyway") : runShown(page, node));
     await eventually(async () => assert.equal(await waiting(node, repo), "0"));
     await act("Delete", () => dialogOf(page).getByRole("textbox").fill(`${way} ${hostile.groupShown}`));
     await assert.rejects(groupOf(node, group), /404/);

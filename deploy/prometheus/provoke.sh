@@ -257,7 +257,7 @@ fault_dead_letters() {
 
 fault_refusals() {
 	silent PacketsRefused
-	ws namespace set shop --backlog-packets 1 > /dev/null
+	ws namespace set shop --backlog-packets 1 --yes > /dev/null
 	fires PacketsRefused backlog
 	curl -s -o /dev/null -H "Authorization: Bearer $("$tree/waystation" key generate)" "http://${host[n1]}:7401/v1/groups" # an unknown key, for the dashboard
 	sleep 5

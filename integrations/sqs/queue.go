@@ -122,7 +122,7 @@ func (o *op) isCutOff(q *queue) bool {
 
 // update changes the settings of a queue's group, and returns the queue as the change has left it.
 func (o *op) update(api waystationv1.WaystationClient, q *queue, change *waystationv1.GroupSettings) (*queue, error) {
-	answer, err := call(o, api.UpdateGroup, &waystationv1.UpdateGroupRequest{Name: q.name, Settings: change})
+	answer, err := call(o, api.UpdateGroup, &waystationv1.UpdateGroupRequest{Name: q.name, Settings: change, AcceptLoss: true}) // as in SQS, a shorter retention applies at once
 	if err != nil {
 		return nil, err
 	}

@@ -130,7 +130,7 @@ func TestLateJobSupersedesNoPush(t *testing.T) {
 func TestNewerPushSupersedesAndCancelLeavesThePacket(t *testing.T) {
 	t.Parallel()
 	r := runner{github, newRelay(t), newForge(t)}
-	r.relay.run("group set review --newest-by meta:ref")
+	r.relay.run("group set review --newest-by meta:ref --yes")
 	older := runner{gitlab, r.relay, r.forge}.start(t, r.nextPush(nil))
 	older.await("sending packet")
 	until(t, "the packet", func() bool { return strings.Contains(r.relay.run("repos"), "acme/api") })

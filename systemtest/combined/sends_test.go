@@ -44,7 +44,7 @@ func TestSendsAndTimersAreNotSupersededAndSupersedeNothing(t *testing.T) {
 	const newest = "--repos r --newest-by kind"
 	for name, groupOf := range map[string]func(source *team) *team{
 		"on arrival":   nil,
-		"when waiting": func(x *team) *team { x.run("group set g --newest-by kind"); return x },
+		"when waiting": func(x *team) *team { x.run("group set g --newest-by kind --yes"); return x },
 		"in a mirror": func(x *team) *team {
 			target := newTeam(x.t, newest)
 			x.mirrorTo(target)
@@ -56,7 +56,7 @@ func TestSendsAndTimersAreNotSupersededAndSupersedeNothing(t *testing.T) {
 			x := newTeam(t, "--repos r")
 			x.run("group create mirror --repos r --order-policy block")
 			if groupOf == nil {
-				x.run("group set g --newest-by kind")
+				x.run("group set g --newest-by kind --yes")
 			}
 			x.push("first push")
 			x.sendResults()

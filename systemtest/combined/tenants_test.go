@@ -74,7 +74,7 @@ func TestTenantSettingsAreCheckedAndCleared(t *testing.T) {
 	x.run("group set g --fair-by owner --tenant-weight acme=3 --tenant-weight old=2")
 	g := testkit.Must(x.UpdateGroup(t.Context(), "g", client.GroupSettings{TenantWeight: map[string]int{"old": 0, "new": 5}}))
 	testkit.Equal(t, "weights", g.Settings.TenantWeight, map[string]int{"acme": 3, "new": 5})
-	g = testkit.Must(x.UpdateGroup(t.Context(), "g", client.GroupSettings{FairBy: new("")}))
+	g = testkit.Must(x.UpdateGroup(client.AcceptLoss(t.Context()), "g", client.GroupSettings{FairBy: new("")}))
 	testkit.Equal(t, "weights without tenants", len(g.Settings.TenantWeight), 0)
 }
 

@@ -102,7 +102,7 @@ await sh -c 'waystation nodes | grep refused'
 expect slow '^EVENTS' 'refused +backlog.*acme/full.*--backlog-packets 5.*waits for group'
 expect namespace-retention
 waystation send --repo acme/later --deliver-after 29d change.diff || fail "the namespace's retention is not 30 days"
-waystation namespace set default --retention cluster
+waystation namespace set default --retention cluster --yes
 stop "$node"
 
 expect retention

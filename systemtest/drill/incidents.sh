@@ -95,7 +95,7 @@ cause_full_disks() {
 		ws send --namespace trial --repo "bulk/$round" --timeout 10s "${files[@]}" > logs/bulk.log 2>&1 || ! prints disk_full findings > /dev/null || break
 	done
 	rm machines/desk/packet
-	ws group set forgotten --namespace trial --time-to-live 1s
+	ws group set forgotten --namespace trial --time-to-live 1s --yes
 	fires DiskFull
 	fires DeadLetters trial/forgotten
 }

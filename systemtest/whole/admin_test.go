@@ -183,6 +183,7 @@ func (u *randomUser) redrive(rng *rand.Rand, c *client.Client, q client.DeadLett
 }
 
 func (u *randomUser) discard(c *client.Client, q client.DeadLetterQuery, g *groupLedger) {
+	q.All = true
 	g.mu.Lock()
 	g.discards = append(g.discards, q)
 	g.mu.Unlock()

@@ -11,6 +11,7 @@ import (
 	"math/rand/v2"
 	"net/http"
 	"reflect"
+	"regexp"
 	"strings"
 	"time"
 
@@ -88,7 +89,7 @@ func (w *jsonClient) try(ctx context.Context, method, path string, body []byte, 
 // request retries a request until it is answered. Any status other than 200 and the given ones is a
 // violation.
 func (w *jsonClient) request(method, path string, body any, out any, statuses ...int) (status int) {
-	b, err := json.Marshal(body)
+	b, err := json.Marshal(acceptingLoss(method, path, body))
 	if err != nil {
 		panic(err)
 	}
@@ -191,4 +192,17 @@ func lowerCased(metadata map[string]string) map[string]string {
 		out[strings.ToLower(name)] = value
 	}
 	return out
+}
+
+var mayDestroy = regexp.MustCompile(`^/v1/(groups|namespaces|limits)/[^/]+(/seek)?$`)
+
+// acceptingLoss adds a yes to a change of settings or a seek, because the ledgers expect its effects.
+func acceptingLoss(method, path string, body any) any {
+	fields, ok := body.(map[string]any)
+	if !ok || method != "POST" || !mayDestroy.MatchString(path) {
+		return body
+	}
+	accepting := map[string]any{"accept_loss": true}
+	maps.Copy(accepting, fields)
+	return accepting
 }

@@ -365,7 +365,11 @@ func (e *pushEpisode) redrive() {
 	}
 	var got struct{ Redriven, Discarded json.Number }
 	e.note("%s %d", action, want)
-	e.do("POST", "/v1/groups/"+e.group+"/dead/"+action, nil, &got)
+	body := map[string]any{}
+	if action == "discard" {
+		body["all"] = true
+	}
+	e.do("POST", "/v1/groups/"+e.group+"/dead/"+action, body, &got)
 	e.require(string(got.Redriven+got.Discarded) == fmt.Sprint(want), "the dead letters are %+v", got)
 	e.count(want > 0 && action == "redrive", "redrive")
 }

@@ -39,7 +39,7 @@ func (e *script) deleteGroups() {
 func (e *script) do(method, path string, body, out any, statuses ...int) int {
 	var b []byte
 	if body != nil {
-		b, _ = json.Marshal(body) // marshalling these maps cannot fail
+		b, _ = json.Marshal(acceptingLoss(method, path, body)) // marshalling these maps cannot fail
 	}
 	return e.doRaw(method, path, b, http.Header{"Content-Type": {"application/json"}}, out, statuses...)
 }

@@ -50,7 +50,7 @@ func work(ctx context.Context, c *client.Client) {
 		}
 		return len(batch), nil
 	}, client.WithMaxPackets(3)))
-	all := client.DeadLetterQuery{Group: "g"}
+	all := client.DeadLetterQuery{Group: "g", All: true}
 	dead, _, err := c.DeadLetters(ctx, all)
 	check(err)
 	for _, d := range dead {

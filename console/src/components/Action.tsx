@@ -55,7 +55,8 @@ interface DialogProps<T> {
   disabled?: boolean;
   /** The equivalent command line. */
   command: Command | Command[];
-  run: () => Promise<T>;
+  /** If it fails for the field accept_loss, the dialog shows the counts and asks again. `acceptLoss` is true after that answer. */
+  run: (acceptLoss: boolean) => Promise<T>;
   /** Returns the outcome to show. For a string, the dialog closes and a toast appears. For an element, the dialog shows the element. */
   done: (answer: T) => string | VNode;
   /** The explanation of the action, and the form's fields. */
@@ -77,6 +78,9 @@ export function ActionDialog<T>({
 }: DialogProps<T>) {
   const [state, setState] = useState<{ busy?: boolean; error?: Error; outcome?: VNode }>({});
   const [typed, setTyped] = useState("");
+  const [loss, setLoss] = useState<{ text: string; of: string }>();
+  const asked = JSON.stringify(command);
+  const lossText = loss?.of === asked ? loss.text : undefined; // the counts hold only while the form stays as it was
   const ready = !disabled && (typeToConfirm === undefined || typed === visible(typeToConfirm));
 
   async function submit(event: Event) {
@@ -84,13 +88,16 @@ export function ActionDialog<T>({
     if (!ready || state.busy) return;
     setState({ busy: true });
     try {
-      const outcome = done(await run());
+      const outcome = done(await run(lossText !== undefined));
       if (typeof outcome === "string") {
         closeDialog();
         toast(outcome);
       } else setState({ outcome });
     } catch (thrown) {
-      setState({ error: asError(thrown) });
+      if (hasCode(thrown, "INVALID_ARGUMENT") && thrown.field === "accept_loss") {
+        setLoss({ text: /this would ([^.]*)/.exec(thrown.message)?.[1] ?? thrown.message, of: asked });
+        setState({});
+      } else setState({ error: asError(thrown) });
     }
     refreshAll();
   }
@@ -116,8 +123,13 @@ export function ActionDialog<T>({
           )}
           <div class="same-command">
             <p class="hint">The same on the command line</p>
-            <CommandLine command={command} />
+            <CommandLine command={lossText ? [command].flat().map((one) => ({ ...one, flags: { ...one.flags, yes: true } })) : command} />
           </div>
+          {lossText && (
+            <div ref={reveal}>
+              <Notice tone="danger">This will {lossText}.</Notice>
+            </div>
+          )}
           {state.error && (
             <div class="stack" ref={reveal}>
               <Failure error={state.error} />
@@ -130,8 +142,8 @@ export function ActionDialog<T>({
             <button type="button" disabled={state.busy} onClick={closeDialog}>
               {dismiss ?? "Cancel"}
             </button>
-            <button type="submit" class={danger ? "destructive" : "primary"} disabled={!ready} aria-busy={state.busy}>
-              {confirm}
+            <button type="submit" class={danger || lossText ? "destructive" : "primary"} disabled={!ready} aria-busy={state.busy}>
+              {lossText ? `${confirm} anyway` : confirm}
             </button>
           </div>
         </form>

@@ -66,7 +66,11 @@ export function deadCommand(action: Action, group: string, { filter, letters }: 
       flags: { group, letter: letters.map((one) => `${typedName(one.repo_id, one.packet_id)}:${one.sequence}`), until: untilOf(letters) },
     };
   const flags = Object.fromEntries(Object.entries(filter).map(([name, value]) => [name.replace("_", "-"), value || undefined]));
-  return { verb, args, flags: { group, ...flags, repo: filter.repo ? typedName(filter.repo) : undefined } };
+  return {
+    verb,
+    args,
+    flags: { group, ...flags, repo: filter.repo ? typedName(filter.repo) : undefined, yes: action === "discard" || undefined },
+  };
 }
 
 const lettersInStep = 2000;

@@ -98,7 +98,7 @@ func TestWithdrawnWorkIsRefused(t *testing.T) {
 		testkit.Must(r.ErasePacket(t.Context(), &waystationv1.ErasePacketRequest{RepoId: "acme/api", Sequence: 2}))
 		a.send("acme/api", "work").advises(t, "withdrawn")
 
-		testkit.Must(r.UpdateGroup(t.Context(), &waystationv1.UpdateGroupRequest{Name: "agents", Settings: &waystationv1.GroupSettings{NewestBy: new("repo"), StopSuperseded: new(true)}}))
+		testkit.Must(r.UpdateGroup(t.Context(), &waystationv1.UpdateGroupRequest{Name: "agents", AcceptLoss: true, Settings: &waystationv1.GroupSettings{NewestBy: new("repo"), StopSuperseded: new(true)}}))
 		a.send("acme/api", "old")
 		handle = a.take(5)["handle"]
 		a.send("acme/api", "new")

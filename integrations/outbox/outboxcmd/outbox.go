@@ -210,7 +210,17 @@ func runOutboxRetry(_ context.Context, cmd *command.Invocation) error {
 }
 
 func runOutboxDrop(_ context.Context, cmd *command.Invocation) error {
-	return changeSetAside(cmd, "dropped", (*outbox.Outbox).Drop)
+	yes := cmd.Bool("yes", false, "confirm --all; without it the packets are only counted")
+	return changeSetAside(cmd, "dropped", func(o *outbox.Outbox, numbers []int64) (int, error) {
+		if len(numbers) > 0 || *yes {
+			return o.Drop(numbers)
+		}
+		s, err := o.Status()
+		if err != nil || len(s.SetAside) == 0 {
+			return 0, err
+		}
+		return 0, command.Usagef("outbox drop: this would delete %s. Nothing was changed: confirm with --yes", command.CountOf(uint64(len(s.SetAside)), "packet"))
+	})
 }
 
 // changeSetAside retries or drops the refused packets that the user has named. The string is the verb for the output, such as "dropped".

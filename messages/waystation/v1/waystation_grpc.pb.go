@@ -64,6 +64,7 @@ const (
 	Waystation_RetryNow_FullMethodName              = "/waystation.v1.Waystation/RetryNow"
 	Waystation_PromoteRepository_FullMethodName     = "/waystation.v1.Waystation/PromoteRepository"
 	Waystation_SeekGroup_FullMethodName             = "/waystation.v1.Waystation/SeekGroup"
+	Waystation_CountLoss_FullMethodName             = "/waystation.v1.Waystation/CountLoss"
 	Waystation_GetState_FullMethodName              = "/waystation.v1.Waystation/GetState"
 	Waystation_ListStates_FullMethodName            = "/waystation.v1.Waystation/ListStates"
 	Waystation_SetState_FullMethodName              = "/waystation.v1.Waystation/SetState"
@@ -247,8 +248,11 @@ type WaystationClient interface {
 	// are finished. The order of its packets stays, and so does a back-off or delay.
 	PromoteRepository(ctx context.Context, in *PromoteRepositoryRequest, opts ...grpc.CallOption) (*PromoteRepositoryResponse, error)
 	// SeekGroup makes a group continue with the stored packets that were accepted at or after a time.
-	// It returns once every partition has stored the request; the work follows.
+	// It returns once every partition has stored the request; the work follows. A time beyond the namespace's
+	// `keep` is refused, unless all packets since then are known to be stored.
 	SeekGroup(ctx context.Context, in *SeekGroupRequest, opts ...grpc.CallOption) (*SeekGroupResponse, error)
+	// CountLoss counts what the deletion of a group or a namespace, or a seek, would destroy. It changes nothing.
+	CountLoss(ctx context.Context, in *CountLossRequest, opts ...grpc.CallOption) (*CountLossResponse, error)
 	// GetState returns a repository's state in a stateful group. NOT_FOUND means that it has none.
 	GetState(ctx context.Context, in *GetStateRequest, opts ...grpc.CallOption) (*GetStateResponse, error)
 	// ListStates lists the repositories that have a state in a group, by name. It returns no states.
@@ -302,7 +306,7 @@ type WaystationClient interface {
 	// ListSharedLimits returns the shared limits, sorted by name.
 	ListSharedLimits(ctx context.Context, in *ListSharedLimitsRequest, opts ...grpc.CallOption) (*ListSharedLimitsResponse, error)
 	// CheckSettings validates the settings of a group, a namespace, a schedule or a shared limit, and returns them as
-	// they would be stored for a new one. It changes nothing.
+	// they would be stored. It changes nothing.
 	CheckSettings(ctx context.Context, in *CheckSettingsRequest, opts ...grpc.CallOption) (*CheckSettingsResponse, error)
 	// UpgradeCluster turns on all features of the running version. Older versions can then no longer
 	// join the cluster or open its data folders.
@@ -812,6 +816,16 @@ func (c *waystationClient) SeekGroup(ctx context.Context, in *SeekGroupRequest, 
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(SeekGroupResponse)
 	err := c.cc.Invoke(ctx, Waystation_SeekGroup_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *waystationClient) CountLoss(ctx context.Context, in *CountLossRequest, opts ...grpc.CallOption) (*CountLossResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(CountLossResponse)
+	err := c.cc.Invoke(ctx, Waystation_CountLoss_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -1503,8 +1517,11 @@ type WaystationServer interface {
 	// are finished. The order of its packets stays, and so does a back-off or delay.
 	PromoteRepository(context.Context, *PromoteRepositoryRequest) (*PromoteRepositoryResponse, error)
 	// SeekGroup makes a group continue with the stored packets that were accepted at or after a time.
-	// It returns once every partition has stored the request; the work follows.
+	// It returns once every partition has stored the request; the work follows. A time beyond the namespace's
+	// `keep` is refused, unless all packets since then are known to be stored.
 	SeekGroup(context.Context, *SeekGroupRequest) (*SeekGroupResponse, error)
+	// CountLoss counts what the deletion of a group or a namespace, or a seek, would destroy. It changes nothing.
+	CountLoss(context.Context, *CountLossRequest) (*CountLossResponse, error)
 	// GetState returns a repository's state in a stateful group. NOT_FOUND means that it has none.
 	GetState(context.Context, *GetStateRequest) (*GetStateResponse, error)
 	// ListStates lists the repositories that have a state in a group, by name. It returns no states.
@@ -1558,7 +1575,7 @@ type WaystationServer interface {
 	// ListSharedLimits returns the shared limits, sorted by name.
 	ListSharedLimits(context.Context, *ListSharedLimitsRequest) (*ListSharedLimitsResponse, error)
 	// CheckSettings validates the settings of a group, a namespace, a schedule or a shared limit, and returns them as
-	// they would be stored for a new one. It changes nothing.
+	// they would be stored. It changes nothing.
 	CheckSettings(context.Context, *CheckSettingsRequest) (*CheckSettingsResponse, error)
 	// UpgradeCluster turns on all features of the running version. Older versions can then no longer
 	// join the cluster or open its data folders.
@@ -1773,6 +1790,9 @@ func (UnimplementedWaystationServer) PromoteRepository(context.Context, *Promote
 }
 func (UnimplementedWaystationServer) SeekGroup(context.Context, *SeekGroupRequest) (*SeekGroupResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method SeekGroup not implemented")
+}
+func (UnimplementedWaystationServer) CountLoss(context.Context, *CountLossRequest) (*CountLossResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method CountLoss not implemented")
 }
 func (UnimplementedWaystationServer) GetState(context.Context, *GetStateRequest) (*GetStateResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method GetState not implemented")
@@ -2690,6 +2710,24 @@ func _Waystation_SeekGroup_Handler(srv interface{}, ctx context.Context, dec fun
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(WaystationServer).SeekGroup(ctx, req.(*SeekGroupRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Waystation_CountLoss_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(CountLossRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(WaystationServer).CountLoss(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Waystation_CountLoss_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(WaystationServer).CountLoss(ctx, req.(*CountLossRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -3843,6 +3881,10 @@ var Waystation_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "SeekGroup",
 			Handler:    _Waystation_SeekGroup_Handler,
+		},
+		{
+			MethodName: "CountLoss",
+			Handler:    _Waystation_CountLoss_Handler,
 		},
 		{
 			MethodName: "GetState",

@@ -8,9 +8,11 @@ import (
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/cluster/meta"
+	"github.com/waystation/waystation/internal/protocol/namespace"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 	"github.com/waystation/waystation/node/internal/access/quota"
 	"github.com/waystation/waystation/node/internal/admin/scheduler"
+	"github.com/waystation/waystation/node/internal/route/scope"
 )
 
 // CheckSettings validates the settings of a group, namespace, schedule or shared limit, and returns them as they would be stored.
@@ -19,16 +21,13 @@ func (a *Admin) CheckSettings(ctx context.Context, q *waystationv1.CheckSettings
 	resp := &waystationv1.CheckSettingsResponse{}
 	switch x := q.GetSettings().(type) {
 	case *waystationv1.CheckSettingsRequest_Group:
-		resp.Group, err = a.checkGroup(ctx, q.GetName(), x.Group)
+		resp.Group, resp.Loss, err = a.checkGroup(ctx, q)
 	case *waystationv1.CheckSettingsRequest_Namespace:
-		resp.Namespace, err = a.checkNamespace(q.GetName(), x.Namespace)
+		resp.Namespace, resp.Loss, err = a.checkNamespace(ctx, q)
 	case *waystationv1.CheckSettingsRequest_Schedule:
 		resp.Schedule, err = scheduler.Check(q.GetName(), x.Schedule, a.limitsWithContent(q.GetMaxPacketBytes()))
 	case *waystationv1.CheckSettingsRequest_SharedLimit:
-		var limit *repository.SharedLimit
-		if limit, err = checkSharedLimit(q.GetName(), x.SharedLimit); err == nil {
-			resp.SharedLimit = sharedLimitToProto(limit, nil).GetSettings()
-		}
+		resp.SharedLimit, resp.Loss, err = a.checkLimit(ctx, q)
 	default:
 		err = refuse.Invalid("settings", "are missing: give those of a group, a namespace, a schedule or a shared limit")
 	}
@@ -38,36 +37,86 @@ func (a *Admin) CheckSettings(ctx context.Context, q *waystationv1.CheckSettings
 	return resp, nil
 }
 
-func (a *Admin) checkGroup(ctx context.Context, name string, s *waystationv1.GroupSettings) (*waystationv1.GroupSettings, error) {
-	if err := delivery.CheckNewGroup(name); err != nil {
-		return nil, err
-	}
-	cfg, err := a.newGroupConfig(ctx, name)
+func (a *Admin) checkGroup(ctx context.Context, q *waystationv1.CheckSettingsRequest) (_ *waystationv1.GroupSettings, loss *waystationv1.Loss, err error) {
+	s := q.GetGroup()
+	record, cfg, err := a.groupToCheck(ctx, q)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	changes, err := labelChanges(nil, s)
-	if err := cmp.Or(applyGroupSettings(&cfg, s, true), err, a.checkOrderPolicy(ctx, &cfg)); err != nil {
-		return nil, err
+	changes, err := labelChanges(record.Labels, s)
+	if err := cmp.Or(applyGroupSettings(&cfg, s, !q.GetExisting()), err, a.checkOrderPolicy(ctx, &cfg)); err != nil {
+		return nil, nil, err
 	}
-	if s.GetLimit() != "" { // the limit need not exist yet
+	if a.useSharedLimit(ctx, &cfg, s) != nil { // the limit need not exist yet
 		cfg.Shared = &repository.SharedLimit{Name: s.GetLimit()}
 	}
-	labels, _ := meta.MergeLabels(nil, changes)
-	g, err := groupToProto(meta.ConsumerGroup{Name: name, Settings: cfg.Append(nil), Labels: labels})
-	return g.GetSettings(), err
+	if q.GetExisting() {
+		loss = a.lossOfGroup(ctx, record, &cfg, s)
+	}
+	labels, _ := meta.MergeLabels(record.Labels, changes)
+	g, err := groupToProto(meta.ConsumerGroup{Name: q.GetName(), Settings: cfg.Append(nil), Labels: labels})
+	return g.GetSettings(), loss, err
 }
 
-func (a *Admin) checkNamespace(name string, s *waystationv1.NamespaceSettings) (*waystationv1.NamespaceSettings, error) {
-	if err := checkNamespaceName(name); err != nil {
-		return nil, err
+// groupToCheck returns the existing group, or the settings with which a new one begins.
+func (a *Admin) groupToCheck(ctx context.Context, q *waystationv1.CheckSettingsRequest) (record meta.ConsumerGroup, cfg repository.GroupConfig, err error) {
+	if !q.GetExisting() {
+		cfg, err = a.newGroupConfig(ctx, q.GetName())
+		return record, cfg, cmp.Or(delivery.CheckNewGroup(q.GetName()), err)
 	}
-	var limits repository.Limits
-	if err := a.Namespaces.applySettings(&limits, s); err != nil {
-		return nil, err
+	name, err := scope.Group(ctx, q.GetName())
+	if err == nil {
+		record, err = a.ConsumerGroups.find(ctx, name, a.views.newestToFind)
 	}
-	share, err := quota.Limits{}.Changed(s.GetLimits(), false)
+	if err == nil {
+		cfg, err = decodeGroup(record)
+	}
+	return record, cfg, err
+}
+
+func (a *Admin) checkLimit(ctx context.Context, q *waystationv1.CheckSettingsRequest) (_ *waystationv1.SharedLimitSettings, loss *waystationv1.Loss, err error) {
+	x, err := checkSharedLimit(q.GetName(), q.GetSharedLimit())
+	if err == nil && q.GetExisting() {
+		x, err = a.currentSharedLimit(ctx, "name", q.GetName())
+	}
+	if err == nil {
+		err = applyLimitSettings(&x.Limits, q.GetSharedLimit())
+	}
+	if err != nil {
+		return nil, nil, err
+	}
+	if q.GetExisting() {
+		loss = a.lossOfSharedLimit(ctx, x)
+	}
+	return sharedLimitToProto(x, nil).GetSettings(), loss, nil
+}
+
+// checkNamespace takes an existing namespace from the call and not from the name, because the caller's key must reach it.
+func (a *Admin) checkNamespace(ctx context.Context, q *waystationv1.CheckSettingsRequest) (_ *waystationv1.NamespaceSettings, loss *waystationv1.Loss, err error) {
+	if err := checkNamespaceName(q.GetName()); err != nil {
+		return nil, nil, err
+	}
+	var old repository.NamespaceConfig
+	var share quota.Limits
+	if q.GetExisting() {
+		record, err := a.Namespaces.findCurrent(ctx, namespace.FromContext(ctx).Name)
+		if err == nil {
+			old, err = decodeNamespace(record)
+		}
+		if err != nil {
+			return nil, nil, err
+		}
+		share = a.Gate.NamespaceLimits(old.ID)
+	}
+	limits := old.Limits
+	if err := a.Namespaces.applySettings(&limits, q.GetNamespace()); err != nil {
+		return nil, nil, err
+	}
+	if q.GetExisting() {
+		loss = a.Namespaces.lossOf(ctx, old.ID, old.Limits, limits)
+	}
+	share, err = share.Changed(q.GetNamespace().GetLimits(), false)
 	out := limitsToProto(limits)
 	out.Limits = share.Proto(false)
-	return out, err
+	return out, loss, err
 }

@@ -20,6 +20,7 @@ import (
 	"github.com/waystation/waystation/internal/protocol/setting"
 	"github.com/waystation/waystation/internal/protocol/wire"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
+	"github.com/waystation/waystation/node/internal/admin/groupcontrol"
 	"github.com/waystation/waystation/node/internal/api"
 	"github.com/waystation/waystation/node/internal/route/scope"
 )
@@ -93,6 +94,11 @@ func (a *Admin) UpdateGroup(ctx context.Context, q *waystationv1.UpdateGroupRequ
 		}
 		if err := a.useSharedLimit(ctx, &cfg, q.GetSettings()); err != nil {
 			return nil, err
+		}
+		if !q.GetAcceptLoss() {
+			if err := groupcontrol.RequireNoLoss(a.lossOfGroup(ctx, record, &cfg, q.GetSettings())); err != nil {
+				return nil, err
+			}
 		}
 		if err := g.requireFeatureLevel(ctx, &cfg, labels); err != nil {
 			return nil, err

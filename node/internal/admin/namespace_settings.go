@@ -49,6 +49,13 @@ func (r *Namespaces) clusterLimits() (l repository.Limits, ok bool) {
 	return l, false
 }
 
+// limitsInForce completes a namespace's own limits with the cluster's.
+func limitsInForce(own, cluster repository.Limits) repository.Limits {
+	return own.Or(&repository.Config{
+		RetentionMs: cluster.RetentionMs, DedupWindowMs: cluster.DedupWindowMs, BacklogPackets: cluster.BacklogPackets, BacklogBytes: cluster.BacklogBytes,
+	})
+}
+
 // limitsToProto leaves out the limits that are not set.
 func limitsToProto(l repository.Limits) *waystationv1.NamespaceSettings {
 	s := &waystationv1.NamespaceSettings{}

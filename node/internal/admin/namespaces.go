@@ -15,6 +15,7 @@ import (
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 	"github.com/waystation/waystation/node/internal/access/quota"
+	"github.com/waystation/waystation/node/internal/admin/groupcontrol"
 )
 
 const maxNamespacesPage = 1000
@@ -151,6 +152,11 @@ func (r *Namespaces) tryUpdate(ctx context.Context, q *waystationv1.UpdateNamesp
 	if err := r.applySettings(&c.Limits, q.GetSettings()); err != nil || c.Limits == old.Limits {
 		return record, err
 	}
+	if !q.GetAcceptLoss() {
+		if err := groupcontrol.RequireNoLoss(r.lossOf(ctx, record.ID, old.Limits, c.Limits)); err != nil {
+			return record, err
+		}
+	}
 	if err := r.admin.requireLevel(ctx, feature.Managed, "a namespace's settings"); err != nil {
 		return record, err
 	}
@@ -203,10 +209,7 @@ func (r *Namespaces) GetNamespace(ctx context.Context, q *waystationv1.GetNamesp
 		Groups:    uint32(len(v.GroupsIn(record.ID))),
 	}
 	out.Namespace.Settings.Limits = r.limitsOf(record.ID)
-	cluster := r.countStored(ctx, record.ID, out)
-	inForce := c.Or(&repository.Config{
-		RetentionMs: cluster.RetentionMs, DedupWindowMs: cluster.DedupWindowMs, BacklogPackets: cluster.BacklogPackets, BacklogBytes: cluster.BacklogBytes,
-	})
+	inForce := limitsInForce(c.Limits, r.countStored(ctx, record.ID, out))
 	inForce.PacketBytes = r.contentLimit(inForce.PacketBytes)
 	out.Effective = limitsToProto(inForce)
 	out.Effective.Limits = r.limitsOf(record.ID)

@@ -17,6 +17,7 @@ import (
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	"github.com/waystation/waystation/internal/protocol/setting"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
+	"github.com/waystation/waystation/node/internal/admin/groupcontrol"
 )
 
 // Meta stores a shared limit as an access record, so it is backed up and deleted with its namespace. Each group that
@@ -67,6 +68,11 @@ func (a *Admin) UpdateSharedLimit(ctx context.Context, q *waystationv1.UpdateSha
 		}
 		if err := applyLimitSettings(&x.Limits, q.GetSettings()); err != nil {
 			return nil, err
+		}
+		if !q.GetAcceptLoss() {
+			if err := groupcontrol.RequireNoLoss(a.lossOfSharedLimit(ctx, x)); err != nil {
+				return nil, err
+			}
 		}
 		out, err := a.saveSharedLimit(ctx, x)
 		if !errors.Is(err, meta.ErrAccessChanged) {

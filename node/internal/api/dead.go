@@ -9,7 +9,9 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/waystation/waystation/actors/query"
+	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/internal/protocol/apijson"
 	"github.com/waystation/waystation/internal/protocol/wire"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 	"github.com/waystation/waystation/node/internal/access"
@@ -69,6 +71,9 @@ func (c *Calls) DiscardDeadLetters(ctx context.Context, q *waystationv1.DiscardD
 // DiscardAtRate discards at most rate dead letters per second; 0 means no limit. Only HTTP offers a rate.
 func (c *Calls) DiscardAtRate(ctx context.Context, q *waystationv1.DiscardDeadLettersRequest, rate uint32) (*waystationv1.DiscardDeadLettersResponse, error) {
 	o := deadLetterCommandOf(repository.DeadDiscard, access.Note(ctx, q), c.delivery.LogTimeMs())
+	if apijson.SelectsAll(q) && !q.GetAll() {
+		return nil, refuse.Invalid("all", "the request has no condition, so nothing was discarded: give one, or set all to true to discard all dead letters of the group")
+	}
 	done, err := c.redriveOrDiscardNamed(ctx, o, q.GetLetters(), q.GetLimit(), rate)
 	access.NoteOutcome(ctx, &waystationv1.DiscardDeadLettersResponse{Discarded: uint64(done.Count)})
 	if err != nil {

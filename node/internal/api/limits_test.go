@@ -214,7 +214,7 @@ func TestRedrivesCountForTheRate(t *testing.T) {
 				c, _ := f.dial()
 				for range x.calls {
 					if x.discard {
-						testkit.Equal(t, "discarded", testkit.Must(c.DiscardDeadLetters(key.ctx, &waystationv1.DiscardDeadLettersRequest{})).GetDiscarded(), x.each)
+						testkit.Equal(t, "discarded", testkit.Must(c.DiscardDeadLetters(key.ctx, &waystationv1.DiscardDeadLettersRequest{All: true})).GetDiscarded(), x.each)
 					} else {
 						testkit.Equal(t, "redriven", testkit.Must(c.RedriveDeadLetters(key.ctx, &waystationv1.RedriveDeadLettersRequest{Limit: x.limit})).GetRedriven(), x.each)
 					}

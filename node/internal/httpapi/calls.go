@@ -153,7 +153,7 @@ func (h *Handler) sharedLimit(w http.ResponseWriter, r *http.Request, p requestP
 }
 
 func (h *Handler) redrive(w http.ResponseWriter, r *http.Request, p requestParams) error {
-	q, err := h.readDeadLetterSelection(w, r, p)
+	q, err := h.readDeadLetterSelection(w, r, p, nil)
 	if err != nil {
 		return err
 	}
@@ -165,14 +165,15 @@ func (h *Handler) redrive(w http.ResponseWriter, r *http.Request, p requestParam
 }
 
 func (h *Handler) discard(w http.ResponseWriter, r *http.Request, p requestParams) error {
-	q, err := h.readDeadLetterSelection(w, r, p)
+	all := false
+	q, err := h.readDeadLetterSelection(w, r, p, &all)
 	if err != nil {
 		return err
 	}
 	response, err := h.calls.DiscardAtRate(r.Context(), &waystationv1.DiscardDeadLettersRequest{
 		Group: q.GetGroup(), RepoId: q.GetRepoId(), Sequence: q.GetSequence(), Reason: q.GetReason(),
 		Limit: q.GetLimit(), Cursor: q.GetCursor(), Since: q.GetSince(), Until: q.GetUntil(),
-		ErrorGroup: q.GetErrorGroup(), ErrorText: q.GetErrorText(), Letters: q.GetLetters(),
+		ErrorGroup: q.GetErrorGroup(), ErrorText: q.GetErrorText(), Letters: q.GetLetters(), All: all,
 	}, q.GetRate())
 	if err == nil {
 		h.writeResponse(w, q, response)
@@ -181,9 +182,9 @@ func (h *Handler) discard(w http.ResponseWriter, r *http.Request, p requestParam
 }
 
 // readDeadLetterSelection reads a redrive or discard request. It then clears the server's deadlines, because a rate-limited request may take hours.
-func (h *Handler) readDeadLetterSelection(w http.ResponseWriter, r *http.Request, p requestParams) (*waystationv1.RedriveDeadLettersRequest, error) {
+func (h *Handler) readDeadLetterSelection(w http.ResponseWriter, r *http.Request, p requestParams, all *bool) (*waystationv1.RedriveDeadLettersRequest, error) {
 	q := &waystationv1.RedriveDeadLettersRequest{Group: p.name}
-	if err := h.readJSONRequest(w, r, func(in *jsonReader) { in.deadLetterSelection(q) }); err != nil {
+	if err := h.readJSONRequest(w, r, func(in *jsonReader) { in.deadLetterSelection(q, all) }); err != nil {
 		return nil, err
 	}
 	control := http.NewResponseController(w) // errors are ignored below, because they only mean that w does not support deadlines

@@ -158,10 +158,14 @@ func (r *jsonReader) renew(req *waystationv1.RenewRequest) {
 
 // deadLetterSelection reads a redrive or discard request. An empty filter, such as a script's unset variable,
 // must not widen the request to all dead letters, or from one packet or repository to many. Typed
-// clients write 0 and "" for unset fields, so those values are accepted next to another filter.
-func (r *jsonReader) deadLetterSelection(req *waystationv1.RedriveDeadLettersRequest) {
+// clients write 0 and "" for unset fields, so those values are accepted next to another filter. Only a discard has the field `all`.
+func (r *jsonReader) deadLetterSelection(req *waystationv1.RedriveDeadLettersRequest, all *bool) {
 	empty := ""
 	r.object(func(key string) {
+		if key == "all" && all != nil {
+			*all = r.bool()
+			return
+		}
 		switch key {
 		case "repo_id":
 			if req.RepoId = r.text(); req.RepoId == "" {

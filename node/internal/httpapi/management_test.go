@@ -54,6 +54,10 @@ func (b *scriptBackend) SeekGroup(ctx context.Context, q *waystationv1.SeekGroup
 	return filled[*waystationv1.SeekGroupResponse](ctx, b, "SeekGroup", q)
 }
 
+func (b *scriptBackend) CountLoss(ctx context.Context, q *waystationv1.CountLossRequest) (*waystationv1.CountLossResponse, error) {
+	return filled[*waystationv1.CountLossResponse](ctx, b, "CountLoss", q)
+}
+
 func (b *scriptBackend) ListGroups(ctx context.Context, q *waystationv1.ListGroupsRequest) (*waystationv1.ListGroupsResponse, error) {
 	return filled[*waystationv1.ListGroupsResponse](ctx, b, "ListGroups", q)
 }

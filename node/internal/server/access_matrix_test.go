@@ -179,6 +179,8 @@ func everyCall() []permitted {
 		{"admin", "DeleteSharedLimit", missing},
 		{"admin", "ListSharedLimits", ""},
 		{"admin", "CheckSettings", ""},
+		{"admin", "CountLoss", ""},
+		{"admin", "GET /v1/loss", ""},
 		{"admin", "ListAudit", ""},
 		{"admin", "CreateKey", ""},
 		{"admin", "UpdateKey", missing},

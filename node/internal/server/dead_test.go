@@ -36,7 +36,7 @@ func TestDeadLettersByClient(t *testing.T) {
 	if list, _, err := c.DeadLetters(t.Context(), q); err != nil || len(list) != 1 || list[0].RedriveOf != 1 || list[0].Sequence != 2 {
 		t.Fatalf("dead letters: %+v, %v", list, err)
 	}
-	q.RepoID, q.Limit = "", 1
+	q.RepoID, q.Limit, q.All = "", 1, true
 	for want := uint64(1); want <= 3; want++ {
 		n, cursor, err := c.DiscardDeadLetters(t.Context(), q)
 		if err != nil || n != 1 {

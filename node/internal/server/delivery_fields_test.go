@@ -25,7 +25,7 @@ func throughEachNode(t *testing.T, check func(*testing.T, keyHolder)) {
 func TestDeliveriesSayWhatTheySupersede(t *testing.T) {
 	t.Parallel()
 	throughEachNode(t, func(t *testing.T, h keyHolder) {
-		h.mustHTTP("POST /v1/groups/ci", `{"newest_by":"repo","stop_superseded":true}`, nil)
+		h.mustHTTP("POST /v1/groups/ci", `{"accept_loss":true,"newest_by":"repo","stop_superseded":true}`, nil)
 		push := func(repo, base string) {
 			h.n.publish(repo, "x", h.headers("Waystation-Meta-Base", base, "Waystation-Cost", "1200")...)
 		}
@@ -56,7 +56,7 @@ func TestDeliveriesSayWhatTheySupersede(t *testing.T) {
 func TestLeaseThatIsPulledAgainHasNoErasedMetadata(t *testing.T) {
 	t.Parallel()
 	throughEachNode(t, func(t *testing.T, h keyHolder) {
-		h.mustHTTP("POST /v1/groups/ci", `{"newest_by":"repo"}`, nil)
+		h.mustHTTP("POST /v1/groups/ci", `{"accept_loss":true,"newest_by":"repo"}`, nil)
 		for _, base := range []string{"secret", "other", "newest"} {
 			h.n.publish("r", "x", h.headers("Waystation-Meta-Base", base)...)
 		}
@@ -78,7 +78,7 @@ func TestLeaseThatIsPulledAgainHasNoErasedMetadata(t *testing.T) {
 func TestSettlementsCorrectTheCostAndHoldTheGroup(t *testing.T) {
 	t.Parallel()
 	throughEachNode(t, func(t *testing.T, h keyHolder) {
-		h.must("UpdateGroup", `{"name":"ci","settings":{"budget":100,"budget_period":"86400s"}}`, nil)
+		h.must("UpdateGroup", `{"name":"ci","accept_loss":true,"settings":{"budget":100,"budget_period":"86400s"}}`, nil)
 		for range 2 {
 			h.n.publish("r", "x", h.headers("Waystation-Cost", "100")...)
 		}

@@ -276,7 +276,7 @@ func TestDiscardedDeadLettersLeaveTheDisk(t *testing.T) {
 			t.Fatalf("the state has only %d bytes of dead letters", stored)
 		}
 		for ; letters > 0; letters -= 100 {
-			testkit.Must(f.rpc.DiscardDeadLetters(f.ctx, &waystationv1.DiscardDeadLettersRequest{Group: failing.group, Limit: 100}))
+			testkit.Must(f.rpc.DiscardDeadLetters(f.ctx, &waystationv1.DiscardDeadLettersRequest{Group: failing.group, Limit: 100, All: true}))
 		}
 		advance(collectorPasses)
 		if stored := f.folder().bytesIn("state"); stored > backlogBytes/8 {

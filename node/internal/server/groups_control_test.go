@@ -58,7 +58,7 @@ func TestPurgeAndSeekReachEveryPartition(t *testing.T) {
 		testkit.Equal(t, "purged", nodes[2].postOK(purge, mark)["purged"], any(true))
 		testkit.Equal(t, "packets from after the count", f.workOff("g"), 3)
 
-		testkit.Equal(t, "warning", f.postOK(seek, `{"to":"-50s"}`)["warning"] != nil, true)
+		f.postOK(seek, `{"to":"-50s"}`)
 		testkit.Equal(t, "packets of the last 50 s", f.workOff("g"), 3)
 		f.postOK(seek, `{"to":"earliest"}`)
 		testkit.Equal(t, "packets that the other group still needs", f.workOff("g"), 9)
@@ -128,7 +128,7 @@ func TestKindsKeepAndSeekOnThreeNodes(t *testing.T) {
 		packet := f.get("/v1/repos/" + f.repoIn(0) + "/packets/1").Body.String()
 		testkit.Equal(t, packet, strings.Contains(packet, `"rest"`) && !strings.Contains(packet, `"releases"`), true)
 
-		f.postOK("/v1/namespaces/default", `{"keep":"0s"}`)
+		f.postOK("/v1/namespaces/default", `{"keep":"0s","accept_loss":true}`)
 		advance(3 * time.Second)
 		f.postOK("/v1/groups/releases/seek", `{"to":"earliest"}`)
 		testkit.Equal(t, "releases without keep", f.workOff("releases"), 0)

@@ -99,7 +99,7 @@ func TestExpiredBacklogIsNotCopied(t *testing.T) {
 		n.publish(fmt.Sprintf("acme/r%d", i), string(content))
 	}
 	disk.shrinkTo(n, refusingFree)
-	n.must("POST /v1/groups/ci", `{"time_to_live":"1s"}`, nil)
+	n.must("POST /v1/groups/ci", `{"time_to_live":"1s","accept_loss":true}`, nil)
 	await(t, "dead letters", func() bool { return n.deadLettersOfCI() == packets })
 	disk.letWork(t)
 	if bytes := filesBytes(filepath.Join(n.dir, "state")); bytes > packets*size/4 {
@@ -138,7 +138,7 @@ func TestDeadLettersWaitForRoom(t *testing.T) {
 	n.publishThousands(3, oneRepo)
 	disk.shrinkTo(n, shortFree)
 	disk.letWork(t) // longer than the time to live
-	n.must("POST /v1/groups/ci", `{"time_to_live":"1s"}`, nil)
+	n.must("POST /v1/groups/ci", `{"time_to_live":"1s","accept_loss":true}`, nil)
 	await(t, "the first dead letters", func() bool { return n.deadLettersOfCI() > 0 })
 	disk.letWork(t)
 	before := n.deadLettersOfCI()
@@ -166,7 +166,7 @@ func TestWorkersGetUnexpiredRepositoriesWhileExpiryWaits(t *testing.T) {
 	n.publish("acme/new", "x", "Waystation-Time-To-Live", "1h")
 	disk.shrinkTo(n, shortFree)
 	disk.letWork(t)
-	n.must("POST /v1/groups/ci", `{"time_to_live":"1s"}`, nil)
+	n.must("POST /v1/groups/ci", `{"time_to_live":"1s","accept_loss":true}`, nil)
 	await(t, "the first dead letters", func() bool { return n.deadLettersOfCI() > 0 })
 	n.take("ci", 1, "")
 	if made := n.deadLettersOfCI(); made > 2500 {
@@ -183,7 +183,7 @@ func TestWorkersGetABacklogWhoseExpiryWaits(t *testing.T) {
 	n.publishThousands(3, oneRepo)
 	disk.shrinkTo(n, shortFree)
 	disk.letWork(t)
-	n.must("POST /v1/groups/ci", `{"time_to_live":"1s"}`, nil)
+	n.must("POST /v1/groups/ci", `{"time_to_live":"1s","accept_loss":true}`, nil)
 	await(t, "the first dead letters", func() bool { return n.deadLettersOfCI() > 0 })
 	n.pull("ci", `{"wait_ms":1000}`)
 	n.must("POST /v1/groups/ci", `{"time_to_live":"0s"}`, nil)

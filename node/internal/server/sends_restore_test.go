@@ -38,7 +38,7 @@ func TestSendsContinueAfterARestore(t *testing.T) {
 			withTimedFixture(t, func(t *testing.T, f *fixture) {
 				c, dir := team{fixture: f}, t.TempDir()
 				repos := map[string]string{x.first: f.repoIn(0), x.second: f.repoIn(1)}
-				c.do("POST /v1/namespaces/default", fmt.Sprintf(`{"backlog_packets":%d}`, room/2), nil)
+				c.do("POST /v1/namespaces/default", fmt.Sprintf(`{"backlog_packets":%d,"accept_loss":true}`, room/2), nil)
 				for group, repo := range repos {
 					c.do("POST /v1/groups", fmt.Sprintf(`{"name":%q,"repos":[%q]}`, group, repo), nil)
 				}

@@ -64,10 +64,10 @@ func (n *node) timeCauses(others string) {
 	n.timeFinding("repository_delayed", "delayed-"+others, "1h")
 	n.must("DELETE /v1/repos/delayed-"+others+"/packets/1?by=sequence", "", nil)
 	for _, x := range [][2]string{{"block", "blocked"}, {"park", "parked"}} {
-		n.must("POST /v1/groups/g", `{"order_policy":"`+x[0]+`"}`, nil)
+		n.must("POST /v1/groups/g", `{"accept_loss":true,"order_policy":"`+x[0]+`"}`, nil)
 		n.timeFinding("repository_"+x[1], x[1]+"-"+others, "0s")
 		n.must("DELETE /v1/repos/"+x[1]+"-"+others+"/packets/2?by=sequence&erase=true", "", nil)
-		n.must("POST /v1/groups/g/dead/discard", "{}", nil)
+		n.must("POST /v1/groups/g/dead/discard", `{"all":true}`, nil)
 	}
 }
 

@@ -69,7 +69,7 @@ describe("state", () => {
       await publish(`${g}/c`, ["a", "x:forget"]);
       await work(g, until(82));
       assert.deepEqual((await client.admin.listDeadLetters(g)).dead.map(({ sequence }) => sequence).sort((a, b) => a - b), [4, 76]);
-      await client.admin.discardDeadLetters(g);
+      await client.admin.discardDeadLetters(g, { all: true });
       assert.deepEqual(await stateOf(g, `${g}/a`), ["a", "b", "c", "d", "e", ...many]);
       assert.deepEqual(await stateOf(g, `${g}/b`), ["b"]);
       assert.equal(await stateOf(g, `${g}/c`), "none");

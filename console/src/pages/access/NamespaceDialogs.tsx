@@ -2,7 +2,8 @@ import { useState } from "preact/hooks";
 import { useOnce } from "../../api/usePoll";
 import { ActionDialog } from "../../components/Action";
 import { TextField } from "../../components/Fields";
-import { Loaded, Notice } from "../../components/States";
+import { DeletionLoss } from "../../components/Loss";
+import { Loaded } from "../../components/States";
 import { bytes, plural } from "../../lib/format";
 import { accessRoute } from "../../routes/access";
 import { currentNamespace, navigate } from "../../routes/location";
@@ -22,7 +23,7 @@ export function NamespaceDialog({ old }: { old?: Namespace }) {
       confirm={old ? "Save" : "Create"}
       disabled={old ? Object.keys(flags).length === 0 : name === ""}
       command={{ verb: old ? "namespace set" : "namespace create", args: [name || "NAME"], flags, namespace: false }}
-      run={() => (old ? updateNamespace(name, body) : createNamespace({ name, ...body }))}
+      run={(accept_loss) => (old ? updateNamespace(name, { ...body, accept_loss }) : createNamespace({ name, ...body }))}
       done={() => (old ? `The limits of ${name} are changed.` : `The namespace ${name} is created.`)}
     >
       {!old && <TextField label="Name" value={name} onChange={setName} hint="Lower-case letters, digits, -, _ and ." />}
@@ -34,9 +35,6 @@ export function NamespaceDialog({ old }: { old?: Namespace }) {
         <summary>Rates and connections</summary>
         <LimitFields limits={namespaceRates} tier={{ before }} texts={texts} onChange={setTexts} />
       </details>
-      {old && (body.retention !== undefined || body.keep !== undefined) && (
-        <Notice tone="warning">This also applies to stored packets. A shorter time ends the older ones at once.</Notice>
-      )}
     </ActionDialog>
   );
 }
@@ -68,6 +66,7 @@ export function DeleteNamespaceDialog({ name }: { name: string }) {
           </p>
         )}
       </Loaded>
+      <DeletionLoss namespace={name} />
     </ActionDialog>
   );
 }

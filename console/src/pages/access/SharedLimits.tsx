@@ -120,7 +120,7 @@ export function SharedLimitDialog({ old }: { old?: SharedLimit }) {
       confirm={old ? "Save" : "Create"}
       disabled={old ? Object.keys(body).length === 0 : !name}
       command={{ verb: old ? "limit set" : "limit create", args: [name || "NAME"], flags }}
-      run={() => (old ? updateSharedLimit(name, body) : createSharedLimit({ ...body, name }))}
+      run={(accept_loss) => (old ? updateSharedLimit(name, { ...body, accept_loss }) : createSharedLimit({ ...body, name }))}
       done={() => `The shared limit ${name} is ${old ? "changed" : "created"}.`}
     >
       {!old && <TextField label="Name" required value={name} onChange={setName} />}

@@ -1,11 +1,13 @@
 import { useState } from "preact/hooks";
 import { call } from "../../api/call";
+import { ApiError } from "../../api/errors";
 import { useOnce } from "../../api/usePoll";
 import { ActionButton, ActionDialog } from "../../components/Action";
 import { CheckField, SelectField, TextField } from "../../components/Fields";
+import { DeletionLoss } from "../../components/Loss";
 import { Loaded, Notice } from "../../components/States";
 import { Text } from "../../components/Text";
-import { plural, sentence } from "../../lib/format";
+import { plural } from "../../lib/format";
 import { dateTime } from "../../lib/time";
 import { groupsRoute } from "../../routes/groups";
 import { navigate } from "../../routes/location";
@@ -111,18 +113,19 @@ function SeekDialog({ group, stateful }: { group: string; stateful: boolean }) {
       confirm="Seek"
       danger
       disabled={!to || (stateful && !state)}
-      command={{ verb: "group seek", args: [group], flags: { to: to || "TIME", ...(stateful && { state: state || "CHOICE" }) } }}
-      run={() => call("SeekGroup", { path: { group }, body: { to, state: state || undefined } })}
-      done={(answer) => {
-        const since = to === "earliest" ? "all stored packets" : `the packets since ${dateTime(Date.parse(answer.to))}`;
-        const outcome = `The group continues with ${since}.`;
-        return answer.warning ? <Notice tone="warning">{`${outcome} ${sentence(answer.warning)}`}</Notice> : outcome;
+      command={{ verb: "group seek", args: [group], flags: { to: to || "TIME", ...(stateful && { state: state || "CHOICE", yes: true }) } }}
+      run={async (accept_loss) => {
+        if (!accept_loss) {
+          const { text } = await call("CountLoss", { query: { group, seek_to: to, seek_state: state || undefined } });
+          if (text) throw new ApiError("INVALID_ARGUMENT", text, "accept_loss");
+        }
+        return call("SeekGroup", { path: { group }, body: { to, state: state || undefined, accept_loss } });
       }}
+      done={(answer) =>
+        `The group continues with ${to === "earliest" ? "all stored packets" : `the packets since ${dateTime(Date.parse(answer.to))}`}.`
+      }
     >
-      <p>
-        The group skips the packets from before this time. It gets the later ones again, as far as they are still stored. Its workers lose
-        their leases.
-      </p>
+      <p>The group skips the packets from before this time, and gets the later ones again. Its workers lose their leases.</p>
       <TextField label="Continue at" hint="-2h, -7d, 2026-12-01T08:00:00Z, now or earliest" value={typed} onChange={setTyped} />
       {stateful && (
         <SelectField
@@ -178,6 +181,7 @@ export function DeleteGroupDialog({ group }: { group: string }) {
       }}
     >
       <p>This deletes the group, its dead letters and results, and the packets that no other group needs. It cannot be undone.</p>
+      <DeletionLoss group={group} />
     </ActionDialog>
   );
 }

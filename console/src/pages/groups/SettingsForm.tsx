@@ -63,7 +63,7 @@ export function SettingsDialog({ name, only }: { name: string; only?: string[] }
       confirm="Save"
       disabled={Object.keys(body).length === 0}
       command={{ verb: "group set", args: [name], flags }}
-      run={() => call("UpdateGroup", { path: { group: name }, body })}
+      run={(accept_loss) => call("UpdateGroup", { path: { group: name }, body: { ...body, accept_loss } })}
       done={() => "Saved the settings."}
     >
       <Loaded poll={group}>

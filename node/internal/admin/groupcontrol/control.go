@@ -1,6 +1,6 @@
 // Package groupcontrol purges and seeks consumer groups. Start with control.go. It also ends waits and promotes
 // repositories (expedite.go), lists what a group is working on (activity.go, position.go), and shows and
-// manages its tenants (tenants.go, tenant_control.go).
+// manages its tenants (tenants.go, tenant_control.go). It counts what a change would destroy (loss.go).
 //
 // A purge and a seek begin with a count, which asks every partition's leader behind a read barrier. If a partition
 // does not answer, nothing has changed yet, and the request is refused. Then each partition applies
@@ -23,6 +23,7 @@ import (
 	"github.com/waystation/waystation/actors/diagnosis"
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/internal/days"
 	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	"github.com/waystation/waystation/internal/protocol/partition"
@@ -137,6 +138,42 @@ func refuseMark(why string) error {
 // SeekGroup makes a group continue with the stored packets that were accepted at or after a time. It
 // blocks until all partitions have answered, for at most ten seconds.
 func (c *Control) SeekGroup(ctx context.Context, q *waystationv1.SeekGroupRequest) (*waystationv1.SeekGroupResponse, error) {
+	x, err := c.planSeek(ctx, q)
+	if err != nil {
+		return nil, err
+	}
+	if x.atMs > 0 && x.atMs < x.nowMs && !q.GetAcceptLoss() { // a seek to now names what it drops, and so does a reset
+		if err := RequireNoLoss(c.LossOf(ctx, &waystationv1.Loss{}, x.change(ctx, false))); err != nil {
+			return nil, err
+		}
+	}
+	if err := c.cfg.RequireLevel(ctx, feature.Managed, "seeking a group"); err != nil {
+		return nil, err
+	}
+	at := time.UnixMilli(x.atMs).UTC()
+	for i := range x.positions {
+		x.positions[i] = position{timeMs: x.atMs}
+	}
+	remedy := fmt.Sprintf("the seek may take effect in some partitions: seek again to %s, which delivers their packets since then once more", at.Format(time.RFC3339Nano))
+	if err := c.mark(ctx, x.group, repository.MarkSeek, x.resets, x.count, remedy); err != nil {
+		return nil, err
+	}
+	return &waystationv1.SeekGroupResponse{To: timestamppb.New(at), Keep: durationpb.New(time.Duration(x.keepMs) * time.Millisecond)}, nil
+}
+
+// seek is a request that can reach its time.
+type seek struct {
+	*count
+	atMs, nowMs int64
+	resets      bool
+}
+
+func (x *seek) change(ctx context.Context, resets bool) *peerv1.CountChangeRequest {
+	return &peerv1.CountChangeRequest{Namespace: uint32(namespace.FromContext(ctx).ID), Group: uint32(x.group), SeekMs: &x.atMs, ResetsState: resets}
+}
+
+// planSeek checks a request, and changes nothing.
+func (c *Control) planSeek(ctx context.Context, q *waystationv1.SeekGroupRequest) (*seek, error) {
 	if err := checkSeek(q); err != nil {
 		return nil, err
 	}
@@ -144,33 +181,19 @@ func (c *Control) SeekGroup(ctx context.Context, q *waystationv1.SeekGroupReques
 	if err != nil {
 		return nil, err
 	}
-	resets, err := resetsState(q.GetState(), c.cfg.Settings(id).Stateful)
-	if err != nil {
+	x := &seek{}
+	if x.resets, err = resetsState(q.GetState(), c.cfg.Settings(id).Stateful); err != nil {
 		return nil, err
 	}
-	now, err := c.count(ctx, id)
-	if err != nil {
+	if x.count, err = c.count(ctx, id); err != nil {
 		return nil, err
 	}
 	// A leader's clock may be ahead of this node's, and a seek to now must pass all its packets.
-	nowMs := max(c.cfg.NowMs(), now.latestMs()+1)
-	atMs, err := seekTime(q, nowMs)
-	if err != nil {
+	x.nowMs = max(c.cfg.NowMs(), x.latestMs()+1)
+	if x.atMs, err = seekTime(q, x.nowMs); err != nil {
 		return nil, err
 	}
-	if err := c.cfg.RequireLevel(ctx, feature.Managed, "seeking a group"); err != nil {
-		return nil, err
-	}
-	at := time.UnixMilli(atMs).UTC()
-	for i := range now.positions {
-		now.positions[i] = position{timeMs: atMs}
-	}
-	remedy := fmt.Sprintf("the seek may take effect in some partitions: seek again to %s, which delivers their packets since then once more", at.Format(time.RFC3339Nano))
-	if err := c.mark(ctx, id, repository.MarkSeek, resets, now, remedy); err != nil {
-		return nil, err
-	}
-	keep := time.Duration(now.keepMs) * time.Millisecond
-	return &waystationv1.SeekGroupResponse{To: timestamppb.New(at), Keep: durationpb.New(keep), Warning: keepWarning(ctx, atMs, nowMs, keep)}, nil
+	return x, c.checkHistory(ctx, x)
 }
 
 // resetsState reads a seek's choice. A stateful group has no default, because either choice can spoil its states.
@@ -214,18 +237,31 @@ func seekTime(q *waystationv1.SeekGroupRequest, nowMs int64) (int64, error) {
 	return min(atMs, nowMs), nil
 }
 
-// keepWarning says that settled packets since atMs may be gone, or returns "".
-func keepWarning(ctx context.Context, atMs, nowMs int64, keep time.Duration) string {
-	remedy := fmt.Sprintf("; `namespace set %s --keep 2d` keeps them from now on", namespace.FromContext(ctx).Name)
-	switch {
-	case nowMs-atMs <= max(keep.Milliseconds(), clockSlackMs):
-		return ""
-	case keep == 0:
-		return "the namespace keeps no settled packets, so the group cannot go back to those that all groups have settled" + remedy
-	case atMs == 0: // the caller asked for whatever is stored
-		return ""
+// checkHistory refuses a seek to a time since which packets may have been deleted. A seek to earliest asks only for the stored
+// packets, unless it deletes the states that all packets have built.
+func (c *Control) checkHistory(ctx context.Context, x *seek) error {
+	if x.nowMs-x.atMs <= int64(x.keepMs)+clockSlackMs || x.atMs == 0 && !x.resets {
+		return nil
 	}
-	return fmt.Sprintf("the namespace keeps settled packets for only %v, so the group may not get all packets since that time", keep)
+	q := x.change(ctx, false)
+	q.ChecksHistory = true
+	answers, err := c.askAboutChange(ctx, q)
+	deleted := int64(0)
+	for _, a := range answers {
+		deleted += a.value.GetDeletedSince()
+	}
+	if err != nil || deleted <= 0 {
+		return err
+	}
+	keeps, other := "no settled packets", "earliest for all stored packets"
+	if x.keepMs > 0 {
+		keeps = "settled packets for only " + days.Format(time.Duration(x.keepMs)*time.Millisecond)
+	}
+	if x.resets {
+		other = "earliest with the state keep"
+	}
+	return refuse.Invalid("to", fmt.Sprintf("packets since that time may have been deleted, because the namespace keeps %s. Nothing was changed: "+
+		"seek to a later time, or to %s. `namespace set %s --keep DURATION` keeps packets from now on", keeps, other, namespace.FromContext(ctx).Name))
 }
 
 // count asks all partitions for the group's packets.

@@ -31,6 +31,7 @@ type leaders struct {
 	index    uint64
 	timeMs   int64
 	keepMs   uint64
+	deleted  int64          // each partition's answer about the packets since a seek's time
 	failures map[string]int // how many calls fail, by "count 1" or "mark 1"
 	layout   partition.Layout
 	splitAt  string // the call that finds its partition split
@@ -66,6 +67,8 @@ func (l *leaders) call(_ context.Context, p repository.PartitionID, _ string, re
 	what := fmt.Sprint("count ", p)
 	if x, ok := req.(*peerv1.MarkGroupRequest); ok {
 		what, l.marks[p] = fmt.Sprint("mark ", p), append(l.marks[p], x)
+	} else if counted, ok := resp.(*peerv1.CountChangeResponse); ok {
+		counted.DeletedSince = l.deleted
 	} else {
 		proto.Merge(resp.(proto.Message), &peerv1.CountGroupResponse{Packets: 2, Counting: p == 1, Index: l.index + uint64(p), TimeMs: l.timeMs + int64(p), KeepMs: l.keepMs})
 	}
@@ -181,15 +184,15 @@ func TestSeekTimes(t *testing.T) {
 		ago            *durationpb.Duration
 		keep           time.Duration
 		leaderMs, want int64
-		text           string // of the warning, or of the error if want is negative
+		text           string // of the error, if want is negative
 	}{
 		{ago: durationpb.New(0), want: nowMs},
 		{ago: durationpb.New(0), leaderMs: nowMs + 50, want: nowMs + 53},
-		{ago: durationpb.New(time.Hour), want: nowMs - 3_600_000, text: "`namespace set default --keep 2d`"},
+		{ago: durationpb.New(time.Hour), want: -1, text: "`namespace set default --keep DURATION`"},
 		{ago: durationpb.New(time.Hour), keep: time.Hour, want: nowMs - 3_600_000},
-		{ago: durationpb.New(time.Hour), keep: time.Minute, want: nowMs - 3_600_000, text: "for only 1m0s"},
+		{ago: durationpb.New(time.Hour), keep: time.Minute, want: -1, text: "for only 1m"},
 		{ago: durationpb.New(100 * time.Hour), keep: time.Minute, want: 0},
-		{to: at(0, 0), want: 0, text: "keeps no settled packets"},
+		{to: at(0, 0), want: 0},
 		{to: at(nowMs-7, 1), want: nowMs - 6},
 		{to: at(nowMs+5000, 0), want: nowMs},
 		{to: at(nowMs+5001, 0), want: -1, text: "in the future"},
@@ -199,14 +202,14 @@ func TestSeekTimes(t *testing.T) {
 		{want: -1, text: "is missing"},
 	} {
 		withLeaders(t, func(t *testing.T, l *leaders) {
-			l.timeMs, l.keepMs = c.leaderMs, uint64(c.keep.Milliseconds())
+			l.timeMs, l.keepMs, l.deleted = c.leaderMs, uint64(c.keep.Milliseconds()), 1
 			x, err := l.SeekGroup(t.Context(), &waystationv1.SeekGroupRequest{To: c.to, Ago: c.ago})
 			if c.want < 0 {
 				wantError(t, err, c.text)
 				l.wantUnchanged(t)
 				return
 			}
-			if err != nil || x.GetTo().AsTime().UnixMilli() != c.want || !strings.Contains(x.GetWarning(), c.text) || c.text == "" && x.GetWarning() != "" {
+			if err != nil || x.GetTo().AsTime().UnixMilli() != c.want {
 				t.Fatalf("%+v: got %v, %v", c, x, err)
 			}
 			for _, list := range l.marks[:3] {

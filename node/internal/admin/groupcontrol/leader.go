@@ -18,6 +18,8 @@ import (
 // Command fail unless this node leads.
 type Partition interface {
 	View(f func(m *repository.View) error) error
+	ViewSnapshotOf(scope repository.Scope, f func(m *repository.View) error) error
+	Payload(ref repository.Ref, dst []byte) ([]byte, error)
 	Barrier(done func(error))
 	Command(add func(*repository.EntryBuilder), done func(*repository.Results, error))
 }

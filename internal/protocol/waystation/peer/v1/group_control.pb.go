@@ -317,6 +317,169 @@ func (*MarkGroupResponse) Descriptor() ([]byte, []int) {
 	return file_waystation_peer_v1_group_control_proto_rawDescGZIP(), []int{3}
 }
 
+// CountChangeRequest has the fields of a Change of package actors/repository. Settings and limits are encoded as they are stored.
+type CountChangeRequest struct {
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	Partition   uint32                 `protobuf:"varint,1,opt,name=partition,proto3" json:"partition,omitempty"`
+	Namespace   uint32                 `protobuf:"varint,2,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Group       uint32                 `protobuf:"varint,3,opt,name=group,proto3" json:"group,omitempty"`
+	Settings    []byte                 `protobuf:"bytes,4,opt,name=settings,proto3" json:"settings,omitempty"`
+	Limits      []byte                 `protobuf:"bytes,5,opt,name=limits,proto3" json:"limits,omitempty"`
+	ExceedsDisk bool                   `protobuf:"varint,6,opt,name=exceeds_disk,json=exceedsDisk,proto3" json:"exceeds_disk,omitempty"`
+	SeekMs      *int64                 `protobuf:"varint,7,opt,name=seek_ms,json=seekMs,proto3,oneof" json:"seek_ms,omitempty"`
+	ResetsState bool                   `protobuf:"varint,8,opt,name=resets_state,json=resetsState,proto3" json:"resets_state,omitempty"`
+	// ChecksHistory asks for deleted_since in place of the loss.
+	ChecksHistory bool `protobuf:"varint,9,opt,name=checks_history,json=checksHistory,proto3" json:"checks_history,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CountChangeRequest) Reset() {
+	*x = CountChangeRequest{}
+	mi := &file_waystation_peer_v1_group_control_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CountChangeRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CountChangeRequest) ProtoMessage() {}
+
+func (x *CountChangeRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_waystation_peer_v1_group_control_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CountChangeRequest.ProtoReflect.Descriptor instead.
+func (*CountChangeRequest) Descriptor() ([]byte, []int) {
+	return file_waystation_peer_v1_group_control_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *CountChangeRequest) GetPartition() uint32 {
+	if x != nil {
+		return x.Partition
+	}
+	return 0
+}
+
+func (x *CountChangeRequest) GetNamespace() uint32 {
+	if x != nil {
+		return x.Namespace
+	}
+	return 0
+}
+
+func (x *CountChangeRequest) GetGroup() uint32 {
+	if x != nil {
+		return x.Group
+	}
+	return 0
+}
+
+func (x *CountChangeRequest) GetSettings() []byte {
+	if x != nil {
+		return x.Settings
+	}
+	return nil
+}
+
+func (x *CountChangeRequest) GetLimits() []byte {
+	if x != nil {
+		return x.Limits
+	}
+	return nil
+}
+
+func (x *CountChangeRequest) GetExceedsDisk() bool {
+	if x != nil {
+		return x.ExceedsDisk
+	}
+	return false
+}
+
+func (x *CountChangeRequest) GetSeekMs() int64 {
+	if x != nil && x.SeekMs != nil {
+		return *x.SeekMs
+	}
+	return 0
+}
+
+func (x *CountChangeRequest) GetResetsState() bool {
+	if x != nil {
+		return x.ResetsState
+	}
+	return false
+}
+
+func (x *CountChangeRequest) GetChecksHistory() bool {
+	if x != nil {
+		return x.ChecksHistory
+	}
+	return false
+}
+
+type CountChangeResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Loss  *v1.Loss               `protobuf:"bytes,1,opt,name=loss,proto3" json:"loss,omitempty"`
+	// DeletedSince is as View.DeletedSince of package actors/repository.
+	DeletedSince  int64 `protobuf:"varint,2,opt,name=deleted_since,json=deletedSince,proto3" json:"deleted_since,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CountChangeResponse) Reset() {
+	*x = CountChangeResponse{}
+	mi := &file_waystation_peer_v1_group_control_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CountChangeResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CountChangeResponse) ProtoMessage() {}
+
+func (x *CountChangeResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_waystation_peer_v1_group_control_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CountChangeResponse.ProtoReflect.Descriptor instead.
+func (*CountChangeResponse) Descriptor() ([]byte, []int) {
+	return file_waystation_peer_v1_group_control_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *CountChangeResponse) GetLoss() *v1.Loss {
+	if x != nil {
+		return x.Loss
+	}
+	return nil
+}
+
+func (x *CountChangeResponse) GetDeletedSince() int64 {
+	if x != nil {
+		return x.DeletedSince
+	}
+	return 0
+}
+
 // ExpediteRequest has the fields of an Expedite of package actors/repository. Without a repository, it is for the
 // partition's next lanes that wait for a time. After and before are then taken from the previous response.
 type ExpediteRequest struct {
@@ -336,7 +499,7 @@ type ExpediteRequest struct {
 
 func (x *ExpediteRequest) Reset() {
 	*x = ExpediteRequest{}
-	mi := &file_waystation_peer_v1_group_control_proto_msgTypes[4]
+	mi := &file_waystation_peer_v1_group_control_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -348,7 +511,7 @@ func (x *ExpediteRequest) String() string {
 func (*ExpediteRequest) ProtoMessage() {}
 
 func (x *ExpediteRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_peer_v1_group_control_proto_msgTypes[4]
+	mi := &file_waystation_peer_v1_group_control_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -361,7 +524,7 @@ func (x *ExpediteRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExpediteRequest.ProtoReflect.Descriptor instead.
 func (*ExpediteRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_peer_v1_group_control_proto_rawDescGZIP(), []int{4}
+	return file_waystation_peer_v1_group_control_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *ExpediteRequest) GetPartition() uint32 {
@@ -436,7 +599,7 @@ type ExpediteResponse struct {
 
 func (x *ExpediteResponse) Reset() {
 	*x = ExpediteResponse{}
-	mi := &file_waystation_peer_v1_group_control_proto_msgTypes[5]
+	mi := &file_waystation_peer_v1_group_control_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -448,7 +611,7 @@ func (x *ExpediteResponse) String() string {
 func (*ExpediteResponse) ProtoMessage() {}
 
 func (x *ExpediteResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_peer_v1_group_control_proto_msgTypes[5]
+	mi := &file_waystation_peer_v1_group_control_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -461,7 +624,7 @@ func (x *ExpediteResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExpediteResponse.ProtoReflect.Descriptor instead.
 func (*ExpediteResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_peer_v1_group_control_proto_rawDescGZIP(), []int{5}
+	return file_waystation_peer_v1_group_control_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *ExpediteResponse) GetBackoffs() uint64 {
@@ -516,7 +679,7 @@ type ActivityRequest struct {
 
 func (x *ActivityRequest) Reset() {
 	*x = ActivityRequest{}
-	mi := &file_waystation_peer_v1_group_control_proto_msgTypes[6]
+	mi := &file_waystation_peer_v1_group_control_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -528,7 +691,7 @@ func (x *ActivityRequest) String() string {
 func (*ActivityRequest) ProtoMessage() {}
 
 func (x *ActivityRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_peer_v1_group_control_proto_msgTypes[6]
+	mi := &file_waystation_peer_v1_group_control_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -541,7 +704,7 @@ func (x *ActivityRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ActivityRequest.ProtoReflect.Descriptor instead.
 func (*ActivityRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_peer_v1_group_control_proto_rawDescGZIP(), []int{6}
+	return file_waystation_peer_v1_group_control_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *ActivityRequest) GetPartition() uint32 {
@@ -567,7 +730,7 @@ type ActivityResponse struct {
 
 func (x *ActivityResponse) Reset() {
 	*x = ActivityResponse{}
-	mi := &file_waystation_peer_v1_group_control_proto_msgTypes[7]
+	mi := &file_waystation_peer_v1_group_control_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -579,7 +742,7 @@ func (x *ActivityResponse) String() string {
 func (*ActivityResponse) ProtoMessage() {}
 
 func (x *ActivityResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_peer_v1_group_control_proto_msgTypes[7]
+	mi := &file_waystation_peer_v1_group_control_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -592,7 +755,7 @@ func (x *ActivityResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ActivityResponse.ProtoReflect.Descriptor instead.
 func (*ActivityResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_peer_v1_group_control_proto_rawDescGZIP(), []int{7}
+	return file_waystation_peer_v1_group_control_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *ActivityResponse) GetActivity() *v1.GetGroupActivityResponse {
@@ -616,7 +779,7 @@ type AheadRequest struct {
 
 func (x *AheadRequest) Reset() {
 	*x = AheadRequest{}
-	mi := &file_waystation_peer_v1_group_control_proto_msgTypes[8]
+	mi := &file_waystation_peer_v1_group_control_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -628,7 +791,7 @@ func (x *AheadRequest) String() string {
 func (*AheadRequest) ProtoMessage() {}
 
 func (x *AheadRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_peer_v1_group_control_proto_msgTypes[8]
+	mi := &file_waystation_peer_v1_group_control_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -641,7 +804,7 @@ func (x *AheadRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AheadRequest.ProtoReflect.Descriptor instead.
 func (*AheadRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_peer_v1_group_control_proto_rawDescGZIP(), []int{8}
+	return file_waystation_peer_v1_group_control_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *AheadRequest) GetPartition() uint32 {
@@ -695,7 +858,7 @@ type AheadResponse struct {
 
 func (x *AheadResponse) Reset() {
 	*x = AheadResponse{}
-	mi := &file_waystation_peer_v1_group_control_proto_msgTypes[9]
+	mi := &file_waystation_peer_v1_group_control_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -707,7 +870,7 @@ func (x *AheadResponse) String() string {
 func (*AheadResponse) ProtoMessage() {}
 
 func (x *AheadResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_peer_v1_group_control_proto_msgTypes[9]
+	mi := &file_waystation_peer_v1_group_control_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -720,7 +883,7 @@ func (x *AheadResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AheadResponse.ProtoReflect.Descriptor instead.
 func (*AheadResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_peer_v1_group_control_proto_rawDescGZIP(), []int{9}
+	return file_waystation_peer_v1_group_control_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *AheadResponse) GetPosition() *QueuePosition {
@@ -772,7 +935,7 @@ type QueuePosition struct {
 
 func (x *QueuePosition) Reset() {
 	*x = QueuePosition{}
-	mi := &file_waystation_peer_v1_group_control_proto_msgTypes[10]
+	mi := &file_waystation_peer_v1_group_control_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -784,7 +947,7 @@ func (x *QueuePosition) String() string {
 func (*QueuePosition) ProtoMessage() {}
 
 func (x *QueuePosition) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_peer_v1_group_control_proto_msgTypes[10]
+	mi := &file_waystation_peer_v1_group_control_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -797,7 +960,7 @@ func (x *QueuePosition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueuePosition.ProtoReflect.Descriptor instead.
 func (*QueuePosition) Descriptor() ([]byte, []int) {
-	return file_waystation_peer_v1_group_control_proto_rawDescGZIP(), []int{10}
+	return file_waystation_peer_v1_group_control_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *QueuePosition) GetBehind() uint64 {
@@ -862,7 +1025,22 @@ const file_waystation_peer_v1_group_control_proto_rawDesc = "" +
 	"\x05at_ms\x18\x05 \x01(\x03R\x04atMs\x12\x14\n" +
 	"\x05index\x18\x06 \x01(\x04R\x05index\x12!\n" +
 	"\fresets_state\x18\a \x01(\bR\vresetsState\"\x13\n" +
-	"\x11MarkGroupResponse\"\xd9\x01\n" +
+	"\x11MarkGroupResponse\"\xb1\x02\n" +
+	"\x12CountChangeRequest\x12\x1c\n" +
+	"\tpartition\x18\x01 \x01(\rR\tpartition\x12\x1c\n" +
+	"\tnamespace\x18\x02 \x01(\rR\tnamespace\x12\x14\n" +
+	"\x05group\x18\x03 \x01(\rR\x05group\x12\x1a\n" +
+	"\bsettings\x18\x04 \x01(\fR\bsettings\x12\x16\n" +
+	"\x06limits\x18\x05 \x01(\fR\x06limits\x12!\n" +
+	"\fexceeds_disk\x18\x06 \x01(\bR\vexceedsDisk\x12\x1c\n" +
+	"\aseek_ms\x18\a \x01(\x03H\x00R\x06seekMs\x88\x01\x01\x12!\n" +
+	"\fresets_state\x18\b \x01(\bR\vresetsState\x12%\n" +
+	"\x0echecks_history\x18\t \x01(\bR\rchecksHistoryB\n" +
+	"\n" +
+	"\b_seek_ms\"c\n" +
+	"\x13CountChangeResponse\x12'\n" +
+	"\x04loss\x18\x01 \x01(\v2\x13.waystation.v1.LossR\x04loss\x12#\n" +
+	"\rdeleted_since\x18\x02 \x01(\x03R\fdeletedSince\"\xd9\x01\n" +
 	"\x0fExpediteRequest\x12\x1c\n" +
 	"\tpartition\x18\x01 \x01(\rR\tpartition\x12\x14\n" +
 	"\x05group\x18\x02 \x01(\rR\x05group\x12\x16\n" +
@@ -915,34 +1093,38 @@ func file_waystation_peer_v1_group_control_proto_rawDescGZIP() []byte {
 	return file_waystation_peer_v1_group_control_proto_rawDescData
 }
 
-var file_waystation_peer_v1_group_control_proto_msgTypes = make([]protoimpl.MessageInfo, 11)
+var file_waystation_peer_v1_group_control_proto_msgTypes = make([]protoimpl.MessageInfo, 13)
 var file_waystation_peer_v1_group_control_proto_goTypes = []any{
 	(*CountGroupRequest)(nil),           // 0: waystation.peer.v1.CountGroupRequest
 	(*CountGroupResponse)(nil),          // 1: waystation.peer.v1.CountGroupResponse
 	(*MarkGroupRequest)(nil),            // 2: waystation.peer.v1.MarkGroupRequest
 	(*MarkGroupResponse)(nil),           // 3: waystation.peer.v1.MarkGroupResponse
-	(*ExpediteRequest)(nil),             // 4: waystation.peer.v1.ExpediteRequest
-	(*ExpediteResponse)(nil),            // 5: waystation.peer.v1.ExpediteResponse
-	(*ActivityRequest)(nil),             // 6: waystation.peer.v1.ActivityRequest
-	(*ActivityResponse)(nil),            // 7: waystation.peer.v1.ActivityResponse
-	(*AheadRequest)(nil),                // 8: waystation.peer.v1.AheadRequest
-	(*AheadResponse)(nil),               // 9: waystation.peer.v1.AheadResponse
-	(*QueuePosition)(nil),               // 10: waystation.peer.v1.QueuePosition
-	(*v1.LimitUse)(nil),                 // 11: waystation.v1.LimitUse
-	(*v1.GetGroupActivityResponse)(nil), // 12: waystation.v1.GetGroupActivityResponse
-	(*v1.LaneStatus)(nil),               // 13: waystation.v1.LaneStatus
+	(*CountChangeRequest)(nil),          // 4: waystation.peer.v1.CountChangeRequest
+	(*CountChangeResponse)(nil),         // 5: waystation.peer.v1.CountChangeResponse
+	(*ExpediteRequest)(nil),             // 6: waystation.peer.v1.ExpediteRequest
+	(*ExpediteResponse)(nil),            // 7: waystation.peer.v1.ExpediteResponse
+	(*ActivityRequest)(nil),             // 8: waystation.peer.v1.ActivityRequest
+	(*ActivityResponse)(nil),            // 9: waystation.peer.v1.ActivityResponse
+	(*AheadRequest)(nil),                // 10: waystation.peer.v1.AheadRequest
+	(*AheadResponse)(nil),               // 11: waystation.peer.v1.AheadResponse
+	(*QueuePosition)(nil),               // 12: waystation.peer.v1.QueuePosition
+	(*v1.LimitUse)(nil),                 // 13: waystation.v1.LimitUse
+	(*v1.Loss)(nil),                     // 14: waystation.v1.Loss
+	(*v1.GetGroupActivityResponse)(nil), // 15: waystation.v1.GetGroupActivityResponse
+	(*v1.LaneStatus)(nil),               // 16: waystation.v1.LaneStatus
 }
 var file_waystation_peer_v1_group_control_proto_depIdxs = []int32{
-	11, // 0: waystation.peer.v1.CountGroupResponse.shared_use:type_name -> waystation.v1.LimitUse
-	12, // 1: waystation.peer.v1.ActivityResponse.activity:type_name -> waystation.v1.GetGroupActivityResponse
-	10, // 2: waystation.peer.v1.AheadRequest.position:type_name -> waystation.peer.v1.QueuePosition
-	10, // 3: waystation.peer.v1.AheadResponse.position:type_name -> waystation.peer.v1.QueuePosition
-	13, // 4: waystation.peer.v1.AheadResponse.limit:type_name -> waystation.v1.LaneStatus
-	5,  // [5:5] is the sub-list for method output_type
-	5,  // [5:5] is the sub-list for method input_type
-	5,  // [5:5] is the sub-list for extension type_name
-	5,  // [5:5] is the sub-list for extension extendee
-	0,  // [0:5] is the sub-list for field type_name
+	13, // 0: waystation.peer.v1.CountGroupResponse.shared_use:type_name -> waystation.v1.LimitUse
+	14, // 1: waystation.peer.v1.CountChangeResponse.loss:type_name -> waystation.v1.Loss
+	15, // 2: waystation.peer.v1.ActivityResponse.activity:type_name -> waystation.v1.GetGroupActivityResponse
+	12, // 3: waystation.peer.v1.AheadRequest.position:type_name -> waystation.peer.v1.QueuePosition
+	12, // 4: waystation.peer.v1.AheadResponse.position:type_name -> waystation.peer.v1.QueuePosition
+	16, // 5: waystation.peer.v1.AheadResponse.limit:type_name -> waystation.v1.LaneStatus
+	6,  // [6:6] is the sub-list for method output_type
+	6,  // [6:6] is the sub-list for method input_type
+	6,  // [6:6] is the sub-list for extension type_name
+	6,  // [6:6] is the sub-list for extension extendee
+	0,  // [0:6] is the sub-list for field type_name
 }
 
 func init() { file_waystation_peer_v1_group_control_proto_init() }
@@ -950,13 +1132,14 @@ func file_waystation_peer_v1_group_control_proto_init() {
 	if File_waystation_peer_v1_group_control_proto != nil {
 		return
 	}
+	file_waystation_peer_v1_group_control_proto_msgTypes[4].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_waystation_peer_v1_group_control_proto_rawDesc), len(file_waystation_peer_v1_group_control_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   11,
+			NumMessages:   13,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

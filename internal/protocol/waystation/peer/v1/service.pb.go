@@ -58,7 +58,7 @@ var File_waystation_peer_v1_service_proto protoreflect.FileDescriptor
 
 const file_waystation_peer_v1_service_proto_rawDesc = "" +
 	"\n" +
-	" waystation/peer/v1/service.proto\x12\x12waystation.peer.v1\x1a google/protobuf/descriptor.proto\x1a\x1fwaystation/peer/v1/access.proto\x1a\x1fwaystation/peer/v1/backup.proto\x1a\x1fwaystation/peer/v1/cancel.proto\x1a\x1fwaystation/peer/v1/demand.proto\x1a\x1dwaystation/peer/v1/flow.proto\x1a&waystation/peer/v1/group_control.proto\x1a waystation/peer/v1/listing.proto\x1a\x1dwaystation/peer/v1/loan.proto\x1a(waystation/peer/v1/namespace_admin.proto\x1a!waystation/peer/v1/overview.proto\x1a\x1dwaystation/peer/v1/peer.proto\x1a!waystation/peer/v1/schedule.proto\x1a\x1ewaystation/peer/v1/scrub.proto\x1a\x1fwaystation/peer/v1/search.proto\x1a\x1dwaystation/peer/v1/slow.proto\x1a\x1ewaystation/peer/v1/split.proto\x1a\x1ewaystation/peer/v1/state.proto\x1a\x1fwaystation/peer/v1/stream.proto\x1a\"waystation/peer/v1/take_back.proto\x1a\x1fwaystation/peer/v1/tenant.proto\x1a\x1ewaystation/peer/v1/usage.proto2\x95-\n" +
+	" waystation/peer/v1/service.proto\x12\x12waystation.peer.v1\x1a google/protobuf/descriptor.proto\x1a\x1fwaystation/peer/v1/access.proto\x1a\x1fwaystation/peer/v1/backup.proto\x1a\x1fwaystation/peer/v1/cancel.proto\x1a\x1fwaystation/peer/v1/demand.proto\x1a\x1dwaystation/peer/v1/flow.proto\x1a&waystation/peer/v1/group_control.proto\x1a waystation/peer/v1/listing.proto\x1a\x1dwaystation/peer/v1/loan.proto\x1a(waystation/peer/v1/namespace_admin.proto\x1a!waystation/peer/v1/overview.proto\x1a\x1dwaystation/peer/v1/peer.proto\x1a!waystation/peer/v1/schedule.proto\x1a\x1ewaystation/peer/v1/scrub.proto\x1a\x1fwaystation/peer/v1/search.proto\x1a\x1dwaystation/peer/v1/slow.proto\x1a\x1ewaystation/peer/v1/split.proto\x1a\x1ewaystation/peer/v1/state.proto\x1a\x1fwaystation/peer/v1/stream.proto\x1a\"waystation/peer/v1/take_back.proto\x1a\x1fwaystation/peer/v1/tenant.proto\x1a\x1ewaystation/peer/v1/usage.proto2\x84.\n" +
 	"\x04Peer\x12I\n" +
 	"\x04Info\x12\x1f.waystation.peer.v1.InfoRequest\x1a .waystation.peer.v1.InfoResponse\x12R\n" +
 	"\aPromise\x12\".waystation.peer.v1.PromiseRequest\x1a#.waystation.peer.v1.PromiseResponse\x12I\n" +
@@ -99,7 +99,8 @@ const file_waystation_peer_v1_service_proto_rawDesc = "" +
 	"CountGroup\x12%.waystation.peer.v1.CountGroupRequest\x1a&.waystation.peer.v1.CountGroupResponse\"\x1e\xe2\xf9\x18\fGroupControl\xea\xf9\x18\n" +
 	"PurgeGroup\x12x\n" +
 	"\tMarkGroup\x12$.waystation.peer.v1.MarkGroupRequest\x1a%.waystation.peer.v1.MarkGroupResponse\"\x1e\xe2\xf9\x18\fGroupControl\xea\xf9\x18\n" +
-	"PurgeGroup\x12k\n" +
+	"PurgeGroup\x12m\n" +
+	"\vCountChange\x12&.waystation.peer.v1.CountChangeRequest\x1a'.waystation.peer.v1.CountChangeResponse\"\r\xea\xf9\x18\tCountLoss\x12k\n" +
 	"\bActivity\x12#.waystation.peer.v1.ActivityRequest\x1a$.waystation.peer.v1.ActivityResponse\"\x14\xea\xf9\x18\x10GetGroupActivity\x12]\n" +
 	"\x05Ahead\x12 .waystation.peer.v1.AheadRequest\x1a!.waystation.peer.v1.AheadResponse\"\x0f\xea\xf9\x18\vGetPosition\x12c\n" +
 	"\bExpedite\x12#.waystation.peer.v1.ExpediteRequest\x1a$.waystation.peer.v1.ExpediteResponse\"\f\xea\xf9\x18\bRetryNow\x12r\n" +
@@ -167,88 +168,90 @@ var file_waystation_peer_v1_service_proto_goTypes = []any{
 	(*StoredBytesRequest)(nil),         // 29: waystation.peer.v1.StoredBytesRequest
 	(*CountGroupRequest)(nil),          // 30: waystation.peer.v1.CountGroupRequest
 	(*MarkGroupRequest)(nil),           // 31: waystation.peer.v1.MarkGroupRequest
-	(*ActivityRequest)(nil),            // 32: waystation.peer.v1.ActivityRequest
-	(*AheadRequest)(nil),               // 33: waystation.peer.v1.AheadRequest
-	(*ExpediteRequest)(nil),            // 34: waystation.peer.v1.ExpediteRequest
-	(*CountTenantsRequest)(nil),        // 35: waystation.peer.v1.CountTenantsRequest
-	(*ChangeTenantRequest)(nil),        // 36: waystation.peer.v1.ChangeTenantRequest
-	(*EndOutageRequest)(nil),           // 37: waystation.peer.v1.EndOutageRequest
-	(*PurgeLanesRequest)(nil),          // 38: waystation.peer.v1.PurgeLanesRequest
-	(*CountGroupsRequest)(nil),         // 39: waystation.peer.v1.CountGroupsRequest
-	(*RankReposRequest)(nil),           // 40: waystation.peer.v1.RankReposRequest
-	(*SearchReposRequest)(nil),         // 41: waystation.peer.v1.SearchReposRequest
-	(*CountUnorderedRequest)(nil),      // 42: waystation.peer.v1.CountUnorderedRequest
-	(*CountDemandRequest)(nil),         // 43: waystation.peer.v1.CountDemandRequest
-	(*SampleFlowsRequest)(nil),         // 44: waystation.peer.v1.SampleFlowsRequest
-	(*CopyFlowsRequest)(nil),           // 45: waystation.peer.v1.CopyFlowsRequest
-	(*InspectRequest)(nil),             // 46: waystation.peer.v1.InspectRequest
-	(*ReadSamplesRequest)(nil),         // 47: waystation.peer.v1.ReadSamplesRequest
-	(*CancelRequest)(nil),              // 48: waystation.peer.v1.CancelRequest
-	(*ConfirmScrubRequest)(nil),        // 49: waystation.peer.v1.ConfirmScrubRequest
-	(*DescribeSplitRequest)(nil),       // 50: waystation.peer.v1.DescribeSplitRequest
-	(*MeasureSplitRequest)(nil),        // 51: waystation.peer.v1.MeasureSplitRequest
-	(*ReadStateRequest)(nil),           // 52: waystation.peer.v1.ReadStateRequest
-	(*ChangeStateRequest)(nil),         // 53: waystation.peer.v1.ChangeStateRequest
-	(*RemoveTimerRequest)(nil),         // 54: waystation.peer.v1.RemoveTimerRequest
-	(*ListHeldRequest)(nil),            // 55: waystation.peer.v1.ListHeldRequest
-	(*LastTimesRequest)(nil),           // 56: waystation.peer.v1.LastTimesRequest
-	(*NoteBackupRequest)(nil),          // 57: waystation.peer.v1.NoteBackupRequest
-	(*InfoResponse)(nil),               // 58: waystation.peer.v1.InfoResponse
-	(*PromiseResponse)(nil),            // 59: waystation.peer.v1.PromiseResponse
-	(*JoinResponse)(nil),               // 60: waystation.peer.v1.JoinResponse
-	(*ProposeResponse)(nil),            // 61: waystation.peer.v1.ProposeResponse
-	(*SpreadResponse)(nil),             // 62: waystation.peer.v1.SpreadResponse
-	(*ReportResponse)(nil),             // 63: waystation.peer.v1.ReportResponse
-	(*WatchLeadersResponse)(nil),       // 64: waystation.peer.v1.WatchLeadersResponse
-	(*MarkFolderResponse)(nil),         // 65: waystation.peer.v1.MarkFolderResponse
-	(*WorkersResponse)(nil),            // 66: waystation.peer.v1.WorkersResponse
-	(*SlowPacketsResponse)(nil),        // 67: waystation.peer.v1.SlowPacketsResponse
-	(*DeliverResponse)(nil),            // 68: waystation.peer.v1.DeliverResponse
-	(*TakeBackResponse)(nil),           // 69: waystation.peer.v1.TakeBackResponse
-	(*SpellingResponse)(nil),           // 70: waystation.peer.v1.SpellingResponse
-	(*SendToStreamResponse)(nil),       // 71: waystation.peer.v1.SendToStreamResponse
-	(*CancelToolCallResponse)(nil),     // 72: waystation.peer.v1.CancelToolCallResponse
-	(*BorrowResponse)(nil),             // 73: waystation.peer.v1.BorrowResponse
-	(*NotifyBorrowerResponse)(nil),     // 74: waystation.peer.v1.NotifyBorrowerResponse
-	(*TenantUseResponse)(nil),          // 75: waystation.peer.v1.TenantUseResponse
-	(*CopyTenantHoldResponse)(nil),     // 76: waystation.peer.v1.CopyTenantHoldResponse
-	(*VerifyResponse)(nil),             // 77: waystation.peer.v1.VerifyResponse
-	(*AdvanceResponse)(nil),            // 78: waystation.peer.v1.AdvanceResponse
-	(*ExportResponse)(nil),             // 79: waystation.peer.v1.ExportResponse
-	(*AwaitAccessResponse)(nil),        // 80: waystation.peer.v1.AwaitAccessResponse
-	(*ShareUsageResponse)(nil),         // 81: waystation.peer.v1.ShareUsageResponse
-	(*LastOperationResponse)(nil),      // 82: waystation.peer.v1.LastOperationResponse
-	(*CountNamespaceResponse)(nil),     // 83: waystation.peer.v1.CountNamespaceResponse
-	(*AwaitDeletionResponse)(nil),      // 84: waystation.peer.v1.AwaitDeletionResponse
-	(*StoredBytesResponse)(nil),        // 85: waystation.peer.v1.StoredBytesResponse
-	(*CountGroupResponse)(nil),         // 86: waystation.peer.v1.CountGroupResponse
-	(*MarkGroupResponse)(nil),          // 87: waystation.peer.v1.MarkGroupResponse
-	(*ActivityResponse)(nil),           // 88: waystation.peer.v1.ActivityResponse
-	(*AheadResponse)(nil),              // 89: waystation.peer.v1.AheadResponse
-	(*ExpediteResponse)(nil),           // 90: waystation.peer.v1.ExpediteResponse
-	(*CountTenantsResponse)(nil),       // 91: waystation.peer.v1.CountTenantsResponse
-	(*ChangeTenantResponse)(nil),       // 92: waystation.peer.v1.ChangeTenantResponse
-	(*EndOutageResponse)(nil),          // 93: waystation.peer.v1.EndOutageResponse
-	(*PurgeLanesResponse)(nil),         // 94: waystation.peer.v1.PurgeLanesResponse
-	(*CountGroupsResponse)(nil),        // 95: waystation.peer.v1.CountGroupsResponse
-	(*RankReposResponse)(nil),          // 96: waystation.peer.v1.RankReposResponse
-	(*SearchReposResponse)(nil),        // 97: waystation.peer.v1.SearchReposResponse
-	(*CountUnorderedResponse)(nil),     // 98: waystation.peer.v1.CountUnorderedResponse
-	(*CountDemandResponse)(nil),        // 99: waystation.peer.v1.CountDemandResponse
-	(*SampleFlowsResponse)(nil),        // 100: waystation.peer.v1.SampleFlowsResponse
-	(*CopyFlowsResponse)(nil),          // 101: waystation.peer.v1.CopyFlowsResponse
-	(*InspectResponse)(nil),            // 102: waystation.peer.v1.InspectResponse
-	(*ReadSamplesResponse)(nil),        // 103: waystation.peer.v1.ReadSamplesResponse
-	(*CancelResponse)(nil),             // 104: waystation.peer.v1.CancelResponse
-	(*ConfirmScrubResponse)(nil),       // 105: waystation.peer.v1.ConfirmScrubResponse
-	(*DescribeSplitResponse)(nil),      // 106: waystation.peer.v1.DescribeSplitResponse
-	(*MeasureSplitResponse)(nil),       // 107: waystation.peer.v1.MeasureSplitResponse
-	(*ReadStateResponse)(nil),          // 108: waystation.peer.v1.ReadStateResponse
-	(*ChangeStateResponse)(nil),        // 109: waystation.peer.v1.ChangeStateResponse
-	(*RemoveTimerResponse)(nil),        // 110: waystation.peer.v1.RemoveTimerResponse
-	(*ListHeldResponse)(nil),           // 111: waystation.peer.v1.ListHeldResponse
-	(*LastTimesResponse)(nil),          // 112: waystation.peer.v1.LastTimesResponse
-	(*NoteBackupResponse)(nil),         // 113: waystation.peer.v1.NoteBackupResponse
+	(*CountChangeRequest)(nil),         // 32: waystation.peer.v1.CountChangeRequest
+	(*ActivityRequest)(nil),            // 33: waystation.peer.v1.ActivityRequest
+	(*AheadRequest)(nil),               // 34: waystation.peer.v1.AheadRequest
+	(*ExpediteRequest)(nil),            // 35: waystation.peer.v1.ExpediteRequest
+	(*CountTenantsRequest)(nil),        // 36: waystation.peer.v1.CountTenantsRequest
+	(*ChangeTenantRequest)(nil),        // 37: waystation.peer.v1.ChangeTenantRequest
+	(*EndOutageRequest)(nil),           // 38: waystation.peer.v1.EndOutageRequest
+	(*PurgeLanesRequest)(nil),          // 39: waystation.peer.v1.PurgeLanesRequest
+	(*CountGroupsRequest)(nil),         // 40: waystation.peer.v1.CountGroupsRequest
+	(*RankReposRequest)(nil),           // 41: waystation.peer.v1.RankReposRequest
+	(*SearchReposRequest)(nil),         // 42: waystation.peer.v1.SearchReposRequest
+	(*CountUnorderedRequest)(nil),      // 43: waystation.peer.v1.CountUnorderedRequest
+	(*CountDemandRequest)(nil),         // 44: waystation.peer.v1.CountDemandRequest
+	(*SampleFlowsRequest)(nil),         // 45: waystation.peer.v1.SampleFlowsRequest
+	(*CopyFlowsRequest)(nil),           // 46: waystation.peer.v1.CopyFlowsRequest
+	(*InspectRequest)(nil),             // 47: waystation.peer.v1.InspectRequest
+	(*ReadSamplesRequest)(nil),         // 48: waystation.peer.v1.ReadSamplesRequest
+	(*CancelRequest)(nil),              // 49: waystation.peer.v1.CancelRequest
+	(*ConfirmScrubRequest)(nil),        // 50: waystation.peer.v1.ConfirmScrubRequest
+	(*DescribeSplitRequest)(nil),       // 51: waystation.peer.v1.DescribeSplitRequest
+	(*MeasureSplitRequest)(nil),        // 52: waystation.peer.v1.MeasureSplitRequest
+	(*ReadStateRequest)(nil),           // 53: waystation.peer.v1.ReadStateRequest
+	(*ChangeStateRequest)(nil),         // 54: waystation.peer.v1.ChangeStateRequest
+	(*RemoveTimerRequest)(nil),         // 55: waystation.peer.v1.RemoveTimerRequest
+	(*ListHeldRequest)(nil),            // 56: waystation.peer.v1.ListHeldRequest
+	(*LastTimesRequest)(nil),           // 57: waystation.peer.v1.LastTimesRequest
+	(*NoteBackupRequest)(nil),          // 58: waystation.peer.v1.NoteBackupRequest
+	(*InfoResponse)(nil),               // 59: waystation.peer.v1.InfoResponse
+	(*PromiseResponse)(nil),            // 60: waystation.peer.v1.PromiseResponse
+	(*JoinResponse)(nil),               // 61: waystation.peer.v1.JoinResponse
+	(*ProposeResponse)(nil),            // 62: waystation.peer.v1.ProposeResponse
+	(*SpreadResponse)(nil),             // 63: waystation.peer.v1.SpreadResponse
+	(*ReportResponse)(nil),             // 64: waystation.peer.v1.ReportResponse
+	(*WatchLeadersResponse)(nil),       // 65: waystation.peer.v1.WatchLeadersResponse
+	(*MarkFolderResponse)(nil),         // 66: waystation.peer.v1.MarkFolderResponse
+	(*WorkersResponse)(nil),            // 67: waystation.peer.v1.WorkersResponse
+	(*SlowPacketsResponse)(nil),        // 68: waystation.peer.v1.SlowPacketsResponse
+	(*DeliverResponse)(nil),            // 69: waystation.peer.v1.DeliverResponse
+	(*TakeBackResponse)(nil),           // 70: waystation.peer.v1.TakeBackResponse
+	(*SpellingResponse)(nil),           // 71: waystation.peer.v1.SpellingResponse
+	(*SendToStreamResponse)(nil),       // 72: waystation.peer.v1.SendToStreamResponse
+	(*CancelToolCallResponse)(nil),     // 73: waystation.peer.v1.CancelToolCallResponse
+	(*BorrowResponse)(nil),             // 74: waystation.peer.v1.BorrowResponse
+	(*NotifyBorrowerResponse)(nil),     // 75: waystation.peer.v1.NotifyBorrowerResponse
+	(*TenantUseResponse)(nil),          // 76: waystation.peer.v1.TenantUseResponse
+	(*CopyTenantHoldResponse)(nil),     // 77: waystation.peer.v1.CopyTenantHoldResponse
+	(*VerifyResponse)(nil),             // 78: waystation.peer.v1.VerifyResponse
+	(*AdvanceResponse)(nil),            // 79: waystation.peer.v1.AdvanceResponse
+	(*ExportResponse)(nil),             // 80: waystation.peer.v1.ExportResponse
+	(*AwaitAccessResponse)(nil),        // 81: waystation.peer.v1.AwaitAccessResponse
+	(*ShareUsageResponse)(nil),         // 82: waystation.peer.v1.ShareUsageResponse
+	(*LastOperationResponse)(nil),      // 83: waystation.peer.v1.LastOperationResponse
+	(*CountNamespaceResponse)(nil),     // 84: waystation.peer.v1.CountNamespaceResponse
+	(*AwaitDeletionResponse)(nil),      // 85: waystation.peer.v1.AwaitDeletionResponse
+	(*StoredBytesResponse)(nil),        // 86: waystation.peer.v1.StoredBytesResponse
+	(*CountGroupResponse)(nil),         // 87: waystation.peer.v1.CountGroupResponse
+	(*MarkGroupResponse)(nil),          // 88: waystation.peer.v1.MarkGroupResponse
+	(*CountChangeResponse)(nil),        // 89: waystation.peer.v1.CountChangeResponse
+	(*ActivityResponse)(nil),           // 90: waystation.peer.v1.ActivityResponse
+	(*AheadResponse)(nil),              // 91: waystation.peer.v1.AheadResponse
+	(*ExpediteResponse)(nil),           // 92: waystation.peer.v1.ExpediteResponse
+	(*CountTenantsResponse)(nil),       // 93: waystation.peer.v1.CountTenantsResponse
+	(*ChangeTenantResponse)(nil),       // 94: waystation.peer.v1.ChangeTenantResponse
+	(*EndOutageResponse)(nil),          // 95: waystation.peer.v1.EndOutageResponse
+	(*PurgeLanesResponse)(nil),         // 96: waystation.peer.v1.PurgeLanesResponse
+	(*CountGroupsResponse)(nil),        // 97: waystation.peer.v1.CountGroupsResponse
+	(*RankReposResponse)(nil),          // 98: waystation.peer.v1.RankReposResponse
+	(*SearchReposResponse)(nil),        // 99: waystation.peer.v1.SearchReposResponse
+	(*CountUnorderedResponse)(nil),     // 100: waystation.peer.v1.CountUnorderedResponse
+	(*CountDemandResponse)(nil),        // 101: waystation.peer.v1.CountDemandResponse
+	(*SampleFlowsResponse)(nil),        // 102: waystation.peer.v1.SampleFlowsResponse
+	(*CopyFlowsResponse)(nil),          // 103: waystation.peer.v1.CopyFlowsResponse
+	(*InspectResponse)(nil),            // 104: waystation.peer.v1.InspectResponse
+	(*ReadSamplesResponse)(nil),        // 105: waystation.peer.v1.ReadSamplesResponse
+	(*CancelResponse)(nil),             // 106: waystation.peer.v1.CancelResponse
+	(*ConfirmScrubResponse)(nil),       // 107: waystation.peer.v1.ConfirmScrubResponse
+	(*DescribeSplitResponse)(nil),      // 108: waystation.peer.v1.DescribeSplitResponse
+	(*MeasureSplitResponse)(nil),       // 109: waystation.peer.v1.MeasureSplitResponse
+	(*ReadStateResponse)(nil),          // 110: waystation.peer.v1.ReadStateResponse
+	(*ChangeStateResponse)(nil),        // 111: waystation.peer.v1.ChangeStateResponse
+	(*RemoveTimerResponse)(nil),        // 112: waystation.peer.v1.RemoveTimerResponse
+	(*ListHeldResponse)(nil),           // 113: waystation.peer.v1.ListHeldResponse
+	(*LastTimesResponse)(nil),          // 114: waystation.peer.v1.LastTimesResponse
+	(*NoteBackupResponse)(nil),         // 115: waystation.peer.v1.NoteBackupResponse
 }
 var file_waystation_peer_v1_service_proto_depIdxs = []int32{
 	0,   // 0: waystation.peer.v1.wire_service:extendee -> google.protobuf.MethodOptions
@@ -284,91 +287,93 @@ var file_waystation_peer_v1_service_proto_depIdxs = []int32{
 	29,  // 30: waystation.peer.v1.Peer.StoredBytes:input_type -> waystation.peer.v1.StoredBytesRequest
 	30,  // 31: waystation.peer.v1.Peer.CountGroup:input_type -> waystation.peer.v1.CountGroupRequest
 	31,  // 32: waystation.peer.v1.Peer.MarkGroup:input_type -> waystation.peer.v1.MarkGroupRequest
-	32,  // 33: waystation.peer.v1.Peer.Activity:input_type -> waystation.peer.v1.ActivityRequest
-	33,  // 34: waystation.peer.v1.Peer.Ahead:input_type -> waystation.peer.v1.AheadRequest
-	34,  // 35: waystation.peer.v1.Peer.Expedite:input_type -> waystation.peer.v1.ExpediteRequest
-	35,  // 36: waystation.peer.v1.Peer.CountTenants:input_type -> waystation.peer.v1.CountTenantsRequest
-	36,  // 37: waystation.peer.v1.Peer.ChangeTenant:input_type -> waystation.peer.v1.ChangeTenantRequest
-	37,  // 38: waystation.peer.v1.Peer.EndOutage:input_type -> waystation.peer.v1.EndOutageRequest
-	38,  // 39: waystation.peer.v1.Peer.PurgeLanes:input_type -> waystation.peer.v1.PurgeLanesRequest
-	39,  // 40: waystation.peer.v1.Peer.CountGroups:input_type -> waystation.peer.v1.CountGroupsRequest
-	40,  // 41: waystation.peer.v1.Peer.RankRepos:input_type -> waystation.peer.v1.RankReposRequest
-	41,  // 42: waystation.peer.v1.Peer.SearchRepos:input_type -> waystation.peer.v1.SearchReposRequest
-	42,  // 43: waystation.peer.v1.Peer.CountUnordered:input_type -> waystation.peer.v1.CountUnorderedRequest
-	43,  // 44: waystation.peer.v1.Peer.CountDemand:input_type -> waystation.peer.v1.CountDemandRequest
-	44,  // 45: waystation.peer.v1.Peer.SampleFlows:input_type -> waystation.peer.v1.SampleFlowsRequest
-	45,  // 46: waystation.peer.v1.Peer.CopyFlows:input_type -> waystation.peer.v1.CopyFlowsRequest
-	46,  // 47: waystation.peer.v1.Peer.Inspect:input_type -> waystation.peer.v1.InspectRequest
-	47,  // 48: waystation.peer.v1.Peer.ReadSamples:input_type -> waystation.peer.v1.ReadSamplesRequest
-	48,  // 49: waystation.peer.v1.Peer.Cancel:input_type -> waystation.peer.v1.CancelRequest
-	49,  // 50: waystation.peer.v1.Peer.ConfirmScrub:input_type -> waystation.peer.v1.ConfirmScrubRequest
-	50,  // 51: waystation.peer.v1.Peer.DescribeSplit:input_type -> waystation.peer.v1.DescribeSplitRequest
-	51,  // 52: waystation.peer.v1.Peer.MeasureSplit:input_type -> waystation.peer.v1.MeasureSplitRequest
-	52,  // 53: waystation.peer.v1.Peer.ReadState:input_type -> waystation.peer.v1.ReadStateRequest
-	53,  // 54: waystation.peer.v1.Peer.ChangeState:input_type -> waystation.peer.v1.ChangeStateRequest
-	54,  // 55: waystation.peer.v1.Peer.RemoveTimer:input_type -> waystation.peer.v1.RemoveTimerRequest
-	55,  // 56: waystation.peer.v1.Peer.ListHeld:input_type -> waystation.peer.v1.ListHeldRequest
-	56,  // 57: waystation.peer.v1.Peer.LastTimes:input_type -> waystation.peer.v1.LastTimesRequest
-	57,  // 58: waystation.peer.v1.Peer.NoteBackup:input_type -> waystation.peer.v1.NoteBackupRequest
-	58,  // 59: waystation.peer.v1.Peer.Info:output_type -> waystation.peer.v1.InfoResponse
-	59,  // 60: waystation.peer.v1.Peer.Promise:output_type -> waystation.peer.v1.PromiseResponse
-	60,  // 61: waystation.peer.v1.Peer.Join:output_type -> waystation.peer.v1.JoinResponse
-	61,  // 62: waystation.peer.v1.Peer.Propose:output_type -> waystation.peer.v1.ProposeResponse
-	62,  // 63: waystation.peer.v1.Peer.Spread:output_type -> waystation.peer.v1.SpreadResponse
-	63,  // 64: waystation.peer.v1.Peer.Report:output_type -> waystation.peer.v1.ReportResponse
-	64,  // 65: waystation.peer.v1.Peer.WatchLeaders:output_type -> waystation.peer.v1.WatchLeadersResponse
-	65,  // 66: waystation.peer.v1.Peer.MarkFolder:output_type -> waystation.peer.v1.MarkFolderResponse
-	66,  // 67: waystation.peer.v1.Peer.Workers:output_type -> waystation.peer.v1.WorkersResponse
-	67,  // 68: waystation.peer.v1.Peer.SlowPackets:output_type -> waystation.peer.v1.SlowPacketsResponse
-	68,  // 69: waystation.peer.v1.Peer.Deliver:output_type -> waystation.peer.v1.DeliverResponse
-	69,  // 70: waystation.peer.v1.Peer.TakeBack:output_type -> waystation.peer.v1.TakeBackResponse
-	70,  // 71: waystation.peer.v1.Peer.Spelling:output_type -> waystation.peer.v1.SpellingResponse
-	71,  // 72: waystation.peer.v1.Peer.SendToStream:output_type -> waystation.peer.v1.SendToStreamResponse
-	72,  // 73: waystation.peer.v1.Peer.CancelToolCall:output_type -> waystation.peer.v1.CancelToolCallResponse
-	73,  // 74: waystation.peer.v1.Peer.Borrow:output_type -> waystation.peer.v1.BorrowResponse
-	74,  // 75: waystation.peer.v1.Peer.NotifyBorrower:output_type -> waystation.peer.v1.NotifyBorrowerResponse
-	75,  // 76: waystation.peer.v1.Peer.TenantUse:output_type -> waystation.peer.v1.TenantUseResponse
-	76,  // 77: waystation.peer.v1.Peer.CopyTenantHold:output_type -> waystation.peer.v1.CopyTenantHoldResponse
-	77,  // 78: waystation.peer.v1.Peer.Verify:output_type -> waystation.peer.v1.VerifyResponse
-	78,  // 79: waystation.peer.v1.Peer.Advance:output_type -> waystation.peer.v1.AdvanceResponse
-	79,  // 80: waystation.peer.v1.Peer.Export:output_type -> waystation.peer.v1.ExportResponse
-	79,  // 81: waystation.peer.v1.Peer.Cut:output_type -> waystation.peer.v1.ExportResponse
-	80,  // 82: waystation.peer.v1.Peer.AwaitAccess:output_type -> waystation.peer.v1.AwaitAccessResponse
-	81,  // 83: waystation.peer.v1.Peer.ShareUsage:output_type -> waystation.peer.v1.ShareUsageResponse
-	82,  // 84: waystation.peer.v1.Peer.LastOperation:output_type -> waystation.peer.v1.LastOperationResponse
-	83,  // 85: waystation.peer.v1.Peer.CountNamespace:output_type -> waystation.peer.v1.CountNamespaceResponse
-	84,  // 86: waystation.peer.v1.Peer.AwaitDeletion:output_type -> waystation.peer.v1.AwaitDeletionResponse
-	85,  // 87: waystation.peer.v1.Peer.StoredBytes:output_type -> waystation.peer.v1.StoredBytesResponse
-	86,  // 88: waystation.peer.v1.Peer.CountGroup:output_type -> waystation.peer.v1.CountGroupResponse
-	87,  // 89: waystation.peer.v1.Peer.MarkGroup:output_type -> waystation.peer.v1.MarkGroupResponse
-	88,  // 90: waystation.peer.v1.Peer.Activity:output_type -> waystation.peer.v1.ActivityResponse
-	89,  // 91: waystation.peer.v1.Peer.Ahead:output_type -> waystation.peer.v1.AheadResponse
-	90,  // 92: waystation.peer.v1.Peer.Expedite:output_type -> waystation.peer.v1.ExpediteResponse
-	91,  // 93: waystation.peer.v1.Peer.CountTenants:output_type -> waystation.peer.v1.CountTenantsResponse
-	92,  // 94: waystation.peer.v1.Peer.ChangeTenant:output_type -> waystation.peer.v1.ChangeTenantResponse
-	93,  // 95: waystation.peer.v1.Peer.EndOutage:output_type -> waystation.peer.v1.EndOutageResponse
-	94,  // 96: waystation.peer.v1.Peer.PurgeLanes:output_type -> waystation.peer.v1.PurgeLanesResponse
-	95,  // 97: waystation.peer.v1.Peer.CountGroups:output_type -> waystation.peer.v1.CountGroupsResponse
-	96,  // 98: waystation.peer.v1.Peer.RankRepos:output_type -> waystation.peer.v1.RankReposResponse
-	97,  // 99: waystation.peer.v1.Peer.SearchRepos:output_type -> waystation.peer.v1.SearchReposResponse
-	98,  // 100: waystation.peer.v1.Peer.CountUnordered:output_type -> waystation.peer.v1.CountUnorderedResponse
-	99,  // 101: waystation.peer.v1.Peer.CountDemand:output_type -> waystation.peer.v1.CountDemandResponse
-	100, // 102: waystation.peer.v1.Peer.SampleFlows:output_type -> waystation.peer.v1.SampleFlowsResponse
-	101, // 103: waystation.peer.v1.Peer.CopyFlows:output_type -> waystation.peer.v1.CopyFlowsResponse
-	102, // 104: waystation.peer.v1.Peer.Inspect:output_type -> waystation.peer.v1.InspectResponse
-	103, // 105: waystation.peer.v1.Peer.ReadSamples:output_type -> waystation.peer.v1.ReadSamplesResponse
-	104, // 106: waystation.peer.v1.Peer.Cancel:output_type -> waystation.peer.v1.CancelResponse
-	105, // 107: waystation.peer.v1.Peer.ConfirmScrub:output_type -> waystation.peer.v1.ConfirmScrubResponse
-	106, // 108: waystation.peer.v1.Peer.DescribeSplit:output_type -> waystation.peer.v1.DescribeSplitResponse
-	107, // 109: waystation.peer.v1.Peer.MeasureSplit:output_type -> waystation.peer.v1.MeasureSplitResponse
-	108, // 110: waystation.peer.v1.Peer.ReadState:output_type -> waystation.peer.v1.ReadStateResponse
-	109, // 111: waystation.peer.v1.Peer.ChangeState:output_type -> waystation.peer.v1.ChangeStateResponse
-	110, // 112: waystation.peer.v1.Peer.RemoveTimer:output_type -> waystation.peer.v1.RemoveTimerResponse
-	111, // 113: waystation.peer.v1.Peer.ListHeld:output_type -> waystation.peer.v1.ListHeldResponse
-	112, // 114: waystation.peer.v1.Peer.LastTimes:output_type -> waystation.peer.v1.LastTimesResponse
-	113, // 115: waystation.peer.v1.Peer.NoteBackup:output_type -> waystation.peer.v1.NoteBackupResponse
-	59,  // [59:116] is the sub-list for method output_type
-	2,   // [2:59] is the sub-list for method input_type
+	32,  // 33: waystation.peer.v1.Peer.CountChange:input_type -> waystation.peer.v1.CountChangeRequest
+	33,  // 34: waystation.peer.v1.Peer.Activity:input_type -> waystation.peer.v1.ActivityRequest
+	34,  // 35: waystation.peer.v1.Peer.Ahead:input_type -> waystation.peer.v1.AheadRequest
+	35,  // 36: waystation.peer.v1.Peer.Expedite:input_type -> waystation.peer.v1.ExpediteRequest
+	36,  // 37: waystation.peer.v1.Peer.CountTenants:input_type -> waystation.peer.v1.CountTenantsRequest
+	37,  // 38: waystation.peer.v1.Peer.ChangeTenant:input_type -> waystation.peer.v1.ChangeTenantRequest
+	38,  // 39: waystation.peer.v1.Peer.EndOutage:input_type -> waystation.peer.v1.EndOutageRequest
+	39,  // 40: waystation.peer.v1.Peer.PurgeLanes:input_type -> waystation.peer.v1.PurgeLanesRequest
+	40,  // 41: waystation.peer.v1.Peer.CountGroups:input_type -> waystation.peer.v1.CountGroupsRequest
+	41,  // 42: waystation.peer.v1.Peer.RankRepos:input_type -> waystation.peer.v1.RankReposRequest
+	42,  // 43: waystation.peer.v1.Peer.SearchRepos:input_type -> waystation.peer.v1.SearchReposRequest
+	43,  // 44: waystation.peer.v1.Peer.CountUnordered:input_type -> waystation.peer.v1.CountUnorderedRequest
+	44,  // 45: waystation.peer.v1.Peer.CountDemand:input_type -> waystation.peer.v1.CountDemandRequest
+	45,  // 46: waystation.peer.v1.Peer.SampleFlows:input_type -> waystation.peer.v1.SampleFlowsRequest
+	46,  // 47: waystation.peer.v1.Peer.CopyFlows:input_type -> waystation.peer.v1.CopyFlowsRequest
+	47,  // 48: waystation.peer.v1.Peer.Inspect:input_type -> waystation.peer.v1.InspectRequest
+	48,  // 49: waystation.peer.v1.Peer.ReadSamples:input_type -> waystation.peer.v1.ReadSamplesRequest
+	49,  // 50: waystation.peer.v1.Peer.Cancel:input_type -> waystation.peer.v1.CancelRequest
+	50,  // 51: waystation.peer.v1.Peer.ConfirmScrub:input_type -> waystation.peer.v1.ConfirmScrubRequest
+	51,  // 52: waystation.peer.v1.Peer.DescribeSplit:input_type -> waystation.peer.v1.DescribeSplitRequest
+	52,  // 53: waystation.peer.v1.Peer.MeasureSplit:input_type -> waystation.peer.v1.MeasureSplitRequest
+	53,  // 54: waystation.peer.v1.Peer.ReadState:input_type -> waystation.peer.v1.ReadStateRequest
+	54,  // 55: waystation.peer.v1.Peer.ChangeState:input_type -> waystation.peer.v1.ChangeStateRequest
+	55,  // 56: waystation.peer.v1.Peer.RemoveTimer:input_type -> waystation.peer.v1.RemoveTimerRequest
+	56,  // 57: waystation.peer.v1.Peer.ListHeld:input_type -> waystation.peer.v1.ListHeldRequest
+	57,  // 58: waystation.peer.v1.Peer.LastTimes:input_type -> waystation.peer.v1.LastTimesRequest
+	58,  // 59: waystation.peer.v1.Peer.NoteBackup:input_type -> waystation.peer.v1.NoteBackupRequest
+	59,  // 60: waystation.peer.v1.Peer.Info:output_type -> waystation.peer.v1.InfoResponse
+	60,  // 61: waystation.peer.v1.Peer.Promise:output_type -> waystation.peer.v1.PromiseResponse
+	61,  // 62: waystation.peer.v1.Peer.Join:output_type -> waystation.peer.v1.JoinResponse
+	62,  // 63: waystation.peer.v1.Peer.Propose:output_type -> waystation.peer.v1.ProposeResponse
+	63,  // 64: waystation.peer.v1.Peer.Spread:output_type -> waystation.peer.v1.SpreadResponse
+	64,  // 65: waystation.peer.v1.Peer.Report:output_type -> waystation.peer.v1.ReportResponse
+	65,  // 66: waystation.peer.v1.Peer.WatchLeaders:output_type -> waystation.peer.v1.WatchLeadersResponse
+	66,  // 67: waystation.peer.v1.Peer.MarkFolder:output_type -> waystation.peer.v1.MarkFolderResponse
+	67,  // 68: waystation.peer.v1.Peer.Workers:output_type -> waystation.peer.v1.WorkersResponse
+	68,  // 69: waystation.peer.v1.Peer.SlowPackets:output_type -> waystation.peer.v1.SlowPacketsResponse
+	69,  // 70: waystation.peer.v1.Peer.Deliver:output_type -> waystation.peer.v1.DeliverResponse
+	70,  // 71: waystation.peer.v1.Peer.TakeBack:output_type -> waystation.peer.v1.TakeBackResponse
+	71,  // 72: waystation.peer.v1.Peer.Spelling:output_type -> waystation.peer.v1.SpellingResponse
+	72,  // 73: waystation.peer.v1.Peer.SendToStream:output_type -> waystation.peer.v1.SendToStreamResponse
+	73,  // 74: waystation.peer.v1.Peer.CancelToolCall:output_type -> waystation.peer.v1.CancelToolCallResponse
+	74,  // 75: waystation.peer.v1.Peer.Borrow:output_type -> waystation.peer.v1.BorrowResponse
+	75,  // 76: waystation.peer.v1.Peer.NotifyBorrower:output_type -> waystation.peer.v1.NotifyBorrowerResponse
+	76,  // 77: waystation.peer.v1.Peer.TenantUse:output_type -> waystation.peer.v1.TenantUseResponse
+	77,  // 78: waystation.peer.v1.Peer.CopyTenantHold:output_type -> waystation.peer.v1.CopyTenantHoldResponse
+	78,  // 79: waystation.peer.v1.Peer.Verify:output_type -> waystation.peer.v1.VerifyResponse
+	79,  // 80: waystation.peer.v1.Peer.Advance:output_type -> waystation.peer.v1.AdvanceResponse
+	80,  // 81: waystation.peer.v1.Peer.Export:output_type -> waystation.peer.v1.ExportResponse
+	80,  // 82: waystation.peer.v1.Peer.Cut:output_type -> waystation.peer.v1.ExportResponse
+	81,  // 83: waystation.peer.v1.Peer.AwaitAccess:output_type -> waystation.peer.v1.AwaitAccessResponse
+	82,  // 84: waystation.peer.v1.Peer.ShareUsage:output_type -> waystation.peer.v1.ShareUsageResponse
+	83,  // 85: waystation.peer.v1.Peer.LastOperation:output_type -> waystation.peer.v1.LastOperationResponse
+	84,  // 86: waystation.peer.v1.Peer.CountNamespace:output_type -> waystation.peer.v1.CountNamespaceResponse
+	85,  // 87: waystation.peer.v1.Peer.AwaitDeletion:output_type -> waystation.peer.v1.AwaitDeletionResponse
+	86,  // 88: waystation.peer.v1.Peer.StoredBytes:output_type -> waystation.peer.v1.StoredBytesResponse
+	87,  // 89: waystation.peer.v1.Peer.CountGroup:output_type -> waystation.peer.v1.CountGroupResponse
+	88,  // 90: waystation.peer.v1.Peer.MarkGroup:output_type -> waystation.peer.v1.MarkGroupResponse
+	89,  // 91: waystation.peer.v1.Peer.CountChange:output_type -> waystation.peer.v1.CountChangeResponse
+	90,  // 92: waystation.peer.v1.Peer.Activity:output_type -> waystation.peer.v1.ActivityResponse
+	91,  // 93: waystation.peer.v1.Peer.Ahead:output_type -> waystation.peer.v1.AheadResponse
+	92,  // 94: waystation.peer.v1.Peer.Expedite:output_type -> waystation.peer.v1.ExpediteResponse
+	93,  // 95: waystation.peer.v1.Peer.CountTenants:output_type -> waystation.peer.v1.CountTenantsResponse
+	94,  // 96: waystation.peer.v1.Peer.ChangeTenant:output_type -> waystation.peer.v1.ChangeTenantResponse
+	95,  // 97: waystation.peer.v1.Peer.EndOutage:output_type -> waystation.peer.v1.EndOutageResponse
+	96,  // 98: waystation.peer.v1.Peer.PurgeLanes:output_type -> waystation.peer.v1.PurgeLanesResponse
+	97,  // 99: waystation.peer.v1.Peer.CountGroups:output_type -> waystation.peer.v1.CountGroupsResponse
+	98,  // 100: waystation.peer.v1.Peer.RankRepos:output_type -> waystation.peer.v1.RankReposResponse
+	99,  // 101: waystation.peer.v1.Peer.SearchRepos:output_type -> waystation.peer.v1.SearchReposResponse
+	100, // 102: waystation.peer.v1.Peer.CountUnordered:output_type -> waystation.peer.v1.CountUnorderedResponse
+	101, // 103: waystation.peer.v1.Peer.CountDemand:output_type -> waystation.peer.v1.CountDemandResponse
+	102, // 104: waystation.peer.v1.Peer.SampleFlows:output_type -> waystation.peer.v1.SampleFlowsResponse
+	103, // 105: waystation.peer.v1.Peer.CopyFlows:output_type -> waystation.peer.v1.CopyFlowsResponse
+	104, // 106: waystation.peer.v1.Peer.Inspect:output_type -> waystation.peer.v1.InspectResponse
+	105, // 107: waystation.peer.v1.Peer.ReadSamples:output_type -> waystation.peer.v1.ReadSamplesResponse
+	106, // 108: waystation.peer.v1.Peer.Cancel:output_type -> waystation.peer.v1.CancelResponse
+	107, // 109: waystation.peer.v1.Peer.ConfirmScrub:output_type -> waystation.peer.v1.ConfirmScrubResponse
+	108, // 110: waystation.peer.v1.Peer.DescribeSplit:output_type -> waystation.peer.v1.DescribeSplitResponse
+	109, // 111: waystation.peer.v1.Peer.MeasureSplit:output_type -> waystation.peer.v1.MeasureSplitResponse
+	110, // 112: waystation.peer.v1.Peer.ReadState:output_type -> waystation.peer.v1.ReadStateResponse
+	111, // 113: waystation.peer.v1.Peer.ChangeState:output_type -> waystation.peer.v1.ChangeStateResponse
+	112, // 114: waystation.peer.v1.Peer.RemoveTimer:output_type -> waystation.peer.v1.RemoveTimerResponse
+	113, // 115: waystation.peer.v1.Peer.ListHeld:output_type -> waystation.peer.v1.ListHeldResponse
+	114, // 116: waystation.peer.v1.Peer.LastTimes:output_type -> waystation.peer.v1.LastTimesResponse
+	115, // 117: waystation.peer.v1.Peer.NoteBackup:output_type -> waystation.peer.v1.NoteBackupResponse
+	60,  // [60:118] is the sub-list for method output_type
+	2,   // [2:60] is the sub-list for method input_type
 	2,   // [2:2] is the sub-list for extension type_name
 	0,   // [0:2] is the sub-list for extension extendee
 	0,   // [0:0] is the sub-list for field type_name

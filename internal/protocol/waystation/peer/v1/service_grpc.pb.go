@@ -50,6 +50,7 @@ const (
 	Peer_StoredBytes_FullMethodName    = "/waystation.peer.v1.Peer/StoredBytes"
 	Peer_CountGroup_FullMethodName     = "/waystation.peer.v1.Peer/CountGroup"
 	Peer_MarkGroup_FullMethodName      = "/waystation.peer.v1.Peer/MarkGroup"
+	Peer_CountChange_FullMethodName    = "/waystation.peer.v1.Peer/CountChange"
 	Peer_Activity_FullMethodName       = "/waystation.peer.v1.Peer/Activity"
 	Peer_Ahead_FullMethodName          = "/waystation.peer.v1.Peer/Ahead"
 	Peer_Expedite_FullMethodName       = "/waystation.peer.v1.Peer/Expedite"
@@ -164,6 +165,8 @@ type PeerClient interface {
 	// MarkGroup returns once the partition has applied a seek or a purge. It may be repeated.
 	// A seek and a purge need the same permission.
 	MarkGroup(ctx context.Context, in *MarkGroupRequest, opts ...grpc.CallOption) (*MarkGroupResponse, error)
+	// CountChange counts what a change would destroy in a partition that the callee leads.
+	CountChange(ctx context.Context, in *CountChangeRequest, opts ...grpc.CallOption) (*CountChangeResponse, error)
 	// Activity returns a group's leases and tenants in a partition that the callee leads.
 	Activity(ctx context.Context, in *ActivityRequest, opts ...grpc.CallOption) (*ActivityResponse, error)
 	// Ahead finds a packet's position, or counts the packets before it, in a partition that the callee leads.
@@ -571,6 +574,16 @@ func (c *peerClient) MarkGroup(ctx context.Context, in *MarkGroupRequest, opts .
 	return out, nil
 }
 
+func (c *peerClient) CountChange(ctx context.Context, in *CountChangeRequest, opts ...grpc.CallOption) (*CountChangeResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(CountChangeResponse)
+	err := c.cc.Invoke(ctx, Peer_CountChange_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *peerClient) Activity(ctx context.Context, in *ActivityRequest, opts ...grpc.CallOption) (*ActivityResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(ActivityResponse)
@@ -917,6 +930,8 @@ type PeerServer interface {
 	// MarkGroup returns once the partition has applied a seek or a purge. It may be repeated.
 	// A seek and a purge need the same permission.
 	MarkGroup(context.Context, *MarkGroupRequest) (*MarkGroupResponse, error)
+	// CountChange counts what a change would destroy in a partition that the callee leads.
+	CountChange(context.Context, *CountChangeRequest) (*CountChangeResponse, error)
 	// Activity returns a group's leases and tenants in a partition that the callee leads.
 	Activity(context.Context, *ActivityRequest) (*ActivityResponse, error)
 	// Ahead finds a packet's position, or counts the packets before it, in a partition that the callee leads.
@@ -1073,6 +1088,9 @@ func (UnimplementedPeerServer) CountGroup(context.Context, *CountGroupRequest) (
 }
 func (UnimplementedPeerServer) MarkGroup(context.Context, *MarkGroupRequest) (*MarkGroupResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method MarkGroup not implemented")
+}
+func (UnimplementedPeerServer) CountChange(context.Context, *CountChangeRequest) (*CountChangeResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method CountChange not implemented")
 }
 func (UnimplementedPeerServer) Activity(context.Context, *ActivityRequest) (*ActivityResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Activity not implemented")
@@ -1688,6 +1706,24 @@ func _Peer_MarkGroup_Handler(srv interface{}, ctx context.Context, dec func(inte
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Peer_CountChange_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(CountChangeRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(PeerServer).CountChange(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Peer_CountChange_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(PeerServer).CountChange(ctx, req.(*CountChangeRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _Peer_Activity_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(ActivityRequest)
 	if err := dec(in); err != nil {
@@ -2266,6 +2302,10 @@ var Peer_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "MarkGroup",
 			Handler:    _Peer_MarkGroup_Handler,
+		},
+		{
+			MethodName: "CountChange",
+			Handler:    _Peer_CountChange_Handler,
 		},
 		{
 			MethodName: "Activity",
