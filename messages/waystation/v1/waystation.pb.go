@@ -242,7 +242,7 @@ func (x CallSpec_Permission) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use CallSpec_Permission.Descriptor instead.
 func (CallSpec_Permission) EnumDescriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{293, 0}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{296, 0}
 }
 
 // Trait is a property of a call.
@@ -330,7 +330,7 @@ func (x CallSpec_Trait) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use CallSpec_Trait.Descriptor instead.
 func (CallSpec_Trait) EnumDescriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{293, 1}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{296, 1}
 }
 
 // Body is the form of a request's body.
@@ -395,7 +395,7 @@ func (x HttpRoute_Body) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use HttpRoute_Body.Descriptor instead.
 func (HttpRoute_Body) EnumDescriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{294, 0}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{297, 0}
 }
 
 // Answer is the form of a successful response.
@@ -448,7 +448,7 @@ func (x HttpRoute_Answer) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use HttpRoute_Answer.Descriptor instead.
 func (HttpRoute_Answer) EnumDescriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{294, 1}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{297, 1}
 }
 
 // Shown is the condition under which a JSON key appears in a response.
@@ -511,7 +511,7 @@ func (x JsonField_Shown) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use JsonField_Shown.Descriptor instead.
 func (JsonField_Shown) EnumDescriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{295, 0}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{298, 0}
 }
 
 // Format selects a JSON notation for a value, instead of the default notation.
@@ -575,7 +575,7 @@ func (x JsonField_Format) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use JsonField_Format.Descriptor instead.
 func (JsonField_Format) EnumDescriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{295, 1}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{298, 1}
 }
 
 // Position numbers the packets that one producer sends to one repository. The cluster uses it to keep
@@ -7518,18 +7518,20 @@ func (x *RedriveDeadLettersResponse) GetLooked() uint64 {
 
 // DiscardDeadLettersRequest selects dead letters in the same way as RedriveDeadLettersRequest.
 type DiscardDeadLettersRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Group         string                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
-	RepoId        string                 `protobuf:"bytes,2,opt,name=repo_id,json=repoId,proto3" json:"repo_id,omitempty"`
-	Sequence      uint64                 `protobuf:"varint,3,opt,name=sequence,proto3" json:"sequence,omitempty"`
-	Reason        string                 `protobuf:"bytes,4,opt,name=reason,proto3" json:"reason,omitempty"`
-	Limit         uint32                 `protobuf:"varint,5,opt,name=limit,proto3" json:"limit,omitempty"`
-	Cursor        string                 `protobuf:"bytes,6,opt,name=cursor,proto3" json:"cursor,omitempty"`
-	Until         *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=until,proto3" json:"until,omitempty"`
-	Since         *timestamppb.Timestamp `protobuf:"bytes,8,opt,name=since,proto3" json:"since,omitempty"`
-	ErrorGroup    string                 `protobuf:"bytes,9,opt,name=error_group,json=errorGroup,proto3" json:"error_group,omitempty"`
-	ErrorText     string                 `protobuf:"bytes,10,opt,name=error_text,json=errorText,proto3" json:"error_text,omitempty"`
-	Letters       []*DeadLetterRef       `protobuf:"bytes,11,rep,name=letters,proto3" json:"letters,omitempty"`
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	Group      string                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
+	RepoId     string                 `protobuf:"bytes,2,opt,name=repo_id,json=repoId,proto3" json:"repo_id,omitempty"`
+	Sequence   uint64                 `protobuf:"varint,3,opt,name=sequence,proto3" json:"sequence,omitempty"`
+	Reason     string                 `protobuf:"bytes,4,opt,name=reason,proto3" json:"reason,omitempty"`
+	Limit      uint32                 `protobuf:"varint,5,opt,name=limit,proto3" json:"limit,omitempty"`
+	Cursor     string                 `protobuf:"bytes,6,opt,name=cursor,proto3" json:"cursor,omitempty"`
+	Until      *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=until,proto3" json:"until,omitempty"`
+	Since      *timestamppb.Timestamp `protobuf:"bytes,8,opt,name=since,proto3" json:"since,omitempty"`
+	ErrorGroup string                 `protobuf:"bytes,9,opt,name=error_group,json=errorGroup,proto3" json:"error_group,omitempty"`
+	ErrorText  string                 `protobuf:"bytes,10,opt,name=error_text,json=errorText,proto3" json:"error_text,omitempty"`
+	Letters    []*DeadLetterRef       `protobuf:"bytes,11,rep,name=letters,proto3" json:"letters,omitempty"`
+	// The field `all` selects all dead letters of the group. A request without a condition is refused unless it is true.
+	All           bool `protobuf:"varint,12,opt,name=all,proto3" json:"all,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -7639,6 +7641,13 @@ func (x *DiscardDeadLettersRequest) GetLetters() []*DeadLetterRef {
 		return x.Letters
 	}
 	return nil
+}
+
+func (x *DiscardDeadLettersRequest) GetAll() bool {
+	if x != nil {
+		return x.All
+	}
+	return false
 }
 
 type DiscardDeadLettersResponse struct {
@@ -9013,9 +9022,11 @@ func (x *CreateGroupResponse) GetGroup() *Group {
 }
 
 type UpdateGroupRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	Settings      *GroupSettings         `protobuf:"bytes,2,opt,name=settings,proto3" json:"settings,omitempty"`
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Name     string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Settings *GroupSettings         `protobuf:"bytes,2,opt,name=settings,proto3" json:"settings,omitempty"`
+	// AcceptLoss allows a change that destroys data. Without it, such a change is refused, and the error has the counts.
+	AcceptLoss    bool `protobuf:"varint,3,opt,name=accept_loss,json=acceptLoss,proto3" json:"accept_loss,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -9062,6 +9073,13 @@ func (x *UpdateGroupRequest) GetSettings() *GroupSettings {
 		return x.Settings
 	}
 	return nil
+}
+
+func (x *UpdateGroupRequest) GetAcceptLoss() bool {
+	if x != nil {
+		return x.AcceptLoss
+	}
+	return false
 }
 
 type UpdateGroupResponse struct {
@@ -11311,7 +11329,10 @@ type SeekGroupRequest struct {
 	// Ago replaces to: the time is this long before now, by the cluster's clock. 0 skips all packets.
 	Ago *durationpb.Duration `protobuf:"bytes,3,opt,name=ago,proto3" json:"ago,omitempty"`
 	// State is keep or reset. A stateful group requires it. With reset, the states of all its repositories are deleted.
-	State         string `protobuf:"bytes,4,opt,name=state,proto3" json:"state,omitempty"`
+	State string `protobuf:"bytes,4,opt,name=state,proto3" json:"state,omitempty"`
+	// AcceptLoss allows a seek into the past to skip older packets that the group has not settled. Without it, such a seek is
+	// refused, and the error has the counts.
+	AcceptLoss    bool `protobuf:"varint,5,opt,name=accept_loss,json=acceptLoss,proto3" json:"accept_loss,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -11374,14 +11395,19 @@ func (x *SeekGroupRequest) GetState() string {
 	return ""
 }
 
+func (x *SeekGroupRequest) GetAcceptLoss() bool {
+	if x != nil {
+		return x.AcceptLoss
+	}
+	return false
+}
+
 type SeekGroupResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// To is the time that applies, by the cluster's clock.
 	To *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=to,proto3" json:"to,omitempty"`
 	// Keep is how long the namespace keeps settled packets.
-	Keep *durationpb.Duration `protobuf:"bytes,2,opt,name=keep,proto3" json:"keep,omitempty"`
-	// Warning is set if packets since that time may no longer be stored.
-	Warning       string `protobuf:"bytes,3,opt,name=warning,proto3" json:"warning,omitempty"`
+	Keep          *durationpb.Duration `protobuf:"bytes,2,opt,name=keep,proto3" json:"keep,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -11430,11 +11456,244 @@ func (x *SeekGroupResponse) GetKeep() *durationpb.Duration {
 	return nil
 }
 
-func (x *SeekGroupResponse) GetWarning() string {
+type CountLossRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Group is the group that would be deleted or sought. If it is empty, the deletion of the whole namespace is counted.
+	Group string `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
+	// If seek_to is set, a seek to that time is counted. It is now, earliest, a time in RFC 3339, or a time before now such as -2h.
+	SeekTo string `protobuf:"bytes,2,opt,name=seek_to,json=seekTo,proto3" json:"seek_to,omitempty"`
+	// SeekState is as `state` in SeekGroupRequest.
+	SeekState     string `protobuf:"bytes,3,opt,name=seek_state,json=seekState,proto3" json:"seek_state,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CountLossRequest) Reset() {
+	*x = CountLossRequest{}
+	mi := &file_waystation_v1_waystation_proto_msgTypes[133]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CountLossRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CountLossRequest) ProtoMessage() {}
+
+func (x *CountLossRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_waystation_v1_waystation_proto_msgTypes[133]
 	if x != nil {
-		return x.Warning
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CountLossRequest.ProtoReflect.Descriptor instead.
+func (*CountLossRequest) Descriptor() ([]byte, []int) {
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{133}
+}
+
+func (x *CountLossRequest) GetGroup() string {
+	if x != nil {
+		return x.Group
 	}
 	return ""
+}
+
+func (x *CountLossRequest) GetSeekTo() string {
+	if x != nil {
+		return x.SeekTo
+	}
+	return ""
+}
+
+func (x *CountLossRequest) GetSeekState() string {
+	if x != nil {
+		return x.SeekState
+	}
+	return ""
+}
+
+type CountLossResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Loss          *Loss                  `protobuf:"bytes,1,opt,name=loss,proto3" json:"loss,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CountLossResponse) Reset() {
+	*x = CountLossResponse{}
+	mi := &file_waystation_v1_waystation_proto_msgTypes[134]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CountLossResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CountLossResponse) ProtoMessage() {}
+
+func (x *CountLossResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_waystation_v1_waystation_proto_msgTypes[134]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CountLossResponse.ProtoReflect.Descriptor instead.
+func (*CountLossResponse) Descriptor() ([]byte, []int) {
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{134}
+}
+
+func (x *CountLossResponse) GetLoss() *Loss {
+	if x != nil {
+		return x.Loss
+	}
+	return nil
+}
+
+// Loss is what a request would destroy now. For a change of settings, the numbers are upper bounds.
+type Loss struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Text has the numbers in words, such as "delete 2 states". It is empty if nothing would be destroyed.
+	Text string `protobuf:"bytes,1,opt,name=text,proto3" json:"text,omitempty"`
+	// UnsettledPackets counts the packets that a group would never get to finish.
+	UnsettledPackets uint64 `protobuf:"varint,2,opt,name=unsettled_packets,json=unsettledPackets,proto3" json:"unsettled_packets,omitempty"`
+	// StoredPackets counts the packets of a deleted namespace, or those that are deleted although no group waits for them.
+	StoredPackets uint64 `protobuf:"varint,3,opt,name=stored_packets,json=storedPackets,proto3" json:"stored_packets,omitempty"`
+	DeadLetters   uint64 `protobuf:"varint,4,opt,name=dead_letters,json=deadLetters,proto3" json:"dead_letters,omitempty"`
+	States        uint64 `protobuf:"varint,5,opt,name=states,proto3" json:"states,omitempty"`
+	Timers        uint64 `protobuf:"varint,6,opt,name=timers,proto3" json:"timers,omitempty"`
+	// TenantSettings counts the weights and limits of tenants.
+	TenantSettings uint64 `protobuf:"varint,7,opt,name=tenant_settings,json=tenantSettings,proto3" json:"tenant_settings,omitempty"`
+	// NewDeadLetters counts the waiting packets that would become dead letters.
+	NewDeadLetters uint64 `protobuf:"varint,8,opt,name=new_dead_letters,json=newDeadLetters,proto3" json:"new_dead_letters,omitempty"`
+	// Blockers counts the dead letters that would no longer block their repositories.
+	Blockers uint64 `protobuf:"varint,9,opt,name=blockers,proto3" json:"blockers,omitempty"`
+	// PausedTenants counts the tenants whose pause would end.
+	PausedTenants uint64 `protobuf:"varint,10,opt,name=paused_tenants,json=pausedTenants,proto3" json:"paused_tenants,omitempty"`
+	// Incomplete is true if there may be more, because a partition did not answer or had too much to count.
+	Incomplete    bool `protobuf:"varint,11,opt,name=incomplete,proto3" json:"incomplete,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Loss) Reset() {
+	*x = Loss{}
+	mi := &file_waystation_v1_waystation_proto_msgTypes[135]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Loss) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Loss) ProtoMessage() {}
+
+func (x *Loss) ProtoReflect() protoreflect.Message {
+	mi := &file_waystation_v1_waystation_proto_msgTypes[135]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Loss.ProtoReflect.Descriptor instead.
+func (*Loss) Descriptor() ([]byte, []int) {
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{135}
+}
+
+func (x *Loss) GetText() string {
+	if x != nil {
+		return x.Text
+	}
+	return ""
+}
+
+func (x *Loss) GetUnsettledPackets() uint64 {
+	if x != nil {
+		return x.UnsettledPackets
+	}
+	return 0
+}
+
+func (x *Loss) GetStoredPackets() uint64 {
+	if x != nil {
+		return x.StoredPackets
+	}
+	return 0
+}
+
+func (x *Loss) GetDeadLetters() uint64 {
+	if x != nil {
+		return x.DeadLetters
+	}
+	return 0
+}
+
+func (x *Loss) GetStates() uint64 {
+	if x != nil {
+		return x.States
+	}
+	return 0
+}
+
+func (x *Loss) GetTimers() uint64 {
+	if x != nil {
+		return x.Timers
+	}
+	return 0
+}
+
+func (x *Loss) GetTenantSettings() uint64 {
+	if x != nil {
+		return x.TenantSettings
+	}
+	return 0
+}
+
+func (x *Loss) GetNewDeadLetters() uint64 {
+	if x != nil {
+		return x.NewDeadLetters
+	}
+	return 0
+}
+
+func (x *Loss) GetBlockers() uint64 {
+	if x != nil {
+		return x.Blockers
+	}
+	return 0
+}
+
+func (x *Loss) GetPausedTenants() uint64 {
+	if x != nil {
+		return x.PausedTenants
+	}
+	return 0
+}
+
+func (x *Loss) GetIncomplete() bool {
+	if x != nil {
+		return x.Incomplete
+	}
+	return false
 }
 
 type ListRepositoriesRequest struct {
@@ -11455,7 +11714,7 @@ type ListRepositoriesRequest struct {
 
 func (x *ListRepositoriesRequest) Reset() {
 	*x = ListRepositoriesRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[133]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11467,7 +11726,7 @@ func (x *ListRepositoriesRequest) String() string {
 func (*ListRepositoriesRequest) ProtoMessage() {}
 
 func (x *ListRepositoriesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[133]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11480,7 +11739,7 @@ func (x *ListRepositoriesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRepositoriesRequest.ProtoReflect.Descriptor instead.
 func (*ListRepositoriesRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{133}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{136}
 }
 
 func (x *ListRepositoriesRequest) GetBy() string {
@@ -11531,7 +11790,7 @@ type ListRepositoriesResponse struct {
 
 func (x *ListRepositoriesResponse) Reset() {
 	*x = ListRepositoriesResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[134]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11543,7 +11802,7 @@ func (x *ListRepositoriesResponse) String() string {
 func (*ListRepositoriesResponse) ProtoMessage() {}
 
 func (x *ListRepositoriesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[134]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11556,7 +11815,7 @@ func (x *ListRepositoriesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRepositoriesResponse.ProtoReflect.Descriptor instead.
 func (*ListRepositoriesResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{134}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{137}
 }
 
 func (x *ListRepositoriesResponse) GetRepos() []*RepositorySummary {
@@ -11598,7 +11857,7 @@ type RepositorySummary struct {
 
 func (x *RepositorySummary) Reset() {
 	*x = RepositorySummary{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[135]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11610,7 +11869,7 @@ func (x *RepositorySummary) String() string {
 func (*RepositorySummary) ProtoMessage() {}
 
 func (x *RepositorySummary) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[135]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11623,7 +11882,7 @@ func (x *RepositorySummary) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RepositorySummary.ProtoReflect.Descriptor instead.
 func (*RepositorySummary) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{135}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *RepositorySummary) GetRepoId() string {
@@ -11673,7 +11932,7 @@ type ListStuckRepositoriesRequest struct {
 
 func (x *ListStuckRepositoriesRequest) Reset() {
 	*x = ListStuckRepositoriesRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[136]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11685,7 +11944,7 @@ func (x *ListStuckRepositoriesRequest) String() string {
 func (*ListStuckRepositoriesRequest) ProtoMessage() {}
 
 func (x *ListStuckRepositoriesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[136]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11698,7 +11957,7 @@ func (x *ListStuckRepositoriesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListStuckRepositoriesRequest.ProtoReflect.Descriptor instead.
 func (*ListStuckRepositoriesRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{136}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{139}
 }
 
 func (x *ListStuckRepositoriesRequest) GetGroup() string {
@@ -11729,7 +11988,7 @@ type ListStuckRepositoriesResponse struct {
 
 func (x *ListStuckRepositoriesResponse) Reset() {
 	*x = ListStuckRepositoriesResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[137]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11741,7 +12000,7 @@ func (x *ListStuckRepositoriesResponse) String() string {
 func (*ListStuckRepositoriesResponse) ProtoMessage() {}
 
 func (x *ListStuckRepositoriesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[137]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11754,7 +12013,7 @@ func (x *ListStuckRepositoriesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListStuckRepositoriesResponse.ProtoReflect.Descriptor instead.
 func (*ListStuckRepositoriesResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{137}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{140}
 }
 
 func (x *ListStuckRepositoriesResponse) GetRepos() []*StuckRepository {
@@ -11801,7 +12060,7 @@ type StuckRepository struct {
 
 func (x *StuckRepository) Reset() {
 	*x = StuckRepository{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[138]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11813,7 +12072,7 @@ func (x *StuckRepository) String() string {
 func (*StuckRepository) ProtoMessage() {}
 
 func (x *StuckRepository) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[138]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11826,7 +12085,7 @@ func (x *StuckRepository) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StuckRepository.ProtoReflect.Descriptor instead.
 func (*StuckRepository) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{138}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{141}
 }
 
 func (x *StuckRepository) GetRepoId() string {
@@ -11901,7 +12160,7 @@ type CancelPacketRequest struct {
 
 func (x *CancelPacketRequest) Reset() {
 	*x = CancelPacketRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[139]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11913,7 +12172,7 @@ func (x *CancelPacketRequest) String() string {
 func (*CancelPacketRequest) ProtoMessage() {}
 
 func (x *CancelPacketRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[139]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11926,7 +12185,7 @@ func (x *CancelPacketRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelPacketRequest.ProtoReflect.Descriptor instead.
 func (*CancelPacketRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{139}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{142}
 }
 
 func (x *CancelPacketRequest) GetRepoId() string {
@@ -11989,7 +12248,7 @@ type CancelPacketResponse struct {
 
 func (x *CancelPacketResponse) Reset() {
 	*x = CancelPacketResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[140]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12001,7 +12260,7 @@ func (x *CancelPacketResponse) String() string {
 func (*CancelPacketResponse) ProtoMessage() {}
 
 func (x *CancelPacketResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[140]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12014,7 +12273,7 @@ func (x *CancelPacketResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelPacketResponse.ProtoReflect.Descriptor instead.
 func (*CancelPacketResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{140}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{143}
 }
 
 func (x *CancelPacketResponse) GetSequence() uint64 {
@@ -12069,7 +12328,7 @@ type GetStateRequest struct {
 
 func (x *GetStateRequest) Reset() {
 	*x = GetStateRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[141]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12081,7 +12340,7 @@ func (x *GetStateRequest) String() string {
 func (*GetStateRequest) ProtoMessage() {}
 
 func (x *GetStateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[141]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12094,7 +12353,7 @@ func (x *GetStateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStateRequest.ProtoReflect.Descriptor instead.
 func (*GetStateRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{141}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{144}
 }
 
 func (x *GetStateRequest) GetGroup() string {
@@ -12122,7 +12381,7 @@ type GetStateResponse struct {
 
 func (x *GetStateResponse) Reset() {
 	*x = GetStateResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[142]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12134,7 +12393,7 @@ func (x *GetStateResponse) String() string {
 func (*GetStateResponse) ProtoMessage() {}
 
 func (x *GetStateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[142]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12147,7 +12406,7 @@ func (x *GetStateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStateResponse.ProtoReflect.Descriptor instead.
 func (*GetStateResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{142}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{145}
 }
 
 func (x *GetStateResponse) GetState() []byte {
@@ -12178,7 +12437,7 @@ type ListStatesRequest struct {
 
 func (x *ListStatesRequest) Reset() {
 	*x = ListStatesRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[143]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12190,7 +12449,7 @@ func (x *ListStatesRequest) String() string {
 func (*ListStatesRequest) ProtoMessage() {}
 
 func (x *ListStatesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[143]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12203,7 +12462,7 @@ func (x *ListStatesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListStatesRequest.ProtoReflect.Descriptor instead.
 func (*ListStatesRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{143}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{146}
 }
 
 func (x *ListStatesRequest) GetGroup() string {
@@ -12245,7 +12504,7 @@ type ListStatesResponse struct {
 
 func (x *ListStatesResponse) Reset() {
 	*x = ListStatesResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[144]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12257,7 +12516,7 @@ func (x *ListStatesResponse) String() string {
 func (*ListStatesResponse) ProtoMessage() {}
 
 func (x *ListStatesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[144]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12270,7 +12529,7 @@ func (x *ListStatesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListStatesResponse.ProtoReflect.Descriptor instead.
 func (*ListStatesResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{144}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{147}
 }
 
 func (x *ListStatesResponse) GetStates() []*StateInfo {
@@ -12299,7 +12558,7 @@ type StateInfo struct {
 
 func (x *StateInfo) Reset() {
 	*x = StateInfo{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[145]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12311,7 +12570,7 @@ func (x *StateInfo) String() string {
 func (*StateInfo) ProtoMessage() {}
 
 func (x *StateInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[145]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12324,7 +12583,7 @@ func (x *StateInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StateInfo.ProtoReflect.Descriptor instead.
 func (*StateInfo) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{145}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{148}
 }
 
 func (x *StateInfo) GetRepoId() string {
@@ -12360,7 +12619,7 @@ type SetStateRequest struct {
 
 func (x *SetStateRequest) Reset() {
 	*x = SetStateRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[146]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[149]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12372,7 +12631,7 @@ func (x *SetStateRequest) String() string {
 func (*SetStateRequest) ProtoMessage() {}
 
 func (x *SetStateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[146]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[149]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12385,7 +12644,7 @@ func (x *SetStateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetStateRequest.ProtoReflect.Descriptor instead.
 func (*SetStateRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{146}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{149}
 }
 
 func (x *SetStateRequest) GetGroup() string {
@@ -12417,7 +12676,7 @@ type SetStateResponse struct {
 
 func (x *SetStateResponse) Reset() {
 	*x = SetStateResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[147]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12429,7 +12688,7 @@ func (x *SetStateResponse) String() string {
 func (*SetStateResponse) ProtoMessage() {}
 
 func (x *SetStateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[147]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12442,7 +12701,7 @@ func (x *SetStateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetStateResponse.ProtoReflect.Descriptor instead.
 func (*SetStateResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{147}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{150}
 }
 
 type DeleteStateRequest struct {
@@ -12459,7 +12718,7 @@ type DeleteStateRequest struct {
 
 func (x *DeleteStateRequest) Reset() {
 	*x = DeleteStateRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[148]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12471,7 +12730,7 @@ func (x *DeleteStateRequest) String() string {
 func (*DeleteStateRequest) ProtoMessage() {}
 
 func (x *DeleteStateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[148]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12484,7 +12743,7 @@ func (x *DeleteStateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteStateRequest.ProtoReflect.Descriptor instead.
 func (*DeleteStateRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{148}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{151}
 }
 
 func (x *DeleteStateRequest) GetGroup() string {
@@ -12527,7 +12786,7 @@ type DeleteStateResponse struct {
 
 func (x *DeleteStateResponse) Reset() {
 	*x = DeleteStateResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[149]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[152]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12539,7 +12798,7 @@ func (x *DeleteStateResponse) String() string {
 func (*DeleteStateResponse) ProtoMessage() {}
 
 func (x *DeleteStateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[149]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[152]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12552,7 +12811,7 @@ func (x *DeleteStateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteStateResponse.ProtoReflect.Descriptor instead.
 func (*DeleteStateResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{149}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{152}
 }
 
 func (x *DeleteStateResponse) GetDeleted() bool {
@@ -12583,7 +12842,7 @@ type Erasure struct {
 
 func (x *Erasure) Reset() {
 	*x = Erasure{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[150]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[153]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12595,7 +12854,7 @@ func (x *Erasure) String() string {
 func (*Erasure) ProtoMessage() {}
 
 func (x *Erasure) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[150]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[153]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12608,7 +12867,7 @@ func (x *Erasure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Erasure.ProtoReflect.Descriptor instead.
 func (*Erasure) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{150}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{153}
 }
 
 func (x *Erasure) GetErased() bool {
@@ -12659,7 +12918,7 @@ type ListTimersRequest struct {
 
 func (x *ListTimersRequest) Reset() {
 	*x = ListTimersRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[151]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[154]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12671,7 +12930,7 @@ func (x *ListTimersRequest) String() string {
 func (*ListTimersRequest) ProtoMessage() {}
 
 func (x *ListTimersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[151]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[154]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12684,7 +12943,7 @@ func (x *ListTimersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTimersRequest.ProtoReflect.Descriptor instead.
 func (*ListTimersRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{151}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{154}
 }
 
 func (x *ListTimersRequest) GetRepoId() string {
@@ -12719,7 +12978,7 @@ type ListTimersResponse struct {
 
 func (x *ListTimersResponse) Reset() {
 	*x = ListTimersResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[152]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[155]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12731,7 +12990,7 @@ func (x *ListTimersResponse) String() string {
 func (*ListTimersResponse) ProtoMessage() {}
 
 func (x *ListTimersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[152]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[155]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12744,7 +13003,7 @@ func (x *ListTimersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTimersResponse.ProtoReflect.Descriptor instead.
 func (*ListTimersResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{152}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{155}
 }
 
 func (x *ListTimersResponse) GetTimers() []*TimerInfo {
@@ -12778,7 +13037,7 @@ type TimerInfo struct {
 
 func (x *TimerInfo) Reset() {
 	*x = TimerInfo{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[153]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[156]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12790,7 +13049,7 @@ func (x *TimerInfo) String() string {
 func (*TimerInfo) ProtoMessage() {}
 
 func (x *TimerInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[153]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[156]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12803,7 +13062,7 @@ func (x *TimerInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TimerInfo.ProtoReflect.Descriptor instead.
 func (*TimerInfo) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{153}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{156}
 }
 
 func (x *TimerInfo) GetRepoId() string {
@@ -12855,7 +13114,7 @@ type CancelTimerRequest struct {
 
 func (x *CancelTimerRequest) Reset() {
 	*x = CancelTimerRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[154]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[157]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12867,7 +13126,7 @@ func (x *CancelTimerRequest) String() string {
 func (*CancelTimerRequest) ProtoMessage() {}
 
 func (x *CancelTimerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[154]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[157]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12880,7 +13139,7 @@ func (x *CancelTimerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelTimerRequest.ProtoReflect.Descriptor instead.
 func (*CancelTimerRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{154}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{157}
 }
 
 func (x *CancelTimerRequest) GetRepoId() string {
@@ -12923,7 +13182,7 @@ type CancelTimerResponse struct {
 
 func (x *CancelTimerResponse) Reset() {
 	*x = CancelTimerResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[155]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[158]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12935,7 +13194,7 @@ func (x *CancelTimerResponse) String() string {
 func (*CancelTimerResponse) ProtoMessage() {}
 
 func (x *CancelTimerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[155]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[158]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12948,7 +13207,7 @@ func (x *CancelTimerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelTimerResponse.ProtoReflect.Descriptor instead.
 func (*CancelTimerResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{155}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{158}
 }
 
 func (x *CancelTimerResponse) GetCancelled() bool {
@@ -12983,7 +13242,7 @@ type ErasePacketRequest struct {
 
 func (x *ErasePacketRequest) Reset() {
 	*x = ErasePacketRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[156]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[159]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12995,7 +13254,7 @@ func (x *ErasePacketRequest) String() string {
 func (*ErasePacketRequest) ProtoMessage() {}
 
 func (x *ErasePacketRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[156]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[159]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13008,7 +13267,7 @@ func (x *ErasePacketRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ErasePacketRequest.ProtoReflect.Descriptor instead.
 func (*ErasePacketRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{156}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{159}
 }
 
 func (x *ErasePacketRequest) GetRepoId() string {
@@ -13080,7 +13339,7 @@ type ErasePacketResponse struct {
 
 func (x *ErasePacketResponse) Reset() {
 	*x = ErasePacketResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[157]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[160]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13092,7 +13351,7 @@ func (x *ErasePacketResponse) String() string {
 func (*ErasePacketResponse) ProtoMessage() {}
 
 func (x *ErasePacketResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[157]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[160]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13105,7 +13364,7 @@ func (x *ErasePacketResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ErasePacketResponse.ProtoReflect.Descriptor instead.
 func (*ErasePacketResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{157}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{160}
 }
 
 func (x *ErasePacketResponse) GetSequence() uint64 {
@@ -13196,7 +13455,7 @@ type NamespaceSettings struct {
 
 func (x *NamespaceSettings) Reset() {
 	*x = NamespaceSettings{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[158]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[161]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13208,7 +13467,7 @@ func (x *NamespaceSettings) String() string {
 func (*NamespaceSettings) ProtoMessage() {}
 
 func (x *NamespaceSettings) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[158]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[161]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13221,7 +13480,7 @@ func (x *NamespaceSettings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NamespaceSettings.ProtoReflect.Descriptor instead.
 func (*NamespaceSettings) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{158}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{161}
 }
 
 func (x *NamespaceSettings) GetRetention() *durationpb.Duration {
@@ -13293,7 +13552,7 @@ type Namespace struct {
 
 func (x *Namespace) Reset() {
 	*x = Namespace{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[159]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[162]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13305,7 +13564,7 @@ func (x *Namespace) String() string {
 func (*Namespace) ProtoMessage() {}
 
 func (x *Namespace) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[159]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[162]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13318,7 +13577,7 @@ func (x *Namespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Namespace.ProtoReflect.Descriptor instead.
 func (*Namespace) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{159}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{162}
 }
 
 func (x *Namespace) GetName() string {
@@ -13352,7 +13611,7 @@ type CreateNamespaceRequest struct {
 
 func (x *CreateNamespaceRequest) Reset() {
 	*x = CreateNamespaceRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[160]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[163]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13364,7 +13623,7 @@ func (x *CreateNamespaceRequest) String() string {
 func (*CreateNamespaceRequest) ProtoMessage() {}
 
 func (x *CreateNamespaceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[160]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[163]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13377,7 +13636,7 @@ func (x *CreateNamespaceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateNamespaceRequest.ProtoReflect.Descriptor instead.
 func (*CreateNamespaceRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{160}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{163}
 }
 
 func (x *CreateNamespaceRequest) GetName() string {
@@ -13403,7 +13662,7 @@ type CreateNamespaceResponse struct {
 
 func (x *CreateNamespaceResponse) Reset() {
 	*x = CreateNamespaceResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[161]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[164]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13415,7 +13674,7 @@ func (x *CreateNamespaceResponse) String() string {
 func (*CreateNamespaceResponse) ProtoMessage() {}
 
 func (x *CreateNamespaceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[161]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[164]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13428,7 +13687,7 @@ func (x *CreateNamespaceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateNamespaceResponse.ProtoReflect.Descriptor instead.
 func (*CreateNamespaceResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{161}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{164}
 }
 
 func (x *CreateNamespaceResponse) GetNamespace() *Namespace {
@@ -13439,16 +13698,18 @@ func (x *CreateNamespaceResponse) GetNamespace() *Namespace {
 }
 
 type UpdateNamespaceRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	Settings      *NamespaceSettings     `protobuf:"bytes,2,opt,name=settings,proto3" json:"settings,omitempty"`
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Name     string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Settings *NamespaceSettings     `protobuf:"bytes,2,opt,name=settings,proto3" json:"settings,omitempty"`
+	// AcceptLoss allows a change that destroys data. Without it, such a change is refused, and the error has the counts.
+	AcceptLoss    bool `protobuf:"varint,3,opt,name=accept_loss,json=acceptLoss,proto3" json:"accept_loss,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *UpdateNamespaceRequest) Reset() {
 	*x = UpdateNamespaceRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[162]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[165]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13460,7 +13721,7 @@ func (x *UpdateNamespaceRequest) String() string {
 func (*UpdateNamespaceRequest) ProtoMessage() {}
 
 func (x *UpdateNamespaceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[162]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[165]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13473,7 +13734,7 @@ func (x *UpdateNamespaceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateNamespaceRequest.ProtoReflect.Descriptor instead.
 func (*UpdateNamespaceRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{162}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{165}
 }
 
 func (x *UpdateNamespaceRequest) GetName() string {
@@ -13490,6 +13751,13 @@ func (x *UpdateNamespaceRequest) GetSettings() *NamespaceSettings {
 	return nil
 }
 
+func (x *UpdateNamespaceRequest) GetAcceptLoss() bool {
+	if x != nil {
+		return x.AcceptLoss
+	}
+	return false
+}
+
 type UpdateNamespaceResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Namespace     *Namespace             `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
@@ -13499,7 +13767,7 @@ type UpdateNamespaceResponse struct {
 
 func (x *UpdateNamespaceResponse) Reset() {
 	*x = UpdateNamespaceResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[163]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[166]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13511,7 +13779,7 @@ func (x *UpdateNamespaceResponse) String() string {
 func (*UpdateNamespaceResponse) ProtoMessage() {}
 
 func (x *UpdateNamespaceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[163]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[166]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13524,7 +13792,7 @@ func (x *UpdateNamespaceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateNamespaceResponse.ProtoReflect.Descriptor instead.
 func (*UpdateNamespaceResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{163}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{166}
 }
 
 func (x *UpdateNamespaceResponse) GetNamespace() *Namespace {
@@ -13543,7 +13811,7 @@ type DeleteNamespaceRequest struct {
 
 func (x *DeleteNamespaceRequest) Reset() {
 	*x = DeleteNamespaceRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[164]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[167]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13555,7 +13823,7 @@ func (x *DeleteNamespaceRequest) String() string {
 func (*DeleteNamespaceRequest) ProtoMessage() {}
 
 func (x *DeleteNamespaceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[164]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[167]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13568,7 +13836,7 @@ func (x *DeleteNamespaceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteNamespaceRequest.ProtoReflect.Descriptor instead.
 func (*DeleteNamespaceRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{164}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{167}
 }
 
 func (x *DeleteNamespaceRequest) GetName() string {
@@ -13586,7 +13854,7 @@ type DeleteNamespaceResponse struct {
 
 func (x *DeleteNamespaceResponse) Reset() {
 	*x = DeleteNamespaceResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[165]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[168]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13598,7 +13866,7 @@ func (x *DeleteNamespaceResponse) String() string {
 func (*DeleteNamespaceResponse) ProtoMessage() {}
 
 func (x *DeleteNamespaceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[165]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[168]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13611,7 +13879,7 @@ func (x *DeleteNamespaceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteNamespaceResponse.ProtoReflect.Descriptor instead.
 func (*DeleteNamespaceResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{165}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{168}
 }
 
 type GetNamespaceRequest struct {
@@ -13623,7 +13891,7 @@ type GetNamespaceRequest struct {
 
 func (x *GetNamespaceRequest) Reset() {
 	*x = GetNamespaceRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[166]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[169]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13635,7 +13903,7 @@ func (x *GetNamespaceRequest) String() string {
 func (*GetNamespaceRequest) ProtoMessage() {}
 
 func (x *GetNamespaceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[166]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[169]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13648,7 +13916,7 @@ func (x *GetNamespaceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetNamespaceRequest.ProtoReflect.Descriptor instead.
 func (*GetNamespaceRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{166}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{169}
 }
 
 func (x *GetNamespaceRequest) GetName() string {
@@ -13679,7 +13947,7 @@ type GetNamespaceResponse struct {
 
 func (x *GetNamespaceResponse) Reset() {
 	*x = GetNamespaceResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[167]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[170]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13691,7 +13959,7 @@ func (x *GetNamespaceResponse) String() string {
 func (*GetNamespaceResponse) ProtoMessage() {}
 
 func (x *GetNamespaceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[167]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[170]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13704,7 +13972,7 @@ func (x *GetNamespaceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetNamespaceResponse.ProtoReflect.Descriptor instead.
 func (*GetNamespaceResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{167}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{170}
 }
 
 func (x *GetNamespaceResponse) GetNamespace() *Namespace {
@@ -13777,7 +14045,7 @@ type ListNamespacesRequest struct {
 
 func (x *ListNamespacesRequest) Reset() {
 	*x = ListNamespacesRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[168]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[171]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13789,7 +14057,7 @@ func (x *ListNamespacesRequest) String() string {
 func (*ListNamespacesRequest) ProtoMessage() {}
 
 func (x *ListNamespacesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[168]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[171]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13802,7 +14070,7 @@ func (x *ListNamespacesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNamespacesRequest.ProtoReflect.Descriptor instead.
 func (*ListNamespacesRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{168}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{171}
 }
 
 func (x *ListNamespacesRequest) GetLimit() uint32 {
@@ -13837,7 +14105,7 @@ type ListNamespacesResponse struct {
 
 func (x *ListNamespacesResponse) Reset() {
 	*x = ListNamespacesResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[169]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[172]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13849,7 +14117,7 @@ func (x *ListNamespacesResponse) String() string {
 func (*ListNamespacesResponse) ProtoMessage() {}
 
 func (x *ListNamespacesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[169]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[172]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13862,7 +14130,7 @@ func (x *ListNamespacesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNamespacesResponse.ProtoReflect.Descriptor instead.
 func (*ListNamespacesResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{169}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{172}
 }
 
 func (x *ListNamespacesResponse) GetNamespaces() []*Namespace {
@@ -13895,7 +14163,7 @@ type ScheduleDefinition struct {
 
 func (x *ScheduleDefinition) Reset() {
 	*x = ScheduleDefinition{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[170]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[173]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13907,7 +14175,7 @@ func (x *ScheduleDefinition) String() string {
 func (*ScheduleDefinition) ProtoMessage() {}
 
 func (x *ScheduleDefinition) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[170]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[173]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13920,7 +14188,7 @@ func (x *ScheduleDefinition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleDefinition.ProtoReflect.Descriptor instead.
 func (*ScheduleDefinition) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{170}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{173}
 }
 
 func (x *ScheduleDefinition) GetCron() string {
@@ -13959,7 +14227,7 @@ type Schedule struct {
 
 func (x *Schedule) Reset() {
 	*x = Schedule{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[171]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[174]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13971,7 +14239,7 @@ func (x *Schedule) String() string {
 func (*Schedule) ProtoMessage() {}
 
 func (x *Schedule) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[171]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[174]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13984,7 +14252,7 @@ func (x *Schedule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Schedule.ProtoReflect.Descriptor instead.
 func (*Schedule) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{171}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{174}
 }
 
 func (x *Schedule) GetName() string {
@@ -14032,7 +14300,7 @@ type CreateScheduleRequest struct {
 
 func (x *CreateScheduleRequest) Reset() {
 	*x = CreateScheduleRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[172]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[175]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14044,7 +14312,7 @@ func (x *CreateScheduleRequest) String() string {
 func (*CreateScheduleRequest) ProtoMessage() {}
 
 func (x *CreateScheduleRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[172]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[175]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14057,7 +14325,7 @@ func (x *CreateScheduleRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateScheduleRequest.ProtoReflect.Descriptor instead.
 func (*CreateScheduleRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{172}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{175}
 }
 
 func (x *CreateScheduleRequest) GetName() string {
@@ -14083,7 +14351,7 @@ type CreateScheduleResponse struct {
 
 func (x *CreateScheduleResponse) Reset() {
 	*x = CreateScheduleResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[173]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[176]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14095,7 +14363,7 @@ func (x *CreateScheduleResponse) String() string {
 func (*CreateScheduleResponse) ProtoMessage() {}
 
 func (x *CreateScheduleResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[173]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[176]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14108,7 +14376,7 @@ func (x *CreateScheduleResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateScheduleResponse.ProtoReflect.Descriptor instead.
 func (*CreateScheduleResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{173}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{176}
 }
 
 func (x *CreateScheduleResponse) GetSchedule() *Schedule {
@@ -14128,7 +14396,7 @@ type UpdateScheduleRequest struct {
 
 func (x *UpdateScheduleRequest) Reset() {
 	*x = UpdateScheduleRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[174]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[177]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14140,7 +14408,7 @@ func (x *UpdateScheduleRequest) String() string {
 func (*UpdateScheduleRequest) ProtoMessage() {}
 
 func (x *UpdateScheduleRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[174]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[177]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14153,7 +14421,7 @@ func (x *UpdateScheduleRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateScheduleRequest.ProtoReflect.Descriptor instead.
 func (*UpdateScheduleRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{174}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{177}
 }
 
 func (x *UpdateScheduleRequest) GetName() string {
@@ -14179,7 +14447,7 @@ type UpdateScheduleResponse struct {
 
 func (x *UpdateScheduleResponse) Reset() {
 	*x = UpdateScheduleResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[175]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[178]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14191,7 +14459,7 @@ func (x *UpdateScheduleResponse) String() string {
 func (*UpdateScheduleResponse) ProtoMessage() {}
 
 func (x *UpdateScheduleResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[175]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[178]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14204,7 +14472,7 @@ func (x *UpdateScheduleResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateScheduleResponse.ProtoReflect.Descriptor instead.
 func (*UpdateScheduleResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{175}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{178}
 }
 
 func (x *UpdateScheduleResponse) GetSchedule() *Schedule {
@@ -14223,7 +14491,7 @@ type DeleteScheduleRequest struct {
 
 func (x *DeleteScheduleRequest) Reset() {
 	*x = DeleteScheduleRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[176]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[179]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14235,7 +14503,7 @@ func (x *DeleteScheduleRequest) String() string {
 func (*DeleteScheduleRequest) ProtoMessage() {}
 
 func (x *DeleteScheduleRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[176]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[179]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14248,7 +14516,7 @@ func (x *DeleteScheduleRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteScheduleRequest.ProtoReflect.Descriptor instead.
 func (*DeleteScheduleRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{176}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{179}
 }
 
 func (x *DeleteScheduleRequest) GetName() string {
@@ -14266,7 +14534,7 @@ type DeleteScheduleResponse struct {
 
 func (x *DeleteScheduleResponse) Reset() {
 	*x = DeleteScheduleResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[177]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[180]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14278,7 +14546,7 @@ func (x *DeleteScheduleResponse) String() string {
 func (*DeleteScheduleResponse) ProtoMessage() {}
 
 func (x *DeleteScheduleResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[177]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[180]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14291,7 +14559,7 @@ func (x *DeleteScheduleResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteScheduleResponse.ProtoReflect.Descriptor instead.
 func (*DeleteScheduleResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{177}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{180}
 }
 
 type ListSchedulesRequest struct {
@@ -14308,7 +14576,7 @@ type ListSchedulesRequest struct {
 
 func (x *ListSchedulesRequest) Reset() {
 	*x = ListSchedulesRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[178]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[181]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14320,7 +14588,7 @@ func (x *ListSchedulesRequest) String() string {
 func (*ListSchedulesRequest) ProtoMessage() {}
 
 func (x *ListSchedulesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[178]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[181]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14333,7 +14601,7 @@ func (x *ListSchedulesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSchedulesRequest.ProtoReflect.Descriptor instead.
 func (*ListSchedulesRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{178}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{181}
 }
 
 func (x *ListSchedulesRequest) GetCursor() string {
@@ -14368,7 +14636,7 @@ type ListSchedulesResponse struct {
 
 func (x *ListSchedulesResponse) Reset() {
 	*x = ListSchedulesResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[179]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[182]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14380,7 +14648,7 @@ func (x *ListSchedulesResponse) String() string {
 func (*ListSchedulesResponse) ProtoMessage() {}
 
 func (x *ListSchedulesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[179]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[182]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14393,7 +14661,7 @@ func (x *ListSchedulesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSchedulesResponse.ProtoReflect.Descriptor instead.
 func (*ListSchedulesResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{179}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{182}
 }
 
 func (x *ListSchedulesResponse) GetSchedules() []*Schedule {
@@ -14426,7 +14694,7 @@ type SharedLimitSettings struct {
 
 func (x *SharedLimitSettings) Reset() {
 	*x = SharedLimitSettings{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[180]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[183]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14438,7 +14706,7 @@ func (x *SharedLimitSettings) String() string {
 func (*SharedLimitSettings) ProtoMessage() {}
 
 func (x *SharedLimitSettings) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[180]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[183]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14451,7 +14719,7 @@ func (x *SharedLimitSettings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SharedLimitSettings.ProtoReflect.Descriptor instead.
 func (*SharedLimitSettings) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{180}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{183}
 }
 
 func (x *SharedLimitSettings) GetRateLimit() string {
@@ -14491,7 +14759,7 @@ type SharedLimit struct {
 
 func (x *SharedLimit) Reset() {
 	*x = SharedLimit{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[181]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[184]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14503,7 +14771,7 @@ func (x *SharedLimit) String() string {
 func (*SharedLimit) ProtoMessage() {}
 
 func (x *SharedLimit) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[181]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[184]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14516,7 +14784,7 @@ func (x *SharedLimit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SharedLimit.ProtoReflect.Descriptor instead.
 func (*SharedLimit) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{181}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{184}
 }
 
 func (x *SharedLimit) GetName() string {
@@ -14564,7 +14832,7 @@ type SharedLimitUse struct {
 
 func (x *SharedLimitUse) Reset() {
 	*x = SharedLimitUse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[182]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[185]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14576,7 +14844,7 @@ func (x *SharedLimitUse) String() string {
 func (*SharedLimitUse) ProtoMessage() {}
 
 func (x *SharedLimitUse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[182]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[185]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14589,7 +14857,7 @@ func (x *SharedLimitUse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SharedLimitUse.ProtoReflect.Descriptor instead.
 func (*SharedLimitUse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{182}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{185}
 }
 
 func (x *SharedLimitUse) GetGroup() string {
@@ -14616,7 +14884,7 @@ type CreateSharedLimitRequest struct {
 
 func (x *CreateSharedLimitRequest) Reset() {
 	*x = CreateSharedLimitRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[183]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[186]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14628,7 +14896,7 @@ func (x *CreateSharedLimitRequest) String() string {
 func (*CreateSharedLimitRequest) ProtoMessage() {}
 
 func (x *CreateSharedLimitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[183]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[186]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14641,7 +14909,7 @@ func (x *CreateSharedLimitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateSharedLimitRequest.ProtoReflect.Descriptor instead.
 func (*CreateSharedLimitRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{183}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{186}
 }
 
 func (x *CreateSharedLimitRequest) GetName() string {
@@ -14667,7 +14935,7 @@ type CreateSharedLimitResponse struct {
 
 func (x *CreateSharedLimitResponse) Reset() {
 	*x = CreateSharedLimitResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[184]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[187]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14679,7 +14947,7 @@ func (x *CreateSharedLimitResponse) String() string {
 func (*CreateSharedLimitResponse) ProtoMessage() {}
 
 func (x *CreateSharedLimitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[184]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[187]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14692,7 +14960,7 @@ func (x *CreateSharedLimitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateSharedLimitResponse.ProtoReflect.Descriptor instead.
 func (*CreateSharedLimitResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{184}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{187}
 }
 
 func (x *CreateSharedLimitResponse) GetLimit() *SharedLimit {
@@ -14703,16 +14971,18 @@ func (x *CreateSharedLimitResponse) GetLimit() *SharedLimit {
 }
 
 type UpdateSharedLimitRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	Settings      *SharedLimitSettings   `protobuf:"bytes,2,opt,name=settings,proto3" json:"settings,omitempty"`
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Name     string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Settings *SharedLimitSettings   `protobuf:"bytes,2,opt,name=settings,proto3" json:"settings,omitempty"`
+	// AcceptLoss allows a change that destroys data. Without it, such a change is refused, and the error has the counts.
+	AcceptLoss    bool `protobuf:"varint,3,opt,name=accept_loss,json=acceptLoss,proto3" json:"accept_loss,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *UpdateSharedLimitRequest) Reset() {
 	*x = UpdateSharedLimitRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[185]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[188]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14724,7 +14994,7 @@ func (x *UpdateSharedLimitRequest) String() string {
 func (*UpdateSharedLimitRequest) ProtoMessage() {}
 
 func (x *UpdateSharedLimitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[185]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[188]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14737,7 +15007,7 @@ func (x *UpdateSharedLimitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateSharedLimitRequest.ProtoReflect.Descriptor instead.
 func (*UpdateSharedLimitRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{185}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{188}
 }
 
 func (x *UpdateSharedLimitRequest) GetName() string {
@@ -14754,6 +15024,13 @@ func (x *UpdateSharedLimitRequest) GetSettings() *SharedLimitSettings {
 	return nil
 }
 
+func (x *UpdateSharedLimitRequest) GetAcceptLoss() bool {
+	if x != nil {
+		return x.AcceptLoss
+	}
+	return false
+}
+
 type UpdateSharedLimitResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Limit         *SharedLimit           `protobuf:"bytes,1,opt,name=limit,proto3" json:"limit,omitempty"`
@@ -14763,7 +15040,7 @@ type UpdateSharedLimitResponse struct {
 
 func (x *UpdateSharedLimitResponse) Reset() {
 	*x = UpdateSharedLimitResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[186]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[189]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14775,7 +15052,7 @@ func (x *UpdateSharedLimitResponse) String() string {
 func (*UpdateSharedLimitResponse) ProtoMessage() {}
 
 func (x *UpdateSharedLimitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[186]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[189]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14788,7 +15065,7 @@ func (x *UpdateSharedLimitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateSharedLimitResponse.ProtoReflect.Descriptor instead.
 func (*UpdateSharedLimitResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{186}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{189}
 }
 
 func (x *UpdateSharedLimitResponse) GetLimit() *SharedLimit {
@@ -14807,7 +15084,7 @@ type DeleteSharedLimitRequest struct {
 
 func (x *DeleteSharedLimitRequest) Reset() {
 	*x = DeleteSharedLimitRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[187]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[190]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14819,7 +15096,7 @@ func (x *DeleteSharedLimitRequest) String() string {
 func (*DeleteSharedLimitRequest) ProtoMessage() {}
 
 func (x *DeleteSharedLimitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[187]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[190]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14832,7 +15109,7 @@ func (x *DeleteSharedLimitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSharedLimitRequest.ProtoReflect.Descriptor instead.
 func (*DeleteSharedLimitRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{187}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{190}
 }
 
 func (x *DeleteSharedLimitRequest) GetName() string {
@@ -14850,7 +15127,7 @@ type DeleteSharedLimitResponse struct {
 
 func (x *DeleteSharedLimitResponse) Reset() {
 	*x = DeleteSharedLimitResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[188]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[191]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14862,7 +15139,7 @@ func (x *DeleteSharedLimitResponse) String() string {
 func (*DeleteSharedLimitResponse) ProtoMessage() {}
 
 func (x *DeleteSharedLimitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[188]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[191]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14875,7 +15152,7 @@ func (x *DeleteSharedLimitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSharedLimitResponse.ProtoReflect.Descriptor instead.
 func (*DeleteSharedLimitResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{188}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{191}
 }
 
 type ListSharedLimitsRequest struct {
@@ -14888,7 +15165,7 @@ type ListSharedLimitsRequest struct {
 
 func (x *ListSharedLimitsRequest) Reset() {
 	*x = ListSharedLimitsRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[189]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[192]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14900,7 +15177,7 @@ func (x *ListSharedLimitsRequest) String() string {
 func (*ListSharedLimitsRequest) ProtoMessage() {}
 
 func (x *ListSharedLimitsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[189]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[192]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14913,7 +15190,7 @@ func (x *ListSharedLimitsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSharedLimitsRequest.ProtoReflect.Descriptor instead.
 func (*ListSharedLimitsRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{189}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{192}
 }
 
 func (x *ListSharedLimitsRequest) GetName() string {
@@ -14932,7 +15209,7 @@ type ListSharedLimitsResponse struct {
 
 func (x *ListSharedLimitsResponse) Reset() {
 	*x = ListSharedLimitsResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[190]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[193]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14944,7 +15221,7 @@ func (x *ListSharedLimitsResponse) String() string {
 func (*ListSharedLimitsResponse) ProtoMessage() {}
 
 func (x *ListSharedLimitsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[190]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[193]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14957,7 +15234,7 @@ func (x *ListSharedLimitsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSharedLimitsResponse.ProtoReflect.Descriptor instead.
 func (*ListSharedLimitsResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{190}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{193}
 }
 
 func (x *ListSharedLimitsResponse) GetLimits() []*SharedLimit {
@@ -14980,13 +15257,15 @@ type CheckSettingsRequest struct {
 	Settings isCheckSettingsRequest_Settings `protobuf_oneof:"settings"`
 	// MaxPacketBytes is the limit of the schedule's namespace, which need not exist yet.
 	MaxPacketBytes uint64 `protobuf:"varint,5,opt,name=max_packet_bytes,json=maxPacketBytes,proto3" json:"max_packet_bytes,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// If `existing` is true, the settings are checked as a change of the call's namespace, or of its group or shared limit of that name.
+	Existing      bool `protobuf:"varint,7,opt,name=existing,proto3" json:"existing,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *CheckSettingsRequest) Reset() {
 	*x = CheckSettingsRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[191]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[194]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14998,7 +15277,7 @@ func (x *CheckSettingsRequest) String() string {
 func (*CheckSettingsRequest) ProtoMessage() {}
 
 func (x *CheckSettingsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[191]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[194]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15011,7 +15290,7 @@ func (x *CheckSettingsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckSettingsRequest.ProtoReflect.Descriptor instead.
 func (*CheckSettingsRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{191}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{194}
 }
 
 func (x *CheckSettingsRequest) GetName() string {
@@ -15071,6 +15350,13 @@ func (x *CheckSettingsRequest) GetMaxPacketBytes() uint64 {
 	return 0
 }
 
+func (x *CheckSettingsRequest) GetExisting() bool {
+	if x != nil {
+		return x.Existing
+	}
+	return false
+}
+
 type isCheckSettingsRequest_Settings interface {
 	isCheckSettingsRequest_Settings()
 }
@@ -15101,18 +15387,20 @@ func (*CheckSettingsRequest_SharedLimit) isCheckSettingsRequest_Settings() {}
 
 type CheckSettingsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Group is completed with this node's defaults.
-	Group         *GroupSettings       `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
-	Namespace     *NamespaceSettings   `protobuf:"bytes,2,opt,name=namespace,proto3" json:"namespace,omitempty"`
-	Schedule      *ScheduleDefinition  `protobuf:"bytes,3,opt,name=schedule,proto3" json:"schedule,omitempty"`
-	SharedLimit   *SharedLimitSettings `protobuf:"bytes,4,opt,name=shared_limit,json=sharedLimit,proto3" json:"shared_limit,omitempty"`
+	// Group is completed with the existing group's settings, or with this node's defaults.
+	Group       *GroupSettings       `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
+	Namespace   *NamespaceSettings   `protobuf:"bytes,2,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Schedule    *ScheduleDefinition  `protobuf:"bytes,3,opt,name=schedule,proto3" json:"schedule,omitempty"`
+	SharedLimit *SharedLimitSettings `protobuf:"bytes,4,opt,name=shared_limit,json=sharedLimit,proto3" json:"shared_limit,omitempty"`
+	// Loss is what the change of an existing object would destroy.
+	Loss          *Loss `protobuf:"bytes,5,opt,name=loss,proto3" json:"loss,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *CheckSettingsResponse) Reset() {
 	*x = CheckSettingsResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[192]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[195]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15124,7 +15412,7 @@ func (x *CheckSettingsResponse) String() string {
 func (*CheckSettingsResponse) ProtoMessage() {}
 
 func (x *CheckSettingsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[192]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[195]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15137,7 +15425,7 @@ func (x *CheckSettingsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckSettingsResponse.ProtoReflect.Descriptor instead.
 func (*CheckSettingsResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{192}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{195}
 }
 
 func (x *CheckSettingsResponse) GetGroup() *GroupSettings {
@@ -15168,6 +15456,13 @@ func (x *CheckSettingsResponse) GetSharedLimit() *SharedLimitSettings {
 	return nil
 }
 
+func (x *CheckSettingsResponse) GetLoss() *Loss {
+	if x != nil {
+		return x.Loss
+	}
+	return nil
+}
+
 type UpgradeClusterRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -15176,7 +15471,7 @@ type UpgradeClusterRequest struct {
 
 func (x *UpgradeClusterRequest) Reset() {
 	*x = UpgradeClusterRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[193]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[196]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15188,7 +15483,7 @@ func (x *UpgradeClusterRequest) String() string {
 func (*UpgradeClusterRequest) ProtoMessage() {}
 
 func (x *UpgradeClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[193]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[196]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15201,7 +15496,7 @@ func (x *UpgradeClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpgradeClusterRequest.ProtoReflect.Descriptor instead.
 func (*UpgradeClusterRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{193}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{196}
 }
 
 type UpgradeClusterResponse struct {
@@ -15213,7 +15508,7 @@ type UpgradeClusterResponse struct {
 
 func (x *UpgradeClusterResponse) Reset() {
 	*x = UpgradeClusterResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[194]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[197]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15225,7 +15520,7 @@ func (x *UpgradeClusterResponse) String() string {
 func (*UpgradeClusterResponse) ProtoMessage() {}
 
 func (x *UpgradeClusterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[194]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[197]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15238,7 +15533,7 @@ func (x *UpgradeClusterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpgradeClusterResponse.ProtoReflect.Descriptor instead.
 func (*UpgradeClusterResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{194}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{197}
 }
 
 func (x *UpgradeClusterResponse) GetFeatureLevel() uint32 {
@@ -15258,7 +15553,7 @@ type ListFindingsRequest struct {
 
 func (x *ListFindingsRequest) Reset() {
 	*x = ListFindingsRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[195]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[198]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15270,7 +15565,7 @@ func (x *ListFindingsRequest) String() string {
 func (*ListFindingsRequest) ProtoMessage() {}
 
 func (x *ListFindingsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[195]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[198]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15283,7 +15578,7 @@ func (x *ListFindingsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListFindingsRequest.ProtoReflect.Descriptor instead.
 func (*ListFindingsRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{195}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{198}
 }
 
 func (x *ListFindingsRequest) GetLimit() uint32 {
@@ -15308,7 +15603,7 @@ type ListFindingsResponse struct {
 
 func (x *ListFindingsResponse) Reset() {
 	*x = ListFindingsResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[196]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[199]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15320,7 +15615,7 @@ func (x *ListFindingsResponse) String() string {
 func (*ListFindingsResponse) ProtoMessage() {}
 
 func (x *ListFindingsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[196]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[199]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15333,7 +15628,7 @@ func (x *ListFindingsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListFindingsResponse.ProtoReflect.Descriptor instead.
 func (*ListFindingsResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{196}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{199}
 }
 
 func (x *ListFindingsResponse) GetFindings() []*Finding {
@@ -15395,7 +15690,7 @@ type Finding struct {
 
 func (x *Finding) Reset() {
 	*x = Finding{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[197]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[200]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15407,7 +15702,7 @@ func (x *Finding) String() string {
 func (*Finding) ProtoMessage() {}
 
 func (x *Finding) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[197]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[200]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15420,7 +15715,7 @@ func (x *Finding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Finding.ProtoReflect.Descriptor instead.
 func (*Finding) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{197}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{200}
 }
 
 func (x *Finding) GetKind() string {
@@ -15517,7 +15812,7 @@ type GetFiguresRequest struct {
 
 func (x *GetFiguresRequest) Reset() {
 	*x = GetFiguresRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[198]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[201]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15529,7 +15824,7 @@ func (x *GetFiguresRequest) String() string {
 func (*GetFiguresRequest) ProtoMessage() {}
 
 func (x *GetFiguresRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[198]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[201]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15542,7 +15837,7 @@ func (x *GetFiguresRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetFiguresRequest.ProtoReflect.Descriptor instead.
 func (*GetFiguresRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{198}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{201}
 }
 
 func (x *GetFiguresRequest) GetSince() *timestamppb.Timestamp {
@@ -15572,7 +15867,7 @@ type GetFiguresResponse struct {
 
 func (x *GetFiguresResponse) Reset() {
 	*x = GetFiguresResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[199]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[202]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15584,7 +15879,7 @@ func (x *GetFiguresResponse) String() string {
 func (*GetFiguresResponse) ProtoMessage() {}
 
 func (x *GetFiguresResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[199]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[202]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15597,7 +15892,7 @@ func (x *GetFiguresResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetFiguresResponse.ProtoReflect.Descriptor instead.
 func (*GetFiguresResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{199}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{202}
 }
 
 func (x *GetFiguresResponse) GetPoints() []*FigurePoint {
@@ -15675,7 +15970,7 @@ type FigurePoint struct {
 
 func (x *FigurePoint) Reset() {
 	*x = FigurePoint{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[200]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[203]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15687,7 +15982,7 @@ func (x *FigurePoint) String() string {
 func (*FigurePoint) ProtoMessage() {}
 
 func (x *FigurePoint) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[200]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[203]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15700,7 +15995,7 @@ func (x *FigurePoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FigurePoint.ProtoReflect.Descriptor instead.
 func (*FigurePoint) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{200}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{203}
 }
 
 func (x *FigurePoint) GetAt() *timestamppb.Timestamp {
@@ -15813,7 +16108,7 @@ type Percentiles struct {
 
 func (x *Percentiles) Reset() {
 	*x = Percentiles{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[201]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[204]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15825,7 +16120,7 @@ func (x *Percentiles) String() string {
 func (*Percentiles) ProtoMessage() {}
 
 func (x *Percentiles) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[201]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[204]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15838,7 +16133,7 @@ func (x *Percentiles) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Percentiles.ProtoReflect.Descriptor instead.
 func (*Percentiles) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{201}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{204}
 }
 
 func (x *Percentiles) GetP50() float64 {
@@ -15863,7 +16158,7 @@ type DescribeClusterRequest struct {
 
 func (x *DescribeClusterRequest) Reset() {
 	*x = DescribeClusterRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[202]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[205]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15875,7 +16170,7 @@ func (x *DescribeClusterRequest) String() string {
 func (*DescribeClusterRequest) ProtoMessage() {}
 
 func (x *DescribeClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[202]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[205]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15888,7 +16183,7 @@ func (x *DescribeClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeClusterRequest.ProtoReflect.Descriptor instead.
 func (*DescribeClusterRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{202}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{205}
 }
 
 type DescribeClusterResponse struct {
@@ -15930,7 +16225,7 @@ type DescribeClusterResponse struct {
 
 func (x *DescribeClusterResponse) Reset() {
 	*x = DescribeClusterResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[203]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[206]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15942,7 +16237,7 @@ func (x *DescribeClusterResponse) String() string {
 func (*DescribeClusterResponse) ProtoMessage() {}
 
 func (x *DescribeClusterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[203]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[206]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15955,7 +16250,7 @@ func (x *DescribeClusterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeClusterResponse.ProtoReflect.Descriptor instead.
 func (*DescribeClusterResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{203}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{206}
 }
 
 func (x *DescribeClusterResponse) GetClusterId() string {
@@ -16094,7 +16389,7 @@ type Zone struct {
 
 func (x *Zone) Reset() {
 	*x = Zone{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[204]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[207]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16106,7 +16401,7 @@ func (x *Zone) String() string {
 func (*Zone) ProtoMessage() {}
 
 func (x *Zone) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[204]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[207]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16119,7 +16414,7 @@ func (x *Zone) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Zone.ProtoReflect.Descriptor instead.
 func (*Zone) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{204}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{207}
 }
 
 func (x *Zone) GetName() string {
@@ -16189,7 +16484,7 @@ type RoundTrip struct {
 
 func (x *RoundTrip) Reset() {
 	*x = RoundTrip{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[205]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[208]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16201,7 +16496,7 @@ func (x *RoundTrip) String() string {
 func (*RoundTrip) ProtoMessage() {}
 
 func (x *RoundTrip) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[205]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[208]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16214,7 +16509,7 @@ func (x *RoundTrip) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RoundTrip.ProtoReflect.Descriptor instead.
 func (*RoundTrip) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{205}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{208}
 }
 
 func (x *RoundTrip) GetZone() string {
@@ -16243,7 +16538,7 @@ type ZoneSurvival struct {
 
 func (x *ZoneSurvival) Reset() {
 	*x = ZoneSurvival{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[206]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[209]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16255,7 +16550,7 @@ func (x *ZoneSurvival) String() string {
 func (*ZoneSurvival) ProtoMessage() {}
 
 func (x *ZoneSurvival) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[206]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[209]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16268,7 +16563,7 @@ func (x *ZoneSurvival) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ZoneSurvival.ProtoReflect.Descriptor instead.
 func (*ZoneSurvival) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{206}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{209}
 }
 
 func (x *ZoneSurvival) GetSurvives() bool {
@@ -16296,7 +16591,7 @@ type PreferZonesRequest struct {
 
 func (x *PreferZonesRequest) Reset() {
 	*x = PreferZonesRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[207]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[210]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16308,7 +16603,7 @@ func (x *PreferZonesRequest) String() string {
 func (*PreferZonesRequest) ProtoMessage() {}
 
 func (x *PreferZonesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[207]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[210]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16321,7 +16616,7 @@ func (x *PreferZonesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreferZonesRequest.ProtoReflect.Descriptor instead.
 func (*PreferZonesRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{207}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{210}
 }
 
 func (x *PreferZonesRequest) GetZones() []string {
@@ -16341,7 +16636,7 @@ type PreferZonesResponse struct {
 
 func (x *PreferZonesResponse) Reset() {
 	*x = PreferZonesResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[208]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[211]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16353,7 +16648,7 @@ func (x *PreferZonesResponse) String() string {
 func (*PreferZonesResponse) ProtoMessage() {}
 
 func (x *PreferZonesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[208]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[211]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16366,7 +16661,7 @@ func (x *PreferZonesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreferZonesResponse.ProtoReflect.Descriptor instead.
 func (*PreferZonesResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{208}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{211}
 }
 
 func (x *PreferZonesResponse) GetWarning() string {
@@ -16387,7 +16682,7 @@ type DrainZoneRequest struct {
 
 func (x *DrainZoneRequest) Reset() {
 	*x = DrainZoneRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[209]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[212]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16399,7 +16694,7 @@ func (x *DrainZoneRequest) String() string {
 func (*DrainZoneRequest) ProtoMessage() {}
 
 func (x *DrainZoneRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[209]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[212]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16412,7 +16707,7 @@ func (x *DrainZoneRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainZoneRequest.ProtoReflect.Descriptor instead.
 func (*DrainZoneRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{209}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{212}
 }
 
 func (x *DrainZoneRequest) GetZone() string {
@@ -16437,7 +16732,7 @@ type DrainZoneResponse struct {
 
 func (x *DrainZoneResponse) Reset() {
 	*x = DrainZoneResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[210]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[213]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16449,7 +16744,7 @@ func (x *DrainZoneResponse) String() string {
 func (*DrainZoneResponse) ProtoMessage() {}
 
 func (x *DrainZoneResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[210]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[213]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16462,7 +16757,7 @@ func (x *DrainZoneResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainZoneResponse.ProtoReflect.Descriptor instead.
 func (*DrainZoneResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{210}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{213}
 }
 
 // Doubling describes the growth of the number of partitions.
@@ -16488,7 +16783,7 @@ type Doubling struct {
 
 func (x *Doubling) Reset() {
 	*x = Doubling{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[211]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[214]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16500,7 +16795,7 @@ func (x *Doubling) String() string {
 func (*Doubling) ProtoMessage() {}
 
 func (x *Doubling) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[211]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[214]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16513,7 +16808,7 @@ func (x *Doubling) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Doubling.ProtoReflect.Descriptor instead.
 func (*Doubling) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{211}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{214}
 }
 
 func (x *Doubling) GetState() string {
@@ -16583,7 +16878,7 @@ type SplitProgress struct {
 
 func (x *SplitProgress) Reset() {
 	*x = SplitProgress{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[212]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[215]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16595,7 +16890,7 @@ func (x *SplitProgress) String() string {
 func (*SplitProgress) ProtoMessage() {}
 
 func (x *SplitProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[212]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[215]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16608,7 +16903,7 @@ func (x *SplitProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SplitProgress.ProtoReflect.Descriptor instead.
 func (*SplitProgress) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{212}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{215}
 }
 
 func (x *SplitProgress) GetNode() string {
@@ -16659,7 +16954,7 @@ type DoublePartitionsRequest struct {
 
 func (x *DoublePartitionsRequest) Reset() {
 	*x = DoublePartitionsRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[213]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[216]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16671,7 +16966,7 @@ func (x *DoublePartitionsRequest) String() string {
 func (*DoublePartitionsRequest) ProtoMessage() {}
 
 func (x *DoublePartitionsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[213]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[216]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16684,7 +16979,7 @@ func (x *DoublePartitionsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DoublePartitionsRequest.ProtoReflect.Descriptor instead.
 func (*DoublePartitionsRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{213}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{216}
 }
 
 func (x *DoublePartitionsRequest) GetDryRun() bool {
@@ -16719,7 +17014,7 @@ type DoublePartitionsResponse struct {
 
 func (x *DoublePartitionsResponse) Reset() {
 	*x = DoublePartitionsResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[214]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[217]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16731,7 +17026,7 @@ func (x *DoublePartitionsResponse) String() string {
 func (*DoublePartitionsResponse) ProtoMessage() {}
 
 func (x *DoublePartitionsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[214]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[217]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16744,7 +17039,7 @@ func (x *DoublePartitionsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DoublePartitionsResponse.ProtoReflect.Descriptor instead.
 func (*DoublePartitionsResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{214}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{217}
 }
 
 func (x *DoublePartitionsResponse) GetPartitions() uint32 {
@@ -16797,7 +17092,7 @@ type SplitSpace struct {
 
 func (x *SplitSpace) Reset() {
 	*x = SplitSpace{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[215]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[218]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16809,7 +17104,7 @@ func (x *SplitSpace) String() string {
 func (*SplitSpace) ProtoMessage() {}
 
 func (x *SplitSpace) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[215]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[218]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16822,7 +17117,7 @@ func (x *SplitSpace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SplitSpace.ProtoReflect.Descriptor instead.
 func (*SplitSpace) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{215}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{218}
 }
 
 func (x *SplitSpace) GetNode() string {
@@ -16854,7 +17149,7 @@ type StopDoublingRequest struct {
 
 func (x *StopDoublingRequest) Reset() {
 	*x = StopDoublingRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[216]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[219]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16866,7 +17161,7 @@ func (x *StopDoublingRequest) String() string {
 func (*StopDoublingRequest) ProtoMessage() {}
 
 func (x *StopDoublingRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[216]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[219]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16879,7 +17174,7 @@ func (x *StopDoublingRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopDoublingRequest.ProtoReflect.Descriptor instead.
 func (*StopDoublingRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{216}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{219}
 }
 
 type StopDoublingResponse struct {
@@ -16896,7 +17191,7 @@ type StopDoublingResponse struct {
 
 func (x *StopDoublingResponse) Reset() {
 	*x = StopDoublingResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[217]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[220]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16908,7 +17203,7 @@ func (x *StopDoublingResponse) String() string {
 func (*StopDoublingResponse) ProtoMessage() {}
 
 func (x *StopDoublingResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[217]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[220]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16921,7 +17216,7 @@ func (x *StopDoublingResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopDoublingResponse.ProtoReflect.Descriptor instead.
 func (*StopDoublingResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{217}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{220}
 }
 
 func (x *StopDoublingResponse) GetStopped() bool {
@@ -16956,7 +17251,7 @@ type SetAutoDoublingRequest struct {
 
 func (x *SetAutoDoublingRequest) Reset() {
 	*x = SetAutoDoublingRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[218]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[221]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16968,7 +17263,7 @@ func (x *SetAutoDoublingRequest) String() string {
 func (*SetAutoDoublingRequest) ProtoMessage() {}
 
 func (x *SetAutoDoublingRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[218]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[221]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16981,7 +17276,7 @@ func (x *SetAutoDoublingRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetAutoDoublingRequest.ProtoReflect.Descriptor instead.
 func (*SetAutoDoublingRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{218}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{221}
 }
 
 func (x *SetAutoDoublingRequest) GetMax() uint32 {
@@ -17001,7 +17296,7 @@ type SetAutoDoublingResponse struct {
 
 func (x *SetAutoDoublingResponse) Reset() {
 	*x = SetAutoDoublingResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[219]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[222]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17013,7 +17308,7 @@ func (x *SetAutoDoublingResponse) String() string {
 func (*SetAutoDoublingResponse) ProtoMessage() {}
 
 func (x *SetAutoDoublingResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[219]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[222]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17026,7 +17321,7 @@ func (x *SetAutoDoublingResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetAutoDoublingResponse.ProtoReflect.Descriptor instead.
 func (*SetAutoDoublingResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{219}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{222}
 }
 
 func (x *SetAutoDoublingResponse) GetWarning() string {
@@ -17049,7 +17344,7 @@ type UpdateSafety struct {
 
 func (x *UpdateSafety) Reset() {
 	*x = UpdateSafety{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[220]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[223]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17061,7 +17356,7 @@ func (x *UpdateSafety) String() string {
 func (*UpdateSafety) ProtoMessage() {}
 
 func (x *UpdateSafety) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[220]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[223]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17074,7 +17369,7 @@ func (x *UpdateSafety) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateSafety.ProtoReflect.Descriptor instead.
 func (*UpdateSafety) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{220}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{223}
 }
 
 func (x *UpdateSafety) GetSafe() bool {
@@ -17109,7 +17404,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[221]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[224]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17121,7 +17416,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[221]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[224]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17134,7 +17429,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{221}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{224}
 }
 
 func (x *Event) GetAt() *timestamppb.Timestamp {
@@ -17183,7 +17478,7 @@ type Operation struct {
 
 func (x *Operation) Reset() {
 	*x = Operation{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[222]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[225]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17195,7 +17490,7 @@ func (x *Operation) String() string {
 func (*Operation) ProtoMessage() {}
 
 func (x *Operation) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[222]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[225]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17208,7 +17503,7 @@ func (x *Operation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Operation.ProtoReflect.Descriptor instead.
 func (*Operation) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{222}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{225}
 }
 
 func (x *Operation) GetAt() *timestamppb.Timestamp {
@@ -17237,7 +17532,7 @@ type DrainNodeRequest struct {
 
 func (x *DrainNodeRequest) Reset() {
 	*x = DrainNodeRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[223]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[226]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17249,7 +17544,7 @@ func (x *DrainNodeRequest) String() string {
 func (*DrainNodeRequest) ProtoMessage() {}
 
 func (x *DrainNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[223]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[226]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17262,7 +17557,7 @@ func (x *DrainNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainNodeRequest.ProtoReflect.Descriptor instead.
 func (*DrainNodeRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{223}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{226}
 }
 
 func (x *DrainNodeRequest) GetNode() string {
@@ -17289,7 +17584,7 @@ type DrainNodeResponse struct {
 
 func (x *DrainNodeResponse) Reset() {
 	*x = DrainNodeResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[224]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[227]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17301,7 +17596,7 @@ func (x *DrainNodeResponse) String() string {
 func (*DrainNodeResponse) ProtoMessage() {}
 
 func (x *DrainNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[224]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[227]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17314,7 +17609,7 @@ func (x *DrainNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainNodeResponse.ProtoReflect.Descriptor instead.
 func (*DrainNodeResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{224}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{227}
 }
 
 func (x *DrainNodeResponse) GetWarning() string {
@@ -17334,7 +17629,7 @@ type RemoveNodeRequest struct {
 
 func (x *RemoveNodeRequest) Reset() {
 	*x = RemoveNodeRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[225]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[228]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17346,7 +17641,7 @@ func (x *RemoveNodeRequest) String() string {
 func (*RemoveNodeRequest) ProtoMessage() {}
 
 func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[225]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[228]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17359,7 +17654,7 @@ func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeRequest.ProtoReflect.Descriptor instead.
 func (*RemoveNodeRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{225}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{228}
 }
 
 func (x *RemoveNodeRequest) GetNode() string {
@@ -17379,7 +17674,7 @@ type RemoveNodeResponse struct {
 
 func (x *RemoveNodeResponse) Reset() {
 	*x = RemoveNodeResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[226]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[229]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17391,7 +17686,7 @@ func (x *RemoveNodeResponse) String() string {
 func (*RemoveNodeResponse) ProtoMessage() {}
 
 func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[226]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[229]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17404,7 +17699,7 @@ func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeResponse.ProtoReflect.Descriptor instead.
 func (*RemoveNodeResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{226}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{229}
 }
 
 func (x *RemoveNodeResponse) GetWarning() string {
@@ -17444,7 +17739,7 @@ type Node struct {
 
 func (x *Node) Reset() {
 	*x = Node{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[227]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[230]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17456,7 +17751,7 @@ func (x *Node) String() string {
 func (*Node) ProtoMessage() {}
 
 func (x *Node) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[227]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[230]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17469,7 +17764,7 @@ func (x *Node) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Node.ProtoReflect.Descriptor instead.
 func (*Node) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{227}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{230}
 }
 
 func (x *Node) GetId() string {
@@ -17577,7 +17872,7 @@ type NodeDisk struct {
 
 func (x *NodeDisk) Reset() {
 	*x = NodeDisk{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[228]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[231]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17589,7 +17884,7 @@ func (x *NodeDisk) String() string {
 func (*NodeDisk) ProtoMessage() {}
 
 func (x *NodeDisk) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[228]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[231]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17602,7 +17897,7 @@ func (x *NodeDisk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeDisk.ProtoReflect.Descriptor instead.
 func (*NodeDisk) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{228}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{231}
 }
 
 func (x *NodeDisk) GetFreeBytes() uint64 {
@@ -17638,7 +17933,7 @@ type Addresses struct {
 
 func (x *Addresses) Reset() {
 	*x = Addresses{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[229]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[232]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17650,7 +17945,7 @@ func (x *Addresses) String() string {
 func (*Addresses) ProtoMessage() {}
 
 func (x *Addresses) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[229]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[232]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17663,7 +17958,7 @@ func (x *Addresses) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Addresses.ProtoReflect.Descriptor instead.
 func (*Addresses) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{229}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{232}
 }
 
 func (x *Addresses) GetGrpc() string {
@@ -17715,7 +18010,7 @@ type Partition struct {
 
 func (x *Partition) Reset() {
 	*x = Partition{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[230]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[233]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17727,7 +18022,7 @@ func (x *Partition) String() string {
 func (*Partition) ProtoMessage() {}
 
 func (x *Partition) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[230]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[233]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17740,7 +18035,7 @@ func (x *Partition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Partition.ProtoReflect.Descriptor instead.
 func (*Partition) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{230}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{233}
 }
 
 func (x *Partition) GetId() uint32 {
@@ -17809,7 +18104,7 @@ type VerifyClusterRequest struct {
 
 func (x *VerifyClusterRequest) Reset() {
 	*x = VerifyClusterRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[231]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[234]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17821,7 +18116,7 @@ func (x *VerifyClusterRequest) String() string {
 func (*VerifyClusterRequest) ProtoMessage() {}
 
 func (x *VerifyClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[231]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[234]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17834,7 +18129,7 @@ func (x *VerifyClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifyClusterRequest.ProtoReflect.Descriptor instead.
 func (*VerifyClusterRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{231}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{234}
 }
 
 func (x *VerifyClusterRequest) GetLimitMs() uint32 {
@@ -17854,7 +18149,7 @@ type VerifyClusterResponse struct {
 
 func (x *VerifyClusterResponse) Reset() {
 	*x = VerifyClusterResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[232]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[235]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17866,7 +18161,7 @@ func (x *VerifyClusterResponse) String() string {
 func (*VerifyClusterResponse) ProtoMessage() {}
 
 func (x *VerifyClusterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[232]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[235]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17879,7 +18174,7 @@ func (x *VerifyClusterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifyClusterResponse.ProtoReflect.Descriptor instead.
 func (*VerifyClusterResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{232}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{235}
 }
 
 func (x *VerifyClusterResponse) GetGroups() []*VerifiedGroup {
@@ -17906,7 +18201,7 @@ type VerifiedGroup struct {
 
 func (x *VerifiedGroup) Reset() {
 	*x = VerifiedGroup{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[233]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[236]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17918,7 +18213,7 @@ func (x *VerifiedGroup) String() string {
 func (*VerifiedGroup) ProtoMessage() {}
 
 func (x *VerifiedGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[233]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[236]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17931,7 +18226,7 @@ func (x *VerifiedGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifiedGroup.ProtoReflect.Descriptor instead.
 func (*VerifiedGroup) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{233}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{236}
 }
 
 func (x *VerifiedGroup) GetMeta() bool {
@@ -17991,7 +18286,7 @@ type VerifiedReplica struct {
 
 func (x *VerifiedReplica) Reset() {
 	*x = VerifiedReplica{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[234]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[237]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18003,7 +18298,7 @@ func (x *VerifiedReplica) String() string {
 func (*VerifiedReplica) ProtoMessage() {}
 
 func (x *VerifiedReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[234]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[237]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18016,7 +18311,7 @@ func (x *VerifiedReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifiedReplica.ProtoReflect.Descriptor instead.
 func (*VerifiedReplica) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{234}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{237}
 }
 
 func (x *VerifiedReplica) GetNode() string {
@@ -18100,7 +18395,7 @@ type ExportGroupRequest struct {
 
 func (x *ExportGroupRequest) Reset() {
 	*x = ExportGroupRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[235]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[238]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18112,7 +18407,7 @@ func (x *ExportGroupRequest) String() string {
 func (*ExportGroupRequest) ProtoMessage() {}
 
 func (x *ExportGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[235]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[238]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18125,7 +18420,7 @@ func (x *ExportGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportGroupRequest.ProtoReflect.Descriptor instead.
 func (*ExportGroupRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{235}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{238}
 }
 
 func (x *ExportGroupRequest) GetGroup() uint32 {
@@ -18146,7 +18441,7 @@ type ExportGroupResponse struct {
 
 func (x *ExportGroupResponse) Reset() {
 	*x = ExportGroupResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[236]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[239]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18158,7 +18453,7 @@ func (x *ExportGroupResponse) String() string {
 func (*ExportGroupResponse) ProtoMessage() {}
 
 func (x *ExportGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[236]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[239]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18171,7 +18466,7 @@ func (x *ExportGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportGroupResponse.ProtoReflect.Descriptor instead.
 func (*ExportGroupResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{236}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{239}
 }
 
 func (x *ExportGroupResponse) GetHead() *GroupHead {
@@ -18198,7 +18493,7 @@ type RecordBackupRequest struct {
 
 func (x *RecordBackupRequest) Reset() {
 	*x = RecordBackupRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[237]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[240]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18210,7 +18505,7 @@ func (x *RecordBackupRequest) String() string {
 func (*RecordBackupRequest) ProtoMessage() {}
 
 func (x *RecordBackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[237]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[240]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18223,7 +18518,7 @@ func (x *RecordBackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordBackupRequest.ProtoReflect.Descriptor instead.
 func (*RecordBackupRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{237}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{240}
 }
 
 func (x *RecordBackupRequest) GetStartedAt() *timestamppb.Timestamp {
@@ -18241,7 +18536,7 @@ type RecordBackupResponse struct {
 
 func (x *RecordBackupResponse) Reset() {
 	*x = RecordBackupResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[238]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[241]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18253,7 +18548,7 @@ func (x *RecordBackupResponse) String() string {
 func (*RecordBackupResponse) ProtoMessage() {}
 
 func (x *RecordBackupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[238]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[241]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18266,7 +18561,7 @@ func (x *RecordBackupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordBackupResponse.ProtoReflect.Descriptor instead.
 func (*RecordBackupResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{238}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{241}
 }
 
 // GroupHead describes an exported raft group.
@@ -18294,7 +18589,7 @@ type GroupHead struct {
 
 func (x *GroupHead) Reset() {
 	*x = GroupHead{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[239]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[242]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18306,7 +18601,7 @@ func (x *GroupHead) String() string {
 func (*GroupHead) ProtoMessage() {}
 
 func (x *GroupHead) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[239]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[242]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18319,7 +18614,7 @@ func (x *GroupHead) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupHead.ProtoReflect.Descriptor instead.
 func (*GroupHead) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{239}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{242}
 }
 
 func (x *GroupHead) GetClusterId() []byte {
@@ -18413,7 +18708,7 @@ type ListWorkersRequest struct {
 
 func (x *ListWorkersRequest) Reset() {
 	*x = ListWorkersRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[240]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[243]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18425,7 +18720,7 @@ func (x *ListWorkersRequest) String() string {
 func (*ListWorkersRequest) ProtoMessage() {}
 
 func (x *ListWorkersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[240]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[243]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18438,7 +18733,7 @@ func (x *ListWorkersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListWorkersRequest.ProtoReflect.Descriptor instead.
 func (*ListWorkersRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{240}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{243}
 }
 
 func (x *ListWorkersRequest) GetGroup() string {
@@ -18477,7 +18772,7 @@ type ListWorkersResponse struct {
 
 func (x *ListWorkersResponse) Reset() {
 	*x = ListWorkersResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[241]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[244]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18489,7 +18784,7 @@ func (x *ListWorkersResponse) String() string {
 func (*ListWorkersResponse) ProtoMessage() {}
 
 func (x *ListWorkersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[241]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[244]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18502,7 +18797,7 @@ func (x *ListWorkersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListWorkersResponse.ProtoReflect.Descriptor instead.
 func (*ListWorkersResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{241}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{244}
 }
 
 func (x *ListWorkersResponse) GetWorkers() []*Worker {
@@ -18563,7 +18858,7 @@ type Worker struct {
 
 func (x *Worker) Reset() {
 	*x = Worker{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[242]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[245]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18575,7 +18870,7 @@ func (x *Worker) String() string {
 func (*Worker) ProtoMessage() {}
 
 func (x *Worker) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[242]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[245]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18588,7 +18883,7 @@ func (x *Worker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Worker.ProtoReflect.Descriptor instead.
 func (*Worker) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{242}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{245}
 }
 
 func (x *Worker) GetGroup() string {
@@ -18717,7 +19012,7 @@ type ListSlowPacketsRequest struct {
 
 func (x *ListSlowPacketsRequest) Reset() {
 	*x = ListSlowPacketsRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[243]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[246]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18729,7 +19024,7 @@ func (x *ListSlowPacketsRequest) String() string {
 func (*ListSlowPacketsRequest) ProtoMessage() {}
 
 func (x *ListSlowPacketsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[243]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[246]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18742,7 +19037,7 @@ func (x *ListSlowPacketsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSlowPacketsRequest.ProtoReflect.Descriptor instead.
 func (*ListSlowPacketsRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{243}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{246}
 }
 
 func (x *ListSlowPacketsRequest) GetGroup() string {
@@ -18778,7 +19073,7 @@ type ListSlowPacketsResponse struct {
 
 func (x *ListSlowPacketsResponse) Reset() {
 	*x = ListSlowPacketsResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[244]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[247]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18790,7 +19085,7 @@ func (x *ListSlowPacketsResponse) String() string {
 func (*ListSlowPacketsResponse) ProtoMessage() {}
 
 func (x *ListSlowPacketsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[244]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[247]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18803,7 +19098,7 @@ func (x *ListSlowPacketsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSlowPacketsResponse.ProtoReflect.Descriptor instead.
 func (*ListSlowPacketsResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{244}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{247}
 }
 
 func (x *ListSlowPacketsResponse) GetPackets() []*SlowPacket {
@@ -18850,7 +19145,7 @@ type SlowPacket struct {
 
 func (x *SlowPacket) Reset() {
 	*x = SlowPacket{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[245]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[248]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18862,7 +19157,7 @@ func (x *SlowPacket) String() string {
 func (*SlowPacket) ProtoMessage() {}
 
 func (x *SlowPacket) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[245]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[248]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18875,7 +19170,7 @@ func (x *SlowPacket) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SlowPacket.ProtoReflect.Descriptor instead.
 func (*SlowPacket) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{245}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{248}
 }
 
 func (x *SlowPacket) GetNamespace() string {
@@ -18991,7 +19286,7 @@ type Limits struct {
 
 func (x *Limits) Reset() {
 	*x = Limits{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[246]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[249]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19003,7 +19298,7 @@ func (x *Limits) String() string {
 func (*Limits) ProtoMessage() {}
 
 func (x *Limits) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[246]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[249]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19016,7 +19311,7 @@ func (x *Limits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Limits.ProtoReflect.Descriptor instead.
 func (*Limits) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{246}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{249}
 }
 
 func (x *Limits) GetTier() string {
@@ -19085,7 +19380,7 @@ type RateLimit struct {
 
 func (x *RateLimit) Reset() {
 	*x = RateLimit{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[247]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[250]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19097,7 +19392,7 @@ func (x *RateLimit) String() string {
 func (*RateLimit) ProtoMessage() {}
 
 func (x *RateLimit) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[247]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[250]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19110,7 +19405,7 @@ func (x *RateLimit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RateLimit.ProtoReflect.Descriptor instead.
 func (*RateLimit) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{247}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{250}
 }
 
 func (x *RateLimit) GetResource() string {
@@ -19161,7 +19456,7 @@ type Grant struct {
 
 func (x *Grant) Reset() {
 	*x = Grant{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[248]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[251]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19173,7 +19468,7 @@ func (x *Grant) String() string {
 func (*Grant) ProtoMessage() {}
 
 func (x *Grant) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[248]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[251]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19186,7 +19481,7 @@ func (x *Grant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Grant.ProtoReflect.Descriptor instead.
 func (*Grant) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{248}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{251}
 }
 
 func (x *Grant) GetAllow() []string {
@@ -19248,7 +19543,7 @@ type Key struct {
 
 func (x *Key) Reset() {
 	*x = Key{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[249]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[252]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19260,7 +19555,7 @@ func (x *Key) String() string {
 func (*Key) ProtoMessage() {}
 
 func (x *Key) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[249]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[252]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19273,7 +19568,7 @@ func (x *Key) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Key.ProtoReflect.Descriptor instead.
 func (*Key) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{249}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{252}
 }
 
 func (x *Key) GetName() string {
@@ -19371,7 +19666,7 @@ type CreateKeyRequest struct {
 
 func (x *CreateKeyRequest) Reset() {
 	*x = CreateKeyRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[250]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[253]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19383,7 +19678,7 @@ func (x *CreateKeyRequest) String() string {
 func (*CreateKeyRequest) ProtoMessage() {}
 
 func (x *CreateKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[250]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[253]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19396,7 +19691,7 @@ func (x *CreateKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateKeyRequest.ProtoReflect.Descriptor instead.
 func (*CreateKeyRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{250}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{253}
 }
 
 func (x *CreateKeyRequest) GetName() string {
@@ -19456,7 +19751,7 @@ type CreateKeyResponse struct {
 
 func (x *CreateKeyResponse) Reset() {
 	*x = CreateKeyResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[251]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[254]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19468,7 +19763,7 @@ func (x *CreateKeyResponse) String() string {
 func (*CreateKeyResponse) ProtoMessage() {}
 
 func (x *CreateKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[251]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[254]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19481,7 +19776,7 @@ func (x *CreateKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateKeyResponse.ProtoReflect.Descriptor instead.
 func (*CreateKeyResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{251}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{254}
 }
 
 func (x *CreateKeyResponse) GetKey() *Key {
@@ -19525,7 +19820,7 @@ type UpdateKeyRequest struct {
 
 func (x *UpdateKeyRequest) Reset() {
 	*x = UpdateKeyRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[252]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[255]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19537,7 +19832,7 @@ func (x *UpdateKeyRequest) String() string {
 func (*UpdateKeyRequest) ProtoMessage() {}
 
 func (x *UpdateKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[252]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[255]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19550,7 +19845,7 @@ func (x *UpdateKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateKeyRequest.ProtoReflect.Descriptor instead.
 func (*UpdateKeyRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{252}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{255}
 }
 
 func (x *UpdateKeyRequest) GetName() string {
@@ -19591,7 +19886,7 @@ type UpdateKeyResponse struct {
 
 func (x *UpdateKeyResponse) Reset() {
 	*x = UpdateKeyResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[253]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[256]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19603,7 +19898,7 @@ func (x *UpdateKeyResponse) String() string {
 func (*UpdateKeyResponse) ProtoMessage() {}
 
 func (x *UpdateKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[253]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[256]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19616,7 +19911,7 @@ func (x *UpdateKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateKeyResponse.ProtoReflect.Descriptor instead.
 func (*UpdateKeyResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{253}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{256}
 }
 
 func (x *UpdateKeyResponse) GetKey() *Key {
@@ -19648,7 +19943,7 @@ type RotateKeyRequest struct {
 
 func (x *RotateKeyRequest) Reset() {
 	*x = RotateKeyRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[254]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[257]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19660,7 +19955,7 @@ func (x *RotateKeyRequest) String() string {
 func (*RotateKeyRequest) ProtoMessage() {}
 
 func (x *RotateKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[254]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[257]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19673,7 +19968,7 @@ func (x *RotateKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateKeyRequest.ProtoReflect.Descriptor instead.
 func (*RotateKeyRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{254}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{257}
 }
 
 func (x *RotateKeyRequest) GetName() string {
@@ -19724,7 +20019,7 @@ type RotateKeyResponse struct {
 
 func (x *RotateKeyResponse) Reset() {
 	*x = RotateKeyResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[255]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[258]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19736,7 +20031,7 @@ func (x *RotateKeyResponse) String() string {
 func (*RotateKeyResponse) ProtoMessage() {}
 
 func (x *RotateKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[255]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[258]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19749,7 +20044,7 @@ func (x *RotateKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateKeyResponse.ProtoReflect.Descriptor instead.
 func (*RotateKeyResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{255}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{258}
 }
 
 func (x *RotateKeyResponse) GetKey() *Key {
@@ -19790,7 +20085,7 @@ type RevokeKeyRequest struct {
 
 func (x *RevokeKeyRequest) Reset() {
 	*x = RevokeKeyRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[256]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[259]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19802,7 +20097,7 @@ func (x *RevokeKeyRequest) String() string {
 func (*RevokeKeyRequest) ProtoMessage() {}
 
 func (x *RevokeKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[256]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[259]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19815,7 +20110,7 @@ func (x *RevokeKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeKeyRequest.ProtoReflect.Descriptor instead.
 func (*RevokeKeyRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{256}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{259}
 }
 
 func (x *RevokeKeyRequest) GetName() string {
@@ -19843,7 +20138,7 @@ type RevokeKeyResponse struct {
 
 func (x *RevokeKeyResponse) Reset() {
 	*x = RevokeKeyResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[257]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[260]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19855,7 +20150,7 @@ func (x *RevokeKeyResponse) String() string {
 func (*RevokeKeyResponse) ProtoMessage() {}
 
 func (x *RevokeKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[257]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[260]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19868,7 +20163,7 @@ func (x *RevokeKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeKeyResponse.ProtoReflect.Descriptor instead.
 func (*RevokeKeyResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{257}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{260}
 }
 
 func (x *RevokeKeyResponse) GetKey() *Key {
@@ -19907,7 +20202,7 @@ type PutKeyRequest struct {
 
 func (x *PutKeyRequest) Reset() {
 	*x = PutKeyRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[258]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[261]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19919,7 +20214,7 @@ func (x *PutKeyRequest) String() string {
 func (*PutKeyRequest) ProtoMessage() {}
 
 func (x *PutKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[258]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[261]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19932,7 +20227,7 @@ func (x *PutKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutKeyRequest.ProtoReflect.Descriptor instead.
 func (*PutKeyRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{258}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{261}
 }
 
 func (x *PutKeyRequest) GetName() string {
@@ -20011,7 +20306,7 @@ type PutKeyResponse struct {
 
 func (x *PutKeyResponse) Reset() {
 	*x = PutKeyResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[259]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[262]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20023,7 +20318,7 @@ func (x *PutKeyResponse) String() string {
 func (*PutKeyResponse) ProtoMessage() {}
 
 func (x *PutKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[259]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[262]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20036,7 +20331,7 @@ func (x *PutKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutKeyResponse.ProtoReflect.Descriptor instead.
 func (*PutKeyResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{259}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{262}
 }
 
 func (x *PutKeyResponse) GetKey() *Key {
@@ -20094,7 +20389,7 @@ type IssuerSettings struct {
 
 func (x *IssuerSettings) Reset() {
 	*x = IssuerSettings{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[260]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[263]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20106,7 +20401,7 @@ func (x *IssuerSettings) String() string {
 func (*IssuerSettings) ProtoMessage() {}
 
 func (x *IssuerSettings) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[260]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[263]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20119,7 +20414,7 @@ func (x *IssuerSettings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IssuerSettings.ProtoReflect.Descriptor instead.
 func (*IssuerSettings) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{260}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{263}
 }
 
 func (x *IssuerSettings) GetUrl() string {
@@ -20201,7 +20496,7 @@ type Issuer struct {
 
 func (x *Issuer) Reset() {
 	*x = Issuer{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[261]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[264]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20213,7 +20508,7 @@ func (x *Issuer) String() string {
 func (*Issuer) ProtoMessage() {}
 
 func (x *Issuer) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[261]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[264]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20226,7 +20521,7 @@ func (x *Issuer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Issuer.ProtoReflect.Descriptor instead.
 func (*Issuer) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{261}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{264}
 }
 
 func (x *Issuer) GetName() string {
@@ -20276,7 +20571,7 @@ type IssuerOutage struct {
 
 func (x *IssuerOutage) Reset() {
 	*x = IssuerOutage{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[262]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[265]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20288,7 +20583,7 @@ func (x *IssuerOutage) String() string {
 func (*IssuerOutage) ProtoMessage() {}
 
 func (x *IssuerOutage) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[262]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[265]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20301,7 +20596,7 @@ func (x *IssuerOutage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IssuerOutage.ProtoReflect.Descriptor instead.
 func (*IssuerOutage) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{262}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{265}
 }
 
 func (x *IssuerOutage) GetNode() string {
@@ -20337,7 +20632,7 @@ type PutIssuerRequest struct {
 
 func (x *PutIssuerRequest) Reset() {
 	*x = PutIssuerRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[263]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[266]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20349,7 +20644,7 @@ func (x *PutIssuerRequest) String() string {
 func (*PutIssuerRequest) ProtoMessage() {}
 
 func (x *PutIssuerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[263]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[266]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20362,7 +20657,7 @@ func (x *PutIssuerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutIssuerRequest.ProtoReflect.Descriptor instead.
 func (*PutIssuerRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{263}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{266}
 }
 
 func (x *PutIssuerRequest) GetName() string {
@@ -20399,7 +20694,7 @@ type PutIssuerResponse struct {
 
 func (x *PutIssuerResponse) Reset() {
 	*x = PutIssuerResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[264]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[267]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20411,7 +20706,7 @@ func (x *PutIssuerResponse) String() string {
 func (*PutIssuerResponse) ProtoMessage() {}
 
 func (x *PutIssuerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[264]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[267]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20424,7 +20719,7 @@ func (x *PutIssuerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutIssuerResponse.ProtoReflect.Descriptor instead.
 func (*PutIssuerResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{264}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{267}
 }
 
 func (x *PutIssuerResponse) GetIssuer() *Issuer {
@@ -20464,7 +20759,7 @@ type DeleteIssuerRequest struct {
 
 func (x *DeleteIssuerRequest) Reset() {
 	*x = DeleteIssuerRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[265]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[268]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20476,7 +20771,7 @@ func (x *DeleteIssuerRequest) String() string {
 func (*DeleteIssuerRequest) ProtoMessage() {}
 
 func (x *DeleteIssuerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[265]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[268]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20489,7 +20784,7 @@ func (x *DeleteIssuerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteIssuerRequest.ProtoReflect.Descriptor instead.
 func (*DeleteIssuerRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{265}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{268}
 }
 
 func (x *DeleteIssuerRequest) GetName() string {
@@ -20507,7 +20802,7 @@ type DeleteIssuerResponse struct {
 
 func (x *DeleteIssuerResponse) Reset() {
 	*x = DeleteIssuerResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[266]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[269]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20519,7 +20814,7 @@ func (x *DeleteIssuerResponse) String() string {
 func (*DeleteIssuerResponse) ProtoMessage() {}
 
 func (x *DeleteIssuerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[266]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[269]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20532,7 +20827,7 @@ func (x *DeleteIssuerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteIssuerResponse.ProtoReflect.Descriptor instead.
 func (*DeleteIssuerResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{266}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{269}
 }
 
 type ListIssuersRequest struct {
@@ -20543,7 +20838,7 @@ type ListIssuersRequest struct {
 
 func (x *ListIssuersRequest) Reset() {
 	*x = ListIssuersRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[267]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[270]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20555,7 +20850,7 @@ func (x *ListIssuersRequest) String() string {
 func (*ListIssuersRequest) ProtoMessage() {}
 
 func (x *ListIssuersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[267]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[270]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20568,7 +20863,7 @@ func (x *ListIssuersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListIssuersRequest.ProtoReflect.Descriptor instead.
 func (*ListIssuersRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{267}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{270}
 }
 
 type ListIssuersResponse struct {
@@ -20580,7 +20875,7 @@ type ListIssuersResponse struct {
 
 func (x *ListIssuersResponse) Reset() {
 	*x = ListIssuersResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[268]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[271]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20592,7 +20887,7 @@ func (x *ListIssuersResponse) String() string {
 func (*ListIssuersResponse) ProtoMessage() {}
 
 func (x *ListIssuersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[268]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[271]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20605,7 +20900,7 @@ func (x *ListIssuersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListIssuersResponse.ProtoReflect.Descriptor instead.
 func (*ListIssuersResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{268}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{271}
 }
 
 func (x *ListIssuersResponse) GetIssuers() []*Issuer {
@@ -20634,7 +20929,7 @@ type SignInOption struct {
 
 func (x *SignInOption) Reset() {
 	*x = SignInOption{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[269]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[272]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20646,7 +20941,7 @@ func (x *SignInOption) String() string {
 func (*SignInOption) ProtoMessage() {}
 
 func (x *SignInOption) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[269]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[272]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20659,7 +20954,7 @@ func (x *SignInOption) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SignInOption.ProtoReflect.Descriptor instead.
 func (*SignInOption) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{269}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{272}
 }
 
 func (x *SignInOption) GetIssuer() string {
@@ -20717,7 +21012,7 @@ type IssuerEndpoints struct {
 
 func (x *IssuerEndpoints) Reset() {
 	*x = IssuerEndpoints{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[270]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[273]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20729,7 +21024,7 @@ func (x *IssuerEndpoints) String() string {
 func (*IssuerEndpoints) ProtoMessage() {}
 
 func (x *IssuerEndpoints) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[270]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[273]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20742,7 +21037,7 @@ func (x *IssuerEndpoints) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IssuerEndpoints.ProtoReflect.Descriptor instead.
 func (*IssuerEndpoints) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{270}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{273}
 }
 
 func (x *IssuerEndpoints) GetAuthorization() string {
@@ -20781,7 +21076,7 @@ type ListSignInsRequest struct {
 
 func (x *ListSignInsRequest) Reset() {
 	*x = ListSignInsRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[271]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[274]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20793,7 +21088,7 @@ func (x *ListSignInsRequest) String() string {
 func (*ListSignInsRequest) ProtoMessage() {}
 
 func (x *ListSignInsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[271]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[274]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20806,7 +21101,7 @@ func (x *ListSignInsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSignInsRequest.ProtoReflect.Descriptor instead.
 func (*ListSignInsRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{271}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{274}
 }
 
 type ListSignInsResponse struct {
@@ -20818,7 +21113,7 @@ type ListSignInsResponse struct {
 
 func (x *ListSignInsResponse) Reset() {
 	*x = ListSignInsResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[272]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[275]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20830,7 +21125,7 @@ func (x *ListSignInsResponse) String() string {
 func (*ListSignInsResponse) ProtoMessage() {}
 
 func (x *ListSignInsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[272]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[275]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20843,7 +21138,7 @@ func (x *ListSignInsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSignInsResponse.ProtoReflect.Descriptor instead.
 func (*ListSignInsResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{272}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{275}
 }
 
 func (x *ListSignInsResponse) GetOptions() []*SignInOption {
@@ -20865,7 +21160,7 @@ type BeginSignInRequest struct {
 
 func (x *BeginSignInRequest) Reset() {
 	*x = BeginSignInRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[273]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[276]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20877,7 +21172,7 @@ func (x *BeginSignInRequest) String() string {
 func (*BeginSignInRequest) ProtoMessage() {}
 
 func (x *BeginSignInRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[273]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[276]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20890,7 +21185,7 @@ func (x *BeginSignInRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BeginSignInRequest.ProtoReflect.Descriptor instead.
 func (*BeginSignInRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{273}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{276}
 }
 
 func (x *BeginSignInRequest) GetIssuer() string {
@@ -20916,7 +21211,7 @@ type BeginSignInResponse struct {
 
 func (x *BeginSignInResponse) Reset() {
 	*x = BeginSignInResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[274]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[277]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20928,7 +21223,7 @@ func (x *BeginSignInResponse) String() string {
 func (*BeginSignInResponse) ProtoMessage() {}
 
 func (x *BeginSignInResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[274]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[277]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20941,7 +21236,7 @@ func (x *BeginSignInResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BeginSignInResponse.ProtoReflect.Descriptor instead.
 func (*BeginSignInResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{274}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{277}
 }
 
 func (x *BeginSignInResponse) GetUrl() string {
@@ -20963,7 +21258,7 @@ type FinishSignInRequest struct {
 
 func (x *FinishSignInRequest) Reset() {
 	*x = FinishSignInRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[275]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[278]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20975,7 +21270,7 @@ func (x *FinishSignInRequest) String() string {
 func (*FinishSignInRequest) ProtoMessage() {}
 
 func (x *FinishSignInRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[275]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[278]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20988,7 +21283,7 @@ func (x *FinishSignInRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishSignInRequest.ProtoReflect.Descriptor instead.
 func (*FinishSignInRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{275}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{278}
 }
 
 func (x *FinishSignInRequest) GetCode() string {
@@ -21027,7 +21322,7 @@ type Trust struct {
 
 func (x *Trust) Reset() {
 	*x = Trust{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[276]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[279]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21039,7 +21334,7 @@ func (x *Trust) String() string {
 func (*Trust) ProtoMessage() {}
 
 func (x *Trust) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[276]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[279]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21052,7 +21347,7 @@ func (x *Trust) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Trust.ProtoReflect.Descriptor instead.
 func (*Trust) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{276}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{279}
 }
 
 func (x *Trust) GetIssuer() string {
@@ -21089,7 +21384,7 @@ type ClaimMatch struct {
 
 func (x *ClaimMatch) Reset() {
 	*x = ClaimMatch{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[277]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[280]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21101,7 +21396,7 @@ func (x *ClaimMatch) String() string {
 func (*ClaimMatch) ProtoMessage() {}
 
 func (x *ClaimMatch) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[277]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[280]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21114,7 +21409,7 @@ func (x *ClaimMatch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClaimMatch.ProtoReflect.Descriptor instead.
 func (*ClaimMatch) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{277}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{280}
 }
 
 func (x *ClaimMatch) GetName() string {
@@ -21148,7 +21443,7 @@ type Rule struct {
 
 func (x *Rule) Reset() {
 	*x = Rule{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[278]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[281]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21160,7 +21455,7 @@ func (x *Rule) String() string {
 func (*Rule) ProtoMessage() {}
 
 func (x *Rule) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[278]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[281]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21173,7 +21468,7 @@ func (x *Rule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rule.ProtoReflect.Descriptor instead.
 func (*Rule) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{278}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{281}
 }
 
 func (x *Rule) GetName() string {
@@ -21233,7 +21528,7 @@ type PutRuleRequest struct {
 
 func (x *PutRuleRequest) Reset() {
 	*x = PutRuleRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[279]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[282]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21245,7 +21540,7 @@ func (x *PutRuleRequest) String() string {
 func (*PutRuleRequest) ProtoMessage() {}
 
 func (x *PutRuleRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[279]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[282]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21258,7 +21553,7 @@ func (x *PutRuleRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutRuleRequest.ProtoReflect.Descriptor instead.
 func (*PutRuleRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{279}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{282}
 }
 
 func (x *PutRuleRequest) GetName() string {
@@ -21308,7 +21603,7 @@ type PutRuleResponse struct {
 
 func (x *PutRuleResponse) Reset() {
 	*x = PutRuleResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[280]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[283]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21320,7 +21615,7 @@ func (x *PutRuleResponse) String() string {
 func (*PutRuleResponse) ProtoMessage() {}
 
 func (x *PutRuleResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[280]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[283]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21333,7 +21628,7 @@ func (x *PutRuleResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutRuleResponse.ProtoReflect.Descriptor instead.
 func (*PutRuleResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{280}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{283}
 }
 
 func (x *PutRuleResponse) GetRule() *Rule {
@@ -21367,7 +21662,7 @@ type DeleteRuleRequest struct {
 
 func (x *DeleteRuleRequest) Reset() {
 	*x = DeleteRuleRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[281]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[284]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21379,7 +21674,7 @@ func (x *DeleteRuleRequest) String() string {
 func (*DeleteRuleRequest) ProtoMessage() {}
 
 func (x *DeleteRuleRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[281]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[284]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21392,7 +21687,7 @@ func (x *DeleteRuleRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteRuleRequest.ProtoReflect.Descriptor instead.
 func (*DeleteRuleRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{281}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{284}
 }
 
 func (x *DeleteRuleRequest) GetName() string {
@@ -21421,7 +21716,7 @@ type DeleteRuleResponse struct {
 
 func (x *DeleteRuleResponse) Reset() {
 	*x = DeleteRuleResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[282]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[285]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21433,7 +21728,7 @@ func (x *DeleteRuleResponse) String() string {
 func (*DeleteRuleResponse) ProtoMessage() {}
 
 func (x *DeleteRuleResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[282]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[285]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21446,7 +21741,7 @@ func (x *DeleteRuleResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteRuleResponse.ProtoReflect.Descriptor instead.
 func (*DeleteRuleResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{282}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{285}
 }
 
 func (x *DeleteRuleResponse) GetDeleted() bool {
@@ -21472,7 +21767,7 @@ type ListRulesRequest struct {
 
 func (x *ListRulesRequest) Reset() {
 	*x = ListRulesRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[283]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[286]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21484,7 +21779,7 @@ func (x *ListRulesRequest) String() string {
 func (*ListRulesRequest) ProtoMessage() {}
 
 func (x *ListRulesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[283]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[286]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21497,7 +21792,7 @@ func (x *ListRulesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRulesRequest.ProtoReflect.Descriptor instead.
 func (*ListRulesRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{283}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{286}
 }
 
 func (x *ListRulesRequest) GetCluster() bool {
@@ -21516,7 +21811,7 @@ type ListRulesResponse struct {
 
 func (x *ListRulesResponse) Reset() {
 	*x = ListRulesResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[284]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[287]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21528,7 +21823,7 @@ func (x *ListRulesResponse) String() string {
 func (*ListRulesResponse) ProtoMessage() {}
 
 func (x *ListRulesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[284]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[287]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21541,7 +21836,7 @@ func (x *ListRulesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRulesResponse.ProtoReflect.Descriptor instead.
 func (*ListRulesResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{284}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{287}
 }
 
 func (x *ListRulesResponse) GetRules() []*Rule {
@@ -21566,7 +21861,7 @@ type ListKeysRequest struct {
 
 func (x *ListKeysRequest) Reset() {
 	*x = ListKeysRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[285]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[288]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21578,7 +21873,7 @@ func (x *ListKeysRequest) String() string {
 func (*ListKeysRequest) ProtoMessage() {}
 
 func (x *ListKeysRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[285]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[288]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21591,7 +21886,7 @@ func (x *ListKeysRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListKeysRequest.ProtoReflect.Descriptor instead.
 func (*ListKeysRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{285}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{288}
 }
 
 func (x *ListKeysRequest) GetCluster() bool {
@@ -21633,7 +21928,7 @@ type ListKeysResponse struct {
 
 func (x *ListKeysResponse) Reset() {
 	*x = ListKeysResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[286]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[289]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21645,7 +21940,7 @@ func (x *ListKeysResponse) String() string {
 func (*ListKeysResponse) ProtoMessage() {}
 
 func (x *ListKeysResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[286]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[289]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21658,7 +21953,7 @@ func (x *ListKeysResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListKeysResponse.ProtoReflect.Descriptor instead.
 func (*ListKeysResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{286}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{289}
 }
 
 func (x *ListKeysResponse) GetKeys() []*Key {
@@ -21715,7 +22010,7 @@ type ConsoleSession struct {
 
 func (x *ConsoleSession) Reset() {
 	*x = ConsoleSession{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[287]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[290]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21727,7 +22022,7 @@ func (x *ConsoleSession) String() string {
 func (*ConsoleSession) ProtoMessage() {}
 
 func (x *ConsoleSession) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[287]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[290]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21740,7 +22035,7 @@ func (x *ConsoleSession) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConsoleSession.ProtoReflect.Descriptor instead.
 func (*ConsoleSession) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{287}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{290}
 }
 
 func (x *ConsoleSession) GetKey() string {
@@ -21858,7 +22153,7 @@ type RequireKeysRequest struct {
 
 func (x *RequireKeysRequest) Reset() {
 	*x = RequireKeysRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[288]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[291]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21870,7 +22165,7 @@ func (x *RequireKeysRequest) String() string {
 func (*RequireKeysRequest) ProtoMessage() {}
 
 func (x *RequireKeysRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[288]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[291]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21883,7 +22178,7 @@ func (x *RequireKeysRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequireKeysRequest.ProtoReflect.Descriptor instead.
 func (*RequireKeysRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{288}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{291}
 }
 
 func (x *RequireKeysRequest) GetOff() bool {
@@ -21903,7 +22198,7 @@ type RequireKeysResponse struct {
 
 func (x *RequireKeysResponse) Reset() {
 	*x = RequireKeysResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[289]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[292]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21915,7 +22210,7 @@ func (x *RequireKeysResponse) String() string {
 func (*RequireKeysResponse) ProtoMessage() {}
 
 func (x *RequireKeysResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[289]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[292]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21928,7 +22223,7 @@ func (x *RequireKeysResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequireKeysResponse.ProtoReflect.Descriptor instead.
 func (*RequireKeysResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{289}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{292}
 }
 
 func (x *RequireKeysResponse) GetRequired() bool {
@@ -21965,7 +22260,7 @@ type ListAuditRequest struct {
 
 func (x *ListAuditRequest) Reset() {
 	*x = ListAuditRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[290]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[293]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21977,7 +22272,7 @@ func (x *ListAuditRequest) String() string {
 func (*ListAuditRequest) ProtoMessage() {}
 
 func (x *ListAuditRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[290]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[293]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21990,7 +22285,7 @@ func (x *ListAuditRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAuditRequest.ProtoReflect.Descriptor instead.
 func (*ListAuditRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{290}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{293}
 }
 
 func (x *ListAuditRequest) GetSince() *timestamppb.Timestamp {
@@ -22053,7 +22348,7 @@ type ListAuditResponse struct {
 
 func (x *ListAuditResponse) Reset() {
 	*x = ListAuditResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[291]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[294]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22065,7 +22360,7 @@ func (x *ListAuditResponse) String() string {
 func (*ListAuditResponse) ProtoMessage() {}
 
 func (x *ListAuditResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[291]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[294]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22078,7 +22373,7 @@ func (x *ListAuditResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAuditResponse.ProtoReflect.Descriptor instead.
 func (*ListAuditResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{291}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{294}
 }
 
 func (x *ListAuditResponse) GetRecords() []*AuditRecord {
@@ -22124,7 +22419,7 @@ type AuditRecord struct {
 
 func (x *AuditRecord) Reset() {
 	*x = AuditRecord{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[292]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[295]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22136,7 +22431,7 @@ func (x *AuditRecord) String() string {
 func (*AuditRecord) ProtoMessage() {}
 
 func (x *AuditRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[292]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[295]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22149,7 +22444,7 @@ func (x *AuditRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditRecord.ProtoReflect.Descriptor instead.
 func (*AuditRecord) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{292}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{295}
 }
 
 func (x *AuditRecord) GetAt() *timestamppb.Timestamp {
@@ -22248,7 +22543,7 @@ type CallSpec struct {
 
 func (x *CallSpec) Reset() {
 	*x = CallSpec{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[293]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[296]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22260,7 +22555,7 @@ func (x *CallSpec) String() string {
 func (*CallSpec) ProtoMessage() {}
 
 func (x *CallSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[293]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[296]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22273,7 +22568,7 @@ func (x *CallSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CallSpec.ProtoReflect.Descriptor instead.
 func (*CallSpec) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{293}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{296}
 }
 
 func (x *CallSpec) GetName() string {
@@ -22351,7 +22646,7 @@ type HttpRoute struct {
 
 func (x *HttpRoute) Reset() {
 	*x = HttpRoute{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[294]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[297]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22363,7 +22658,7 @@ func (x *HttpRoute) String() string {
 func (*HttpRoute) ProtoMessage() {}
 
 func (x *HttpRoute) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[294]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[297]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22376,7 +22671,7 @@ func (x *HttpRoute) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HttpRoute.ProtoReflect.Descriptor instead.
 func (*HttpRoute) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{294}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{297}
 }
 
 func (x *HttpRoute) GetHttp() string {
@@ -22508,7 +22803,7 @@ type JsonField struct {
 
 func (x *JsonField) Reset() {
 	*x = JsonField{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[295]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[298]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22520,7 +22815,7 @@ func (x *JsonField) String() string {
 func (*JsonField) ProtoMessage() {}
 
 func (x *JsonField) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[295]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[298]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22533,7 +22828,7 @@ func (x *JsonField) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JsonField.ProtoReflect.Descriptor instead.
 func (*JsonField) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{295}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{298}
 }
 
 func (x *JsonField) GetShown() JsonField_Shown {
@@ -22655,7 +22950,7 @@ type JsonKey struct {
 
 func (x *JsonKey) Reset() {
 	*x = JsonKey{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[296]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[299]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22667,7 +22962,7 @@ func (x *JsonKey) String() string {
 func (*JsonKey) ProtoMessage() {}
 
 func (x *JsonKey) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[296]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[299]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22680,7 +22975,7 @@ func (x *JsonKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JsonKey.ProtoReflect.Descriptor instead.
 func (*JsonKey) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{296}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{299}
 }
 
 func (x *JsonKey) GetName() string {
@@ -22768,7 +23063,7 @@ type Setting struct {
 
 func (x *Setting) Reset() {
 	*x = Setting{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[297]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[300]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22780,7 +23075,7 @@ func (x *Setting) String() string {
 func (*Setting) ProtoMessage() {}
 
 func (x *Setting) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[297]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[300]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22793,7 +23088,7 @@ func (x *Setting) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Setting.ProtoReflect.Descriptor instead.
 func (*Setting) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{297}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{300}
 }
 
 func (x *Setting) GetHelp() string {
@@ -22898,7 +23193,7 @@ type HttpRoute_Header struct {
 
 func (x *HttpRoute_Header) Reset() {
 	*x = HttpRoute_Header{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[308]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[311]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22910,7 +23205,7 @@ func (x *HttpRoute_Header) String() string {
 func (*HttpRoute_Header) ProtoMessage() {}
 
 func (x *HttpRoute_Header) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[308]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[311]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22923,7 +23218,7 @@ func (x *HttpRoute_Header) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HttpRoute_Header.ProtoReflect.Descriptor instead.
 func (*HttpRoute_Header) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{294, 0}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{297, 0}
 }
 
 func (x *HttpRoute_Header) GetName() string {
@@ -22953,7 +23248,7 @@ type HttpRoute_Event struct {
 
 func (x *HttpRoute_Event) Reset() {
 	*x = HttpRoute_Event{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[309]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[312]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22965,7 +23260,7 @@ func (x *HttpRoute_Event) String() string {
 func (*HttpRoute_Event) ProtoMessage() {}
 
 func (x *HttpRoute_Event) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[309]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[312]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22978,7 +23273,7 @@ func (x *HttpRoute_Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HttpRoute_Event.ProtoReflect.Descriptor instead.
 func (*HttpRoute_Event) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{294, 1}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{297, 1}
 }
 
 func (x *HttpRoute_Event) GetName() string {
@@ -23741,7 +24036,7 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\bredriven\x18\x01 \x01(\x04R\bredriven\x12\x16\n" +
 	"\x06cursor\x18\x02 \x01(\tR\x06cursor\x12\x1e\n" +
 	"\x06looked\x18\x03 \x01(\x04B\x06\xe2\xf3\x18\x02\b\x05R\x06looked:y\xd2\xf3\x18u\n" +
-	"\x05scope\x12XScope is set if the request had no filter, and so covered all dead letters of the group.\x1a\x06string0\x03:\bredriven\"\xd6\x03\n" +
+	"\x05scope\x12XScope is set if the request had no filter, and so covered all dead letters of the group.\x1a\x06string0\x03:\bredriven\"\xe8\x03\n" +
 	"\x19DiscardDeadLettersRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x17\n" +
 	"\arepo_id\x18\x02 \x01(\tR\x06repoId\x12\x1a\n" +
@@ -23756,7 +24051,8 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\n" +
 	"error_text\x18\n" +
 	" \x01(\tR\terrorText\x126\n" +
-	"\aletters\x18\v \x03(\v2\x1c.waystation.v1.DeadLetterRefR\aletters:L\xd2\xf3\x18H\n" +
+	"\aletters\x18\v \x03(\v2\x1c.waystation.v1.DeadLetterRefR\aletters\x12\x10\n" +
+	"\x03all\x18\f \x01(\bR\x03all:L\xd2\xf3\x18H\n" +
 	"\x04rate\x126Rate limits the discards per second; 0 means no limit.\x1a\x06uint32(\x01\"\xee\x01\n" +
 	"\x1aDiscardDeadLettersResponse\x12\x1c\n" +
 	"\tdiscarded\x18\x01 \x01(\x04R\tdiscarded\x12\x16\n" +
@@ -23986,10 +24282,12 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12@\n" +
 	"\bsettings\x18\x02 \x01(\v2\x1c.waystation.v1.GroupSettingsB\x06\xe2\xf3\x18\x02 \x01R\bsettings\"I\n" +
 	"\x13CreateGroupResponse\x122\n" +
-	"\x05group\x18\x01 \x01(\v2\x14.waystation.v1.GroupB\x06\xe2\xf3\x18\x02 \x01R\x05group\"j\n" +
+	"\x05group\x18\x01 \x01(\v2\x14.waystation.v1.GroupB\x06\xe2\xf3\x18\x02 \x01R\x05group\"\x8b\x01\n" +
 	"\x12UpdateGroupRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12@\n" +
-	"\bsettings\x18\x02 \x01(\v2\x1c.waystation.v1.GroupSettingsB\x06\xe2\xf3\x18\x02 \x01R\bsettings\"\x83\x01\n" +
+	"\bsettings\x18\x02 \x01(\v2\x1c.waystation.v1.GroupSettingsB\x06\xe2\xf3\x18\x02 \x01R\bsettings\x12\x1f\n" +
+	"\vaccept_loss\x18\x03 \x01(\bR\n" +
+	"acceptLoss\"\x83\x01\n" +
 	"\x13UpdateGroupResponse\x122\n" +
 	"\x05group\x18\x01 \x01(\v2\x14.waystation.v1.GroupB\x06\xe2\xf3\x18\x02 \x01R\x05group\x128\n" +
 	"\aresumed\x18\x02 \x01(\v2\x16.waystation.v1.ResumedB\x06\xe2\xf3\x18\x02\b\x03R\aresumed\"\xb4\x01\n" +
@@ -24150,19 +24448,42 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\arepo_id\x18\x02 \x01(\tR\x06repoId\"k\n" +
 	"\x19PromoteRepositoryResponse\x12\x1a\n" +
 	"\bpromoted\x18\x01 \x01(\bR\bpromoted\x122\n" +
-	"\x11unordered_repo_id\x18\x02 \x01(\tB\x06\xe2\xf3\x18\x02\b\x03R\x0funorderedRepoId\"\x87\x02\n" +
+	"\x11unordered_repo_id\x18\x02 \x01(\tB\x06\xe2\xf3\x18\x02\b\x03R\x0funorderedRepoId\"\xa8\x02\n" +
 	"\x10SeekGroupRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x122\n" +
 	"\x02to\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampB\x06\xe2\xf3\x18\x02\b\x05R\x02to\x123\n" +
 	"\x03ago\x18\x03 \x01(\v2\x19.google.protobuf.DurationB\x06\xe2\xf3\x18\x02\b\x05R\x03ago\x12\x14\n" +
-	"\x05state\x18\x04 \x01(\tR\x05state:^\xd2\xf3\x18Z\n" +
-	"\x02to\x12JTo is now, earliest, a time in RFC 3339, or a time before now such as -2h.\x1a\x06string(\x01\"\xc0\x01\n" +
+	"\x05state\x18\x04 \x01(\tR\x05state\x12\x1f\n" +
+	"\vaccept_loss\x18\x05 \x01(\bR\n" +
+	"acceptLoss:^\xd2\xf3\x18Z\n" +
+	"\x02to\x12JTo is now, earliest, a time in RFC 3339, or a time before now such as -2h.\x1a\x06string(\x01\"\xa4\x01\n" +
 	"\x11SeekGroupResponse\x122\n" +
 	"\x02to\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampB\x06\xe2\xf3\x18\x02\b\x01R\x02to\x125\n" +
-	"\x04keep\x18\x02 \x01(\v2\x19.google.protobuf.DurationB\x06\xe2\xf3\x18\x02\b\x01R\x04keep\x12 \n" +
-	"\awarning\x18\x03 \x01(\tB\x06\xe2\xf3\x18\x02\b\x03R\awarning:\x1e\xd2\xf3\x18\x1a\n" +
+	"\x04keep\x18\x02 \x01(\v2\x19.google.protobuf.DurationB\x06\xe2\xf3\x18\x02\b\x01R\x04keep:\x1e\xd2\xf3\x18\x1a\n" +
 	"\x05group\x12\n" +
-	"The group.\"\x05group\"\x85\x01\n" +
+	"The group.\"\x05groupJ\x04\b\x03\x10\x04\"`\n" +
+	"\x10CountLossRequest\x12\x14\n" +
+	"\x05group\x18\x01 \x01(\tR\x05group\x12\x17\n" +
+	"\aseek_to\x18\x02 \x01(\tR\x06seekTo\x12\x1d\n" +
+	"\n" +
+	"seek_state\x18\x03 \x01(\tR\tseekState\"D\n" +
+	"\x11CountLossResponse\x12/\n" +
+	"\x04loss\x18\x01 \x01(\v2\x13.waystation.v1.LossB\x06\xe2\xf3\x18\x02 \x01R\x04loss\"\xf7\x02\n" +
+	"\x04Loss\x12\x12\n" +
+	"\x04text\x18\x01 \x01(\tR\x04text\x12+\n" +
+	"\x11unsettled_packets\x18\x02 \x01(\x04R\x10unsettledPackets\x12%\n" +
+	"\x0estored_packets\x18\x03 \x01(\x04R\rstoredPackets\x12!\n" +
+	"\fdead_letters\x18\x04 \x01(\x04R\vdeadLetters\x12\x16\n" +
+	"\x06states\x18\x05 \x01(\x04R\x06states\x12\x16\n" +
+	"\x06timers\x18\x06 \x01(\x04R\x06timers\x12'\n" +
+	"\x0ftenant_settings\x18\a \x01(\x04R\x0etenantSettings\x12(\n" +
+	"\x10new_dead_letters\x18\b \x01(\x04R\x0enewDeadLetters\x12\x1a\n" +
+	"\bblockers\x18\t \x01(\x04R\bblockers\x12%\n" +
+	"\x0epaused_tenants\x18\n" +
+	" \x01(\x04R\rpausedTenants\x12\x1e\n" +
+	"\n" +
+	"incomplete\x18\v \x01(\bR\n" +
+	"incomplete\"\x85\x01\n" +
 	"\x17ListRepositoriesRequest\x12\x0e\n" +
 	"\x02by\x18\x01 \x01(\tR\x02by\x12\x14\n" +
 	"\x05group\x18\x02 \x01(\tR\x05group\x12\x16\n" +
@@ -24299,8 +24620,7 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\x06others\x18\a \x03(\x04B\x06\xe2\xf3\x18\x02\b\x03R\x06others\x12,\n" +
 	"\x0emore_may_exist\x18\b \x01(\bB\x06\xe2\xf3\x18\x02\b\x03R\fmoreMayExist\x122\n" +
 	"\x11unordered_repo_id\x18\t \x01(\tB\x06\xe2\xf3\x18\x02\b\x03R\x0funorderedRepoId:'\xd2\xf3\x18#\n" +
-	"\arepo_id\x12\x0fThe repository.\"\arepo_id\"\x9e\n" +
-	"\n" +
+	"\arepo_id\x12\x0fThe repository.\"\arepo_id\"\xf2\t\n" +
 	"\x11NamespaceSettings\x12\x97\x01\n" +
 	"\tretention\x18\x01 \x01(\v2\x19.google.protobuf.DurationB^\xe2\xf9\x18Z\n" +
 	"$keep a packet for at most `DURATION`\x1a\tretention*\x021m2\x053650dB\x13the cluster's valueR\aclusterR\tretention\x12\x9b\x01\n" +
@@ -24315,9 +24635,9 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\n" +
 	"disk_bytes\x18\x06 \x01(\x04B\x80\x01\xe2\xf3\x18\x020\x02\xe2\xf9\x18v\n" +
 	"Mmaximum `SIZE` of the stored packets of the whole namespace, one copy of each\x1a\n" +
-	"disk bytes*\x041KiB2\a1024TiBB\x04noneR\x04noneH\x03R\tdiskBytes\x88\x01\x01\x12\xcf\x01\n" +
-	"\x04keep\x18\a \x01(\v2\x19.google.protobuf.DurationB\x9f\x01\xe2\xf9\x18\x9a\x01\n" +
-	"skeep a settled packet for `DURATION`, so that a group can seek back to it; a lower value deletes older ones at once\x1a\fkeep settled*\x021s2\x053650dB\x04noneR\x04noneR\x04keep\x12-\n" +
+	"disk bytes*\x041KiB2\a1024TiBB\x04noneR\x04noneH\x03R\tdiskBytes\x88\x01\x01\x12\xa3\x01\n" +
+	"\x04keep\x18\a \x01(\v2\x19.google.protobuf.DurationBt\xe2\xf9\x18p\n" +
+	"Ikeep a settled packet for `DURATION`, so that a group can seek back to it\x1a\fkeep settled*\x021s2\x053650dB\x04noneR\x04noneR\x04keep\x12-\n" +
 	"\x06limits\x18\b \x01(\v2\x15.waystation.v1.LimitsR\x06limits:\x04\xd8\xf3\x18\x01B\x13\n" +
 	"\x11_max_packet_bytesB\x12\n" +
 	"\x10_backlog_packetsB\x10\n" +
@@ -24331,10 +24651,12 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12D\n" +
 	"\bsettings\x18\x02 \x01(\v2 .waystation.v1.NamespaceSettingsB\x06\xe2\xf3\x18\x02 \x01R\bsettings\"Y\n" +
 	"\x17CreateNamespaceResponse\x12>\n" +
-	"\tnamespace\x18\x01 \x01(\v2\x18.waystation.v1.NamespaceB\x06\xe2\xf3\x18\x02 \x01R\tnamespace\"r\n" +
+	"\tnamespace\x18\x01 \x01(\v2\x18.waystation.v1.NamespaceB\x06\xe2\xf3\x18\x02 \x01R\tnamespace\"\x93\x01\n" +
 	"\x16UpdateNamespaceRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12D\n" +
-	"\bsettings\x18\x02 \x01(\v2 .waystation.v1.NamespaceSettingsB\x06\xe2\xf3\x18\x02 \x01R\bsettings\"Y\n" +
+	"\bsettings\x18\x02 \x01(\v2 .waystation.v1.NamespaceSettingsB\x06\xe2\xf3\x18\x02 \x01R\bsettings\x12\x1f\n" +
+	"\vaccept_loss\x18\x03 \x01(\bR\n" +
+	"acceptLoss\"Y\n" +
 	"\x17UpdateNamespaceResponse\x12>\n" +
 	"\tnamespace\x18\x01 \x01(\v2\x18.waystation.v1.NamespaceB\x06\xe2\xf3\x18\x02 \x01R\tnamespace\",\n" +
 	"\x16DeleteNamespaceRequest\x12\x12\n" +
@@ -24428,10 +24750,12 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12F\n" +
 	"\bsettings\x18\x02 \x01(\v2\".waystation.v1.SharedLimitSettingsB\x06\xe2\xf3\x18\x02 \x01R\bsettings\"U\n" +
 	"\x19CreateSharedLimitResponse\x128\n" +
-	"\x05limit\x18\x01 \x01(\v2\x1a.waystation.v1.SharedLimitB\x06\xe2\xf3\x18\x02 \x01R\x05limit\"v\n" +
+	"\x05limit\x18\x01 \x01(\v2\x1a.waystation.v1.SharedLimitB\x06\xe2\xf3\x18\x02 \x01R\x05limit\"\x97\x01\n" +
 	"\x18UpdateSharedLimitRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12F\n" +
-	"\bsettings\x18\x02 \x01(\v2\".waystation.v1.SharedLimitSettingsB\x06\xe2\xf3\x18\x02 \x01R\bsettings\"U\n" +
+	"\bsettings\x18\x02 \x01(\v2\".waystation.v1.SharedLimitSettingsB\x06\xe2\xf3\x18\x02 \x01R\bsettings\x12\x1f\n" +
+	"\vaccept_loss\x18\x03 \x01(\bR\n" +
+	"acceptLoss\"U\n" +
 	"\x19UpdateSharedLimitResponse\x128\n" +
 	"\x05limit\x18\x01 \x01(\v2\x1a.waystation.v1.SharedLimitB\x06\xe2\xf3\x18\x02 \x01R\x05limit\".\n" +
 	"\x18DeleteSharedLimitRequest\x12\x12\n" +
@@ -24441,21 +24765,23 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\x17ListSharedLimitsRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\"N\n" +
 	"\x18ListSharedLimitsResponse\x122\n" +
-	"\x06limits\x18\x01 \x03(\v2\x1a.waystation.v1.SharedLimitR\x06limits\"\xe2\x02\n" +
+	"\x06limits\x18\x01 \x03(\v2\x1a.waystation.v1.SharedLimitR\x06limits\"\xfe\x02\n" +
 	"\x14CheckSettingsRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x124\n" +
 	"\x05group\x18\x02 \x01(\v2\x1c.waystation.v1.GroupSettingsH\x00R\x05group\x12@\n" +
 	"\tnamespace\x18\x03 \x01(\v2 .waystation.v1.NamespaceSettingsH\x00R\tnamespace\x12?\n" +
 	"\bschedule\x18\x04 \x01(\v2!.waystation.v1.ScheduleDefinitionH\x00R\bschedule\x12G\n" +
 	"\fshared_limit\x18\x06 \x01(\v2\".waystation.v1.SharedLimitSettingsH\x00R\vsharedLimit\x12(\n" +
-	"\x10max_packet_bytes\x18\x05 \x01(\x04R\x0emaxPacketBytesB\n" +
+	"\x10max_packet_bytes\x18\x05 \x01(\x04R\x0emaxPacketBytes\x12\x1a\n" +
+	"\bexisting\x18\a \x01(\bR\bexistingB\n" +
 	"\n" +
-	"\bsettings\"\x91\x02\n" +
+	"\bsettings\"\xba\x02\n" +
 	"\x15CheckSettingsResponse\x122\n" +
 	"\x05group\x18\x01 \x01(\v2\x1c.waystation.v1.GroupSettingsR\x05group\x12>\n" +
 	"\tnamespace\x18\x02 \x01(\v2 .waystation.v1.NamespaceSettingsR\tnamespace\x12=\n" +
 	"\bschedule\x18\x03 \x01(\v2!.waystation.v1.ScheduleDefinitionR\bschedule\x12E\n" +
-	"\fshared_limit\x18\x04 \x01(\v2\".waystation.v1.SharedLimitSettingsR\vsharedLimit\"\x17\n" +
+	"\fshared_limit\x18\x04 \x01(\v2\".waystation.v1.SharedLimitSettingsR\vsharedLimit\x12'\n" +
+	"\x04loss\x18\x05 \x01(\v2\x13.waystation.v1.LossR\x04loss\"\x17\n" +
 	"\x15UpgradeClusterRequest\"=\n" +
 	"\x16UpgradeClusterResponse\x12#\n" +
 	"\rfeature_level\x18\x01 \x01(\rR\ffeatureLevel\"+\n" +
@@ -25185,7 +25511,7 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\x04DONE\x10\x01\x12\t\n" +
 	"\x05RETRY\x10\x02\x12\b\n" +
 	"\x04DEAD\x10\x03\x12\v\n" +
-	"\aRELEASE\x10\x042˘\x01\n" +
+	"\aRELEASE\x10\x042ݙ\x01\n" +
 	"\n" +
 	"Waystation\x12\x8f\x04\n" +
 	"\aPublish\x12\x1d.waystation.v1.PublishRequest\x1a\x1e.waystation.v1.PublishResponse\"\xc4\x03\xca\xf3\x18\xbf\x03\x12\x04send\x1a\x01\x012!\n" +
@@ -25288,7 +25614,10 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\x1fPOST /v1/groups/{group}/promote\x12\x86\x01\n" +
 	"\tSeekGroup\x12\x1f.waystation.v1.SeekGroupRequest\x1a .waystation.v1.SeekGroupResponse\"6\xca\xf3\x182\x12\n" +
 	"group seek\x1a\x01\x05\"\x01\x032\x1e\n" +
-	"\x1cPOST /v1/groups/{group}/seek\x12\x87\x01\n" +
+	"\x1cPOST /v1/groups/{group}/seek\x12\x8f\x01\n" +
+	"\tCountLoss\x12\x1f.waystation.v1.CountLossRequest\x1a .waystation.v1.CountLossResponse\"?\xca\xf3\x18;\x12\n" +
+	"count loss\x1a\x01\x05\"\x01\x052'\n" +
+	"%GET /v1/loss?group&seek_to&seek_state\x12\x87\x01\n" +
 	"\bGetState\x12\x1e.waystation.v1.GetStateRequest\x1a\x1f.waystation.v1.GetStateResponse\":\xca\xf3\x186\x12\tstate get\x1a\x01\x03\"\x01\x042#\n" +
 	"!GET /v1/groups/{group}/state?repo\x12\x9c\x01\n" +
 	"\n" +
@@ -25500,7 +25829,7 @@ func file_waystation_v1_waystation_proto_rawDescGZIP() []byte {
 }
 
 var file_waystation_v1_waystation_proto_enumTypes = make([]protoimpl.EnumInfo, 9)
-var file_waystation_v1_waystation_proto_msgTypes = make([]protoimpl.MessageInfo, 310)
+var file_waystation_v1_waystation_proto_msgTypes = make([]protoimpl.MessageInfo, 313)
 var file_waystation_v1_waystation_proto_goTypes = []any{
 	(Priority)(0),                         // 0: waystation.v1.Priority
 	(ContentEncoding)(0),                  // 1: waystation.v1.ContentEncoding
@@ -25644,207 +25973,210 @@ var file_waystation_v1_waystation_proto_goTypes = []any{
 	(*PromoteRepositoryResponse)(nil),     // 139: waystation.v1.PromoteRepositoryResponse
 	(*SeekGroupRequest)(nil),              // 140: waystation.v1.SeekGroupRequest
 	(*SeekGroupResponse)(nil),             // 141: waystation.v1.SeekGroupResponse
-	(*ListRepositoriesRequest)(nil),       // 142: waystation.v1.ListRepositoriesRequest
-	(*ListRepositoriesResponse)(nil),      // 143: waystation.v1.ListRepositoriesResponse
-	(*RepositorySummary)(nil),             // 144: waystation.v1.RepositorySummary
-	(*ListStuckRepositoriesRequest)(nil),  // 145: waystation.v1.ListStuckRepositoriesRequest
-	(*ListStuckRepositoriesResponse)(nil), // 146: waystation.v1.ListStuckRepositoriesResponse
-	(*StuckRepository)(nil),               // 147: waystation.v1.StuckRepository
-	(*CancelPacketRequest)(nil),           // 148: waystation.v1.CancelPacketRequest
-	(*CancelPacketResponse)(nil),          // 149: waystation.v1.CancelPacketResponse
-	(*GetStateRequest)(nil),               // 150: waystation.v1.GetStateRequest
-	(*GetStateResponse)(nil),              // 151: waystation.v1.GetStateResponse
-	(*ListStatesRequest)(nil),             // 152: waystation.v1.ListStatesRequest
-	(*ListStatesResponse)(nil),            // 153: waystation.v1.ListStatesResponse
-	(*StateInfo)(nil),                     // 154: waystation.v1.StateInfo
-	(*SetStateRequest)(nil),               // 155: waystation.v1.SetStateRequest
-	(*SetStateResponse)(nil),              // 156: waystation.v1.SetStateResponse
-	(*DeleteStateRequest)(nil),            // 157: waystation.v1.DeleteStateRequest
-	(*DeleteStateResponse)(nil),           // 158: waystation.v1.DeleteStateResponse
-	(*Erasure)(nil),                       // 159: waystation.v1.Erasure
-	(*ListTimersRequest)(nil),             // 160: waystation.v1.ListTimersRequest
-	(*ListTimersResponse)(nil),            // 161: waystation.v1.ListTimersResponse
-	(*TimerInfo)(nil),                     // 162: waystation.v1.TimerInfo
-	(*CancelTimerRequest)(nil),            // 163: waystation.v1.CancelTimerRequest
-	(*CancelTimerResponse)(nil),           // 164: waystation.v1.CancelTimerResponse
-	(*ErasePacketRequest)(nil),            // 165: waystation.v1.ErasePacketRequest
-	(*ErasePacketResponse)(nil),           // 166: waystation.v1.ErasePacketResponse
-	(*NamespaceSettings)(nil),             // 167: waystation.v1.NamespaceSettings
-	(*Namespace)(nil),                     // 168: waystation.v1.Namespace
-	(*CreateNamespaceRequest)(nil),        // 169: waystation.v1.CreateNamespaceRequest
-	(*CreateNamespaceResponse)(nil),       // 170: waystation.v1.CreateNamespaceResponse
-	(*UpdateNamespaceRequest)(nil),        // 171: waystation.v1.UpdateNamespaceRequest
-	(*UpdateNamespaceResponse)(nil),       // 172: waystation.v1.UpdateNamespaceResponse
-	(*DeleteNamespaceRequest)(nil),        // 173: waystation.v1.DeleteNamespaceRequest
-	(*DeleteNamespaceResponse)(nil),       // 174: waystation.v1.DeleteNamespaceResponse
-	(*GetNamespaceRequest)(nil),           // 175: waystation.v1.GetNamespaceRequest
-	(*GetNamespaceResponse)(nil),          // 176: waystation.v1.GetNamespaceResponse
-	(*ListNamespacesRequest)(nil),         // 177: waystation.v1.ListNamespacesRequest
-	(*ListNamespacesResponse)(nil),        // 178: waystation.v1.ListNamespacesResponse
-	(*ScheduleDefinition)(nil),            // 179: waystation.v1.ScheduleDefinition
-	(*Schedule)(nil),                      // 180: waystation.v1.Schedule
-	(*CreateScheduleRequest)(nil),         // 181: waystation.v1.CreateScheduleRequest
-	(*CreateScheduleResponse)(nil),        // 182: waystation.v1.CreateScheduleResponse
-	(*UpdateScheduleRequest)(nil),         // 183: waystation.v1.UpdateScheduleRequest
-	(*UpdateScheduleResponse)(nil),        // 184: waystation.v1.UpdateScheduleResponse
-	(*DeleteScheduleRequest)(nil),         // 185: waystation.v1.DeleteScheduleRequest
-	(*DeleteScheduleResponse)(nil),        // 186: waystation.v1.DeleteScheduleResponse
-	(*ListSchedulesRequest)(nil),          // 187: waystation.v1.ListSchedulesRequest
-	(*ListSchedulesResponse)(nil),         // 188: waystation.v1.ListSchedulesResponse
-	(*SharedLimitSettings)(nil),           // 189: waystation.v1.SharedLimitSettings
-	(*SharedLimit)(nil),                   // 190: waystation.v1.SharedLimit
-	(*SharedLimitUse)(nil),                // 191: waystation.v1.SharedLimitUse
-	(*CreateSharedLimitRequest)(nil),      // 192: waystation.v1.CreateSharedLimitRequest
-	(*CreateSharedLimitResponse)(nil),     // 193: waystation.v1.CreateSharedLimitResponse
-	(*UpdateSharedLimitRequest)(nil),      // 194: waystation.v1.UpdateSharedLimitRequest
-	(*UpdateSharedLimitResponse)(nil),     // 195: waystation.v1.UpdateSharedLimitResponse
-	(*DeleteSharedLimitRequest)(nil),      // 196: waystation.v1.DeleteSharedLimitRequest
-	(*DeleteSharedLimitResponse)(nil),     // 197: waystation.v1.DeleteSharedLimitResponse
-	(*ListSharedLimitsRequest)(nil),       // 198: waystation.v1.ListSharedLimitsRequest
-	(*ListSharedLimitsResponse)(nil),      // 199: waystation.v1.ListSharedLimitsResponse
-	(*CheckSettingsRequest)(nil),          // 200: waystation.v1.CheckSettingsRequest
-	(*CheckSettingsResponse)(nil),         // 201: waystation.v1.CheckSettingsResponse
-	(*UpgradeClusterRequest)(nil),         // 202: waystation.v1.UpgradeClusterRequest
-	(*UpgradeClusterResponse)(nil),        // 203: waystation.v1.UpgradeClusterResponse
-	(*ListFindingsRequest)(nil),           // 204: waystation.v1.ListFindingsRequest
-	(*ListFindingsResponse)(nil),          // 205: waystation.v1.ListFindingsResponse
-	(*Finding)(nil),                       // 206: waystation.v1.Finding
-	(*GetFiguresRequest)(nil),             // 207: waystation.v1.GetFiguresRequest
-	(*GetFiguresResponse)(nil),            // 208: waystation.v1.GetFiguresResponse
-	(*FigurePoint)(nil),                   // 209: waystation.v1.FigurePoint
-	(*Percentiles)(nil),                   // 210: waystation.v1.Percentiles
-	(*DescribeClusterRequest)(nil),        // 211: waystation.v1.DescribeClusterRequest
-	(*DescribeClusterResponse)(nil),       // 212: waystation.v1.DescribeClusterResponse
-	(*Zone)(nil),                          // 213: waystation.v1.Zone
-	(*RoundTrip)(nil),                     // 214: waystation.v1.RoundTrip
-	(*ZoneSurvival)(nil),                  // 215: waystation.v1.ZoneSurvival
-	(*PreferZonesRequest)(nil),            // 216: waystation.v1.PreferZonesRequest
-	(*PreferZonesResponse)(nil),           // 217: waystation.v1.PreferZonesResponse
-	(*DrainZoneRequest)(nil),              // 218: waystation.v1.DrainZoneRequest
-	(*DrainZoneResponse)(nil),             // 219: waystation.v1.DrainZoneResponse
-	(*Doubling)(nil),                      // 220: waystation.v1.Doubling
-	(*SplitProgress)(nil),                 // 221: waystation.v1.SplitProgress
-	(*DoublePartitionsRequest)(nil),       // 222: waystation.v1.DoublePartitionsRequest
-	(*DoublePartitionsResponse)(nil),      // 223: waystation.v1.DoublePartitionsResponse
-	(*SplitSpace)(nil),                    // 224: waystation.v1.SplitSpace
-	(*StopDoublingRequest)(nil),           // 225: waystation.v1.StopDoublingRequest
-	(*StopDoublingResponse)(nil),          // 226: waystation.v1.StopDoublingResponse
-	(*SetAutoDoublingRequest)(nil),        // 227: waystation.v1.SetAutoDoublingRequest
-	(*SetAutoDoublingResponse)(nil),       // 228: waystation.v1.SetAutoDoublingResponse
-	(*UpdateSafety)(nil),                  // 229: waystation.v1.UpdateSafety
-	(*Event)(nil),                         // 230: waystation.v1.Event
-	(*Operation)(nil),                     // 231: waystation.v1.Operation
-	(*DrainNodeRequest)(nil),              // 232: waystation.v1.DrainNodeRequest
-	(*DrainNodeResponse)(nil),             // 233: waystation.v1.DrainNodeResponse
-	(*RemoveNodeRequest)(nil),             // 234: waystation.v1.RemoveNodeRequest
-	(*RemoveNodeResponse)(nil),            // 235: waystation.v1.RemoveNodeResponse
-	(*Node)(nil),                          // 236: waystation.v1.Node
-	(*NodeDisk)(nil),                      // 237: waystation.v1.NodeDisk
-	(*Addresses)(nil),                     // 238: waystation.v1.Addresses
-	(*Partition)(nil),                     // 239: waystation.v1.Partition
-	(*VerifyClusterRequest)(nil),          // 240: waystation.v1.VerifyClusterRequest
-	(*VerifyClusterResponse)(nil),         // 241: waystation.v1.VerifyClusterResponse
-	(*VerifiedGroup)(nil),                 // 242: waystation.v1.VerifiedGroup
-	(*VerifiedReplica)(nil),               // 243: waystation.v1.VerifiedReplica
-	(*ExportGroupRequest)(nil),            // 244: waystation.v1.ExportGroupRequest
-	(*ExportGroupResponse)(nil),           // 245: waystation.v1.ExportGroupResponse
-	(*RecordBackupRequest)(nil),           // 246: waystation.v1.RecordBackupRequest
-	(*RecordBackupResponse)(nil),          // 247: waystation.v1.RecordBackupResponse
-	(*GroupHead)(nil),                     // 248: waystation.v1.GroupHead
-	(*ListWorkersRequest)(nil),            // 249: waystation.v1.ListWorkersRequest
-	(*ListWorkersResponse)(nil),           // 250: waystation.v1.ListWorkersResponse
-	(*Worker)(nil),                        // 251: waystation.v1.Worker
-	(*ListSlowPacketsRequest)(nil),        // 252: waystation.v1.ListSlowPacketsRequest
-	(*ListSlowPacketsResponse)(nil),       // 253: waystation.v1.ListSlowPacketsResponse
-	(*SlowPacket)(nil),                    // 254: waystation.v1.SlowPacket
-	(*Limits)(nil),                        // 255: waystation.v1.Limits
-	(*RateLimit)(nil),                     // 256: waystation.v1.RateLimit
-	(*Grant)(nil),                         // 257: waystation.v1.Grant
-	(*Key)(nil),                           // 258: waystation.v1.Key
-	(*CreateKeyRequest)(nil),              // 259: waystation.v1.CreateKeyRequest
-	(*CreateKeyResponse)(nil),             // 260: waystation.v1.CreateKeyResponse
-	(*UpdateKeyRequest)(nil),              // 261: waystation.v1.UpdateKeyRequest
-	(*UpdateKeyResponse)(nil),             // 262: waystation.v1.UpdateKeyResponse
-	(*RotateKeyRequest)(nil),              // 263: waystation.v1.RotateKeyRequest
-	(*RotateKeyResponse)(nil),             // 264: waystation.v1.RotateKeyResponse
-	(*RevokeKeyRequest)(nil),              // 265: waystation.v1.RevokeKeyRequest
-	(*RevokeKeyResponse)(nil),             // 266: waystation.v1.RevokeKeyResponse
-	(*PutKeyRequest)(nil),                 // 267: waystation.v1.PutKeyRequest
-	(*PutKeyResponse)(nil),                // 268: waystation.v1.PutKeyResponse
-	(*IssuerSettings)(nil),                // 269: waystation.v1.IssuerSettings
-	(*Issuer)(nil),                        // 270: waystation.v1.Issuer
-	(*IssuerOutage)(nil),                  // 271: waystation.v1.IssuerOutage
-	(*PutIssuerRequest)(nil),              // 272: waystation.v1.PutIssuerRequest
-	(*PutIssuerResponse)(nil),             // 273: waystation.v1.PutIssuerResponse
-	(*DeleteIssuerRequest)(nil),           // 274: waystation.v1.DeleteIssuerRequest
-	(*DeleteIssuerResponse)(nil),          // 275: waystation.v1.DeleteIssuerResponse
-	(*ListIssuersRequest)(nil),            // 276: waystation.v1.ListIssuersRequest
-	(*ListIssuersResponse)(nil),           // 277: waystation.v1.ListIssuersResponse
-	(*SignInOption)(nil),                  // 278: waystation.v1.SignInOption
-	(*IssuerEndpoints)(nil),               // 279: waystation.v1.IssuerEndpoints
-	(*ListSignInsRequest)(nil),            // 280: waystation.v1.ListSignInsRequest
-	(*ListSignInsResponse)(nil),           // 281: waystation.v1.ListSignInsResponse
-	(*BeginSignInRequest)(nil),            // 282: waystation.v1.BeginSignInRequest
-	(*BeginSignInResponse)(nil),           // 283: waystation.v1.BeginSignInResponse
-	(*FinishSignInRequest)(nil),           // 284: waystation.v1.FinishSignInRequest
-	(*Trust)(nil),                         // 285: waystation.v1.Trust
-	(*ClaimMatch)(nil),                    // 286: waystation.v1.ClaimMatch
-	(*Rule)(nil),                          // 287: waystation.v1.Rule
-	(*PutRuleRequest)(nil),                // 288: waystation.v1.PutRuleRequest
-	(*PutRuleResponse)(nil),               // 289: waystation.v1.PutRuleResponse
-	(*DeleteRuleRequest)(nil),             // 290: waystation.v1.DeleteRuleRequest
-	(*DeleteRuleResponse)(nil),            // 291: waystation.v1.DeleteRuleResponse
-	(*ListRulesRequest)(nil),              // 292: waystation.v1.ListRulesRequest
-	(*ListRulesResponse)(nil),             // 293: waystation.v1.ListRulesResponse
-	(*ListKeysRequest)(nil),               // 294: waystation.v1.ListKeysRequest
-	(*ListKeysResponse)(nil),              // 295: waystation.v1.ListKeysResponse
-	(*ConsoleSession)(nil),                // 296: waystation.v1.ConsoleSession
-	(*RequireKeysRequest)(nil),            // 297: waystation.v1.RequireKeysRequest
-	(*RequireKeysResponse)(nil),           // 298: waystation.v1.RequireKeysResponse
-	(*ListAuditRequest)(nil),              // 299: waystation.v1.ListAuditRequest
-	(*ListAuditResponse)(nil),             // 300: waystation.v1.ListAuditResponse
-	(*AuditRecord)(nil),                   // 301: waystation.v1.AuditRecord
-	(*CallSpec)(nil),                      // 302: waystation.v1.CallSpec
-	(*HttpRoute)(nil),                     // 303: waystation.v1.HttpRoute
-	(*JsonField)(nil),                     // 304: waystation.v1.JsonField
-	(*JsonKey)(nil),                       // 305: waystation.v1.JsonKey
-	(*Setting)(nil),                       // 306: waystation.v1.Setting
-	nil,                                   // 307: waystation.v1.CodePacket.MetadataEntry
-	nil,                                   // 308: waystation.v1.WorkOpen.MetadataEntry
-	nil,                                   // 309: waystation.v1.Delivery.SupersededMetadataEntry
-	nil,                                   // 310: waystation.v1.GroupSettings.KindResultTtlEntry
-	nil,                                   // 311: waystation.v1.GroupSettings.TenantWeightEntry
-	nil,                                   // 312: waystation.v1.GroupSettings.TenantMaxInFlightEntry
-	nil,                                   // 313: waystation.v1.GroupSettings.TenantRateLimitEntry
-	nil,                                   // 314: waystation.v1.GroupSettings.TenantBudgetEntry
-	nil,                                   // 315: waystation.v1.GroupSettings.LabelsEntry
-	nil,                                   // 316: waystation.v1.Worker.MetadataEntry
-	(*HttpRoute_Header)(nil),              // 317: waystation.v1.HttpRoute.Header
-	(*HttpRoute_Event)(nil),               // 318: waystation.v1.HttpRoute.Event
-	(*durationpb.Duration)(nil),           // 319: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil),         // 320: google.protobuf.Timestamp
-	(*descriptorpb.ServiceOptions)(nil),   // 321: google.protobuf.ServiceOptions
-	(*descriptorpb.MethodOptions)(nil),    // 322: google.protobuf.MethodOptions
-	(*descriptorpb.MessageOptions)(nil),   // 323: google.protobuf.MessageOptions
-	(*descriptorpb.FieldOptions)(nil),     // 324: google.protobuf.FieldOptions
+	(*CountLossRequest)(nil),              // 142: waystation.v1.CountLossRequest
+	(*CountLossResponse)(nil),             // 143: waystation.v1.CountLossResponse
+	(*Loss)(nil),                          // 144: waystation.v1.Loss
+	(*ListRepositoriesRequest)(nil),       // 145: waystation.v1.ListRepositoriesRequest
+	(*ListRepositoriesResponse)(nil),      // 146: waystation.v1.ListRepositoriesResponse
+	(*RepositorySummary)(nil),             // 147: waystation.v1.RepositorySummary
+	(*ListStuckRepositoriesRequest)(nil),  // 148: waystation.v1.ListStuckRepositoriesRequest
+	(*ListStuckRepositoriesResponse)(nil), // 149: waystation.v1.ListStuckRepositoriesResponse
+	(*StuckRepository)(nil),               // 150: waystation.v1.StuckRepository
+	(*CancelPacketRequest)(nil),           // 151: waystation.v1.CancelPacketRequest
+	(*CancelPacketResponse)(nil),          // 152: waystation.v1.CancelPacketResponse
+	(*GetStateRequest)(nil),               // 153: waystation.v1.GetStateRequest
+	(*GetStateResponse)(nil),              // 154: waystation.v1.GetStateResponse
+	(*ListStatesRequest)(nil),             // 155: waystation.v1.ListStatesRequest
+	(*ListStatesResponse)(nil),            // 156: waystation.v1.ListStatesResponse
+	(*StateInfo)(nil),                     // 157: waystation.v1.StateInfo
+	(*SetStateRequest)(nil),               // 158: waystation.v1.SetStateRequest
+	(*SetStateResponse)(nil),              // 159: waystation.v1.SetStateResponse
+	(*DeleteStateRequest)(nil),            // 160: waystation.v1.DeleteStateRequest
+	(*DeleteStateResponse)(nil),           // 161: waystation.v1.DeleteStateResponse
+	(*Erasure)(nil),                       // 162: waystation.v1.Erasure
+	(*ListTimersRequest)(nil),             // 163: waystation.v1.ListTimersRequest
+	(*ListTimersResponse)(nil),            // 164: waystation.v1.ListTimersResponse
+	(*TimerInfo)(nil),                     // 165: waystation.v1.TimerInfo
+	(*CancelTimerRequest)(nil),            // 166: waystation.v1.CancelTimerRequest
+	(*CancelTimerResponse)(nil),           // 167: waystation.v1.CancelTimerResponse
+	(*ErasePacketRequest)(nil),            // 168: waystation.v1.ErasePacketRequest
+	(*ErasePacketResponse)(nil),           // 169: waystation.v1.ErasePacketResponse
+	(*NamespaceSettings)(nil),             // 170: waystation.v1.NamespaceSettings
+	(*Namespace)(nil),                     // 171: waystation.v1.Namespace
+	(*CreateNamespaceRequest)(nil),        // 172: waystation.v1.CreateNamespaceRequest
+	(*CreateNamespaceResponse)(nil),       // 173: waystation.v1.CreateNamespaceResponse
+	(*UpdateNamespaceRequest)(nil),        // 174: waystation.v1.UpdateNamespaceRequest
+	(*UpdateNamespaceResponse)(nil),       // 175: waystation.v1.UpdateNamespaceResponse
+	(*DeleteNamespaceRequest)(nil),        // 176: waystation.v1.DeleteNamespaceRequest
+	(*DeleteNamespaceResponse)(nil),       // 177: waystation.v1.DeleteNamespaceResponse
+	(*GetNamespaceRequest)(nil),           // 178: waystation.v1.GetNamespaceRequest
+	(*GetNamespaceResponse)(nil),          // 179: waystation.v1.GetNamespaceResponse
+	(*ListNamespacesRequest)(nil),         // 180: waystation.v1.ListNamespacesRequest
+	(*ListNamespacesResponse)(nil),        // 181: waystation.v1.ListNamespacesResponse
+	(*ScheduleDefinition)(nil),            // 182: waystation.v1.ScheduleDefinition
+	(*Schedule)(nil),                      // 183: waystation.v1.Schedule
+	(*CreateScheduleRequest)(nil),         // 184: waystation.v1.CreateScheduleRequest
+	(*CreateScheduleResponse)(nil),        // 185: waystation.v1.CreateScheduleResponse
+	(*UpdateScheduleRequest)(nil),         // 186: waystation.v1.UpdateScheduleRequest
+	(*UpdateScheduleResponse)(nil),        // 187: waystation.v1.UpdateScheduleResponse
+	(*DeleteScheduleRequest)(nil),         // 188: waystation.v1.DeleteScheduleRequest
+	(*DeleteScheduleResponse)(nil),        // 189: waystation.v1.DeleteScheduleResponse
+	(*ListSchedulesRequest)(nil),          // 190: waystation.v1.ListSchedulesRequest
+	(*ListSchedulesResponse)(nil),         // 191: waystation.v1.ListSchedulesResponse
+	(*SharedLimitSettings)(nil),           // 192: waystation.v1.SharedLimitSettings
+	(*SharedLimit)(nil),                   // 193: waystation.v1.SharedLimit
+	(*SharedLimitUse)(nil),                // 194: waystation.v1.SharedLimitUse
+	(*CreateSharedLimitRequest)(nil),      // 195: waystation.v1.CreateSharedLimitRequest
+	(*CreateSharedLimitResponse)(nil),     // 196: waystation.v1.CreateSharedLimitResponse
+	(*UpdateSharedLimitRequest)(nil),      // 197: waystation.v1.UpdateSharedLimitRequest
+	(*UpdateSharedLimitResponse)(nil),     // 198: waystation.v1.UpdateSharedLimitResponse
+	(*DeleteSharedLimitRequest)(nil),      // 199: waystation.v1.DeleteSharedLimitRequest
+	(*DeleteSharedLimitResponse)(nil),     // 200: waystation.v1.DeleteSharedLimitResponse
+	(*ListSharedLimitsRequest)(nil),       // 201: waystation.v1.ListSharedLimitsRequest
+	(*ListSharedLimitsResponse)(nil),      // 202: waystation.v1.ListSharedLimitsResponse
+	(*CheckSettingsRequest)(nil),          // 203: waystation.v1.CheckSettingsRequest
+	(*CheckSettingsResponse)(nil),         // 204: waystation.v1.CheckSettingsResponse
+	(*UpgradeClusterRequest)(nil),         // 205: waystation.v1.UpgradeClusterRequest
+	(*UpgradeClusterResponse)(nil),        // 206: waystation.v1.UpgradeClusterResponse
+	(*ListFindingsRequest)(nil),           // 207: waystation.v1.ListFindingsRequest
+	(*ListFindingsResponse)(nil),          // 208: waystation.v1.ListFindingsResponse
+	(*Finding)(nil),                       // 209: waystation.v1.Finding
+	(*GetFiguresRequest)(nil),             // 210: waystation.v1.GetFiguresRequest
+	(*GetFiguresResponse)(nil),            // 211: waystation.v1.GetFiguresResponse
+	(*FigurePoint)(nil),                   // 212: waystation.v1.FigurePoint
+	(*Percentiles)(nil),                   // 213: waystation.v1.Percentiles
+	(*DescribeClusterRequest)(nil),        // 214: waystation.v1.DescribeClusterRequest
+	(*DescribeClusterResponse)(nil),       // 215: waystation.v1.DescribeClusterResponse
+	(*Zone)(nil),                          // 216: waystation.v1.Zone
+	(*RoundTrip)(nil),                     // 217: waystation.v1.RoundTrip
+	(*ZoneSurvival)(nil),                  // 218: waystation.v1.ZoneSurvival
+	(*PreferZonesRequest)(nil),            // 219: waystation.v1.PreferZonesRequest
+	(*PreferZonesResponse)(nil),           // 220: waystation.v1.PreferZonesResponse
+	(*DrainZoneRequest)(nil),              // 221: waystation.v1.DrainZoneRequest
+	(*DrainZoneResponse)(nil),             // 222: waystation.v1.DrainZoneResponse
+	(*Doubling)(nil),                      // 223: waystation.v1.Doubling
+	(*SplitProgress)(nil),                 // 224: waystation.v1.SplitProgress
+	(*DoublePartitionsRequest)(nil),       // 225: waystation.v1.DoublePartitionsRequest
+	(*DoublePartitionsResponse)(nil),      // 226: waystation.v1.DoublePartitionsResponse
+	(*SplitSpace)(nil),                    // 227: waystation.v1.SplitSpace
+	(*StopDoublingRequest)(nil),           // 228: waystation.v1.StopDoublingRequest
+	(*StopDoublingResponse)(nil),          // 229: waystation.v1.StopDoublingResponse
+	(*SetAutoDoublingRequest)(nil),        // 230: waystation.v1.SetAutoDoublingRequest
+	(*SetAutoDoublingResponse)(nil),       // 231: waystation.v1.SetAutoDoublingResponse
+	(*UpdateSafety)(nil),                  // 232: waystation.v1.UpdateSafety
+	(*Event)(nil),                         // 233: waystation.v1.Event
+	(*Operation)(nil),                     // 234: waystation.v1.Operation
+	(*DrainNodeRequest)(nil),              // 235: waystation.v1.DrainNodeRequest
+	(*DrainNodeResponse)(nil),             // 236: waystation.v1.DrainNodeResponse
+	(*RemoveNodeRequest)(nil),             // 237: waystation.v1.RemoveNodeRequest
+	(*RemoveNodeResponse)(nil),            // 238: waystation.v1.RemoveNodeResponse
+	(*Node)(nil),                          // 239: waystation.v1.Node
+	(*NodeDisk)(nil),                      // 240: waystation.v1.NodeDisk
+	(*Addresses)(nil),                     // 241: waystation.v1.Addresses
+	(*Partition)(nil),                     // 242: waystation.v1.Partition
+	(*VerifyClusterRequest)(nil),          // 243: waystation.v1.VerifyClusterRequest
+	(*VerifyClusterResponse)(nil),         // 244: waystation.v1.VerifyClusterResponse
+	(*VerifiedGroup)(nil),                 // 245: waystation.v1.VerifiedGroup
+	(*VerifiedReplica)(nil),               // 246: waystation.v1.VerifiedReplica
+	(*ExportGroupRequest)(nil),            // 247: waystation.v1.ExportGroupRequest
+	(*ExportGroupResponse)(nil),           // 248: waystation.v1.ExportGroupResponse
+	(*RecordBackupRequest)(nil),           // 249: waystation.v1.RecordBackupRequest
+	(*RecordBackupResponse)(nil),          // 250: waystation.v1.RecordBackupResponse
+	(*GroupHead)(nil),                     // 251: waystation.v1.GroupHead
+	(*ListWorkersRequest)(nil),            // 252: waystation.v1.ListWorkersRequest
+	(*ListWorkersResponse)(nil),           // 253: waystation.v1.ListWorkersResponse
+	(*Worker)(nil),                        // 254: waystation.v1.Worker
+	(*ListSlowPacketsRequest)(nil),        // 255: waystation.v1.ListSlowPacketsRequest
+	(*ListSlowPacketsResponse)(nil),       // 256: waystation.v1.ListSlowPacketsResponse
+	(*SlowPacket)(nil),                    // 257: waystation.v1.SlowPacket
+	(*Limits)(nil),                        // 258: waystation.v1.Limits
+	(*RateLimit)(nil),                     // 259: waystation.v1.RateLimit
+	(*Grant)(nil),                         // 260: waystation.v1.Grant
+	(*Key)(nil),                           // 261: waystation.v1.Key
+	(*CreateKeyRequest)(nil),              // 262: waystation.v1.CreateKeyRequest
+	(*CreateKeyResponse)(nil),             // 263: waystation.v1.CreateKeyResponse
+	(*UpdateKeyRequest)(nil),              // 264: waystation.v1.UpdateKeyRequest
+	(*UpdateKeyResponse)(nil),             // 265: waystation.v1.UpdateKeyResponse
+	(*RotateKeyRequest)(nil),              // 266: waystation.v1.RotateKeyRequest
+	(*RotateKeyResponse)(nil),             // 267: waystation.v1.RotateKeyResponse
+	(*RevokeKeyRequest)(nil),              // 268: waystation.v1.RevokeKeyRequest
+	(*RevokeKeyResponse)(nil),             // 269: waystation.v1.RevokeKeyResponse
+	(*PutKeyRequest)(nil),                 // 270: waystation.v1.PutKeyRequest
+	(*PutKeyResponse)(nil),                // 271: waystation.v1.PutKeyResponse
+	(*IssuerSettings)(nil),                // 272: waystation.v1.IssuerSettings
+	(*Issuer)(nil),                        // 273: waystation.v1.Issuer
+	(*IssuerOutage)(nil),                  // 274: waystation.v1.IssuerOutage
+	(*PutIssuerRequest)(nil),              // 275: waystation.v1.PutIssuerRequest
+	(*PutIssuerResponse)(nil),             // 276: waystation.v1.PutIssuerResponse
+	(*DeleteIssuerRequest)(nil),           // 277: waystation.v1.DeleteIssuerRequest
+	(*DeleteIssuerResponse)(nil),          // 278: waystation.v1.DeleteIssuerResponse
+	(*ListIssuersRequest)(nil),            // 279: waystation.v1.ListIssuersRequest
+	(*ListIssuersResponse)(nil),           // 280: waystation.v1.ListIssuersResponse
+	(*SignInOption)(nil),                  // 281: waystation.v1.SignInOption
+	(*IssuerEndpoints)(nil),               // 282: waystation.v1.IssuerEndpoints
+	(*ListSignInsRequest)(nil),            // 283: waystation.v1.ListSignInsRequest
+	(*ListSignInsResponse)(nil),           // 284: waystation.v1.ListSignInsResponse
+	(*BeginSignInRequest)(nil),            // 285: waystation.v1.BeginSignInRequest
+	(*BeginSignInResponse)(nil),           // 286: waystation.v1.BeginSignInResponse
+	(*FinishSignInRequest)(nil),           // 287: waystation.v1.FinishSignInRequest
+	(*Trust)(nil),                         // 288: waystation.v1.Trust
+	(*ClaimMatch)(nil),                    // 289: waystation.v1.ClaimMatch
+	(*Rule)(nil),                          // 290: waystation.v1.Rule
+	(*PutRuleRequest)(nil),                // 291: waystation.v1.PutRuleRequest
+	(*PutRuleResponse)(nil),               // 292: waystation.v1.PutRuleResponse
+	(*DeleteRuleRequest)(nil),             // 293: waystation.v1.DeleteRuleRequest
+	(*DeleteRuleResponse)(nil),            // 294: waystation.v1.DeleteRuleResponse
+	(*ListRulesRequest)(nil),              // 295: waystation.v1.ListRulesRequest
+	(*ListRulesResponse)(nil),             // 296: waystation.v1.ListRulesResponse
+	(*ListKeysRequest)(nil),               // 297: waystation.v1.ListKeysRequest
+	(*ListKeysResponse)(nil),              // 298: waystation.v1.ListKeysResponse
+	(*ConsoleSession)(nil),                // 299: waystation.v1.ConsoleSession
+	(*RequireKeysRequest)(nil),            // 300: waystation.v1.RequireKeysRequest
+	(*RequireKeysResponse)(nil),           // 301: waystation.v1.RequireKeysResponse
+	(*ListAuditRequest)(nil),              // 302: waystation.v1.ListAuditRequest
+	(*ListAuditResponse)(nil),             // 303: waystation.v1.ListAuditResponse
+	(*AuditRecord)(nil),                   // 304: waystation.v1.AuditRecord
+	(*CallSpec)(nil),                      // 305: waystation.v1.CallSpec
+	(*HttpRoute)(nil),                     // 306: waystation.v1.HttpRoute
+	(*JsonField)(nil),                     // 307: waystation.v1.JsonField
+	(*JsonKey)(nil),                       // 308: waystation.v1.JsonKey
+	(*Setting)(nil),                       // 309: waystation.v1.Setting
+	nil,                                   // 310: waystation.v1.CodePacket.MetadataEntry
+	nil,                                   // 311: waystation.v1.WorkOpen.MetadataEntry
+	nil,                                   // 312: waystation.v1.Delivery.SupersededMetadataEntry
+	nil,                                   // 313: waystation.v1.GroupSettings.KindResultTtlEntry
+	nil,                                   // 314: waystation.v1.GroupSettings.TenantWeightEntry
+	nil,                                   // 315: waystation.v1.GroupSettings.TenantMaxInFlightEntry
+	nil,                                   // 316: waystation.v1.GroupSettings.TenantRateLimitEntry
+	nil,                                   // 317: waystation.v1.GroupSettings.TenantBudgetEntry
+	nil,                                   // 318: waystation.v1.GroupSettings.LabelsEntry
+	nil,                                   // 319: waystation.v1.Worker.MetadataEntry
+	(*HttpRoute_Header)(nil),              // 320: waystation.v1.HttpRoute.Header
+	(*HttpRoute_Event)(nil),               // 321: waystation.v1.HttpRoute.Event
+	(*durationpb.Duration)(nil),           // 322: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil),         // 323: google.protobuf.Timestamp
+	(*descriptorpb.ServiceOptions)(nil),   // 324: google.protobuf.ServiceOptions
+	(*descriptorpb.MethodOptions)(nil),    // 325: google.protobuf.MethodOptions
+	(*descriptorpb.MessageOptions)(nil),   // 326: google.protobuf.MessageOptions
+	(*descriptorpb.FieldOptions)(nil),     // 327: google.protobuf.FieldOptions
 }
 var file_waystation_v1_waystation_proto_depIdxs = []int32{
-	307, // 0: waystation.v1.CodePacket.metadata:type_name -> waystation.v1.CodePacket.MetadataEntry
+	310, // 0: waystation.v1.CodePacket.metadata:type_name -> waystation.v1.CodePacket.MetadataEntry
 	9,   // 1: waystation.v1.CodePacket.position:type_name -> waystation.v1.Position
 	0,   // 2: waystation.v1.CodePacket.priority:type_name -> waystation.v1.Priority
 	1,   // 3: waystation.v1.CodePacket.content_encoding:type_name -> waystation.v1.ContentEncoding
-	319, // 4: waystation.v1.CodePacket.time_to_live:type_name -> google.protobuf.Duration
-	319, // 5: waystation.v1.CodePacket.deliver_after:type_name -> google.protobuf.Duration
-	320, // 6: waystation.v1.CodePacket.created_at:type_name -> google.protobuf.Timestamp
-	319, // 7: waystation.v1.CodePacket.id_window:type_name -> google.protobuf.Duration
-	319, // 8: waystation.v1.CodePacket.timer_in:type_name -> google.protobuf.Duration
-	320, // 9: waystation.v1.CodePacket.timer_at:type_name -> google.protobuf.Timestamp
+	322, // 4: waystation.v1.CodePacket.time_to_live:type_name -> google.protobuf.Duration
+	322, // 5: waystation.v1.CodePacket.deliver_after:type_name -> google.protobuf.Duration
+	323, // 6: waystation.v1.CodePacket.created_at:type_name -> google.protobuf.Timestamp
+	322, // 7: waystation.v1.CodePacket.id_window:type_name -> google.protobuf.Duration
+	322, // 8: waystation.v1.CodePacket.timer_in:type_name -> google.protobuf.Duration
+	323, // 9: waystation.v1.CodePacket.timer_at:type_name -> google.protobuf.Timestamp
 	10,  // 10: waystation.v1.PublishRequest.packet:type_name -> waystation.v1.CodePacket
 	11,  // 11: waystation.v1.PublishResponse.receipt:type_name -> waystation.v1.Receipt
 	10,  // 12: waystation.v1.PublishStreamRequest.packets:type_name -> waystation.v1.CodePacket
 	20,  // 13: waystation.v1.PublishStreamResponse.results:type_name -> waystation.v1.PublishResult
 	17,  // 14: waystation.v1.PublishStreamResponse.routes:type_name -> waystation.v1.Routes
-	256, // 15: waystation.v1.PublishStreamResponse.rate_limit:type_name -> waystation.v1.RateLimit
+	259, // 15: waystation.v1.PublishStreamResponse.rate_limit:type_name -> waystation.v1.RateLimit
 	18,  // 16: waystation.v1.Routes.nodes:type_name -> waystation.v1.RouteNode
 	19,  // 17: waystation.v1.Routes.partitions:type_name -> waystation.v1.RoutePartition
 	11,  // 18: waystation.v1.PublishResult.receipt:type_name -> waystation.v1.Receipt
@@ -25854,18 +26186,18 @@ var file_waystation_v1_waystation_proto_depIdxs = []int32{
 	28,  // 22: waystation.v1.WorkRequest.renewals:type_name -> waystation.v1.LeaseRef
 	28,  // 23: waystation.v1.WorkRequest.returns:type_name -> waystation.v1.LeaseRef
 	22,  // 24: waystation.v1.WorkRequest.progress:type_name -> waystation.v1.WorkProgress
-	308, // 25: waystation.v1.WorkOpen.metadata:type_name -> waystation.v1.WorkOpen.MetadataEntry
+	311, // 25: waystation.v1.WorkOpen.metadata:type_name -> waystation.v1.WorkOpen.MetadataEntry
 	25,  // 26: waystation.v1.WorkResponse.deliveries:type_name -> waystation.v1.Delivery
 	27,  // 27: waystation.v1.WorkResponse.settlements:type_name -> waystation.v1.SettlementResult
 	29,  // 28: waystation.v1.WorkResponse.renewals:type_name -> waystation.v1.RenewResult
 	10,  // 29: waystation.v1.Delivery.packet:type_name -> waystation.v1.CodePacket
-	320, // 30: waystation.v1.Delivery.lease_expires_at:type_name -> google.protobuf.Timestamp
-	320, // 31: waystation.v1.Delivery.accepted_at:type_name -> google.protobuf.Timestamp
-	309, // 32: waystation.v1.Delivery.superseded_metadata:type_name -> waystation.v1.Delivery.SupersededMetadataEntry
+	323, // 30: waystation.v1.Delivery.lease_expires_at:type_name -> google.protobuf.Timestamp
+	323, // 31: waystation.v1.Delivery.accepted_at:type_name -> google.protobuf.Timestamp
+	312, // 32: waystation.v1.Delivery.superseded_metadata:type_name -> waystation.v1.Delivery.SupersededMetadataEntry
 	2,   // 33: waystation.v1.Settlement.outcome:type_name -> waystation.v1.Outcome
 	10,  // 34: waystation.v1.Settlement.next:type_name -> waystation.v1.CodePacket
 	12,  // 35: waystation.v1.SettlementResult.error:type_name -> waystation.v1.Error
-	320, // 36: waystation.v1.RenewResult.lease_expires_at:type_name -> google.protobuf.Timestamp
+	323, // 36: waystation.v1.RenewResult.lease_expires_at:type_name -> google.protobuf.Timestamp
 	12,  // 37: waystation.v1.RenewResult.error:type_name -> waystation.v1.Error
 	25,  // 38: waystation.v1.PullResponse.deliveries:type_name -> waystation.v1.Delivery
 	26,  // 39: waystation.v1.SettleRequest.settlements:type_name -> waystation.v1.Settlement
@@ -25876,466 +26208,470 @@ var file_waystation_v1_waystation_proto_depIdxs = []int32{
 	11,  // 44: waystation.v1.CallResponse.receipt:type_name -> waystation.v1.Receipt
 	40,  // 45: waystation.v1.CallResponse.result:type_name -> waystation.v1.PacketResult
 	40,  // 46: waystation.v1.GetResultResponse.result:type_name -> waystation.v1.PacketResult
-	320, // 47: waystation.v1.PacketResult.expires_at:type_name -> google.protobuf.Timestamp
+	323, // 47: waystation.v1.PacketResult.expires_at:type_name -> google.protobuf.Timestamp
 	40,  // 48: waystation.v1.ReadOutputResponse.outcome:type_name -> waystation.v1.PacketResult
 	53,  // 49: waystation.v1.LookupPacketResponse.packet:type_name -> waystation.v1.StoredPacket
 	54,  // 50: waystation.v1.LookupPacketResponse.groups:type_name -> waystation.v1.PacketState
 	52,  // 51: waystation.v1.LookupPacketResponse.preview:type_name -> waystation.v1.ContentPreview
 	10,  // 52: waystation.v1.StoredPacket.packet:type_name -> waystation.v1.CodePacket
-	320, // 53: waystation.v1.StoredPacket.accepted_at:type_name -> google.protobuf.Timestamp
+	323, // 53: waystation.v1.StoredPacket.accepted_at:type_name -> google.protobuf.Timestamp
 	86,  // 54: waystation.v1.PacketState.failures:type_name -> waystation.v1.Failure
 	57,  // 55: waystation.v1.ReadLaneResponse.packets:type_name -> waystation.v1.LanePacket
-	320, // 56: waystation.v1.ReadLaneResponse.now:type_name -> google.protobuf.Timestamp
+	323, // 56: waystation.v1.ReadLaneResponse.now:type_name -> google.protobuf.Timestamp
 	0,   // 57: waystation.v1.LanePacket.priority:type_name -> waystation.v1.Priority
-	320, // 58: waystation.v1.LanePacket.accepted_at:type_name -> google.protobuf.Timestamp
-	320, // 59: waystation.v1.LanePacket.until:type_name -> google.protobuf.Timestamp
+	323, // 58: waystation.v1.LanePacket.accepted_at:type_name -> google.protobuf.Timestamp
+	323, // 59: waystation.v1.LanePacket.until:type_name -> google.protobuf.Timestamp
 	60,  // 60: waystation.v1.SearchRepositoriesResponse.repos:type_name -> waystation.v1.RepositoryMatch
 	63,  // 61: waystation.v1.SearchPacketsResponse.packets:type_name -> waystation.v1.PacketMatch
-	320, // 62: waystation.v1.PacketMatch.accepted_at:type_name -> google.protobuf.Timestamp
+	323, // 62: waystation.v1.PacketMatch.accepted_at:type_name -> google.protobuf.Timestamp
 	53,  // 63: waystation.v1.ReadPacketsResponse.packets:type_name -> waystation.v1.StoredPacket
 	75,  // 64: waystation.v1.GetRepositoryResponse.groups:type_name -> waystation.v1.GroupCursor
 	70,  // 65: waystation.v1.GetRepositoryResponse.sends:type_name -> waystation.v1.WaitingSends
-	320, // 66: waystation.v1.WaitingSends.refused_since:type_name -> google.protobuf.Timestamp
+	323, // 66: waystation.v1.WaitingSends.refused_since:type_name -> google.protobuf.Timestamp
 	78,  // 67: waystation.v1.GroupCursor.cursors:type_name -> waystation.v1.Cursors
-	320, // 68: waystation.v1.GroupCursor.leased_until:type_name -> google.protobuf.Timestamp
-	320, // 69: waystation.v1.GroupCursor.ready_at:type_name -> google.protobuf.Timestamp
+	323, // 68: waystation.v1.GroupCursor.leased_until:type_name -> google.protobuf.Timestamp
+	323, // 69: waystation.v1.GroupCursor.ready_at:type_name -> google.protobuf.Timestamp
 	77,  // 70: waystation.v1.GroupCursor.status:type_name -> waystation.v1.LaneStatus
 	76,  // 71: waystation.v1.GroupCursor.unordered:type_name -> waystation.v1.UnorderedPackets
 	77,  // 72: waystation.v1.UnorderedPackets.status:type_name -> waystation.v1.LaneStatus
-	320, // 73: waystation.v1.LaneStatus.since:type_name -> google.protobuf.Timestamp
-	320, // 74: waystation.v1.LaneStatus.until:type_name -> google.protobuf.Timestamp
-	320, // 75: waystation.v1.ListDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
-	320, // 76: waystation.v1.ListDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
+	323, // 73: waystation.v1.LaneStatus.since:type_name -> google.protobuf.Timestamp
+	323, // 74: waystation.v1.LaneStatus.until:type_name -> google.protobuf.Timestamp
+	323, // 75: waystation.v1.ListDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
+	323, // 76: waystation.v1.ListDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
 	85,  // 77: waystation.v1.ListDeadLettersResponse.dead:type_name -> waystation.v1.DeadLetter
-	320, // 78: waystation.v1.CountDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
-	320, // 79: waystation.v1.CountDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
+	323, // 78: waystation.v1.CountDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
+	323, // 79: waystation.v1.CountDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
 	83,  // 80: waystation.v1.CountDeadLettersResponse.error_groups:type_name -> waystation.v1.ErrorGroup
-	320, // 81: waystation.v1.CountDeadLettersResponse.until:type_name -> google.protobuf.Timestamp
-	320, // 82: waystation.v1.ErrorGroup.first_at:type_name -> google.protobuf.Timestamp
-	320, // 83: waystation.v1.ErrorGroup.last_at:type_name -> google.protobuf.Timestamp
-	320, // 84: waystation.v1.DeadLetter.at:type_name -> google.protobuf.Timestamp
+	323, // 81: waystation.v1.CountDeadLettersResponse.until:type_name -> google.protobuf.Timestamp
+	323, // 82: waystation.v1.ErrorGroup.first_at:type_name -> google.protobuf.Timestamp
+	323, // 83: waystation.v1.ErrorGroup.last_at:type_name -> google.protobuf.Timestamp
+	323, // 84: waystation.v1.DeadLetter.at:type_name -> google.protobuf.Timestamp
 	86,  // 85: waystation.v1.DeadLetter.failures:type_name -> waystation.v1.Failure
 	10,  // 86: waystation.v1.DeadLetter.packet:type_name -> waystation.v1.CodePacket
-	320, // 87: waystation.v1.Failure.at:type_name -> google.protobuf.Timestamp
-	320, // 88: waystation.v1.RedriveDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
-	320, // 89: waystation.v1.RedriveDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
+	323, // 87: waystation.v1.Failure.at:type_name -> google.protobuf.Timestamp
+	323, // 88: waystation.v1.RedriveDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
+	323, // 89: waystation.v1.RedriveDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
 	84,  // 90: waystation.v1.RedriveDeadLettersRequest.letters:type_name -> waystation.v1.DeadLetterRef
-	320, // 91: waystation.v1.DiscardDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
-	320, // 92: waystation.v1.DiscardDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
+	323, // 91: waystation.v1.DiscardDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
+	323, // 92: waystation.v1.DiscardDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
 	84,  // 93: waystation.v1.DiscardDeadLettersRequest.letters:type_name -> waystation.v1.DeadLetterRef
-	319, // 94: waystation.v1.GroupSettings.backoff_base:type_name -> google.protobuf.Duration
-	319, // 95: waystation.v1.GroupSettings.backoff_max:type_name -> google.protobuf.Duration
-	319, // 96: waystation.v1.GroupSettings.lease:type_name -> google.protobuf.Duration
-	319, // 97: waystation.v1.GroupSettings.time_to_live:type_name -> google.protobuf.Duration
-	319, // 98: waystation.v1.GroupSettings.result_ttl:type_name -> google.protobuf.Duration
-	310, // 99: waystation.v1.GroupSettings.kind_result_ttl:type_name -> waystation.v1.GroupSettings.KindResultTtlEntry
-	319, // 100: waystation.v1.GroupSettings.debounce:type_name -> google.protobuf.Duration
-	319, // 101: waystation.v1.GroupSettings.debounce_max:type_name -> google.protobuf.Duration
-	319, // 102: waystation.v1.GroupSettings.rate_period:type_name -> google.protobuf.Duration
-	319, // 103: waystation.v1.GroupSettings.budget_period:type_name -> google.protobuf.Duration
-	311, // 104: waystation.v1.GroupSettings.tenant_weight:type_name -> waystation.v1.GroupSettings.TenantWeightEntry
-	312, // 105: waystation.v1.GroupSettings.tenant_max_in_flight:type_name -> waystation.v1.GroupSettings.TenantMaxInFlightEntry
-	313, // 106: waystation.v1.GroupSettings.tenant_rate_limit:type_name -> waystation.v1.GroupSettings.TenantRateLimitEntry
-	314, // 107: waystation.v1.GroupSettings.tenant_budget:type_name -> waystation.v1.GroupSettings.TenantBudgetEntry
-	315, // 108: waystation.v1.GroupSettings.labels:type_name -> waystation.v1.GroupSettings.LabelsEntry
-	319, // 109: waystation.v1.GroupSettings.state_ttl:type_name -> google.protobuf.Duration
+	322, // 94: waystation.v1.GroupSettings.backoff_base:type_name -> google.protobuf.Duration
+	322, // 95: waystation.v1.GroupSettings.backoff_max:type_name -> google.protobuf.Duration
+	322, // 96: waystation.v1.GroupSettings.lease:type_name -> google.protobuf.Duration
+	322, // 97: waystation.v1.GroupSettings.time_to_live:type_name -> google.protobuf.Duration
+	322, // 98: waystation.v1.GroupSettings.result_ttl:type_name -> google.protobuf.Duration
+	313, // 99: waystation.v1.GroupSettings.kind_result_ttl:type_name -> waystation.v1.GroupSettings.KindResultTtlEntry
+	322, // 100: waystation.v1.GroupSettings.debounce:type_name -> google.protobuf.Duration
+	322, // 101: waystation.v1.GroupSettings.debounce_max:type_name -> google.protobuf.Duration
+	322, // 102: waystation.v1.GroupSettings.rate_period:type_name -> google.protobuf.Duration
+	322, // 103: waystation.v1.GroupSettings.budget_period:type_name -> google.protobuf.Duration
+	314, // 104: waystation.v1.GroupSettings.tenant_weight:type_name -> waystation.v1.GroupSettings.TenantWeightEntry
+	315, // 105: waystation.v1.GroupSettings.tenant_max_in_flight:type_name -> waystation.v1.GroupSettings.TenantMaxInFlightEntry
+	316, // 106: waystation.v1.GroupSettings.tenant_rate_limit:type_name -> waystation.v1.GroupSettings.TenantRateLimitEntry
+	317, // 107: waystation.v1.GroupSettings.tenant_budget:type_name -> waystation.v1.GroupSettings.TenantBudgetEntry
+	318, // 108: waystation.v1.GroupSettings.labels:type_name -> waystation.v1.GroupSettings.LabelsEntry
+	322, // 109: waystation.v1.GroupSettings.state_ttl:type_name -> google.protobuf.Duration
 	91,  // 110: waystation.v1.Group.settings:type_name -> waystation.v1.GroupSettings
 	93,  // 111: waystation.v1.Group.counts:type_name -> waystation.v1.GroupCounts
 	94,  // 112: waystation.v1.Group.flow:type_name -> waystation.v1.GroupFlow
-	320, // 113: waystation.v1.GroupCounts.oldest_accepted_at:type_name -> google.protobuf.Timestamp
-	320, // 114: waystation.v1.GroupCounts.held_until:type_name -> google.protobuf.Timestamp
-	319, // 115: waystation.v1.GroupCounts.limit_period:type_name -> google.protobuf.Duration
-	319, // 116: waystation.v1.GroupFlow.catch_up:type_name -> google.protobuf.Duration
+	323, // 113: waystation.v1.GroupCounts.oldest_accepted_at:type_name -> google.protobuf.Timestamp
+	323, // 114: waystation.v1.GroupCounts.held_until:type_name -> google.protobuf.Timestamp
+	322, // 115: waystation.v1.GroupCounts.limit_period:type_name -> google.protobuf.Duration
+	322, // 116: waystation.v1.GroupFlow.catch_up:type_name -> google.protobuf.Duration
 	95,  // 117: waystation.v1.GroupFlow.rates:type_name -> waystation.v1.GroupRates
 	96,  // 118: waystation.v1.GroupFlow.variants:type_name -> waystation.v1.VariantFlow
 	95,  // 119: waystation.v1.VariantFlow.rates:type_name -> waystation.v1.GroupRates
 	92,  // 120: waystation.v1.GetGroupHistoryResponse.group:type_name -> waystation.v1.Group
 	99,  // 121: waystation.v1.GetGroupHistoryResponse.minutes:type_name -> waystation.v1.GroupMinute
 	100, // 122: waystation.v1.GetGroupHistoryResponse.forecast:type_name -> waystation.v1.ForecastMinute
-	320, // 123: waystation.v1.GroupMinute.at:type_name -> google.protobuf.Timestamp
-	320, // 124: waystation.v1.ForecastMinute.at:type_name -> google.protobuf.Timestamp
+	323, // 123: waystation.v1.GroupMinute.at:type_name -> google.protobuf.Timestamp
+	323, // 124: waystation.v1.ForecastMinute.at:type_name -> google.protobuf.Timestamp
 	91,  // 125: waystation.v1.CreateGroupRequest.settings:type_name -> waystation.v1.GroupSettings
 	92,  // 126: waystation.v1.CreateGroupResponse.group:type_name -> waystation.v1.Group
 	91,  // 127: waystation.v1.UpdateGroupRequest.settings:type_name -> waystation.v1.GroupSettings
 	92,  // 128: waystation.v1.UpdateGroupResponse.group:type_name -> waystation.v1.Group
 	105, // 129: waystation.v1.UpdateGroupResponse.resumed:type_name -> waystation.v1.Resumed
-	320, // 130: waystation.v1.Resumed.held_until:type_name -> google.protobuf.Timestamp
+	323, // 130: waystation.v1.Resumed.held_until:type_name -> google.protobuf.Timestamp
 	92,  // 131: waystation.v1.ListGroupsResponse.groups:type_name -> waystation.v1.Group
 	92,  // 132: waystation.v1.ResolveGroupResponse.group:type_name -> waystation.v1.Group
 	116, // 133: waystation.v1.GetGroupActivityResponse.running:type_name -> waystation.v1.RunningPacket
 	117, // 134: waystation.v1.GetGroupActivityResponse.tenants:type_name -> waystation.v1.TenantActivity
-	320, // 135: waystation.v1.RunningPacket.since:type_name -> google.protobuf.Timestamp
-	320, // 136: waystation.v1.Tenant.oldest_accepted_at:type_name -> google.protobuf.Timestamp
+	323, // 135: waystation.v1.RunningPacket.since:type_name -> google.protobuf.Timestamp
+	323, // 136: waystation.v1.Tenant.oldest_accepted_at:type_name -> google.protobuf.Timestamp
 	121, // 137: waystation.v1.Tenant.limits:type_name -> waystation.v1.LimitUse
 	77,  // 138: waystation.v1.Tenant.status:type_name -> waystation.v1.LaneStatus
 	120, // 139: waystation.v1.Tenant.last_failure:type_name -> waystation.v1.TenantFailure
 	119, // 140: waystation.v1.Tenant.waiting_repos:type_name -> waystation.v1.WaitingRepository
-	320, // 141: waystation.v1.WaitingRepository.accepted_at:type_name -> google.protobuf.Timestamp
-	320, // 142: waystation.v1.TenantFailure.at:type_name -> google.protobuf.Timestamp
-	319, // 143: waystation.v1.LimitUse.period:type_name -> google.protobuf.Duration
-	320, // 144: waystation.v1.LimitUse.frees_at:type_name -> google.protobuf.Timestamp
+	323, // 141: waystation.v1.WaitingRepository.accepted_at:type_name -> google.protobuf.Timestamp
+	323, // 142: waystation.v1.TenantFailure.at:type_name -> google.protobuf.Timestamp
+	322, // 143: waystation.v1.LimitUse.period:type_name -> google.protobuf.Duration
+	323, // 144: waystation.v1.LimitUse.frees_at:type_name -> google.protobuf.Timestamp
 	118, // 145: waystation.v1.ListTenantsResponse.tenants:type_name -> waystation.v1.Tenant
 	118, // 146: waystation.v1.GetTenantResponse.tenant:type_name -> waystation.v1.Tenant
-	319, // 147: waystation.v1.GetPositionResponse.wait:type_name -> google.protobuf.Duration
+	322, // 147: waystation.v1.GetPositionResponse.wait:type_name -> google.protobuf.Duration
 	77,  // 148: waystation.v1.GetPositionResponse.limit:type_name -> waystation.v1.LaneStatus
-	320, // 149: waystation.v1.SeekGroupRequest.to:type_name -> google.protobuf.Timestamp
-	319, // 150: waystation.v1.SeekGroupRequest.ago:type_name -> google.protobuf.Duration
-	320, // 151: waystation.v1.SeekGroupResponse.to:type_name -> google.protobuf.Timestamp
-	319, // 152: waystation.v1.SeekGroupResponse.keep:type_name -> google.protobuf.Duration
-	144, // 153: waystation.v1.ListRepositoriesResponse.repos:type_name -> waystation.v1.RepositorySummary
-	320, // 154: waystation.v1.RepositorySummary.oldest_accepted_at:type_name -> google.protobuf.Timestamp
-	147, // 155: waystation.v1.ListStuckRepositoriesResponse.repos:type_name -> waystation.v1.StuckRepository
-	320, // 156: waystation.v1.StuckRepository.since:type_name -> google.protobuf.Timestamp
-	77,  // 157: waystation.v1.StuckRepository.status:type_name -> waystation.v1.LaneStatus
-	320, // 158: waystation.v1.GetStateResponse.changed_at:type_name -> google.protobuf.Timestamp
-	154, // 159: waystation.v1.ListStatesResponse.states:type_name -> waystation.v1.StateInfo
-	320, // 160: waystation.v1.StateInfo.changed_at:type_name -> google.protobuf.Timestamp
-	159, // 161: waystation.v1.DeleteStateResponse.erasure:type_name -> waystation.v1.Erasure
-	162, // 162: waystation.v1.ListTimersResponse.timers:type_name -> waystation.v1.TimerInfo
-	320, // 163: waystation.v1.TimerInfo.due_at:type_name -> google.protobuf.Timestamp
-	159, // 164: waystation.v1.CancelTimerResponse.erasure:type_name -> waystation.v1.Erasure
-	319, // 165: waystation.v1.NamespaceSettings.retention:type_name -> google.protobuf.Duration
-	319, // 166: waystation.v1.NamespaceSettings.dedup_window:type_name -> google.protobuf.Duration
-	319, // 167: waystation.v1.NamespaceSettings.keep:type_name -> google.protobuf.Duration
-	255, // 168: waystation.v1.NamespaceSettings.limits:type_name -> waystation.v1.Limits
-	167, // 169: waystation.v1.Namespace.settings:type_name -> waystation.v1.NamespaceSettings
-	167, // 170: waystation.v1.CreateNamespaceRequest.settings:type_name -> waystation.v1.NamespaceSettings
-	168, // 171: waystation.v1.CreateNamespaceResponse.namespace:type_name -> waystation.v1.Namespace
-	167, // 172: waystation.v1.UpdateNamespaceRequest.settings:type_name -> waystation.v1.NamespaceSettings
-	168, // 173: waystation.v1.UpdateNamespaceResponse.namespace:type_name -> waystation.v1.Namespace
-	168, // 174: waystation.v1.GetNamespaceResponse.namespace:type_name -> waystation.v1.Namespace
-	167, // 175: waystation.v1.GetNamespaceResponse.effective:type_name -> waystation.v1.NamespaceSettings
-	168, // 176: waystation.v1.ListNamespacesResponse.namespaces:type_name -> waystation.v1.Namespace
-	10,  // 177: waystation.v1.ScheduleDefinition.packet:type_name -> waystation.v1.CodePacket
-	179, // 178: waystation.v1.Schedule.definition:type_name -> waystation.v1.ScheduleDefinition
-	320, // 179: waystation.v1.Schedule.last_at:type_name -> google.protobuf.Timestamp
-	320, // 180: waystation.v1.Schedule.next_at:type_name -> google.protobuf.Timestamp
-	179, // 181: waystation.v1.CreateScheduleRequest.definition:type_name -> waystation.v1.ScheduleDefinition
-	180, // 182: waystation.v1.CreateScheduleResponse.schedule:type_name -> waystation.v1.Schedule
-	179, // 183: waystation.v1.UpdateScheduleRequest.definition:type_name -> waystation.v1.ScheduleDefinition
-	180, // 184: waystation.v1.UpdateScheduleResponse.schedule:type_name -> waystation.v1.Schedule
-	180, // 185: waystation.v1.ListSchedulesResponse.schedules:type_name -> waystation.v1.Schedule
-	189, // 186: waystation.v1.SharedLimit.settings:type_name -> waystation.v1.SharedLimitSettings
-	191, // 187: waystation.v1.SharedLimit.use:type_name -> waystation.v1.SharedLimitUse
-	121, // 188: waystation.v1.SharedLimitUse.limits:type_name -> waystation.v1.LimitUse
-	189, // 189: waystation.v1.CreateSharedLimitRequest.settings:type_name -> waystation.v1.SharedLimitSettings
-	190, // 190: waystation.v1.CreateSharedLimitResponse.limit:type_name -> waystation.v1.SharedLimit
-	189, // 191: waystation.v1.UpdateSharedLimitRequest.settings:type_name -> waystation.v1.SharedLimitSettings
-	190, // 192: waystation.v1.UpdateSharedLimitResponse.limit:type_name -> waystation.v1.SharedLimit
-	190, // 193: waystation.v1.ListSharedLimitsResponse.limits:type_name -> waystation.v1.SharedLimit
-	91,  // 194: waystation.v1.CheckSettingsRequest.group:type_name -> waystation.v1.GroupSettings
-	167, // 195: waystation.v1.CheckSettingsRequest.namespace:type_name -> waystation.v1.NamespaceSettings
-	179, // 196: waystation.v1.CheckSettingsRequest.schedule:type_name -> waystation.v1.ScheduleDefinition
-	189, // 197: waystation.v1.CheckSettingsRequest.shared_limit:type_name -> waystation.v1.SharedLimitSettings
-	91,  // 198: waystation.v1.CheckSettingsResponse.group:type_name -> waystation.v1.GroupSettings
-	167, // 199: waystation.v1.CheckSettingsResponse.namespace:type_name -> waystation.v1.NamespaceSettings
-	179, // 200: waystation.v1.CheckSettingsResponse.schedule:type_name -> waystation.v1.ScheduleDefinition
-	189, // 201: waystation.v1.CheckSettingsResponse.shared_limit:type_name -> waystation.v1.SharedLimitSettings
-	206, // 202: waystation.v1.ListFindingsResponse.findings:type_name -> waystation.v1.Finding
-	320, // 203: waystation.v1.ListFindingsResponse.checked_at:type_name -> google.protobuf.Timestamp
-	320, // 204: waystation.v1.Finding.since:type_name -> google.protobuf.Timestamp
-	320, // 205: waystation.v1.GetFiguresRequest.since:type_name -> google.protobuf.Timestamp
-	209, // 206: waystation.v1.GetFiguresResponse.points:type_name -> waystation.v1.FigurePoint
-	320, // 207: waystation.v1.GetFiguresResponse.now:type_name -> google.protobuf.Timestamp
-	320, // 208: waystation.v1.GetFiguresResponse.next_since:type_name -> google.protobuf.Timestamp
-	320, // 209: waystation.v1.FigurePoint.at:type_name -> google.protobuf.Timestamp
-	210, // 210: waystation.v1.FigurePoint.receipt_ms:type_name -> waystation.v1.Percentiles
-	210, // 211: waystation.v1.FigurePoint.wait_ms:type_name -> waystation.v1.Percentiles
-	236, // 212: waystation.v1.DescribeClusterResponse.nodes:type_name -> waystation.v1.Node
-	239, // 213: waystation.v1.DescribeClusterResponse.partitions:type_name -> waystation.v1.Partition
-	231, // 214: waystation.v1.DescribeClusterResponse.operations:type_name -> waystation.v1.Operation
-	230, // 215: waystation.v1.DescribeClusterResponse.events:type_name -> waystation.v1.Event
-	213, // 216: waystation.v1.DescribeClusterResponse.zones:type_name -> waystation.v1.Zone
-	215, // 217: waystation.v1.DescribeClusterResponse.zone_survival:type_name -> waystation.v1.ZoneSurvival
-	220, // 218: waystation.v1.DescribeClusterResponse.doubling:type_name -> waystation.v1.Doubling
-	214, // 219: waystation.v1.Zone.round_trips:type_name -> waystation.v1.RoundTrip
-	221, // 220: waystation.v1.Doubling.nodes:type_name -> waystation.v1.SplitProgress
-	224, // 221: waystation.v1.DoublePartitionsResponse.disks:type_name -> waystation.v1.SplitSpace
-	320, // 222: waystation.v1.Event.at:type_name -> google.protobuf.Timestamp
-	320, // 223: waystation.v1.Operation.at:type_name -> google.protobuf.Timestamp
-	238, // 224: waystation.v1.Node.addresses:type_name -> waystation.v1.Addresses
-	237, // 225: waystation.v1.Node.disk:type_name -> waystation.v1.NodeDisk
-	242, // 226: waystation.v1.VerifyClusterResponse.groups:type_name -> waystation.v1.VerifiedGroup
-	243, // 227: waystation.v1.VerifiedGroup.replicas:type_name -> waystation.v1.VerifiedReplica
-	248, // 228: waystation.v1.ExportGroupResponse.head:type_name -> waystation.v1.GroupHead
-	320, // 229: waystation.v1.RecordBackupRequest.started_at:type_name -> google.protobuf.Timestamp
-	251, // 230: waystation.v1.ListWorkersResponse.workers:type_name -> waystation.v1.Worker
-	316, // 231: waystation.v1.Worker.metadata:type_name -> waystation.v1.Worker.MetadataEntry
-	320, // 232: waystation.v1.Worker.since:type_name -> google.protobuf.Timestamp
-	320, // 233: waystation.v1.Worker.last_heard:type_name -> google.protobuf.Timestamp
-	254, // 234: waystation.v1.ListSlowPacketsResponse.packets:type_name -> waystation.v1.SlowPacket
-	320, // 235: waystation.v1.SlowPacket.settled_at:type_name -> google.protobuf.Timestamp
-	319, // 236: waystation.v1.Limits.burst:type_name -> google.protobuf.Duration
-	257, // 237: waystation.v1.Key.grant:type_name -> waystation.v1.Grant
-	255, // 238: waystation.v1.Key.limits:type_name -> waystation.v1.Limits
-	320, // 239: waystation.v1.Key.created_at:type_name -> google.protobuf.Timestamp
-	320, // 240: waystation.v1.Key.expires_at:type_name -> google.protobuf.Timestamp
-	320, // 241: waystation.v1.Key.revoked_at:type_name -> google.protobuf.Timestamp
-	320, // 242: waystation.v1.Key.last_used_at:type_name -> google.protobuf.Timestamp
-	320, // 243: waystation.v1.Key.previous_until:type_name -> google.protobuf.Timestamp
-	257, // 244: waystation.v1.CreateKeyRequest.grant:type_name -> waystation.v1.Grant
-	255, // 245: waystation.v1.CreateKeyRequest.limits:type_name -> waystation.v1.Limits
-	319, // 246: waystation.v1.CreateKeyRequest.expires:type_name -> google.protobuf.Duration
-	258, // 247: waystation.v1.CreateKeyResponse.key:type_name -> waystation.v1.Key
-	255, // 248: waystation.v1.UpdateKeyRequest.limits:type_name -> waystation.v1.Limits
-	319, // 249: waystation.v1.UpdateKeyRequest.expires:type_name -> google.protobuf.Duration
-	258, // 250: waystation.v1.UpdateKeyResponse.key:type_name -> waystation.v1.Key
-	319, // 251: waystation.v1.RotateKeyRequest.overlap:type_name -> google.protobuf.Duration
-	319, // 252: waystation.v1.RotateKeyRequest.expires:type_name -> google.protobuf.Duration
-	258, // 253: waystation.v1.RotateKeyResponse.key:type_name -> waystation.v1.Key
-	258, // 254: waystation.v1.RevokeKeyResponse.key:type_name -> waystation.v1.Key
-	257, // 255: waystation.v1.PutKeyRequest.grant:type_name -> waystation.v1.Grant
-	255, // 256: waystation.v1.PutKeyRequest.limits:type_name -> waystation.v1.Limits
-	319, // 257: waystation.v1.PutKeyRequest.overlap:type_name -> google.protobuf.Duration
-	258, // 258: waystation.v1.PutKeyResponse.key:type_name -> waystation.v1.Key
-	258, // 259: waystation.v1.PutKeyResponse.previous:type_name -> waystation.v1.Key
-	269, // 260: waystation.v1.Issuer.settings:type_name -> waystation.v1.IssuerSettings
-	271, // 261: waystation.v1.Issuer.outages:type_name -> waystation.v1.IssuerOutage
-	320, // 262: waystation.v1.IssuerOutage.since:type_name -> google.protobuf.Timestamp
-	269, // 263: waystation.v1.PutIssuerRequest.settings:type_name -> waystation.v1.IssuerSettings
-	270, // 264: waystation.v1.PutIssuerResponse.issuer:type_name -> waystation.v1.Issuer
-	270, // 265: waystation.v1.PutIssuerResponse.previous:type_name -> waystation.v1.Issuer
-	270, // 266: waystation.v1.ListIssuersResponse.issuers:type_name -> waystation.v1.Issuer
-	279, // 267: waystation.v1.SignInOption.endpoints:type_name -> waystation.v1.IssuerEndpoints
-	278, // 268: waystation.v1.ListSignInsResponse.options:type_name -> waystation.v1.SignInOption
-	286, // 269: waystation.v1.Trust.claims:type_name -> waystation.v1.ClaimMatch
-	285, // 270: waystation.v1.Rule.trust:type_name -> waystation.v1.Trust
-	257, // 271: waystation.v1.Rule.grant:type_name -> waystation.v1.Grant
-	320, // 272: waystation.v1.Rule.created_at:type_name -> google.protobuf.Timestamp
-	285, // 273: waystation.v1.PutRuleRequest.trust:type_name -> waystation.v1.Trust
-	257, // 274: waystation.v1.PutRuleRequest.grant:type_name -> waystation.v1.Grant
-	287, // 275: waystation.v1.PutRuleResponse.rule:type_name -> waystation.v1.Rule
-	287, // 276: waystation.v1.PutRuleResponse.previous:type_name -> waystation.v1.Rule
-	287, // 277: waystation.v1.ListRulesResponse.rules:type_name -> waystation.v1.Rule
-	258, // 278: waystation.v1.ListKeysResponse.keys:type_name -> waystation.v1.Key
-	320, // 279: waystation.v1.ConsoleSession.expires_at:type_name -> google.protobuf.Timestamp
-	320, // 280: waystation.v1.ConsoleSession.now:type_name -> google.protobuf.Timestamp
-	320, // 281: waystation.v1.ListAuditRequest.since:type_name -> google.protobuf.Timestamp
-	320, // 282: waystation.v1.ListAuditRequest.until:type_name -> google.protobuf.Timestamp
-	301, // 283: waystation.v1.ListAuditResponse.records:type_name -> waystation.v1.AuditRecord
-	320, // 284: waystation.v1.AuditRecord.at:type_name -> google.protobuf.Timestamp
-	320, // 285: waystation.v1.AuditRecord.first_at:type_name -> google.protobuf.Timestamp
-	3,   // 286: waystation.v1.CallSpec.needs:type_name -> waystation.v1.CallSpec.Permission
-	4,   // 287: waystation.v1.CallSpec.traits:type_name -> waystation.v1.CallSpec.Trait
-	303, // 288: waystation.v1.CallSpec.route:type_name -> waystation.v1.HttpRoute
-	5,   // 289: waystation.v1.HttpRoute.body:type_name -> waystation.v1.HttpRoute.Body
-	318, // 290: waystation.v1.HttpRoute.events:type_name -> waystation.v1.HttpRoute.Event
-	6,   // 291: waystation.v1.HttpRoute.answer:type_name -> waystation.v1.HttpRoute.Answer
-	317, // 292: waystation.v1.HttpRoute.headers:type_name -> waystation.v1.HttpRoute.Header
-	7,   // 293: waystation.v1.JsonField.shown:type_name -> waystation.v1.JsonField.Shown
-	8,   // 294: waystation.v1.JsonField.format:type_name -> waystation.v1.JsonField.Format
-	7,   // 295: waystation.v1.JsonKey.shown:type_name -> waystation.v1.JsonField.Shown
-	319, // 296: waystation.v1.GroupSettings.KindResultTtlEntry.value:type_name -> google.protobuf.Duration
-	321, // 297: waystation.v1.other_call:extendee -> google.protobuf.ServiceOptions
-	322, // 298: waystation.v1.call:extendee -> google.protobuf.MethodOptions
-	323, // 299: waystation.v1.json_key:extendee -> google.protobuf.MessageOptions
-	323, // 300: waystation.v1.json_ignores_null:extendee -> google.protobuf.MessageOptions
-	324, // 301: waystation.v1.json:extendee -> google.protobuf.FieldOptions
-	324, // 302: waystation.v1.setting:extendee -> google.protobuf.FieldOptions
-	302, // 303: waystation.v1.other_call:type_name -> waystation.v1.CallSpec
-	302, // 304: waystation.v1.call:type_name -> waystation.v1.CallSpec
-	305, // 305: waystation.v1.json_key:type_name -> waystation.v1.JsonKey
-	304, // 306: waystation.v1.json:type_name -> waystation.v1.JsonField
-	306, // 307: waystation.v1.setting:type_name -> waystation.v1.Setting
-	13,  // 308: waystation.v1.Waystation.Publish:input_type -> waystation.v1.PublishRequest
-	15,  // 309: waystation.v1.Waystation.PublishStream:input_type -> waystation.v1.PublishStreamRequest
-	21,  // 310: waystation.v1.Waystation.Work:input_type -> waystation.v1.WorkRequest
-	30,  // 311: waystation.v1.Waystation.Pull:input_type -> waystation.v1.PullRequest
-	32,  // 312: waystation.v1.Waystation.Settle:input_type -> waystation.v1.SettleRequest
-	34,  // 313: waystation.v1.Waystation.Renew:input_type -> waystation.v1.RenewRequest
-	36,  // 314: waystation.v1.Waystation.Call:input_type -> waystation.v1.CallRequest
-	38,  // 315: waystation.v1.Waystation.GetResult:input_type -> waystation.v1.GetResultRequest
-	41,  // 316: waystation.v1.Waystation.WriteOutput:input_type -> waystation.v1.WriteOutputRequest
-	43,  // 317: waystation.v1.Waystation.SaveCheckpoint:input_type -> waystation.v1.SaveCheckpointRequest
-	45,  // 318: waystation.v1.Waystation.ReadOutput:input_type -> waystation.v1.ReadOutputRequest
-	50,  // 319: waystation.v1.Waystation.LookupPacket:input_type -> waystation.v1.LookupPacketRequest
-	64,  // 320: waystation.v1.Waystation.ReadPackets:input_type -> waystation.v1.ReadPacketsRequest
-	55,  // 321: waystation.v1.Waystation.ReadLane:input_type -> waystation.v1.ReadLaneRequest
-	58,  // 322: waystation.v1.Waystation.SearchRepositories:input_type -> waystation.v1.SearchRepositoriesRequest
-	61,  // 323: waystation.v1.Waystation.SearchPackets:input_type -> waystation.v1.SearchPacketsRequest
-	66,  // 324: waystation.v1.Waystation.OpenProducer:input_type -> waystation.v1.OpenProducerRequest
-	68,  // 325: waystation.v1.Waystation.GetRepository:input_type -> waystation.v1.GetRepositoryRequest
-	71,  // 326: waystation.v1.Waystation.ResolveRepository:input_type -> waystation.v1.ResolveRepositoryRequest
-	73,  // 327: waystation.v1.Waystation.UnparkRepository:input_type -> waystation.v1.UnparkRepositoryRequest
-	79,  // 328: waystation.v1.Waystation.ListDeadLetters:input_type -> waystation.v1.ListDeadLettersRequest
-	81,  // 329: waystation.v1.Waystation.CountDeadLetters:input_type -> waystation.v1.CountDeadLettersRequest
-	87,  // 330: waystation.v1.Waystation.RedriveDeadLetters:input_type -> waystation.v1.RedriveDeadLettersRequest
-	89,  // 331: waystation.v1.Waystation.DiscardDeadLetters:input_type -> waystation.v1.DiscardDeadLettersRequest
-	101, // 332: waystation.v1.Waystation.CreateGroup:input_type -> waystation.v1.CreateGroupRequest
-	103, // 333: waystation.v1.Waystation.UpdateGroup:input_type -> waystation.v1.UpdateGroupRequest
-	106, // 334: waystation.v1.Waystation.DeleteGroup:input_type -> waystation.v1.DeleteGroupRequest
-	108, // 335: waystation.v1.Waystation.ListGroups:input_type -> waystation.v1.ListGroupsRequest
-	110, // 336: waystation.v1.Waystation.ResolveGroup:input_type -> waystation.v1.ResolveGroupRequest
-	97,  // 337: waystation.v1.Waystation.GetGroupHistory:input_type -> waystation.v1.GetGroupHistoryRequest
-	114, // 338: waystation.v1.Waystation.GetGroupActivity:input_type -> waystation.v1.GetGroupActivityRequest
-	134, // 339: waystation.v1.Waystation.GetPosition:input_type -> waystation.v1.GetPositionRequest
-	112, // 340: waystation.v1.Waystation.PurgeGroup:input_type -> waystation.v1.PurgeGroupRequest
-	122, // 341: waystation.v1.Waystation.ListTenants:input_type -> waystation.v1.ListTenantsRequest
-	124, // 342: waystation.v1.Waystation.GetTenant:input_type -> waystation.v1.GetTenantRequest
-	126, // 343: waystation.v1.Waystation.PauseTenant:input_type -> waystation.v1.PauseTenantRequest
-	128, // 344: waystation.v1.Waystation.ResumeTenant:input_type -> waystation.v1.ResumeTenantRequest
-	130, // 345: waystation.v1.Waystation.ResetTenant:input_type -> waystation.v1.ResetTenantRequest
-	132, // 346: waystation.v1.Waystation.PurgeTenant:input_type -> waystation.v1.PurgeTenantRequest
-	136, // 347: waystation.v1.Waystation.RetryNow:input_type -> waystation.v1.RetryNowRequest
-	138, // 348: waystation.v1.Waystation.PromoteRepository:input_type -> waystation.v1.PromoteRepositoryRequest
-	140, // 349: waystation.v1.Waystation.SeekGroup:input_type -> waystation.v1.SeekGroupRequest
-	150, // 350: waystation.v1.Waystation.GetState:input_type -> waystation.v1.GetStateRequest
-	152, // 351: waystation.v1.Waystation.ListStates:input_type -> waystation.v1.ListStatesRequest
-	155, // 352: waystation.v1.Waystation.SetState:input_type -> waystation.v1.SetStateRequest
-	157, // 353: waystation.v1.Waystation.DeleteState:input_type -> waystation.v1.DeleteStateRequest
-	160, // 354: waystation.v1.Waystation.ListTimers:input_type -> waystation.v1.ListTimersRequest
-	163, // 355: waystation.v1.Waystation.CancelTimer:input_type -> waystation.v1.CancelTimerRequest
-	142, // 356: waystation.v1.Waystation.ListRepositories:input_type -> waystation.v1.ListRepositoriesRequest
-	145, // 357: waystation.v1.Waystation.ListStuckRepositories:input_type -> waystation.v1.ListStuckRepositoriesRequest
-	148, // 358: waystation.v1.Waystation.CancelPacket:input_type -> waystation.v1.CancelPacketRequest
-	165, // 359: waystation.v1.Waystation.ErasePacket:input_type -> waystation.v1.ErasePacketRequest
-	169, // 360: waystation.v1.Waystation.CreateNamespace:input_type -> waystation.v1.CreateNamespaceRequest
-	171, // 361: waystation.v1.Waystation.UpdateNamespace:input_type -> waystation.v1.UpdateNamespaceRequest
-	173, // 362: waystation.v1.Waystation.DeleteNamespace:input_type -> waystation.v1.DeleteNamespaceRequest
-	175, // 363: waystation.v1.Waystation.GetNamespace:input_type -> waystation.v1.GetNamespaceRequest
-	177, // 364: waystation.v1.Waystation.ListNamespaces:input_type -> waystation.v1.ListNamespacesRequest
-	181, // 365: waystation.v1.Waystation.CreateSchedule:input_type -> waystation.v1.CreateScheduleRequest
-	183, // 366: waystation.v1.Waystation.UpdateSchedule:input_type -> waystation.v1.UpdateScheduleRequest
-	185, // 367: waystation.v1.Waystation.DeleteSchedule:input_type -> waystation.v1.DeleteScheduleRequest
-	187, // 368: waystation.v1.Waystation.ListSchedules:input_type -> waystation.v1.ListSchedulesRequest
-	192, // 369: waystation.v1.Waystation.CreateSharedLimit:input_type -> waystation.v1.CreateSharedLimitRequest
-	194, // 370: waystation.v1.Waystation.UpdateSharedLimit:input_type -> waystation.v1.UpdateSharedLimitRequest
-	196, // 371: waystation.v1.Waystation.DeleteSharedLimit:input_type -> waystation.v1.DeleteSharedLimitRequest
-	198, // 372: waystation.v1.Waystation.ListSharedLimits:input_type -> waystation.v1.ListSharedLimitsRequest
-	200, // 373: waystation.v1.Waystation.CheckSettings:input_type -> waystation.v1.CheckSettingsRequest
-	202, // 374: waystation.v1.Waystation.UpgradeCluster:input_type -> waystation.v1.UpgradeClusterRequest
-	249, // 375: waystation.v1.Waystation.ListWorkers:input_type -> waystation.v1.ListWorkersRequest
-	252, // 376: waystation.v1.Waystation.ListSlowPackets:input_type -> waystation.v1.ListSlowPacketsRequest
-	204, // 377: waystation.v1.Waystation.ListFindings:input_type -> waystation.v1.ListFindingsRequest
-	207, // 378: waystation.v1.Waystation.GetFigures:input_type -> waystation.v1.GetFiguresRequest
-	211, // 379: waystation.v1.Waystation.DescribeCluster:input_type -> waystation.v1.DescribeClusterRequest
-	232, // 380: waystation.v1.Waystation.DrainNode:input_type -> waystation.v1.DrainNodeRequest
-	234, // 381: waystation.v1.Waystation.RemoveNode:input_type -> waystation.v1.RemoveNodeRequest
-	216, // 382: waystation.v1.Waystation.PreferZones:input_type -> waystation.v1.PreferZonesRequest
-	218, // 383: waystation.v1.Waystation.DrainZone:input_type -> waystation.v1.DrainZoneRequest
-	222, // 384: waystation.v1.Waystation.DoublePartitions:input_type -> waystation.v1.DoublePartitionsRequest
-	225, // 385: waystation.v1.Waystation.StopDoubling:input_type -> waystation.v1.StopDoublingRequest
-	227, // 386: waystation.v1.Waystation.SetAutoDoubling:input_type -> waystation.v1.SetAutoDoublingRequest
-	240, // 387: waystation.v1.Waystation.VerifyCluster:input_type -> waystation.v1.VerifyClusterRequest
-	244, // 388: waystation.v1.Waystation.ExportGroup:input_type -> waystation.v1.ExportGroupRequest
-	246, // 389: waystation.v1.Waystation.RecordBackup:input_type -> waystation.v1.RecordBackupRequest
-	259, // 390: waystation.v1.Waystation.CreateKey:input_type -> waystation.v1.CreateKeyRequest
-	261, // 391: waystation.v1.Waystation.UpdateKey:input_type -> waystation.v1.UpdateKeyRequest
-	263, // 392: waystation.v1.Waystation.RotateKey:input_type -> waystation.v1.RotateKeyRequest
-	265, // 393: waystation.v1.Waystation.RevokeKey:input_type -> waystation.v1.RevokeKeyRequest
-	294, // 394: waystation.v1.Waystation.ListKeys:input_type -> waystation.v1.ListKeysRequest
-	267, // 395: waystation.v1.Waystation.PutKey:input_type -> waystation.v1.PutKeyRequest
-	272, // 396: waystation.v1.Waystation.PutIssuer:input_type -> waystation.v1.PutIssuerRequest
-	274, // 397: waystation.v1.Waystation.DeleteIssuer:input_type -> waystation.v1.DeleteIssuerRequest
-	276, // 398: waystation.v1.Waystation.ListIssuers:input_type -> waystation.v1.ListIssuersRequest
-	280, // 399: waystation.v1.Waystation.ListSignIns:input_type -> waystation.v1.ListSignInsRequest
-	288, // 400: waystation.v1.Waystation.PutRule:input_type -> waystation.v1.PutRuleRequest
-	290, // 401: waystation.v1.Waystation.DeleteRule:input_type -> waystation.v1.DeleteRuleRequest
-	292, // 402: waystation.v1.Waystation.ListRules:input_type -> waystation.v1.ListRulesRequest
-	297, // 403: waystation.v1.Waystation.RequireKeys:input_type -> waystation.v1.RequireKeysRequest
-	299, // 404: waystation.v1.Waystation.ListAudit:input_type -> waystation.v1.ListAuditRequest
-	14,  // 405: waystation.v1.Waystation.Publish:output_type -> waystation.v1.PublishResponse
-	16,  // 406: waystation.v1.Waystation.PublishStream:output_type -> waystation.v1.PublishStreamResponse
-	24,  // 407: waystation.v1.Waystation.Work:output_type -> waystation.v1.WorkResponse
-	31,  // 408: waystation.v1.Waystation.Pull:output_type -> waystation.v1.PullResponse
-	33,  // 409: waystation.v1.Waystation.Settle:output_type -> waystation.v1.SettleResponse
-	35,  // 410: waystation.v1.Waystation.Renew:output_type -> waystation.v1.RenewResponse
-	37,  // 411: waystation.v1.Waystation.Call:output_type -> waystation.v1.CallResponse
-	39,  // 412: waystation.v1.Waystation.GetResult:output_type -> waystation.v1.GetResultResponse
-	42,  // 413: waystation.v1.Waystation.WriteOutput:output_type -> waystation.v1.WriteOutputResponse
-	44,  // 414: waystation.v1.Waystation.SaveCheckpoint:output_type -> waystation.v1.SaveCheckpointResponse
-	46,  // 415: waystation.v1.Waystation.ReadOutput:output_type -> waystation.v1.ReadOutputResponse
-	51,  // 416: waystation.v1.Waystation.LookupPacket:output_type -> waystation.v1.LookupPacketResponse
-	65,  // 417: waystation.v1.Waystation.ReadPackets:output_type -> waystation.v1.ReadPacketsResponse
-	56,  // 418: waystation.v1.Waystation.ReadLane:output_type -> waystation.v1.ReadLaneResponse
-	59,  // 419: waystation.v1.Waystation.SearchRepositories:output_type -> waystation.v1.SearchRepositoriesResponse
-	62,  // 420: waystation.v1.Waystation.SearchPackets:output_type -> waystation.v1.SearchPacketsResponse
-	67,  // 421: waystation.v1.Waystation.OpenProducer:output_type -> waystation.v1.OpenProducerResponse
-	69,  // 422: waystation.v1.Waystation.GetRepository:output_type -> waystation.v1.GetRepositoryResponse
-	72,  // 423: waystation.v1.Waystation.ResolveRepository:output_type -> waystation.v1.ResolveRepositoryResponse
-	74,  // 424: waystation.v1.Waystation.UnparkRepository:output_type -> waystation.v1.UnparkRepositoryResponse
-	80,  // 425: waystation.v1.Waystation.ListDeadLetters:output_type -> waystation.v1.ListDeadLettersResponse
-	82,  // 426: waystation.v1.Waystation.CountDeadLetters:output_type -> waystation.v1.CountDeadLettersResponse
-	88,  // 427: waystation.v1.Waystation.RedriveDeadLetters:output_type -> waystation.v1.RedriveDeadLettersResponse
-	90,  // 428: waystation.v1.Waystation.DiscardDeadLetters:output_type -> waystation.v1.DiscardDeadLettersResponse
-	102, // 429: waystation.v1.Waystation.CreateGroup:output_type -> waystation.v1.CreateGroupResponse
-	104, // 430: waystation.v1.Waystation.UpdateGroup:output_type -> waystation.v1.UpdateGroupResponse
-	107, // 431: waystation.v1.Waystation.DeleteGroup:output_type -> waystation.v1.DeleteGroupResponse
-	109, // 432: waystation.v1.Waystation.ListGroups:output_type -> waystation.v1.ListGroupsResponse
-	111, // 433: waystation.v1.Waystation.ResolveGroup:output_type -> waystation.v1.ResolveGroupResponse
-	98,  // 434: waystation.v1.Waystation.GetGroupHistory:output_type -> waystation.v1.GetGroupHistoryResponse
-	115, // 435: waystation.v1.Waystation.GetGroupActivity:output_type -> waystation.v1.GetGroupActivityResponse
-	135, // 436: waystation.v1.Waystation.GetPosition:output_type -> waystation.v1.GetPositionResponse
-	113, // 437: waystation.v1.Waystation.PurgeGroup:output_type -> waystation.v1.PurgeGroupResponse
-	123, // 438: waystation.v1.Waystation.ListTenants:output_type -> waystation.v1.ListTenantsResponse
-	125, // 439: waystation.v1.Waystation.GetTenant:output_type -> waystation.v1.GetTenantResponse
-	127, // 440: waystation.v1.Waystation.PauseTenant:output_type -> waystation.v1.PauseTenantResponse
-	129, // 441: waystation.v1.Waystation.ResumeTenant:output_type -> waystation.v1.ResumeTenantResponse
-	131, // 442: waystation.v1.Waystation.ResetTenant:output_type -> waystation.v1.ResetTenantResponse
-	133, // 443: waystation.v1.Waystation.PurgeTenant:output_type -> waystation.v1.PurgeTenantResponse
-	137, // 444: waystation.v1.Waystation.RetryNow:output_type -> waystation.v1.RetryNowResponse
-	139, // 445: waystation.v1.Waystation.PromoteRepository:output_type -> waystation.v1.PromoteRepositoryResponse
-	141, // 446: waystation.v1.Waystation.SeekGroup:output_type -> waystation.v1.SeekGroupResponse
-	151, // 447: waystation.v1.Waystation.GetState:output_type -> waystation.v1.GetStateResponse
-	153, // 448: waystation.v1.Waystation.ListStates:output_type -> waystation.v1.ListStatesResponse
-	156, // 449: waystation.v1.Waystation.SetState:output_type -> waystation.v1.SetStateResponse
-	158, // 450: waystation.v1.Waystation.DeleteState:output_type -> waystation.v1.DeleteStateResponse
-	161, // 451: waystation.v1.Waystation.ListTimers:output_type -> waystation.v1.ListTimersResponse
-	164, // 452: waystation.v1.Waystation.CancelTimer:output_type -> waystation.v1.CancelTimerResponse
-	143, // 453: waystation.v1.Waystation.ListRepositories:output_type -> waystation.v1.ListRepositoriesResponse
-	146, // 454: waystation.v1.Waystation.ListStuckRepositories:output_type -> waystation.v1.ListStuckRepositoriesResponse
-	149, // 455: waystation.v1.Waystation.CancelPacket:output_type -> waystation.v1.CancelPacketResponse
-	166, // 456: waystation.v1.Waystation.ErasePacket:output_type -> waystation.v1.ErasePacketResponse
-	170, // 457: waystation.v1.Waystation.CreateNamespace:output_type -> waystation.v1.CreateNamespaceResponse
-	172, // 458: waystation.v1.Waystation.UpdateNamespace:output_type -> waystation.v1.UpdateNamespaceResponse
-	174, // 459: waystation.v1.Waystation.DeleteNamespace:output_type -> waystation.v1.DeleteNamespaceResponse
-	176, // 460: waystation.v1.Waystation.GetNamespace:output_type -> waystation.v1.GetNamespaceResponse
-	178, // 461: waystation.v1.Waystation.ListNamespaces:output_type -> waystation.v1.ListNamespacesResponse
-	182, // 462: waystation.v1.Waystation.CreateSchedule:output_type -> waystation.v1.CreateScheduleResponse
-	184, // 463: waystation.v1.Waystation.UpdateSchedule:output_type -> waystation.v1.UpdateScheduleResponse
-	186, // 464: waystation.v1.Waystation.DeleteSchedule:output_type -> waystation.v1.DeleteScheduleResponse
-	188, // 465: waystation.v1.Waystation.ListSchedules:output_type -> waystation.v1.ListSchedulesResponse
-	193, // 466: waystation.v1.Waystation.CreateSharedLimit:output_type -> waystation.v1.CreateSharedLimitResponse
-	195, // 467: waystation.v1.Waystation.UpdateSharedLimit:output_type -> waystation.v1.UpdateSharedLimitResponse
-	197, // 468: waystation.v1.Waystation.DeleteSharedLimit:output_type -> waystation.v1.DeleteSharedLimitResponse
-	199, // 469: waystation.v1.Waystation.ListSharedLimits:output_type -> waystation.v1.ListSharedLimitsResponse
-	201, // 470: waystation.v1.Waystation.CheckSettings:output_type -> waystation.v1.CheckSettingsResponse
-	203, // 471: waystation.v1.Waystation.UpgradeCluster:output_type -> waystation.v1.UpgradeClusterResponse
-	250, // 472: waystation.v1.Waystation.ListWorkers:output_type -> waystation.v1.ListWorkersResponse
-	253, // 473: waystation.v1.Waystation.ListSlowPackets:output_type -> waystation.v1.ListSlowPacketsResponse
-	205, // 474: waystation.v1.Waystation.ListFindings:output_type -> waystation.v1.ListFindingsResponse
-	208, // 475: waystation.v1.Waystation.GetFigures:output_type -> waystation.v1.GetFiguresResponse
-	212, // 476: waystation.v1.Waystation.DescribeCluster:output_type -> waystation.v1.DescribeClusterResponse
-	233, // 477: waystation.v1.Waystation.DrainNode:output_type -> waystation.v1.DrainNodeResponse
-	235, // 478: waystation.v1.Waystation.RemoveNode:output_type -> waystation.v1.RemoveNodeResponse
-	217, // 479: waystation.v1.Waystation.PreferZones:output_type -> waystation.v1.PreferZonesResponse
-	219, // 480: waystation.v1.Waystation.DrainZone:output_type -> waystation.v1.DrainZoneResponse
-	223, // 481: waystation.v1.Waystation.DoublePartitions:output_type -> waystation.v1.DoublePartitionsResponse
-	226, // 482: waystation.v1.Waystation.StopDoubling:output_type -> waystation.v1.StopDoublingResponse
-	228, // 483: waystation.v1.Waystation.SetAutoDoubling:output_type -> waystation.v1.SetAutoDoublingResponse
-	241, // 484: waystation.v1.Waystation.VerifyCluster:output_type -> waystation.v1.VerifyClusterResponse
-	245, // 485: waystation.v1.Waystation.ExportGroup:output_type -> waystation.v1.ExportGroupResponse
-	247, // 486: waystation.v1.Waystation.RecordBackup:output_type -> waystation.v1.RecordBackupResponse
-	260, // 487: waystation.v1.Waystation.CreateKey:output_type -> waystation.v1.CreateKeyResponse
-	262, // 488: waystation.v1.Waystation.UpdateKey:output_type -> waystation.v1.UpdateKeyResponse
-	264, // 489: waystation.v1.Waystation.RotateKey:output_type -> waystation.v1.RotateKeyResponse
-	266, // 490: waystation.v1.Waystation.RevokeKey:output_type -> waystation.v1.RevokeKeyResponse
-	295, // 491: waystation.v1.Waystation.ListKeys:output_type -> waystation.v1.ListKeysResponse
-	268, // 492: waystation.v1.Waystation.PutKey:output_type -> waystation.v1.PutKeyResponse
-	273, // 493: waystation.v1.Waystation.PutIssuer:output_type -> waystation.v1.PutIssuerResponse
-	275, // 494: waystation.v1.Waystation.DeleteIssuer:output_type -> waystation.v1.DeleteIssuerResponse
-	277, // 495: waystation.v1.Waystation.ListIssuers:output_type -> waystation.v1.ListIssuersResponse
-	281, // 496: waystation.v1.Waystation.ListSignIns:output_type -> waystation.v1.ListSignInsResponse
-	289, // 497: waystation.v1.Waystation.PutRule:output_type -> waystation.v1.PutRuleResponse
-	291, // 498: waystation.v1.Waystation.DeleteRule:output_type -> waystation.v1.DeleteRuleResponse
-	293, // 499: waystation.v1.Waystation.ListRules:output_type -> waystation.v1.ListRulesResponse
-	298, // 500: waystation.v1.Waystation.RequireKeys:output_type -> waystation.v1.RequireKeysResponse
-	300, // 501: waystation.v1.Waystation.ListAudit:output_type -> waystation.v1.ListAuditResponse
-	405, // [405:502] is the sub-list for method output_type
-	308, // [308:405] is the sub-list for method input_type
-	303, // [303:308] is the sub-list for extension type_name
-	297, // [297:303] is the sub-list for extension extendee
-	0,   // [0:297] is the sub-list for field type_name
+	323, // 149: waystation.v1.SeekGroupRequest.to:type_name -> google.protobuf.Timestamp
+	322, // 150: waystation.v1.SeekGroupRequest.ago:type_name -> google.protobuf.Duration
+	323, // 151: waystation.v1.SeekGroupResponse.to:type_name -> google.protobuf.Timestamp
+	322, // 152: waystation.v1.SeekGroupResponse.keep:type_name -> google.protobuf.Duration
+	144, // 153: waystation.v1.CountLossResponse.loss:type_name -> waystation.v1.Loss
+	147, // 154: waystation.v1.ListRepositoriesResponse.repos:type_name -> waystation.v1.RepositorySummary
+	323, // 155: waystation.v1.RepositorySummary.oldest_accepted_at:type_name -> google.protobuf.Timestamp
+	150, // 156: waystation.v1.ListStuckRepositoriesResponse.repos:type_name -> waystation.v1.StuckRepository
+	323, // 157: waystation.v1.StuckRepository.since:type_name -> google.protobuf.Timestamp
+	77,  // 158: waystation.v1.StuckRepository.status:type_name -> waystation.v1.LaneStatus
+	323, // 159: waystation.v1.GetStateResponse.changed_at:type_name -> google.protobuf.Timestamp
+	157, // 160: waystation.v1.ListStatesResponse.states:type_name -> waystation.v1.StateInfo
+	323, // 161: waystation.v1.StateInfo.changed_at:type_name -> google.protobuf.Timestamp
+	162, // 162: waystation.v1.DeleteStateResponse.erasure:type_name -> waystation.v1.Erasure
+	165, // 163: waystation.v1.ListTimersResponse.timers:type_name -> waystation.v1.TimerInfo
+	323, // 164: waystation.v1.TimerInfo.due_at:type_name -> google.protobuf.Timestamp
+	162, // 165: waystation.v1.CancelTimerResponse.erasure:type_name -> waystation.v1.Erasure
+	322, // 166: waystation.v1.NamespaceSettings.retention:type_name -> google.protobuf.Duration
+	322, // 167: waystation.v1.NamespaceSettings.dedup_window:type_name -> google.protobuf.Duration
+	322, // 168: waystation.v1.NamespaceSettings.keep:type_name -> google.protobuf.Duration
+	258, // 169: waystation.v1.NamespaceSettings.limits:type_name -> waystation.v1.Limits
+	170, // 170: waystation.v1.Namespace.settings:type_name -> waystation.v1.NamespaceSettings
+	170, // 171: waystation.v1.CreateNamespaceRequest.settings:type_name -> waystation.v1.NamespaceSettings
+	171, // 172: waystation.v1.CreateNamespaceResponse.namespace:type_name -> waystation.v1.Namespace
+	170, // 173: waystation.v1.UpdateNamespaceRequest.settings:type_name -> waystation.v1.NamespaceSettings
+	171, // 174: waystation.v1.UpdateNamespaceResponse.namespace:type_name -> waystation.v1.Namespace
+	171, // 175: waystation.v1.GetNamespaceResponse.namespace:type_name -> waystation.v1.Namespace
+	170, // 176: waystation.v1.GetNamespaceResponse.effective:type_name -> waystation.v1.NamespaceSettings
+	171, // 177: waystation.v1.ListNamespacesResponse.namespaces:type_name -> waystation.v1.Namespace
+	10,  // 178: waystation.v1.ScheduleDefinition.packet:type_name -> waystation.v1.CodePacket
+	182, // 179: waystation.v1.Schedule.definition:type_name -> waystation.v1.ScheduleDefinition
+	323, // 180: waystation.v1.Schedule.last_at:type_name -> google.protobuf.Timestamp
+	323, // 181: waystation.v1.Schedule.next_at:type_name -> google.protobuf.Timestamp
+	182, // 182: waystation.v1.CreateScheduleRequest.definition:type_name -> waystation.v1.ScheduleDefinition
+	183, // 183: waystation.v1.CreateScheduleResponse.schedule:type_name -> waystation.v1.Schedule
+	182, // 184: waystation.v1.UpdateScheduleRequest.definition:type_name -> waystation.v1.ScheduleDefinition
+	183, // 185: waystation.v1.UpdateScheduleResponse.schedule:type_name -> waystation.v1.Schedule
+	183, // 186: waystation.v1.ListSchedulesResponse.schedules:type_name -> waystation.v1.Schedule
+	192, // 187: waystation.v1.SharedLimit.settings:type_name -> waystation.v1.SharedLimitSettings
+	194, // 188: waystation.v1.SharedLimit.use:type_name -> waystation.v1.SharedLimitUse
+	121, // 189: waystation.v1.SharedLimitUse.limits:type_name -> waystation.v1.LimitUse
+	192, // 190: waystation.v1.CreateSharedLimitRequest.settings:type_name -> waystation.v1.SharedLimitSettings
+	193, // 191: waystation.v1.CreateSharedLimitResponse.limit:type_name -> waystation.v1.SharedLimit
+	192, // 192: waystation.v1.UpdateSharedLimitRequest.settings:type_name -> waystation.v1.SharedLimitSettings
+	193, // 193: waystation.v1.UpdateSharedLimitResponse.limit:type_name -> waystation.v1.SharedLimit
+	193, // 194: waystation.v1.ListSharedLimitsResponse.limits:type_name -> waystation.v1.SharedLimit
+	91,  // 195: waystation.v1.CheckSettingsRequest.group:type_name -> waystation.v1.GroupSettings
+	170, // 196: waystation.v1.CheckSettingsRequest.namespace:type_name -> waystation.v1.NamespaceSettings
+	182, // 197: waystation.v1.CheckSettingsRequest.schedule:type_name -> waystation.v1.ScheduleDefinition
+	192, // 198: waystation.v1.CheckSettingsRequest.shared_limit:type_name -> waystation.v1.SharedLimitSettings
+	91,  // 199: waystation.v1.CheckSettingsResponse.group:type_name -> waystation.v1.GroupSettings
+	170, // 200: waystation.v1.CheckSettingsResponse.namespace:type_name -> waystation.v1.NamespaceSettings
+	182, // 201: waystation.v1.CheckSettingsResponse.schedule:type_name -> waystation.v1.ScheduleDefinition
+	192, // 202: waystation.v1.CheckSettingsResponse.shared_limit:type_name -> waystation.v1.SharedLimitSettings
+	144, // 203: waystation.v1.CheckSettingsResponse.loss:type_name -> waystation.v1.Loss
+	209, // 204: waystation.v1.ListFindingsResponse.findings:type_name -> waystation.v1.Finding
+	323, // 205: waystation.v1.ListFindingsResponse.checked_at:type_name -> google.protobuf.Timestamp
+	323, // 206: waystation.v1.Finding.since:type_name -> google.protobuf.Timestamp
+	323, // 207: waystation.v1.GetFiguresRequest.since:type_name -> google.protobuf.Timestamp
+	212, // 208: waystation.v1.GetFiguresResponse.points:type_name -> waystation.v1.FigurePoint
+	323, // 209: waystation.v1.GetFiguresResponse.now:type_name -> google.protobuf.Timestamp
+	323, // 210: waystation.v1.GetFiguresResponse.next_since:type_name -> google.protobuf.Timestamp
+	323, // 211: waystation.v1.FigurePoint.at:type_name -> google.protobuf.Timestamp
+	213, // 212: waystation.v1.FigurePoint.receipt_ms:type_name -> waystation.v1.Percentiles
+	213, // 213: waystation.v1.FigurePoint.wait_ms:type_name -> waystation.v1.Percentiles
+	239, // 214: waystation.v1.DescribeClusterResponse.nodes:type_name -> waystation.v1.Node
+	242, // 215: waystation.v1.DescribeClusterResponse.partitions:type_name -> waystation.v1.Partition
+	234, // 216: waystation.v1.DescribeClusterResponse.operations:type_name -> waystation.v1.Operation
+	233, // 217: waystation.v1.DescribeClusterResponse.events:type_name -> waystation.v1.Event
+	216, // 218: waystation.v1.DescribeClusterResponse.zones:type_name -> waystation.v1.Zone
+	218, // 219: waystation.v1.DescribeClusterResponse.zone_survival:type_name -> waystation.v1.ZoneSurvival
+	223, // 220: waystation.v1.DescribeClusterResponse.doubling:type_name -> waystation.v1.Doubling
+	217, // 221: waystation.v1.Zone.round_trips:type_name -> waystation.v1.RoundTrip
+	224, // 222: waystation.v1.Doubling.nodes:type_name -> waystation.v1.SplitProgress
+	227, // 223: waystation.v1.DoublePartitionsResponse.disks:type_name -> waystation.v1.SplitSpace
+	323, // 224: waystation.v1.Event.at:type_name -> google.protobuf.Timestamp
+	323, // 225: waystation.v1.Operation.at:type_name -> google.protobuf.Timestamp
+	241, // 226: waystation.v1.Node.addresses:type_name -> waystation.v1.Addresses
+	240, // 227: waystation.v1.Node.disk:type_name -> waystation.v1.NodeDisk
+	245, // 228: waystation.v1.VerifyClusterResponse.groups:type_name -> waystation.v1.VerifiedGroup
+	246, // 229: waystation.v1.VerifiedGroup.replicas:type_name -> waystation.v1.VerifiedReplica
+	251, // 230: waystation.v1.ExportGroupResponse.head:type_name -> waystation.v1.GroupHead
+	323, // 231: waystation.v1.RecordBackupRequest.started_at:type_name -> google.protobuf.Timestamp
+	254, // 232: waystation.v1.ListWorkersResponse.workers:type_name -> waystation.v1.Worker
+	319, // 233: waystation.v1.Worker.metadata:type_name -> waystation.v1.Worker.MetadataEntry
+	323, // 234: waystation.v1.Worker.since:type_name -> google.protobuf.Timestamp
+	323, // 235: waystation.v1.Worker.last_heard:type_name -> google.protobuf.Timestamp
+	257, // 236: waystation.v1.ListSlowPacketsResponse.packets:type_name -> waystation.v1.SlowPacket
+	323, // 237: waystation.v1.SlowPacket.settled_at:type_name -> google.protobuf.Timestamp
+	322, // 238: waystation.v1.Limits.burst:type_name -> google.protobuf.Duration
+	260, // 239: waystation.v1.Key.grant:type_name -> waystation.v1.Grant
+	258, // 240: waystation.v1.Key.limits:type_name -> waystation.v1.Limits
+	323, // 241: waystation.v1.Key.created_at:type_name -> google.protobuf.Timestamp
+	323, // 242: waystation.v1.Key.expires_at:type_name -> google.protobuf.Timestamp
+	323, // 243: waystation.v1.Key.revoked_at:type_name -> google.protobuf.Timestamp
+	323, // 244: waystation.v1.Key.last_used_at:type_name -> google.protobuf.Timestamp
+	323, // 245: waystation.v1.Key.previous_until:type_name -> google.protobuf.Timestamp
+	260, // 246: waystation.v1.CreateKeyRequest.grant:type_name -> waystation.v1.Grant
+	258, // 247: waystation.v1.CreateKeyRequest.limits:type_name -> waystation.v1.Limits
+	322, // 248: waystation.v1.CreateKeyRequest.expires:type_name -> google.protobuf.Duration
+	261, // 249: waystation.v1.CreateKeyResponse.key:type_name -> waystation.v1.Key
+	258, // 250: waystation.v1.UpdateKeyRequest.limits:type_name -> waystation.v1.Limits
+	322, // 251: waystation.v1.UpdateKeyRequest.expires:type_name -> google.protobuf.Duration
+	261, // 252: waystation.v1.UpdateKeyResponse.key:type_name -> waystation.v1.Key
+	322, // 253: waystation.v1.RotateKeyRequest.overlap:type_name -> google.protobuf.Duration
+	322, // 254: waystation.v1.RotateKeyRequest.expires:type_name -> google.protobuf.Duration
+	261, // 255: waystation.v1.RotateKeyResponse.key:type_name -> waystation.v1.Key
+	261, // 256: waystation.v1.RevokeKeyResponse.key:type_name -> waystation.v1.Key
+	260, // 257: waystation.v1.PutKeyRequest.grant:type_name -> waystation.v1.Grant
+	258, // 258: waystation.v1.PutKeyRequest.limits:type_name -> waystation.v1.Limits
+	322, // 259: waystation.v1.PutKeyRequest.overlap:type_name -> google.protobuf.Duration
+	261, // 260: waystation.v1.PutKeyResponse.key:type_name -> waystation.v1.Key
+	261, // 261: waystation.v1.PutKeyResponse.previous:type_name -> waystation.v1.Key
+	272, // 262: waystation.v1.Issuer.settings:type_name -> waystation.v1.IssuerSettings
+	274, // 263: waystation.v1.Issuer.outages:type_name -> waystation.v1.IssuerOutage
+	323, // 264: waystation.v1.IssuerOutage.since:type_name -> google.protobuf.Timestamp
+	272, // 265: waystation.v1.PutIssuerRequest.settings:type_name -> waystation.v1.IssuerSettings
+	273, // 266: waystation.v1.PutIssuerResponse.issuer:type_name -> waystation.v1.Issuer
+	273, // 267: waystation.v1.PutIssuerResponse.previous:type_name -> waystation.v1.Issuer
+	273, // 268: waystation.v1.ListIssuersResponse.issuers:type_name -> waystation.v1.Issuer
+	282, // 269: waystation.v1.SignInOption.endpoints:type_name -> waystation.v1.IssuerEndpoints
+	281, // 270: waystation.v1.ListSignInsResponse.options:type_name -> waystation.v1.SignInOption
+	289, // 271: waystation.v1.Trust.claims:type_name -> waystation.v1.ClaimMatch
+	288, // 272: waystation.v1.Rule.trust:type_name -> waystation.v1.Trust
+	260, // 273: waystation.v1.Rule.grant:type_name -> waystation.v1.Grant
+	323, // 274: waystation.v1.Rule.created_at:type_name -> google.protobuf.Timestamp
+	288, // 275: waystation.v1.PutRuleRequest.trust:type_name -> waystation.v1.Trust
+	260, // 276: waystation.v1.PutRuleRequest.grant:type_name -> waystation.v1.Grant
+	290, // 277: waystation.v1.PutRuleResponse.rule:type_name -> waystation.v1.Rule
+	290, // 278: waystation.v1.PutRuleResponse.previous:type_name -> waystation.v1.Rule
+	290, // 279: waystation.v1.ListRulesResponse.rules:type_name -> waystation.v1.Rule
+	261, // 280: waystation.v1.ListKeysResponse.keys:type_name -> waystation.v1.Key
+	323, // 281: waystation.v1.ConsoleSession.expires_at:type_name -> google.protobuf.Timestamp
+	323, // 282: waystation.v1.ConsoleSession.now:type_name -> google.protobuf.Timestamp
+	323, // 283: waystation.v1.ListAuditRequest.since:type_name -> google.protobuf.Timestamp
+	323, // 284: waystation.v1.ListAuditRequest.until:type_name -> google.protobuf.Timestamp
+	304, // 285: waystation.v1.ListAuditResponse.records:type_name -> waystation.v1.AuditRecord
+	323, // 286: waystation.v1.AuditRecord.at:type_name -> google.protobuf.Timestamp
+	323, // 287: waystation.v1.AuditRecord.first_at:type_name -> google.protobuf.Timestamp
+	3,   // 288: waystation.v1.CallSpec.needs:type_name -> waystation.v1.CallSpec.Permission
+	4,   // 289: waystation.v1.CallSpec.traits:type_name -> waystation.v1.CallSpec.Trait
+	306, // 290: waystation.v1.CallSpec.route:type_name -> waystation.v1.HttpRoute
+	5,   // 291: waystation.v1.HttpRoute.body:type_name -> waystation.v1.HttpRoute.Body
+	321, // 292: waystation.v1.HttpRoute.events:type_name -> waystation.v1.HttpRoute.Event
+	6,   // 293: waystation.v1.HttpRoute.answer:type_name -> waystation.v1.HttpRoute.Answer
+	320, // 294: waystation.v1.HttpRoute.headers:type_name -> waystation.v1.HttpRoute.Header
+	7,   // 295: waystation.v1.JsonField.shown:type_name -> waystation.v1.JsonField.Shown
+	8,   // 296: waystation.v1.JsonField.format:type_name -> waystation.v1.JsonField.Format
+	7,   // 297: waystation.v1.JsonKey.shown:type_name -> waystation.v1.JsonField.Shown
+	322, // 298: waystation.v1.GroupSettings.KindResultTtlEntry.value:type_name -> google.protobuf.Duration
+	324, // 299: waystation.v1.other_call:extendee -> google.protobuf.ServiceOptions
+	325, // 300: waystation.v1.call:extendee -> google.protobuf.MethodOptions
+	326, // 301: waystation.v1.json_key:extendee -> google.protobuf.MessageOptions
+	326, // 302: waystation.v1.json_ignores_null:extendee -> google.protobuf.MessageOptions
+	327, // 303: waystation.v1.json:extendee -> google.protobuf.FieldOptions
+	327, // 304: waystation.v1.setting:extendee -> google.protobuf.FieldOptions
+	305, // 305: waystation.v1.other_call:type_name -> waystation.v1.CallSpec
+	305, // 306: waystation.v1.call:type_name -> waystation.v1.CallSpec
+	308, // 307: waystation.v1.json_key:type_name -> waystation.v1.JsonKey
+	307, // 308: waystation.v1.json:type_name -> waystation.v1.JsonField
+	309, // 309: waystation.v1.setting:type_name -> waystation.v1.Setting
+	13,  // 310: waystation.v1.Waystation.Publish:input_type -> waystation.v1.PublishRequest
+	15,  // 311: waystation.v1.Waystation.PublishStream:input_type -> waystation.v1.PublishStreamRequest
+	21,  // 312: waystation.v1.Waystation.Work:input_type -> waystation.v1.WorkRequest
+	30,  // 313: waystation.v1.Waystation.Pull:input_type -> waystation.v1.PullRequest
+	32,  // 314: waystation.v1.Waystation.Settle:input_type -> waystation.v1.SettleRequest
+	34,  // 315: waystation.v1.Waystation.Renew:input_type -> waystation.v1.RenewRequest
+	36,  // 316: waystation.v1.Waystation.Call:input_type -> waystation.v1.CallRequest
+	38,  // 317: waystation.v1.Waystation.GetResult:input_type -> waystation.v1.GetResultRequest
+	41,  // 318: waystation.v1.Waystation.WriteOutput:input_type -> waystation.v1.WriteOutputRequest
+	43,  // 319: waystation.v1.Waystation.SaveCheckpoint:input_type -> waystation.v1.SaveCheckpointRequest
+	45,  // 320: waystation.v1.Waystation.ReadOutput:input_type -> waystation.v1.ReadOutputRequest
+	50,  // 321: waystation.v1.Waystation.LookupPacket:input_type -> waystation.v1.LookupPacketRequest
+	64,  // 322: waystation.v1.Waystation.ReadPackets:input_type -> waystation.v1.ReadPacketsRequest
+	55,  // 323: waystation.v1.Waystation.ReadLane:input_type -> waystation.v1.ReadLaneRequest
+	58,  // 324: waystation.v1.Waystation.SearchRepositories:input_type -> waystation.v1.SearchRepositoriesRequest
+	61,  // 325: waystation.v1.Waystation.SearchPackets:input_type -> waystation.v1.SearchPacketsRequest
+	66,  // 326: waystation.v1.Waystation.OpenProducer:input_type -> waystation.v1.OpenProducerRequest
+	68,  // 327: waystation.v1.Waystation.GetRepository:input_type -> waystation.v1.GetRepositoryRequest
+	71,  // 328: waystation.v1.Waystation.ResolveRepository:input_type -> waystation.v1.ResolveRepositoryRequest
+	73,  // 329: waystation.v1.Waystation.UnparkRepository:input_type -> waystation.v1.UnparkRepositoryRequest
+	79,  // 330: waystation.v1.Waystation.ListDeadLetters:input_type -> waystation.v1.ListDeadLettersRequest
+	81,  // 331: waystation.v1.Waystation.CountDeadLetters:input_type -> waystation.v1.CountDeadLettersRequest
+	87,  // 332: waystation.v1.Waystation.RedriveDeadLetters:input_type -> waystation.v1.RedriveDeadLettersRequest
+	89,  // 333: waystation.v1.Waystation.DiscardDeadLetters:input_type -> waystation.v1.DiscardDeadLettersRequest
+	101, // 334: waystation.v1.Waystation.CreateGroup:input_type -> waystation.v1.CreateGroupRequest
+	103, // 335: waystation.v1.Waystation.UpdateGroup:input_type -> waystation.v1.UpdateGroupRequest
+	106, // 336: waystation.v1.Waystation.DeleteGroup:input_type -> waystation.v1.DeleteGroupRequest
+	108, // 337: waystation.v1.Waystation.ListGroups:input_type -> waystation.v1.ListGroupsRequest
+	110, // 338: waystation.v1.Waystation.ResolveGroup:input_type -> waystation.v1.ResolveGroupRequest
+	97,  // 339: waystation.v1.Waystation.GetGroupHistory:input_type -> waystation.v1.GetGroupHistoryRequest
+	114, // 340: waystation.v1.Waystation.GetGroupActivity:input_type -> waystation.v1.GetGroupActivityRequest
+	134, // 341: waystation.v1.Waystation.GetPosition:input_type -> waystation.v1.GetPositionRequest
+	112, // 342: waystation.v1.Waystation.PurgeGroup:input_type -> waystation.v1.PurgeGroupRequest
+	122, // 343: waystation.v1.Waystation.ListTenants:input_type -> waystation.v1.ListTenantsRequest
+	124, // 344: waystation.v1.Waystation.GetTenant:input_type -> waystation.v1.GetTenantRequest
+	126, // 345: waystation.v1.Waystation.PauseTenant:input_type -> waystation.v1.PauseTenantRequest
+	128, // 346: waystation.v1.Waystation.ResumeTenant:input_type -> waystation.v1.ResumeTenantRequest
+	130, // 347: waystation.v1.Waystation.ResetTenant:input_type -> waystation.v1.ResetTenantRequest
+	132, // 348: waystation.v1.Waystation.PurgeTenant:input_type -> waystation.v1.PurgeTenantRequest
+	136, // 349: waystation.v1.Waystation.RetryNow:input_type -> waystation.v1.RetryNowRequest
+	138, // 350: waystation.v1.Waystation.PromoteRepository:input_type -> waystation.v1.PromoteRepositoryRequest
+	140, // 351: waystation.v1.Waystation.SeekGroup:input_type -> waystation.v1.SeekGroupRequest
+	142, // 352: waystation.v1.Waystation.CountLoss:input_type -> waystation.v1.CountLossRequest
+	153, // 353: waystation.v1.Waystation.GetState:input_type -> waystation.v1.GetStateRequest
+	155, // 354: waystation.v1.Waystation.ListStates:input_type -> waystation.v1.ListStatesRequest
+	158, // 355: waystation.v1.Waystation.SetState:input_type -> waystation.v1.SetStateRequest
+	160, // 356: waystation.v1.Waystation.DeleteState:input_type -> waystation.v1.DeleteStateRequest
+	163, // 357: waystation.v1.Waystation.ListTimers:input_type -> waystation.v1.ListTimersRequest
+	166, // 358: waystation.v1.Waystation.CancelTimer:input_type -> waystation.v1.CancelTimerRequest
+	145, // 359: waystation.v1.Waystation.ListRepositories:input_type -> waystation.v1.ListRepositoriesRequest
+	148, // 360: waystation.v1.Waystation.ListStuckRepositories:input_type -> waystation.v1.ListStuckRepositoriesRequest
+	151, // 361: waystation.v1.Waystation.CancelPacket:input_type -> waystation.v1.CancelPacketRequest
+	168, // 362: waystation.v1.Waystation.ErasePacket:input_type -> waystation.v1.ErasePacketRequest
+	172, // 363: waystation.v1.Waystation.CreateNamespace:input_type -> waystation.v1.CreateNamespaceRequest
+	174, // 364: waystation.v1.Waystation.UpdateNamespace:input_type -> waystation.v1.UpdateNamespaceRequest
+	176, // 365: waystation.v1.Waystation.DeleteNamespace:input_type -> waystation.v1.DeleteNamespaceRequest
+	178, // 366: waystation.v1.Waystation.GetNamespace:input_type -> waystation.v1.GetNamespaceRequest
+	180, // 367: waystation.v1.Waystation.ListNamespaces:input_type -> waystation.v1.ListNamespacesRequest
+	184, // 368: waystation.v1.Waystation.CreateSchedule:input_type -> waystation.v1.CreateScheduleRequest
+	186, // 369: waystation.v1.Waystation.UpdateSchedule:input_type -> waystation.v1.UpdateScheduleRequest
+	188, // 370: waystation.v1.Waystation.DeleteSchedule:input_type -> waystation.v1.DeleteScheduleRequest
+	190, // 371: waystation.v1.Waystation.ListSchedules:input_type -> waystation.v1.ListSchedulesRequest
+	195, // 372: waystation.v1.Waystation.CreateSharedLimit:input_type -> waystation.v1.CreateSharedLimitRequest
+	197, // 373: waystation.v1.Waystation.UpdateSharedLimit:input_type -> waystation.v1.UpdateSharedLimitRequest
+	199, // 374: waystation.v1.Waystation.DeleteSharedLimit:input_type -> waystation.v1.DeleteSharedLimitRequest
+	201, // 375: waystation.v1.Waystation.ListSharedLimits:input_type -> waystation.v1.ListSharedLimitsRequest
+	203, // 376: waystation.v1.Waystation.CheckSettings:input_type -> waystation.v1.CheckSettingsRequest
+	205, // 377: waystation.v1.Waystation.UpgradeCluster:input_type -> waystation.v1.UpgradeClusterRequest
+	252, // 378: waystation.v1.Waystation.ListWorkers:input_type -> waystation.v1.ListWorkersRequest
+	255, // 379: waystation.v1.Waystation.ListSlowPackets:input_type -> waystation.v1.ListSlowPacketsRequest
+	207, // 380: waystation.v1.Waystation.ListFindings:input_type -> waystation.v1.ListFindingsRequest
+	210, // 381: waystation.v1.Waystation.GetFigures:input_type -> waystation.v1.GetFiguresRequest
+	214, // 382: waystation.v1.Waystation.DescribeCluster:input_type -> waystation.v1.DescribeClusterRequest
+	235, // 383: waystation.v1.Waystation.DrainNode:input_type -> waystation.v1.DrainNodeRequest
+	237, // 384: waystation.v1.Waystation.RemoveNode:input_type -> waystation.v1.RemoveNodeRequest
+	219, // 385: waystation.v1.Waystation.PreferZones:input_type -> waystation.v1.PreferZonesRequest
+	221, // 386: waystation.v1.Waystation.DrainZone:input_type -> waystation.v1.DrainZoneRequest
+	225, // 387: waystation.v1.Waystation.DoublePartitions:input_type -> waystation.v1.DoublePartitionsRequest
+	228, // 388: waystation.v1.Waystation.StopDoubling:input_type -> waystation.v1.StopDoublingRequest
+	230, // 389: waystation.v1.Waystation.SetAutoDoubling:input_type -> waystation.v1.SetAutoDoublingRequest
+	243, // 390: waystation.v1.Waystation.VerifyCluster:input_type -> waystation.v1.VerifyClusterRequest
+	247, // 391: waystation.v1.Waystation.ExportGroup:input_type -> waystation.v1.ExportGroupRequest
+	249, // 392: waystation.v1.Waystation.RecordBackup:input_type -> waystation.v1.RecordBackupRequest
+	262, // 393: waystation.v1.Waystation.CreateKey:input_type -> waystation.v1.CreateKeyRequest
+	264, // 394: waystation.v1.Waystation.UpdateKey:input_type -> waystation.v1.UpdateKeyRequest
+	266, // 395: waystation.v1.Waystation.RotateKey:input_type -> waystation.v1.RotateKeyRequest
+	268, // 396: waystation.v1.Waystation.RevokeKey:input_type -> waystation.v1.RevokeKeyRequest
+	297, // 397: waystation.v1.Waystation.ListKeys:input_type -> waystation.v1.ListKeysRequest
+	270, // 398: waystation.v1.Waystation.PutKey:input_type -> waystation.v1.PutKeyRequest
+	275, // 399: waystation.v1.Waystation.PutIssuer:input_type -> waystation.v1.PutIssuerRequest
+	277, // 400: waystation.v1.Waystation.DeleteIssuer:input_type -> waystation.v1.DeleteIssuerRequest
+	279, // 401: waystation.v1.Waystation.ListIssuers:input_type -> waystation.v1.ListIssuersRequest
+	283, // 402: waystation.v1.Waystation.ListSignIns:input_type -> waystation.v1.ListSignInsRequest
+	291, // 403: waystation.v1.Waystation.PutRule:input_type -> waystation.v1.PutRuleRequest
+	293, // 404: waystation.v1.Waystation.DeleteRule:input_type -> waystation.v1.DeleteRuleRequest
+	295, // 405: waystation.v1.Waystation.ListRules:input_type -> waystation.v1.ListRulesRequest
+	300, // 406: waystation.v1.Waystation.RequireKeys:input_type -> waystation.v1.RequireKeysRequest
+	302, // 407: waystation.v1.Waystation.ListAudit:input_type -> waystation.v1.ListAuditRequest
+	14,  // 408: waystation.v1.Waystation.Publish:output_type -> waystation.v1.PublishResponse
+	16,  // 409: waystation.v1.Waystation.PublishStream:output_type -> waystation.v1.PublishStreamResponse
+	24,  // 410: waystation.v1.Waystation.Work:output_type -> waystation.v1.WorkResponse
+	31,  // 411: waystation.v1.Waystation.Pull:output_type -> waystation.v1.PullResponse
+	33,  // 412: waystation.v1.Waystation.Settle:output_type -> waystation.v1.SettleResponse
+	35,  // 413: waystation.v1.Waystation.Renew:output_type -> waystation.v1.RenewResponse
+	37,  // 414: waystation.v1.Waystation.Call:output_type -> waystation.v1.CallResponse
+	39,  // 415: waystation.v1.Waystation.GetResult:output_type -> waystation.v1.GetResultResponse
+	42,  // 416: waystation.v1.Waystation.WriteOutput:output_type -> waystation.v1.WriteOutputResponse
+	44,  // 417: waystation.v1.Waystation.SaveCheckpoint:output_type -> waystation.v1.SaveCheckpointResponse
+	46,  // 418: waystation.v1.Waystation.ReadOutput:output_type -> waystation.v1.ReadOutputResponse
+	51,  // 419: waystation.v1.Waystation.LookupPacket:output_type -> waystation.v1.LookupPacketResponse
+	65,  // 420: waystation.v1.Waystation.ReadPackets:output_type -> waystation.v1.ReadPacketsResponse
+	56,  // 421: waystation.v1.Waystation.ReadLane:output_type -> waystation.v1.ReadLaneResponse
+	59,  // 422: waystation.v1.Waystation.SearchRepositories:output_type -> waystation.v1.SearchRepositoriesResponse
+	62,  // 423: waystation.v1.Waystation.SearchPackets:output_type -> waystation.v1.SearchPacketsResponse
+	67,  // 424: waystation.v1.Waystation.OpenProducer:output_type -> waystation.v1.OpenProducerResponse
+	69,  // 425: waystation.v1.Waystation.GetRepository:output_type -> waystation.v1.GetRepositoryResponse
+	72,  // 426: waystation.v1.Waystation.ResolveRepository:output_type -> waystation.v1.ResolveRepositoryResponse
+	74,  // 427: waystation.v1.Waystation.UnparkRepository:output_type -> waystation.v1.UnparkRepositoryResponse
+	80,  // 428: waystation.v1.Waystation.ListDeadLetters:output_type -> waystation.v1.ListDeadLettersResponse
+	82,  // 429: waystation.v1.Waystation.CountDeadLetters:output_type -> waystation.v1.CountDeadLettersResponse
+	88,  // 430: waystation.v1.Waystation.RedriveDeadLetters:output_type -> waystation.v1.RedriveDeadLettersResponse
+	90,  // 431: waystation.v1.Waystation.DiscardDeadLetters:output_type -> waystation.v1.DiscardDeadLettersResponse
+	102, // 432: waystation.v1.Waystation.CreateGroup:output_type -> waystation.v1.CreateGroupResponse
+	104, // 433: waystation.v1.Waystation.UpdateGroup:output_type -> waystation.v1.UpdateGroupResponse
+	107, // 434: waystation.v1.Waystation.DeleteGroup:output_type -> waystation.v1.DeleteGroupResponse
+	109, // 435: waystation.v1.Waystation.ListGroups:output_type -> waystation.v1.ListGroupsResponse
+	111, // 436: waystation.v1.Waystation.ResolveGroup:output_type -> waystation.v1.ResolveGroupResponse
+	98,  // 437: waystation.v1.Waystation.GetGroupHistory:output_type -> waystation.v1.GetGroupHistoryResponse
+	115, // 438: waystation.v1.Waystation.GetGroupActivity:output_type -> waystation.v1.GetGroupActivityResponse
+	135, // 439: waystation.v1.Waystation.GetPosition:output_type -> waystation.v1.GetPositionResponse
+	113, // 440: waystation.v1.Waystation.PurgeGroup:output_type -> waystation.v1.PurgeGroupResponse
+	123, // 441: waystation.v1.Waystation.ListTenants:output_type -> waystation.v1.ListTenantsResponse
+	125, // 442: waystation.v1.Waystation.GetTenant:output_type -> waystation.v1.GetTenantResponse
+	127, // 443: waystation.v1.Waystation.PauseTenant:output_type -> waystation.v1.PauseTenantResponse
+	129, // 444: waystation.v1.Waystation.ResumeTenant:output_type -> waystation.v1.ResumeTenantResponse
+	131, // 445: waystation.v1.Waystation.ResetTenant:output_type -> waystation.v1.ResetTenantResponse
+	133, // 446: waystation.v1.Waystation.PurgeTenant:output_type -> waystation.v1.PurgeTenantResponse
+	137, // 447: waystation.v1.Waystation.RetryNow:output_type -> waystation.v1.RetryNowResponse
+	139, // 448: waystation.v1.Waystation.PromoteRepository:output_type -> waystation.v1.PromoteRepositoryResponse
+	141, // 449: waystation.v1.Waystation.SeekGroup:output_type -> waystation.v1.SeekGroupResponse
+	143, // 450: waystation.v1.Waystation.CountLoss:output_type -> waystation.v1.CountLossResponse
+	154, // 451: waystation.v1.Waystation.GetState:output_type -> waystation.v1.GetStateResponse
+	156, // 452: waystation.v1.Waystation.ListStates:output_type -> waystation.v1.ListStatesResponse
+	159, // 453: waystation.v1.Waystation.SetState:output_type -> waystation.v1.SetStateResponse
+	161, // 454: waystation.v1.Waystation.DeleteState:output_type -> waystation.v1.DeleteStateResponse
+	164, // 455: waystation.v1.Waystation.ListTimers:output_type -> waystation.v1.ListTimersResponse
+	167, // 456: waystation.v1.Waystation.CancelTimer:output_type -> waystation.v1.CancelTimerResponse
+	146, // 457: waystation.v1.Waystation.ListRepositories:output_type -> waystation.v1.ListRepositoriesResponse
+	149, // 458: waystation.v1.Waystation.ListStuckRepositories:output_type -> waystation.v1.ListStuckRepositoriesResponse
+	152, // 459: waystation.v1.Waystation.CancelPacket:output_type -> waystation.v1.CancelPacketResponse
+	169, // 460: waystation.v1.Waystation.ErasePacket:output_type -> waystation.v1.ErasePacketResponse
+	173, // 461: waystation.v1.Waystation.CreateNamespace:output_type -> waystation.v1.CreateNamespaceResponse
+	175, // 462: waystation.v1.Waystation.UpdateNamespace:output_type -> waystation.v1.UpdateNamespaceResponse
+	177, // 463: waystation.v1.Waystation.DeleteNamespace:output_type -> waystation.v1.DeleteNamespaceResponse
+	179, // 464: waystation.v1.Waystation.GetNamespace:output_type -> waystation.v1.GetNamespaceResponse
+	181, // 465: waystation.v1.Waystation.ListNamespaces:output_type -> waystation.v1.ListNamespacesResponse
+	185, // 466: waystation.v1.Waystation.CreateSchedule:output_type -> waystation.v1.CreateScheduleResponse
+	187, // 467: waystation.v1.Waystation.UpdateSchedule:output_type -> waystation.v1.UpdateScheduleResponse
+	189, // 468: waystation.v1.Waystation.DeleteSchedule:output_type -> waystation.v1.DeleteScheduleResponse
+	191, // 469: waystation.v1.Waystation.ListSchedules:output_type -> waystation.v1.ListSchedulesResponse
+	196, // 470: waystation.v1.Waystation.CreateSharedLimit:output_type -> waystation.v1.CreateSharedLimitResponse
+	198, // 471: waystation.v1.Waystation.UpdateSharedLimit:output_type -> waystation.v1.UpdateSharedLimitResponse
+	200, // 472: waystation.v1.Waystation.DeleteSharedLimit:output_type -> waystation.v1.DeleteSharedLimitResponse
+	202, // 473: waystation.v1.Waystation.ListSharedLimits:output_type -> waystation.v1.ListSharedLimitsResponse
+	204, // 474: waystation.v1.Waystation.CheckSettings:output_type -> waystation.v1.CheckSettingsResponse
+	206, // 475: waystation.v1.Waystation.UpgradeCluster:output_type -> waystation.v1.UpgradeClusterResponse
+	253, // 476: waystation.v1.Waystation.ListWorkers:output_type -> waystation.v1.ListWorkersResponse
+	256, // 477: waystation.v1.Waystation.ListSlowPackets:output_type -> waystation.v1.ListSlowPacketsResponse
+	208, // 478: waystation.v1.Waystation.ListFindings:output_type -> waystation.v1.ListFindingsResponse
+	211, // 479: waystation.v1.Waystation.GetFigures:output_type -> waystation.v1.GetFiguresResponse
+	215, // 480: waystation.v1.Waystation.DescribeCluster:output_type -> waystation.v1.DescribeClusterResponse
+	236, // 481: waystation.v1.Waystation.DrainNode:output_type -> waystation.v1.DrainNodeResponse
+	238, // 482: waystation.v1.Waystation.RemoveNode:output_type -> waystation.v1.RemoveNodeResponse
+	220, // 483: waystation.v1.Waystation.PreferZones:output_type -> waystation.v1.PreferZonesResponse
+	222, // 484: waystation.v1.Waystation.DrainZone:output_type -> waystation.v1.DrainZoneResponse
+	226, // 485: waystation.v1.Waystation.DoublePartitions:output_type -> waystation.v1.DoublePartitionsResponse
+	229, // 486: waystation.v1.Waystation.StopDoubling:output_type -> waystation.v1.StopDoublingResponse
+	231, // 487: waystation.v1.Waystation.SetAutoDoubling:output_type -> waystation.v1.SetAutoDoublingResponse
+	244, // 488: waystation.v1.Waystation.VerifyCluster:output_type -> waystation.v1.VerifyClusterResponse
+	248, // 489: waystation.v1.Waystation.ExportGroup:output_type -> waystation.v1.ExportGroupResponse
+	250, // 490: waystation.v1.Waystation.RecordBackup:output_type -> waystation.v1.RecordBackupResponse
+	263, // 491: waystation.v1.Waystation.CreateKey:output_type -> waystation.v1.CreateKeyResponse
+	265, // 492: waystation.v1.Waystation.UpdateKey:output_type -> waystation.v1.UpdateKeyResponse
+	267, // 493: waystation.v1.Waystation.RotateKey:output_type -> waystation.v1.RotateKeyResponse
+	269, // 494: waystation.v1.Waystation.RevokeKey:output_type -> waystation.v1.RevokeKeyResponse
+	298, // 495: waystation.v1.Waystation.ListKeys:output_type -> waystation.v1.ListKeysResponse
+	271, // 496: waystation.v1.Waystation.PutKey:output_type -> waystation.v1.PutKeyResponse
+	276, // 497: waystation.v1.Waystation.PutIssuer:output_type -> waystation.v1.PutIssuerResponse
+	278, // 498: waystation.v1.Waystation.DeleteIssuer:output_type -> waystation.v1.DeleteIssuerResponse
+	280, // 499: waystation.v1.Waystation.ListIssuers:output_type -> waystation.v1.ListIssuersResponse
+	284, // 500: waystation.v1.Waystation.ListSignIns:output_type -> waystation.v1.ListSignInsResponse
+	292, // 501: waystation.v1.Waystation.PutRule:output_type -> waystation.v1.PutRuleResponse
+	294, // 502: waystation.v1.Waystation.DeleteRule:output_type -> waystation.v1.DeleteRuleResponse
+	296, // 503: waystation.v1.Waystation.ListRules:output_type -> waystation.v1.ListRulesResponse
+	301, // 504: waystation.v1.Waystation.RequireKeys:output_type -> waystation.v1.RequireKeysResponse
+	303, // 505: waystation.v1.Waystation.ListAudit:output_type -> waystation.v1.ListAuditResponse
+	408, // [408:506] is the sub-list for method output_type
+	310, // [310:408] is the sub-list for method input_type
+	305, // [305:310] is the sub-list for extension type_name
+	299, // [299:305] is the sub-list for extension extendee
+	0,   // [0:299] is the sub-list for field type_name
 }
 
 func init() { file_waystation_v1_waystation_proto_init() }
@@ -26352,28 +26688,28 @@ func file_waystation_v1_waystation_proto_init() {
 	file_waystation_v1_waystation_proto_msgTypes[85].OneofWrappers = []any{}
 	file_waystation_v1_waystation_proto_msgTypes[90].OneofWrappers = []any{}
 	file_waystation_v1_waystation_proto_msgTypes[100].OneofWrappers = []any{}
-	file_waystation_v1_waystation_proto_msgTypes[158].OneofWrappers = []any{}
-	file_waystation_v1_waystation_proto_msgTypes[180].OneofWrappers = []any{}
-	file_waystation_v1_waystation_proto_msgTypes[191].OneofWrappers = []any{
+	file_waystation_v1_waystation_proto_msgTypes[161].OneofWrappers = []any{}
+	file_waystation_v1_waystation_proto_msgTypes[183].OneofWrappers = []any{}
+	file_waystation_v1_waystation_proto_msgTypes[194].OneofWrappers = []any{
 		(*CheckSettingsRequest_Group)(nil),
 		(*CheckSettingsRequest_Namespace)(nil),
 		(*CheckSettingsRequest_Schedule)(nil),
 		(*CheckSettingsRequest_SharedLimit)(nil),
 	}
-	file_waystation_v1_waystation_proto_msgTypes[200].OneofWrappers = []any{}
-	file_waystation_v1_waystation_proto_msgTypes[211].OneofWrappers = []any{}
-	file_waystation_v1_waystation_proto_msgTypes[215].OneofWrappers = []any{}
-	file_waystation_v1_waystation_proto_msgTypes[227].OneofWrappers = []any{}
-	file_waystation_v1_waystation_proto_msgTypes[245].OneofWrappers = []any{}
-	file_waystation_v1_waystation_proto_msgTypes[246].OneofWrappers = []any{}
-	file_waystation_v1_waystation_proto_msgTypes[297].OneofWrappers = []any{}
+	file_waystation_v1_waystation_proto_msgTypes[203].OneofWrappers = []any{}
+	file_waystation_v1_waystation_proto_msgTypes[214].OneofWrappers = []any{}
+	file_waystation_v1_waystation_proto_msgTypes[218].OneofWrappers = []any{}
+	file_waystation_v1_waystation_proto_msgTypes[230].OneofWrappers = []any{}
+	file_waystation_v1_waystation_proto_msgTypes[248].OneofWrappers = []any{}
+	file_waystation_v1_waystation_proto_msgTypes[249].OneofWrappers = []any{}
+	file_waystation_v1_waystation_proto_msgTypes[300].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_waystation_v1_waystation_proto_rawDesc), len(file_waystation_v1_waystation_proto_rawDesc)),
 			NumEnums:      9,
-			NumMessages:   310,
+			NumMessages:   313,
 			NumExtensions: 6,
 			NumServices:   1,
 		},

@@ -1404,8 +1404,30 @@ class SeekGroupResponse(TypedDict):
     """To is the time that applies, by the cluster's clock."""
     keep: float
     """Keep is how long the namespace keeps settled packets."""
-    warning: NotRequired[str]
-    """Warning is set if packets since that time may no longer be stored."""
+
+
+class CountLossResponse(TypedDict):
+    """An object of the API."""
+    text: str
+    """Text has the numbers in words, such as "delete 2 states". It is empty if nothing would be destroyed."""
+    unsettled_packets: int
+    """UnsettledPackets counts the packets that a group would never get to finish."""
+    stored_packets: int
+    """StoredPackets counts the packets of a deleted namespace, or those that are deleted although no group
+    waits for them."""
+    dead_letters: int
+    states: int
+    timers: int
+    tenant_settings: int
+    """TenantSettings counts the weights and limits of tenants."""
+    new_dead_letters: int
+    """NewDeadLetters counts the waiting packets that would become dead letters."""
+    blockers: int
+    """Blockers counts the dead letters that would no longer block their repositories."""
+    paused_tenants: int
+    """PausedTenants counts the tenants whose pause would end."""
+    incomplete: bool
+    """Incomplete is true if there may be more, because a partition did not answer or had too much to count."""
 
 
 class GetStateResponse(TypedDict):
@@ -3000,13 +3022,16 @@ class Admin:
         error_group: str | None = None,
         error_text: str | None = None,
         letters: Sequence[DeadLetterRefInput] | None = None,
+        all: bool | None = None,
         rate: int | None = None,
     ) -> DiscardDeadLettersResponse:
         """DiscardDeadLetters deletes dead letters permanently. Repositories that they block continue.
 
+        all: The field `all` selects all dead letters of the group. A request without a condition is
+            refused unless it is true.
         rate: Rate limits the discards per second; 0 means no limit.
         """
-        request = Request("POST", "/v1/groups/{}/dead/discard", (group,), {}, {"repo_id": repo_id, "sequence": sequence, "reason": reason, "limit": limit, "cursor": cursor, "until": until, "since": since, "error_group": error_group, "error_text": error_text, "letters": letters, "rate": rate}, "DiscardDeadLettersRequest", "DiscardDeadLettersResponse", False, True)
+        request = Request("POST", "/v1/groups/{}/dead/discard", (group,), {}, {"repo_id": repo_id, "sequence": sequence, "reason": reason, "limit": limit, "cursor": cursor, "until": until, "since": since, "error_group": error_group, "error_text": error_text, "letters": letters, "all": all, "rate": rate}, "DiscardDeadLettersRequest", "DiscardDeadLettersResponse", False, True)
         return cast(DiscardDeadLettersResponse, self._send(request))
 
     def create_group(
@@ -3201,6 +3226,7 @@ class Admin:
         stateful: bool | None = None,
         state_ttl: float | timedelta | str | None = None,
         max_depth: int | None = None,
+        accept_loss: bool | None = None,
     ) -> UpdateGroupResponse:
         """UpdateGroup changes the settings that are present in the request. It returns once every partition has
         applied them.
@@ -3296,8 +3322,10 @@ class Admin:
             packet or timer waits. 0 means never. A shorter time reaches the existing states within a day.
         max_depth: MaxDepth is the depth at which the group's handlers can no longer publish next
             packets. 0 means 16, or 10,000 after a send or a timer. 4,294,967,295 means no limit.
+        accept_loss: AcceptLoss allows a change that destroys data. Without it, such a change is refused,
+            and the error has the counts.
         """
-        request = Request("POST", "/v1/groups/{}", (group,), {}, {"start": start, "max_attempts": max_attempts, "backoff_base": backoff_base, "backoff_max": backoff_max, "lease": lease, "max_batch": max_batch, "order_policy": order_policy, "time_to_live": time_to_live, "strategy": strategy, "rate_limit": rate_limit, "worker_rate": worker_rate, "worker_rate_min": worker_rate_min, "result_ttl": result_ttl, "kind_result_ttl": kind_result_ttl, "variant": variant, "variant_share": variant_share, "variant_match": variant_match, "variant_max_failures": variant_max_failures, "repos": repos, "kinds": kinds, "paused": paused, "newest_by": newest_by, "debounce": debounce, "debounce_max": debounce_max, "stop_superseded": stop_superseded, "rate_period": rate_period, "budget": budget, "budget_period": budget_period, "max_in_flight": max_in_flight, "fair_by": fair_by, "tenant_weight": tenant_weight, "tenant_max_in_flight": tenant_max_in_flight, "tenant_rate_limit": tenant_rate_limit, "tenant_budget": tenant_budget, "more_rate_limits": more_rate_limits, "more_budgets": more_budgets, "limit": limit, "on_expiry": on_expiry, "late_done": late_done, "labels": labels, "stateful": stateful, "state_ttl": state_ttl, "max_depth": max_depth}, "UpdateGroupRequest", "UpdateGroupResponse", False, False)
+        request = Request("POST", "/v1/groups/{}", (group,), {}, {"start": start, "max_attempts": max_attempts, "backoff_base": backoff_base, "backoff_max": backoff_max, "lease": lease, "max_batch": max_batch, "order_policy": order_policy, "time_to_live": time_to_live, "strategy": strategy, "rate_limit": rate_limit, "worker_rate": worker_rate, "worker_rate_min": worker_rate_min, "result_ttl": result_ttl, "kind_result_ttl": kind_result_ttl, "variant": variant, "variant_share": variant_share, "variant_match": variant_match, "variant_max_failures": variant_max_failures, "repos": repos, "kinds": kinds, "paused": paused, "newest_by": newest_by, "debounce": debounce, "debounce_max": debounce_max, "stop_superseded": stop_superseded, "rate_period": rate_period, "budget": budget, "budget_period": budget_period, "max_in_flight": max_in_flight, "fair_by": fair_by, "tenant_weight": tenant_weight, "tenant_max_in_flight": tenant_max_in_flight, "tenant_rate_limit": tenant_rate_limit, "tenant_budget": tenant_budget, "more_rate_limits": more_rate_limits, "more_budgets": more_budgets, "limit": limit, "on_expiry": on_expiry, "late_done": late_done, "labels": labels, "stateful": stateful, "state_ttl": state_ttl, "max_depth": max_depth, "accept_loss": accept_loss}, "UpdateGroupRequest", "UpdateGroupResponse", False, False)
         return cast(UpdateGroupResponse, self._send(request))
 
     def pause_group(
@@ -3533,17 +3561,40 @@ class Admin:
         group: str,
         *,
         state: str | None = None,
+        accept_loss: bool | None = None,
         to: str | None = None,
     ) -> SeekGroupResponse:
         """SeekGroup makes a group continue with the stored packets that were accepted at or after a time. It
-        returns once every partition has stored the request; the work follows.
+        returns once every partition has stored the request; the work follows. A time beyond the namespace's
+        `keep` is refused, unless all packets since then are known to be stored.
 
         state: State is keep or reset. A stateful group requires it. With reset, the states of all its
             repositories are deleted.
+        accept_loss: AcceptLoss allows a seek into the past to skip older packets that the group has not
+            settled. Without it, such a seek is refused, and the error has the counts.
         to: To is now, earliest, a time in RFC 3339, or a time before now such as -2h.
         """
-        request = Request("POST", "/v1/groups/{}/seek", (group,), {}, {"state": state, "to": to}, "SeekGroupRequest", "SeekGroupResponse", False, False)
+        request = Request("POST", "/v1/groups/{}/seek", (group,), {}, {"state": state, "accept_loss": accept_loss, "to": to}, "SeekGroupRequest", "SeekGroupResponse", False, False)
         return cast(SeekGroupResponse, self._send(request))
+
+    def count_loss(
+        self,
+        *,
+        group: str | None = None,
+        seek_to: str | None = None,
+        seek_state: str | None = None,
+    ) -> CountLossResponse:
+        """CountLoss counts what the deletion of a group or a namespace, or a seek, would destroy. It changes
+        nothing.
+
+        group: Group is the group that would be deleted or sought. If it is empty, the deletion of the
+            whole namespace is counted.
+        seek_to: If seek_to is set, a seek to that time is counted. It is now, earliest, a time in RFC
+            3339, or a time before now such as -2h.
+        seek_state: SeekState is as `state` in SeekGroupRequest.
+        """
+        request = Request("GET", "/v1/loss", (), {"group": group, "seek_to": seek_to, "seek_state": seek_state}, None, "CountLossRequest", "CountLossResponse", True, False)
+        return cast(CountLossResponse, self._send(request))
 
     def get_state(
         self,
@@ -3753,6 +3804,7 @@ class Admin:
         disk_bytes: int | str | None = None,
         keep: float | timedelta | str | None = None,
         limits: LimitsInput | None = None,
+        accept_loss: bool | None = None,
     ) -> UpdateNamespaceResponse:
         """UpdateNamespace changes the settings that are present in the request. It returns once every partition
         has applied them.
@@ -3766,8 +3818,10 @@ class Admin:
             each.
         keep: Keep is how long packets stay after all groups have settled them; 0 means not at all.
         limits: Limits apply to all of the namespace's clients together.
+        accept_loss: AcceptLoss allows a change that destroys data. Without it, such a change is refused,
+            and the error has the counts.
         """
-        request = Request("POST", "/v1/namespaces/{}", (name,), {}, {"retention": retention, "dedup_window": dedup_window, "max_packet_bytes": max_packet_bytes, "backlog_packets": backlog_packets, "backlog_bytes": backlog_bytes, "disk_bytes": disk_bytes, "keep": keep, "limits": limits}, "UpdateNamespaceRequest", "UpdateNamespaceResponse", False, False)
+        request = Request("POST", "/v1/namespaces/{}", (name,), {}, {"retention": retention, "dedup_window": dedup_window, "max_packet_bytes": max_packet_bytes, "backlog_packets": backlog_packets, "backlog_bytes": backlog_bytes, "disk_bytes": disk_bytes, "keep": keep, "limits": limits, "accept_loss": accept_loss}, "UpdateNamespaceRequest", "UpdateNamespaceResponse", False, False)
         return cast(UpdateNamespaceResponse, self._send(request))
 
     def delete_namespace(
@@ -3901,6 +3955,7 @@ class Admin:
         rate_limit: int | str | None = None,
         budget: int | str | None = None,
         max_in_flight: int | None = None,
+        accept_loss: bool | None = None,
     ) -> UpdateSharedLimitResponse:
         """UpdateSharedLimit changes the settings that are present in the request. It returns once all groups of
         the limit use them.
@@ -3910,8 +3965,10 @@ class Admin:
         budget: Budget limits the total cost of the delivered packets. It is written like rate_limit.
         max_in_flight: MaxInFlight limits the packets that the workers of all its groups hold together; 0
             means no limit.
+        accept_loss: AcceptLoss allows a change that destroys data. Without it, such a change is refused,
+            and the error has the counts.
         """
-        request = Request("POST", "/v1/limits/{}", (name,), {}, {"rate_limit": rate_limit, "budget": budget, "max_in_flight": max_in_flight}, "UpdateSharedLimitRequest", "UpdateSharedLimitResponse", False, False)
+        request = Request("POST", "/v1/limits/{}", (name,), {}, {"rate_limit": rate_limit, "budget": budget, "max_in_flight": max_in_flight, "accept_loss": accept_loss}, "UpdateSharedLimitRequest", "UpdateSharedLimitResponse", False, False)
         return cast(UpdateSharedLimitResponse, self._send(request))
 
     def delete_shared_limit(
@@ -4638,13 +4695,16 @@ class AsyncAdmin:
         error_group: str | None = None,
         error_text: str | None = None,
         letters: Sequence[DeadLetterRefInput] | None = None,
+        all: bool | None = None,
         rate: int | None = None,
     ) -> DiscardDeadLettersResponse:
         """DiscardDeadLetters deletes dead letters permanently. Repositories that they block continue.
 
+        all: The field `all` selects all dead letters of the group. A request without a condition is
+            refused unless it is true.
         rate: Rate limits the discards per second; 0 means no limit.
         """
-        request = Request("POST", "/v1/groups/{}/dead/discard", (group,), {}, {"repo_id": repo_id, "sequence": sequence, "reason": reason, "limit": limit, "cursor": cursor, "until": until, "since": since, "error_group": error_group, "error_text": error_text, "letters": letters, "rate": rate}, "DiscardDeadLettersRequest", "DiscardDeadLettersResponse", False, True)
+        request = Request("POST", "/v1/groups/{}/dead/discard", (group,), {}, {"repo_id": repo_id, "sequence": sequence, "reason": reason, "limit": limit, "cursor": cursor, "until": until, "since": since, "error_group": error_group, "error_text": error_text, "letters": letters, "all": all, "rate": rate}, "DiscardDeadLettersRequest", "DiscardDeadLettersResponse", False, True)
         return cast(DiscardDeadLettersResponse, await self._send(request))
 
     async def create_group(
@@ -4839,6 +4899,7 @@ class AsyncAdmin:
         stateful: bool | None = None,
         state_ttl: float | timedelta | str | None = None,
         max_depth: int | None = None,
+        accept_loss: bool | None = None,
     ) -> UpdateGroupResponse:
         """UpdateGroup changes the settings that are present in the request. It returns once every partition has
         applied them.
@@ -4934,8 +4995,10 @@ class AsyncAdmin:
             packet or timer waits. 0 means never. A shorter time reaches the existing states within a day.
         max_depth: MaxDepth is the depth at which the group's handlers can no longer publish next
             packets. 0 means 16, or 10,000 after a send or a timer. 4,294,967,295 means no limit.
+        accept_loss: AcceptLoss allows a change that destroys data. Without it, such a change is refused,
+            and the error has the counts.
         """
-        request = Request("POST", "/v1/groups/{}", (group,), {}, {"start": start, "max_attempts": max_attempts, "backoff_base": backoff_base, "backoff_max": backoff_max, "lease": lease, "max_batch": max_batch, "order_policy": order_policy, "time_to_live": time_to_live, "strategy": strategy, "rate_limit": rate_limit, "worker_rate": worker_rate, "worker_rate_min": worker_rate_min, "result_ttl": result_ttl, "kind_result_ttl": kind_result_ttl, "variant": variant, "variant_share": variant_share, "variant_match": variant_match, "variant_max_failures": variant_max_failures, "repos": repos, "kinds": kinds, "paused": paused, "newest_by": newest_by, "debounce": debounce, "debounce_max": debounce_max, "stop_superseded": stop_superseded, "rate_period": rate_period, "budget": budget, "budget_period": budget_period, "max_in_flight": max_in_flight, "fair_by": fair_by, "tenant_weight": tenant_weight, "tenant_max_in_flight": tenant_max_in_flight, "tenant_rate_limit": tenant_rate_limit, "tenant_budget": tenant_budget, "more_rate_limits": more_rate_limits, "more_budgets": more_budgets, "limit": limit, "on_expiry": on_expiry, "late_done": late_done, "labels": labels, "stateful": stateful, "state_ttl": state_ttl, "max_depth": max_depth}, "UpdateGroupRequest", "UpdateGroupResponse", False, False)
+        request = Request("POST", "/v1/groups/{}", (group,), {}, {"start": start, "max_attempts": max_attempts, "backoff_base": backoff_base, "backoff_max": backoff_max, "lease": lease, "max_batch": max_batch, "order_policy": order_policy, "time_to_live": time_to_live, "strategy": strategy, "rate_limit": rate_limit, "worker_rate": worker_rate, "worker_rate_min": worker_rate_min, "result_ttl": result_ttl, "kind_result_ttl": kind_result_ttl, "variant": variant, "variant_share": variant_share, "variant_match": variant_match, "variant_max_failures": variant_max_failures, "repos": repos, "kinds": kinds, "paused": paused, "newest_by": newest_by, "debounce": debounce, "debounce_max": debounce_max, "stop_superseded": stop_superseded, "rate_period": rate_period, "budget": budget, "budget_period": budget_period, "max_in_flight": max_in_flight, "fair_by": fair_by, "tenant_weight": tenant_weight, "tenant_max_in_flight": tenant_max_in_flight, "tenant_rate_limit": tenant_rate_limit, "tenant_budget": tenant_budget, "more_rate_limits": more_rate_limits, "more_budgets": more_budgets, "limit": limit, "on_expiry": on_expiry, "late_done": late_done, "labels": labels, "stateful": stateful, "state_ttl": state_ttl, "max_depth": max_depth, "accept_loss": accept_loss}, "UpdateGroupRequest", "UpdateGroupResponse", False, False)
         return cast(UpdateGroupResponse, await self._send(request))
 
     async def pause_group(
@@ -5171,17 +5234,40 @@ class AsyncAdmin:
         group: str,
         *,
         state: str | None = None,
+        accept_loss: bool | None = None,
         to: str | None = None,
     ) -> SeekGroupResponse:
         """SeekGroup makes a group continue with the stored packets that were accepted at or after a time. It
-        returns once every partition has stored the request; the work follows.
+        returns once every partition has stored the request; the work follows. A time beyond the namespace's
+        `keep` is refused, unless all packets since then are known to be stored.
 
         state: State is keep or reset. A stateful group requires it. With reset, the states of all its
             repositories are deleted.
+        accept_loss: AcceptLoss allows a seek into the past to skip older packets that the group has not
+            settled. Without it, such a seek is refused, and the error has the counts.
         to: To is now, earliest, a time in RFC 3339, or a time before now such as -2h.
         """
-        request = Request("POST", "/v1/groups/{}/seek", (group,), {}, {"state": state, "to": to}, "SeekGroupRequest", "SeekGroupResponse", False, False)
+        request = Request("POST", "/v1/groups/{}/seek", (group,), {}, {"state": state, "accept_loss": accept_loss, "to": to}, "SeekGroupRequest", "SeekGroupResponse", False, False)
         return cast(SeekGroupResponse, await self._send(request))
+
+    async def count_loss(
+        self,
+        *,
+        group: str | None = None,
+        seek_to: str | None = None,
+        seek_state: str | None = None,
+    ) -> CountLossResponse:
+        """CountLoss counts what the deletion of a group or a namespace, or a seek, would destroy. It changes
+        nothing.
+
+        group: Group is the group that would be deleted or sought. If it is empty, the deletion of the
+            whole namespace is counted.
+        seek_to: If seek_to is set, a seek to that time is counted. It is now, earliest, a time in RFC
+            3339, or a time before now such as -2h.
+        seek_state: SeekState is as `state` in SeekGroupRequest.
+        """
+        request = Request("GET", "/v1/loss", (), {"group": group, "seek_to": seek_to, "seek_state": seek_state}, None, "CountLossRequest", "CountLossResponse", True, False)
+        return cast(CountLossResponse, await self._send(request))
 
     async def get_state(
         self,
@@ -5391,6 +5477,7 @@ class AsyncAdmin:
         disk_bytes: int | str | None = None,
         keep: float | timedelta | str | None = None,
         limits: LimitsInput | None = None,
+        accept_loss: bool | None = None,
     ) -> UpdateNamespaceResponse:
         """UpdateNamespace changes the settings that are present in the request. It returns once every partition
         has applied them.
@@ -5404,8 +5491,10 @@ class AsyncAdmin:
             each.
         keep: Keep is how long packets stay after all groups have settled them; 0 means not at all.
         limits: Limits apply to all of the namespace's clients together.
+        accept_loss: AcceptLoss allows a change that destroys data. Without it, such a change is refused,
+            and the error has the counts.
         """
-        request = Request("POST", "/v1/namespaces/{}", (name,), {}, {"retention": retention, "dedup_window": dedup_window, "max_packet_bytes": max_packet_bytes, "backlog_packets": backlog_packets, "backlog_bytes": backlog_bytes, "disk_bytes": disk_bytes, "keep": keep, "limits": limits}, "UpdateNamespaceRequest", "UpdateNamespaceResponse", False, False)
+        request = Request("POST", "/v1/namespaces/{}", (name,), {}, {"retention": retention, "dedup_window": dedup_window, "max_packet_bytes": max_packet_bytes, "backlog_packets": backlog_packets, "backlog_bytes": backlog_bytes, "disk_bytes": disk_bytes, "keep": keep, "limits": limits, "accept_loss": accept_loss}, "UpdateNamespaceRequest", "UpdateNamespaceResponse", False, False)
         return cast(UpdateNamespaceResponse, await self._send(request))
 
     async def delete_namespace(
@@ -5539,6 +5628,7 @@ class AsyncAdmin:
         rate_limit: int | str | None = None,
         budget: int | str | None = None,
         max_in_flight: int | None = None,
+        accept_loss: bool | None = None,
     ) -> UpdateSharedLimitResponse:
         """UpdateSharedLimit changes the settings that are present in the request. It returns once all groups of
         the limit use them.
@@ -5548,8 +5638,10 @@ class AsyncAdmin:
         budget: Budget limits the total cost of the delivered packets. It is written like rate_limit.
         max_in_flight: MaxInFlight limits the packets that the workers of all its groups hold together; 0
             means no limit.
+        accept_loss: AcceptLoss allows a change that destroys data. Without it, such a change is refused,
+            and the error has the counts.
         """
-        request = Request("POST", "/v1/limits/{}", (name,), {}, {"rate_limit": rate_limit, "budget": budget, "max_in_flight": max_in_flight}, "UpdateSharedLimitRequest", "UpdateSharedLimitResponse", False, False)
+        request = Request("POST", "/v1/limits/{}", (name,), {}, {"rate_limit": rate_limit, "budget": budget, "max_in_flight": max_in_flight, "accept_loss": accept_loss}, "UpdateSharedLimitRequest", "UpdateSharedLimitResponse", False, False)
         return cast(UpdateSharedLimitResponse, await self._send(request))
 
     async def delete_shared_limit(
@@ -6082,6 +6174,7 @@ _SHAPES: Shapes = {
     "PurgeTenantResponse": {"packets": "int64"},
     "RetryNowResponse": {"backoffs": "int64", "delays": "int64", "debounces": "int64"},
     "SeekGroupResponse": {"to": "time", "keep": "duration"},
+    "CountLossResponse": {"unsettled_packets": "int64", "stored_packets": "int64", "dead_letters": "int64", "states": "int64", "timers": "int64", "tenant_settings": "int64", "new_dead_letters": "int64", "blockers": "int64", "paused_tenants": "int64"},
     "GetStateResponse": {"state": "bytes", "changed_at": "time"},
     "ListStatesResponse": {"states": "StateInfo"},
     "StateInfo": {"changed_at": "time"},

@@ -1810,8 +1810,31 @@ export interface SeekGroupResponse {
   to: Date;
   /** Keep is how long the namespace keeps settled packets. */
   keepMs: number;
-  /** Warning is set if packets since that time may no longer be stored. */
-  warning?: string;
+}
+
+export interface CountLossResponse {
+  /** Text has the numbers in words, such as "delete 2 states". It is empty if nothing would be destroyed. */
+  text: string;
+  /** UnsettledPackets counts the packets that a group would never get to finish. */
+  unsettledPackets: number;
+  /**
+   * StoredPackets counts the packets of a deleted namespace, or those that are deleted although no group
+   * waits for them.
+   */
+  storedPackets: number;
+  deadLetters: number;
+  states: number;
+  timers: number;
+  /** TenantSettings counts the weights and limits of tenants. */
+  tenantSettings: number;
+  /** NewDeadLetters counts the waiting packets that would become dead letters. */
+  newDeadLetters: number;
+  /** Blockers counts the dead letters that would no longer block their repositories. */
+  blockers: number;
+  /** PausedTenants counts the tenants whose pause would end. */
+  pausedTenants: number;
+  /** Incomplete is true if there may be more, because a partition did not answer or had too much to count. */
+  incomplete: boolean;
 }
 
 export interface GetStateResponse {
@@ -3451,6 +3474,11 @@ export interface DiscardDeadLettersRequest {
   errorGroup?: string | undefined;
   errorText?: string | undefined;
   letters?: readonly DeadLetterRefInput[] | undefined;
+  /**
+   * The field `all` selects all dead letters of the group. A request without a condition is refused unless
+   * it is true.
+   */
+  all?: boolean | undefined;
   /** Rate limits the discards per second; 0 means no limit. */
   rate?: number | undefined;
 }
@@ -3826,6 +3854,11 @@ export interface UpdateGroupRequest {
    * 10,000 after a send or a timer. 4,294,967,295 means no limit.
    */
   maxDepth?: number | undefined;
+  /**
+   * AcceptLoss allows a change that destroys data. Without it, such a change is refused, and the error has
+   * the counts.
+   */
+  acceptLoss?: boolean | undefined;
 }
 
 export interface ListGroupsRequest {
@@ -3904,8 +3937,28 @@ export interface SeekGroupRequest {
    * deleted.
    */
   state?: string | undefined;
+  /**
+   * AcceptLoss allows a seek into the past to skip older packets that the group has not settled. Without it,
+   * such a seek is refused, and the error has the counts.
+   */
+  acceptLoss?: boolean | undefined;
   /** To is now, earliest, a time in RFC 3339, or a time before now such as -2h. */
   to?: string | undefined;
+}
+
+export interface CountLossRequest {
+  /**
+   * Group is the group that would be deleted or sought. If it is empty, the deletion of the whole namespace
+   * is counted.
+   */
+  group?: string | undefined;
+  /**
+   * If seek_to is set, a seek to that time is counted. It is now, earliest, a time in RFC 3339, or a time
+   * before now such as -2h.
+   */
+  seekTo?: string | undefined;
+  /** SeekState is as `state` in SeekGroupRequest. */
+  seekState?: string | undefined;
 }
 
 export interface GetStateRequest {
@@ -4035,6 +4088,11 @@ export interface UpdateNamespaceRequest {
   keepMs?: number | undefined;
   /** Limits apply to all of the namespace's clients together. */
   limits?: LimitsInput | undefined;
+  /**
+   * AcceptLoss allows a change that destroys data. Without it, such a change is refused, and the error has
+   * the counts.
+   */
+  acceptLoss?: boolean | undefined;
 }
 
 export interface ListNamespacesRequest {
@@ -4104,6 +4162,11 @@ export interface UpdateSharedLimitRequest {
   budget?: number | string | undefined;
   /** MaxInFlight limits the packets that the workers of all its groups hold together; 0 means no limit. */
   maxInFlight?: number | undefined;
+  /**
+   * AcceptLoss allows a change that destroys data. Without it, such a change is refused, and the error has
+   * the counts.
+   */
+  acceptLoss?: boolean | undefined;
 }
 
 export interface ListWorkersRequest {
@@ -4405,7 +4468,8 @@ const shapes: Shapes = {
   PurgeTenantResponse: [["packets", "packets", "int64"], ["mark", "mark", ""], ["purged", "purged", ""], ["atLeast", "at_least", ""]],
   RetryNowResponse: [["backoffs", "backoffs", "int64"], ["delays", "delays", "int64"], ["debounces", "debounces", "int64"]],
   PromoteRepositoryResponse: [["promoted", "promoted", ""], ["unorderedRepoId", "unordered_repo_id", ""]],
-  SeekGroupResponse: [["group", "group", ""], ["to", "to", "time"], ["keepMs", "keep", "duration"], ["warning", "warning", ""]],
+  SeekGroupResponse: [["group", "group", ""], ["to", "to", "time"], ["keepMs", "keep", "duration"]],
+  CountLossResponse: [["text", "text", ""], ["unsettledPackets", "unsettled_packets", "int64"], ["storedPackets", "stored_packets", "int64"], ["deadLetters", "dead_letters", "int64"], ["states", "states", "int64"], ["timers", "timers", "int64"], ["tenantSettings", "tenant_settings", "int64"], ["newDeadLetters", "new_dead_letters", "int64"], ["blockers", "blockers", "int64"], ["pausedTenants", "paused_tenants", "int64"], ["incomplete", "incomplete", ""]],
   GetStateResponse: [["state", "state", "bytes"], ["changedAt", "changed_at", "time"]],
   ListStatesResponse: [["states", "states", "StateInfo"], ["cursor", "cursor", ""]],
   StateInfo: [["repoId", "repo_id", ""], ["bytes", "bytes", ""], ["changedAt", "changed_at", "time"]],
@@ -4507,9 +4571,9 @@ const shapes: Shapes = {
   ListDeadLettersRequest: [["repo", "repo", ""], ["reason", "reason", ""], ["limit", "limit", ""], ["cursor", "cursor", ""], ["since", "since", "time"], ["until", "until", "time"], ["errorGroup", "error_group", ""], ["errorText", "error_text", ""], ["export", "export", ""]],
   CountDeadLettersRequest: [["repo", "repo", ""], ["reason", "reason", ""], ["errorGroup", "error_group", ""], ["errorText", "error_text", ""], ["since", "since", "time"], ["until", "until", "time"], ["cursor", "cursor", ""]],
   RedriveDeadLettersRequest: [["repoId", "repo_id", ""], ["sequence", "sequence", "int64"], ["reason", "reason", ""], ["rate", "rate", ""], ["limit", "limit", ""], ["cursor", "cursor", ""], ["until", "until", "time"], ["since", "since", "time"], ["errorGroup", "error_group", ""], ["errorText", "error_text", ""], ["letters", "letters", "DeadLetterRefInput"]],
-  DiscardDeadLettersRequest: [["repoId", "repo_id", ""], ["sequence", "sequence", "int64"], ["reason", "reason", ""], ["limit", "limit", ""], ["cursor", "cursor", ""], ["until", "until", "time"], ["since", "since", "time"], ["errorGroup", "error_group", ""], ["errorText", "error_text", ""], ["letters", "letters", "DeadLetterRefInput"], ["rate", "rate", ""]],
+  DiscardDeadLettersRequest: [["repoId", "repo_id", ""], ["sequence", "sequence", "int64"], ["reason", "reason", ""], ["limit", "limit", ""], ["cursor", "cursor", ""], ["until", "until", "time"], ["since", "since", "time"], ["errorGroup", "error_group", ""], ["errorText", "error_text", ""], ["letters", "letters", "DeadLetterRefInput"], ["all", "all", ""], ["rate", "rate", ""]],
   CreateGroupRequest: [["name", "name", ""], ["start", "start", ""], ["maxAttempts", "max_attempts", ""], ["backoffBaseMs", "backoff_base", "duration"], ["backoffMaxMs", "backoff_max", "duration"], ["leaseMs", "lease", "duration"], ["maxBatch", "max_batch", ""], ["orderPolicy", "order_policy", ""], ["timeToLiveMs", "time_to_live", "duration"], ["strategy", "strategy", ""], ["rateLimit", "rate_limit", ""], ["workerRate", "worker_rate", ""], ["workerRateMin", "worker_rate_min", ""], ["resultTtlMs", "result_ttl", "duration"], ["kindResultTtlMs", "kind_result_ttl", "{}duration"], ["variant", "variant", ""], ["variantShare", "variant_share", ""], ["variantMatch", "variant_match", ""], ["variantMaxFailures", "variant_max_failures", ""], ["repos", "repos", ""], ["kinds", "kinds", ""], ["paused", "paused", ""], ["newestBy", "newest_by", ""], ["debounceMs", "debounce", "duration"], ["debounceMaxMs", "debounce_max", "duration"], ["stopSuperseded", "stop_superseded", ""], ["ratePeriodMs", "rate_period", "duration"], ["budget", "budget", ""], ["budgetPeriodMs", "budget_period", "duration"], ["maxInFlight", "max_in_flight", ""], ["fairBy", "fair_by", ""], ["tenantWeight", "tenant_weight", "{}"], ["tenantMaxInFlight", "tenant_max_in_flight", "{}"], ["tenantRateLimit", "tenant_rate_limit", "{}"], ["tenantBudget", "tenant_budget", "{}"], ["moreRateLimits", "more_rate_limits", ""], ["moreBudgets", "more_budgets", ""], ["limit", "limit", ""], ["onExpiry", "on_expiry", ""], ["lateDone", "late_done", ""], ["labels", "labels", "{}"], ["stateful", "stateful", ""], ["stateTtlMs", "state_ttl", "duration"], ["maxDepth", "max_depth", ""]],
-  UpdateGroupRequest: [["start", "start", ""], ["maxAttempts", "max_attempts", ""], ["backoffBaseMs", "backoff_base", "duration"], ["backoffMaxMs", "backoff_max", "duration"], ["leaseMs", "lease", "duration"], ["maxBatch", "max_batch", ""], ["orderPolicy", "order_policy", ""], ["timeToLiveMs", "time_to_live", "duration"], ["strategy", "strategy", ""], ["rateLimit", "rate_limit", ""], ["workerRate", "worker_rate", ""], ["workerRateMin", "worker_rate_min", ""], ["resultTtlMs", "result_ttl", "duration"], ["kindResultTtlMs", "kind_result_ttl", "{}duration"], ["variant", "variant", ""], ["variantShare", "variant_share", ""], ["variantMatch", "variant_match", ""], ["variantMaxFailures", "variant_max_failures", ""], ["repos", "repos", ""], ["kinds", "kinds", ""], ["paused", "paused", ""], ["newestBy", "newest_by", ""], ["debounceMs", "debounce", "duration"], ["debounceMaxMs", "debounce_max", "duration"], ["stopSuperseded", "stop_superseded", ""], ["ratePeriodMs", "rate_period", "duration"], ["budget", "budget", ""], ["budgetPeriodMs", "budget_period", "duration"], ["maxInFlight", "max_in_flight", ""], ["fairBy", "fair_by", ""], ["tenantWeight", "tenant_weight", "{}"], ["tenantMaxInFlight", "tenant_max_in_flight", "{}"], ["tenantRateLimit", "tenant_rate_limit", "{}"], ["tenantBudget", "tenant_budget", "{}"], ["moreRateLimits", "more_rate_limits", ""], ["moreBudgets", "more_budgets", ""], ["limit", "limit", ""], ["onExpiry", "on_expiry", ""], ["lateDone", "late_done", ""], ["labels", "labels", "{}"], ["stateful", "stateful", ""], ["stateTtlMs", "state_ttl", "duration"], ["maxDepth", "max_depth", ""]],
+  UpdateGroupRequest: [["start", "start", ""], ["maxAttempts", "max_attempts", ""], ["backoffBaseMs", "backoff_base", "duration"], ["backoffMaxMs", "backoff_max", "duration"], ["leaseMs", "lease", "duration"], ["maxBatch", "max_batch", ""], ["orderPolicy", "order_policy", ""], ["timeToLiveMs", "time_to_live", "duration"], ["strategy", "strategy", ""], ["rateLimit", "rate_limit", ""], ["workerRate", "worker_rate", ""], ["workerRateMin", "worker_rate_min", ""], ["resultTtlMs", "result_ttl", "duration"], ["kindResultTtlMs", "kind_result_ttl", "{}duration"], ["variant", "variant", ""], ["variantShare", "variant_share", ""], ["variantMatch", "variant_match", ""], ["variantMaxFailures", "variant_max_failures", ""], ["repos", "repos", ""], ["kinds", "kinds", ""], ["paused", "paused", ""], ["newestBy", "newest_by", ""], ["debounceMs", "debounce", "duration"], ["debounceMaxMs", "debounce_max", "duration"], ["stopSuperseded", "stop_superseded", ""], ["ratePeriodMs", "rate_period", "duration"], ["budget", "budget", ""], ["budgetPeriodMs", "budget_period", "duration"], ["maxInFlight", "max_in_flight", ""], ["fairBy", "fair_by", ""], ["tenantWeight", "tenant_weight", "{}"], ["tenantMaxInFlight", "tenant_max_in_flight", "{}"], ["tenantRateLimit", "tenant_rate_limit", "{}"], ["tenantBudget", "tenant_budget", "{}"], ["moreRateLimits", "more_rate_limits", ""], ["moreBudgets", "more_budgets", ""], ["limit", "limit", ""], ["onExpiry", "on_expiry", ""], ["lateDone", "late_done", ""], ["labels", "labels", "{}"], ["stateful", "stateful", ""], ["stateTtlMs", "state_ttl", "duration"], ["maxDepth", "max_depth", ""], ["acceptLoss", "accept_loss", ""]],
   ListGroupsRequest: [["counts", "counts", ""], ["by", "by", ""], ["contains", "contains", ""], ["limit", "limit", ""], ["offset", "offset", ""]],
   GetPositionRequest: [["repoId", "repo_id", ""], ["sequence", "sequence", "int64"]],
   PurgeGroupRequest: [["mark", "mark", ""]],
@@ -4521,7 +4585,8 @@ const shapes: Shapes = {
   PurgeTenantRequest: [["tenant", "tenant", ""], ["mark", "mark", ""]],
   RetryNowRequest: [["repoId", "repo_id", ""], ["sequence", "sequence", "int64"], ["all", "all", ""], ["backoffOnly", "backoff_only", ""]],
   PromoteRepositoryRequest: [["repoId", "repo_id", ""]],
-  SeekGroupRequest: [["state", "state", ""], ["to", "to", ""]],
+  SeekGroupRequest: [["state", "state", ""], ["acceptLoss", "accept_loss", ""], ["to", "to", ""]],
+  CountLossRequest: [["group", "group", ""], ["seekTo", "seek_to", ""], ["seekState", "seek_state", ""]],
   GetStateRequest: [["repo", "repo", ""]],
   ListStatesRequest: [["prefix", "prefix", ""], ["limit", "limit", ""], ["cursor", "cursor", ""]],
   SetStateRequest: [["repoId", "repo_id", ""], ["state", "state", "bytes"]],
@@ -4533,13 +4598,13 @@ const shapes: Shapes = {
   CancelPacketRequest: [["group", "group", ""], ["chain", "chain", ""]],
   ErasePacketRequest: [["waitMs", "wait_ms", ""], ["forgotten", "forgotten", ""]],
   CreateNamespaceRequest: [["name", "name", ""], ["retentionMs", "retention", "duration"], ["dedupWindowMs", "dedup_window", "duration"], ["maxPacketBytes", "max_packet_bytes", ""], ["backlogPackets", "backlog_packets", "int64"], ["backlogBytes", "backlog_bytes", ""], ["diskBytes", "disk_bytes", ""], ["keepMs", "keep", "duration"], ["limits", "limits", "LimitsInput"]],
-  UpdateNamespaceRequest: [["retentionMs", "retention", "duration"], ["dedupWindowMs", "dedup_window", "duration"], ["maxPacketBytes", "max_packet_bytes", ""], ["backlogPackets", "backlog_packets", "int64"], ["backlogBytes", "backlog_bytes", ""], ["diskBytes", "disk_bytes", ""], ["keepMs", "keep", "duration"], ["limits", "limits", "LimitsInput"]],
+  UpdateNamespaceRequest: [["retentionMs", "retention", "duration"], ["dedupWindowMs", "dedup_window", "duration"], ["maxPacketBytes", "max_packet_bytes", ""], ["backlogPackets", "backlog_packets", "int64"], ["backlogBytes", "backlog_bytes", ""], ["diskBytes", "disk_bytes", ""], ["keepMs", "keep", "duration"], ["limits", "limits", "LimitsInput"], ["acceptLoss", "accept_loss", ""]],
   ListNamespacesRequest: [["limit", "limit", ""], ["cursor", "cursor", ""], ["prefix", "prefix", ""]],
   CreateScheduleRequest: [["name", "name", ""], ["cron", "cron", ""], ["timeZone", "time_zone", ""], ["packet", "packet", "CodePacketInput"]],
   UpdateScheduleRequest: [["cron", "cron", ""], ["timeZone", "time_zone", ""], ["packet", "packet", "CodePacketInput"]],
   ListSchedulesRequest: [["cursor", "cursor", ""], ["limit", "limit", ""]],
   CreateSharedLimitRequest: [["name", "name", ""], ["rateLimit", "rate_limit", ""], ["budget", "budget", ""], ["maxInFlight", "max_in_flight", ""]],
-  UpdateSharedLimitRequest: [["rateLimit", "rate_limit", ""], ["budget", "budget", ""], ["maxInFlight", "max_in_flight", ""]],
+  UpdateSharedLimitRequest: [["rateLimit", "rate_limit", ""], ["budget", "budget", ""], ["maxInFlight", "max_in_flight", ""], ["acceptLoss", "accept_loss", ""]],
   ListWorkersRequest: [["limit", "limit", ""], ["cursor", "cursor", ""]],
   ListGroupWorkersRequest: [["limit", "limit", ""], ["cursor", "cursor", ""]],
   ListSlowPacketsRequest: [["group", "group", ""], ["all", "all", ""], ["limit", "limit", ""]],
@@ -4825,11 +4890,21 @@ export class Admin {
 
   /**
    * SeekGroup makes a group continue with the stored packets that were accepted at or after a time. It
-   * returns once every partition has stored the request; the work follows.
+   * returns once every partition has stored the request; the work follows. A time beyond the namespace's
+   * `keep` is refused, unless all packets since then are known to be stored.
    */
   seekGroup(group: string, request: SeekGroupRequest = {}, options?: AdminOptions): Promise<SeekGroupResponse> {
     const route = { method: "POST", path: "/v1/groups/{group}/seek", fixed: "", query: [], request: "SeekGroupRequest", answer: "SeekGroupResponse", idempotent: false, lasts: false };
     return invoke(this.#send, shapes, route, [group], request, options) as Promise<SeekGroupResponse>;
+  }
+
+  /**
+   * CountLoss counts what the deletion of a group or a namespace, or a seek, would destroy. It changes
+   * nothing.
+   */
+  countLoss(request: CountLossRequest = {}, options?: AdminOptions): Promise<CountLossResponse> {
+    const route = { method: "GET", path: "/v1/loss", fixed: "", query: ["group", "seek_to", "seek_state"], request: "CountLossRequest", answer: "CountLossResponse", idempotent: true, lasts: false };
+    return invoke(this.#send, shapes, route, [], request, options) as Promise<CountLossResponse>;
   }
 
   /** GetState returns a repository's state in a stateful group. NOT_FOUND means that it has none. */
