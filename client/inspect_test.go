@@ -84,7 +84,7 @@ func TestUnaryCallsKeepEveryField(t *testing.T) {
 			since{seconds:2} last_heard{seconds:3} healthy:true held:4 done:5 failed:6 rate:7}`,
 			[]WorkerInfo{{"g", "a", "b", "c", 1, "d", packet.Metadata, "e", unix(2), unix(3), true, 4, 5, 6, 7, ""}}, []string{"u"})
 
-		q := DeadLetterQuery{"g", "r", 1, "why", unix(2), unix(3), 4, "from"}
+		q := DeadLetterQuery{"g", "r", 1, "why", unix(2), unix(3), 4, "from", false}
 		const query = `group:"g" repo_id:"r" reason:"why" since{seconds:2} until{seconds:3} limit:4 cursor:"from"`
 		check(func() []any { return testkit.Values(s.DeadLetters(ctx, q)) }, "ListDeadLetters", query,
 			`cursor:"next" dead{repo_id:"r" packet_id:"id" sequence:1 reason:"why" attempts:2 last_error:"e" at{seconds:3}
