@@ -216,11 +216,8 @@ func showResult(cmd *command.Invocation, x *client.PacketResult) error {
 		return nil
 	}
 	if !x.Kept {
-		text := "packet %d of %s is done, and there is no result: the worker returned none, or it has expired"
-		if x.Reason == "passed" {
-			text = "the group has moved past packet %d of %s, and there is no result: the worker returned none, it has expired, or the group never got the packet"
-		}
-		fmt.Fprintf(cmd.Err, "waystation: "+text+". To store a command's output, use `work --keep-output`\n", x.Sequence, command.Printable(x.RepoID))
+		fmt.Fprintf(cmd.Err, "waystation: packet %d of %s is done, and there is no result: the worker returned none, or it has expired. "+
+			"To store a command's output, use `work --keep-output`\n", x.Sequence, command.Printable(x.RepoID))
 	}
 	if _, err := cmd.Out.Write(x.Value); err != nil {
 		return fmt.Errorf("write result: %w", err)

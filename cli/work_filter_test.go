@@ -2,7 +2,6 @@ package cli
 
 import (
 	"context"
-	"fmt"
 	"log/slog"
 	"strings"
 	"testing"
@@ -115,10 +114,10 @@ func checkLateGroup(t *testing.T, keep string, flags ...string) {
 		testkit.Prints(t, "lookup", "[{early done}]", lookup.Groups)
 		testkit.Prints(t, "lane", wantLane, lane.Packets)
 	}
-	check("[{ passed}]")
+	check("[{ not_taken}]")
 	cli(t, "second", "send", "--repo", "r").says(t, exitOK)
 	testkit.Equal(t, "the late group's first packet", workOne(t, "late").out, "second")
-	check("[{ passed} { done}]")
+	check("[{ not_taken} { done}]")
 }
 
 func TestPacketThatIsLeasedAfterALaterOneIsDone(t *testing.T) {
@@ -127,7 +126,7 @@ func TestPacketThatIsLeasedAfterALaterOneIsDone(t *testing.T) {
 	cli(t, "normal", "send", "--repo", "r").says(t, exitOK)
 	cli(t, "urgent", "send", "--repo", "r", "--priority", "high").says(t, exitOK)
 	testkit.Equal(t, "order", workOne(t, "g").out+workOne(t, "g").out, "urgentnormal")
-	cli(t, "", "result", "r", "1", "--group", "g").says(t, exitFailure, "the group has moved past the packet")
+	cli(t, "", "result", "r", "1", "--group", "g").says(t, exitOK, "is done")
 }
 
 func TestPacketOfAnotherKindIsNotShownAsDone(t *testing.T) {
@@ -139,33 +138,10 @@ func TestPacketOfAnotherKindIsNotShownAsDone(t *testing.T) {
 		workOne(t, kind).says(t, exitOK)
 	}
 	cli(t, "", "result", "r", "1", "--group", "b").says(t, exitFailure, "no worker of the group has had this packet")
-	cli(t, "", "result", "r", "2", "--group", "a").says(t, exitFailure, "or the group never got the packet")
-	cli(t, "", "result", "r", "2", "--group", "a", "--follow").says(t, exitOK, "or the group never got the packet")
-	var result struct{ Reason string }
-	get(t, addr, "/v1/repos/r/results/2?group=a&empty=true", &result)
-	testkit.Equal(t, "reason", result.Reason, "passed")
-}
-
-func TestOnlyAResultShowsThatAGroupGotAPacket(t *testing.T) {
-	addr := startNode(t).Addresses.HTTP
-	cli(t, "", "group", "create", "g").says(t, exitOK)
-	for _, flags := range [][]string{{"--keep-output"}, nil} {
-		cli(t, "x", "send", "--repo", "r").says(t, exitOK)
-		workOne(t, "g", flags...).says(t, exitOK)
-	}
-	type state struct{ State, Reason string }
-	var lane struct{ Packets []state }
-	get(t, addr, "/v1/lane?repo=r&group=g&from=1", &lane)
-	for i, want := range []state{{"done", ""}, {"done", "passed"}} {
-		var result state
-		var lookup struct{ Groups []state }
-		get(t, addr, fmt.Sprintf("/v1/repos/r/results/%d?group=g&empty=true", i+1), &result)
-		get(t, addr, fmt.Sprintf("/v1/repos/r/packets/%d", i+1), &lookup)
-		testkit.Equal(t, "result, lookup and lane", []state{result, lookup.Groups[0], lane.Packets[i]}, []state{want, want, want})
-	}
-	if r := cli(t, "", "result", "r", "2", "--group", "g", "--follow"); r.code != exitOK || strings.Contains(r.err, "done") {
-		t.Errorf("result --follow: %+v", r)
-	}
+	cli(t, "", "result", "r", "2", "--group", "a").says(t, exitFailure, "the outcome is unknown")
+	cli(t, "", "result", "r", "2", "--group", "a", "--follow").says(t, exitFailure, "the outcome is unknown")
+	testkit.Equal(t, "another kind", statesOf(t, addr, "a", 2), []string{"", "unknown", "unknown"})
+	testkit.Equal(t, "its own kind", statesOf(t, addr, "b", 2), []string{"done", "done", "done"})
 }
 
 func TestReusedIDIsLoggedOnce(t *testing.T) {

@@ -17,8 +17,7 @@ type ResultState string
 const (
 	// ResultPending means that the packet is not settled yet.
 	ResultPending ResultState = "pending"
-	// ResultDone means that a worker settled the packet as done. With the Reason "passed", the node knows only that the group has
-	// moved past the packet: no result is stored, and the group may never have got the packet.
+	// ResultDone means that a worker of the group has finished the packet.
 	ResultDone ResultState = "done"
 	// ResultDead means that the packet is a dead letter.
 	ResultDead ResultState = "dead"
@@ -50,7 +49,7 @@ type PacketResult struct {
 	// ExpiresAt is when the result expires, by the cluster's clock.
 	ExpiresAt time.Time
 	// Reason, Attempts and LastError say why the group gave up on a dead letter. If State is [ResultCancelled]
-	// and the packet was removed from this group only, then Reason is "purged", "skipped", "discarded" or "expired". See also [ResultDone].
+	// and the packet was removed from this group only, then Reason is "purged", "skipped", "discarded" or "expired".
 	Reason    string
 	Attempts  uint32
 	LastError string
@@ -219,8 +218,8 @@ func markOutcomeUnknown(err error) error {
 
 // Result returns the state in group of the packet with the given sequence, and the result that a
 // worker set. It does not wait. A pending or dead packet is reported in PacketResult.State and is
-// not an error. The error has the code [CodeNotFound] if there is no such packet, or nothing is
-// stored about it any more.
+// not an error. The error has the code [CodeNotFound] if there is no such packet, if the group never
+// got it, or if its outcome is unknown.
 func (c *Client) Result(ctx context.Context, repo string, sequence uint64, group string) (*PacketResult, error) {
 	return c.result(ctx, &waystationv1.GetResultRequest{RepoId: repo, Sequence: sequence, Group: group})
 }

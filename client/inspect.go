@@ -24,9 +24,8 @@ type StoredPacket struct {
 // PacketState is a packet's state in one consumer group.
 type PacketState struct {
 	Group string
-	// State is "waiting", "leased", "done", "dead", "cancelled" or "superseded". It is "passed" if the group filters by
-	// kind and the packet is already deleted. The group has then either settled the packet or filtered it out.
-	// "done" has the Reason "passed" if no result is stored: see [ResultDone].
+	// State is "waiting", "leased", "done", "dead", "cancelled" or "superseded". It is "unknown" if the packet does not wait,
+	// and nothing shows that a worker of the group has finished it.
 	State     string
 	Attempts  uint32
 	Reason    string

@@ -154,7 +154,7 @@ func TestAnswersRespectFilters(t *testing.T) {
 				states = append(states, fmt.Sprint(seq+1, " ", x.Group, " ", x.State))
 			}
 		}
-		testkit.Equal(t, "states", states, []string{"2 g passed", "3 g leased"})
+		testkit.Equal(t, "states", states, []string{"2 g done", "3 g leased"})
 		for _, q := range []query.ResultQuery{{Group: "g", Seq: 1}, {Group: "g", Seq: 4}, {Group: "elsewhere", Seq: 3}} {
 			q.Repo, q.AllowEmpty = "r", true
 			_, err := d.queries.Result(t.Context(), q)

@@ -56,11 +56,11 @@ func TestHotResults(t *testing.T) {
 		}
 		actorstest.Pass(2 * time.Minute)
 		d.send("r", 1) // log time goes on with what is applied
-		want(t, "the brief one after its time", d.ask(query.ResultQuery{Seq: 2}), "NOT_FOUND sequence")
+		want(t, "the brief one after its time", d.ask(query.ResultQuery{Seq: 2}), "done 2 ")
 		want(t, "the long one", d.ask(query.ResultQuery{Seq: 1}), "done 1 result 1")
 		actorstest.Pass(2 * time.Hour)
 		d.send("r", 1)
-		want(t, "the long one after its time", d.ask(query.ResultQuery{Seq: 1}), "NOT_FOUND sequence")
+		want(t, "the long one after its time", d.ask(query.ResultQuery{Seq: 1}), "done 1 ")
 	})
 }
 

@@ -105,8 +105,7 @@ func TestResultIsWaitedFor(t *testing.T) {
 		b = w.want(1, "[3]")
 		w.settle(done(&b[0])).want("OK")
 		want(t, "the third, which has none", third, "done 3 ")
-		want(t, "the third, later", d.ask(query.ResultQuery{Seq: 3}), "NOT_FOUND sequence")
-		want(t, "the third, later, empty", d.ask(query.ResultQuery{Seq: 3, AllowEmpty: true}), "done 3 passed")
+		want(t, "the third, later", d.ask(query.ResultQuery{Seq: 3}), "done 3 ")
 		want(t, "no such packet", d.ask(query.ResultQuery{Seq: 4}), "NOT_FOUND sequence")
 		want(t, "no such id", d.ask(query.ResultQuery{ID: "four"}), "NOT_FOUND packet_id")
 		want(t, "no packet", d.ask(query.ResultQuery{}), "INVALID_ARGUMENT sequence")
@@ -116,7 +115,7 @@ func TestResultIsWaitedFor(t *testing.T) {
 			t.Errorf("%d watches are left", n)
 		}
 		actorstest.Pass(2 * time.Hour)
-		want(t, "after its time", d.ask(query.ResultQuery{Seq: 1}), "NOT_FOUND sequence")
+		want(t, "after its time", d.ask(query.ResultQuery{Seq: 1}), "done 1 ")
 	})
 }
 

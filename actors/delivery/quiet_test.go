@@ -34,7 +34,7 @@ func TestTimePassesInAQuietPartition(t *testing.T) {
 			}
 			return nil
 		})
-		want(t, "by its number", d.ask(query.ResultQuery{Seq: 1}), "NOT_FOUND sequence")
+		want(t, "by its number", d.ask(query.ResultQuery{Seq: 1}), "done 1 ")
 		want(t, "by its id", d.ask(query.ResultQuery{ID: "one"}), "NOT_FOUND packet_id")
 		if a := d.publish(named)[0]; a.duplicate || a.seq != 2 {
 			t.Errorf("sent again after an hour: %+v", a)

@@ -9,11 +9,10 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// The state does not store kinds. So if a packet does not wait for a group that filters by kind, only
-// its payload shows whether the group has settled it or never took it.
+// The state does not store kinds. So only a packet's payload shows that a group that filters by kind never took it.
 
-// statePassed is the state of such a packet once its content is deleted.
-const statePassed = "passed"
+// stateUnknown is the state, in a lookup or a lane, of a packet that does not wait and whose outcome is unknown.
+const stateUnknown = "unknown"
 
 // deploy/ci/call.sh looks for the words "does not take this packet".
 var errNotTaken = &refuse.Refusal{
@@ -22,19 +21,13 @@ var errNotTaken = &refuse.Refusal{
 		"Otherwise compare the group's repos and kinds with the packet's, which a lookup or tail shows",
 }
 
-// resolveKinds removes the groups that do not take a packet's kind. The others count as done
-// if they have passed it.
+// resolveKinds removes the groups that do not take a packet's kind.
 func (info *PacketInfo) resolveKinds(packet []byte, filters map[string]*repository.Filter) {
 	kind := string(wire.KindOf(packet))
 	info.Groups = slices.DeleteFunc(info.Groups, func(x *waystationv1.PacketState) bool { return !filters[x.Group].TakesKind(kind) })
-	for _, x := range info.Groups {
-		if x.State == statePassed {
-			x.State, x.Reason = ResultDone, ReasonPassed
-		}
-	}
 }
 
-// resolvePassed changes repository.StatePassed to StateNotTaken, if the payload is still stored and has a kind that the group does not take.
+// resolvePassed changes the state to repository.StateNotTaken, if the payload is still stored and has a kind that the group does not take.
 func (a *resultCall) resolvePassed(at *repository.PacketStatus, filter *repository.Filter) error {
 	if at.Ref == (repository.Ref{}) {
 		return nil

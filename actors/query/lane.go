@@ -120,8 +120,8 @@ func (r *laneReader) describe(p Partition, seq repository.Seq, x *repository.Lan
 	switch at := &x.Status; {
 	case at.State == repository.StateUnknown && out.Stored: // a stored packet has no state if there is no group
 		r.describeWaiting(x, out)
-	case at.State == repository.StateUnknown, at.State == repository.StatePassed && !labeled:
-		out.State = statePassed
+	case at.State == repository.StateUnknown:
+		out.State = stateUnknown
 	case at.Seq != seq:
 		out.State, out.Successor = "redriven", uint64(at.Seq)
 	case at.State == repository.StateWaiting:
@@ -132,14 +132,12 @@ func (r *laneReader) describe(p Partition, seq repository.Seq, x *repository.Lan
 		out.State, out.Reason = ResultCancelled, at.Skipped.String()
 	case at.State == repository.StateSuperseded:
 		out.State, out.Successor = ResultSuperseded, uint64(at.Successor)
-	case at.State == repository.StateNotTaken, at.State == repository.StatePassed && !r.lane.Group.Filter.TakesKind(out.Kind):
-		out.State = "not_taken"
-	case x.NeverGot:
-		out.State = statePassed
-	case x.HasResult:
+	case at.State == repository.StateDone:
 		out.State = ResultDone
+	case at.State == repository.StateNotTaken, at.State == repository.StateMissed, labeled && !r.lane.Group.Filter.TakesKind(out.Kind):
+		out.State = "not_taken"
 	default:
-		out.State, out.Reason = ResultDone, ReasonPassed
+		out.State = stateUnknown
 	}
 	return out
 }

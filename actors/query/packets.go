@@ -160,21 +160,16 @@ func (h *Handler) addGroupStates(m *repository.View, repo string, o LookupOption
 		if o.Group != "" && g.Name != o.Group {
 			continue
 		}
-		x := &waystationv1.PacketState{Group: g.Name, State: "done"}
-		at, err := m.PacketStatus(g.ID, nocopy.Bytes(repo), info.Seq, h.cfg.NowMs())
+		x := &waystationv1.PacketState{Group: g.Name, State: stateUnknown}
+		at, err := m.KnownStatus(g.ID, nocopy.Bytes(repo), info.Seq, h.cfg.NowMs())
 		if err != nil {
 			return err
-		}
-		if never, err := m.NeverGot(g.ID, nocopy.Bytes(repo), &at); err != nil {
-			return err
-		} else if never {
-			continue
 		}
 		switch letter := &at.Dead; at.State {
 		case repository.StateDead:
 			found(letter.Ref, letter.AcceptedMs)
 			x.State, x.Attempts, x.Reason, x.LastError = "dead", letter.Attempts, letter.Reason.String(), letter.Error()
-		case repository.StateNotTaken:
+		case repository.StateNotTaken, repository.StateMissed:
 			continue
 		case repository.StateCancelled:
 			x.State, x.Reason = "cancelled", at.Skipped.String()
@@ -195,14 +190,11 @@ func (h *Handler) addGroupStates(m *repository.View, repo string, o LookupOption
 			if lane.HeadSeq == at.Seq {
 				x.Attempts, x.LastError = lane.Attempts, lane.LastError
 			}
-		default:
+		case repository.StateDone:
+			x.State = ResultDone
 			kept, ok, err := m.ResultOf(g.ID, nocopy.Bytes(repo), info.Seq, h.cfg.NowMs())
 			if err == nil && ok {
 				x.Result, err = h.decompressor.Decompress(&kept)
-			} else if at.State == repository.StatePassed {
-				x.State = statePassed
-			} else {
-				x.Reason = ReasonPassed
 			}
 			if err != nil {
 				return err

@@ -51,7 +51,7 @@ func TestLookupShowsEachStateWithItsContent(t *testing.T) {
 	p.addEveryState()
 	for i, state := range []*waystationv1.PacketState{
 		{State: "done", Result: []byte("result")},
-		{State: "done", Reason: "passed"},
+		{State: "done"},
 		{State: "dead", Attempts: 1, Reason: "rejected", LastError: "no"},
 		{State: "leased", Attempts: 2, LastError: "later"},
 		{State: "waiting"},

@@ -2,6 +2,7 @@ package query
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/waystation/waystation/actors/applied"
@@ -24,11 +25,6 @@ const (
 	ResultSuperseded = "superseded"
 )
 
-// ReasonPassed is the reason of a done packet if nothing shows that the group got it. A lane's cursor also passes packets that were
-// filtered out or withdrawn, and the records of those expire. So only a stored result is proof, or a call that has seen the packet
-// wait. The state stays done, because programs wait for it.
-const ReasonPassed = statePassed
-
 // ResultQuery identifies a packet, like PacketName, and the group whose result is wanted.
 type ResultQuery struct {
 	Repo, Group string
@@ -36,8 +32,7 @@ type ResultQuery struct {
 	ID          string
 	OrSequence  bool
 	WaitMs      uint32 // how long to wait for the result; 0: do not wait
-	// AllowEmpty makes Result answer "done" instead of NOT_FOUND for a packet that is done and has no
-	// stored result.
+	// AllowEmpty is only passed on. A leader of version 0.6.0 needs it to answer "done" for a packet without a stored result.
 	AllowEmpty bool
 }
 
@@ -50,7 +45,8 @@ const groupPollInterval = 50 * time.Millisecond
 
 // Result returns the result that a group's worker stored for a packet. Unless a final result is already stored, it waits
 // for a read barrier, and then up to q.WaitMs for the packet's settlement. A packet that is still unsettled is reported
-// as pending. The answer's fields for the repository and the group are left empty. The caller must not modify the answer.
+// as pending. A packet whose outcome is unknown is NOT_FOUND, because released libraries take an unfamiliar state for success.
+// The answer's fields for the repository and the group are left empty. The caller must not modify the answer.
 func (h *Handler) Result(ctx context.Context, q ResultQuery) (*waystationv1.PacketResult, error) {
 	over := time.NewTimer(time.Duration(q.WaitMs) * time.Millisecond)
 	defer over.Stop()
@@ -130,15 +126,12 @@ func (a *resultCall) run(ctx context.Context, over <-chan time.Time) (*waystatio
 	if a.q.Seq == 0 {
 		a.q.Seq = a.h.unorderedSeq(ctx, a.q.Repo, a.q.ID)
 	}
-	for first := true; ; first = false {
+	for {
 		x, at, err := a.check()
 		if err != nil {
 			return nil, err
 		}
-		if x.State != ResultPending {
-			return a.settledResult(x, first)
-		}
-		if a.q.WaitMs == 0 {
+		if x.State != ResultPending || a.q.WaitMs == 0 {
 			return x, nil
 		}
 		w, err := a.p.Watch(a.group, a.q.Repo, at.Priority, at.Seq)
@@ -170,18 +163,23 @@ func (a *resultCall) isFinal(x *waystationv1.PacketResult) bool {
 	return err == nil && !a.sought && stored.Seq == 0
 }
 
-// settledResult returns the answer for a settled packet. It is NOT_FOUND if the packet was done
-// before the call and has no stored result.
-func (a *resultCall) settledResult(x *waystationv1.PacketResult, first bool) (*waystationv1.PacketResult, error) {
-	if x.State != ResultDone || x.Result != nil || !first || a.q.AllowEmpty {
-		return x, nil
-	}
-	return nil, refusedNoResult
+var refusedUnknownOutcome = &refuse.Refusal{
+	Code: refuse.CodeNotFound, Field: "sequence",
+	Message: "the outcome is unknown: the packet does not wait, and nothing shows that a worker of the group has finished it. The group may never have got it, " +
+		"it may have been withdrawn or lost in a restore, or it is too old. To have it processed, send it with a new id",
 }
 
-var refusedNoResult = &refuse.Refusal{
+// ErrUnrecorded is the answer for an unknown outcome below feature.KnownOutcomes. Test for it with IsUnrecorded.
+var ErrUnrecorded = &refuse.Refusal{
 	Code: refuse.CodeNotFound, Field: "sequence",
-	Message: "the group has moved past the packet, and no result is stored: the worker returned none, the result has expired, or the group never got the packet",
+	Message: "the outcome is unknown: the packet does not wait, and no result is stored. The cluster records which packets are done only after `waystation upgrade --yes`",
+}
+
+// IsUnrecorded reports whether a packet's outcome is unknown because the cluster is below feature.KnownOutcomes. If the packet is known to
+// have waited for the group just now, it is done: any other end would have left a record.
+func IsUnrecorded(err error) bool {
+	r, ok := errors.AsType[*refuse.Refusal](err)
+	return ok && r.Message == ErrUnrecorded.Message // it may come from another node
 }
 
 var refusedGroupDeleted = &refuse.Refusal{Code: refuse.CodeNotFound, Field: "group", Message: "the group or its namespace was deleted, so it will not process the packet"}
@@ -214,7 +212,7 @@ func (a *resultCall) wait(ctx context.Context, w *applied.Watch, over <-chan tim
 func (a *resultCall) check() (x *waystationv1.PacketResult, at repository.PacketStatus, err error) {
 	var kept repository.Result
 	var group repository.GroupConfig
-	found, neverGot, seq, now := false, false, a.q.Seq, a.h.cfg.NowMs()
+	found, recorded, seq, now := false, false, a.q.Seq, a.h.cfg.NowMs()
 	err = a.p.View(func(m *repository.View) error {
 		var exists bool
 		if group, exists = m.GroupByID(a.group); !exists {
@@ -233,12 +231,11 @@ func (a *resultCall) check() (x *waystationv1.PacketResult, at repository.Packet
 		if kept, found, err = m.ResultOf(a.group, nocopy.Bytes(a.q.Repo), seq, now); err != nil || found && !a.sought {
 			return err
 		}
-		if at, err = m.PacketStatus(a.group, nocopy.Bytes(a.q.Repo), seq, now); err != nil {
+		if at, err = m.KnownStatus(a.group, nocopy.Bytes(a.q.Repo), seq, now); err != nil {
 			return err
 		}
-		found = found && at.State == repository.StateDone
-		neverGot, err = m.NeverGot(a.group, nocopy.Bytes(a.q.Repo), &at)
-		return err
+		found, recorded = found && at.State == repository.StateDone, m.RecordsDone()
+		return nil
 	})
 	switch {
 	case err != nil:
@@ -250,18 +247,19 @@ func (a *resultCall) check() (x *waystationv1.PacketResult, at repository.Packet
 			a.h.results.put(a.cacheKey(seq), x)
 		}
 		return x, at, err
-	case at.State == repository.StatePassed:
+	case at.State == repository.StatePassed, at.State == repository.StateMissed:
 		if err := a.resolvePassed(&at, &group.Filter); err != nil {
 			return nil, at, err
 		}
 	}
-	if neverGot && at.State != repository.StateNotTaken {
-		return nil, at, refusedNeverDelivered
-	}
 	a.waited = a.waited || at.State == repository.StateWaiting
-	if x, err = resultWithoutData(&at); x.GetState() == ResultDone && !a.waited {
-		x.Reason = ReasonPassed
+	if at.State == repository.StatePassed && !recorded {
+		if !a.waited {
+			return nil, at, ErrUnrecorded
+		}
+		at.State = repository.StateDone // see IsUnrecorded
 	}
+	x, err = resultWithoutData(&at)
 	return x, at, err
 }
 
@@ -285,8 +283,12 @@ func resultWithoutData(at *repository.PacketStatus) (*waystationv1.PacketResult,
 	switch at.State {
 	case repository.StateWaiting:
 		return &waystationv1.PacketResult{Sequence: uint64(at.Seq), State: ResultPending}, nil
-	case repository.StateDone, repository.StatePassed:
+	case repository.StateDone:
 		return &waystationv1.PacketResult{Sequence: uint64(at.Seq), State: ResultDone}, nil
+	case repository.StatePassed:
+		return nil, refusedUnknownOutcome
+	case repository.StateMissed:
+		return nil, refusedNeverDelivered
 	case repository.StateNotTaken:
 		return nil, errNotTaken
 	case repository.StateCancelled:

@@ -11,6 +11,7 @@ import (
 	"github.com/waystation/waystation/actors/internal/actorstest"
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/wire"
 	"github.com/waystation/waystation/internal/testkit"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
@@ -19,20 +20,19 @@ import (
 func TestResultShowsEachState(t *testing.T) {
 	h, p, _ := newStubHandler(1)
 	p.addEveryState()
-	ask := func(seq repository.Seq, allowEmpty bool) (*waystationv1.PacketResult, error) {
-		return h.Result(t.Context(), ResultQuery{Repo: "r", Seq: seq, ID: "5", OrSequence: true, AllowEmpty: allowEmpty})
+	ask := func(seq repository.Seq) (*waystationv1.PacketResult, error) {
+		return h.Result(t.Context(), ResultQuery{Repo: "r", Seq: seq, ID: "5", OrSequence: true})
 	}
 	for _, want := range []*waystationv1.PacketResult{
-		{Sequence: 2, State: ResultDone, Reason: ReasonPassed}, {Sequence: 3, State: ResultDead, Reason: "rejected", Attempts: 1, LastError: "no"}, {Sequence: 4, State: ResultPending},
+		{Sequence: 2, State: ResultDone}, {Sequence: 3, State: ResultDead, Reason: "rejected", Attempts: 1, LastError: "no"}, {Sequence: 4, State: ResultPending},
 	} {
-		testkit.Equal(t, "result", testkit.Must(ask(repository.Seq(want.Sequence), want.State == ResultDone)), want)
+		testkit.Equal(t, "result", testkit.Must(ask(repository.Seq(want.Sequence))), want)
 	}
-	testkit.Equal(t, "done without a result", actorstest.CodeOf(testkit.ErrorOf(ask(2, false))), "NOT_FOUND sequence")
 
 	p.barrier = func(done func(error)) { done(refuse.NotLeader) }
-	stored := testkit.Must(ask(1, false))
-	testkit.Equal(t, "stored, and then cached", []any{string(stored.Result), testkit.Must(ask(1, false)) == stored}, []any{"result", true})
-	testkit.Equal(t, "any other answer needs a barrier", actorstest.RefusalIn(testkit.ErrorOf(ask(2, true))), refuse.NotLeader)
+	stored := testkit.Must(ask(1))
+	testkit.Equal(t, "stored, and then cached", []any{string(stored.Result), testkit.Must(ask(1)) == stored}, []any{"result", true})
+	testkit.Equal(t, "any other answer needs a barrier", actorstest.RefusalIn(testkit.ErrorOf(ask(2))), refuse.NotLeader)
 }
 
 func TestWaitForAResultEndsAtOnceWithItsCause(t *testing.T) {
@@ -156,8 +156,8 @@ func TestResultExpiresByTheLaterClock(t *testing.T) {
 		p.addEveryState()
 		q := ResultQuery{Repo: "r", Seq: 1, AllowEmpty: true}
 		advance(h, p, wire.UnixMs(testkit.Must(h.Result(t.Context(), q)).ExpiresAt))
-		testkit.Equal(t, name, testkit.Must(h.Result(t.Context(), q)), &waystationv1.PacketResult{Sequence: 1, State: ResultDone, Reason: ReasonPassed})
-		testkit.Equal(t, name+": in a lookup", testkit.Must(h.Lookup(t.Context(), "r", PacketName{Seq: 1})).Groups, []*waystationv1.PacketState{{Group: "g", State: "done", Reason: ReasonPassed}})
+		testkit.Equal(t, name, testkit.Must(h.Result(t.Context(), q)), &waystationv1.PacketResult{Sequence: 1, State: ResultDone})
+		testkit.Equal(t, name+": in a lookup", testkit.Must(h.Lookup(t.Context(), "r", PacketName{Seq: 1})).Groups, []*waystationv1.PacketState{{Group: "g", State: "done"}})
 	}
 }
 
@@ -169,5 +169,26 @@ func TestWaitWatchesThePacketsOwnPriority(t *testing.T) {
 		began := time.Now()
 		x := testkit.Must(h.Result(t.Context(), ResultQuery{Repo: "r", Seq: 1, WaitMs: 9000}))
 		testkit.Equal(t, "state, time", []any{x.State, time.Since(began)}, []any{ResultDone, time.Second})
+	})
+}
+
+func TestBelowLevel20OnlyProofIsDone(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
+		h, p, _ := newStubHandler(1)
+		cfg := repository.DefaultConfig()
+		cfg.Version, cfg.FeatureLevel = cfg.Version+1, feature.KnownOutcomes-1
+		p.apply(func(e *repository.EntryBuilder) { e.AddConfigure(&cfg) })
+		p.publish(2, 10, 0)
+		p.apply(func(e *repository.EntryBuilder) {
+			e.AddGrant(&repository.Grant{Group: 1, Repo: []byte("r"), Session: []byte("w"), MaxPackets: 2, MaxBytes: 99})
+		})
+		both := repository.Settle{Group: 1, Repo: []byte("r"), Token: repository.Token(p.index), Through: 2}
+		time.AfterFunc(time.Second, func() { p.apply(func(e *repository.EntryBuilder) { e.AddSettle(&both) }) })
+		ask := func(seq repository.Seq) (*waystationv1.PacketResult, error) {
+			return h.Result(t.Context(), ResultQuery{Repo: "r", Seq: seq, WaitMs: 9000})
+		}
+		testkit.Equal(t, "seen waiting", testkit.Must(ask(1)).State, ResultDone)
+		testkit.Equal(t, "asked later", IsUnrecorded(testkit.ErrorOf(ask(1))), true)
+		testkit.Equal(t, "the last of its lease", testkit.Must(ask(2)).State, ResultDone)
 	})
 }

@@ -91,6 +91,7 @@
 //	which groups take a packet          audience.go         offerToFiltered; AudienceOf in state/audience.go
 //	eviction from a full backlog        unclaimed.go        makeRoom
 //	a lane that a walk has not reached  pending_marks.go    freeLane; AfterMarks in state/marks.go
+//	a packet that a worker finished     done.go             noteDone; KnownStatus in view/packet.go
 //	a packet that was not processed     skipped.go          storeSkipped
 //	which packet is superseded          supersede.go        compareArrivals, supersedeOutdated
 //	when a delayed packet supersedes    supersede_delayed.go compareDue

@@ -93,6 +93,7 @@ type Machine struct {
 	newRuns   [Priorities]record.Run
 	advanced  []advancedProducer
 	picked    []GrantedPacket
+	doneSeqs  []Seq
 	meters    record.Meters
 	arrivals  []arrival
 	sweepRuns state.RunCache // for the sweep's iteration, which encloses others

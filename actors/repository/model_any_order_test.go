@@ -153,7 +153,7 @@ func (m *referenceModel) endDone(r *modelRepo, l *modelLane, s *Settle, p *model
 			m.keepResult(r, l, s.Group, &x)
 		}
 	}
-	r.end(l, p, "done")
+	m.finish(r, l, p)
 }
 
 // repeatsAhead reports whether all packets in s.Ahead were done under its token.

@@ -424,6 +424,7 @@ func (m *referenceModel) checkStanding(x *Machine, r *modelRepo, g GroupID, p *m
 		return nil // TestPendingMarksLookComplete covers lanes with pending marks
 	}
 	got, err := x.PacketStatus(g, []byte(r.name), p.seq, 0)
+	m.checkKnownDone(x, r, g, p, got.State)
 	want := PacketStatus{State: StateDone, Seq: p.seq}
 	if !last.gone && l.settled[last.seq] == "" && l.blocked != last.seq {
 		want = PacketStatus{State: StateWaiting, Seq: last.seq}
@@ -434,7 +435,9 @@ func (m *referenceModel) checkStanding(x *Machine, r *modelRepo, g GroupID, p *m
 	} else if m.first().state.Group(g).Walk != nil && l.results[p.seq].until > x.LogTime() {
 		testkit.Equal(m.t, "state with a result", got.State, StateDone)
 		return err
-	} else if _, dead := l.dead[last.seq]; dead {
+	} else if _, dead := l.dead[last.seq]; dead && l.finished[p.seq] != 0 && l.settled[p.seq] == "done" && got.State == StateDone {
+		return err // a seek has delivered it again
+	} else if dead {
 		want = PacketStatus{State: StateDead, Seq: last.seq}
 	}
 	if c, _ := x.state.LoadCancelRecord(r.name, p.seq); c.Dropped && got.State == StateCancelled && want.State == StateDone {

@@ -190,7 +190,7 @@ func (m *referenceModel) expectSettle(r *modelRepo, s *Settle) SettleOutcome {
 		}
 	}
 	for _, p := range l.held[:done] {
-		r.end(l, p, "done")
+		m.finish(r, l, p)
 		l.done, l.doneUnder = p.seq, append(l.doneUnder, modelDelivery{l.lease, p})
 	}
 	if m.anyOrder {

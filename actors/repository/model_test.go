@@ -74,6 +74,7 @@ type modelLane struct {
 	tenant   string // that the metadata has named last
 	namedIn  uint64 // the entry that did so, from feature.State on
 	settled  map[Seq]string
+	finished map[Seq]int64 // when a worker last settled the packet as done, or 0 below feature.KnownOutcomes
 	dead     map[Seq]modelDead
 	blocked  Seq   // the dead letter that blocks the lane
 	decided  int64 // when a decision about a blocker last restarted the retention

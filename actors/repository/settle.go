@@ -152,6 +152,9 @@ func (m *Machine) settleDone(g *state.Group, r *state.Repo, l *state.Lane, s *Se
 			}
 		}
 	}
+	if err := m.noteDoneThrough(g, r, l, through); err != nil {
+		return err
+	}
 	return m.advanceCursor(g, r, l, priority, through)
 }
 

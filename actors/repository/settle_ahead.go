@@ -84,6 +84,9 @@ func (m *Machine) takeDone(g *state.Group, r *state.Repo, l *state.Lane, priorit
 		if err := m.storeOutcome(g, r, l, priority, p, results); err != nil {
 			return err
 		}
+		if err := m.noteDone(g, r, l, p.Seqs()); err != nil {
+			return err
+		}
 	}
 	published := list[:0]
 	for _, p := range list {

@@ -8,8 +8,8 @@ import (
 	"github.com/waystation/waystation/internal/protocol/feature"
 )
 
-// A packet below a lane's cursor normally counts as done. From feature.InstantMarks on, a packet that an operator
-// removed from the group gets a skip record, so that queries do not report it as processed. The record is kept for
+// From feature.InstantMarks on, a packet that an operator removed from the group gets a skip record, so that queries
+// can say why it was not processed. The record is kept for
 // as long as a resend can be a duplicate of the packet.
 
 // longestIDMs returns the maximum time for which a finished packet's id is remembered. This is the dedup window,

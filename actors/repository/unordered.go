@@ -77,6 +77,8 @@ func (m *Machine) runExpiry(task *timeIndexRecord) error {
 		againMs, err = m.expireFired(name, task.value, seq)
 	} else if g := m.state.Group(id); g != nil && seq == stateCheck { // a deleted group's records are removed together with the group
 		againMs, err = m.expireState(g, name, task.value)
+	} else if g != nil && seq >= donePageCheck {
+		againMs, err = m.expireDonePage(g, name, seq-donePageCheck)
 	} else if g != nil {
 		againMs, err = m.expireOutput(g, name, seq)
 	}

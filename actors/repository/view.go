@@ -119,6 +119,7 @@ const (
 	StateCancelled   = state.StateCancelled
 	StateNotTaken    = state.StateNotTaken
 	StatePassed      = state.StatePassed
+	StateMissed      = state.StateMissed
 	StateSuperseded  = state.StateSuperseded
 	RecoveryIndexGap = wire.RecoveryIndexGap
 	SkippedBySeek    = state.SkippedBySeek

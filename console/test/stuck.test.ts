@@ -106,7 +106,7 @@ test("five causes", async (t) => {
       await eventually(async () => assert.match(await page.getByRole("region", { name: "Why" }).innerText(), explanation));
       await mend(page, click, node);
       await see(page.getByRole("region", { name: "Why" }), "Idle");
-      await see(page.getByRole("list", { name: "Packets" }).getByRole("link").last(), "Moved past");
+      await see(page.getByRole("list", { name: "Packets" }).getByRole("link").last(), "Settled");
       sub.diagnostic(
         `${cause}, among ${share * cases.length} repositories: ${((performance.now() - began) / 1000).toFixed(1)} s, ${clicks} clicks`,
       );

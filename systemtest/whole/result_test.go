@@ -106,7 +106,7 @@ func (u *randomUser) checkOutcome(c *client.Client, g *groupLedger, p *sentPacke
 		switch got, err := c.Result(context.Background(), p.repo(), p.sequence, g.name); {
 		case err == nil:
 			r = got
-		case !strings.Contains(err.Error(), "has moved past the packet, and no result"):
+		case !strings.Contains(err.Error(), "only after `waystation upgrade --yes`"):
 			u.violate("%s: ask for the result of %s: %v", g.name, p, err)
 			return
 		}

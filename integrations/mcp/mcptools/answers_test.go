@@ -142,8 +142,7 @@ func TestWorkThatAGroupNeverHadIsNotReportedAsDone(t *testing.T) {
 		a.send("acme/api", "more")
 		a.call("finish", args{"handle": a.call("take", args{"group": "late"})["handle"]})
 		a.refused("wait", args{"repo": "acme/api", "sequence": 1, "group": "late"}, "no worker of the group has had this packet")
-		a.call("wait", args{"repo": "acme/api", "sequence": 2, "group": "late"}).advises(t, "or this group never got it")
-		a.call("look", args{"repo": "acme/api", "group": "late"}).advises(t, "may never have got the work")
+		a.call("wait", args{"repo": "acme/api", "sequence": 2, "group": "late"}).advises(t, "The work is done. It had no result")
 		a.call("wait", args{"repo": "acme/api", "sequence": 1, "group": "agents"}).advises(t, "The work is done.")
 	})
 }

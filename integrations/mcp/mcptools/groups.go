@@ -85,8 +85,10 @@ func (t *tools) takers(ctx context.Context, groups []*waystationv1.Group, repo s
 	})
 	if sequence != 0 && len(groups) > 1 {
 		found := optional(ctx, t.api.LookupPacket, &waystationv1.LookupPacketRequest{RepoId: repo, Sequence: sequence, Preview: 1})
-		narrow(func(g *waystationv1.Group) bool { // ignore the state "passed", because it does not show whether the group accepted the packet
-			return slices.ContainsFunc(found.GetGroups(), func(s *waystationv1.PacketState) bool { return s.GetGroup() == g.GetName() && s.GetState() != "passed" })
+		narrow(func(g *waystationv1.Group) bool { // ignore the state "unknown", because it does not show whether the group accepted the packet
+			return slices.ContainsFunc(found.GetGroups(), func(s *waystationv1.PacketState) bool {
+				return s.GetGroup() == g.GetName() && s.GetState() != "unknown"
+			})
 		})
 	}
 	return groups

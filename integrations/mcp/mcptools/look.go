@@ -151,8 +151,8 @@ func (t *tools) lookAtRepo(ctx context.Context, in lookInput) (*lookOutput, erro
 			p.GetSequence(), p.GetState(), p.GetReason(), p.GetKind(), p.GetAttempts(), p.GetBlocks(), excerpt.Of(p.GetLastError(), maxListedErrorText),
 		})
 	}
-	if slices.ContainsFunc(out.Untrusted.Packets, func(p packetSummary) bool { return p.Reason == reasonPassed }) {
-		out.Next += " The reason passed means that no result is stored, and that this group may never have got the work."
+	if slices.ContainsFunc(out.Untrusted.Packets, func(p packetSummary) bool { return p.State == "unknown" }) {
+		out.Next += " The state unknown means that this group may never have got the work."
 	}
 	return out, nil
 }

@@ -116,9 +116,6 @@ func (t *tools) wait(ctx context.Context, in waitInput) (*waitOutput, error) {
 	return out, nil
 }
 
-// reasonPassed accompanies the state done if the node knows only that the group has moved past the packet.
-const reasonPassed = "passed"
-
 func afterWait(out *waitOutput, u *untrusted) string {
 	switch out.State {
 	case "waiting":
@@ -134,10 +131,7 @@ func afterWait(out *waitOutput, u *untrusted) string {
 	case "cancelled":
 		return "The work was withdrawn, and has no result."
 	}
-	switch {
-	case out.Reason == reasonPassed:
-		return "The work no longer waits, but no result is stored: it had none, it has expired, or this group never got it. Check before you rely on it."
-	case u.Result == nil:
+	if u.Result == nil {
 		return "The work is done. It had no result, or the result has expired."
 	}
 	return "The work is done."

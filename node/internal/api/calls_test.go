@@ -26,6 +26,15 @@ func TestCallWaitsOnlyForTheTimeThatIsLeft(t *testing.T) {
 	})
 }
 
+func TestNewPacketOfACallIsDoneBelowLevel20(t *testing.T) {
+	d := &fakeDelivery{result: &waystationv1.PacketResult{}, err: query.ErrUnrecorded}
+	c := NewCalls(&apitest.Relay{}, d, fakeCluster{}, NewHealth(nil), wire.DefaultLimits())
+	frame := wire.AppendFramePacket(nil, &wire.PacketFields{RepoID: "r"})
+	x, err := c.CallFrame(t.Context(), frame, &waystationv1.CallRequest{Group: "ci"}, func() {})
+	testkit.NoError(t, err)
+	testkit.Equal(t, "result", x.GetResult(), &waystationv1.PacketResult{RepoId: "r", Group: "ci", Sequence: 1, State: query.ResultDone})
+}
+
 func TestDrainEndsTheWaitForAGroup(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		c, begin := NewCalls(nil, nil, fakeCluster{}, NewHealth(nil), wire.DefaultLimits()), time.Now()

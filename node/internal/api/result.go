@@ -166,11 +166,11 @@ func (c *Calls) CallFrame(ctx context.Context, frame []byte, q *waystationv1.Cal
 	if q.GetCancelOnDisconnect() && ctx.Err() != nil && !receipt.GetDuplicate() {
 		c.cancelAbandoned(ctx, receipt, group)
 	}
+	if query.IsUnrecorded(err) && !receipt.GetDuplicate() { // the group takes this new packet, so it has waited
+		x, err = c.namedResult(ctx, &waystationv1.PacketResult{Sequence: receipt.GetSequence(), State: query.ResultDone}, receipt.GetRepoId(), group), nil
+	}
 	if err != nil {
 		return nil, err
-	}
-	if x.GetReason() == query.ReasonPassed && !receipt.GetDuplicate() { // the group takes this new packet, and a withdrawal would have left a record
-		x.Reason = ""
 	}
 	return &waystationv1.CallResponse{Receipt: receipt, Result: x}, nil
 }

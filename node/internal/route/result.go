@@ -26,7 +26,7 @@ func (r *Router) Result(ctx context.Context, q query.ResultQuery) (x *waystation
 	err = r.waitAtLeaders(ctx, q.WaitMs, func(waitMs uint32) (bool, error) {
 		q.WaitMs = waitMs
 		if x, err = r.resultAt(ctx, q); err == nil {
-			q.AllowEmpty = true // the packet exists, so later attempts must report "done" instead of NOT_FOUND if no result is stored
+			q.AllowEmpty = true // the packet exists
 		}
 		return x.GetState() != query.ResultPending, err
 	})

@@ -112,8 +112,8 @@ func TestLaneShowsEveryStateThroughAnyNode(t *testing.T) {
 			testkit.Equal(t, "the lane", n.lane("repo=r&group=ci").show("sequence", "state", "reason", "priority", "packet_id", "last_error", "successor", "first_sequence"),
 				"1 done NORMAL good, 2 redriven NORMAL first 8, 3 dead rejected NORMAL second second, 4 not_taken NORMAL, 5 delayed backoff NORMAL try again, "+
 					"6 cancelled cancelled NORMAL, 7 delayed delay LOW, 8 waiting NORMAL first 2")
-			testkit.Equal(t, "in the other group", n.lane("repo=r&group=other&from=6").show("sequence", "state"), "6 waiting, 7 delayed, 8 passed")
-			testkit.Equal(t, "without a group", n.lane("repo=r&from=6").show("sequence", "state"), "6 waiting, 7 delayed, 8 passed")
+			testkit.Equal(t, "in the other group", n.lane("repo=r&group=other&from=6").show("sequence", "state"), "6 waiting, 7 delayed, 8 not_taken")
+			testkit.Equal(t, "without a group", n.lane("repo=r&from=6").show("sequence", "state"), "6 waiting, 7 delayed, 8 unknown")
 			info := answerTo[struct{ Groups []struct{ Group string } }](n, request{route: "GET /v1/repos/r?group=other"})
 			testkit.Prints(t, "one group of the repository", "[{other}]", info.Groups)
 		}

@@ -211,13 +211,13 @@ func TestWaitForAPacketEndsWithItsKey(t *testing.T) {
 	}
 }
 
-func TestEmptyReportsAPacketWithoutAResultAsDone(t *testing.T) {
+func TestPacketWithoutAResultIsDone(t *testing.T) {
 	t.Parallel()
 	throughEachNode(t, func(t *testing.T, h keyHolder) {
 		w := h.openSplit("")
 		h.n.publish("r", "x", h.headers()...)
 		testkit.Equal(t, "result", w.settle(w.delivery()), "OK")
-		h.want("GET /v1/repos/r/results/1?group=ci&by=sequence", "", codes.NotFound)
+		h.want("GET /v1/repos/r/results/1?group=ci&by=sequence", "", codes.OK, `"state":"done"`)
 		h.want("GET /v1/repos/r/results/1?group=ci&by=sequence&empty=true", "", codes.OK, `"state":"done"`)
 		h.want("GET /v1/repos/r/results/2?group=ci&by=sequence&empty=true", "", codes.NotFound)
 	})

@@ -298,6 +298,11 @@ func (k *Keys) Expiry(at int64, g GroupID, repo string, s Seq) []byte {
 	return k.keepKeyBuf(AppendU64(AppendRepo(AppendU32(k.timeKey(TableExpiry, at), uint32(g)), repo), uint64(s)))
 }
 
+// Done returns the key of a DonePage.
+func (k *Keys) Done(g GroupID, repo string, page Seq) []byte {
+	return k.keepKeyBuf(AppendU64(k.laneKey(TableDone, g, repo), uint64(page)))
+}
+
 // Value returns the key of a packet's checkpoint, or of the repository's state if the sequence is 0.
 func (k *Keys) Value(g GroupID, repo string, s Seq) []byte {
 	return k.keepKeyBuf(AppendU64(k.laneKey(TableValue, g, repo), uint64(s)))

@@ -25,6 +25,7 @@ type Lane struct {
 	DelayedRedriven uint64             // count of waiting redriven packets with a delivery time
 	InPlace         [Priorities]InPlaceRedrive
 	Taken           [Priorities]uint64 // counts of its records in the taken table
+	Done            SeqRanges          // the packets that its workers have finished, except those in TableDone; requires feature.KnownOutcomes
 
 	Worker   *Worker // the holder of the lease; nil if there is no lease, or it was granted below feature.WorkerRecords
 	LeasedMs int64   // log time of the grant, if Worker is set
@@ -53,6 +54,7 @@ const (
 	rareParking  = 1 << 2
 	rareTurn     = 1 << 3
 	rareMatched  = 1 << 4
+	rareDone     = 1 << 5
 )
 
 // Flags of the trailer of a lane's record. Older builds ignore the trailer.
@@ -129,6 +131,9 @@ func (l *Lane) rareFlags() (flags byte) {
 	if l.MatchedEpoch != 0 {
 		flags |= rareMatched
 	}
+	if len(l.Done) > 0 {
+		flags |= rareDone
+	}
 	return flags
 }
 
@@ -149,6 +154,9 @@ func (l *Lane) appendRare(b []byte) []byte {
 	}
 	if flags&rareMatched != 0 {
 		b = binary.AppendUvarint(b, l.MatchedEpoch)
+	}
+	if flags&rareDone != 0 {
+		b = l.Done.append(b)
 	}
 	return b
 }
@@ -257,7 +265,10 @@ func (l *Lane) decodeRare(d *decode.Decoder) error {
 	if flags&rareMatched != 0 {
 		l.MatchedEpoch = d.Uvarint()
 	}
-	if d.Err() == nil && (flags == 0 || flags&^(rareRedriven|rareBlocked|rareParking|rareTurn|rareMatched) != 0 || l.BlockedPriority >= Priorities) {
+	if flags&rareDone != 0 {
+		l.Done = readSeqRanges(d)
+	}
+	if d.Err() == nil && (flags == 0 || flags&^(rareRedriven|rareBlocked|rareParking|rareTurn|rareMatched|rareDone) != 0 || l.BlockedPriority >= Priorities) {
 		return fmt.Errorf("invalid flags %x or priority %d", flags, l.BlockedPriority)
 	}
 	return nil

@@ -48,7 +48,7 @@ const (
 	TableBorrower         = 0x29
 	TableOutput           = 0x2a
 	TableOutputPage       = 0x2b
-	TableExpiry           = 0x2c // the times of the expiry checks for live outputs, tallies, states, fired timers and unordered repositories
+	TableExpiry           = 0x2c // the times of the expiry checks for live outputs, tallies, states, fired timers, done pages and unordered repositories
 	TableDetached         = 0x2d
 	TableDetachedRange    = 0x2e
 	TableFinished         = 0x2f
@@ -60,7 +60,8 @@ const (
 	TableSend             = 0x35
 	TableSendQueue        = 0x36
 	TableSendDue          = 0x37
-	TableCount            = 0x38 // above every table
+	TableDone             = 0x38 // older ranges of the packets that a lane's workers have finished
+	TableCount            = 0x39 // above every table
 )
 
 // The records of TableMeta.

@@ -14,14 +14,15 @@ type PacketState uint8
 const (
 	StateUnknown PacketState = iota // the repository never assigned this sequence
 	StateWaiting                    // or leased
-	StateDone
+	StateDone                       // only View.KnownStatus tells whether a worker has finished the packet
 	StateDead
 	StateCancelled // the packet was cancelled, erased or skipped before the group had settled it
 	StateNotTaken  // the group's filter does not take the packet
-	// StatePassed means that the packet is done or was not taken. Only its kind, which the state does
-	// not store, tells which.
+	// StatePassed means that the packet does not wait, and that its outcome is unknown. For example, it may be of a kind
+	// that the group does not take.
 	StatePassed
 	StateSuperseded
+	StateMissed // no worker of the group has had the packet
 )
 
 // PacketStatus describes a packet's state in a group.

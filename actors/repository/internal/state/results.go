@@ -15,6 +15,7 @@ type Result struct {
 	Seq        record.Seq // the packet's last sequence, which differs from the requested one after a redrive
 	Skipped    SkipCause
 	Successor  record.Seq
+	Empty      bool // the packet is done, and its worker has returned no result
 }
 
 // maxResultRedirects limits how many redirects ResultOf follows.
@@ -58,7 +59,9 @@ func (st *Partition) readResult(id record.GroupID, repo []byte, seq record.Seq, 
 		}
 		if newestMs, moved = o.UntilMs+1, o.To; moved == 0 {
 			*x = Result{Compressed: o.Flags&record.ResultCompressed != 0, UntilMs: o.UntilMs, Data: bytes.Clone(o.Data), Seq: seq}
-			x.Skipped, x.Successor = SkipCause(o.Skipped), o.Successor
+			if x.Empty = SkipCause(o.Skipped) == NotSkipped; !x.Empty {
+				x.Skipped, x.Successor = SkipCause(o.Skipped), o.Successor
+			}
 		}
 		if !b.IsShared() { // with several classes, an older bucket may have the later result
 			break
@@ -94,6 +97,7 @@ const (
 	SkippedByCancel    SkipCause = 4 // the packet was cancelled only in this group
 	SkippedBySuccessor SkipCause = 5 // queries report StateSuperseded instead
 	SkippedByExpiry    SkipCause = 6 // the group has record.ExpiryDelete
+	NotSkipped         SkipCause = 7 // the packet is done despite its dead letter; ReadOutcome reports Result.Empty instead
 )
 
 // String returns the cause's name in the API, or "" for 0.

@@ -101,6 +101,26 @@ func (st *Partition) ListWaiting(g *Group, r *Repo, l *Lane, priority record.Pri
 	return list, nil
 }
 
+// AppendWaitingSeqs appends the sequences of a priority's waiting packets up to the given one, including the earlier sequences of
+// redriven packets. It allocates nothing for most lanes.
+func (st *Partition) AppendWaitingSeqs(dst []record.Seq, g *Group, r *Repo, l *Lane, priority record.Priority, upTo record.Seq) ([]record.Seq, error) {
+	after := l.Cursors[priority]
+	if l.Redriven[priority] == 0 && !l.IsSparse(priority) {
+		err := st.eachPacket(r, l, priority, after, func(p record.Packet) bool {
+			if p.Info.Seq <= upTo {
+				dst = append(dst, p.Info.Seq)
+			}
+			return p.Info.Seq < upTo
+		})
+		return dst, err
+	}
+	list, err := st.ListWaiting(g, r, l, priority, after, upTo, int(min(upTo-after, math.MaxInt32)))
+	for i := range list {
+		dst = append(dst, list[i].Seqs()...)
+	}
+	return dst, err
+}
+
 // eachPacket visits a priority's packets above after, until visit returns false.
 func (st *Partition) eachPacket(r *Repo, l *Lane, priority record.Priority, after record.Seq, visit func(record.Packet) bool) error {
 	for w := st.IterateRuns(r, l, priority, after+1); ; {

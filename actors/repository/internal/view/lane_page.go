@@ -19,8 +19,6 @@ type LanePacket struct {
 	// These fields hold the ends of the packet's delivery delay, debounce and retry back-off. Each is 0 if it does not apply.
 	DeliverAtMs, DebounceMs, RetryMs int64
 	Leased, Blocks                   bool
-	NeverGot                         bool // see [View.NeverGot]
-	HasResult                        bool // set only if the packet neither waits nor is a dead letter
 	Attempts                         uint32
 	Failures                         []record.Failure
 }
@@ -41,10 +39,7 @@ func (m *View) LanePackets(id record.GroupID, repo []byte, first, last record.Se
 
 // LanePacket describes one packet as a group sees it. It checks a result's expiry at the given time, or at the log time if that is later.
 func (m *View) LanePacket(id record.GroupID, repo []byte, seq record.Seq, now int64) (x LanePacket, err error) {
-	if x.Status, err = m.PacketStatus(id, repo, seq, now); err != nil {
-		return x, err
-	}
-	if x.NeverGot, err = m.NeverGot(id, repo, &x.Status); err != nil {
+	if x.Status, err = m.KnownStatus(id, repo, seq, now); err != nil {
 		return x, err
 	}
 	defer m.state.Repos.Trim()
@@ -71,9 +66,7 @@ func (m *View) LanePacket(id record.GroupID, repo []byte, seq record.Seq, now in
 		x.setStored(dead.Packet(seq), dead.Priority)
 		x.Attempts, x.Failures, x.Blocks = dead.Attempts, dead.Failures, l.BlockedSeq == seq
 	default:
-		if _, x.HasResult, err = m.ResultOf(id, repo, seq, now); err == nil {
-			err = m.describeEndedRedrive(r, &x)
-		}
+		err = m.describeEndedRedrive(r, &x)
 	}
 	return x, err
 }
@@ -100,18 +93,13 @@ func (m *View) describeWaiting(g *state.Group, r *state.Repo, l *state.Lane, x *
 	return err
 }
 
-// describeEndedRedrive completes x for a finished packet that got its sequence from a redrive. Only one group received that packet, and
-// the state does not record which group. So with several groups, the packet is reported as done only if this group has a result.
+// describeEndedRedrive completes x for a packet that no longer waits, if it got its sequence from a redrive.
 func (m *View) describeEndedRedrive(r *state.Repo, x *LanePacket) error {
 	first, err := m.PublishedSeq([]byte(r.ID), x.Status.Seq)
-	if err != nil || first == x.Status.Seq {
-		return err
+	if first != x.Status.Seq {
+		x.FirstSeq = first
 	}
-	x.FirstSeq = first
-	if x.Status.State == state.StateDone && !x.HasResult && len(m.state.GroupsOf(r)) > 1 {
-		x.Status.State = state.StatePassed
-	}
-	return nil
+	return err
 }
 
 // A restore makes the sequences jump (SeqFloor). An era is the range of sequences between two jumps. The state

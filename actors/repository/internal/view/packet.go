@@ -1,8 +1,12 @@
 package view
 
 import (
+	"slices"
+
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/actors/repository/internal/state"
+	"github.com/waystation/waystation/internal/protocol/feature"
+	"github.com/waystation/waystation/storage"
 )
 
 // PacketStatus returns a packet's state in a group, as if all pending seeks and purges were complete. It returns StateUnknown for an
@@ -32,16 +36,56 @@ func (m *View) PacketStatus(id record.GroupID, repo []byte, seq record.Seq, now 
 	return x, err
 }
 
-// NeverGot reports whether a packet is done or passed only because the lane's cursors lie beyond it: no worker of the group
-// has had it. A packet after the lane's first lease is not recognised.
-func (m *View) NeverGot(id record.GroupID, repo []byte, x *state.PacketStatus) (bool, error) {
-	g := m.state.Group(id)
-	if g == nil || x.State != state.StateDone && x.State != state.StatePassed {
-		return false, nil
+// KnownStatus is like PacketStatus, but returns StateDone only if a worker of the group has finished the packet. Any other packet that
+// the lane's cursors have passed is StateMissed or StatePassed.
+func (m *View) KnownStatus(id record.GroupID, repo []byte, seq record.Seq, now int64) (state.PacketStatus, error) {
+	x, err := m.PacketStatus(id, repo, seq, now)
+	if err != nil || x.State != state.StateDone && x.State != state.StatePassed {
+		return x, err
 	}
 	defer m.state.Repos.Trim()
-	r, l, err := m.state.LoadRepoLane(g, repo)
-	return err == nil && x.Seq <= missed(r, l), err
+	r, l, err := m.state.LoadRepoLane(m.state.Group(id), repo)
+	if err != nil {
+		return x, err
+	}
+	done, err := m.isDone(id, r, l, seq, now)
+	switch {
+	case done:
+		x.State = state.StateDone
+	case seq <= missed(r, l):
+		x.State = state.StateMissed
+	default:
+		x.State = state.StatePassed
+	}
+	return x, err
+}
+
+// RecordsDone reports whether lanes record the packets that are done.
+func (m *View) RecordsDone() bool { return m.state.Has(feature.KnownOutcomes) }
+
+// maxDonePages limits the pages that isDone reads. A range is in the first or second page, unless a seek has made ranges overlap.
+const maxDonePages = 64
+
+// isDone reports whether anything proves that a worker has finished a packet. Below feature.KnownOutcomes, only a result
+// and the end of a recent lease do.
+func (m *View) isDone(id record.GroupID, r *state.Repo, l *state.Lane, seq record.Seq, now int64) (done bool, err error) {
+	endsLease := func(x record.EndedLease) bool { return x.Kind == record.SettleDone && x.Through == seq }
+	if l.Done.Has(seq) || slices.ContainsFunc(l.Ended[:], endsLease) {
+		return true, nil
+	}
+	if _, done, err = m.ResultOf(id, []byte(r.ID), seq, now); done || err != nil {
+		return done, err
+	}
+	lower, pages := state.CloneKey(m.state.Keys.Done(id, r.ID, record.DonePageOf(seq))), 0
+	err = state.ScanChecked(m.state.Reader.Scan, lower, storage.PrefixEnd(state.WithoutSeq(lower)), func(k, v []byte) (bool, error) {
+		var page record.DonePage
+		if err := page.Decode(v); err != nil {
+			return false, state.CorruptIf(k, err)
+		}
+		done, pages = page.Done.Has(seq), pages+1
+		return !done && pages < maxDonePages, nil
+	})
+	return done, err
 }
 
 // missed returns the sequence up to which no worker of the group has had a packet of the repository.

@@ -16,7 +16,7 @@ import (
 // Call [View.PacketStatus] first, because the result is outdated if a seek has queued the packet again.
 func (m *View) ResultOf(id record.GroupID, repo []byte, seq record.Seq, now int64) (x state.Result, ok bool, err error) {
 	x, ok, err = m.state.ReadOutcome(id, repo, seq, now)
-	return x, ok && x.Skipped == 0, err
+	return x, ok && x.Skipped == 0 && !x.Empty, err
 }
 
 // Withdrawn reports how an operator removed a packet, so that a resend can be answered. The cause is "cancelled", "erased", "deleted", or

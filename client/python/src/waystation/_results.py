@@ -34,8 +34,7 @@ class Result:
     content: bytes | None
     """None if the worker returned nothing, or if the result has expired."""
     reason: str
-    """With `attempts` and `last_error`, this explains a dead letter. With the state "done", "passed" means that
-    the group has moved past the packet, that no result is stored, and that the group may never have got it."""
+    """With `attempts` and `last_error`, this explains a dead letter."""
     attempts: int
     last_error: str
     superseded_by: int

@@ -24,7 +24,7 @@ function wait(connection: Connection, path: string, body: object | undefined, de
     // A request with a body waits at least 1 ms, because 0 would select the node's default wait.
     const waitMs = Math.ceil(Math.max(Math.min(deadline - performance.now(), MAX_WAIT_MS), body ? 1 : 0));
     const silenceMs = waitMs + Math.min(SILENCE_MS, Math.max(leftMs - waitMs, 1000));
-    // `empty=true` is needed because the node otherwise answers "not found" if a packet is done but has no result.
+    // `empty=true` is needed because a node of version 0.6.0 otherwise answers "not found" if a packet is done but has no result.
     const query = `&wait_ms=${waitMs}${body ? "" : "&empty=true"}`;
     return connection.jsonAt<ResultJson>(address, { method: body ? "POST" : "GET", path: path + query, body, signal: options.signal, silenceMs });
   });

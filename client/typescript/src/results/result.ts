@@ -22,10 +22,7 @@ export interface Result {
   // eslint-disable-next-line @typescript-eslint/no-explicit-any -- see above
   readonly json?: any;
   readonly expiresAt: Date | undefined;
-  /**
-   * Why the packet is a dead letter, or why it was removed from this group alone. With the state "done", "passed" means that the
-   * node knows only that the group has moved past the packet: no result is stored, and the group may never have got the packet.
-   */
+  /** Why the packet is a dead letter, or why it was removed from this group alone. */
   readonly reason: string;
   readonly attempts: number;
   readonly lastError: string;

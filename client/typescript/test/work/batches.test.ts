@@ -32,7 +32,7 @@ describe("workBatch", () => {
       if (packets.length === 1 && packets[0]?.text === "Y") return new Dead();
       return packets.map((packet) => (["X", "Y"].includes(packet.text) ? new Dead() : "ok"));
     }, g.until(4));
-    for (const sequence of [1, 3]) await assert.rejects(g.outcome("a", sequence), /no result is stored/);
+    for (const sequence of [1, 3]) assert.equal((await g.outcome("a", sequence)).text, "");
     for (const sequence of [2, 4]) assert.equal((await g.outcome("a", sequence)).state, "dead");
   });
 

@@ -74,7 +74,7 @@ describe("work", () => {
     await g.publish("a", ...values.map(() => ""));
     await g.client.work(g.name, (packet) => values[packet.sequence - 1], g.until(values.length));
     for (const [i, text] of ["text", "bytes", '{"a":1}'].entries()) assert.equal((await g.outcome("a", i + 1)).text, text);
-    await assert.rejects(g.outcome("a", 4), /no result is stored/);
+    assert.equal((await g.outcome("a", 4)).text, "");
     assert.match((await g.outcome("a", 5)).last_error!, /too large.*store it elsewhere/);
     assert.match((await g.outcome("a", 6)).last_error!, /not text, bytes or JSON/);
     assert.match((await g.outcome("a", 7)).last_error!, /is a generator/);

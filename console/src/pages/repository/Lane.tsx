@@ -181,7 +181,7 @@ function StateDetails({ packet: { state, reason, worker, until, successor, block
       </>
     ),
     successor && `${state === "superseded" ? "by" : "as"} ${successor}`,
-    blocks ? "blocks the lane" : reason === "passed" ? "no result" : state !== "delayed" && reason !== state && reason,
+    blocks ? "blocks the lane" : state !== "delayed" && reason !== state && reason,
     priority && priority !== "NORMAL" && `${priority.toLowerCase()} priority`,
   ];
   return <>{lines.map((line) => line && <span class="hint">{line}</span>)}</>;

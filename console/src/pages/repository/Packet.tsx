@@ -185,7 +185,7 @@ function PacketContent({ packet, found, form, more }: { packet: PacketRef; found
 
 const withoutResult: Record<string, string> = {
   pending: "The packet is not finished yet.",
-  done: "The worker returned none, it has expired, or the group never got the packet.",
+  done: "The worker returned none, or it has expired.",
   dead: "The packet is a dead letter. Its errors are under Attempts.",
 };
 
@@ -198,7 +198,7 @@ function Result({ packet: { repo, group, sequence }, state, form }: { packet: Pa
     [state],
   );
   return (
-    <Loaded poll={poll} missing={<Empty title="No result">Nothing is stored about this packet.</Empty>}>
+    <Loaded poll={poll} missing={<Empty title="No result">Nothing shows that a worker of this group has finished the packet.</Empty>}>
       {({ content, state: outcome, expires_at }) => {
         if (!content) return <Empty title="No result">{withoutResult[outcome] ?? `The packet was ${outcome}.`}</Empty>;
         const tools = (

@@ -172,11 +172,11 @@ const states: Record<string, [Tone, string]> = {
   cancelled: ["neutral", "Cancelled"],
   redriven: ["neutral", "Redriven"],
   not_taken: ["neutral", "Not taken"],
-  passed: ["neutral", "Moved past"],
+  unknown: ["neutral", "Unknown"],
 };
 
 export function stateOf({ state, reason }: LanePacket): { tone: Tone; label: string } {
-  const [tone, label] = states[reason === "passed" ? reason : state] ?? ["neutral", state];
+  const [tone, label] = states[state] ?? ["neutral", state];
   return { tone, label: reason === "backoff" ? "Backing off" : label };
 }
 
