@@ -3286,8 +3286,7 @@ type GetResultRequest struct {
 	PacketId string `protobuf:"bytes,4,opt,name=packet_id,json=packetId,proto3" json:"packet_id,omitempty"`
 	// WaitMs is how long to wait for the result: at most 60,000; 0 means no wait.
 	WaitMs uint32 `protobuf:"varint,5,opt,name=wait_ms,json=waitMs,proto3" json:"wait_ms,omitempty"`
-	// Empty reports a packet that is done, but about which nothing is stored, as done without a
-	// result instead of NOT_FOUND. Set it when continuing a Call.
+	// Empty has no effect. Without it, a node of version 0.6.0 answers NOT_FOUND for a packet that is done without a stored result.
 	Empty bool `protobuf:"varint,6,opt,name=empty,proto3" json:"empty,omitempty"`
 	// OrSequence is for user input: packet_id is tried first as an id and then as a sequence. A
 	// sequence is refused as ambiguous if its packet was published with a number as its id.
@@ -3426,7 +3425,7 @@ type PacketResult struct {
 	// Sequence is the packet's number. After a redrive it is the newest number.
 	Sequence uint64 `protobuf:"varint,2,opt,name=sequence,proto3" json:"sequence,omitempty"`
 	Group    string `protobuf:"bytes,3,opt,name=group,proto3" json:"group,omitempty"`
-	// State is one of pending, done, dead, cancelled, superseded.
+	// State is one of pending, done, dead, cancelled, superseded. Done means that a worker of the group has finished the packet.
 	State string `protobuf:"bytes,4,opt,name=state,proto3" json:"state,omitempty"`
 	// Result is the worker's result, if state is done. It is absent if the worker set none, or if it
 	// has expired.
@@ -3434,8 +3433,7 @@ type PacketResult struct {
 	// ExpiresAt is when the result expires, by the cluster's clock.
 	ExpiresAt *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=expires_at,json=expiresAt,proto3" json:"expires_at,omitempty"`
 	// Reason, attempts and last_error are as in DeadLetter, if state is dead. If the packet was withdrawn from this group
-	// only, state is cancelled, and reason is cancelled, purged, skipped (by a seek), discarded or expired. If state is done, the reason
-	// passed means that the group is past the packet, but may never have got it.
+	// only, state is cancelled, and reason is cancelled, purged, skipped (by a seek), discarded or expired.
 	Reason    string `protobuf:"bytes,7,opt,name=reason,proto3" json:"reason,omitempty"`
 	Attempts  uint32 `protobuf:"varint,8,opt,name=attempts,proto3" json:"attempts,omitempty"`
 	LastError string `protobuf:"bytes,9,opt,name=last_error,json=lastError,proto3" json:"last_error,omitempty"`
@@ -4492,8 +4490,8 @@ func (x *StoredPacket) GetAcceptedAt() *timestamppb.Timestamp {
 type PacketState struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Group string                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
-	// State is one of waiting, leased, done, dead, cancelled, superseded, passed. Passed means that the packet
-	// is no longer stored, and the group has either settled it or never took it.
+	// State is one of waiting, leased, done, dead, cancelled, superseded, unknown. Unknown means that the packet
+	// does not wait, and that nothing shows that a worker of the group has finished it.
 	State     string `protobuf:"bytes,2,opt,name=state,proto3" json:"state,omitempty"`
 	Attempts  uint32 `protobuf:"varint,3,opt,name=attempts,proto3" json:"attempts,omitempty"`
 	Reason    string `protobuf:"bytes,4,opt,name=reason,proto3" json:"reason,omitempty"`
@@ -4604,7 +4602,7 @@ func (x *PacketState) GetResultBytes() uint32 {
 
 type ReadLaneRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Group is optional. If it is empty, stored packets have the state "waiting", and all other packets have the state "passed".
+	// Group is optional. If it is empty, stored packets have the state "waiting", and all other packets have the state "unknown".
 	Group  string `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
 	RepoId string `protobuf:"bytes,2,opt,name=repo_id,json=repoId,proto3" json:"repo_id,omitempty"`
 	// The field `from` is the first sequence to return. If it is 0, the page starts shortly before the group's next packet.
@@ -4767,9 +4765,8 @@ func (x *ReadLaneResponse) GetLater() uint64 {
 type LanePacket struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Sequence uint64                 `protobuf:"varint,1,opt,name=sequence,proto3" json:"sequence,omitempty"`
-	// State is one of waiting, delayed, leased, done, dead, cancelled, superseded, redriven, not_taken, passed. Not_taken
-	// means that the group's filter excludes the packet. Passed means that the packet is either done or was never meant for
-	// this group. Done has the reason passed unless a result is stored.
+	// State is one of waiting, delayed, leased, done, dead, cancelled, superseded, redriven, not_taken, unknown. Not_taken
+	// means that no worker of the group has had the packet, for example because of its filter. Unknown is as in PacketState.
 	State string `protobuf:"bytes,2,opt,name=state,proto3" json:"state,omitempty"`
 	// Reason is "delay", "debounce" or "backoff" if the packet is delayed. Otherwise it has the same meaning as in PacketResult.
 	Reason   string   `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`

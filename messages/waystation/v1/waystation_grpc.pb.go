@@ -160,7 +160,7 @@ type WaystationClient interface {
 	// repository.
 	Call(ctx context.Context, in *CallRequest, opts ...grpc.CallOption) (*CallResponse, error)
 	// GetResult returns a packet's state in a group, and the worker's result while it is retained.
-	// NOT_FOUND means that there is no such packet, or nothing is stored about it any more.
+	// NOT_FOUND means that there is no such packet, that the group never got it, or that its outcome is unknown.
 	GetResult(ctx context.Context, in *GetResultRequest, opts ...grpc.CallOption) (*GetResultResponse, error)
 	// WriteOutput appends to the live output of a leased packet, and returns once the appended bytes are durable.
 	WriteOutput(ctx context.Context, in *WriteOutputRequest, opts ...grpc.CallOption) (*WriteOutputResponse, error)
@@ -1429,7 +1429,7 @@ type WaystationServer interface {
 	// repository.
 	Call(context.Context, *CallRequest) (*CallResponse, error)
 	// GetResult returns a packet's state in a group, and the worker's result while it is retained.
-	// NOT_FOUND means that there is no such packet, or nothing is stored about it any more.
+	// NOT_FOUND means that there is no such packet, that the group never got it, or that its outcome is unknown.
 	GetResult(context.Context, *GetResultRequest) (*GetResultResponse, error)
 	// WriteOutput appends to the live output of a leased packet, and returns once the appended bytes are durable.
 	WriteOutput(context.Context, *WriteOutputRequest) (*WriteOutputResponse, error)

@@ -96,8 +96,8 @@ class PacketState(TypedDict):
     """PacketState is a packet's state in one group."""
     group: str
     state: str
-    """State is one of waiting, leased, done, dead, cancelled, superseded, passed. Passed means that the packet
-    is no longer stored, and the group has either settled it or never took it."""
+    """State is one of waiting, leased, done, dead, cancelled, superseded, unknown. Unknown means that the
+    packet does not wait, and that nothing shows that a worker of the group has finished it."""
     attempts: int
     reason: NotRequired[str]
     last_error: NotRequired[str]
@@ -2827,7 +2827,7 @@ class Admin:
         repository.
 
         group: Group is optional. If it is empty, stored packets have the state "waiting", and all other
-            packets have the state "passed".
+            packets have the state "unknown".
         from_: The field `from` is the first sequence to return. If it is 0, the page starts shortly
             before the group's next packet. If there is no next packet, the page ends with the newest packet.
         limit: Limit is the page size: at most 200; 0 means 50.
@@ -4500,7 +4500,7 @@ class AsyncAdmin:
         repository.
 
         group: Group is optional. If it is empty, stored packets have the state "waiting", and all other
-            packets have the state "passed".
+            packets have the state "unknown".
         from_: The field `from` is the first sequence to return. If it is 0, the page starts shortly
             before the group's next packet. If there is no next packet, the page ends with the newest packet.
         limit: Limit is the page size: at most 200; 0 means 50.

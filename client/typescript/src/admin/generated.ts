@@ -111,8 +111,8 @@ export interface Position {
 export interface PacketState {
   group: string;
   /**
-   * State is one of waiting, leased, done, dead, cancelled, superseded, passed. Passed means that the packet
-   * is no longer stored, and the group has either settled it or never took it.
+   * State is one of waiting, leased, done, dead, cancelled, superseded, unknown. Unknown means that the
+   * packet does not wait, and that nothing shows that a worker of the group has finished it.
    */
   state: string;
   attempts: number;
@@ -272,8 +272,8 @@ export interface LanePacket {
   sequence: number;
   /**
    * State is one of waiting, delayed, leased, done, dead, cancelled, superseded, redriven, not_taken,
-   * passed. Not_taken means that the group's filter excludes the packet. Passed means that the packet is
-   * either done or was never meant for this group. Done has the reason passed unless a result is stored.
+   * unknown. Not_taken means that no worker of the group has had the packet, for example because of its
+   * filter. Unknown is as in PacketState.
    */
   state: string;
   /**
@@ -3332,7 +3332,7 @@ export interface ReadLaneRequest {
   repo?: string | undefined;
   /**
    * Group is optional. If it is empty, stored packets have the state "waiting", and all other packets have
-   * the state "passed".
+   * the state "unknown".
    */
   group?: string | undefined;
   /**
