@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/waystation/waystation/actors/diagnosis"
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/internal/protocol/namespace"
@@ -33,7 +34,7 @@ func (p *Partition) backlogRefusal(repo []byte, now time.Duration, drain *backlo
 		var slowest string
 		err := p.View(func(m *repository.View) error {
 			group, err := m.SlowestGroup(repo)
-			known.message = backlogMessage(namespace.Plain(repo), namespace.Plain(group), backlogLimits(m, namespace.Of(repo)))
+			known.message = backlogMessage(namespace.Plain(repo), namespace.Plain(group), backlogLimits(m, namespace.Of(repo)), hasUntaken(m, repo))
 			info, _, repoErr := m.Repo(repo)
 			slowest, known.stored = namespace.Plain(group), info.Backlog
 			return cmp.Or(err, repoErr)
@@ -62,13 +63,20 @@ func backlogLimits(m *repository.View, id namespace.ID) string {
 	return fmt.Sprintf("the %s has --backlog-packets %d, --backlog-bytes %d", owner, inForce.BacklogPackets, inForce.BacklogBytes)
 }
 
-func backlogMessage(repo []byte, group, limits string) string {
+func backlogMessage(repo []byte, group, limits string, untaken bool) string {
 	full := fmt.Sprintf("%s: the repository's backlog is full (%s)", repo, limits)
-	if group == "" {
+	switch {
+	case group == "" && untaken:
+		return full + ": packets that no group takes fill it. " + diagnosis.UntakenRemedy
+	case group == "":
 		return full + ": no group has processed it. Start a worker, then send again"
 	}
-	return fmt.Sprintf("%s: it waits for group %q, which has the most unsettled packets. "+
+	message := fmt.Sprintf("%s: it waits for group %q, which has the most unsettled packets. "+
 		"Send again when the group's workers have caught up; if the group has no workers, delete it", full, group)
+	if untaken {
+		message += untakenFillToo
+	}
+	return message
 }
 
 // MostBackloggedGroup returns the group with the most unsettled packets in the partition, or "" if

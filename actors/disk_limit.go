@@ -35,11 +35,17 @@ func (p *Partition) checkDiskLimit(list []queuedPacket) *refuse.Refusal {
 // namespaceFullRefusal is refusedNamespaceFull with the figures of a repository's namespace.
 func (p *Partition) namespaceFullRefusal(repo []byte) *refuse.Refusal {
 	var u repository.NamespaceUsage
-	p.Read(func(m *repository.View) { u = m.NamespaceUsage(namespace.Of(repo)) })
+	var untaken bool
+	p.Read(func(m *repository.View) { u, untaken = m.NamespaceUsage(namespace.Of(repo)), hasUntaken(m, repo) })
 	r := *refusedNamespaceFull
 	if u.Limit > 0 { // otherwise the limit has just been removed
 		r.Message = fmt.Sprintf("the packet does not fit into the namespace's disk limit: its waiting packets, dead letters, states and timers take %d bytes, and it has --disk-bytes %d. "+
 			"Send again when workers have caught up, discard dead letters, or raise the limit with `namespace set`", u.Stored-u.Spare+u.Elsewhere, u.Limit)
+	}
+	if untaken {
+		r.Message += untakenFillToo
+	} else {
+		r.Message += ". `findings` shows whether packets wait that no group takes"
 	}
 	p.checksDiskLimitUntil.Store(int64(p.relay.now() + fullNamespaceMemory))
 	p.relay.noteFull(repo, "", r.Reason)

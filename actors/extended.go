@@ -23,7 +23,7 @@ func (p *Partition) checkRetentionBytes(list []queuedPacket) *refuse.Refusal {
 			return r
 		}
 	}
-	return nil
+	return p.checkRoomForUntaken(list)
 }
 
 // extendedRefusal returns nil if the partition has room for the packets. Only workers can make room, and some must send a packet before

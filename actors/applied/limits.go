@@ -16,6 +16,7 @@ type limitsCache struct {
 	settingsIndex uint64   // the Machine's, for which the values are valid
 
 	fullOfExtended atomic.Bool // after a recent entry
+	shortOfBytes   atomic.Bool // after the last entry
 }
 
 // publishLimits are the limits that the leader checks before it proposes a packet.
@@ -29,6 +30,7 @@ func (c *limitsCache) update(m *repository.View) {
 	if m.Applied()%uint64(1+m.GroupCount()/groupsPerEntry) == 0 {
 		c.fullOfExtended.Store(m.IsFullOfExtended())
 	}
+	c.shortOfBytes.Store(m.IsShortOfRetentionBytes())
 	if index := m.SettingsIndex(); index != c.settingsIndex || c.ofDefault.Load() == nil {
 		_, limits, _ := m.Namespace(namespace.Default)
 		c.ofDefault.Store(&publishLimits{limits.RetentionMs, limits.PacketBytes})
@@ -84,3 +86,6 @@ func (s *State) PacketBytes(id namespace.ID) (limit uint64, known bool) {
 
 // IsFullOfExtended is [repository.View.IsFullOfExtended] after a recent entry, and does not wait for Apply.
 func (s *State) IsFullOfExtended() bool { return s.limits.fullOfExtended.Load() }
+
+// IsShortOfRetentionBytes is [repository.View.IsShortOfRetentionBytes], and does not wait for Apply.
+func (s *State) IsShortOfRetentionBytes() bool { return s.limits.shortOfBytes.Load() }

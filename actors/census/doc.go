@@ -7,4 +7,5 @@
 // the groups, and ranking.go ranks the repositories. Only the packets of the last minute are counted
 // as they arrive (recent.go). watch.go finds the stuck lanes from the existing indexes, which is
 // cheap enough to run all the time. search.go finds repositories by name or by a packet's id.
+// untaken.go counts the packets that no group has taken.
 package census

@@ -143,6 +143,8 @@ func TestRepeatedRetryOfAReplayedDeadLetterIsNotCalledDead(t *testing.T) {
 
 func TestAnswersRespectFilters(t *testing.T) {
 	withFilters(t, func(t *testing.T, d *deliveryHarness) {
+		allowed := repository.NamespaceConfig{Version: 1, Limits: repository.Limits{AllowUntaken: true}} // so that the full backlog evicts
+		d.inAllPartitions(func(e *repository.EntryBuilder) { e.AddSetNamespace(&allowed) })
 		d.groupOfKinds("g", "a")
 		d.group("elsewhere", func(c *repository.GroupConfig) { c.Filter.Repos = []string{"other/*"} })
 		d.sendOfKinds("r", "b", "a", "a", "b")

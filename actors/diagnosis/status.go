@@ -155,13 +155,16 @@ func (f *Facts) leasedStatus() Status {
 	return s
 }
 
+// UntakenRemedy says what to do about packets that no group takes. It has no full stop.
+const UntakenRemedy = "Create a group that takes them, or cancel them. If they are sent on purpose, run `namespace set NAME --allow-untaken`, which lets them be deleted"
+
 const stoppedActorText = "new packets are refused: the repository is stopped because its actor kept failing"
 
 func (f *Facts) fullBacklogText() string {
 	const full = "new packets are refused: the backlog is full"
 	switch f.Slowest {
 	case "":
-		return full + " of packets that no group takes. They are stored until their retention ends"
+		return full + " of packets that no group takes"
 	case f.Group.Name:
 		return full + ", because this group is behind"
 	}

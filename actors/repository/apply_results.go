@@ -32,6 +32,7 @@ const (
 	DeletedDeadLetters Deleted = "dead_letters"    // at the end of the dead letters' retention
 	DeletedExpired     Deleted = "expired_packets" // in a group that makes no dead letters of them
 	DeletedUnused      Deleted = "unused_group"    // the packets and dead letters of a group that has had no worker
+	DeletedUntaken     Deleted = "untaken_packets" // that no group has taken, unless that was intended
 )
 
 // DeletedCount counts the unprocessed work of one kind that an entry has deleted because time went by.

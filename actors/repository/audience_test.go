@@ -78,7 +78,7 @@ func TestGroupsTakeOnlyWhatTheyWant(t *testing.T) {
 	testkit.Equal(t, "a later group's", c.take(3, "acme/api"), []Seq{1, 5})
 	c.now += 8 * day
 	res := c.do(sweepOf(100))
-	testkit.Equal(t, "stored, dead", answer(c.backlogs("acme/api"), res.NewDeadLetters), answer([]uint64{0}, []DeadLetterCount{{3, ReasonRetention, 2}}))
+	testkit.Equal(t, "stored, dead", answer(c.backlogs("acme/api"), res.NewDeadLetters), answer([]uint64{1}, []DeadLetterCount{{3, ReasonRetention, 2}}))
 	checkState(t, c.replicas[0])
 }
 

@@ -90,6 +90,7 @@
 //	the same with kinds, keep or a seek unclaimed.go        releasePassed
 //	which groups take a packet          audience.go         offerToFiltered; AudienceOf in state/audience.go
 //	eviction from a full backlog        unclaimed.go        makeRoom
+//	a packet that no group takes        untaken.go          sweepFirst; NeedsTaker in state/untaken.go
 //	a lane that a walk has not reached  pending_marks.go    freeLane; AfterMarks in state/marks.go
 //	a packet that a worker finished     done.go             noteDone; KnownStatus in view/packet.go
 //	a packet that was not processed     skipped.go          storeSkipped

@@ -97,6 +97,7 @@ func TestRetentionByBytesPassesOverADeletingGroup(t *testing.T) {
 	c.publish("q1/a", 1)
 	c.now += hour
 	c.publish("other", 1)
+	c.do(allowUntaken(9))
 	c.do(clusterSettings(9, func(c *Config) { c.FeatureLevel, c.RetentionBytes = feature.Newest, 1 }))
 	c.maintainFor(13*day, day)
 	testkit.Equal(t, "stored, and full", answer(c.backlogs("q1/a", "other"), c.first().IsFullOfExtended()), answer([]uint64{1, 0}, true))

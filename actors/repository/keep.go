@@ -43,6 +43,9 @@ func (m *Machine) keep(r *state.Repo, x *record.KeptRange) {
 		t.Searched[x.Priority] = x.First - 1
 		m.touchRepo(r)
 	}
+	if r.PastUntaken != nil && r.PastUntaken[x.Priority] >= x.First {
+		m.setPastUntaken(r, x.Priority, x.First-1)
+	}
 }
 
 func (m *Machine) indexKept(x *record.KeptRange, at int64) {

@@ -45,7 +45,7 @@ func TestKeepCountsFromTheLastSettlement(t *testing.T) {
 
 func TestKeptPacketsEndSilently(t *testing.T) {
 	c := newCluster(t)
-	c.do(together(selectionSettings(nil, ofKinds("a")), keepFor(1, 30*day)))
+	c.do(together(selectionSettings(nil, ofKinds("a")), setNamespaceOf(namespace.Default, 1, Limits{KeepMs: 30 * day, AllowUntaken: true})))
 	short := kinded("a", "x")
 	short.TTLMs = hour
 	c.do(publishOf("r", kinded("a", "x"), kinded("b", "x"), short, kinded("a", "x")))
@@ -85,7 +85,7 @@ func codesOf(res *Results) (codes []Code) {
 
 func TestFullBacklogEvictsUnclaimedPackets(t *testing.T) {
 	c := newCluster(t)
-	c.do(selectionSettings(backlogOf(3, 1<<20)))
+	c.do(together(selectionSettings(backlogOf(3, 1<<20)), allowUntaken(1)))
 	testkit.Equal(t, "without a group", codesOf(c.publishKinds("r", "a", "b", "b", "b")), []Code{OK, OK, OK, BacklogFull})
 	c.do(filteredGroup(1, ofKinds("a")))
 	testkit.Equal(t, "while a new group holds them", codesOf(c.publishKinds("r", "b")), []Code{BacklogFull})
@@ -108,7 +108,7 @@ func TestNothingIsEvictedBelowLevelManaged(t *testing.T) {
 
 func TestNothingIsEvictedInVain(t *testing.T) {
 	c := newCluster(t)
-	c.do(selectionSettings(backlogOf(100, 20), ofKinds("a")))
+	c.do(together(selectionSettings(backlogOf(100, 20), ofKinds("a")), allowUntaken(1)))
 	c.publishKinds("r", "a", "b", "b") // six bytes each
 	res := c.do(publishOf("r", kinded("a", "0123456789")))
 	testkit.Equal(t, "too large", answer(codesOf(res), res.Evicted), answer([]Code{BacklogFull}, 0))
@@ -120,7 +120,7 @@ func TestNothingIsEvictedInVain(t *testing.T) {
 func TestEvictionContinuesItsSearch(t *testing.T) {
 	const waiting = state.EvictionsPerEntry + 100
 	c := newCluster(t)
-	c.do(together(selectionSettings(backlogOf(waiting+1, 1<<30), ofKinds("a")), keepFor(1, hour)))
+	c.do(together(selectionSettings(backlogOf(waiting+1, 1<<30), ofKinds("a")), setNamespaceOf(namespace.Default, 1, Limits{KeepMs: hour, AllowUntaken: true})))
 	c.publishKinds("r", append(slices.Repeat([]string{"a"}, waiting), "b")...)
 	testkit.Equal(t, "first attempt", codesOf(c.publishKinds("r", "b")), []Code{BacklogFull})
 	testkit.Equal(t, "second attempt", codesOf(c.publishKinds("r", "b")), []Code{OK})

@@ -132,7 +132,23 @@ func (m *referenceModel) adoptSweptSelection() {
 			}
 		}
 	}
-	m.eachUnclaimed(func(p *modelPacket, stored bool) { p.gone = !stored && p.acceptAt+modelRetention <= m.now })
+	m.eachUnclaimed(func(p *modelPacket, stored bool) {
+		p.gone = !stored && p.acceptAt+modelRetention <= m.now
+		if p.gone && !p.orphan && m.staysUntaken(p) && p.acceptAt+modelRetention+int64(DefaultConfig().DeadRetentionMs) > m.now {
+			m.t.Fatalf("entry %d sweeps %+v, which no group has taken", m.index(), p)
+		}
+	})
+}
+
+// allowUntaken lets the packets that no group has taken end with their retention.
+func (m *referenceModel) allowUntaken() modelCommand {
+	cfg, _, _ := m.first().Namespace(m.ns)
+	cfg.Version, cfg.AllowUntaken = cfg.Version+1, true
+	return modelCommand{func(e *EntryBuilder) { e.AddSetNamespace(&cfg) }, func(*Results) {
+		if m.sel != nil {
+			m.sel.ns = cfg
+		}
+	}}
 }
 
 // endSelection finishes the walks and removals, so that the drain can settle all packets.

@@ -33,6 +33,7 @@ func (m *referenceModel) rise() {
 	}
 	if m.sel != nil {
 		m.endSelection()
+		m.sel.risenAt = m.index()
 	}
 	for _, r := range m.repos {
 		r.mirrored = nil // below feature.MirrorCopies, only the latest copy with an id is recorded, so the others may be stored again

@@ -27,6 +27,7 @@ type modelSelection struct {
 	evicted  int         // by the current entry
 	revoked  []Token     // by the current entry
 	removing []GroupID   // deleted groups whose records are not all removed
+	risenAt  uint64      // the last entry below the newest level
 	seen     map[string]int
 }
 
@@ -92,6 +93,7 @@ func newSelectionModel(t testing.TB, seed, level uint64) *referenceModel {
 func (m *referenceModel) setKeep(ms int) modelCommand {
 	cfg := m.sel.ns
 	cfg.Version, cfg.KeepMs = m.index()+2, uint64(ms)
+	cfg.AllowUntaken = m.level() >= feature.UntakenStays && cfg.Version%3 == 0
 	m.full = true
 	return modelCommand{func(e *EntryBuilder) {
 		e.AddSetNamespace(&cfg)
@@ -182,7 +184,9 @@ func (m *referenceModel) release(_ *modelRepo, p *modelPacket) {
 
 // evict tries to make room in a full backlog. The backlog may already exceed its limit, because next packets are never refused.
 func (m *referenceModel) evict(r *modelRepo) bool {
-	unclaimed := slices.DeleteFunc(slices.Clone(r.packets), func(p *modelPacket) bool { return p.gone || p.only != 0 || r.isClaimed(p) || m.isHeld(p) })
+	unclaimed := slices.DeleteFunc(slices.Clone(r.packets), func(p *modelPacket) bool {
+		return p.gone || p.only != 0 || r.isClaimed(p) || m.isHeld(p) || m.staysUntaken(p)
+	})
 	n := int(r.retained()) - modelBacklog + 1
 	if m.sel == nil || len(m.groups) == 0 || len(unclaimed) < n {
 		return false
@@ -193,6 +197,12 @@ func (m *referenceModel) evict(r *modelRepo) bool {
 	m.sel.evicted += n
 	m.sel.seen["evicted"] += n
 	return true
+}
+
+// staysUntaken reports whether a packet that waits in no lane is exempt from eviction, and outlasts the retention.
+func (m *referenceModel) staysUntaken(p *modelPacket) bool {
+	intended := m.sel.ns.AllowUntaken || p.expireAt != 0 || m.level() < feature.UntakenStays || !p.origin().IsZero() && p.index > m.sel.risenAt
+	return !intended && len(m.groups) > 0 && len(p.keptAt) == 0
 }
 
 // endsSilently reports whether a packet ends without a dead letter, because a mark will pass it.

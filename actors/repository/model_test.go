@@ -283,6 +283,7 @@ func (m *referenceModel) drain() {
 	if m.sel != nil {
 		m.endSelection()
 	}
+	m.run(m.allowUntaken())
 	for round := 0; m.busy(); round++ {
 		if round > 2000 {
 			m.t.Fatal("the backlog does not end")

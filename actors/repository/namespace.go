@@ -61,8 +61,11 @@ func (m *Machine) applySetNamespace(body []byte) error {
 	ns.Cfg, ns.Limits, m.state.SettingsIndex = c, c.Or(&m.state.Cfg), m.index
 	if c.DiskBytes == 0 {
 		ns.Usage = record.DiskUsage{Dead: ns.Usage.Dead, Held: ns.Usage.Held, Sends: ns.Usage.Sends} // reset the other counts, because they are not updated without a disk limit
-	} else if old.DiskBytes == 0 {
+	} else if old.DiskBytes == 0 || c.AllowUntaken && !old.AllowUntaken {
 		m.presumeSpare(ns)
+	}
+	if old.AllowUntaken {
+		m.state.SuspectUntaken(ns)
 	}
 	if existed && isStricter(&ns.Limits, &old) {
 		m.noteLowered(ns)

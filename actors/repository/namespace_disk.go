@@ -76,7 +76,7 @@ func (m *Machine) applyNamespaceUsage(body []byte) error {
 // the namespace exceeds its limit, the leaders propose reclaim commands (node/internal/admin/disklimit).
 //
 // The count of spare bytes is an upper bound, because an exact count would have to visit every repository for each new
-// group or seek. The count grows with each packet that is kept after its settlement, or that no group takes. It shrinks
+// group or seek. The count grows with each packet that is kept after its settlement, or that is untaken on purpose. It shrinks
 // when such packets are deleted, or when a search through all repositories has not found them.
 
 // countsSpare reports whether a namespace counts its evictable bytes. Without groups nothing is evictable: packets wait
@@ -126,7 +126,7 @@ func (e *EntryBuilder) AddReclaim(id namespace.ID, bytes uint64, limit uint32) {
 }
 
 // applyReclaim frees disk space. It first evicts settled packets, oldest settlement first, because they have already been processed. It
-// then evicts packets that no group's filter has accepted.
+// then evicts packets that no group's filter has accepted, unless they must stay (untaken.go).
 func (m *Machine) applyReclaim(body []byte) error {
 	d := decode.New(body)
 	ns, wanted, limit := m.state.Namespace(namespace.ID(d.Uvarint())), d.Uvarint(), max(readLimit(&d), 1)

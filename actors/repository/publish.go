@@ -270,7 +270,7 @@ func (b *repoPublish) applyPacket(p *commandPacket) (PublishResult, error) {
 		taken = taken || takers > 0
 	}
 	if !taken {
-		m.addSpare(b.ns, uint32(p.size))
+		b.noteUntaken(p)
 	}
 	if len(p.id) > 0 {
 		if err := m.rememberPacketID(r, p, r.LastSeq, &known); err != nil {

@@ -53,7 +53,7 @@ func TestKeptPacketsMakeRoomOnDisk(t *testing.T) {
 func TestPacketsThatNoGroupTakesMakeRoomOnDisk(t *testing.T) {
 	for name, groupFirst := range map[string]bool{"sent after the group was created": true, "sent before": false} {
 		c := newClusterAt10(t)
-		if c.limitDisk(2, 600, 0); groupFirst {
+		if c.setLimits(2, Limits{DiskBytes: 600, AllowUntaken: true}); groupFirst {
 			c.do(filteredGroup(1, ofKinds("a")))
 		}
 		for i := range 3 {
@@ -111,7 +111,7 @@ func TestBacklogAndDiskLimitsHoldTogether(t *testing.T) {
 
 func TestPacketsBehindAnUnfinishedSearchMakeRoom(t *testing.T) {
 	c := newClusterAt10(t)
-	c.limitDisk(2, 400, 0)
+	c.setLimits(2, Limits{DiskBytes: 400, AllowUntaken: true})
 	c.do(filteredGroup(1, ofKinds("a")))
 	for _, repo := range []string{"m", "z", "z", "z", "z", "z", "z"} {
 		c.offer(repo, "t")
@@ -128,7 +128,7 @@ func TestPacketsBehindAnUnfinishedSearchMakeRoom(t *testing.T) {
 
 func TestPacketsThatAWalkHidFromTheSearchMakeRoom(t *testing.T) {
 	c := newClusterAt10(t)
-	c.limitDisk(2, 400, 0)
+	c.setLimits(2, Limits{DiskBytes: 400, AllowUntaken: true})
 	c.do(filteredGroup(1, ofKinds("a")))
 	c.offer("y", "a")
 	c.offer("z", "a")

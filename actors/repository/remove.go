@@ -52,6 +52,7 @@ func (m *Machine) dropGroup(g *state.Group) {
 	g.Namespace.RemoveGroup(g)
 	if len(g.Namespace.Groups) == 0 {
 		m.subtractSpare(g.Namespace, math.MaxUint64)
+		m.noteLastGroup(g.Namespace)
 	}
 	g.Namespace.DeletedGroups++
 	m.indexNamespace(g.Namespace)

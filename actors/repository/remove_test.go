@@ -134,7 +134,7 @@ func TestDeletedGroupIsBroughtAgain(t *testing.T) {
 }
 
 // When the only group is deleted, its packets are deleted too. Packets from before its start or
-// after its deletion stay until their retention ends.
+// after its deletion stay.
 func TestDeletedGroupWasTheOnlyOne(t *testing.T) {
 	c := newCluster(t)
 	c.do(settings(nil))

@@ -63,7 +63,7 @@ func TestRetentionOfUnasked(t *testing.T) {
 	if info, _, _ := c.first().Repo([]byte("a")); info.Backlog != 3 {
 		t.Fatalf("the other group's settlement took what nobody asked for: %+v", info)
 	}
-	c.now += 8 * day
+	c.now += 38 * day
 	for round := 0; ; round++ {
 		due, err := c.first().MaintenanceDue(c.now)
 		if err != nil || round > 3 {

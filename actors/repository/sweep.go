@@ -163,7 +163,7 @@ func (m *Machine) sweepPriority(r *state.Repo, priority Priority, limit int) (en
 				return ended, m.state.LogTimeMs, nil
 			}
 			s.First = x.Packets[i].Seq // no retained packet is below it
-			n, nextCheckMs, err := m.sweepPacket(r, priority, x, i, limit-ended)
+			n, nextCheckMs, err := m.sweepFirst(r, priority, x, i, limit-ended)
 			if err != nil {
 				return ended, 0, err
 			}
@@ -175,7 +175,7 @@ func (m *Machine) sweepPriority(r *state.Repo, priority Priority, limit int) (en
 	}
 }
 
-// sweepPacket ends the oldest packet of a priority if it is past its retention. The packet becomes
+// sweepPacket ends a packet that is first in all its lanes, if it is past its retention. The packet becomes
 // a dead letter in each group that has not settled it. If it stays, nextCheckMs is its new time in
 // the age index. Redriven packets that wait before it end first and count towards limit. If they
 // use the limit up, the packet stays for the next sweep.
@@ -206,9 +206,6 @@ func (m *Machine) sweepPacket(r *state.Repo, priority Priority, x *record.Run, i
 	}
 	if err := m.sweepInLanes(r, priority, &h); err != nil {
 		return 0, 0, err
-	}
-	if r.Priorities[priority].First <= seq { // no advanceCursor has deleted it
-		m.dropFirst(r, priority, x, &h.Info)
 	}
 	return ended + 1, 0, nil
 }

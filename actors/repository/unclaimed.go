@@ -141,7 +141,7 @@ func (m *Machine) onlyStored(r *state.Repo, priority Priority, list []record.Pac
 
 // From feature.Managed on, a full backlog evicts its oldest unclaimed packets to make room for a new packet. A packet
 // is unclaimed if no group takes it, or if all its groups have settled it. A namespace without groups evicts
-// nothing, because all its packets wait for the first group.
+// nothing, because all its packets wait for the first group. From feature.UntakenStays on, most untaken packets are exempt.
 
 // freed sums up the chosen packets that are not deleted yet.
 func (b *repoPublish) freed() state.PacketTotals {
@@ -218,7 +218,9 @@ func (m *Machine) evict(e *state.Eviction, ns *state.Namespace) error {
 	m.subtractSpare(ns, e.Freed.Bytes)
 	for priority := range Priority(Priorities) {
 		x := &e.Priorities[priority]
-		if t := e.R.Takers; t != nil && x.After > t.Searched[priority] {
+		if x.PastUntaken {
+			m.setPastUntaken(e.R, priority, x.After)
+		} else if t := e.R.Takers; t != nil && x.After > t.Searched[priority] {
 			t.Searched[priority] = x.After
 			m.touchRepo(e.R)
 		}
@@ -227,4 +229,14 @@ func (m *Machine) evict(e *state.Eviction, ns *state.Namespace) error {
 		}
 	}
 	return nil
+}
+
+func (m *Machine) setPastUntaken(r *state.Repo, priority Priority, seq Seq) {
+	if r.PastUntaken == nil {
+		r.PastUntaken = new([Priorities]Seq)
+	}
+	if r.PastUntaken[priority] != seq {
+		r.PastUntaken[priority] = seq
+		m.touchRepo(r)
+	}
 }

@@ -67,6 +67,7 @@ type (
 	DueSends       = view.DueSends
 	WaitingSends   = view.WaitingSends
 	Round          = view.Round
+	Untaken        = view.Untaken
 	Code           = state.Code
 	PublishResult  = state.PublishResult
 	GrantedPacket  = state.GrantedPacket

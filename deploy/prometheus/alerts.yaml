@@ -165,6 +165,15 @@ groups:
           summary: "Group {{ $labels.namespace }}/{{ $labels.group }} in {{ $labels.job }} has {{ $value }} dead letters."
           runbook_url: https://github.com/waystation/waystation/blob/main/docs/alerts.md#waystationdeadletters
 
+      - alert: WaystationPacketsUntaken
+        expr: sum by (job, namespace) (waystation_untaken_packets) > 0
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "No group takes {{ $value }} packets of namespace {{ $labels.namespace }} in {{ $labels.job }}."
+          runbook_url: https://github.com/waystation/waystation/blob/main/docs/alerts.md#waystationpacketsuntaken
+
   - name: waystation-nodes
     rules:
       # The second half finds a member that is not a target, such as a pod that cannot be scheduled.

@@ -544,6 +544,18 @@ tests:
           - {labels: '{alertname="WaystationLimitNear", job="a", namespace="shop", limit="disk_bytes"}', value: 1}
           - {labels: '{alertname="WaystationLimitNear", job="a", limit="http_connections"}', value: 1}
 
+  - name: two leaders store packets that no group takes, until a group is created
+    interval: 1m
+    input_series:
+      - {series: 'waystation_untaken_packets{job="a", instance="n1", namespace="shop"}', values: 2x3 stale}
+      - {series: 'waystation_untaken_packets{job="a", instance="n2", namespace="shop"}', values: 1x3 stale}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 2m
+        exp_samples:
+          - {labels: '{alertname="WaystationPacketsUntaken", job="a", namespace="shop"}', value: 1}
+      - {expr: *firing, eval_time: 5m, exp_samples: []}
+
   - name: a node drops log lines; in b that has ended
     interval: 1m
     input_series:

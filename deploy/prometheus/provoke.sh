@@ -8,7 +8,7 @@
 set -Eeuo pipefail
 cd "$(dirname "$0")/../.."
 
-all_faults=(leak backup certificate keys issuer limit unscraped stuck_log dead_letters refusals group mirror overload slow_disk full_disk clock network damage restarts outage rollback another_cluster split)
+all_faults=(leak backup certificate keys issuer limit unscraped stuck_log dead_letters untaken refusals group mirror overload slow_disk full_disk clock network damage restarts outage rollback another_cluster split)
 
 if [ -z "${PROVOKE_INSIDE:-}" ]; then
 	for command in go prometheus ip tc unshare nsenter curl jq python3; do
@@ -254,6 +254,18 @@ fault_dead_letters() {
 	stop KILL failing
 	ws group delete reviewers --yes > /dev/null
 }
+
+fault_untaken() {
+	silent PacketsUntaken
+	ws namespace create mail > /dev/null
+	ws group create emails --kinds email --namespace mail > /dev/null
+	echo hello | ws send --repo ada --namespace mail > /dev/null
+	await 120 reports_untaken
+	fires PacketsUntaken 'namespace mail'
+	ws namespace delete mail --yes > /dev/null
+}
+
+reports_untaken() { [[ $(ws findings --output json || true) == *packets_untaken* ]]; } # only after a minute
 
 fault_refusals() {
 	silent PacketsRefused

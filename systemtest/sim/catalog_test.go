@@ -152,6 +152,7 @@ func (c *catalog) changeLimits(id namespace.ID, r *rand.Rand) {
 	ns.RetentionMs = oneOf[uint64](r, 0, 0, 0, 4000, 30_000)
 	ns.KeepMs = oneOf[uint64](r, 0, 0, 1000, 5000, 36_000_000, 36_000_000)
 	ns.BacklogPackets = oneOf[uint64](r, 0, 0, 0, 6, 15)
+	ns.AllowUntaken = (c.w.settings.Seed+ns.Version)%3 == 0 // draws no random number, so that recorded scripts keep their meaning
 }
 
 // addGroup adds the group with the next id. Each namespace names its groups c1, c2 and so on.
@@ -199,6 +200,11 @@ func (c *catalog) recreateNamespace(r *rand.Rand) {
 
 // heal removes what would keep packets from being settled.
 func (c *catalog) heal() {
+	for i := range c.namespaces { // untaken packets may fill a backlog for good
+		if ns := &c.namespaces[i]; ns.BacklogPackets != 0 && !ns.AllowUntaken {
+			ns.AllowUntaken, ns.Version = true, ns.Version+1
+		}
+	}
 	for _, s := range c.groups {
 		if s.paused {
 			s.paused, s.version = false, s.version+1

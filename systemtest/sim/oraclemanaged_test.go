@@ -116,6 +116,7 @@ type entryCheck struct {
 	forgotten     []string // the repositories whose records are deleted by this entry
 	finished      []string // the repositories that this entry moves into a bucket
 	dropsBucket   bool     // this entry drops a bucket that may have finished repositories
+	switched      bool     // a namespace has changed whether it allows untaken packets
 	reordered     bool     // a packet was superseded, or published by a settlement
 }
 
@@ -372,6 +373,7 @@ func (e *entryCheck) setNamespace(c repository.NamespaceConfig) {
 	l := e.limits(e.w, c.ID)
 	if old, ok := e.least[c.ID]; ok {
 		l.RetentionMs, l.KeepMs, l.BacklogPackets = min(l.RetentionMs, old.RetentionMs), min(l.KeepMs, old.KeepMs), min(l.BacklogPackets, old.BacklogPackets)
+		e.switched = e.switched || l.AllowUntaken != old.AllowUntaken
 	}
 	e.least[c.ID] = l
 	e.w.progress++

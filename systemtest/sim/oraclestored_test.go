@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 )
 
@@ -129,6 +130,10 @@ func (e *entryCheck) checkStored() {
 		if e.stored[repo][seq] {
 			return
 		}
+		if f := r.fates[seq]; !f.taken && !e.switched && f.level >= feature.UntakenStays && len(groups) > 0 && groups[0].since < e.index && e.needsTaker(r, seq) &&
+			e.claimOn(groups, r, seq, e.index) == unclaimed { // no run lasts as long as a dead letter
+			e.w.violate("%s is deleted, although no group has taken it", r.bySeq[seq])
+		}
 		if !e.mayEnd(groups, r, seq) {
 			evicted[repo] = append(evicted[repo], seq)
 		}
@@ -149,6 +154,12 @@ func (e *entryCheck) checkStored() {
 		}
 		e.checkBacklog(repo, evicted[repo])
 	}
+}
+
+// needsTaker reports whether a packet must stay if no group takes it.
+func (e *entryCheck) needsTaker(r *repoModel, seq repository.Seq) bool {
+	p := r.bySeq[seq]
+	return e.level >= feature.UntakenStays && p.ttl == 0 && !e.least[namespace.Of(p.repo)].AllowUntaken
 }
 
 // mayEnd reports whether a packet may be deleted although there is room for it. A packet that a group
@@ -182,7 +193,7 @@ func (e *entryCheck) checkBacklog(repo string, evicted []repository.Seq) {
 	}
 	e.w.acted[packetEvicted] += len(evicted)
 	groups := e.groupsIn(ns)
-	if len(e.res.Scheduled) > 0 || e.reordered || len(evicted) == 0 && !e.refused[repo] {
+	if len(e.res.Scheduled) > 0 || e.reordered || e.switched || len(evicted) == 0 && !e.refused[repo] {
 		return // skip the check, because the stored packets may have changed again after the eviction
 	}
 	if e.refused[repo] && len(e.stored[repo]) < limit {
@@ -190,7 +201,8 @@ func (e *entryCheck) checkBacklog(repo string, evicted []repository.Seq) {
 	}
 	free := 0
 	for seq := r.floor + 1; seq <= r.head; seq++ {
-		if !r.fates[seq].stored || e.claimOn(groups, r, seq, e.index) != unclaimed {
+		f := r.fates[seq]
+		if !f.stored || e.claimOn(groups, r, seq, e.index) != unclaimed || (!f.passed || f.orphaned) && e.needsTaker(r, seq) {
 			continue
 		}
 		if free++; len(evicted) > 0 && seq < slices.Max(evicted) {

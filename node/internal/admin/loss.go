@@ -74,7 +74,8 @@ func (r *Namespaces) lossOf(ctx context.Context, id namespace.ID, from, to repos
 	cluster := r.countStored(ctx, id, stored)
 	from, to = limitsInForce(from, cluster), limitsInForce(to, cluster)
 	exceedsDisk := repository.IsLowered(from.DiskBytes, to.DiskBytes) && (stored.GetBytes() > to.DiskBytes || len(stored.GetUnanswered()) > 0)
-	if !exceedsDisk && to.KeepMs >= from.KeepMs && to.RetentionMs >= from.RetentionMs && to.BacklogPackets >= from.BacklogPackets && to.BacklogBytes >= from.BacklogBytes {
+	allows := to.AllowUntaken && !from.AllowUntaken
+	if !exceedsDisk && !allows && to.KeepMs >= from.KeepMs && to.RetentionMs >= from.RetentionMs && to.BacklogPackets >= from.BacklogPackets && to.BacklogBytes >= from.BacklogBytes {
 		return sum
 	}
 	limits := (&repository.NamespaceConfig{Limits: to}).Append(nil)

@@ -6,6 +6,7 @@ import (
 
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/internal/days"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
@@ -25,6 +26,9 @@ func (r *Namespaces) applySettings(l *repository.Limits, s *waystationv1.Namespa
 	if s.GetKeep() != nil || s.GetRetention() != nil {
 		cluster, _ := r.clusterLimits()
 		u.checkKeep(l.KeepMs, cmp.Or(l.RetentionMs, cluster.RetentionMs))
+	}
+	if s.GetAllowUntaken() && r.admin.Meta.View().Cluster.FeatureLevel < feature.UntakenStays {
+		u.refuse("allow_untaken", "needs feature level %d: update all nodes, and run `waystation upgrade --yes`", feature.UntakenStays)
 	}
 	return u.err
 }

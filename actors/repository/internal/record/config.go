@@ -85,10 +85,19 @@ type Limits struct {
 	BacklogBytes   uint64 // of one repository
 	DiskBytes      uint64 // of the whole namespace, in all partitions; 0: no limit
 	KeepMs         uint64 // of settled packets; 0: they are deleted at once
+	AllowUntaken   bool   // packets that no group takes are sent on purpose; requires feature.UntakenStays
 }
 
 // Append encodes c.
 func (c *NamespaceConfig) Append(b []byte) []byte {
+	if b = c.appendNumbers(b); c.AllowUntaken {
+		b = append(b, allowUntakenSection)
+	}
+	return b
+}
+
+// appendNumbers encodes the part with which a namespace's record begins.
+func (c *NamespaceConfig) appendNumbers(b []byte) []byte {
 	b = binary.AppendUvarint(b, uint64(c.ID))
 	for _, v := range c.fields() {
 		b = binary.AppendUvarint(b, *v)
@@ -102,6 +111,7 @@ func (c *NamespaceConfig) Decode(b []byte) error {
 	if c.decode(&d); d.Err() != nil {
 		return fmt.Errorf("decode namespace settings: %w", d.Err())
 	}
+	c.AllowUntaken = d.Tag(allowUntakenSection)
 	return nil
 }
 

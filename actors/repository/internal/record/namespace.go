@@ -16,6 +16,8 @@ type Namespace struct {
 	Buckets []uint32 // the shared buckets that it has written to, ascending; some may be dropped
 	Idle    IdleNames
 	Lowered LoweredLimits
+	// LastGroupMs is the log time at which its last group was deleted, if it stored packets then; 0: never.
+	LastGroupMs int64
 
 	// The default namespace does not use these:
 	OldestMs int64 // its age index has no record before this time; 0: the index is empty
@@ -25,7 +27,7 @@ type Namespace struct {
 // Append encodes the namespace's record. The default namespace's record omits the counts, because they are
 // stored in the partition's statistics.
 func (ns *Namespace) Append(b []byte) []byte {
-	b = ns.Cfg.Append(append(b, Version1))
+	b = ns.Cfg.appendNumbers(append(b, Version1))
 	b = binary.AppendUvarint(binary.AppendUvarint(b, ns.Usage.Dead), ns.Usage.Elsewhere)
 	if ns.Cfg.ID == namespace.Default {
 		return ns.appendOptional(b)
@@ -52,10 +54,13 @@ func (ns *Namespace) appendBuckets(b []byte) []byte {
 // heldSection feature.State.
 const timedBucketsSection, idleNamesSection, loweredSection, heldSection = 1, 2, 3, 4
 
+// These follow them, and require feature.UntakenStays.
+const allowUntakenSection, lastGroupSection = 5, 6
+
 // appendOptional appends the parts that most records omit.
 func (ns *Namespace) appendOptional(b []byte) []byte {
 	s, timed := &ns.Usage.Spare, ns.Cfg.ID == namespace.Default && len(ns.Buckets) > 0
-	if *s != (SpareBytes{}) || timed || ns.Idle.Any || ns.Lowered.AtMs != 0 || ns.Usage.Held != 0 {
+	if *s != (SpareBytes{}) || timed || ns.Idle.Any || ns.Lowered.AtMs != 0 || ns.Usage.Held != 0 || ns.Cfg.AllowUntaken || ns.LastGroupMs != 0 {
 		b = AppendBytes(AppendUvarints(b, s.Count, s.Unfound), s.Searched)
 	}
 	if timed {
@@ -69,6 +74,12 @@ func (ns *Namespace) appendOptional(b []byte) []byte {
 	}
 	if ns.Usage.Held != 0 {
 		b = AppendUvarints(append(b, heldSection), ns.Usage.Held, ns.Usage.Sends)
+	}
+	if ns.Cfg.AllowUntaken {
+		b = append(b, allowUntakenSection)
+	}
+	if ns.LastGroupMs != 0 {
+		b = AppendUvarints(append(b, lastGroupSection), uint64(ns.LastGroupMs))
 	}
 	return b
 }
@@ -116,6 +127,10 @@ func (ns *Namespace) decodeOptional(d *decode.Decoder) {
 	}
 	if d.Tag(heldSection) {
 		ns.Usage.Held, ns.Usage.Sends = d.Uvarint(), d.Uvarint()
+	}
+	ns.Cfg.AllowUntaken = d.Tag(allowUntakenSection)
+	if d.Tag(lastGroupSection) {
+		ns.LastGroupMs = int64(d.Uvarint())
 	}
 }
 

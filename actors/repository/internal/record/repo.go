@@ -20,13 +20,16 @@ func (r *Repo) AllInline() bool { return uint64(r.Inline.N) == r.RetainedPackets
 
 // Repo is a repository's record.
 type Repo struct {
-	LastSeq       Seq
-	Bytes         uint64
-	AgeIndexMs    int64 // its time in the age index; 0: not in the index
-	Priorities    [Priorities]PriorityState
-	Inline        InlineRuns
-	Takers        *Takers // nil: no group with a filter by kind has unsettled packets
-	HasWaitingIDs bool    // the repository has records in the table of waiting ids
+	LastSeq    Seq
+	Bytes      uint64
+	AgeIndexMs int64 // its time in the age index; 0: not in the index
+	Priorities [Priorities]PriorityState
+	Inline     InlineRuns
+	Takers     *Takers // nil: no group with a filter by kind has unsettled packets
+	// PastUntaken is Takers.Searched for a search that has passed untaken packets: each stored packet up to this sequence is
+	// untaken, or waits in a lane. It may be nil, and requires feature.UntakenStays.
+	PastUntaken   *[Priorities]Seq
+	HasWaitingIDs bool // the repository has records in the table of waiting ids
 	// Unchecked marks an unordered or ForgetIdle repository that has no record in the expiry index, and so can become Finished.
 	Unchecked bool
 	// ForgetIdle is true if the first packet had forget_idle. Timed is true if ResultsUntilMs covers the ids too. That holds with
@@ -45,9 +48,10 @@ const (
 
 // Marks in a repository's record of timedVersion.
 const (
-	repoIsUnchecked = 1 << 0
-	repoForgetsIdle = 1 << 1
-	repoIsTimed     = 1 << 2
+	repoIsUnchecked   = 1 << 0
+	repoForgetsIdle   = 1 << 1
+	repoIsTimed       = 1 << 2
+	repoIsPastUntaken = 1 << 3
 )
 
 // RetainedPackets returns the number of packets of all priorities.
@@ -92,9 +96,13 @@ func (r *Repo) flags() (f byte) {
 func (r *Repo) Append(b []byte) []byte {
 	flags := r.flags()
 	switch {
-	case r.Timed || r.BaseSeq != 0:
+	case r.Timed || r.BaseSeq != 0 || r.PastUntaken != nil:
 		marks := repoIsUnchecked*enum.Bit[byte](r.Unchecked) | repoForgetsIdle*enum.Bit[byte](r.ForgetIdle) | repoIsTimed*enum.Bit[byte](r.Timed)
+		marks |= repoIsPastUntaken * enum.Bit[byte](r.PastUntaken != nil)
 		b = AppendUvarints(append(b, timedVersion, flags, marks), uint64(r.ResultsUntilMs), uint64(r.BaseSeq))
+		if r.PastUntaken != nil {
+			b = AppendUvarints(b, r.PastUntaken[:]...)
+		}
 	case r.Unchecked:
 		b = binary.AppendUvarint(append(b, uncheckedVersion, flags), uint64(r.ResultsUntilMs))
 	default:
@@ -136,6 +144,10 @@ func (r *Repo) Decode(b []byte) error {
 		marks := d.Byte()
 		r.Unchecked, r.ForgetIdle, r.Timed = marks&repoIsUnchecked != 0, marks&repoForgetsIdle != 0, marks&repoIsTimed != 0
 		r.ResultsUntilMs, r.BaseSeq = int64(d.Uvarint()), Seq(d.Uvarint())
+		if marks&repoIsPastUntaken != 0 {
+			r.PastUntaken = new([Priorities]Seq)
+			readUvarints(&d, r.PastUntaken[:])
+		}
 	default:
 		d.Version(Version1)
 		flags = d.Byte()

@@ -21,6 +21,8 @@ const (
 	PacketIsTimer = PacketPriorityMask
 	// PacketStartsLease occurs only in runs. Such a packet is never leased behind another one: see timer.go in package repository.
 	PacketStartsLease = 1 << 6
+	// PacketIsCopy occurs only in runs. It marks a mirror's copy that no group took when it arrived, and requires feature.UntakenStays.
+	PacketIsCopy = 1 << 7
 )
 
 // Run describes the packets that one publish command added to one repository and priority. It holds

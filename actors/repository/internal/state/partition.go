@@ -55,6 +55,8 @@ type Partition struct {
 	Released          ReleasedEntries
 	laggards          laggardHints
 	Suspects          map[record.GroupID][]Suspect
+	UntakenSuspects   map[namespace.ID]bool // see SuspectUntaken; they are not stored, so Apply must not depend on them
+	Untaken           PacketTotals          // those that must stay, as the leader has last counted them; not stored either
 	Repos             *repoCache
 	RepoFilter        KeyFilter // of the repositories that have a record
 	lastProducer      string    // the last producer name, reused to avoid allocations

@@ -127,11 +127,12 @@ type Eviction struct {
 }
 
 type priorityEviction struct {
-	claims claims        // claims.st is nil until the first search
-	After  record.Seq    // the stored packets up to here are claimed or chosen
-	next   record.Packet // the first unclaimed packet with a sequence > After, if one was found
-	ended  bool          // there is none
-	Chosen []record.Seq
+	claims      claims        // claims.st is nil until the first search
+	After       record.Seq    // the stored packets up to here are claimed, chosen, or untaken and must stay
+	PastUntaken bool          // some of them may be untaken
+	next        record.Packet // the first evictable packet with a sequence > After, if one was found
+	ended       bool          // there is none
+	Chosen      []record.Seq
 }
 
 func (st *Partition) NewEviction(ns *Namespace, r *Repo) *Eviction {
@@ -145,11 +146,14 @@ func (st *Partition) NewEviction(ns *Namespace, r *Repo) *Eviction {
 		if continues {
 			e.Priorities[priority].After = max(e.Priorities[priority].After, r.Takers.Searched[priority])
 		}
+		if x := &e.Priorities[priority]; r.PastUntaken != nil && r.PastUntaken[priority] > x.After && st.ExpectsTakers(ns) {
+			x.After, x.PastUntaken = r.PastUntaken[priority], true
+		}
 	}
 	return e
 }
 
-// search looks for a priority's next unclaimed packet, while more packets may be examined.
+// search looks for a priority's next evictable packet, while more packets may be examined.
 func (e *Eviction) search(priority record.Priority) (err error) {
 	x := &e.Priorities[priority]
 	if x.claims.st == nil && !x.ended {
@@ -172,8 +176,14 @@ func (e *Eviction) search(priority record.Priority) (err error) {
 		if err != nil {
 			return err
 		}
-		if claimed {
-			x.After = h.Info.Seq
+		stays := false
+		if !claimed && e.st.NamespaceOf(e.R).HoldsUntaken(h.AcceptedMs) {
+			if stays, err = x.claims.IsUntaken(&h); err != nil {
+				return err
+			}
+		}
+		if claimed || stays {
+			x.After, x.PastUntaken = h.Info.Seq, x.PastUntaken || stays
 		} else {
 			x.next = h
 		}
@@ -181,7 +191,18 @@ func (e *Eviction) search(priority record.Priority) (err error) {
 	return nil
 }
 
-// ChooseOldest chooses the oldest packet that no group waits for. It returns false if there is none, or if it first reaches the limit on
+// Peek returns a priority's oldest evictable packet without choosing it, or math.MaxUint64 if the search finds none. Only the packets
+// that the search passes count as examined.
+func (e *Eviction) Peek(priority record.Priority) (record.Seq, error) {
+	err := e.search(priority)
+	if seq := e.Priorities[priority].next.Info.Seq; seq != 0 {
+		e.Allowed++
+		return seq, err
+	}
+	return math.MaxUint64, err
+}
+
+// ChooseOldest chooses the oldest evictable packet. It returns false if there is none, or if it first reaches the limit on
 // examined packets.
 func (e *Eviction) ChooseOldest() (bool, error) {
 	var oldest *priorityEviction

@@ -51,7 +51,7 @@ func (m *View) FullOfExtendedBy() (group string) {
 // canSweepByBytes reports whether the partition exceeds Config.RetentionBytes, and may have a packet that the sweep can end.
 func (m *View) canSweepByBytes() bool {
 	packets, _ := m.Retained()
-	return m.state.OverRetentionBytes() && m.countExtended().likely < packets
+	return m.state.OverRetentionBytes() && m.countExtended().likely+m.state.Untaken.Packets < packets
 }
 
 // extendedCount estimates the number of extended packets from the groups' totals, which may include the same packets.

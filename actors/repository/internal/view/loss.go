@@ -364,10 +364,16 @@ func (x *lossCount) unclaimed(ns *state.Namespace, r *state.Repo, ended []record
 	from, to := &ns.Limits, x.Limits
 	full := to.BacklogPackets < min(from.BacklogPackets, r.RetainedPackets()) || to.BacklogBytes < min(from.BacklogBytes, r.Bytes)
 	evicts, shortens := len(ns.Groups) > 0 && (full || x.ExceedsDisk), to.RetentionMs < from.RetentionMs
-	if !evicts && !shortens && len(ended) == 0 {
+	if !evicts && !shortens && len(ended) == 0 && to.AllowUntaken == from.AllowUntaken {
 		return nil
 	}
 	return x.eachPacket(nil, r, nil, func(priority record.Priority, p *record.Packet) error {
+		if stays, err := x.staysUntaken(ns, r, priority, p); stays || err != nil {
+			if stays && to.AllowUntaken {
+				x.loss.StoredPackets++
+			}
+			return err
+		}
 		seq := p.Info.Seq
 		holds := func(k record.KeptRange) bool { return k.Priority == priority && k.First <= seq && seq <= k.Last }
 		tooOld := shortens && p.AcceptedMs+int64(to.RetentionMs) <= x.NowMs
@@ -382,6 +388,18 @@ func (x *lossCount) unclaimed(ns *state.Namespace, r *state.Repo, ended []record
 		x.loss.StoredPackets++
 		return nil
 	})
+}
+
+// staysUntaken reports whether a packet is untaken, and the new limits delete it only if they allow such packets.
+func (x *lossCount) staysUntaken(ns *state.Namespace, r *state.Repo, priority record.Priority, p *record.Packet) (bool, error) {
+	if !ns.HoldsUntaken(p.AcceptedMs) || p.AcceptedMs+int64(x.Limits.RetentionMs+x.m.state.Cfg.DeadRetentionMs) <= x.NowMs {
+		return false, nil
+	}
+	c, err := x.m.state.ClaimsAbove(r, priority, p.Info.Seq-1)
+	if err != nil {
+		return false, err
+	}
+	return c.IsUntaken(p)
 }
 
 // DeletedSince returns an upper bound on the namespace's deleted packets that were accepted at or after the time of c.Seek. A deleted packet

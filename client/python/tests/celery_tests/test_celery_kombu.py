@@ -241,7 +241,7 @@ def test_a_consumer_restores_a_binding_that_the_node_has_deleted_to_make_room(te
             return [packet["sequence"] for packet in relay.admin.read_packets("celery/bindings", from_=1)["packets"]]
 
         def is_evicted():
-            relay.publish_many((f"results/{n}", bytes(20_000)) for n in range(30))
+            relay.publish_many((f"results/{n}", bytes(20_000), {"time_to_live": 600}) for n in range(30))
             return 1 not in stored()
 
         relay.admin.update_namespace(team.namespace, disk_bytes=1 << 20)

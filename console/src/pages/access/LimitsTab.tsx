@@ -31,7 +31,10 @@ export function LimitsTab() {
             }
           >
             <div class="columns limit-facts">
-              <Facts>{storageLimits.map((limit) => fact(namespace, limit))}</Facts>
+              <Facts>
+                {storageLimits.map((limit) => fact(namespace, limit))}
+                <Fact label="Packets that no group takes">{namespace.allow_untaken ? "allowed" : "reported"}</Fact>
+              </Facts>
               <Facts>
                 <Fact label="Tier">{namespace.limits?.tier ?? "none"}</Fact>
                 {namespaceRates.map((limit) => fact(namespace, limit))}

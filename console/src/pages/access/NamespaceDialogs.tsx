@@ -1,7 +1,7 @@
 import { useState } from "preact/hooks";
 import { useOnce } from "../../api/usePoll";
 import { ActionDialog } from "../../components/Action";
-import { TextField } from "../../components/Fields";
+import { CheckField, TextField } from "../../components/Fields";
 import { DeletionLoss } from "../../components/Loss";
 import { Loaded } from "../../components/States";
 import { bytes, plural } from "../../lib/format";
@@ -16,7 +16,12 @@ export function NamespaceDialog({ old }: { old?: Namespace }) {
   const before = textsOf(old);
   const [name, setName] = useState(old?.name ?? "");
   const [texts, setTexts] = useState(before);
-  const { body, flags } = changes(before, texts);
+  const allowedUntaken = old?.allow_untaken ?? false;
+  const [allowUntaken, setAllowUntaken] = useState(allowedUntaken);
+  const changed = changes(before, texts);
+  const switched = allowUntaken !== allowedUntaken;
+  const body = { ...changed.body, ...(switched && { allow_untaken: allowUntaken }) };
+  const flags = { ...changed.flags, ...(switched && { "allow-untaken": allowUntaken }) };
   return (
     <ActionDialog
       title={old ? `Change the limits of ${name}` : "New namespace"}
@@ -30,6 +35,12 @@ export function NamespaceDialog({ old }: { old?: Namespace }) {
       <details open={old !== undefined}>
         <summary>Storage</summary>
         <LimitFields limits={storageLimits} texts={texts} onChange={setTexts} />
+        <CheckField
+          label="Allow packets that no group takes"
+          hint="They are then not reported, and are deleted at the retention or to make room."
+          value={allowUntaken}
+          onChange={setAllowUntaken}
+        />
       </details>
       <details open={old !== undefined}>
         <summary>Rates and connections</summary>

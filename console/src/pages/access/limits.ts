@@ -2,7 +2,7 @@
 import type { Body, Schemas } from "../../api/call";
 import { bytes, count, duration, parseDuration } from "../../lib/format";
 
-type StorageField = Exclude<keyof Schemas["NamespaceSettings"], "limits">;
+type StorageField = Exclude<keyof Schemas["NamespaceSettings"], "limits" | "allow_untaken">;
 type RateField = keyof Schemas["Limits"];
 export type Texts = Partial<Record<StorageField | RateField, string>>;
 

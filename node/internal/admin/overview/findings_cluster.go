@@ -145,11 +145,15 @@ func (o *Overview) localFindings() []*waystationv1.Finding {
 			add(NewFinding(namespaceFull, refusedLately+"waiting packets and dead letters had used up the namespace's disk limit", "group list"), x.Repo, "")
 			continue
 		}
-		cause, command := "the backlog was full of packets that no group takes. They are stored until their retention ends", "group list"
+		cause, command := "the backlog was full of packets that no group takes", "group list"
 		if x.Group != "" {
 			cause, command = fmt.Sprintf("the backlog was full, and group %q was behind", x.Group), "workers --group "+shell.Quote(x.Group)
 		}
-		add(NewFinding(backlogFull, refusedLately+cause, command), x.Repo, x.Group)
+		f := NewFinding(backlogFull, refusedLately+cause, command)
+		if x.Group == "" {
+			f.Remedy = sentence(diagnosis.UntakenRemedy)
+		}
+		add(f, x.Repo, x.Group)
 	}
 	stopped := o.cfg.Relay.ParkedRepositories()
 	slices.Sort(stopped)

@@ -53,7 +53,7 @@ func (o *Overview) Inspect(ctx context.Context, q *peerv1.InspectRequest) (*peer
 	}
 	if only == 0 {
 		o.cfg.Delivery.InspectWorkers(groups.of)
-		out.Findings, out.LastBackupMs = slices.Concat(o.localFindings(), o.sendFindings(), o.keyFindings(), o.issuerFindings(), o.limitFindings(watched)), o.cfg.LastBackupMs()
+		out.Findings, out.LastBackupMs = slices.Concat(o.localFindings(), o.sendFindings(), o.untakenFindings(), o.keyFindings(), o.issuerFindings(), o.limitFindings(watched)), o.cfg.LastBackupMs()
 	} else if g := configs[only]; g != nil {
 		candidates = append(candidates, o.stoppedIn(g)...)
 	}

@@ -5,6 +5,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"github.com/waystation/waystation/actors/diagnosis"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
@@ -56,6 +57,7 @@ const (
 	groupBehind       Kind = "group_behind"
 	variantStopped    Kind = "variant_stopped"
 	deadLetters       Kind = "dead_letters"
+	packetsUntaken    Kind = "packets_untaken"
 	groupHeld         Kind = "group_held"
 	groupPaused       Kind = "group_paused"
 	serviceFailing    Kind = "service_failing"
@@ -121,6 +123,7 @@ var kinds = []kindInfo{
 	{groupBehind, warning, "A group is behind", "Add workers, or raise the limit that holds the group back."},
 	{variantStopped, warning, "A variant was stopped", "Fix its workers and set the variant again, or remove the variant. Meanwhile, the stable workers process its repositories."},
 	{deadLetters, warning, "A group has dead letters", "Fix the cause and redrive the dead letters, which delivers the packets again. Or discard them."},
+	{packetsUntaken, warning, "No group takes some packets", diagnosis.UntakenRemedy + "."},
 	{DiskFilling, warning, "The disk is nearly full", "Enlarge the disk, or let workers process the backlog, before packets are refused."},
 	{LogDropped, warning, "A node drops lines of its log", "Restart or repair the program that reads the node's standard error. The node needs no restart."},
 	{DiskSlow, warning, "The disk is slow", "Move other programs off the disk, raise the volume's limits, or replace the node."},

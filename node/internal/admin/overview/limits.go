@@ -144,6 +144,8 @@ func withoutRepeats(list []finding) []finding {
 			s.node, s.group = f.GetNode(), f.GetGroup()
 		case keyExpiring, keyExpired, namespaceFull:
 			s.about = f.GetReason()
+		case packetsUntaken: // the namespace's oldest is first
+			s.repo, s.about = "", f.GetKind()
 		default:
 			return false
 		}
@@ -153,11 +155,12 @@ func withoutRepeats(list []finding) []finding {
 	})
 }
 
-// limitCollector exports the fullest use of each limit in each namespace, and how old the packets are that no tenant's limit holds back.
+// limitCollector exports the fullest use of each limit in each namespace, its untaken packets, and how old the packets are that no tenant's limit holds back.
 type limitCollector struct {
 	metric.Families
 	overview *Overview
 	used     metric.Family
+	untaken  metric.Family
 	age      metric.GroupDesc
 }
 
@@ -165,6 +168,7 @@ type limitCollector struct {
 func (o *Overview) LimitCollector() prometheus.Collector {
 	c := &limitCollector{overview: o}
 	c.used = c.Gauge("waystation_capacity_used_ratio", "The part of a limit that is used, if that is at least half. Take the maximum over the nodes.", "limit", "namespace")
+	c.untaken = c.Gauge("waystation_untaken_packets", "Stored packets that no group has taken, unless that is intended; absent if there are none. Sum over the nodes.", "namespace")
 	c.age = c.Group(o.cfg.NamespaceName, "waystation_other_tenants_packet_age_seconds",
 		"Age of the oldest running or next packet of the tenants that do not wait for their own limit, hold or pause; absent if no tenant waits.")
 	return c
@@ -178,6 +182,9 @@ func (c *limitCollector) Collect(ch chan<- prometheus.Metric) {
 	watched := o.cfg.Census.Watch(ctx)
 	for group, ms := range o.agesOfOtherTenants(watched) {
 		c.age.Send(ch, prometheus.GaugeValue, float64(ms)/1000, group)
+	}
+	for ns, x := range o.reportedUntaken() {
+		c.untaken.Send(ch, float64(x.Packets), ns)
 	}
 	for _, u := range o.usage(watched) {
 		if labels := [2]string{u.Limit, o.namespaceOf(u)}; !sent[labels] {

@@ -11,6 +11,7 @@ import (
 	"iter"
 	"maps"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/waystation/waystation/actors"
@@ -69,6 +70,8 @@ type Overview struct {
 	checks  shared[struct{}, *check]
 	stuck   shared[repository.GroupID, *inspection]
 	fetches shared[int64, []string] // for each sampling step, the nodes that did not send their samples
+
+	untaken atomic.Pointer[map[namespace.ID]untakenPackets] // nil before the first count
 
 	history          history
 	namespaceHistory namespaceHistory

@@ -22,11 +22,12 @@ const (
 	copyEvery = 30 * time.Second
 )
 
-// Run takes this node's samples and copies the other nodes' samples, until ctx ends.
+// Run takes this node's samples, copies the other nodes' samples and counts the untaken packets, until ctx ends.
 func (o *Overview) Run(ctx context.Context) {
-	var copying sync.WaitGroup
-	defer copying.Wait()
-	copying.Go(func() {
+	var background sync.WaitGroup
+	defer background.Wait()
+	background.Go(func() { o.watchUntaken(ctx) })
+	background.Go(func() {
 		for cadence.Next(ctx, copyEvery, nil) {
 			o.copySamples(ctx)
 		}
