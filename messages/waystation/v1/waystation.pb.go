@@ -13445,7 +13445,10 @@ type NamespaceSettings struct {
 	// Keep is how long packets stay after all groups have settled them; 0 means not at all.
 	Keep *durationpb.Duration `protobuf:"bytes,7,opt,name=keep,proto3" json:"keep,omitempty"`
 	// Limits apply to all of the namespace's clients together.
-	Limits        *Limits `protobuf:"bytes,8,opt,name=limits,proto3" json:"limits,omitempty"`
+	Limits *Limits `protobuf:"bytes,8,opt,name=limits,proto3" json:"limits,omitempty"`
+	// AllowUntaken says that the namespace gets packets that no group takes on purpose. They then raise no finding, are deleted at
+	// the retention, and are evicted when new packets need their space.
+	AllowUntaken  *bool `protobuf:"varint,9,opt,name=allow_untaken,json=allowUntaken,proto3,oneof" json:"allow_untaken,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -13534,6 +13537,13 @@ func (x *NamespaceSettings) GetLimits() *Limits {
 		return x.Limits
 	}
 	return nil
+}
+
+func (x *NamespaceSettings) GetAllowUntaken() bool {
+	if x != nil && x.AllowUntaken != nil {
+		return *x.AllowUntaken
+	}
+	return false
 }
 
 type Namespace struct {
@@ -24617,7 +24627,7 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\x06others\x18\a \x03(\x04B\x06\xe2\xf3\x18\x02\b\x03R\x06others\x12,\n" +
 	"\x0emore_may_exist\x18\b \x01(\bB\x06\xe2\xf3\x18\x02\b\x03R\fmoreMayExist\x122\n" +
 	"\x11unordered_repo_id\x18\t \x01(\tB\x06\xe2\xf3\x18\x02\b\x03R\x0funorderedRepoId:'\xd2\xf3\x18#\n" +
-	"\arepo_id\x12\x0fThe repository.\"\arepo_id\"\xf2\t\n" +
+	"\arepo_id\x12\x0fThe repository.\"\arepo_id\"\xe5\v\n" +
 	"\x11NamespaceSettings\x12\x97\x01\n" +
 	"\tretention\x18\x01 \x01(\v2\x19.google.protobuf.DurationB^\xe2\xf9\x18Z\n" +
 	"$keep a packet for at most `DURATION`\x1a\tretention*\x021m2\x053650dB\x13the cluster's valueR\aclusterR\tretention\x12\x9b\x01\n" +
@@ -24635,11 +24645,14 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"disk bytes*\x041KiB2\a1024TiBB\x04noneR\x04noneH\x03R\tdiskBytes\x88\x01\x01\x12\xa3\x01\n" +
 	"\x04keep\x18\a \x01(\v2\x19.google.protobuf.DurationBt\xe2\xf9\x18p\n" +
 	"Ikeep a settled packet for `DURATION`, so that a group can seek back to it\x1a\fkeep settled*\x021s2\x053650dB\x04noneR\x04noneR\x04keep\x12-\n" +
-	"\x06limits\x18\b \x01(\v2\x15.waystation.v1.LimitsR\x06limits:\x04\xd8\xf3\x18\x01B\x13\n" +
+	"\x06limits\x18\b \x01(\v2\x15.waystation.v1.LimitsR\x06limits\x12\xde\x01\n" +
+	"\rallow_untaken\x18\t \x01(\bB\xb3\x01\xe2\xf9\x18\xae\x01\n" +
+	"upackets that no group takes are sent on purpose: do not report them, and delete them at the retention or to make room\x1a\rallow untaken`\x14j$allowing packets that no group takesH\x04R\fallowUntaken\x88\x01\x01:\x04\xd8\xf3\x18\x01B\x13\n" +
 	"\x11_max_packet_bytesB\x12\n" +
 	"\x10_backlog_packetsB\x10\n" +
 	"\x0e_backlog_bytesB\r\n" +
-	"\v_disk_bytes\"\x7f\n" +
+	"\v_disk_bytesB\x10\n" +
+	"\x0e_allow_untaken\"\x7f\n" +
 	"\tNamespace\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\rR\aversion\x12D\n" +

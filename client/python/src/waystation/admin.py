@@ -1613,6 +1613,9 @@ class CreateNamespaceResponse(TypedDict):
     """Keep is how long packets stay after all groups have settled them; 0 means not at all."""
     limits: NotRequired[Limits]
     """Limits apply to all of the namespace's clients together."""
+    allow_untaken: NotRequired[bool]
+    """AllowUntaken says that the namespace gets packets that no group takes on purpose. They then raise no
+    finding, are deleted at the retention, and are evicted when new packets need their space."""
 
 
 class Limits(TypedDict):
@@ -1670,6 +1673,9 @@ class UpdateNamespaceResponse(TypedDict):
     """Keep is how long packets stay after all groups have settled them; 0 means not at all."""
     limits: NotRequired[Limits]
     """Limits apply to all of the namespace's clients together."""
+    allow_untaken: NotRequired[bool]
+    """AllowUntaken says that the namespace gets packets that no group takes on purpose. They then raise no
+    finding, are deleted at the retention, and are evicted when new packets need their space."""
 
 
 class DeleteNamespaceResponse(TypedDict):
@@ -1689,6 +1695,7 @@ GetNamespaceResponse = TypedDict("GetNamespaceResponse", {
     "disk_bytes": "NotRequired[int]",
     "keep": "NotRequired[float]",
     "limits": "NotRequired[Limits]",
+    "allow_untaken": "NotRequired[bool]",
     "effective": "NamespaceSettings",
     "packets": "int",
     "bytes": "int",
@@ -1718,6 +1725,9 @@ class NamespaceSettings(TypedDict):
     """Keep is how long packets stay after all groups have settled them; 0 means not at all."""
     limits: NotRequired[Limits]
     """Limits apply to all of the namespace's clients together."""
+    allow_untaken: NotRequired[bool]
+    """AllowUntaken says that the namespace gets packets that no group takes on purpose. They then raise no
+    finding, are deleted at the retention, and are evicted when new packets need their space."""
 
 
 class ListNamespacesResponse(TypedDict):
@@ -1748,6 +1758,9 @@ class Namespace(TypedDict):
     """Keep is how long packets stay after all groups have settled them; 0 means not at all."""
     limits: NotRequired[Limits]
     """Limits apply to all of the namespace's clients together."""
+    allow_untaken: NotRequired[bool]
+    """AllowUntaken says that the namespace gets packets that no group takes on purpose. They then raise no
+    finding, are deleted at the retention, and are evicted when new packets need their space."""
 
 
 class CreateScheduleResponse(TypedDict):
@@ -3776,6 +3789,7 @@ class Admin:
         disk_bytes: int | str | None = None,
         keep: float | timedelta | str | None = None,
         limits: LimitsInput | None = None,
+        allow_untaken: bool | None = None,
     ) -> CreateNamespaceResponse:
         """CreateNamespace creates a namespace.
 
@@ -3788,8 +3802,11 @@ class Admin:
             each.
         keep: Keep is how long packets stay after all groups have settled them; 0 means not at all.
         limits: Limits apply to all of the namespace's clients together.
+        allow_untaken: AllowUntaken says that the namespace gets packets that no group takes on purpose.
+            They then raise no finding, are deleted at the retention, and are evicted when new packets need
+            their space.
         """
-        request = Request("POST", "/v1/namespaces", (), {}, {"name": name, "retention": retention, "dedup_window": dedup_window, "max_packet_bytes": max_packet_bytes, "backlog_packets": backlog_packets, "backlog_bytes": backlog_bytes, "disk_bytes": disk_bytes, "keep": keep, "limits": limits}, "CreateNamespaceRequest", "CreateNamespaceResponse", False, False)
+        request = Request("POST", "/v1/namespaces", (), {}, {"name": name, "retention": retention, "dedup_window": dedup_window, "max_packet_bytes": max_packet_bytes, "backlog_packets": backlog_packets, "backlog_bytes": backlog_bytes, "disk_bytes": disk_bytes, "keep": keep, "limits": limits, "allow_untaken": allow_untaken}, "CreateNamespaceRequest", "CreateNamespaceResponse", False, False)
         return cast(CreateNamespaceResponse, self._send(request))
 
     def update_namespace(
@@ -3804,6 +3821,7 @@ class Admin:
         disk_bytes: int | str | None = None,
         keep: float | timedelta | str | None = None,
         limits: LimitsInput | None = None,
+        allow_untaken: bool | None = None,
         accept_loss: bool | None = None,
     ) -> UpdateNamespaceResponse:
         """UpdateNamespace changes the settings that are present in the request. It returns once every partition
@@ -3818,10 +3836,13 @@ class Admin:
             each.
         keep: Keep is how long packets stay after all groups have settled them; 0 means not at all.
         limits: Limits apply to all of the namespace's clients together.
+        allow_untaken: AllowUntaken says that the namespace gets packets that no group takes on purpose.
+            They then raise no finding, are deleted at the retention, and are evicted when new packets need
+            their space.
         accept_loss: AcceptLoss allows a change that destroys data. Without it, such a change is refused,
             and the error has the counts.
         """
-        request = Request("POST", "/v1/namespaces/{}", (name,), {}, {"retention": retention, "dedup_window": dedup_window, "max_packet_bytes": max_packet_bytes, "backlog_packets": backlog_packets, "backlog_bytes": backlog_bytes, "disk_bytes": disk_bytes, "keep": keep, "limits": limits, "accept_loss": accept_loss}, "UpdateNamespaceRequest", "UpdateNamespaceResponse", False, False)
+        request = Request("POST", "/v1/namespaces/{}", (name,), {}, {"retention": retention, "dedup_window": dedup_window, "max_packet_bytes": max_packet_bytes, "backlog_packets": backlog_packets, "backlog_bytes": backlog_bytes, "disk_bytes": disk_bytes, "keep": keep, "limits": limits, "allow_untaken": allow_untaken, "accept_loss": accept_loss}, "UpdateNamespaceRequest", "UpdateNamespaceResponse", False, False)
         return cast(UpdateNamespaceResponse, self._send(request))
 
     def delete_namespace(
@@ -5449,6 +5470,7 @@ class AsyncAdmin:
         disk_bytes: int | str | None = None,
         keep: float | timedelta | str | None = None,
         limits: LimitsInput | None = None,
+        allow_untaken: bool | None = None,
     ) -> CreateNamespaceResponse:
         """CreateNamespace creates a namespace.
 
@@ -5461,8 +5483,11 @@ class AsyncAdmin:
             each.
         keep: Keep is how long packets stay after all groups have settled them; 0 means not at all.
         limits: Limits apply to all of the namespace's clients together.
+        allow_untaken: AllowUntaken says that the namespace gets packets that no group takes on purpose.
+            They then raise no finding, are deleted at the retention, and are evicted when new packets need
+            their space.
         """
-        request = Request("POST", "/v1/namespaces", (), {}, {"name": name, "retention": retention, "dedup_window": dedup_window, "max_packet_bytes": max_packet_bytes, "backlog_packets": backlog_packets, "backlog_bytes": backlog_bytes, "disk_bytes": disk_bytes, "keep": keep, "limits": limits}, "CreateNamespaceRequest", "CreateNamespaceResponse", False, False)
+        request = Request("POST", "/v1/namespaces", (), {}, {"name": name, "retention": retention, "dedup_window": dedup_window, "max_packet_bytes": max_packet_bytes, "backlog_packets": backlog_packets, "backlog_bytes": backlog_bytes, "disk_bytes": disk_bytes, "keep": keep, "limits": limits, "allow_untaken": allow_untaken}, "CreateNamespaceRequest", "CreateNamespaceResponse", False, False)
         return cast(CreateNamespaceResponse, await self._send(request))
 
     async def update_namespace(
@@ -5477,6 +5502,7 @@ class AsyncAdmin:
         disk_bytes: int | str | None = None,
         keep: float | timedelta | str | None = None,
         limits: LimitsInput | None = None,
+        allow_untaken: bool | None = None,
         accept_loss: bool | None = None,
     ) -> UpdateNamespaceResponse:
         """UpdateNamespace changes the settings that are present in the request. It returns once every partition
@@ -5491,10 +5517,13 @@ class AsyncAdmin:
             each.
         keep: Keep is how long packets stay after all groups have settled them; 0 means not at all.
         limits: Limits apply to all of the namespace's clients together.
+        allow_untaken: AllowUntaken says that the namespace gets packets that no group takes on purpose.
+            They then raise no finding, are deleted at the retention, and are evicted when new packets need
+            their space.
         accept_loss: AcceptLoss allows a change that destroys data. Without it, such a change is refused,
             and the error has the counts.
         """
-        request = Request("POST", "/v1/namespaces/{}", (name,), {}, {"retention": retention, "dedup_window": dedup_window, "max_packet_bytes": max_packet_bytes, "backlog_packets": backlog_packets, "backlog_bytes": backlog_bytes, "disk_bytes": disk_bytes, "keep": keep, "limits": limits, "accept_loss": accept_loss}, "UpdateNamespaceRequest", "UpdateNamespaceResponse", False, False)
+        request = Request("POST", "/v1/namespaces/{}", (name,), {}, {"retention": retention, "dedup_window": dedup_window, "max_packet_bytes": max_packet_bytes, "backlog_packets": backlog_packets, "backlog_bytes": backlog_bytes, "disk_bytes": disk_bytes, "keep": keep, "limits": limits, "allow_untaken": allow_untaken, "accept_loss": accept_loss}, "UpdateNamespaceRequest", "UpdateNamespaceResponse", False, False)
         return cast(UpdateNamespaceResponse, await self._send(request))
 
     async def delete_namespace(

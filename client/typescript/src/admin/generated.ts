@@ -2025,6 +2025,11 @@ export interface CreateNamespaceResponse {
   keepMs?: number;
   /** Limits apply to all of the namespace's clients together. */
   limits?: Limits;
+  /**
+   * AllowUntaken says that the namespace gets packets that no group takes on purpose. They then raise no
+   * finding, are deleted at the retention, and are evicted when new packets need their space.
+   */
+  allowUntaken?: boolean;
 }
 
 /**
@@ -2089,6 +2094,11 @@ export interface UpdateNamespaceResponse {
   keepMs?: number;
   /** Limits apply to all of the namespace's clients together. */
   limits?: Limits;
+  /**
+   * AllowUntaken says that the namespace gets packets that no group takes on purpose. They then raise no
+   * finding, are deleted at the retention, and are evicted when new packets need their space.
+   */
+  allowUntaken?: boolean;
 }
 
 export interface DeleteNamespaceResponse {
@@ -2116,6 +2126,11 @@ export interface GetNamespaceResponse {
   keepMs?: number;
   /** Limits apply to all of the namespace's clients together. */
   limits?: Limits;
+  /**
+   * AllowUntaken says that the namespace gets packets that no group takes on purpose. They then raise no
+   * finding, are deleted at the retention, and are evicted when new packets need their space.
+   */
+  allowUntaken?: boolean;
   /** Effective has the values in force: the namespace's own, or else the cluster's. */
   effective: NamespaceSettings;
   /** Packets and bytes are the number and size of the namespace's stored packets. Bytes includes dead_bytes. */
@@ -2155,6 +2170,11 @@ export interface NamespaceSettings {
   keepMs?: number;
   /** Limits apply to all of the namespace's clients together. */
   limits?: Limits;
+  /**
+   * AllowUntaken says that the namespace gets packets that no group takes on purpose. They then raise no
+   * finding, are deleted at the retention, and are evicted when new packets need their space.
+   */
+  allowUntaken?: boolean;
 }
 
 export interface ListNamespacesResponse {
@@ -2183,6 +2203,11 @@ export interface Namespace {
   keepMs?: number;
   /** Limits apply to all of the namespace's clients together. */
   limits?: Limits;
+  /**
+   * AllowUntaken says that the namespace gets packets that no group takes on purpose. They then raise no
+   * finding, are deleted at the retention, and are evicted when new packets need their space.
+   */
+  allowUntaken?: boolean;
 }
 
 export interface CreateScheduleResponse {
@@ -4069,6 +4094,11 @@ export interface CreateNamespaceRequest {
   keepMs?: number | undefined;
   /** Limits apply to all of the namespace's clients together. */
   limits?: LimitsInput | undefined;
+  /**
+   * AllowUntaken says that the namespace gets packets that no group takes on purpose. They then raise no
+   * finding, are deleted at the retention, and are evicted when new packets need their space.
+   */
+  allowUntaken?: boolean | undefined;
 }
 
 export interface UpdateNamespaceRequest {
@@ -4088,6 +4118,11 @@ export interface UpdateNamespaceRequest {
   keepMs?: number | undefined;
   /** Limits apply to all of the namespace's clients together. */
   limits?: LimitsInput | undefined;
+  /**
+   * AllowUntaken says that the namespace gets packets that no group takes on purpose. They then raise no
+   * finding, are deleted at the retention, and are evicted when new packets need their space.
+   */
+  allowUntaken?: boolean | undefined;
   /**
    * AcceptLoss allows a change that destroys data. Without it, such a change is refused, and the error has
    * the counts.
@@ -4485,15 +4520,15 @@ const shapes: Shapes = {
   StuckRepository: [["repoId", "repo_id", ""], ["cause", "cause", ""], ["since", "since", "time"], ["sequence", "sequence", "int64"], ["waiting", "waiting", "int64"], ["waitingCapped", "waiting_capped", ""], ["status", "status", "LaneStatus"], ["tenant", "tenant", ""]],
   CancelPacketResponse: [["repoId", "repo_id", ""], ["sequence", "sequence", "int64"], ["cancelled", "cancelled", ""], ["groups", "groups", ""], ["leased", "leased", ""], ["unorderedRepoId", "unordered_repo_id", ""], ["steps", "steps", "int64"]],
   ErasePacketResponse: [["repoId", "repo_id", ""], ["sequence", "sequence", "int64"], ["erased", "erased", ""], ["confirmed", "confirmed", ""], ["pending", "pending", ""], ["reasons", "reasons", ""], ["unsearched", "unsearched", ""], ["others", "others", "int64"], ["moreMayExist", "more_may_exist", ""], ["unorderedRepoId", "unordered_repo_id", ""]],
-  CreateNamespaceResponse: [["name", "name", ""], ["version", "version", ""], ["retentionMs", "retention", "duration"], ["dedupWindowMs", "dedup_window", "duration"], ["maxPacketBytes", "max_packet_bytes", "int64"], ["backlogPackets", "backlog_packets", "int64"], ["backlogBytes", "backlog_bytes", "int64"], ["diskBytes", "disk_bytes", "int64"], ["keepMs", "keep", "duration"], ["limits", "limits", "Limits"]],
+  CreateNamespaceResponse: [["name", "name", ""], ["version", "version", ""], ["retentionMs", "retention", "duration"], ["dedupWindowMs", "dedup_window", "duration"], ["maxPacketBytes", "max_packet_bytes", "int64"], ["backlogPackets", "backlog_packets", "int64"], ["backlogBytes", "backlog_bytes", "int64"], ["diskBytes", "disk_bytes", "int64"], ["keepMs", "keep", "duration"], ["limits", "limits", "Limits"], ["allowUntaken", "allow_untaken", ""]],
   Limits: [["tier", "tier", ""], ["packetsPerSecond", "packets_per_second", "int64"], ["bytesPerSecond", "bytes_per_second", "int64"], ["burstMs", "burst", "duration"], ["connections", "connections", "int64"], ["requests", "requests", "int64"], ["groups", "groups", "int64"]],
   LimitsInput: [["tier", "tier", ""], ["packetsPerSecond", "packets_per_second", "int64"], ["bytesPerSecond", "bytes_per_second", ""], ["burstMs", "burst", "duration"], ["connections", "connections", "int64"], ["requests", "requests", "int64"], ["groups", "groups", "int64"]],
-  UpdateNamespaceResponse: [["name", "name", ""], ["version", "version", ""], ["retentionMs", "retention", "duration"], ["dedupWindowMs", "dedup_window", "duration"], ["maxPacketBytes", "max_packet_bytes", "int64"], ["backlogPackets", "backlog_packets", "int64"], ["backlogBytes", "backlog_bytes", "int64"], ["diskBytes", "disk_bytes", "int64"], ["keepMs", "keep", "duration"], ["limits", "limits", "Limits"]],
+  UpdateNamespaceResponse: [["name", "name", ""], ["version", "version", ""], ["retentionMs", "retention", "duration"], ["dedupWindowMs", "dedup_window", "duration"], ["maxPacketBytes", "max_packet_bytes", "int64"], ["backlogPackets", "backlog_packets", "int64"], ["backlogBytes", "backlog_bytes", "int64"], ["diskBytes", "disk_bytes", "int64"], ["keepMs", "keep", "duration"], ["limits", "limits", "Limits"], ["allowUntaken", "allow_untaken", ""]],
   DeleteNamespaceResponse: [["deleted", "deleted", ""]],
-  GetNamespaceResponse: [["name", "name", ""], ["version", "version", ""], ["retentionMs", "retention", "duration"], ["dedupWindowMs", "dedup_window", "duration"], ["maxPacketBytes", "max_packet_bytes", "int64"], ["backlogPackets", "backlog_packets", "int64"], ["backlogBytes", "backlog_bytes", "int64"], ["diskBytes", "disk_bytes", "int64"], ["keepMs", "keep", "duration"], ["limits", "limits", "Limits"], ["effective", "effective", "NamespaceSettings"], ["packets", "packets", "int64"], ["bytes", "bytes", "int64"], ["deadBytes", "dead_bytes", "int64"], ["heldBytes", "held_bytes", "int64"], ["groups", "groups", ""], ["unanswered", "unanswered", ""]],
-  NamespaceSettings: [["retentionMs", "retention", "duration"], ["dedupWindowMs", "dedup_window", "duration"], ["maxPacketBytes", "max_packet_bytes", "int64"], ["backlogPackets", "backlog_packets", "int64"], ["backlogBytes", "backlog_bytes", "int64"], ["diskBytes", "disk_bytes", "int64"], ["keepMs", "keep", "duration"], ["limits", "limits", "Limits"]],
+  GetNamespaceResponse: [["name", "name", ""], ["version", "version", ""], ["retentionMs", "retention", "duration"], ["dedupWindowMs", "dedup_window", "duration"], ["maxPacketBytes", "max_packet_bytes", "int64"], ["backlogPackets", "backlog_packets", "int64"], ["backlogBytes", "backlog_bytes", "int64"], ["diskBytes", "disk_bytes", "int64"], ["keepMs", "keep", "duration"], ["limits", "limits", "Limits"], ["allowUntaken", "allow_untaken", ""], ["effective", "effective", "NamespaceSettings"], ["packets", "packets", "int64"], ["bytes", "bytes", "int64"], ["deadBytes", "dead_bytes", "int64"], ["heldBytes", "held_bytes", "int64"], ["groups", "groups", ""], ["unanswered", "unanswered", ""]],
+  NamespaceSettings: [["retentionMs", "retention", "duration"], ["dedupWindowMs", "dedup_window", "duration"], ["maxPacketBytes", "max_packet_bytes", "int64"], ["backlogPackets", "backlog_packets", "int64"], ["backlogBytes", "backlog_bytes", "int64"], ["diskBytes", "disk_bytes", "int64"], ["keepMs", "keep", "duration"], ["limits", "limits", "Limits"], ["allowUntaken", "allow_untaken", ""]],
   ListNamespacesResponse: [["namespaces", "namespaces", "Namespace"], ["cursor", "cursor", ""]],
-  Namespace: [["name", "name", ""], ["version", "version", ""], ["retentionMs", "retention", "duration"], ["dedupWindowMs", "dedup_window", "duration"], ["maxPacketBytes", "max_packet_bytes", "int64"], ["backlogPackets", "backlog_packets", "int64"], ["backlogBytes", "backlog_bytes", "int64"], ["diskBytes", "disk_bytes", "int64"], ["keepMs", "keep", "duration"], ["limits", "limits", "Limits"]],
+  Namespace: [["name", "name", ""], ["version", "version", ""], ["retentionMs", "retention", "duration"], ["dedupWindowMs", "dedup_window", "duration"], ["maxPacketBytes", "max_packet_bytes", "int64"], ["backlogPackets", "backlog_packets", "int64"], ["backlogBytes", "backlog_bytes", "int64"], ["diskBytes", "disk_bytes", "int64"], ["keepMs", "keep", "duration"], ["limits", "limits", "Limits"], ["allowUntaken", "allow_untaken", ""]],
   CreateScheduleResponse: [["name", "name", ""], ["version", "version", ""], ["cron", "cron", ""], ["timeZone", "time_zone", ""], ["packet", "packet", "ScheduleDefinitionCodePacket"], ["lastAt", "last_at", "time"], ["nextAt", "next_at", "time"]],
   ScheduleDefinitionCodePacket: [["repoId", "repo_id", ""], ["priority", "priority", ""], ["content", "content", "bytes"], ["contentEncoding", "content_encoding", ""], ["metadata", "metadata", "{}"], ["kind", "kind", ""], ["timeToLiveMs", "time_to_live", "duration"], ["traceparent", "traceparent", ""], ["cost", "cost", ""]],
   CodePacketInput: [["repoId", "repo_id", ""], ["content", "content", "bytes"], ["metadata", "metadata", "{}"], ["packetId", "packet_id", ""], ["position", "position", "PositionInput"], ["priority", "priority", ""], ["contentEncoding", "content_encoding", ""], ["kind", "kind", ""], ["timeToLiveMs", "time_to_live", "duration"], ["deliverAfterMs", "deliver_after", "duration"], ["createdAt", "created_at", "time"], ["traceparent", "traceparent", ""], ["contentCrc32c", "content_crc32c", ""], ["cost", "cost", ""], ["unordered", "unordered", ""], ["idByContent", "id_by_content", ""], ["depth", "depth", ""], ["idWindowMs", "id_window", "duration"], ["forgetIdle", "forget_idle", ""], ["timer", "timer", ""], ["timerInMs", "timer_in", "duration"], ["timerAt", "timer_at", "time"], ["text", "text", ""], ["json", "json", "json"]],
@@ -4597,8 +4632,8 @@ const shapes: Shapes = {
   ListStuckRepositoriesRequest: [["limit", "limit", ""]],
   CancelPacketRequest: [["group", "group", ""], ["chain", "chain", ""]],
   ErasePacketRequest: [["waitMs", "wait_ms", ""], ["forgotten", "forgotten", ""]],
-  CreateNamespaceRequest: [["name", "name", ""], ["retentionMs", "retention", "duration"], ["dedupWindowMs", "dedup_window", "duration"], ["maxPacketBytes", "max_packet_bytes", ""], ["backlogPackets", "backlog_packets", "int64"], ["backlogBytes", "backlog_bytes", ""], ["diskBytes", "disk_bytes", ""], ["keepMs", "keep", "duration"], ["limits", "limits", "LimitsInput"]],
-  UpdateNamespaceRequest: [["retentionMs", "retention", "duration"], ["dedupWindowMs", "dedup_window", "duration"], ["maxPacketBytes", "max_packet_bytes", ""], ["backlogPackets", "backlog_packets", "int64"], ["backlogBytes", "backlog_bytes", ""], ["diskBytes", "disk_bytes", ""], ["keepMs", "keep", "duration"], ["limits", "limits", "LimitsInput"], ["acceptLoss", "accept_loss", ""]],
+  CreateNamespaceRequest: [["name", "name", ""], ["retentionMs", "retention", "duration"], ["dedupWindowMs", "dedup_window", "duration"], ["maxPacketBytes", "max_packet_bytes", ""], ["backlogPackets", "backlog_packets", "int64"], ["backlogBytes", "backlog_bytes", ""], ["diskBytes", "disk_bytes", ""], ["keepMs", "keep", "duration"], ["limits", "limits", "LimitsInput"], ["allowUntaken", "allow_untaken", ""]],
+  UpdateNamespaceRequest: [["retentionMs", "retention", "duration"], ["dedupWindowMs", "dedup_window", "duration"], ["maxPacketBytes", "max_packet_bytes", ""], ["backlogPackets", "backlog_packets", "int64"], ["backlogBytes", "backlog_bytes", ""], ["diskBytes", "disk_bytes", ""], ["keepMs", "keep", "duration"], ["limits", "limits", "LimitsInput"], ["allowUntaken", "allow_untaken", ""], ["acceptLoss", "accept_loss", ""]],
   ListNamespacesRequest: [["limit", "limit", ""], ["cursor", "cursor", ""], ["prefix", "prefix", ""]],
   CreateScheduleRequest: [["name", "name", ""], ["cron", "cron", ""], ["timeZone", "time_zone", ""], ["packet", "packet", "CodePacketInput"]],
   UpdateScheduleRequest: [["cron", "cron", ""], ["timeZone", "time_zone", ""], ["packet", "packet", "CodePacketInput"]],
