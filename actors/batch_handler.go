@@ -59,7 +59,7 @@ func (t *batchHandler) filterPacket() {
 		t.answer(in.refusedResult(i, refusal))
 		return
 	}
-	view := intake.Packet{ID: p.ID, Fingerprint: repository.FingerprintOf(p.CRC, p.Kind)}
+	view := intake.Packet{ID: p.ID, Fingerprint: repository.FingerprintOf(p.CRC, p.Kind), MustMatch: len(p.ID) > 0 && !p.FirstWins}
 	if p.HasPosition {
 		view.Producer, view.Epoch, view.Sequence = producerOf(p), p.Epoch, p.Sequence
 		view.AssumeNext = t.assumeNext
@@ -89,7 +89,6 @@ func (t *batchHandler) filterPacket() {
 			res.Seq, res.Duplicate, res.ContentDiffers = v.Result.Seq, true, v.Result.ContentDiffers
 			in.relay.metrics.countContentID(p.IDByContent, true)
 			a.r.partition.explainDuplicate(a.r.name, &res)
-			a.r.partition.relay.logReusedID(a.r.name, &res)
 		}
 		if code := v.Result.Code; code == repository.Gap || code == repository.UnknownProducer {
 			t.answerAfterBarrier(res)

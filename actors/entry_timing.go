@@ -67,7 +67,7 @@ func (e *entry) tracePackets(failure intake.Failure, decided []repository.Publis
 			o.Result = decided[x.at]
 		}
 		span.Seq, span.Duplicate = o.Result.Seq, o.Result.Code == repository.Duplicate
-		if refusal := outcomeRefusal(&o); refusal != nil {
+		if refusal := outcomeRefusal(&o, nil); refusal != nil {
 			span.Refused = refusal.Code
 		}
 		e.partition.relay.cfg.Tracer.Record(span)

@@ -14,13 +14,27 @@ import (
 
 func TestAnotherKindIsNoResend(t *testing.T) {
 	withRelay(t, nil, func(t *testing.T, h *relayHarness) {
-		ofKind := func(kind string) []byte {
-			return actorstest.Packet(wire.PacketFields{RepoID: "r", PacketID: "id", Content: []byte("x"), Kind: kind})
+		ofKind := func(kind string, firstWins bool) []byte {
+			return actorstest.Packet(wire.PacketFields{RepoID: "r", PacketID: "id", Content: []byte("x"), Kind: kind, FirstWins: firstWins})
 		}
-		for _, answeredBy := range []string{"the packet in flight", "the state"} {
-			got := h.publish(ofKind("email"), ofKind("invoice"), ofKind(""), ofKind("email"))
-			testkit.Equal(t, answeredBy, []bool{got[0].contentDiffers, got[1].contentDiffers, got[2].contentDiffers, got[3].contentDiffers}, []bool{false, true, true, false})
+		for _, firstIs := range []string{"in flight", "stored"} {
+			got := h.publish(ofKind("email", false), ofKind("invoice", false), ofKind("", false), ofKind("email", false), ofKind("invoice", true))
+			for _, x := range got[1:3] {
+				testkit.Equal(t, firstIs, x.refusal, conflictRefusal([]byte("id"), 1))
+			}
+			testkit.Equal(t, firstIs, got[3:], []publishAnswer{{repo: "r", id: "id", seq: 1, duplicate: true}, {repo: "r", id: "id", seq: 1, duplicate: true, contentDiffers: true}})
 		}
+	})
+}
+
+func TestPacketDoesNotShareTheAnswerOfOneWithFirstWins(t *testing.T) {
+	withRelay(t, nil, func(t *testing.T, h *relayHarness) {
+		named := func(content string, firstWins bool) []byte {
+			return actorstest.Packet(wire.PacketFields{RepoID: "r", PacketID: "id", Content: []byte(content), FirstWins: firstWins})
+		}
+		first := actorstest.Packet(wire.PacketFields{RepoID: "r", PacketID: "id", Content: []byte("a"), Producer: "p", Epoch: 1, Sequence: 1})
+		got := h.publish(first, named("b", true), named("b", false), named("a", false))
+		testkit.Equal(t, "answers", []string{got[1].code(), got[2].code(), got[3].code()}, []string{"OK", refuse.CodeInvalidArgument, "OK"})
 	})
 }
 
@@ -29,7 +43,7 @@ func TestReceiptsOfResends(t *testing.T) {
 	withRelay(t, nil, func(t *testing.T, h *relayHarness) {
 		h.configure(func(c *repository.Config) { c.DedupWindowMs = 60_000 })
 		named := func(content string) []byte {
-			return actorstest.Packet(wire.PacketFields{RepoID: "r", PacketID: "id", Content: []byte(content)})
+			return actorstest.Packet(wire.PacketFields{RepoID: "r", PacketID: "id", Content: []byte(content), FirstWins: true})
 		}
 		f, sink := &Frame{Indexes: []uint64{3, 9, 20, 21}, Packets: make([]wire.Packet, 4)}, newSink(t)
 		for i, raw := range [][]byte{named("a"), named("a"), named("b"), actorstest.PlainPacket("", "x")} {
@@ -48,7 +62,7 @@ func TestReceiptsOfResends(t *testing.T) {
 		result := make(resultChannel, 1)
 		h.leaseAndSettle(repository.Settle{Kind: repository.SettleDead, Failed: 1, Error: []byte("no")})
 		for _, producer := range []string{"", "p"} { // with a new position, an entry decides
-			h.offer(result, 5, actorstest.Packet(wire.PacketFields{RepoID: "r", PacketID: "id", Content: []byte("b"), Producer: producer, Epoch: 1, Sequence: 1}))
+			h.offer(result, 5, actorstest.Packet(wire.PacketFields{RepoID: "r", PacketID: "id", Content: []byte("b"), FirstWins: true, Producer: producer, Epoch: 1, Sequence: 1}))
 			got := actorstest.Receive[PublishResult](t, result)
 			got.Repo, got.ID = nil, nil
 			testkit.Equal(t, "of a dead letter", got, PublishResult{Index: 5, Seq: 1, Duplicate: true, ContentDiffers: true, DeadGroup: "g", DeadSeq: 1})

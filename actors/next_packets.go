@@ -63,6 +63,29 @@ func (p *Partition) PrepareNext(repo string, packets []*waystationv1.CodePacket,
 	return nil
 }
 
+// CheckNextIDs refuses a settlement if the id of one of its next packets belongs to a packet with another kind or content. earlier lists the
+// next packets of the lease's settlements that are not applied yet.
+func (p *Partition) CheckNextIDs(repo string, earlier, next []repository.PublishPacket) *refuse.Refusal {
+	var now int64
+	if clock := p.relay.cfg.NowMs; clock != nil {
+		now = clock()
+	}
+	var id []byte
+	var first repository.Seq
+	err := p.View(func(m *repository.View) (err error) {
+		id, first, err = m.FindConflict(repo, earlier, next, now)
+		return err
+	})
+	switch {
+	case err != nil:
+		p.relay.logger.Error("the id of a next packet could not be read", "partition", p.id, "error", err)
+		return refuse.StateUnreadable
+	case id != nil:
+		return conflictRefusal(id, first)
+	}
+	return nil
+}
+
 // timerOf returns a packet's timer, or nil.
 func timerOf(p *wire.Packet) *wire.Timer {
 	if !p.HasTimer {

@@ -1,14 +1,12 @@
 package actors
 
 import (
-	"fmt"
 	"time"
 
 	"github.com/waystation/waystation/actors/census"
 	"github.com/waystation/waystation/actors/intake"
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
-	"github.com/waystation/waystation/internal/event"
 	"github.com/waystation/waystation/internal/metric"
 	"github.com/waystation/waystation/internal/prefetch"
 	"github.com/waystation/waystation/internal/protocol/namespace"
@@ -103,7 +101,6 @@ func (p *Partition) answerPackets(e *entry, failure intake.Failure, decided []re
 			fillResult(res, repo, e.ids[s.idStart:s.idEnd:s.idEnd], s.index, &o)
 			if res.Duplicate {
 				p.explainDuplicate(repo, res)
-				p.relay.logReusedID(repo, res)
 			}
 			if res.Refusal == refusedBacklogFull {
 				if backlog == nil {
@@ -169,7 +166,7 @@ func receiptRepo(own []byte, o *intake.Outcome) []byte {
 func fillResult(res *PublishResult, repo, id []byte, index uint64, o *intake.Outcome) {
 	*res = PublishResult{
 		Index: index, Repo: namespace.Plain(repo), ID: id, Seq: o.Result.Seq, ContentDiffers: o.Result.ContentDiffers,
-		Duplicate: o.Result.Code == repository.Duplicate, Refusal: outcomeRefusal(o),
+		Duplicate: o.Result.Code == repository.Duplicate, Refusal: outcomeRefusal(o, id),
 	}
 }
 
@@ -207,22 +204,4 @@ func (p *Partition) explainDuplicate(repo []byte, res *PublishResult) {
 	if err != nil {
 		p.relay.logger.Error("the state of a duplicate could not be read", "partition", p.id, "error", err)
 	}
-}
-
-// logReusedIDsEvery is the least time between two log lines about reused packet ids.
-const logReusedIDsEvery = 10 * time.Second
-
-// logReusedID logs a duplicate whose content differs from the original and was dropped. The sender
-// gets a receipt, and may never check the flag in it.
-func (r *Relay) logReusedID(repo []byte, res *PublishResult) {
-	if !res.ContentDiffers {
-		return
-	}
-	now, until := r.now(), r.reusedIDQuietUntil.Load()
-	if int64(now) < until || !r.reusedIDQuietUntil.CompareAndSwap(until, int64(now+logReusedIDsEvery)) {
-		return
-	}
-	r.logger.Warn("packet id reused", event.IDReused.Because(fmt.Sprintf(
-		"a packet for %s was not stored: its id %q was already used for packet %d, which has other content or another kind; give each packet its own id",
-		r.cfg.Namespaces.Quote(string(repo)), res.ID, res.Seq)))
 }

@@ -27,7 +27,7 @@ func TestPublishInOrder(t *testing.T) {
 func TestResends(t *testing.T) {
 	h := newHarness(t, nil)
 	id := func(content string) []byte {
-		return actorstest.Packet(wire.PacketFields{RepoID: "r", PacketID: "the-id", Content: []byte(content)})
+		return actorstest.Packet(wire.PacketFields{RepoID: "r", PacketID: "the-id", Content: []byte(content), FirstWins: content != "one"})
 	}
 	pos := actorstest.PositionedPacket("r", "p", 1, 1, "x")
 	first := h.publish(id("one"), pos)
@@ -52,8 +52,8 @@ func TestResendInFlightAttaches(t *testing.T) {
 	g := h.partition("r").Group()
 	h.proposer.Hold(g, true)
 	sink := newSink(t)
-	id := actorstest.Packet(wire.PacketFields{RepoID: "r", PacketID: "a", Content: []byte("one")})
-	other := actorstest.Packet(wire.PacketFields{RepoID: "r", PacketID: "a", Content: []byte("two")})
+	id := actorstest.Packet(wire.PacketFields{RepoID: "r", PacketID: "a", Content: []byte("one"), FirstWins: true})
+	other := actorstest.Packet(wire.PacketFields{RepoID: "r", PacketID: "a", Content: []byte("two"), FirstWins: true})
 	h.offer(sink, 0, id, actorstest.PositionedPacket("r", "p", 1, 1, "x"))
 	h.offer(sink, 2, id, other, actorstest.PositionedPacket("r", "p", 1, 1, "x"))
 	actorstest.Await(t, "resends in the filter", func() bool { return h.awaitActor("r").waitingResends.Load() == 3 })

@@ -86,6 +86,19 @@ func gapRefusal(expected uint64) *refuse.Refusal {
 	}
 }
 
+// conflictRefusal refuses a packet because the packet with the sequence first has its id.
+func conflictRefusal(id []byte, first repository.Seq) *refuse.Refusal {
+	owner := fmt.Sprint("packet ", first)
+	if first == 0 {
+		owner = "an earlier timer or next packet"
+	}
+	return &refuse.Refusal{
+		Code: refuse.CodeInvalidArgument, Field: wire.IDConflictField, Reason: refuse.ReasonInvalid,
+		Message: fmt.Sprintf("the id %q belongs to %s, which has another kind or content: give this packet an id of its own, "+
+			"or set first_wins (--first-wins) to drop it as a duplicate", id, owner),
+	}
+}
+
 // CodeRefusal maps Apply's code for a packet to a refusal. It returns nil for OK and Duplicate.
 func CodeRefusal(code repository.Code, expected uint64) *refuse.Refusal {
 	switch code {
@@ -114,12 +127,15 @@ func CodeRefusal(code repository.Code, expected uint64) *refuse.Refusal {
 }
 
 // outcomeRefusal maps the outcome of a proposed packet to a refusal. It returns nil for a receipt.
-func outcomeRefusal(o *intake.Outcome) *refuse.Refusal {
+func outcomeRefusal(o *intake.Outcome, id []byte) *refuse.Refusal {
 	switch o.Failure {
 	case intake.NotProposed:
 		return refuse.NotLeader
 	case intake.Unknown:
 		return refuse.Unknown
+	}
+	if o.Result.Code == repository.Conflict {
+		return conflictRefusal(id, o.Result.Seq)
 	}
 	return CodeRefusal(o.Result.Code, o.Result.Expected)
 }

@@ -28,7 +28,7 @@ func TestOutcomesAsRefusals(t *testing.T) {
 		repository.NameNotAllowed:  "UNAVAILABLE repo_id true invalid",
 		repository.Stale:           "INTERNAL false internal",
 	} {
-		r := outcomeRefusal(&intake.Outcome{Failure: intake.Decided, Result: repository.PublishResult{Code: code, Expected: 7}})
+		r := outcomeRefusal(&intake.Outcome{Failure: intake.Decided, Result: repository.PublishResult{Code: code, Expected: 7}}, nil)
 		testkit.Equal(t, "packet", fmt.Sprint(actorstest.CodeOf(r), " ", r.Retriable(), " ", r.Reason), want)
 		testkit.Equal(t, "names the expected position", r.Expected == 7, code == repository.Gap)
 	}

@@ -57,18 +57,17 @@ type Relay struct {
 	layoutMu sync.Mutex   // guards withLoop, and the start of the drain
 	withLoop []*Partition // the partitions whose loops were started
 
-	system             *actor.ActorSystem
-	root               *actor.RootContext
-	supervisor         *supervisor
-	lastActorID        atomic.Uint64
-	activeActors       atomic.Int64
-	removedActors      atomic.Int64 // total since the start
-	passivatingActors  atomic.Int64 // with a pending passivateRequest
-	spareActors        spareActors
-	reusedIDQuietUntil atomic.Int64 // logReusedID logs nothing before this time on the relay's clock
-	lru                actorLRU
-	full               fullRepos
-	actorRetries       struct { // spreads the retries of repositories that were refused for MaxActors
+	system            *actor.ActorSystem
+	root              *actor.RootContext
+	supervisor        *supervisor
+	lastActorID       atomic.Uint64
+	activeActors      atomic.Int64
+	removedActors     atomic.Int64 // total since the start
+	passivatingActors atomic.Int64 // with a pending passivateRequest
+	spareActors       spareActors
+	lru               actorLRU
+	full              fullRepos
+	actorRetries      struct { // spreads the retries of repositories that were refused for MaxActors
 		sync.Mutex
 		intake.RetrySchedule
 	}

@@ -115,12 +115,11 @@ func (a *repositoryActor) resolveFlights(first *packetFlight) {
 // answerResend answers a resend with the outcome of the original packet.
 func (a *repositoryActor) answerResend(w waitingResend, o intake.Outcome) {
 	repo := receiptRepo(a.r.name, &o)
-	res := PublishResult{Index: w.index, Repo: namespace.Plain(repo), ID: []byte(w.id), Refusal: outcomeRefusal(&o)}
+	res := PublishResult{Index: w.index, Repo: namespace.Plain(repo), ID: []byte(w.id), Refusal: outcomeRefusal(&o, []byte(w.id))}
 	m := a.r.partition.relay.metrics
 	if res.Refusal == nil {
 		res.Seq, res.Duplicate, res.ContentDiffers = o.Result.Seq, true, o.Result.ContentDiffers
 		m.deduplicated.Inc()
-		a.r.partition.relay.logReusedID(repo, &res)
 	} else {
 		m.countRefusals(res.Refusal, 1)
 	}

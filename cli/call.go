@@ -88,9 +88,6 @@ func runCall(ctx context.Context, cmd *command.Invocation) error {
 	case err != nil:
 		return classifyClientError(err)
 	}
-	if x.ContentDiffers {
-		fmt.Fprintf(cmd.Err, "waystation: call: this content was not sent: the id %s was already used for other content or another kind, and this is that packet's result: give a new --id\n", command.Printable(x.PacketID))
-	}
 	return f.showResult(x)
 }
 

@@ -27,7 +27,7 @@ func TestSend(t *testing.T) {
 	if r = cli(t, "piped", "send", "--repo", "acme/api", "--id", "x", "--kind", "diff", "-"); r.code != 0 || r.out != "acme/api 4 x duplicate\n" {
 		t.Errorf("resend: %+v", r)
 	}
-	r = cli(t, "other", "send", "--repo", "acme/api", "--id", "x", "--output", "json")
+	r = cli(t, "other", "send", "--repo", "acme/api", "--id", "x", "--first-wins", "--output", "json")
 	var receipt map[string]any
 	if err := json.Unmarshal([]byte(r.out), &receipt); err != nil || receipt["sequence"] != "4" || receipt["content_differs"] != true {
 		t.Errorf("JSON: %+v", r)

@@ -51,6 +51,7 @@ func parseDeadLetter(text []byte, sameID bool) (client.Packet, error) {
 	}
 	p, err := line.Packet()
 	p.Root = wire.UnknownRoot // an imported packet must not supersede others, because they may be newer
+	p.FirstWins = sameID      // the import reports a line whose id is taken, and continues
 	if sameID || err != nil {
 		return p, err
 	}

@@ -22,7 +22,7 @@ func TestImportKeepsEveryField(t *testing.T) {
 	for same, id := range map[bool]string{true: "i", false: "dead/c/g/3/67faa1e1"} {
 		want := client.Packet{
 			RepoID: "r", PacketID: id, Content: []byte("x"), ContentEncoding: client.EncodingZstd, Metadata: map[string]string{"a": "b"},
-			Priority: client.PriorityLow, Kind: "k", CreatedAt: time.Unix(2, 0).UTC(), Traceparent: "t", Root: "unknown/0",
+			Priority: client.PriorityLow, Kind: "k", CreatedAt: time.Unix(2, 0).UTC(), Traceparent: "t", Root: "unknown/0", FirstWins: same,
 		}
 		if got, err := parseDeadLetter([]byte(line), same); err != nil || !reflect.DeepEqual(got, want) {
 			t.Errorf("%+v, %v", got, err)

@@ -120,13 +120,15 @@ type sendOptions struct {
 	ttl, delay, idWindow               time.Duration
 	cost                               uint32
 	unordered, idByContent, forgetIdle bool
+	firstWins                          bool
 }
 
 func sendFlags(fs *pflag.FlagSet) *sendOptions {
 	o := &sendOptions{}
 	fs.StringVar(&o.repo, "repo", "", "repository `REPO` that the packets belong to (required)")
 	contentFlag(fs)
-	fs.StringVar(&o.id, "id", "", "packet `ID`; a second packet with the same id is a duplicate and is not stored")
+	fs.StringVar(&o.id, "id", "", "packet `ID`; a resend with the same id is a duplicate and is not stored, and another kind or content is refused")
+	fs.BoolVar(&o.firstWins, "first-wins", false, "drop the packet as a duplicate if its --id is known, even if the first packet has another kind or content")
 	fs.StringVar(&o.priority, "priority", "normal", "`NAME` of the priority: "+wire.PriorityChoices()+"; high gets most turns, but not all")
 	fs.StringVar(&o.kind, "kind", "", "`NAME` of the packet's kind, for metrics and routing")
 	fs.StringArrayVar(&o.meta, "meta", nil, "packet metadata as `KEY=VALUE`; repeatable")
@@ -162,7 +164,7 @@ func textAsInput(cmd *command.Invocation, files []string) error {
 func (o *sendOptions) packet(fs *pflag.FlagSet) (client.Packet, error) {
 	p := client.Packet{
 		RepoID: o.repo, PacketID: o.id, Kind: o.kind, TimeToLive: o.ttl, DeliverAfter: o.delay, CreatedAt: time.Now(),
-		Cost: o.cost, Unordered: o.unordered, IDByContent: o.idByContent, IDWindow: o.idWindow, ForgetIdle: o.forgetIdle,
+		Cost: o.cost, Unordered: o.unordered, IDByContent: o.idByContent, IDWindow: o.idWindow, ForgetIdle: o.forgetIdle, FirstWins: o.firstWins,
 	}
 	if o.idByContent && o.id != "" {
 		return p, command.Usagef("%s: want --id or --id-by-content, not both", fs.Name())

@@ -142,9 +142,6 @@ func (s *sender) print(a sendResult) error {
 	if r.Withdrawn != "" {
 		fmt.Fprintf(s.stderr, "waystation: %s was %s (--id)\n", label, command.Printable(r.Withdrawn))
 	}
-	if r.ContentDiffers && r.Withdrawn == "" && !s.failsOnOtherContent {
-		fmt.Fprintf(s.stderr, "waystation: this packet was not stored, because %s has its id, and other content or another kind: give a new --id\n", label)
-	}
 	if s.output == "json" {
 		return command.PrintJSON(s.out, &waystationv1.Receipt{
 			RepoId: r.RepoID, PacketId: r.PacketID, Sequence: r.Sequence, Duplicate: r.Duplicate, ContentDiffers: r.ContentDiffers,

@@ -74,14 +74,6 @@ func TestPatternWithACommaIsVisible(t *testing.T) {
 	workOne(t, "kc", "--kinds", "email,invoice").says(t, exitFailure, marked, "(repos: all; kinds: email, invoice)")
 }
 
-func TestIDCountsAcrossKinds(t *testing.T) {
-	startNode(t)
-	line(t, "x", "send --repo acme/x --kind email --id order-17").says(t, exitOK)
-	line(t, "x", "send --repo acme/x --kind invoice --id order-17").says(t, exitOK, "duplicate (of other content)", "was not stored", "another kind")
-	r := line(t, "x", "send --repo acme/x --kind email --id order-17")
-	testkit.Equal(t, "a resend", r.out+r.err, "acme/x 1 order-17 duplicate\n")
-}
-
 func TestNoViewSaysThatAGroupSettledADeletedPacket(t *testing.T) { checkLateGroup(t, "0") }
 
 func TestNoViewSaysThatAFilteredGroupSettledADeletedPacket(t *testing.T) {
@@ -142,20 +134,4 @@ func TestPacketOfAnotherKindIsNotShownAsDone(t *testing.T) {
 	cli(t, "", "result", "r", "2", "--group", "a", "--follow").says(t, exitFailure, "the outcome is unknown")
 	testkit.Equal(t, "another kind", statesOf(t, addr, "a", 2), []string{"", "unknown", "unknown"})
 	testkit.Equal(t, "its own kind", statesOf(t, addr, "b", 2), []string{"done", "done", "done"})
-}
-
-func TestReusedIDIsLoggedOnce(t *testing.T) {
-	addr := startNode(t).Addresses.GRPC
-	warnings := func(kinds string, opts ...client.Option) int {
-		var log testkit.Buffer
-		c := testkit.Must(client.Dial(t.Context(), addr, append(opts, client.WithLogger(slog.New(slog.NewTextHandler(&log, nil))))...))
-		for _, kind := range strings.Fields(kinds) {
-			testkit.Must(c.Publish(t.Context(), &client.Packet{RepoID: "shop", PacketID: "order-17", Kind: kind, Content: []byte("x")}))
-		}
-		_ = c.Close()
-		return strings.Count(log.String(), "putting the kind into it")
-	}
-	testkit.Equal(t, "a resend", warnings("mail mail"), 0)
-	testkit.Equal(t, "other kinds", warnings("invoice label"), 1)
-	testkit.Equal(t, "expected", warnings("invoice", client.WithoutIDWarning()), 0)
 }

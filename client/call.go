@@ -40,7 +40,7 @@ type PacketResult struct {
 	// Value is what the worker passed to [Delivery.SetResult]. It is valid if Kept is true, and may
 	// be empty.
 	Value []byte
-	// ContentDiffers reports that the packet given to Call was not stored, because its id had
+	// ContentDiffers reports that the packet given to Call has FirstWins and was not stored, because its id had
 	// already been used for different content or another kind. The result belongs to that earlier packet.
 	ContentDiffers bool
 	// Kept reports whether the cluster has a result. It is false if the worker set none, or if the
@@ -173,7 +173,6 @@ func (c *Client) startCall(ctx context.Context, p *Packet, id, group string, wai
 	r, x := resp.GetReceipt(), resultFrom(resp.GetResult())
 	c.reportPublished(event, Receipt{Sequence: r.GetSequence(), Duplicate: r.GetDuplicate()}, nil)
 	x.PacketID, x.ContentDiffers = r.GetPacketId(), r.GetContentDiffers()
-	c.warnOfReusedID(&Receipt{RepoID: p.RepoID, PacketID: x.PacketID, ContentDiffers: x.ContentDiffers, Withdrawn: r.GetWithdrawn()})
 	return answer{x, resp.GetResult().GetNumbering()}, nil
 }
 

@@ -10,7 +10,6 @@ import (
 	"runtime"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/klauspost/compress/zstd"
 	"google.golang.org/grpc"
@@ -32,7 +31,6 @@ type Client struct {
 	discovering atomic.Bool
 	pin         atomic.Pointer[pin] // nil without Pin
 	levels      featureLevels
-	idWarnedAt  atomic.Pointer[time.Time]
 	nodeLost    chan struct{} // signals discover that a node failed
 
 	// ctx ends with Close, and with it every goroutine and stream of the client.

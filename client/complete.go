@@ -25,7 +25,6 @@ func (p *publisher) complete(done []completion) {
 		if next := i + 8; next < len(done) {
 			prefetch.Func(&done[next].packet.callback)
 		}
-		p.c.warnOfReusedID(&done[i].receipt)
 		if d := &done[i]; d.packet.callback != nil {
 			d.packet.callback(d.receipt, d.err)
 		}

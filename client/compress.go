@@ -20,8 +20,8 @@ import (
 // Compression runs in the publishing goroutine. For Go source it takes 5 to 6 µs per KiB on one
 // core, and shrinks 4 KiB to 46 % and 256 KiB to 33 % (BenchmarkCompression).
 //
-// The cluster compares duplicates by the bytes that were sent. So if you send a compressed and an
-// uncompressed copy with the same packet id, Receipt.ContentDiffers is true.
+// The cluster compares duplicates by the bytes that were sent. So all senders of one packet id must
+// compress in the same way, or set Packet.FirstWins.
 func WithCompression(minBytes int) Option { return func(c *config) { c.compressFrom = minBytes } }
 
 // newEncoder is not called until a client first compresses a packet, because an encoder takes several MiB. Clients

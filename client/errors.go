@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"time"
+
+	"github.com/waystation/waystation/internal/protocol/wire"
 )
 
 // The values of Error.Code.
@@ -47,6 +49,9 @@ var (
 	// waited for space in the publish window (see [WithWindow]). The packet was not sent, and the
 	// code is [CodeResourceExhausted].
 	ErrWindowFull = errors.New("the window is full")
+	// ErrIDConflict matches the refusal of a packet whose id belongs to a packet with another kind or content. Give the
+	// packet an id of its own, or set Packet.FirstWins. The code is [CodeInvalidArgument].
+	ErrIDConflict = errors.New("the id belongs to another packet")
 	// ErrLeaseLost is the cause of a handler's context when its lease is lost. Another worker may
 	// already have the packet.
 	ErrLeaseLost = errors.New("lease lost")
@@ -96,6 +101,11 @@ func (e *Error) Error() string {
 		return e.Code + ": " + e.Field
 	}
 	return e.Code
+}
+
+// Is lets [errors.Is] match [ErrIDConflict].
+func (e *Error) Is(target error) bool {
+	return target == ErrIDConflict && e.Field == wire.IDConflictField
 }
 
 // Retriable reports whether the same request may succeed later.

@@ -35,7 +35,6 @@ type config struct {
 	logger          *slog.Logger
 	cluster         *nearby.Cluster // set by Dial
 	ownLogger       bool
-	noIDWarning     bool
 	observer        Observer
 	tracer          Tracer // nil: none
 	access          credential.Config
@@ -139,7 +138,7 @@ func WithoutPosition() Option { return func(c *config) { c.usePositions = false 
 func WithRetry(p RetryPolicy) Option { return func(c *config) { c.retry = p.withDefaults() } }
 
 // WithLogger sets the logger. Failed handlers and unreachable nodes are logged as warnings; dead letters,
-// panics and abandoned handlers as errors. Without a logger, only the warnings about another cluster, a new group, a reused id
+// panics and abandoned handlers as errors. Without a logger, only the warnings about another cluster, a new group
 // and an effect after its handler has returned are logged, with [slog.Default].
 func WithLogger(l *slog.Logger) Option { return func(c *config) { c.logger, c.ownLogger = l, true } }
 
@@ -153,3 +152,8 @@ func WithTransportCredentials(creds credentials.TransportCredentials) Option {
 func WithDialer(dial func(ctx context.Context, target string) (net.Conn, error)) Option {
 	return func(c *config) { c.dialer = dial }
 }
+
+// WithoutIDWarning does nothing.
+//
+// Deprecated: the cluster refuses a reused id with [ErrIDConflict]. To get Receipt.ContentDiffers instead, set Packet.FirstWins.
+func WithoutIDWarning() Option { return func(*config) {} }

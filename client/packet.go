@@ -61,7 +61,8 @@ type Packet struct {
 	Metadata map[string]string
 	// PacketID deduplicates the packet: at most 256 bytes of UTF-8. Within the cluster's dedup
 	// window, a second packet with the same id and repository is not stored, whichever process
-	// sends it. Without an id, only this client's own resends are deduplicated.
+	// sends it. If it has another kind or content, it is refused with [ErrIDConflict]. Without an id,
+	// only this client's own resends are deduplicated.
 	PacketID string
 	// Priority lets the packet overtake others of its repository. The default is normal.
 	Priority Priority
@@ -106,6 +107,8 @@ type Packet struct {
 	// If ForgetIdle is true in a repository's first packet, the cluster forgets the repository once it has no packets, and its
 	// ids, results and producers have expired. Its sequences never repeat, but need not start at 1.
 	ForgetIdle bool
+	// If FirstWins is true, the packet is a duplicate of an earlier one with its id, even if their kinds or contents differ.
+	FirstWins bool
 	// Origin and Root are only for programs that copy packets between clusters. Origin names the original packet, and Root
 	// the packet that began a chain of [Delivery.Then] calls. Both have the form CLUSTER/SEQUENCE.
 	Origin, Root string
@@ -130,7 +133,7 @@ func (p *Packet) copyTo(f *wire.PacketFields) {
 		DeliverAfter: p.DeliverAfter.Truncate(time.Millisecond),
 		CreatedAt:    p.CreatedAt, Traceparent: p.Traceparent,
 		Cost: p.Cost, Unordered: p.Unordered, IDByContent: p.IDByContent, Origin: p.Origin, Root: p.Root,
-		IDWindow: p.IDWindow.Truncate(time.Millisecond), ForgetIdle: p.ForgetIdle,
+		IDWindow: p.IDWindow.Truncate(time.Millisecond), ForgetIdle: p.ForgetIdle, FirstWins: p.FirstWins,
 		Timer: p.Timer, TimerIn: p.timerIn(), TimerAt: p.TimerAt,
 		HasCRC: true, CRC: crc32.Checksum(p.Content, castagnoli),
 	}
@@ -155,7 +158,7 @@ func packetFrom(p *waystationv1.CodePacket) Packet {
 		Kind: p.GetKind(), TimeToLive: p.GetTimeToLive().AsDuration(), DeliverAfter: p.GetDeliverAfter().AsDuration(),
 		CreatedAt: timeFrom(p.GetCreatedAt()), Traceparent: p.GetTraceparent(),
 		Cost: p.GetCost(), Origin: string(p.GetOrigin()), Root: string(p.GetRoot()),
-		IDWindow: p.GetIdWindow().AsDuration(), ForgetIdle: p.GetForgetIdle(),
+		IDWindow: p.GetIdWindow().AsDuration(), ForgetIdle: p.GetForgetIdle(), FirstWins: p.GetFirstWins(),
 	}
 }
 
@@ -259,8 +262,8 @@ type Receipt struct {
 	// Duplicate reports that a packet with this id or position was already stored. Sequence then
 	// refers to that packet. The client's own resends can also set it.
 	Duplicate bool
-	// ContentDiffers reports that the packet is a duplicate by id, but its content or kind differs from the
-	// stored packet's.
+	// ContentDiffers reports that a packet with FirstWins is a duplicate by id, but its content or kind differs from the
+	// stored packet's. It is also true if the stored packet was erased.
 	ContentDiffers bool
 	// DeadGroup is set if the already stored packet is a dead letter of that group, under the
 	// sequence DeadSequence. It is not delivered again until it is redriven (see

@@ -46,6 +46,7 @@ type Partition interface {
 	PayloadSpan(refs []repository.Ref, dst []byte) ([]byte, bool)
 	CachedSpan(refs []repository.Ref) (entry []byte, ok bool)
 	PrepareNext(repo string, packets []*waystationv1.CodePacket, from actors.Inheritance, x *repository.SettleResult) *refuse.Refusal
+	CheckNextIDs(repo string, earlier, next []repository.PublishPacket) *refuse.Refusal
 	Committed(ref repository.Ref) (timing.Committed, bool)
 	CountMovedAsDead(group string, n int)
 }

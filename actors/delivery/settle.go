@@ -179,8 +179,12 @@ func (g *consumerGroup) settleOne(cb *commandBatch, s *session, x *Settlement, t
 		l.mu.Lock()
 		packet, _ := l.batch.Packet(x.Seq)
 		repeated, joined := l.batch.IsSettled(x.Seq), l.batch.JoinedBytes(x.Seq)
+		var earlier []repository.PublishPacket
+		if x.hasNextID() {
+			earlier = l.batch.PendingNext()
+		}
 		l.mu.Unlock()
-		resolved, more, refusal := pl.resolveExtras(g.cfg.Load(), x, packet, repeated)
+		resolved, more, refusal := pl.resolveExtras(g.cfg.Load(), x, packet, earlier, repeated)
 		if joined > maxJoinedBytes {
 			refusal = refusedJoined
 		}

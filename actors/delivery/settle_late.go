@@ -86,7 +86,7 @@ func lateCommand(g repository.GroupID, x *Settlement, anyOrder bool) repository.
 
 // addLateResult adds the result and the effects of a late settlement to its command. The packet must still wait.
 func (pl *partitionLeader) addLateResult(cfg *repository.GroupConfig, cmd *repository.Settle, x *Settlement, packet repository.GrantedPacket) *refuse.Refusal {
-	resolved, extras, refusal := pl.resolveExtras(cfg, x, packet, false)
+	resolved, extras, refusal := pl.resolveExtras(cfg, x, packet, nil, false)
 	switch {
 	case refusal != nil:
 		return refusal

@@ -40,8 +40,10 @@ const maxJoinedBytes = 8 << 20
 
 // resolveExtras handles a settlement that carries a cost, a hold or effects. It returns the settlement that
 // takes effect, and the extra fields for the settle command. It may read the settled packet from the disk.
-// The packet's sequence is 0 if the settlement names no known packet.
-func (pl *partitionLeader) resolveExtras(cfg *repository.GroupConfig, x *Settlement, packet repository.GrantedPacket, repeated bool) (*Settlement, *lease.Extras, *refuse.Refusal) {
+// The packet's sequence is 0 if the settlement names no known packet. For earlier, see Partition.CheckNextIDs.
+func (pl *partitionLeader) resolveExtras(
+	cfg *repository.GroupConfig, x *Settlement, packet repository.GrantedPacket, earlier []repository.PublishPacket, repeated bool,
+) (*Settlement, *lease.Extras, *refuse.Refusal) {
 	var level uint64
 	var full *refuse.Refusal
 	err := pl.partition.View(func(m *repository.View) (err error) {
@@ -85,10 +87,19 @@ func (pl *partitionLeader) resolveExtras(cfg *repository.GroupConfig, x *Settlem
 	if parent.ContinuesChain() {
 		first = string(parent.FirstRoot)
 	}
-	return x, extras, pl.partition.PrepareNext(x.Repo, x.Next, actors.Inheritance{
+	refusal = pl.partition.PrepareNext(x.Repo, x.Next, actors.Inheritance{
 		Depth: parent.Depth + 1, Traceparent: pl.service.inheritedTraceparent(settled),
 		First: first, Root: cmp.Or(parent.InheritedAge(), first),
 	}, &extras.Effects)
+	if refusal == nil && !repeated && x.hasNextID() {
+		refusal = pl.partition.CheckNextIDs(x.Repo, earlier, extras.Effects.Next)
+	}
+	return x, extras, refusal
+}
+
+// hasNextID reports whether the worker has given an id to a next packet.
+func (x *Settlement) hasNextID() bool {
+	return slices.ContainsFunc(x.Next, func(p *waystationv1.CodePacket) bool { return p.GetPacketId() != "" })
 }
 
 // depthLimit returns Delivery.MaxDepth for an encoded packet, which may be packed. 0 means wire.MaxDepth.

@@ -25,6 +25,8 @@ type Packet struct {
 	Epoch       uint64
 	Sequence    uint64
 	Fingerprint repository.Fingerprint
+	// MustMatch is true if the packet may be refused for differing from the first packet with its id. Only Apply decides that.
+	MustMatch bool
 	// AssumeNext lets the Filter assume that this is the producer's next position, if it knows nothing
 	// of the producer. A state read for each packet costs more than an occasional useless proposal.
 	// Apply still decides.
@@ -45,7 +47,7 @@ const (
 // Verdict is the result of Offer.
 type Verdict[W any] struct {
 	Action Action
-	Flight *Flight[W] // with Propose, nil if the packet has neither an id nor a position
+	Flight *Flight[W] // with Propose, nil if the Filter does not track the packet
 	Result repository.PublishResult
 }
 
@@ -120,15 +122,22 @@ func (f *Filter[W]) Offer(p *Packet, st State) (Verdict[W], error) {
 }
 
 func (f *Filter[W]) offerID(p *Packet, st State) (Verdict[W], error) {
-	if first := f.firstByID; first != nil && first.id == string(p.ID) {
+	first := f.firstByID
+	if first == nil || first.id != string(p.ID) {
+		first = f.ids[string(p.ID)]
+	}
+	if first != nil && first.decidesFor(p) {
 		return f.attachVerdict(first), nil
 	}
-	if first, ok := f.ids[string(p.ID)]; ok {
-		return f.attachVerdict(first), nil
+	if first != nil {
+		return Verdict[W]{Action: Propose}, nil
 	}
 	seq, stored, found, err := st.FindID(p.ID)
 	if err != nil {
 		return Verdict[W]{}, err
+	}
+	if found && p.MustMatch && stored.Differs(p.Fingerprint) {
+		return Verdict[W]{Action: Propose}, nil
 	}
 	if found {
 		return answerVerdict[W](repository.PublishResult{

@@ -35,7 +35,13 @@ type Flight[W any] struct {
 	chain       uint64            // the producer's chain that it belongs to; 0: none
 	id          string
 	fingerprint repository.Fingerprint
+	mustMatch   bool
 	attached    []attachedResend[W]
+}
+
+// decidesFor reports whether the flight's outcome also answers p, which has the same id or position.
+func (fl *Flight[W]) decidesFor(p *Packet) bool {
+	return p.MustMatch == fl.mustMatch && (!p.MustMatch || p.Fingerprint == fl.fingerprint)
 }
 
 type attachedResend[W any] struct {
@@ -58,7 +64,7 @@ func (f *Filter[W]) newFlight(p *Packet) *Flight[W] {
 	} else {
 		fl = &Flight[W]{}
 	}
-	fl.owner, fl.fingerprint = f, p.Fingerprint
+	fl.owner, fl.fingerprint, fl.mustMatch = f, p.Fingerprint, p.MustMatch
 	return fl
 }
 

@@ -92,7 +92,10 @@ func (f *Filter[W]) checkPosition(x *producerState[W], p *Packet, st State) (Ver
 	case p.Sequence < x.first:
 		return f.offerApplied(x, p, st)
 	case p.Sequence < x.expected():
-		return f.attachVerdict(x.flights.Peek(int(p.Sequence - x.first))), nil
+		if first := x.flights.Peek(int(p.Sequence - x.first)); first.decidesFor(p) {
+			return f.attachVerdict(first), nil
+		}
+		return f.proposeUnchained(x, p), nil
 	case p.Sequence > x.expected():
 		return f.offerGap(x, p, st, x.expected())
 	}
@@ -149,7 +152,9 @@ func (f *Filter[W]) offerApplied(x *producerState[W], p *Packet, st State) (Verd
 			}
 			res.ContentDiffers = found && known == seq && stored.Differs(p.Fingerprint)
 		}
-		return answerVerdict[W](res), nil
+		if !res.ContentDiffers || !p.MustMatch {
+			return answerVerdict[W](res), nil
+		}
 	}
 	return f.proposeUnchained(x, p), nil
 }

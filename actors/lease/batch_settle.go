@@ -122,6 +122,16 @@ func (b *Batch[T]) IsSettled(seq repository.Seq) bool {
 	return ok && b.recordedOutcome(at) != 0
 }
 
+// PendingNext returns the next packets of the settlements that are not durable yet.
+func (b *Batch[T]) PendingNext() (list []repository.PublishPacket) {
+	for at := b.durableEnd; at < len(b.items); at++ {
+		if x := b.items[at].extras; x != nil && b.recordedOutcome(at) == Done {
+			list = append(list, x.Effects.Next...)
+		}
+	}
+	return list
+}
+
 // recordedOutcome returns the item's earlier settlement, or 0 if there is none that is still valid.
 func (b *Batch[T]) recordedOutcome(at int) SettleOutcome {
 	switch {

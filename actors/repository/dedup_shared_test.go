@@ -98,7 +98,7 @@ func TestNewestIDWinsAcrossClasses(t *testing.T) {
 	c, repo := clusterWithWindows(t, minute, 64*minute), nsA.Qualify("r")
 	c.publishSettled(nsB, "x") // opens the class that results of an hour use too
 	c.publishOne(repo, withID("x"))
-	result := (&WorkerResult{ID: []byte("x"), Data: []byte("done")}).Append(nil)
+	result := (&WorkerResult{ID: []byte("x"), ContentCRC: withID("x").ContentCRC, Data: []byte("done")}).Append(nil)
 	c.settle(Settle{Group: 1, Repo: []byte(repo), Token: c.mustGrant(1, repo, 1).Token, Through: 1, Results: []SettleResult{{Seq: 1, Result: result}}})
 	c.now += minute // the first record has expired, and its bucket has not
 	testkit.Equal(t, "the extended id in the older bucket", c.publishSettled(nsA, "x"), Duplicate)
@@ -120,7 +120,7 @@ func TestResultOutlivesShortWindow(t *testing.T) {
 	c, repo := clusterWithWindows(t, minute), nsA.Qualify("r")
 	c.publishSettled(nsA, "plain")
 	c.publishOne(repo, withID("x"))
-	result := (&WorkerResult{ID: []byte("x"), Data: []byte("done")}).Append(nil)
+	result := (&WorkerResult{ID: []byte("x"), ContentCRC: withID("x").ContentCRC, Data: []byte("done")}).Append(nil)
 	c.settle(Settle{Group: 1, Repo: []byte(repo), Token: c.mustGrant(1, repo, 1).Token, Through: 2, Results: []SettleResult{{Seq: 2, Result: result}}})
 	c.now += hour - 1
 	c.sweepWhileDue(99)

@@ -118,11 +118,11 @@ func TestDuplicatesWithinAnEntry(t *testing.T) {
 	c := newCluster(t)
 	c.do(settings(func(c *Config) { c.BacklogPackets = 3 }))
 	first, again := withID("x"), positioned("p", 1, 1)
-	again.ID, again.ContentCRC = []byte("x"), 99
+	again.ID = []byte("x")
 	res := c.do(publishOf("a", first, again, positioned("p", 1, 2), positioned("p", 1, 3), positioned("p", 1, 4), positioned("p", 1, 5), positioned("p", 1, 3))).Publish
 	want := []PublishResult{
 		{Seq: 1},
-		{Seq: 1, Code: Duplicate, ContentDiffers: true},
+		{Seq: 1, Code: Duplicate},
 		{Seq: 2},
 		{Seq: 3},
 		{Code: BacklogFull},

@@ -1,6 +1,8 @@
 package repository
 
 import (
+	"cmp"
+
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/actors/repository/internal/state"
 	"github.com/waystation/waystation/internal/protocol/feature"
@@ -13,6 +15,41 @@ import (
 //   - A mirror's copy. The source cluster has already removed duplicates, using its own dedup window.
 //   - A packet with a content-derived id, if the earlier packet cannot provide the result that the sender wants.
 //   - From feature.QueueIDs on, a message of a FIFO queue, if the earlier packet has no id_window and is older than this one's.
+//
+// From feature.IDConflicts on, any other packet that differs from the id's first packet is a conflict, and a sender's packet is refused.
+// The leader refuses a settlement whose next packet would be one (View.FindConflict), but it cannot foresee a race, or check the target of
+// a send. Apply can no longer refuse such a packet, and must not drop it. So it accepts the packet, which takes over the id.
+
+// findFirst returns the result for a packet whose id is known, or the code OK if the packet is new. See findDuplicate for *known.
+func (b *repoPublish) findFirst(p *commandPacket, known *record.ID) (PublishResult, error) {
+	found, err := b.findDuplicate(p, known)
+	if err != nil {
+		return PublishResult{}, err
+	}
+	if found {
+		return b.checkConflict(p, PublishResult{Seq: known.Seq, Code: Duplicate, ContentDiffers: p.differsFrom(known)})
+	}
+	res, found, err := b.m.findInQueue(b.r, p)
+	if !found || err != nil {
+		return PublishResult{}, err
+	}
+	return b.checkConflict(p, res)
+}
+
+// checkConflict returns the result of a duplicate unchanged, unless p is a conflict. The code is then Conflict, or OK if p cannot be refused.
+func (b *repoPublish) checkConflict(p *commandPacket, res PublishResult) (PublishResult, error) {
+	if !res.ContentDiffers || len(p.payload) == 0 { // only a resend has no payload (View.StripResend)
+		return res, nil
+	}
+	conflict, err := b.m.state.IsConflict(cmp.Or(res.Repo, b.r.ID), res.Seq, p.fields)
+	switch {
+	case !conflict || err != nil:
+		return res, err
+	case b.by != bySender || b.isSend(p):
+		return PublishResult{Code: OK}, nil
+	}
+	return PublishResult{Seq: res.Seq, Code: Conflict}, nil
+}
 
 // findDuplicate reports whether p is a duplicate, judging by its id. If the id has a record, the record is copied to *known.
 func (b *repoPublish) findDuplicate(p *commandPacket, known *record.ID) (found bool, err error) {

@@ -214,6 +214,10 @@ func (m *referenceModel) packet(r *modelRepo) *PublishPacket {
 			content = packet(string(wire.AppendPacket(it.Raw, &wire.PacketFields{IDWindow: window})))
 			it.Raw, it.RawCRC, it.ContentCRC = content.Raw, content.RawCRC, content.ContentCRC
 		}
+		if m.sel != nil && m.n%2 == 0 { // only these runs have valid protobuf
+			content = packet(string(wire.AppendPacket(it.Raw, &wire.PacketFields{FirstWins: true})))
+			it.Raw, it.RawCRC, it.ContentCRC = content.Raw, content.RawCRC, content.ContentCRC
+		}
 		if x, ok := r.ids[string(it.ID)]; ok && m.rng.IntN(2) == 0 { // the same packet again
 			p := r.packets[x.seq-1]
 			it.Raw, it.RawCRC, it.ContentCRC = []byte(p.content), p.crc, p.crc

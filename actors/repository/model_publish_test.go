@@ -1,6 +1,12 @@
 package repository
 
-import "cmp"
+import (
+	"cmp"
+	"slices"
+
+	"github.com/waystation/waystation/internal/protocol/feature"
+	"github.com/waystation/waystation/internal/protocol/wire"
+)
 
 // This file models publishing, and the records of producers.
 
@@ -27,6 +33,9 @@ func (m *referenceModel) expectPublish(r *modelRepo, it *PublishPacket, limited 
 			seq := p.accepted[it.Sequence-1]
 			x := r.ids[string(it.ID)]
 			differs := x.seq == seq && m.knows(r, x, m.now) && r.idChecksum(x) != it.ContentCRC
+			if differs && m.conflicts(r, x, it) {
+				return PublishResult{Code: Conflict, Seq: seq}
+			}
 			return PublishResult{Code: Duplicate, Seq: seq, ContentDiffers: differs}
 		case it.Sequence > uint64(len(p.accepted)+1):
 			return PublishResult{Code: Gap, Expected: uint64(len(p.accepted) + 1)}
@@ -39,8 +48,13 @@ func (m *referenceModel) expectPublish(r *modelRepo, it *PublishPacket, limited 
 		}
 	}
 	if x, ok := r.ids[string(it.ID)]; ok && m.knows(r, x, m.now) {
-		accept(x.seq)
-		return PublishResult{Code: Duplicate, Seq: x.seq, ContentDiffers: r.idChecksum(x) != it.ContentCRC}
+		if !m.conflicts(r, x, it) {
+			accept(x.seq)
+			return PublishResult{Code: Duplicate, Seq: x.seq, ContentDiffers: r.idChecksum(x) != it.ContentCRC}
+		}
+		if limited { // a next packet is stored, and takes over the id
+			return PublishResult{Code: Conflict, Seq: x.seq}
+		}
 	}
 	if m.sel != nil && r.retained() >= modelBacklog && !m.evict(r) && limited { // the other runs set no limit
 		return PublishResult{Code: BacklogFull}
@@ -51,6 +65,11 @@ func (m *referenceModel) expectPublish(r *modelRepo, it *PublishPacket, limited 
 	}
 	accept(x.seq)
 	return PublishResult{Code: OK, Seq: x.seq}
+}
+
+// conflicts reports whether a packet with a known id is no duplicate of the id's packet.
+func (m *referenceModel) conflicts(r *modelRepo, x modelID, it *PublishPacket) bool {
+	return m.level() >= feature.IDConflicts && r.idChecksum(x) != it.ContentCRC && !slices.Contains(r.cancels.erased, x.seq) && !wire.FirstWins(it.Raw)
 }
 
 func (m *referenceModel) newPacket(r *modelRepo, it *PublishPacket) *modelPacket {

@@ -68,16 +68,18 @@ func (m *Machine) dropProducer(r *state.Repo, id []byte, p *record.Producer) {
 	r.Producers.SetOther(string(id), nil)
 }
 
-// withContentCheck sets ContentDiffers for a duplicate position whose packet has an id. The first
-// reply, which may have been lost, compared the content with that of the id's packet. The repeated
-// reply must say the same.
-func (m *Machine) withContentCheck(r *state.Repo, p *commandPacket, res PublishResult) (PublishResult, error) {
+// withContentCheck compares a packet whose position is a duplicate with the packet that has its id. The first
+// reply, which may have been lost, did so too. The repeated reply must say the same.
+func (b *repoPublish) withContentCheck(p *commandPacket, res PublishResult) (PublishResult, error) {
 	if res.Code != Duplicate || len(p.id) == 0 {
 		return res, nil
 	}
-	known, found, err := m.state.FindID(r.ID, p.id, m.state.LogTimeMs)
+	known, found, err := b.m.state.FindID(b.r.ID, p.id, b.m.state.LogTimeMs)
 	res.ContentDiffers = found && known.Seq == res.Seq && p.differsFrom(&known)
-	return res, err
+	if err != nil || b.isSend(p) { // a send's position proves that it is a resend
+		return res, err
+	}
+	return b.checkConflict(p, res)
 }
 
 // advancePosition records the sequence that was assigned to the producer's next position. The caller must first check

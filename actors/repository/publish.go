@@ -208,22 +208,16 @@ func (b *repoPublish) applyPacket(p *commandPacket) (PublishResult, error) {
 	positioned := p.flags&record.PacketHasPosition != 0
 	if positioned {
 		if res, decided := m.state.CheckPosition(b.ns.Cfg.ID, b.producer, p.producer, p.epoch, p.position); decided {
-			return m.withContentCheck(r, p, res)
+			return b.withContentCheck(p, res)
 		}
 	}
 	var known record.ID
 	if len(p.id) > 0 && !invariant.Broken(invariant.DedupOnLeader) {
-		found, err := b.findDuplicate(p, &known)
-		if err != nil {
-			return PublishResult{}, err
+		res, err := b.findFirst(p, &known)
+		if res.Code == Duplicate && positioned { // a duplicate by id still advances the position, but a refusal does not
+			m.advancePosition(r, p, &b.producer, known.Seq)
 		}
-		if found {
-			if positioned { // a duplicate by id still advances the position
-				m.advancePosition(r, p, &b.producer, known.Seq)
-			}
-			return PublishResult{Seq: known.Seq, Code: Duplicate, ContentDiffers: p.differsFrom(&known)}, nil
-		}
-		if res, found, err := m.findInQueue(r, p); found || err != nil {
+		if res.Code != OK || err != nil {
 			return res, err
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/waystation/waystation/internal/protocol/feature"
+	"github.com/waystation/waystation/internal/protocol/wire"
 	"github.com/waystation/waystation/internal/testkit"
 )
 
@@ -241,8 +242,8 @@ func TestContentDiffersEachTime(t *testing.T) {
 	c := newCluster(t)
 	c.do(settings(nil))
 	c.publishOne("a", withID("x"))
-	again := positioned("p", 1, 1)
-	again.ID, again.ContentCRC = []byte("x"), 99
+	again := packetWith(&wire.PacketFields{PacketID: "x", FirstWins: true})
+	again.Producer, again.Epoch, again.Sequence = []byte("p"), 1, 1
 	for range 3 {
 		if res := c.publishOne("a", again); res != (PublishResult{Seq: 1, Code: Duplicate, ContentDiffers: true}) {
 			t.Errorf("%+v", res)

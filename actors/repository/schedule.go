@@ -83,6 +83,9 @@ func (m *Machine) applyScheduled(body []byte, off int) error {
 		if res, err = m.publishOne(d.Rest(), off+d.Offset(), bySender); err != nil {
 			return err
 		}
+		if res.Code == Conflict { // the id names the schedule and the time, so the first packet wins
+			res.Code = Duplicate
+		}
 		if res.Code == OK || res.Code == Duplicate {
 			if invariant.Broken(invariant.ScheduleApart) {
 				m.delayScheduleTime(id, at)

@@ -44,7 +44,7 @@ func TestPurgeIsKnownForAsLongAsThePacketsID(t *testing.T) {
 	for name, p := range map[string]*PublishPacket{"a webhook": webhookPacket("job"), "another group's result": plain} {
 		c := newClusterAt10(t, nil, func(g *GroupConfig) { g.ResultTTLMs = day })
 		c.do(publishOf("r", p))
-		result, passedMs := (&WorkerResult{ID: p.ID, Data: []byte("ok")}).Append(nil), int64(3*day)
+		result, passedMs := (&WorkerResult{ID: p.ID, ContentCRC: p.ContentCRC, Data: []byte("ok")}).Append(nil), int64(3*day)
 		if p == plain {
 			passedMs = day - 1
 		}

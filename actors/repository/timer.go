@@ -51,29 +51,32 @@ func (b *repoPublish) setTimer(p *commandPacket, known *record.ID) (PublishResul
 		Due: m.nextDue(atMs), Priority: Priority(p.flags & record.PacketPriorityMask), RawCRC: p.rawCRC, ContentCRC: p.contentCRC,
 		TTLMs: p.ttlMs, ID: p.id, Payload: p.payload,
 	}
-	res, err := b.storeTimer(p.timer.Name, &t)
+	res, err := b.storeTimer(p, &t)
 	if res.Code == OK && err == nil && len(p.id) > 0 {
 		err = m.rememberPacketID(r, p, 0, known)
 	}
-	if p.flags&record.PacketHasPosition != 0 {
+	if p.flags&record.PacketHasPosition != 0 && res.Code != Conflict {
 		m.advancePosition(r, p, &b.producer, 0)
 	}
 	return res, err
 }
 
 // storeTimer stores a timer. One without a name is named after its id, so that the id is known for as long as the timer is pending.
-func (b *repoPublish) storeTimer(name []byte, t *record.Timer) (PublishResult, error) {
-	m := b.m
-	switch {
-	case len(name) > 0:
-	case len(t.ID) == 0:
-		name = fmt.Appendf(nil, "%s%[1]s%d.%d", wire.UnnamedTimerPrefix, t.Index, t.Number)
-	default:
-		var old record.Timer
-		name = []byte(wire.TimerNameForID(string(t.ID)))
-		if found, err := m.state.GetRecord(m.state.Keys.Timer(b.r.ID, name), old.Decode); found || err != nil {
-			return PublishResult{Code: Duplicate, ContentDiffers: old.ContentCRC != t.ContentCRC}, err
+func (b *repoPublish) storeTimer(p *commandPacket, t *record.Timer) (PublishResult, error) {
+	m, name := b.m, p.timer.Name
+	if len(name) == 0 && len(t.ID) > 0 {
+		first, found, err := m.state.FindTimerWithID(b.r.ID, t.ID)
+		if err != nil {
+			return PublishResult{}, err
 		}
+		if !found {
+			name = []byte(wire.TimerNameForID(string(t.ID)))
+		} else if res, err := b.checkConflict(p, PublishResult{Code: Duplicate, ContentDiffers: p.differsFrom(&first)}); res.Code != OK || err != nil {
+			return res, err
+		}
+	}
+	if len(name) == 0 {
+		name = fmt.Appendf(nil, "%s%[1]s%d.%d", wire.UnnamedTimerPrefix, t.Index, t.Number)
 	}
 	old, err := m.replaceTimer(b.ns, b.r.ID, name, t)
 	if old.Fired != 0 {

@@ -109,6 +109,7 @@ const (
 	NamespaceFull    = state.NamespaceFull
 	Paused           = state.Paused
 	Limited          = state.Limited
+	Conflict         = state.Conflict
 	OpSet            = state.OpSet
 	OpDelete         = state.OpDelete
 	OpDeleteRange    = state.OpDeleteRange

@@ -27,7 +27,8 @@ func packetWithID(id string) *PublishPacket {
 }
 
 func (c *testCluster) cancel(repo string, seq Seq, id string) WithdrawOutcome {
-	return c.do(func(e *EntryBuilder) { e.AddCancel(&Withdraw{Repo: []byte(repo), Seq: seq, ID: []byte(id)}) }).Withdrawn[0]
+	w := &Withdraw{Repo: []byte(repo), Seq: seq, ID: []byte(id), ContentCRC: packetWithID(id).ContentCRC}
+	return c.do(func(e *EntryBuilder) { e.AddCancel(w) }).Withdrawn[0]
 }
 
 func (c *testCluster) erase(repo string, seq Seq, id string) WithdrawOutcome {

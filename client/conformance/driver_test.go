@@ -108,7 +108,7 @@ func patterns(list string) []string {
 func publish(ctx context.Context, c *client.Client, repo, name string) {
 	report := func(r client.Receipt, err error) {
 		if err != nil {
-			fmt.Printf("failed %s code=%s\n", name, client.ErrorCode(err))
+			fmt.Printf("failed %s code=%s id_conflict=%t\n", name, client.ErrorCode(err), errors.Is(err, client.ErrIDConflict))
 		} else {
 			fmt.Printf("receipt %s sequence=%d\n", name, r.Sequence)
 		}

@@ -266,6 +266,7 @@ func (m *Mirror) targetPacket(ctx context.Context, d *client.Delivery, route str
 		RepoID: d.RepoID, Content: d.Content, PacketID: d.PacketID, Priority: d.Priority,
 		ContentEncoding: d.ContentEncoding, Kind: d.Kind, CreatedAt: d.CreatedAt, Traceparent: d.Traceparent, Cost: d.Cost,
 		IDWindow: d.IDWindow, ForgetIdle: d.ForgetIdle, Metadata: make(map[string]string, len(d.Metadata)+1),
+		FirstWins: true, // a refusal would block the lane, so resolveConflict handles a conflict
 	}
 	p.Origin, p.Root = cmp.Or(d.Origin, wire.FormatPlace(m.cfg.SourceID, d.Sequence)), m.rootOf(d)
 	maps.Copy(p.Metadata, d.Metadata)

@@ -33,7 +33,7 @@ func TestPacketKeepsEveryField(t *testing.T) {
 		testkit.Equal(t, "packet", p, &client.Packet{
 			RepoID: "a/b", PacketID: "id", Priority: client.PriorityLow, Content: []byte("x"), ContentEncoding: client.EncodingZstd,
 			Metadata: map[string]string{"k": "v", "waystation-route": "far,src"}, Kind: "diff", Traceparent: "trace", CreatedAt: time.Unix(5, 0), TimeToLive: time.Hour,
-			Origin: "far/7", Root: "src/3",
+			Origin: "far/7", Root: "src/3", FirstWins: true,
 		})
 		testkit.Equal(t, "route of the delivery", d.Metadata[Route], "far")
 		time.Sleep(time.Hour - time.Microsecond)

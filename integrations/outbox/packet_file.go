@@ -85,7 +85,7 @@ func fieldsOf(p Packet) *wire.PacketFields {
 		RepoID: p.RepoID, Content: p.Content, Metadata: p.Metadata, PacketID: p.PacketID, Priority: uint8(p.Priority),
 		Encoding: uint8(p.ContentEncoding), Kind: p.Kind, TimeToLive: p.TimeToLive, DeliverAfter: p.DeliverAfter,
 		CreatedAt: p.CreatedAt, Traceparent: p.Traceparent, Cost: p.Cost, Unordered: p.Unordered, IDByContent: p.IDByContent,
-		IDWindow: p.IDWindow, ForgetIdle: p.ForgetIdle, HasCRC: true, CRC: wire.ContentCRC(p.Content),
+		IDWindow: p.IDWindow, ForgetIdle: p.ForgetIdle, FirstWins: p.FirstWins, HasCRC: true, CRC: wire.ContentCRC(p.Content),
 	}
 	switch {
 	case !p.Unordered:

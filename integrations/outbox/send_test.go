@@ -149,6 +149,24 @@ func TestTheSenderEndsWhileOnlyTheUserCanUnblockARepository(t *testing.T) {
 	testkit.Equal(t, "set aside", len(testkit.Must(o.Status()).SetAside), 2)
 }
 
+func TestIDConflictIsSetAsideUnlessTheFirstWins(t *testing.T) {
+	t.Parallel()
+	n := startNode(t)
+	n.answerWith(func(_ context.Context, p *waystationv1.CodePacket) error {
+		if p.GetPacketId() == "taken" && !p.GetFirstWins() {
+			return refusal(client.CodeInvalidArgument, "id_conflict")
+		}
+		return nil
+	})
+	o := newOutbox(t, n.addr)
+	for _, firstWins := range []bool{true, false} {
+		testkit.NoError(t, storePackets(o, outbox.Packet{Packet: client.Packet{RepoID: "r", PacketID: "taken", FirstWins: firstWins, Content: fmt.Append(nil, firstWins)}}))
+	}
+	flush(t, o)
+	testkit.Equal(t, "sent", n.contents("r"), []string{"true"})
+	testkit.Equal(t, "set aside", len(testkit.Must(o.Status()).SetAside), 1)
+}
+
 func TestNoPacketOvertakesThoseThatWereSetAsideForLackOfAccess(t *testing.T) {
 	t.Parallel()
 	n := startNode(t)

@@ -151,6 +151,16 @@ func TestFIFOQueueKeepsEachGroupInOrder(t *testing.T) {
 	})
 }
 
+func TestFirstMessageWithADeduplicationIDWins(t *testing.T) {
+	withNode(t, func(c *client) {
+		url := c.create("jobs.fifo")
+		for _, body := range []string{"first", "second"} {
+			c.do("SendMessage", args{"QueueUrl": url, "MessageBody": body, "MessageGroupId": "g", "MessageDeduplicationId": "x"})
+		}
+		c.receive(url, "first")
+	})
+}
+
 func TestDeduplicationLastsFiveMinutes(t *testing.T) {
 	withNode(t, func(c *client) {
 		url := c.create("jobs.fifo")

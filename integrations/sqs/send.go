@@ -194,6 +194,7 @@ func (o *op) packetOf(q *queue, m *outgoing, now time.Time, tooLarge string) (*w
 
 // place addresses a packet to the queue. Its metadata must not be nil.
 func (q *queue) place(p *waystationv1.CodePacket, group, id string, window time.Duration) {
+	p.FirstWins = true // SQS deduplicates by the id alone
 	if p.PacketId, p.IdWindow = id, durationpb.New(window); q.fifo {
 		p.RepoId, p.ForgetIdle = q.repoOf(group), true
 		return

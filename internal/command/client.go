@@ -44,7 +44,6 @@ func DialWithNamespace(ctx context.Context, s Streams, addr string, opts ...clie
 }
 
 func dialNodes(ctx context.Context, s Streams, found []string, opts []client.Option) (*client.Client, error) {
-	opts = append(slices.Clip(opts), client.WithoutIDWarning()) // each command reports a reused id in its own words
 	c, err := client.Dial(nearby.WithCluster(ctx, clusterOf(ctx)), strings.Join(found, ","), slices.Concat(opts, CredentialsOf(ctx).clientOptions(s), []client.Option{client.WithNamespace(namespaceToSend(ctx))})...)
 	if err != nil {
 		return nil, err

@@ -33,14 +33,13 @@ const (
 	DeletedByTime      Name = "deleted_by_time"
 	RepositoryStopped  Name = "repository_stopped"
 	VariantStopped     Name = "variant_stopped"
-	IDReused           Name = "id_reused"
 )
 
 // Names lists all kinds.
 func Names() []Name {
 	return []Name{
 		NodePaused, NodeUnreachable, NodeReachable, NoLeader, LeadersOK, DiskSlow, DiskLow, DiskFull, DiskOK, ClockOff, ClockOK, DeletedByTime,
-		ReplicaQuarantined, ReplicaStopped, PacketsLost, Refused, RepositoryStopped, VariantStopped, IDReused,
+		ReplicaQuarantined, ReplicaStopped, PacketsLost, Refused, RepositoryStopped, VariantStopped,
 	}
 }
 

@@ -9,8 +9,10 @@ stopping=
 trap 'stopping=1' TERM # between two packets, so that the ledger is complete
 
 while [ -z "$stopping" ] && sleep 0.5; do
-	repo=acme/r$((number % 5)) format=v1
-	[ ! -e next-format ] || format=$(< next-format)
+	if [ "${built-}" != "$number" ]; then # a resend must have the same content
+		repo=acme/r$((number % 5)) format=v1 built=$number
+		[ ! -e next-format ] || format=$(< next-format)
+	fi
 	if answer=$(curl -sS --fail-with-body --max-time 5 --cacert "$WAYSTATION_TLS_CA" -H @- -H "Waystation-Packet-Id: $number" \
 		-H 'Content-Type: application/octet-stream' --data-binary "$number $format" \
 		"https://${nodes[node]}/v1/repos/${repo/\//%2F}/packets" <<< "Authorization: Bearer $(< sender.key)" 2>&1); then

@@ -80,6 +80,8 @@ func (t *groupModel) checkPublish(w *world, p *sentPacket, r *repository.Publish
 		default:
 			w.violate("%s: duplicate of %d, but nothing like it was accepted", p, r.Seq)
 		}
+	case repository.Conflict:
+		w.violate("%s: conflict with %d, but senders only resend the same packet", p, r.Seq)
 	case repository.Gap:
 		if same && r.Expected != prod.last+1 || !same && (p.epoch < prod.epoch || r.Expected != 1) {
 			w.violate("%s: gap, expected %d, but position %d of epoch %d was the last", p, r.Expected, prod.last, prod.epoch)

@@ -144,14 +144,19 @@ func (u *randomUser) httpPublishLoop(rng *rand.Rand) {
 // post sends a packet until it is answered.
 func (w *jsonClient) post(p *sentPacket, content []byte, differs bool) {
 	s := &p.send
-	h := headersOf(s)
+	h, want := headersOf(s), http.StatusOK
+	if differs && chance(w.rng, 2) {
+		h.Set("Waystation-First-Wins", "true")
+	} else if differs {
+		want = http.StatusConflict
+	}
 	var r jsonReceipt
 	_ = w.u.withTimeout("post "+p.key, func(ctx context.Context) error {
 		for {
 			limited, cancel := context.WithTimeout(ctx, time.Minute)
 			status, err := w.try(limited, "POST", "/v1/repos/"+s.RepoID+"/packets", content, h, &r)
 			cancel()
-			if err == nil && status != http.StatusOK {
+			if err == nil && status != want {
 				w.u.violate("%s: status %d", p, status)
 			}
 			if err == nil || ctx.Err() != nil {
@@ -173,7 +178,7 @@ func headersOf(s *client.Packet) http.Header {
 	h := http.Header{"Waystation-Priority": {s.Priority.String()}, "Content-Type": {"text/plain"}}
 	for name, value := range map[string]any{
 		"Packet-Id": s.PacketID, "Kind": s.Kind, "Time-To-Live": s.TimeToLive, "Deliver-After": s.DeliverAfter,
-		"Cost": s.Cost, "Unordered": s.Unordered, "Id-By-Content": s.IDByContent,
+		"Cost": s.Cost, "Unordered": s.Unordered, "Id-By-Content": s.IDByContent, "First-Wins": s.FirstWins,
 	} {
 		if !reflect.ValueOf(value).IsZero() {
 			h.Set("Waystation-"+name, fmt.Sprint(value))

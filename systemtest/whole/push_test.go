@@ -158,6 +158,7 @@ func (e *pushEpisode) push() {
 // ask sends an unordered packet.
 func (e *pushEpisode) ask() {
 	s := e.newPacket("")
+	s.FirstWins = true // the few ids return with other contents
 	if s.RepoID, s.Unordered, s.PacketID = questions, true, fmt.Sprint("q", e.w.rng.IntN(10)); chance(e.w.rng, 3) {
 		e.byContent(&s)
 		s.Metadata["base"] = e.repo

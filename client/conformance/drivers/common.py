@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Any
 
-from waystation import AsyncClient, Client, Dead, HoldGroup, HoldTenant, Packet, Retry, WaystationError
+from waystation import AsyncClient, Client, Dead, HoldGroup, HoldTenant, IdConflictError, Packet, Retry, WaystationError
 
 ADDRESSES = sys.argv[1]
 PRODUCER = sys.argv[2] if len(sys.argv) > 2 else None
@@ -19,7 +19,7 @@ def report(event):
 
 def report_receipt(name, pending):
     if error := pending.exception():
-        report(f"failed {name} code={error.code}")
+        report(f"failed {name} code={error.code} id_conflict={str(isinstance(error, IdConflictError)).lower()}")
     else:
         report(f"receipt {name} sequence={pending.result().sequence}")
 

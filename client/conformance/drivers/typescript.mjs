@@ -5,7 +5,7 @@ import { createInterface } from "node:readline";
 
 // From inside its own folder, a package can be loaded by its name.
 const require = createRequire(import.meta.resolve("../../typescript/package.json"));
-const { Client, Dead, HoldGroup, HoldTenant, Retry } = require("waystation");
+const { Client, Dead, HoldGroup, HoldTenant, IdConflictError, Retry } = require("waystation");
 
 const [addresses, producer] = process.argv.slice(2);
 const relay = new Client(addresses, { producer, wireCompression: true }); // never closed: the program's end must send the queue
@@ -76,7 +76,7 @@ for await (const line of createInterface({ input: process.stdin })) {
     for (const name of rest) {
       relay.publish(first, command === "publish" ? name : name + " ".repeat(8192)).then(
         (receipt) => report(`receipt ${name} sequence=${receipt.sequence}`),
-        (error) => report(`failed ${name} code=${error.code}`),
+        (error) => report(`failed ${name} code=${error.code} id_conflict=${error instanceof IdConflictError}`),
       );
     }
   } else if (command === "work") {

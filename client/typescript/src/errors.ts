@@ -43,6 +43,11 @@ export class InvalidArgumentError extends WaystationError {
   override name = "InvalidArgumentError";
 }
 
+/** The id belongs to a packet with another kind or content. Give this packet an id of its own, or set `firstWins`. */
+export class IdConflictError extends InvalidArgumentError {
+  override name = "IdConflictError";
+}
+
 /** The object does not exist, or no longer exists. */
 export class NotFoundError extends WaystationError {
   override name = "NotFoundError";
@@ -102,6 +107,7 @@ const CLASSES = new Map<string, typeof WaystationError>([
 ]);
 
 export function errorOf(code: string, message: string, details?: ErrorDetails): WaystationError {
+  if (details?.field === "id_conflict") return new IdConflictError(code, message, details);
   return new (CLASSES.get(code) ?? WaystationError)(code, message, details);
 }
 

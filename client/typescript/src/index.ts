@@ -4,6 +4,7 @@ export { Client, type BatchItem, type ClientOptions, type GroupOptions, type Jso
 export {
   ClosedError,
   FencedError,
+  IdConflictError,
   InvalidArgumentError,
   NotFoundError,
   OutcomeUnknownError,

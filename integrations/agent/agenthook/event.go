@@ -112,7 +112,10 @@ func (e *Event) Packet(o Options) (client.Packet, error) {
 	}
 	metadata["path"] = strings.ToValidUTF8(at.path, "\ufffd")
 	maps.DeleteFunc(metadata, func(_, value string) bool { return value == "" })
-	return client.Packet{RepoID: o.Repo, PacketID: e.packetID(o.Notes), Kind: e.kind, Metadata: metadata, Content: []byte(content), CreatedAt: time.Now()}, nil
+	return client.Packet{
+		RepoID: o.Repo, PacketID: e.packetID(o.Notes), Kind: e.kind, Metadata: metadata, Content: []byte(content), CreatedAt: time.Now(),
+		FirstWins: true, // each copy of the hook reads the file at its own moment
+	}, nil
 }
 
 // packetID returns an id that is the same in every installed copy of the hook, so that the node stores the event only once. Every copy must

@@ -105,6 +105,7 @@ func TestKindsAndMetadata(t *testing.T) {
 	} {
 		p := testkit.Must(packetOf(project, event))
 		testkit.Equal(t, event, fmt.Sprintf("%s %v %s", p.Kind, p.Metadata, p.Content), want)
+		testkit.Equal(t, "the first copy of the hook wins", p.FirstWins, true)
 	}
 }
 

@@ -91,7 +91,10 @@ func (s *Sender) newPacket(c change) client.Packet {
 		meta["backfill"] = "true"
 	}
 	sum := sha256.Sum256(fmt.Appendln(nil, s.ledger.installation, c.number, c.ref, c.id))
-	return client.Packet{RepoID: s.settings.Repo, PacketID: fmt.Sprintf("git-%x", sum[:16]), Kind: kindPush, Metadata: meta, CreatedAt: time.Now()}
+	return client.Packet{
+		RepoID: s.settings.Repo, PacketID: fmt.Sprintf("git-%x", sum[:16]), Kind: kindPush, Metadata: meta, CreatedAt: time.Now(),
+		FirstWins: true, // after a crash the change is built again, perhaps with another diff
+	}
 }
 
 // addAuthor adds the author and subject to the metadata. It takes them from the annotated tag if there is one, and otherwise from the commit.

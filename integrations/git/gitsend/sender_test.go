@@ -179,6 +179,7 @@ func TestPacketThatIsStoredTwiceKeepsItsID(t *testing.T) {
 	sender.Send(t.Context(), nil)
 	s.sh("cd work; commit b; git push -q origin main")
 	testkit.Equal(t, "id", s.packets("server")[0].PacketID, lost.PacketID)
+	testkit.Equal(t, "the first wins, because the diff may differ", s.packets("server")[0].FirstWins, true)
 	s.replay("server")
 }
 

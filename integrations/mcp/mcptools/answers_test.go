@@ -185,6 +185,14 @@ func TestGroupsAreNamedAndNeverCreated(t *testing.T) {
 	})
 }
 
+func TestIDOfOtherWorkIsRefused(t *testing.T) {
+	withRelay(t, func(t *testing.T, r *relay) {
+		a := r.agent()
+		a.call("send", args{"repo": "acme/api", "content": "email", "id": "order-17"})
+		a.refused("send", args{"repo": "acme/api", "content": "invoice", "id": "order-17"}, "belongs to packet 1", "Give a new id, or none")
+	})
+}
+
 // This happens after a move to another cluster, whose group starts after the mirror's copies.
 func TestDuplicateFromBeforeTheGroupNeedsANewID(t *testing.T) {
 	withRelay(t, func(t *testing.T, r *relay) {

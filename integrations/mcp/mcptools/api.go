@@ -14,6 +14,7 @@ import (
 	"github.com/waystation/waystation/internal/cadence"
 	"github.com/waystation/waystation/internal/excerpt"
 	"github.com/waystation/waystation/internal/protocol/apikey"
+	"github.com/waystation/waystation/internal/protocol/wire"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
@@ -63,14 +64,17 @@ func errorOf(e *waystationv1.Error) error {
 	if e == nil {
 		return nil
 	}
-	field := e.GetField()
+	field, message := e.GetField(), e.GetMessage()
 	switch field { // translate the API's field names to the tools' argument names
 	case "repo_id":
 		field = "repo"
 	case "packet_id":
 		field = "id"
+	case wire.IDConflictField: // the tools have no first_wins
+		cause, _, _ := strings.Cut(message, ": give this packet")
+		field, message = "id", cause+", so nothing was sent. Give a new id, or none"
 	}
-	return &refusal{e.GetCode(), field, e.GetMessage(), time.Duration(e.GetRetryAfterMs()) * time.Millisecond}
+	return &refusal{e.GetCode(), field, message, time.Duration(e.GetRetryAfterMs()) * time.Millisecond}
 }
 
 // refusalOf converts a non-nil error to a refusal.

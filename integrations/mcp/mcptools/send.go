@@ -46,8 +46,6 @@ func (t *tools) send(ctx context.Context, in sendInput) (*sendOutput, error) {
 		callWait = "Call wait with this repo and sequence, and one of these groups, for its result."
 	}
 	switch {
-	case r.GetContentDiffers() && in.ID != "": // if the id is derived from the content, the checksums can differ only after an erase
-		return nil, invalid("id", "was used for other content or another kind, so nothing was sent. Give a new id, or none")
 	case r.GetWithdrawn() != "", r.GetDeadGroup() != "":
 		out.Next = "Nothing new was queued: this work was sent before, and was withdrawn or is a dead letter. To have it done, send it with a new id."
 	case found != nil && len(out.Groups) == 0 && out.Duplicate:

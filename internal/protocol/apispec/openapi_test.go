@@ -174,6 +174,7 @@ var (
 		{"Waystation-Unordered", "unordered"},
 		{"Waystation-Id-By-Content", "id_by_content"},
 		{"Waystation-Id-Window", "id_window"},
+		{"Waystation-First-Wins", "first_wins"},
 		{"Waystation-Forget-Idle", "forget_idle"},
 		{"Waystation-Content-Crc32c", "content_crc32c"},
 		{"Content-Encoding", "content_encoding"},

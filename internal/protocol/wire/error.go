@@ -5,6 +5,10 @@ import (
 	"strings"
 )
 
+// IDConflictField is the field of the refusal of a packet whose id belongs to a packet with another kind or content. The code is
+// INVALID_ARGUMENT, because clients resend a packet after a code that they do not know.
+const IDConflictField = "id_conflict"
+
 // FieldError reports an invalid field of a request. The API returns it as INVALID_ARGUMENT.
 type FieldError struct {
 	// Field is the protobuf field name. Nested fields are joined with dots.

@@ -18,6 +18,9 @@ func KindOf(raw []byte) (kind []byte) {
 // CostOf returns the cost of an encoded CodePacket, which is at least 1. It checks no other field.
 func CostOf(raw []byte) uint32 { return max(1, uint32(lastVarint(raw, costKey))) }
 
+// FirstWins reports whether an encoded CodePacket has first_wins. It checks no other field.
+func FirstWins(raw []byte) bool { return lastVarint(raw, firstWinsKey) != 0 }
+
 func lastVarint(message []byte, key uint64) (v uint64) {
 	for s := scan(message); s.next(); {
 		if s.key == key {

@@ -25,6 +25,7 @@ const (
 	timerKey       = 25<<3 | bytes
 	timerInKey     = 26<<3 | bytes
 	timerAtKey     = 27<<3 | bytes
+	firstWinsKey   = 28<<3 | varint
 )
 
 // Packet is a view of one encoded CodePacket. Its slices alias the encoded bytes, must not be
@@ -59,6 +60,8 @@ type Packet struct {
 	ForgetIdle bool
 	// FromWorker lets the packet exceed the backlog and disk limits, as a next packet may.
 	FromWorker bool
+	// FirstWins makes the packet a duplicate of an earlier one with its id, whatever their kinds and contents are.
+	FirstWins bool
 	// HasTimer is true if the packet has any field of a timer. [TimerOf] reads them.
 	HasTimer bool
 	// TTLMs, DeliverAfterMs and IDWindowMs are milliseconds, rounded away from zero; 0: not set.
@@ -115,6 +118,8 @@ func (p *Packet) parse(raw []byte) *FieldError {
 			p.ForgetIdle = s.value != 0
 		case fromWorkerKey:
 			p.FromWorker = s.value != 0
+		case firstWinsKey:
+			p.FirstWins = s.value != 0
 		case timerKey, timerInKey, timerAtKey:
 			p.HasTimer, err = true, checkTimerField(s.key, s.bytes)
 		default:
@@ -309,6 +314,8 @@ type PacketFields struct {
 	// IDWindow is how long PacketID lasts; it is omitted if 0. ForgetIdle lets the relay forget the repository that this packet creates.
 	IDWindow   time.Duration
 	ForgetIdle bool
+	// FirstWins is as in Packet.
+	FirstWins bool
 	// Timer is the name of the packet's timer. TimerIn or TimerAt makes the packet a timer. All three are omitted if zero.
 	Timer   string
 	TimerIn time.Duration
@@ -344,7 +351,7 @@ func AppendPacket(b []byte, f *PacketFields) []byte {
 	b = appendWideUint(b, depthKey, uint64(f.Depth))
 	b = appendWideBytes(appendWideBytes(b, originKey, f.Origin), rootKey, f.Root)
 	b = appendWideUint(appendWideDuration(b, idWindowKey, f.IDWindow), forgetIdleKey, protowire.EncodeBool(f.ForgetIdle))
-	return f.appendTimer(b)
+	return appendWideUint(f.appendTimer(b), firstWinsKey, protowire.EncodeBool(f.FirstWins))
 }
 
 // SizePacket returns the number of bytes that AppendPacket appends.
@@ -355,7 +362,7 @@ func SizePacket(f *PacketFields) int {
 		sizeBytes(len(f.Traceparent)) + sizeBool(f.Webhook) + sizeWideUint(uint64(f.Cost)) + sizeWideUint(uint64(f.Depth)) +
 		sizeWideUint(protowire.EncodeBool(f.Unordered)) + sizeWideUint(protowire.EncodeBool(f.IDByContent)) +
 		sizeWideBytes(f.Origin) + sizeWideBytes(f.Root) + sizeWideDuration(f.IDWindow) + sizeWideUint(protowire.EncodeBool(f.ForgetIdle)) +
-		len(f.appendTimer(nil))
+		len(f.appendTimer(nil)) + sizeWideUint(protowire.EncodeBool(f.FirstWins))
 	for k, v := range f.Metadata {
 		size += sizeLen(sizePair(k, v))
 	}

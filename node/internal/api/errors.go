@@ -34,6 +34,16 @@ func TooLarge(field, message string) *refuse.Refusal {
 	return &refuse.Refusal{Code: refuse.CodeInvalidArgument, Field: field, Message: message, HTTP: http.StatusRequestEntityTooLarge}
 }
 
+// ForIdempotencyKey returns the error for a packet whose id is its Idempotency-Key. The IETF's draft prescribes 422 for a conflict.
+func ForIdempotencyKey(err error) error {
+	e := *ErrorOf(err)
+	if e.Field != wire.IDConflictField {
+		return err
+	}
+	e.HTTP = http.StatusUnprocessableEntity
+	return &e
+}
+
 // Unavailable returns the error for a request that had no effect, and may be repeated.
 func Unavailable(message string, retryAfter time.Duration) *refuse.Refusal {
 	return &refuse.Refusal{Code: refuse.CodeUnavailable, Message: message, RetryAfter: retryAfter}
@@ -82,6 +92,9 @@ func ErrorOfCall(err error) *refuse.Refusal {
 func statuses(e *refuse.Refusal) (codes.Code, int) {
 	switch e.Code {
 	case refuse.CodeInvalidArgument:
+		if e.Field == wire.IDConflictField {
+			return codes.InvalidArgument, http.StatusConflict
+		}
 		return codes.InvalidArgument, http.StatusBadRequest
 	case refuse.CodeNotFound:
 		return codes.NotFound, http.StatusNotFound

@@ -11,6 +11,7 @@ import (
 
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/internal/protocol/wire"
+	"github.com/waystation/waystation/node/internal/api"
 )
 
 // idempotencyHeader supplies the id of each packet that has none. Webhooks read it by their own rules.
@@ -56,6 +57,14 @@ func (h *Handler) idFromKey(header http.Header, index, count int) (string, error
 func (h *Handler) applyKey(header http.Header, p *wire.PacketFields, index, count int) (err error) {
 	if p.PacketID == "" && !p.IDByContent {
 		p.PacketID, err = h.idFromKey(header, index, count)
+	}
+	return err
+}
+
+// refusalOf returns the error to answer with, after the only packet of a request has failed with err.
+func (h *Handler) refusalOf(header http.Header, p *wire.PacketFields, err error) error {
+	if key, _ := h.idFromKey(header, 0, 1); key == p.PacketID {
+		return api.ForIdempotencyKey(err)
 	}
 	return err
 }

@@ -68,6 +68,8 @@ func (r *jsonReader) packet(p *wire.PacketFields, l *wire.Limits) {
 			p.IDWindow = r.duration()
 		case "forget_idle":
 			p.ForgetIdle = r.bool()
+		case "first_wins":
+			p.FirstWins = r.bool()
 		case "timer":
 			p.Timer = r.text()
 		case "timer_in":
@@ -192,6 +194,8 @@ func parsePacketHeader(name, value string, p *wire.PacketFields) (err error) {
 		p.IDWindow, err = durationHeader("id_window", value)
 	case "Forget-Idle":
 		p.ForgetIdle, err = parseBool("forget_idle", value)
+	case "First-Wins":
+		p.FirstWins, err = parseBool("first_wins", value)
 	case "Timer":
 		p.Timer = value
 	case "Timer-In":

@@ -27,7 +27,7 @@ func (h *Handler) publish(w http.ResponseWriter, r *http.Request, p requestParam
 		return err
 	}
 	if outcomes[0].Err != nil {
-		return outcomes[0].Err
+		return h.refusalOf(r.Header, &packet, outcomes[0].Err)
 	}
 	h.writeResponse(w, nil, outcomes[0].Receipt)
 	return nil
@@ -52,7 +52,7 @@ func (h *Handler) call(w http.ResponseWriter, r *http.Request, p requestParams) 
 	frame := wire.AppendFramePacket(make([]byte, 0, wire.SizePacket(&packet)+16), &packet)
 	x, err := h.calls.CallFrame(r.Context(), frame, &q, release)
 	if err != nil {
-		return err
+		return h.refusalOf(r.Header, &packet, err)
 	}
 	h.writeResponse(w, nil, x)
 	return nil

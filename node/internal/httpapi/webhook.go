@@ -63,6 +63,7 @@ func (h *Handler) webhook(w http.ResponseWriter, r *http.Request, p requestParam
 	hasOwnID := packet.PacketID != "" || packet.IDByContent
 	if !hasOwnID {
 		packet.PacketID, packet.Webhook = h.webhookID(r.Header, &packet)
+		packet.FirstWins = true // a sender may change the body when it retries, and cannot choose another id
 	}
 	receipt, err := h.offerWithRetry(r.Context(), packet, holders.add())
 	if err == nil && !hasOwnID && h.webhooks.ResendsSameBody(r.Header) && isOfAnotherWebhook(receipt) {

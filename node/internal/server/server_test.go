@@ -30,7 +30,7 @@ func TestPublishAndWorkOff(t *testing.T) {
 	if got := n.publish("acme/api", "two", "Waystation-Packet-Id", "p2"); got.Sequence != "2" || !got.Duplicate || got.Differs {
 		t.Errorf("resend: %+v", got)
 	}
-	if got := n.publish("acme/api", "other", "Waystation-Packet-Id", "p2"); got.Sequence != "2" || !got.Differs {
+	if got := n.publish("acme/api", "other", "Waystation-Packet-Id", "p2", "Waystation-First-Wins", "true"); got.Sequence != "2" || !got.Differs {
 		t.Errorf("same id, other content: %+v", got)
 	}
 	got := n.take("ci", 2, "")

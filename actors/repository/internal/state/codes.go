@@ -27,6 +27,7 @@ const (
 	NamespaceFull         // the namespace has reached Limits.DiskBytes
 	Paused                // the group is paused
 	Limited               // the partition's share of a limit is used up, the group is held, or the grant lacks a cost
+	Conflict              // the id belongs to the packet Seq, which has another kind or content
 )
 
 // PublishResult is Apply's decision on one packet.

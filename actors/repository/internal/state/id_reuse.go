@@ -11,6 +11,16 @@ import (
 	"github.com/waystation/waystation/internal/protocol/wire"
 )
 
+// IsConflict decides about a packet that differs from the first packet with its id. It returns false if the packet is a duplicate
+// anyway. An erase deletes the first packet's checksum, so that a true resend differs too.
+func (st *Partition) IsConflict(repo string, first record.Seq, fields []byte) (bool, error) {
+	if !st.Has(feature.IDConflicts) || wire.FirstWins(fields) {
+		return false, nil
+	}
+	c, err := st.LoadCancelRecord(repo, first)
+	return c.ErasedAt == 0, err
+}
+
 // MayReuse reports whether a new packet can be treated as a duplicate of the known packet with the same content.
 // justAccepted is true if the current command accepted the known packet, whose run is therefore not stored yet.
 func (st *Partition) MayReuse(r *Repo, known *record.ID, raw []byte, justAccepted bool, now int64) (bool, error) {

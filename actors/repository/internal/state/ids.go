@@ -64,6 +64,14 @@ func (st *Partition) FindID(repo string, id []byte, now int64) (newest record.ID
 	return newest, true, nil
 }
 
+// FindTimerWithID returns the fingerprint of the pending timer that is named after an id, as a record of that id.
+func (st *Partition) FindTimerWithID(repo string, id []byte) (x record.ID, found bool, err error) {
+	var t record.Timer
+	found, err = st.GetRecord(st.Keys.Timer(repo, []byte(wire.TimerNameForID(string(id)))), t.Decode)
+	f := record.FingerprintOf(t.ContentCRC, wire.KindOf(wire.OtherFields(t.Payload)))
+	return record.ID{CRC: f.Content, Kind: f.Kind}, found, err
+}
+
 // readID reads an id from one bucket. key is the id's key in any bucket.
 func (st *Partition) readID(b *DedupBucket, key []byte) (x record.ID, ok bool, err error) {
 	get := st.Reader.Get

@@ -81,3 +81,40 @@ func (m *View) IsRenewed(repo []byte, p *wire.Packet, now int64) (bool, error) {
 	reuse, err := m.state.MayReuse(r, &known, p.Raw, false, now)
 	return !reuse, err
 }
+
+// FindConflict returns the id of a settlement's first next packet that is a conflict, or nil, and the sequence of the packet that has this
+// id. The sequence is 0 for a timer, and for a packet that is not stored yet. earlier lists the packets that will be published before next.
+func (m *View) FindConflict(repo string, earlier, next []PublishPacket, now int64) (id []byte, seq record.Seq, err error) {
+	defer m.state.Repos.Trim()
+	unstored := map[string]record.ID{}
+	for i, p := range slices.Concat(earlier, next) {
+		if len(p.ID) == 0 {
+			continue
+		}
+		first, found := unstored[string(p.ID)]
+		if !found {
+			if first, found, err = m.findFirst(repo, &p, max(now, m.state.LogTimeMs)); err != nil {
+				return nil, 0, err
+			}
+		}
+		f := record.FingerprintOf(p.ContentCRC, wire.KindOf(p.Raw))
+		if !found {
+			unstored[string(p.ID)] = record.ID{CRC: f.Content, Kind: f.Kind}
+		} else if i >= len(earlier) && f.Differs(first.Fingerprint()) {
+			if conflict, err := m.state.IsConflict(repo, first.Seq, p.Raw); conflict || err != nil {
+				return p.ID, first.Seq, err
+			}
+		}
+	}
+	return nil, 0, nil
+}
+
+// findFirst returns the record of the packet or pending timer that has the id of a next packet.
+func (m *View) findFirst(repo string, p *PublishPacket, now int64) (record.ID, bool, error) {
+	first, found, err := m.state.FindID(repo, p.ID, now)
+	found = found && !m.state.IsOutlived(repo, &first, new(wire.ProvenanceOf(p.Raw)), now)
+	if found || p.Timer == nil || err != nil {
+		return first, found, err
+	}
+	return m.state.FindTimerWithID(repo, p.ID)
+}

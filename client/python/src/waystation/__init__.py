@@ -5,6 +5,7 @@ from ._client import Client
 from ._errors import (
     ClosedError,
     FencedError,
+    IdConflictError,
     InvalidArgumentError,
     NoResultError,
     NotFoundError,
@@ -37,6 +38,7 @@ __all__ = [
     "FencedError",
     "HoldGroup",
     "HoldTenant",
+    "IdConflictError",
     "InvalidArgumentError",
     "NoResultError",
     "NotFoundError",

@@ -15,7 +15,6 @@ from ._cluster import Cluster
 from ._compression import compressor
 from ._duration import Duration, to_seconds
 from ._errors import ClosedError, InvalidArgumentError, UnavailableError, UnsentError, WaystationError, check_type
-from ._id_warning import IdWarning
 from ._json import Request, from_json, to_json
 from ._packet import (
     Content,
@@ -101,11 +100,8 @@ class BaseClient:
         self._cluster = cluster = Cluster(settings.addresses)
         self._transports = transports = PerProcess(lambda: Transport(settings, cluster, wire_compression))
         pid = os.getpid()
-        self._id_warning = id_warning = IdWarning()
         self._publishers = PerProcess(
-            lambda: Publisher(
-                transports.get(), producer if os.getpid() == pid else None, window, window_bytes, limit, id_warning
-            )
+            lambda: Publisher(transports.get(), producer if os.getpid() == pid else None, window, window_bytes, limit)
         )
 
     @property
@@ -212,10 +208,7 @@ class BaseClient:
                 await publisher.flush_repo(repo, self._limit(timeout))
             except TimeoutError as error:
                 raise (UnavailableError(str(error)) if timeout is None else error) from None
-        result = await _results.call(self._transport, packet, group, timeout, self._timeout, began)
-        if result.content_differs:
-            self._id_warning.log(repo, result.id)
-        return result
+        return await _results.call(self._transport, packet, group, timeout, self._timeout, began)
 
     async def _request(self, request: Request) -> Any:
         query = to_json(request.query, request.shape, _SHAPES)

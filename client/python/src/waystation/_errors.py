@@ -43,6 +43,10 @@ class InvalidArgumentError(WaystationError, ValueError):
     code = "INVALID_ARGUMENT"
 
 
+class IdConflictError(InvalidArgumentError):
+    """The id belongs to a packet with another kind or content. Give this packet its own id, or set `first_wins`."""
+
+
 class NotFoundError(WaystationError):
     """The object does not exist, or no longer exists."""
 
@@ -142,7 +146,8 @@ def check_type(field: str, value: object, types: type | UnionType, wanted: str) 
 
 
 def make_error(code: str, message: str, field: str = "", retry_after: float = 0.0) -> WaystationError:
-    return _BY_CODE.get(code, WaystationError)(message, code=code, field=field, retry_after=retry_after)
+    kind = IdConflictError if field == "id_conflict" else _BY_CODE.get(code, WaystationError)
+    return kind(message, code=code, field=field, retry_after=retry_after)
 
 
 def error_from_proto(error: Any) -> WaystationError:

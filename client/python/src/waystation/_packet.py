@@ -25,11 +25,12 @@ _MAX_OVERHEAD = 60 << 10  # a node allows 64 KiB besides the content, and the po
 _MAX_DURATION = 315_576_000_000  # the most seconds that a google.protobuf.Duration can hold
 _COMPRESS_FROM = 1024
 _PRIORITIES = {"normal": 0, "high": 1, "low": 2}
+_FLAGS = ("unordered", "id_by_content", "forget_idle", "first_wins")
 _PLAIN_OPTIONS = {"id": "packet_id", "timer": "timer"} | {
-    name: name for name in ("kind", "cost", "unordered", "id_by_content", "forget_idle", "traceparent", "from_worker")
+    name: name for name in (*_FLAGS, "kind", "cost", "traceparent", "from_worker")
 }
 _MIN_TIMER_AT = 365 * 86_400  # a time in 1970 comes from a zero or a wrong unit, and would fire at once
-_WANTED = {"cost": "an int"} | dict.fromkeys(("unordered", "id_by_content", "forget_idle"), "True or False")
+_WANTED = {"cost": "an int"} | dict.fromkeys(_FLAGS, "True or False")
 
 
 class PacketOptions(TypedDict, total=False):
@@ -38,7 +39,9 @@ class PacketOptions(TypedDict, total=False):
     json: object
     """A value to send as JSON, instead of the content. Without content, None is sent as null."""
     id: str | None
-    """A second packet with this id in the same repository is not stored again."""
+    """A resend with this id to the same repository is not stored. Another kind or content raises IdConflictError."""
+    first_wins: bool | None
+    """The packet is a duplicate of an earlier one with its id, even if their kinds or contents differ."""
     kind: str | None
     """A label by which groups can filter."""
     metadata: Mapping[str, str] | None
@@ -80,7 +83,7 @@ class Receipt(NamedTuple):
     duplicate: bool = False
     """The packet was already stored. The client's own resends can also set this."""
     content_differs: bool = False
-    """The packet is a duplicate by its id, but the stored one has another content or kind."""
+    """The packet has `first_wins` and the stored one has another content or kind, or the stored one was erased."""
     dead_group: str = ""
     """The group, if any, in which the already stored packet is the dead letter `dead_sequence`."""
     dead_sequence: int = 0

@@ -38,7 +38,6 @@ from ._errors import (
 )
 from ._exit_code import fail_exit
 from ._frame import Bundle, BundleFrame, Frame
-from ._id_warning import IdWarning
 from ._lane import Ended, Lane, Refusal
 from ._packet import Receipt, random_name
 from ._router import Router
@@ -47,8 +46,7 @@ from ._transport import Stream, Transport
 from ._window import Failure, Pending, Window
 
 _HEADERS = {"Content-Type": _proto.CONTENT_TYPE}
-_ResultColumns = _proto.columns("PublishStreamResponse", "results.error", "results.receipt.content_differs")
-_Request = _proto.message("PublishStreamRequest")
+_ResultColumns = _proto.columns("PublishStreamResponse", "results.error")
 _REQUESTS_PER_NODE, _REQUESTS_PER_FAR_NODE = 4, 16
 _FAR_ROUND_TRIP = 0.01
 _REQUEST_TIMEOUT = 20.0
@@ -67,9 +65,7 @@ class Publisher:
         window: int,
         window_bytes: int,
         timeout: float | None,
-        id_warning: IdWarning,
     ) -> None:
-        self._id_warning = id_warning
         self.window = Window(window, window_bytes, self._pump, self._exit)
         self._runtime = _runtime.current()
         self._transport, self._router, self._timeout = transport, Router(transport), timeout
@@ -360,20 +356,9 @@ class Publisher:
             raise OutcomeUnknownError(f"{address} did not answer with receipts: is it a node's HTTP address?")
         if response.HasField("routes"):
             self._router.merge(address, response.routes)
-        columns = _ResultColumns.FromString(body).results
-        if columns.receipt.content_differs and self._id_warning.is_due():
-            self._warn_of_reused_id(request, response.results)
-        if not columns.error:
+        if not _ResultColumns.FromString(body).results.error:
             return response.results, False
         return [_refusal(r.error, answer) if r.HasField("error") else r for r in response.results], True
-
-    def _warn_of_reused_id(self, request: bytes, results: Sequence[Any]) -> None:
-        """Read the names from the request, because `publish_many` keeps no object for each packet."""
-        for packet, result in zip(_Request.FromString(request).packets, results, strict=True):
-            receipt = result.receipt
-            if receipt.content_differs and not receipt.withdrawn.startswith("erased"):  # erasing removes the checksum
-                self._id_warning.log(packet.repo_id, receipt.packet_id or packet.packet_id)
-                return
 
     async def _refuse_timers(self, address: str, frame: Frame) -> list[Refusal]:
         """If a frame has a timer that the cluster may not support, return a refusal for each of its packets."""

@@ -13,7 +13,7 @@ from typing import Any, Unpack
 
 from . import _proto
 from ._duration import Duration, to_seconds
-from ._errors import InvalidArgumentError
+from ._errors import IdConflictError, InvalidArgumentError
 from ._packet import Content, PacketOptions, content_of, encode_packet, random_name
 from ._timer import has_time
 from ._work.outcomes import DEAD, DONE, Dead, Retry, Verdict, failure, success
@@ -34,7 +34,7 @@ class _Repository:
     retry_at: datetime = _LONG_AGO
     blocked: bool = False  # by a dead letter
     timers: dict[str, tuple[datetime, Any]] = field(default_factory=dict)
-    ids: set[str] = field(default_factory=set)
+    ids: dict[str, tuple[str, bytes]] = field(default_factory=dict)  # the kind and content of the packet with each id
 
 
 class SimulatedGroup:
@@ -71,6 +71,7 @@ class SimulatedGroup:
         message = _proto.CodePacket.FromString(encode_packet(repo, content_of(content, options), options, None))
         if message.unordered:
             message.repo_id += "~unordered-" + random_name()
+        _check_ids(self._repository(message.repo_id), [message])
         self._accept(message, self._due_time(message))
         self.advance(0)
 
@@ -130,9 +131,10 @@ class SimulatedGroup:
     def _accept(self, message: Any, due: datetime | None) -> None:
         message.repo_id = unicodedata.normalize("NFC", message.repo_id)
         repo = self._busy[message.repo_id] = self._repos[message.repo_id]
-        if message.packet_id and message.packet_id in repo.ids:
+        first, own = repo.ids.get(message.packet_id), (message.kind, message.content)
+        if message.packet_id and first and (message.first_wins or first == own):
             return
-        repo.ids.add(message.packet_id)
+        repo.ids[message.packet_id] = own
         if due is None:
             self._enter(repo, message)
         else:
@@ -180,6 +182,7 @@ class SimulatedGroup:
     def _apply(self, repo: _Repository, packet: Packet, verdict: Verdict) -> None:
         following = [_proto.CodePacket.FromString(data) for data in verdict.fields.get("next", ())]
         times = [self._due_time(message) for message in following]  # a refusal must precede all effects
+        _check_ids(repo, [message for message in following if message.repo_id in ("", packet.repo)])
         repo.waiting.popleft()
         if (state := verdict.fields.get("state")) is not None:
             repo.state = state
@@ -206,6 +209,16 @@ class _NoNode(Output):
     def require_timers(self, packet: Packet) -> None: ...
 
     def _append(self, data: bytes) -> None: ...
+
+
+def _check_ids(repo: _Repository, messages: list[Any]) -> None:
+    """Refuse a packet whose id belongs to a packet with another kind or content."""
+    new: dict[str, tuple[str, bytes]] = {}
+    for message in messages:
+        id, own = message.packet_id, (message.kind, message.content)
+        if id and (repo.ids.get(id) or new.setdefault(id, own)) != own and not message.first_wins:
+            cause = f"the id {id!r} belongs to a packet with another kind or content"
+            raise IdConflictError(f"{cause}: give this packet an id of its own, or set first_wins", field="id_conflict")
 
 
 async def _finish(packet: Packet, call: Awaitable[object]) -> Verdict:

@@ -14,6 +14,7 @@ from waystation import (
     Client,
     ClosedError,
     FencedError,
+    IdConflictError,
     InvalidArgumentError,
     OutcomeUnknownError,
     UnavailableError,
@@ -29,25 +30,18 @@ def numbers(count):
     return [b"%d" % n for n in range(count)]
 
 
-@pytest.mark.parametrize("bulk", [False, True])
-def test_a_reused_id_is_logged_once(relay, repo, caplog, bulk):
-    def send(*kinds):
-        if bulk:
-            relay.publish_many([(repo, "x", {"id": "order-17", "kind": kind}) for kind in kinds])
-        else:
-            for kind in kinds:
-                relay.publish(repo, "x", id="order-17", kind=kind)
-        return [line for line in caplog.messages if "putting the kind into it" in line]
-
-    assert send("mail", "mail") == []
-    (line,) = send("invoice", "label")
-    assert f"of {repo} was not stored, because its id 'order-17'" in line
+def test_an_id_of_another_kind_is_refused(relay, repo):
+    relay.publish(repo, "x", id="order-17", kind="email")
+    with pytest.raises(IdConflictError, match="belongs to packet 1"):
+        relay.publish(repo, "x", id="order-17", kind="invoice")
+    assert relay.publish(repo, "x", id="order-17", kind="email").duplicate
+    assert relay.publish(repo, "later").sequence == 2
 
 
 def test_a_packet_keeps_its_fields_and_its_id_is_stored_once(relay, repo):
     options = {"kind": "diff", "metadata": {"größe": "1"}, "priority": "high", "cost": 7}
     first = relay.publish(repo, "é", id="a/b", time_to_live=90, deliver_after=1.5, **options)
-    again = relay.publish(repo, "other", id="a/b")
+    again = relay.publish(repo, "other", id="a/b", first_wins=True)
     assert (first.repo, first.id, first.sequence, first.duplicate) == (repo, "a/b", 1, False)
     assert (again.sequence, again.duplicate, again.content_differs) == (1, True, True)
     packet = relay.admin.lookup_packet(repo, "a/b")

@@ -5,7 +5,7 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from waystation import Dead, InvalidArgumentError, Retry
+from waystation import Dead, IdConflictError, InvalidArgumentError, Retry
 from waystation.testing import SimulatedGroup
 
 START = datetime(2030, 1, 1, tzinfo=UTC)
@@ -93,3 +93,13 @@ def test_the_effect_of_a_forgotten_task_is_dropped_with_a_warning(caplog):
     group.publish("r", "")
     assert group.state("r") == b""
     assert "set_state was called on <Packet 1 of 'r'" in caplog.text
+
+
+def test_a_taken_id_is_refused():
+    group = SimulatedGroup(lambda packet: packet.then("invoice", id="order-17") if packet.text == "step" else None)
+    group.publish("a", "email", id="order-17")
+    group.publish("a", "invoice", id="order-17", first_wins=True)
+    for content, id in [("invoice", "order-17"), ("step", None)]:
+        with pytest.raises(IdConflictError):
+            group.publish("a", content, id=id)
+    assert [packet.text for packet in group.packets("a")] == ["email", "step"]

@@ -1,6 +1,5 @@
 import { isBytes } from "../check.js";
 import { closedError, errorOf, KeyReplacedError, WaystationError } from "../errors.js";
-import { IdWarning } from "../id-warning.js";
 import { backoffMs, onAbort, sleep, throwIfAborted, watchdog } from "../timing.js";
 import { readAll, toBytes } from "../wire/bytes.js";
 import { decodeText, malformed } from "../wire/reader.js";
@@ -70,7 +69,6 @@ export class Connection {
   readonly nodes: Nodes;
   readonly cluster: Cluster;
   readonly compression: WireCompression;
-  readonly idWarning = new IdWarning();
   private readonly transport: Transport;
   private readonly closing = new AbortController();
   private current = 0;

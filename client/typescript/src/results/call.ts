@@ -44,7 +44,6 @@ export async function call(connection: Connection, encoded: Uint8Array, deadline
   const start = () => wait(connection, route`/v1/repos/${repo}/call?group=${options.group}`, body, deadline, { ...options, timeoutMs: deadline - performance.now() });
   const result = resultOf(await whilePending(connection, start, deadline, options));
   if (result.state !== "done") throw new NoResultError(result);
-  connection.idWarning.check(result);
   return result;
 }
 
@@ -76,6 +75,7 @@ function packetJson(encoded: Uint8Array, options: PacketOptions): { repo: string
     created_at: p.createdAtMs ? new Date(p.createdAtMs) : undefined,
     unordered: p.unordered, id_by_content: Boolean(options.idByContent),
     id_window: options.idWindowMs ? `${Math.ceil(options.idWindowMs)}ms` : undefined, forget_idle: options.forgetIdle || undefined,
+    first_wins: p.firstWins || undefined,
   };
   return { repo: p.repo, body };
 }

@@ -28,7 +28,7 @@ export interface Result {
   readonly lastError: string;
   /** If this packet was superseded, this is the sequence of the packet that replaced it. */
   readonly supersededBy: number;
-  /** The packet's id. `contentDiffers` is true if that id was already stored with other content or another kind. Only `call` sets these two fields. */
+  /** The packet's id. `contentDiffers` is true if the call has `firstWins`, and that id was already stored with other content or another kind. Only `call` sets these two fields. */
   readonly id: string;
   readonly contentDiffers: boolean;
 }

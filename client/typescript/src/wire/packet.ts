@@ -13,8 +13,13 @@ export type ContentEncoding = "identity" | "gzip" | "zstd";
 
 /** The optional fields of a packet. */
 export interface PacketOptions {
-  /** An id of at most 256 bytes. A second packet with this id in the same repository is a duplicate, even if another process sends it. */
+  /**
+   * An id of at most 256 bytes. A second packet with this id in the same repository is a duplicate, even if another process sends it.
+   * If it has another kind or content, it fails with an IdConflictError.
+   */
   id?: string | undefined;
+  /** If true, the packet is a duplicate of an earlier one with its id, even if their kinds or contents differ. */
+  firstWins?: boolean | undefined;
   /** The packet's type, which is used for metrics and routing. It has at most 64 bytes. */
   kind?: string | undefined;
   /** The packet's metadata. It may have at most 64 pairs, and 16 KiB in total. */
@@ -56,7 +61,7 @@ export interface PacketOptions {
 
 export const PACKET_OPTIONS: readonly (keyof PacketOptions)[] = [
   "id", "kind", "metadata", "priority", "contentEncoding", "timeToLiveMs", "deliverAfterMs", "timer", "timerInMs", "timerAt",
-  "createdAt", "traceparent", "cost", "unordered", "idByContent", "idWindowMs", "forgetIdle", "checksum",
+  "createdAt", "traceparent", "cost", "unordered", "idByContent", "idWindowMs", "forgetIdle", "firstWins", "checksum",
 ];
 
 /** A packet as the node sends it. Absent fields have their zero values. */
@@ -77,6 +82,7 @@ export interface WirePacket {
   sentAs: string;
   cost: number;
   unordered: boolean;
+  firstWins: boolean;
   depth: number;
   timer: string;
   timerInMs: number;
@@ -169,7 +175,7 @@ function writeOptions(writer: Writer, o: PacketOptions): void {
   if (o.cost !== undefined) writer.uint(16, checkInteger("cost", o.cost, 0, 0xffffffff));
   writer.bool(17, checkFlag("unordered", o.unordered)).bool(18, checkFlag("idByContent", o.idByContent));
   if (o.idWindowMs !== undefined) writer.time(22, Math.ceil(checkNumber("idWindowMs", o.idWindowMs, 1000, MAX_ID_WINDOW_MS)));
-  writer.bool(23, checkFlag("forgetIdle", o.forgetIdle));
+  writer.bool(23, checkFlag("forgetIdle", o.forgetIdle)).bool(28, checkFlag("firstWins", o.firstWins));
   if (o.idWindowMs && !o.id && !o.idByContent) throw invalid("idWindowMs", "needs an id: set id or idByContent");
   if (o.timeToLiveMs && o.deliverAfterMs && o.deliverAfterMs >= o.timeToLiveMs) throw invalid("deliverAfterMs", "must be shorter than timeToLiveMs");
   if (o.idByContent && o.id) throw invalid("id", "is set together with idByContent: remove one of them");
@@ -211,7 +217,7 @@ export function readPacket(reader: Reader, repoGuess = ""): WirePacket {
   const p: WirePacket = {
     repo: "", content: NO_BYTES, metadata: {}, id: "", priority: "normal", contentEncoding: "identity", kind: "",
     timeToLiveMs: 0, deliverAfterMs: 0, createdAtMs: 0, traceparent: "", crc32c: undefined, sentAs: "",
-    cost: 0, unordered: false, depth: 0, timer: "", timerInMs: 0, timerAtMs: 0,
+    cost: 0, unordered: false, firstWins: false, depth: 0, timer: "", timerInMs: 0, timerAtMs: 0,
   };
   for (let field; (field = reader.next()); ) {
     switch (field) {
@@ -234,6 +240,7 @@ export function readPacket(reader: Reader, repoGuess = ""): WirePacket {
       case 25: p.timer = reader.string(); break;
       case 26: p.timerInMs = reader.time(); break;
       case 27: p.timerAtMs = reader.time(); break;
+      case 28: p.firstWins = reader.bool(); break;
       default: reader.skip();
     }
   }

@@ -57,7 +57,19 @@ class Repository {
   /** Whether a dead letter holds back the later packets. */
   blocked = false;
   readonly timers = new Map<string, Message>();
-  readonly ids = new Set<string>();
+  /** The packet that has each id. */
+  readonly ids = new Map<string, WirePacket>();
+
+  /** Refuses a packet whose id belongs to a packet with another kind or content. */
+  checkIds(messages: Message[]): void {
+    for (const { fields } of messages) {
+      if (!fields.id || fields.firstWins) continue;
+      const first = this.ids.get(fields.id) ?? messages.find((earlier) => earlier.fields.id === fields.id)!.fields;
+      if (isResend(fields, first)) continue;
+      const cause = `the id ${JSON.stringify(fields.id)} belongs to a packet with another kind or content`;
+      throw invalid("id_conflict", `${cause}: give this packet an id of its own, or set firstWins`);
+    }
+  }
 
   cancel(timer: string): void {
     this.timers.delete(timer);
@@ -125,7 +137,9 @@ export class SimulatedGroup {
     checkRepo(repo, options.unordered);
     const writer = new Writer();
     writePacket(writer, options.unordered ? `${repo}~unordered-${randomName().padEnd(32, "0")}` : repo, content, options);
-    this.#accept(this.#messageOf(writer.finish(), repo, 0));
+    const message = this.#messageOf(writer.finish(), repo, 0);
+    this.#repository(message.fields.repo).checkIds([message]);
+    this.#accept(message);
     await this.advance(0);
   }
 
@@ -193,8 +207,9 @@ export class SimulatedGroup {
   #accept(message: Message): void {
     const { id, timer } = message.fields;
     const repo = this.#repository(message.fields.repo);
-    if (id && repo.ids.has(id)) return;
-    repo.ids.add(id);
+    const first = repo.ids.get(id);
+    if (id && first && (message.fields.firstWins || isResend(message.fields, first))) return;
+    repo.ids.set(id, message.fields);
     this.#busy.add(repo);
     if (timer) repo.cancel(timer);
     if (hasTime(message.fields)) repo.timers.set(timer || `~${randomName()}`, message);
@@ -232,6 +247,7 @@ export class SimulatedGroup {
   #apply(repo: Repository, { packets, state }: Call, settlements: Settlement[]): void {
     // A refusal must precede all effects.
     const next = settlements.map((s, i) => (s.next ?? []).map((encoded) => this.#messageOf(encoded, s.repo, packets[i]!.depth + 1)));
+    repo.checkIds(next.flat().filter(({ fields }) => fields.repo === packets[0].repo));
     repo.waiting.splice(0, settlements.length);
     repo.state = state?.current ?? NO_BYTES;
     settlements.forEach(({ cancelTimers = [] }, i) => {
@@ -279,6 +295,10 @@ export class SimulatedGroup {
     reader.next();
     return new Delivery(reader, "", NO_NODE);
   }
+}
+
+function isResend({ kind, content }: WirePacket, first: WirePacket): boolean {
+  return kind === first.kind && content.length === first.content.length && content.every((byte, i) => byte === first.content[i]);
 }
 
 function hasTime(packet: WirePacket): boolean {

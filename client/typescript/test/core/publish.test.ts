@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
 import { Readable } from "node:stream";
 import { test } from "node:test";
-import { BatchError, Client, ClosedError, FencedError, InvalidArgumentError, type Receipt, UnsentError } from "../../src/node.js";
+import { BatchError, Client, ClosedError, FencedError, IdConflictError, InvalidArgumentError, type Receipt, UnsentError } from "../../src/node.js";
 import { LIMIT, numbers, sharedTeam, stored, storedPackets } from "./support.js";
 
 const team = sharedTeam();
@@ -37,21 +37,18 @@ test("each option reaches the node", LIMIT, async () => {
   assert.deepEqual(packet, { ...packet, ...options, priority: "HIGH", content: new TextEncoder().encode("grüße 🙂") });
 });
 
-test("a reused id is logged once, and a resend is not", LIMIT, async (t) => {
+test("an id of another kind is refused", LIMIT, async () => {
   const relay = team().client();
-  const warn = t.mock.method(console, "warn", () => undefined);
-  const warnings = () => warn.mock.calls.filter((call) => /"order-17".*putting the kind into it/.test(String(call.arguments[0]))).length;
-  for (const kind of ["mail", "mail"]) await relay.publish("shop", "x", { id: "order-17", kind });
-  assert.equal(warnings(), 0);
-  for (const kind of ["invoice", "label"]) await relay.publish("shop", "x", { id: "order-17", kind });
-  assert.equal(warnings(), 1);
+  await relay.publish("shop", "x", { id: "order-17", kind: "email" });
+  await assert.rejects(relay.publish("shop", "x", { id: "order-17", kind: "invoice" }), IdConflictError);
+  assert.equal((await relay.publish("shop", "later")).sequence, 2);
 });
 
 test("an id deduplicates, whichever client sends it", LIMIT, async () => {
   const [first, second] = [team().client(), team().client()];
   const summary = ({ sequence, duplicate, contentDiffers }: Receipt) => [sequence, duplicate, contentDiffers];
   assert.deepEqual(summary(await first.publish("ids", "one", { id: "a" })), [1, false, false]);
-  assert.deepEqual(summary(await second.publish("ids", "other", { id: "a" })), [1, true, true]);
+  assert.deepEqual(summary(await second.publish("ids", "other", { id: "a", firstWins: true })), [1, true, true]);
   assert.deepEqual(summary(await second.publish("ids", "two", { idByContent: true })), [2, false, false]);
   assert.deepEqual(summary(await first.publish("ids", "two", { idByContent: true })), [2, true, false]);
 });

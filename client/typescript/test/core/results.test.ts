@@ -12,7 +12,8 @@ test("a call returns the worker's result, and a repeated call the stored one", L
   const options = { group: "calls", id: "17", kind: "k", metadata: { a: "ü" }, timeToLiveMs: 600_000, createdAt: new Date(), checksum: true };
   const result = await relay.call("calls", "日本", options);
   assert.deepEqual([result.state, result.text, result.sequence, result.id], ["done", "1 日本 k ü", 1, "17"]);
-  const again = await relay.call("calls", "other", options);
+  await assert.rejects(relay.call("calls", "other", options), { name: "IdConflictError" });
+  const again = await relay.call("calls", "other", { ...options, firstWins: true });
   assert.deepEqual([again.text, again.contentDiffers], [result.text, true]);
   for (const packet of [1, "17"]) assert.equal((await relay.result("calls", packet, { group: "calls" })).text, result.text);
   await assert.rejects(relay.result("calls", 17, { group: "calls" }), NotFoundError);

@@ -80,3 +80,14 @@ test("a simulated chain ends at the group's depth", async () => {
 test("an unexpected error of a simulated handler reaches the test", async () => {
   await assert.rejects(new SimulatedGroup((packet) => packet.json() as unknown).publish("a", "{"), SyntaxError);
 });
+
+test("a simulated group refuses a taken id", async () => {
+  const group = new SimulatedGroup((packet) => {
+    if (packet.text === "step") packet.next("invoice", { id: "order-17" });
+  });
+  await group.publish("a", "email", { id: "order-17" });
+  await group.publish("a", "invoice", { id: "order-17", firstWins: true });
+  await assert.rejects(group.publish("a", "invoice", { id: "order-17" }), { name: "IdConflictError" });
+  await assert.rejects(group.publish("a", "step"), { name: "IdConflictError" });
+  assert.deepEqual(group.packets("a").map(({ text }) => text), ["email", "step"]);
+});

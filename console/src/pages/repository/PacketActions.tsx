@@ -110,11 +110,10 @@ export function SendDialog({ repo }: { repo: string }) {
       confirm="Send"
       command={file ? { verb: "send", args: [file.name], flags } : { verb: "send", flags, input: form.text }}
       run={send}
-      done={({ sequence, duplicate, content_differs, withdrawn = "" }) =>
+      done={({ sequence, duplicate, withdrawn = "" }) =>
         duplicate ? (
           <Notice tone="warning">
-            Nothing was sent, because packet {sequence} has this id{content_differs && ", with another content or kind"}.{" "}
-            <Text>{sentence(withdrawn)}</Text>
+            Nothing was sent, because packet {sequence} has this id. <Text>{sentence(withdrawn)}</Text>
           </Notice>
         ) : (
           `Sent packet ${sequence}.`

@@ -56,11 +56,10 @@ export function SendAgainDialog(packet: PacketRef) {
 }
 
 function Sent({ receipt, group }: { receipt: Answer<"Publish">; group: string }) {
-  const { repo_id: repo, sequence, duplicate, content_differs } = receipt;
+  const { repo_id: repo, sequence, duplicate } = receipt;
   return (
-    <Notice tone={content_differs ? "warning" : "good"}>
-      {duplicate ? "An earlier request has already sent it" : "Sent it"}
-      {content_differs && ", with another content or kind,"} as{" "}
+    <Notice tone="good">
+      {duplicate ? "An earlier request has already sent it" : "Sent it"} as{" "}
       <a href={repositoryRoute.link({ repo, group, packet: sequence })} onClick={closeDialog}>
         packet {sequence} of <RepoName repo={repo} />
       </a>

@@ -93,6 +93,7 @@ class Link:
 
     def publish_exactly(self, repo: str, content: bytes, **options: Any) -> int:
         """Publish a packet, and return its sequence. A `deliver_after` beyond the retention raises an error."""
+        options["first_wins"] = True  # the transport chooses the ids, and a resent message may differ
         attempt = functools.partial(self._publish, repo, content, options)
         sequence = request(functools.partial(self.room.unless_full, attempt) if is_optional() else attempt)
         self.room.note_success()
@@ -190,9 +191,7 @@ def split_key(url: str) -> tuple[str, str]:
 
 @functools.cache
 def _shared_link(addresses: str | None, **settings: Any) -> Link:
-    client = Client(addresses, timeout=TIMEOUT, **settings)
-    client._id_warning.disable()  # the transport chooses the ids, and a resent message may differ
-    return Link(client)
+    return Link(Client(addresses, timeout=TIMEOUT, **settings))
 
 
 def _parse_url(url: str, settings: dict[str, Any]) -> str:
