@@ -17,10 +17,10 @@ import (
 
 const fullPacketText = `packet{repo_id:"r" content:"123456789" metadata{key:"k" value:"v"} packet_id:"id" priority:LOW content_encoding:GZIP
 	kind:"kind" time_to_live{seconds:9} deliver_after{seconds:8} created_at{seconds:7} traceparent:"trace" content_crc32c:0xe3069283 cost:8 origin:"c/2" root:"c/1"
-	id_window{seconds:6} forget_idle:true}`
+	id_window{seconds:6} forget_idle:true first_wins:true}`
 
 func fullPacket() *Packet {
-	return &Packet{"r", []byte("123456789"), map[string]string{"k": "v"}, "id", PriorityLow, EncodingGzip, "kind", 9 * time.Second, 8 * time.Second, 0, time.Time{}, "", unix(7), "trace", 8, false, false, 6 * time.Second, true, "c/2", "c/1"}
+	return &Packet{"r", []byte("123456789"), map[string]string{"k": "v"}, "id", PriorityLow, EncodingGzip, "kind", 9 * time.Second, 8 * time.Second, 0, time.Time{}, "", unix(7), "trace", 8, false, false, 6 * time.Second, true, true, "c/2", "c/1"}
 }
 
 // plainPacket is fullPacket without the fields for which a client first asks for the cluster's feature level.
