@@ -655,7 +655,8 @@ type CodePacket struct {
 	// Metadata has at most 64 pairs and 16 KiB.
 	Metadata map[string]string `protobuf:"bytes,3,rep,name=metadata,proto3" json:"metadata,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// PacketID has at most 256 bytes of UTF-8. Within the dedup window, and while the first packet
-	// waits, a second packet with the same id and repository is not stored.
+	// waits, a second packet with the same id and repository is not stored. It is a duplicate if it has the same kind and
+	// content. Otherwise it is refused, with the field `id_conflict`.
 	PacketId        string          `protobuf:"bytes,4,opt,name=packet_id,json=packetId,proto3" json:"packet_id,omitempty"`
 	Position        *Position       `protobuf:"bytes,5,opt,name=position,proto3" json:"position,omitempty"`
 	Priority        Priority        `protobuf:"varint,6,opt,name=priority,proto3,enum=waystation.v1.Priority" json:"priority,omitempty"`
@@ -715,7 +716,9 @@ type CodePacket struct {
 	// then it has no sequence, and delays nothing. Its content has at most 1 MiB. Timers need feature level 19.
 	TimerIn *durationpb.Duration `protobuf:"bytes,26,opt,name=timer_in,json=timerIn,proto3" json:"timer_in,omitempty"`
 	// TimerAt replaces timer_in with a time on the cluster's clock. A time in the past means at once.
-	TimerAt       *timestamppb.Timestamp `protobuf:"bytes,27,opt,name=timer_at,json=timerAt,proto3" json:"timer_at,omitempty"`
+	TimerAt *timestamppb.Timestamp `protobuf:"bytes,27,opt,name=timer_at,json=timerAt,proto3" json:"timer_at,omitempty"`
+	// FirstWins makes the packet a duplicate of an earlier one with its id, even if their kinds or contents differ.
+	FirstWins     bool `protobuf:"varint,28,opt,name=first_wins,json=firstWins,proto3" json:"first_wins,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -939,6 +942,13 @@ func (x *CodePacket) GetTimerAt() *timestamppb.Timestamp {
 	return nil
 }
 
+func (x *CodePacket) GetFirstWins() bool {
+	if x != nil {
+		return x.FirstWins
+	}
+	return false
+}
+
 // Receipt confirms that a packet is durably stored, and gives its sequence within the repository.
 type Receipt struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
@@ -949,8 +959,8 @@ type Receipt struct {
 	// Duplicate is true if a packet with this id or position was already stored. sequence then refers
 	// to that packet.
 	Duplicate bool `protobuf:"varint,4,opt,name=duplicate,proto3" json:"duplicate,omitempty"`
-	// ContentDiffers is true if the packet is a duplicate by id, but its content or kind differs from the
-	// stored packet's.
+	// ContentDiffers is true if a packet with first_wins is a duplicate by id, but its content or kind differs from the
+	// stored packet's. It is also true if the stored packet was erased.
 	ContentDiffers bool `protobuf:"varint,5,opt,name=content_differs,json=contentDiffers,proto3" json:"content_differs,omitempty"`
 	// DeadGroup is set if the already stored packet is a dead letter of that group, under the
 	// sequence dead_sequence. It is not delivered again until it is redriven. It may be dead in other
@@ -1071,7 +1081,8 @@ type Error struct {
 	//	TOO_LATE            a cancel over HTTP found the packet no longer waiting
 	//	INTERNAL            a bug in Waystation
 	Code string `protobuf:"bytes,1,opt,name=code,proto3" json:"code,omitempty"`
-	// Field names the part of the request that is at fault; empty if there is none.
+	// Field names the part of the request that is at fault; empty if there is none. It is `id_conflict` if a packet's id
+	// belongs to a packet with another kind or content.
 	Field string `protobuf:"bytes,2,opt,name=field,proto3" json:"field,omitempty"`
 	// Message is the explanation for people.
 	Message string `protobuf:"bytes,3,opt,name=message,proto3" json:"message,omitempty"`
@@ -23401,7 +23412,7 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\bPosition\x12\x1a\n" +
 	"\bproducer\x18\x01 \x01(\tR\bproducer\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x1a\n" +
-	"\bsequence\x18\x03 \x01(\x04R\bsequence\"\xab\v\n" +
+	"\bsequence\x18\x03 \x01(\x04R\bsequence\"\xd2\v\n" +
 	"\n" +
 	"CodePacket\x12\x17\n" +
 	"\arepo_id\x18\x01 \x01(\tR\x06repoId\x12\x18\n" +
@@ -23436,7 +23447,9 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"fromWorker\x12\x1c\n" +
 	"\x05timer\x18\x19 \x01(\tB\x06\xe2\xf3\x18\x02\b\x03R\x05timer\x12>\n" +
 	"\btimer_in\x18\x1a \x01(\v2\x19.google.protobuf.DurationB\b\xe2\xf3\x18\x04\b\x030\x03R\atimerIn\x125\n" +
-	"\btimer_at\x18\x1b \x01(\v2\x1a.google.protobuf.TimestampR\atimerAt\x1a;\n" +
+	"\btimer_at\x18\x1b \x01(\v2\x1a.google.protobuf.TimestampR\atimerAt\x12%\n" +
+	"\n" +
+	"first_wins\x18\x1c \x01(\bB\x06\xe2\xf3\x18\x02\b\x03R\tfirstWins\x1a;\n" +
 	"\rMetadataEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01:<\xd2\xf3\x188\n" +

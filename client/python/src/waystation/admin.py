@@ -21,7 +21,8 @@ class LookupPacketResponse(TypedDict):
     sequence: int
     packet_id: NotRequired[str]
     """PacketID has at most 256 bytes of UTF-8. Within the dedup window, and while the first packet waits, a
-    second packet with the same id and repository is not stored."""
+    second packet with the same id and repository is not stored. It is a duplicate if it has the same kind and
+    content. Otherwise it is refused, with the field `id_conflict`."""
     priority: NotRequired[str]
     content: NotRequired[bytes]
     """Content is the message body, at most 8 MiB. The cluster does not interpret it."""
@@ -70,6 +71,9 @@ class LookupPacketResponse(TypedDict):
     feature level 19."""
     timer_at: NotRequired[datetime]
     """TimerAt replaces timer_in with a time on the cluster's clock. A time in the past means at once."""
+    first_wins: NotRequired[bool]
+    """FirstWins makes the packet a duplicate of an earlier one with its id, even if their kinds or contents
+    differ."""
     accepted_at: NotRequired[datetime]
     groups: list[PacketState]
     unordered_repo_id: NotRequired[str]
@@ -149,7 +153,8 @@ class StoredPacket(TypedDict):
     sequence: int
     packet_id: str
     """PacketID has at most 256 bytes of UTF-8. Within the dedup window, and while the first packet waits, a
-    second packet with the same id and repository is not stored."""
+    second packet with the same id and repository is not stored. It is a duplicate if it has the same kind and
+    content. Otherwise it is refused, with the field `id_conflict`."""
     priority: str
     content: bytes
     """Content is the message body, at most 8 MiB. The cluster does not interpret it."""
@@ -198,6 +203,9 @@ class StoredPacket(TypedDict):
     feature level 19."""
     timer_at: NotRequired[datetime]
     """TimerAt replaces timer_in with a time on the cluster's clock. A time in the past means at once."""
+    first_wins: NotRequired[bool]
+    """FirstWins makes the packet a duplicate of an earlier one with its id, even if their kinds or contents
+    differ."""
     accepted_at: datetime
 
 
@@ -1811,7 +1819,8 @@ class CodePacketInput(TypedDict):
     """Metadata has at most 64 pairs and 16 KiB."""
     packet_id: NotRequired[str]
     """PacketID has at most 256 bytes of UTF-8. Within the dedup window, and while the first packet waits, a
-    second packet with the same id and repository is not stored."""
+    second packet with the same id and repository is not stored. It is a duplicate if it has the same kind and
+    content. Otherwise it is refused, with the field `id_conflict`."""
     position: NotRequired[PositionInput]
     priority: NotRequired[str]
     content_encoding: NotRequired[str]
@@ -1856,6 +1865,9 @@ class CodePacketInput(TypedDict):
     feature level 19."""
     timer_at: NotRequired[datetime | str]
     """TimerAt replaces timer_in with a time on the cluster's clock. A time in the past means at once."""
+    first_wins: NotRequired[bool]
+    """FirstWins makes the packet a duplicate of an earlier one with its id, even if their kinds or contents
+    differ."""
     text: NotRequired[str]
     """Text replaces content with plain text."""
     json: NotRequired[object]

@@ -9,7 +9,8 @@ export interface LookupPacketResponse {
   sequence: number;
   /**
    * PacketID has at most 256 bytes of UTF-8. Within the dedup window, and while the first packet waits, a
-   * second packet with the same id and repository is not stored.
+   * second packet with the same id and repository is not stored. It is a duplicate if it has the same kind
+   * and content. Otherwise it is refused, with the field `id_conflict`.
    */
   packetId?: string;
   priority?: string;
@@ -77,6 +78,11 @@ export interface LookupPacketResponse {
   timerInMs?: number;
   /** TimerAt replaces timer_in with a time on the cluster's clock. A time in the past means at once. */
   timerAt?: Date;
+  /**
+   * FirstWins makes the packet a duplicate of an earlier one with its id, even if their kinds or contents
+   * differ.
+   */
+  firstWins?: boolean;
   acceptedAt?: Date;
   groups: PacketState[];
   /**
@@ -166,7 +172,8 @@ export interface StoredPacket {
   sequence: number;
   /**
    * PacketID has at most 256 bytes of UTF-8. Within the dedup window, and while the first packet waits, a
-   * second packet with the same id and repository is not stored.
+   * second packet with the same id and repository is not stored. It is a duplicate if it has the same kind
+   * and content. Otherwise it is refused, with the field `id_conflict`.
    */
   packetId: string;
   priority: string;
@@ -234,6 +241,11 @@ export interface StoredPacket {
   timerInMs?: number;
   /** TimerAt replaces timer_in with a time on the cluster's clock. A time in the past means at once. */
   timerAt?: Date;
+  /**
+   * FirstWins makes the packet a duplicate of an earlier one with its id, even if their kinds or contents
+   * differ.
+   */
+  firstWins?: boolean;
   acceptedAt: Date;
 }
 
@@ -2261,7 +2273,8 @@ export interface CodePacketInput {
   metadata?: Record<string, string> | undefined;
   /**
    * PacketID has at most 256 bytes of UTF-8. Within the dedup window, and while the first packet waits, a
-   * second packet with the same id and repository is not stored.
+   * second packet with the same id and repository is not stored. It is a duplicate if it has the same kind
+   * and content. Otherwise it is refused, with the field `id_conflict`.
    */
   packetId?: string | undefined;
   position?: PositionInput | undefined;
@@ -2325,6 +2338,11 @@ export interface CodePacketInput {
   timerInMs?: number | undefined;
   /** TimerAt replaces timer_in with a time on the cluster's clock. A time in the past means at once. */
   timerAt?: Date | undefined;
+  /**
+   * FirstWins makes the packet a duplicate of an earlier one with its id, even if their kinds or contents
+   * differ.
+   */
+  firstWins?: boolean | undefined;
   /** Text replaces content with plain text. */
   text?: string | undefined;
   /** JSON replaces content with a value that is sent as JSON. */
@@ -4443,13 +4461,13 @@ export interface ListAuditRequest {
 }
 
 const shapes: Shapes = {
-  LookupPacketResponse: [["repoId", "repo_id", ""], ["sequence", "sequence", "int64"], ["packetId", "packet_id", ""], ["priority", "priority", ""], ["content", "content", "bytes"], ["contentEncoding", "content_encoding", ""], ["contentCrc32c", "content_crc32c", ""], ["metadata", "metadata", "{}"], ["kind", "kind", ""], ["position", "position", "Position"], ["timeToLiveMs", "time_to_live", "duration"], ["deliverAfterMs", "deliver_after", "duration"], ["createdAt", "created_at", "time"], ["traceparent", "traceparent", ""], ["cost", "cost", ""], ["unordered", "unordered", ""], ["idByContent", "id_by_content", ""], ["depth", "depth", ""], ["idWindowMs", "id_window", "duration"], ["forgetIdle", "forget_idle", ""], ["timer", "timer", ""], ["timerInMs", "timer_in", "duration"], ["timerAt", "timer_at", "time"], ["acceptedAt", "accepted_at", "time"], ["groups", "groups", "PacketState"], ["unorderedRepoId", "unordered_repo_id", ""], ["preview", "preview", "ContentPreview"]],
+  LookupPacketResponse: [["repoId", "repo_id", ""], ["sequence", "sequence", "int64"], ["packetId", "packet_id", ""], ["priority", "priority", ""], ["content", "content", "bytes"], ["contentEncoding", "content_encoding", ""], ["contentCrc32c", "content_crc32c", ""], ["metadata", "metadata", "{}"], ["kind", "kind", ""], ["position", "position", "Position"], ["timeToLiveMs", "time_to_live", "duration"], ["deliverAfterMs", "deliver_after", "duration"], ["createdAt", "created_at", "time"], ["traceparent", "traceparent", ""], ["cost", "cost", ""], ["unordered", "unordered", ""], ["idByContent", "id_by_content", ""], ["depth", "depth", ""], ["idWindowMs", "id_window", "duration"], ["forgetIdle", "forget_idle", ""], ["timer", "timer", ""], ["timerInMs", "timer_in", "duration"], ["timerAt", "timer_at", "time"], ["firstWins", "first_wins", ""], ["acceptedAt", "accepted_at", "time"], ["groups", "groups", "PacketState"], ["unorderedRepoId", "unordered_repo_id", ""], ["preview", "preview", "ContentPreview"]],
   Position: [["producer", "producer", ""], ["epoch", "epoch", "int64"], ["sequence", "sequence", "int64"]],
   PacketState: [["group", "group", ""], ["state", "state", ""], ["attempts", "attempts", ""], ["reason", "reason", ""], ["lastError", "last_error", ""], ["result", "result", "bytes"], ["supersededBy", "superseded_by", "int64"], ["failures", "failures", "Failure"], ["resultBytes", "result_bytes", ""]],
   Failure: [["at", "at", "time"], ["error", "error", ""], ["silent", "silent", ""], ["worker", "worker", ""], ["workerVersion", "worker_version", ""]],
   ContentPreview: [["data", "data", "bytes"], ["truncated", "truncated", ""], ["storedBytes", "stored_bytes", ""], ["error", "error", ""]],
   ReadPacketsResponse: [["packets", "packets", "StoredPacket"], ["head", "head", "int64"]],
-  StoredPacket: [["repoId", "repo_id", ""], ["sequence", "sequence", "int64"], ["packetId", "packet_id", ""], ["priority", "priority", ""], ["content", "content", "bytes"], ["contentEncoding", "content_encoding", ""], ["contentCrc32c", "content_crc32c", ""], ["metadata", "metadata", "{}"], ["kind", "kind", ""], ["position", "position", "Position"], ["timeToLiveMs", "time_to_live", "duration"], ["deliverAfterMs", "deliver_after", "duration"], ["createdAt", "created_at", "time"], ["traceparent", "traceparent", ""], ["cost", "cost", ""], ["unordered", "unordered", ""], ["idByContent", "id_by_content", ""], ["depth", "depth", ""], ["idWindowMs", "id_window", "duration"], ["forgetIdle", "forget_idle", ""], ["timer", "timer", ""], ["timerInMs", "timer_in", "duration"], ["timerAt", "timer_at", "time"], ["acceptedAt", "accepted_at", "time"]],
+  StoredPacket: [["repoId", "repo_id", ""], ["sequence", "sequence", "int64"], ["packetId", "packet_id", ""], ["priority", "priority", ""], ["content", "content", "bytes"], ["contentEncoding", "content_encoding", ""], ["contentCrc32c", "content_crc32c", ""], ["metadata", "metadata", "{}"], ["kind", "kind", ""], ["position", "position", "Position"], ["timeToLiveMs", "time_to_live", "duration"], ["deliverAfterMs", "deliver_after", "duration"], ["createdAt", "created_at", "time"], ["traceparent", "traceparent", ""], ["cost", "cost", ""], ["unordered", "unordered", ""], ["idByContent", "id_by_content", ""], ["depth", "depth", ""], ["idWindowMs", "id_window", "duration"], ["forgetIdle", "forget_idle", ""], ["timer", "timer", ""], ["timerInMs", "timer_in", "duration"], ["timerAt", "timer_at", "time"], ["firstWins", "first_wins", ""], ["acceptedAt", "accepted_at", "time"]],
   ReadLaneResponse: [["packets", "packets", "LanePacket"], ["head", "head", "int64"], ["next", "next", "int64"], ["now", "now", "time"], ["earlier", "earlier", "int64"], ["later", "later", "int64"]],
   LanePacket: [["sequence", "sequence", "int64"], ["state", "state", ""], ["reason", "reason", ""], ["stored", "stored", ""], ["priority", "priority", ""], ["bytes", "bytes", ""], ["acceptedAt", "accepted_at", "time"], ["packetId", "packet_id", ""], ["kind", "kind", ""], ["until", "until", "time"], ["worker", "worker", ""], ["attempts", "attempts", ""], ["lastError", "last_error", ""], ["blocks", "blocks", ""], ["successor", "successor", "int64"], ["firstSequence", "first_sequence", "int64"]],
   SearchRepositoriesResponse: [["repos", "repos", "RepositoryMatch"], ["cursor", "cursor", ""], ["unanswered", "unanswered", ""]],
@@ -4531,7 +4549,7 @@ const shapes: Shapes = {
   Namespace: [["name", "name", ""], ["version", "version", ""], ["retentionMs", "retention", "duration"], ["dedupWindowMs", "dedup_window", "duration"], ["maxPacketBytes", "max_packet_bytes", "int64"], ["backlogPackets", "backlog_packets", "int64"], ["backlogBytes", "backlog_bytes", "int64"], ["diskBytes", "disk_bytes", "int64"], ["keepMs", "keep", "duration"], ["limits", "limits", "Limits"], ["allowUntaken", "allow_untaken", ""]],
   CreateScheduleResponse: [["name", "name", ""], ["version", "version", ""], ["cron", "cron", ""], ["timeZone", "time_zone", ""], ["packet", "packet", "ScheduleDefinitionCodePacket"], ["lastAt", "last_at", "time"], ["nextAt", "next_at", "time"]],
   ScheduleDefinitionCodePacket: [["repoId", "repo_id", ""], ["priority", "priority", ""], ["content", "content", "bytes"], ["contentEncoding", "content_encoding", ""], ["metadata", "metadata", "{}"], ["kind", "kind", ""], ["timeToLiveMs", "time_to_live", "duration"], ["traceparent", "traceparent", ""], ["cost", "cost", ""]],
-  CodePacketInput: [["repoId", "repo_id", ""], ["content", "content", "bytes"], ["metadata", "metadata", "{}"], ["packetId", "packet_id", ""], ["position", "position", "PositionInput"], ["priority", "priority", ""], ["contentEncoding", "content_encoding", ""], ["kind", "kind", ""], ["timeToLiveMs", "time_to_live", "duration"], ["deliverAfterMs", "deliver_after", "duration"], ["createdAt", "created_at", "time"], ["traceparent", "traceparent", ""], ["contentCrc32c", "content_crc32c", ""], ["cost", "cost", ""], ["unordered", "unordered", ""], ["idByContent", "id_by_content", ""], ["depth", "depth", ""], ["idWindowMs", "id_window", "duration"], ["forgetIdle", "forget_idle", ""], ["timer", "timer", ""], ["timerInMs", "timer_in", "duration"], ["timerAt", "timer_at", "time"], ["text", "text", ""], ["json", "json", "json"]],
+  CodePacketInput: [["repoId", "repo_id", ""], ["content", "content", "bytes"], ["metadata", "metadata", "{}"], ["packetId", "packet_id", ""], ["position", "position", "PositionInput"], ["priority", "priority", ""], ["contentEncoding", "content_encoding", ""], ["kind", "kind", ""], ["timeToLiveMs", "time_to_live", "duration"], ["deliverAfterMs", "deliver_after", "duration"], ["createdAt", "created_at", "time"], ["traceparent", "traceparent", ""], ["contentCrc32c", "content_crc32c", ""], ["cost", "cost", ""], ["unordered", "unordered", ""], ["idByContent", "id_by_content", ""], ["depth", "depth", ""], ["idWindowMs", "id_window", "duration"], ["forgetIdle", "forget_idle", ""], ["timer", "timer", ""], ["timerInMs", "timer_in", "duration"], ["timerAt", "timer_at", "time"], ["firstWins", "first_wins", ""], ["text", "text", ""], ["json", "json", "json"]],
   PositionInput: [["producer", "producer", ""], ["epoch", "epoch", "int64"], ["sequence", "sequence", "int64"]],
   UpdateScheduleResponse: [["name", "name", ""], ["version", "version", ""], ["cron", "cron", ""], ["timeZone", "time_zone", ""], ["packet", "packet", "ScheduleDefinitionCodePacket"], ["lastAt", "last_at", "time"], ["nextAt", "next_at", "time"]],
   DeleteScheduleResponse: [["deleted", "deleted", ""]],
