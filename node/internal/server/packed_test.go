@@ -215,7 +215,7 @@ func TestEarlierVersionsCanRestoreOnlyBackupsFromBeforeTheUpgrade(t *testing.T) 
 func TestGroupsSeeTheFieldsOfCompressedPackets(t *testing.T) {
 	t.Parallel()
 	n := start(t, dataDir(t), func(c *config.Config) { c.Compression = "always" })
-	n.must("POST /v1/groups", `{"name":"budget","budget":100}`, nil)
+	n.must("POST /v1/groups", `{"name":"budget","budget":100,"order_policy":"skip"}`, nil)
 	n.must("POST /v1/groups", `{"name":"early","kinds":["push"],"newest_by":"meta:branch"}`, nil)
 	for i, x := range []struct{ kind, branch string }{{"push", "main"}, {"push", "main"}, {"tag", "v1"}, {"push", "fix"}} {
 		testkit.Must(n.rpc.Publish(t.Context(), &waystationv1.PublishRequest{Packet: &waystationv1.CodePacket{
