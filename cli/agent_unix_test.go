@@ -59,7 +59,7 @@ func TestAgentHookSendsToTheInstalledDestination(t *testing.T) {
 		t.Errorf("uninstall with a waiting packet: %+v", r)
 	}
 	mustRun(t, "", "outbox", "flush", a.Outbox)
-	testkit.Equal(t, "content", cli(t, "", "work", "--namespace", "team", "--group", "g", "--max", "1", "--", "cat").out, "All done.")
+	testkit.Equal(t, "content", cli(t, "", "work", "--namespace", "team", "--group", "g", "--repos", "*", "--max", "1", "--", "cat").out, "All done.")
 	cliEnv(t, "", a.env, "agent", "uninstall", "--user")
 	testkit.IsError(t, "the empty outbox", testkit.ErrorOf(os.Stat(a.Outbox)), os.ErrNotExist)
 }

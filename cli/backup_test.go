@@ -68,7 +68,7 @@ func TestSecondRestoreOfABackupContinuesAboveTheFirst(t *testing.T) {
 	cli(t, "", "restore", "saved", "--data-dir", "second", "--above-sequence", "1099511627777").says(t, exitOK)
 	addr := serveFolder(t, "second", config.HostName()).Addresses.GRPC
 	cli(t, "y", "send", "--repo", "r", "--addr", addr).says(t, exitOK, "2199023255553")
-	cli(t, "", "work", "--group", "g", "--max", "2", "--addr", addr, "--", "cat").says(t, exitOK)
+	cli(t, "", "work", "--group", "g", "--repos", "*", "--max", "2", "--addr", addr, "--", "cat").says(t, exitOK)
 }
 
 // The command of 0.5.0 keeps the mark of sends in each file's head, but records no cut in the manifest.
@@ -80,7 +80,7 @@ func TestRestoreWarnsOfSendsWithoutACut(t *testing.T) {
 	send := func(_ context.Context, d *client.Delivery) error {
 		return d.Then(client.Packet{RepoID: "target"})
 	}
-	testkit.NoError(t, c.Work(t.Context(), "g", send, client.WithMaxPackets(1)))
+	testkit.NoError(t, c.Work(t.Context(), "g", send, client.WithMaxPackets(1), client.WithRepos("*")))
 	saved := t.TempDir()
 	cli(t, "", "backup", saved, "--addr", e.Addresses.GRPC).says(t, exitOK)
 	if r := cli(t, "", "restore", saved, "--data-dir", t.TempDir()); r.code != exitOK || r.err != "" {
@@ -138,7 +138,7 @@ func oldBackup(t *testing.T) (dir string) {
 			return err
 		}
 		reject := func(context.Context, *client.Delivery) error { return client.Dead(io.EOF) }
-		if err := errors.Join(publish("dead"), c.Work(t.Context(), "g", reject, client.WithMaxPackets(1)), publish("r"), publish("r")); err != nil {
+		if err := errors.Join(publish("dead"), c.Work(t.Context(), "g", reject, client.WithMaxPackets(1), client.WithRepos("*")), publish("r"), publish("r")); err != nil {
 			t.Fatal(err)
 		}
 		if _, err := backup.Write(t.Context(), dir, (&backupCommand{Invocation: invoked(n, io.Discard)}).export, func(backup.File) {}); err != nil {

@@ -26,7 +26,7 @@ func TestCall(t *testing.T) {
 			}
 			d.SetResult([]byte("re: " + string(d.Content)))
 			return nil
-		}, client.WithMaxPackets(2))
+		}, client.WithMaxPackets(2), client.WithRepos("*"))
 	}()
 	r := cli(t, "question", "call", "--repo", "acme/api", "--group", "ci", "--id", "q1")
 	if r.code != exitOK || r.out != "re: question" {
@@ -90,7 +90,7 @@ func TestCallOfCommand(t *testing.T) {
 		t.Helper()
 		ended := make(chan commandResult, 1)
 		go func() {
-			ended <- cli(t, "", append([]string{"work", "--group", "ci", "--max", "1"}, append(flags, "--", "/bin/sh", "-c", "echo reviewed: $(cat)")...)...)
+			ended <- cli(t, "", append([]string{"work", "--group", "ci", "--repos", "*", "--max", "1"}, append(flags, "--", "/bin/sh", "-c", "echo reviewed: $(cat)")...)...)
 		}()
 		r := cli(t, "question", "call", "--repo", "acme/api", "--group", "ci", "--id", id)
 		if w := <-ended; w.code != exitOK {

@@ -81,7 +81,7 @@ func TestWork(t *testing.T) {
 	mustRun(t, "", "group", "create", "ci", "--max-attempts", "5", "--order-policy", "skip")
 	out := filepath.Join(t.TempDir(), "seen")
 	t.Setenv("WAYSTATION_META_STALE", "of a packet around us")
-	if r := cli(t, "", "work", "--group", "ci", "--exit-when-empty", "--concurrency", "2", "--", testkit.Must(os.Executable()), childFlag, out); r.code != 0 || !strings.Contains(r.err, "exit status") {
+	if r := cli(t, "", "work", "--group", "ci", "--repos", "*", "--exit-when-empty", "--concurrency", "2", "--", testkit.Must(os.Executable()), childFlag, out); r.code != 0 || !strings.Contains(r.err, "exit status") {
 		t.Fatalf("%+v", r)
 	}
 	data, err := os.ReadFile(out)
@@ -163,7 +163,7 @@ func TestWorkEndsAfterMax(t *testing.T) {
 		mustRun(t, "x", "send", "--repo", "acme/api")
 	}
 	out := filepath.Join(t.TempDir(), "seen")
-	mustRun(t, "", "work", "--group", "ci", "--max", "2", "--", testkit.Must(os.Executable()), childFlag, out)
+	mustRun(t, "", "work", "--group", "ci", "--repos", "*", "--max", "2", "--", testkit.Must(os.Executable()), childFlag, out)
 	data, err := os.ReadFile(out)
 	if err != nil || strings.Count(string(data), "\n") != 2 {
 		t.Errorf("%v %s", err, data)

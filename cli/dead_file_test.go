@@ -32,7 +32,7 @@ func TestDeadFiles(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	mustRun(t, "", "work", "--group", "ci", "--exit-when-empty", "--", testkit.Must(os.Executable()), childFlag, filepath.Join(t.TempDir(), "seen"))
+	mustRun(t, "", "work", "--group", "ci", "--repos", "*", "--exit-when-empty", "--", testkit.Must(os.Executable()), childFlag, filepath.Join(t.TempDir(), "seen"))
 	path := filepath.Join(t.TempDir(), "dead.jsonl")
 	if r := cli(t, "", "dead", "export", "--group", "ci", path); r.code != 0 || !strings.Contains(r.err, "exported: 2") {
 		t.Fatalf("export: %+v", r)

@@ -104,5 +104,5 @@ func TestWorkerStartsAlthoughItsFirstNodeStops(t *testing.T) {
 		addrs = append(addrs, n.Addr)
 	}
 	key := file(t, "key", apikey.New())
-	cli(t, "", "work", "--group", "g", "--max", "1", "--key-file", key, "--addr", strings.Join(addrs, ","), "--", "git", "version").says(t, exitOK, "git version")
+	cli(t, "", "work", "--group", "g", "--repos", "*", "--max", "1", "--key-file", key, "--addr", strings.Join(addrs, ","), "--", "git", "version").says(t, exitOK, "git version")
 }

@@ -39,7 +39,7 @@ func TestGitSyncSendsWhatStatusShowsAndNoHistory(t *testing.T) {
 	cli(t, "", "git", "sync", "-C", dir).says(t, exitOK, "sent 0 packets")
 	cli(t, "", "git", "status", "-C", dir, "--output", "json").says(t, exitOK, `"unsent":[]`)
 	mustRun(t, "", "outbox", "flush", box)
-	r := cli(t, "", "work", "--addr", cfg.Listen, "--group", "g", "--max", "3", "--", "sh", "-c", "echo $WAYSTATION_META_REF $WAYSTATION_META_SUBJECT")
+	r := cli(t, "", "work", "--addr", cfg.Listen, "--group", "g", "--repos", "*", "--max", "3", "--", "sh", "-c", "echo $WAYSTATION_META_REF $WAYSTATION_META_SUBJECT")
 	testkit.Equal(t, "packets", r.lines(), []string{"refs/heads/gone", "refs/heads/main c", "refs/tags/v1 c"})
 }
 

@@ -31,7 +31,7 @@ func TestGitClonesOfATeamRewindNoBranch(t *testing.T) {
 		withoutHooks(t, step[0], step[1])
 		mustRun(t, "", "git", "sync", "-C", step[0])
 	}
-	r := cli(t, "", "work", "--addr", cfg.Listen, "--group", "g", "--max", "3", "--", "sh", "-c", "echo $WAYSTATION_REPO $WAYSTATION_META_SUBJECT")
+	r := cli(t, "", "work", "--addr", cfg.Listen, "--group", "g", "--repos", "*", "--max", "3", "--", "sh", "-c", "echo $WAYSTATION_REPO $WAYSTATION_META_SUBJECT")
 	seen := map[string]string{}
 	for _, line := range r.lines() {
 		repo, subject, _ := strings.Cut(line, " ")

@@ -43,7 +43,7 @@ func TestGitBackfillThroughASmallOutboxToANodeWithASmallLimit(t *testing.T) {
 	mustRun(t, "", "outbox", "set", filepath.Join(dir, ".git/waystation/outbox"), "--max-packets", "2")
 	testkit.Equal(t, "first", cli(t, "", "git", "backfill", "-C", dir), commandResult{out: "sent 5 packets; no history is left to send\n"})
 	testkit.Equal(t, "again", cli(t, "", "git", "backfill", "-C", dir).out, "sent 0 packets; no history is left to send\n")
-	r := cli(t, "", "work", "--group", "g", "--max", "5", "--", "sh", "-c", "echo $WAYSTATION_META_SUBJECT $WAYSTATION_META_FORMAT $WAYSTATION_META_TOO_LARGE")
+	r := cli(t, "", "work", "--group", "g", "--repos", "*", "--max", "5", "--", "sh", "-c", "echo $WAYSTATION_META_SUBJECT $WAYSTATION_META_FORMAT $WAYSTATION_META_TOO_LARGE")
 	testkit.Equal(t, "packets", r.lines(), []string{"a diff", "b diff", "c none true", "d diff", "e diff"})
 
 	mustRun(t, "", "git", "uninstall", "-C", dir)

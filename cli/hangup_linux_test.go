@@ -50,7 +50,7 @@ func TestSIGHUPEndsNeitherANodeNorACommand(t *testing.T) {
 		t.Fatal(err)
 	}
 	addr := "--addr=" + e.Addresses.GRPC
-	worker, worked := process(t, "work", addr, "--group", "g", "--", "cat")
+	worker, worked := process(t, "work", addr, "--group", "g", "--repos", "*", "--", "cat")
 	for _, content := range []string{"before", "after"} {
 		cli(t, content+"\n", "send", addr, "--repo", "r").says(t, exitOK)
 		readUntil(t, worked, content)

@@ -37,10 +37,10 @@ func TestCommandsActInTheirNamespace(t *testing.T) {
 	run("", "", "mirror --namespace shop --to-namespace copy --exit-when-empty --to", exitOK, "forwarded: 1,", addr)
 	run("", "", "mirror --namespace shop --to", exitFailure, "are the same", addr)
 	// The group g of the default namespace still has a packet, which must not keep this worker running.
-	run("", "", "work --namespace copy --group g --exit-when-empty -- sh -c", exitOK, "a in copy", `cat; echo " in $WAYSTATION_NAMESPACE"`, "--namespace", "other")
+	run("", "", "work --namespace copy --group g --repos * --exit-when-empty -- sh -c", exitOK, "a in copy", `cat; echo " in $WAYSTATION_NAMESPACE"`, "--namespace", "other")
 
 	run("shop", "c", "send --repo s", exitOK, "s 1\n")
-	run("shop", "", "work --group g --max 1 -- sh -c", exitOK, "--repo s --sequence 1 --namespace shop`", "exit 65")
+	run("shop", "", "work --group g --repos * --max 1 -- sh -c", exitOK, "--repo s --sequence 1 --namespace shop`", "exit 65")
 	exported := run("shop", "", "dead export --group g", exitOK, `"namespace":"shop"`)
 	run("", exported, "dead import -", exitOK, "s 2 ")
 	run("", exported, "dead import --namespace copy -", exitOK, "s 1 ")

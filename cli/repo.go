@@ -56,7 +56,7 @@ func printRepo(ctx context.Context, w io.Writer, resp *waystationv1.GetRepositor
 	}
 	printSends(w, resp.GetSends())
 	if len(resp.GetGroups()) == 0 {
-		fmt.Fprintf(w, "groups\tnone takes this repository, so its packets wait. Check its name, or try `work --group G%s -- CMD`\n", command.NamespaceArg(ctx))
+		fmt.Fprintf(w, "groups\tnone takes this repository, so its packets wait. Check its name, or try `work --group G --repos '*'%s -- CMD`\n", command.NamespaceArg(ctx))
 	} else if ordered {
 		printLanes(w, resp.GetGroups())
 	}

@@ -14,7 +14,9 @@ func TestSendAgainWhatIsDead(t *testing.T) {
 	send := func(output string) commandResult {
 		return cli(t, "x", "send", "--repo", "a b", "--id", "build-7", "--output", output)
 	}
-	fail := func() { cli(t, "", "work", "--group", "ci", "--max", "1", "--", "sh", "-c", "exit 65").says(t, 0) }
+	fail := func() {
+		cli(t, "", "work", "--group", "ci", "--repos", "*", "--max", "1", "--", "sh", "-c", "exit 65").says(t, 0)
+	}
 	if r := send("text"); r.code != 0 || strings.Contains(r.err, "dead letter") {
 		t.Fatalf("%+v", r)
 	}

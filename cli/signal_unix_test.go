@@ -228,7 +228,7 @@ func TestForwardGivesBackWhatItCannotFinish(t *testing.T) {
 	}))
 	defer service.Close()
 	cli(t, "x", "send", "--repo", "r").says(t, 0)
-	cmd, out := process(t, "work", "--group", "ci", "--drain-timeout", "50ms", "--forward", service.URL)
+	cmd, out := process(t, "work", "--group", "ci", "--repos", "*", "--drain-timeout", "50ms", "--forward", service.URL)
 	<-got
 	if err := cmd.Process.Signal(syscall.SIGTERM); err != nil {
 		t.Fatal(err)
@@ -250,7 +250,7 @@ func TestInterruptedCommandLeavesNothingBehind(t *testing.T) {
 		t.Fatal(err)
 	}
 	cli(t, "x", "send", "--repo", "r").says(t, 0)
-	cmd, _ := process(t, "work", "--group", "ci", "--drain-timeout", "10ms", "--", "sh", "-c", `(trap '' TERM; exec sleep 60 >fifo 2>&1) & wait`)
+	cmd, _ := process(t, "work", "--group", "ci", "--repos", "*", "--drain-timeout", "10ms", "--", "sh", "-c", `(trap '' TERM; exec sleep 60 >fifo 2>&1) & wait`)
 	fifo, err := os.Open("fifo") // once the command's child has it open, too
 	if err != nil {
 		t.Fatal(err)

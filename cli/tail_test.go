@@ -32,7 +32,7 @@ func TestTailOverGaps(t *testing.T) {
 	}
 	work := func() {
 		t.Helper()
-		mustRun(t, "", "work", "--group", "ci", "--max", "20", "--", "true")
+		mustRun(t, "", "work", "--group", "ci", "--repos", "*", "--max", "20", "--", "true")
 	}
 	for i := range 3 {
 		send(fmt.Sprint("waits ", i), "--priority", "low", "--deliver-after", "1h")

@@ -14,7 +14,7 @@ import (
 
 const scriptsTrace = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"
 
-var printTraceparent = []string{"work", "--group", "g", "--max", "1", "--", "sh", "-c", `printf %s "$TRACEPARENT"`}
+var printTraceparent = []string{"work", "--group", "g", "--repos", "*", "--max", "1", "--", "sh", "-c", `printf %s "$TRACEPARENT"`}
 
 func TestCommandsPassATraceOnWithoutACollector(t *testing.T) {
 	t.Setenv("TRACEPARENT", "")
@@ -50,7 +50,7 @@ func TestCommandsExportTheirSpans(t *testing.T) {
 	}))
 	defer service.Close()
 	mustRun(t, "x", "send", "--repo", "r")
-	mustRun(t, "", "work", "--group", "g", "--max", "1", "--forward", service.URL, "--then-kind", "next")
+	mustRun(t, "", "work", "--group", "g", "--repos", "*", "--max", "1", "--forward", service.URL, "--then-kind", "next")
 	variable := cli(t, "", printTraceparent...).out
 
 	var got []string

@@ -139,7 +139,7 @@ func TestWebhookRoundTrip(t *testing.T) {
 		seen[repo] = true
 	}))
 	defer s.Close()
-	if r := cli(t, "", "work", "--group", "ci", "--forward", s.URL, "--exit-when-empty"); r.code != 0 || len(seen) != len(sends) {
+	if r := cli(t, "", "work", "--group", "ci", "--repos", "*", "--forward", s.URL, "--exit-when-empty"); r.code != 0 || len(seen) != len(sends) {
 		t.Errorf("%+v, seen %v", r, seen)
 	}
 	// With its own keys the relay signs each request anew, so a delayed webhook is not refused for
@@ -152,7 +152,7 @@ func TestWebhookRoundTrip(t *testing.T) {
 		}
 	}))
 	defer signedAnew.Close()
-	if r := cli(t, "", "work", "--group", "anew", "--forward", signedAnew.URL, "--exit-when-empty", "--secret-file", file(t, "key", key)); r.code != 0 {
+	if r := cli(t, "", "work", "--group", "anew", "--repos", "*", "--forward", signedAnew.URL, "--exit-when-empty", "--secret-file", file(t, "key", key)); r.code != 0 {
 		t.Errorf("%+v", r)
 	}
 }
@@ -180,7 +180,7 @@ func TestWorkRateLimited(t *testing.T) {
 		}
 	}))
 	defer s.Close()
-	r := cli(t, "", "work", "--group", "ci", "--forward", s.URL, "--exit-when-empty")
+	r := cli(t, "", "work", "--group", "ci", "--repos", "*", "--forward", s.URL, "--exit-when-empty")
 	var packet struct{ Groups []struct{ State string } }
 	get(t, e.Addresses.HTTP, "/v1/repos/a/packets/1", &packet)
 	if r.code != 0 || calls != 8 || packet.Groups[0].State != "done" {
@@ -194,7 +194,7 @@ func TestWorkEndsWhenGone(t *testing.T) {
 	mustRun(t, "x", "send", "--repo", "a")
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusGone) }))
 	defer s.Close()
-	if r := cli(t, "", "work", "--group", "ci", "--forward", s.URL, "--exit-when-gone", "--retry-status", ""); r.code != 1 || !strings.Contains(r.err, "410 Gone") {
+	if r := cli(t, "", "work", "--group", "ci", "--repos", "*", "--forward", s.URL, "--exit-when-gone", "--retry-status", ""); r.code != 1 || !strings.Contains(r.err, "410 Gone") {
 		t.Errorf("%+v", r)
 	}
 	var packet struct {
@@ -233,7 +233,7 @@ func TestWorkWrongAddress(t *testing.T) {
 		}
 	}))
 	defer s.Close()
-	r := cli(t, "", "work", "--group", "ci", "--forward", s.URL, "--breaker-rest", "100ms", "--max", fmt.Sprint(packets+12),
+	r := cli(t, "", "work", "--group", "ci", "--repos", "*", "--forward", s.URL, "--breaker-rest", "100ms", "--max", fmt.Sprint(packets+12),
 		"--header", "content-type: application/json", "--header", "@"+file(t, "h", "Authorization: Bearer hidden\n\n"))
 	if r.code != 0 || !strings.Contains(r.err, "takes no packets for 100ms") || !strings.Contains(r.err, "404") {
 		t.Errorf("%+v", r)

@@ -30,7 +30,7 @@ func TestCheckout(t *testing.T) {
 	e := startLocalNode(t)
 	id := originWithScript(t, ".")
 	work := func(flags string, argv ...string) []string {
-		return append(strings.Fields("work --addr "+e.Addresses.GRPC+" --group ci --checkout --checkout-from ./{repo}.git --checkout-cache cache "+flags+" --"), argv...)
+		return append(strings.Fields("work --addr "+e.Addresses.GRPC+" --group ci --repos * --checkout --checkout-from ./{repo}.git --checkout-cache cache "+flags+" --"), argv...)
 	}
 	push := func(id string) { mustRun(t, "content", "send", "--repo", "api", "--meta", "new="+id) }
 	worktrees := func() []string { return testkit.Must(filepath.Glob("cache/v1/worktrees/*")) }
@@ -76,7 +76,7 @@ func TestCheckoutWithAFailingOrigin(t *testing.T) {
 	}))
 	t.Cleanup(s.Close)
 	work := func(path string) []string {
-		return []string{"work", "--group", "ci", "--max", "1", "--later-exit", "128", "--checkout", "--checkout-cache", t.TempDir(), "--checkout-from", s.URL + path, "--", "true"}
+		return []string{"work", "--group", "ci", "--repos", "*", "--max", "1", "--later-exit", "128", "--checkout", "--checkout-cache", t.TempDir(), "--checkout-from", s.URL + path, "--", "true"}
 	}
 	mustRun(t, "", "send", "--repo", "api", "--meta", "new="+strings.Repeat("1", 40))
 	stalled := startCommand(t, work("/stalls")...)

@@ -48,7 +48,7 @@ func TestLongErrorsKeepBothEnds(t *testing.T) {
 	}
 	c := dialed(t, e.Addresses.GRPC)
 	cli(t, "x", "send", "--repo", "r").says(t, exitOK)
-	if err := c.Work(t.Context(), "go", func(context.Context, *client.Delivery) error { return client.Dead(errors.New(traceback)) }, client.WithMaxPackets(1)); err != nil {
+	if err := c.Work(t.Context(), "go", func(context.Context, *client.Delivery) error { return client.Dead(errors.New(traceback)) }, client.WithMaxPackets(1), client.WithRepos("*")); err != nil {
 		t.Fatal(err)
 	}
 	cli(t, "", "dead", "list", "--group", "go").says(t, exitOK, "Traceback", "ValueError: bad")

@@ -89,7 +89,7 @@ func checkLateGroup(t *testing.T, keep string, flags ...string) {
 	addr := startNode(t).Addresses.HTTP
 	cli(t, "", "namespace", "set", "default", "--keep", keep).says(t, exitOK)
 	cli(t, "first", "send", "--repo", "r").says(t, exitOK)
-	workOne(t, "early").says(t, exitOK, "group early is new, and gets every packet", "--repos")
+	workOne(t, "early", "--repos", "*").says(t, exitOK, "first")
 	cli(t, "", append([]string{"group", "create", "late"}, flags...)...).says(t, exitOK)
 	check := func(wantLane string) {
 		t.Helper()

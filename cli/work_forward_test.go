@@ -56,7 +56,7 @@ func TestWorkForward(t *testing.T) {
 	defer s.Close()
 	secret := file(t, "secret", "whsec_"+base64.StdEncoding.EncodeToString(make([]byte, 32))+"\n")
 	before := time.Now()
-	mustRun(t, "", "work", "--group", "ci", "--forward", s.URL, "--secret-file", secret, "--concurrency", "3", "--max", "3")
+	mustRun(t, "", "work", "--group", "ci", "--repos", "*", "--forward", s.URL, "--secret-file", secret, "--concurrency", "3", "--max", "3")
 	var packet struct {
 		Groups []struct {
 			State, Result string
@@ -124,7 +124,7 @@ func TestWorkBreaker(t *testing.T) {
 		}
 	}))
 	defer s.Close()
-	r := cli(t, "", "work", "--group", "ci", "--forward", s.URL, "--breaker", "2", "--breaker-rest", "300ms", "--max", "8",
+	r := cli(t, "", "work", "--group", "ci", "--repos", "*", "--forward", s.URL, "--breaker", "2", "--breaker-rest", "300ms", "--max", "8",
 		"--concurrency", "4", "--concurrency-min", "1", "--rate", "1000")
 	if r.code != 0 || !strings.Contains(r.err, "takes no packets for 300ms") || !strings.Contains(r.err, "503") || !strings.Contains(r.err, "takes packets again") {
 		t.Errorf("%+v", r)
@@ -149,7 +149,7 @@ func TestWorkBreakerToFallback(t *testing.T) {
 	defer away.Close()
 	spare := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, `{"label":"spare"}`) }))
 	defer spare.Close()
-	r := cli(t, "", "work", "--group", "ci", "--forward", away.URL, "--fallback", spare.URL, "--breaker", "2", "--breaker-rest", "1h", "--max", "6")
+	r := cli(t, "", "work", "--group", "ci", "--repos", "*", "--forward", away.URL, "--fallback", spare.URL, "--breaker", "2", "--breaker-rest", "1h", "--max", "6")
 	if r.code != 0 || !strings.Contains(r.err, "gives all packets to the fallback for 1h") || !strings.Contains(r.err, "503") {
 		t.Errorf("%+v", r)
 	}

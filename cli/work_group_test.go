@@ -1,21 +1,32 @@
 package cli
 
 import (
-	"strings"
 	"testing"
+
+	"github.com/waystation/waystation/internal/testkit"
 )
 
-func TestWorkSaysThatItsGroupIsNew(t *testing.T) {
+func TestWorkerCreatesItsGroupOnlyIfItSaysWhatTheGroupTakes(t *testing.T) {
 	startNode(t)
-	work := func(group string) commandResult {
-		return cli(t, "", "work", "--group", group, "--exit-when-empty", "--", "true")
-	}
-	work("reviewers").says(t, 0, "group reviewers is new")
-	if r := work("reviewers"); r.code != 0 || strings.Contains(r.err, "new") {
-		t.Errorf("the second worker: %+v", r)
-	}
-	cli(t, "", "work", "--group", "reviwers", "--existing-group", "--", "true").says(t, exitFailure, `did you mean "reviewers"?`)
-	work("reviwers").says(t, 0, "group reviwers is new", "did you mean reviewers?", "`group delete reviwers --yes`")
+	cli(t, "an invoice", "send", "--repo", "r", "--kind", "invoice").says(t, exitOK)
+	cli(t, "a mail", "send", "--repo", "r", "--kind", "email").says(t, exitOK)
+	workOne(t, "emails").says(t, exitFailure, "no such group", "--kinds", "--repos '*'")
+	testkit.Equal(t, "the invoice was not consumed", workOne(t, "invoices", "--kinds", "invoice").out, "an invoice")
+	testkit.Equal(t, "the mail", workOne(t, "emails", "--kinds", "email").out, "a mail")
+
+	const refusal = `the existing groups are "emails", "invoices". `
+	workOne(t, "emials").says(t, exitFailure, refusal, "--repos '*'")
+	cli(t, "", "work", "--group", "emials", "--forward", statusService(t)).says(t, exitFailure, refusal, "--repos '*'")
+	cli(t, "", "group", "show", "emials").says(t, exitFailure, "no such group")
+}
+
+func TestAllRepositoriesAreTheSameAsNoFilter(t *testing.T) {
+	startNode(t)
+	cli(t, "", "group", "create", "plain").says(t, exitOK)
+	cli(t, "x", "send", "--repo", "r").says(t, exitOK)
+	cli(t, "", "work", "--group", "star", "--repos", "*", "--max", "1", "--", "cat").says(t, exitOK, "x")
+	workOne(t, "plain", "--repos", "*").says(t, exitOK, "x")
+	cli(t, "", "group", "create", "star").says(t, exitOK) // it fails if the settings differ
 }
 
 func TestWorkSaysThatItsLastFailureMadeADeadLetter(t *testing.T) {

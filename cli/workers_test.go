@@ -26,7 +26,7 @@ func TestWorkersCommand(t *testing.T) {
 	ended := make(chan error, 1)
 	go func() {
 		ended <- c.Work(ctx, "ci", func(context.Context, *client.Delivery) error { return nil },
-			client.WithWorkerName("w1"), client.WithWorkerVersion("1.4"), client.WithWorkerMetadata(map[string]string{"b": "2", "a": "1"}))
+			client.WithWorkerName("w1"), client.WithWorkerVersion("1.4"), client.WithWorkerMetadata(map[string]string{"b": "2", "a": "1"}), client.WithRepos("*"))
 	}()
 	awaitOut(t, func(out string) bool { return strings.Contains(out, `"done":"1"`) }, "workers", "--group", "ci", "--output", "json")
 	cli(t, "", "workers").says(t, 0, "ci", "w1", "healthy", "test", "1.4", "a=1,b=2")
@@ -64,7 +64,7 @@ func TestListingsAgreeAboutAWorkerThatTakesNoPackets(t *testing.T) {
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
 	working.Go(func() {
-		_ = c.Work(ctx, "broken", func(context.Context, *client.Delivery) error { return io.EOF }, client.WithCircuitBreaker(client.CircuitBreaker{Failures: 1, Rest: time.Hour}))
+		_ = c.Work(ctx, "broken", func(context.Context, *client.Delivery) error { return io.EOF }, client.WithCircuitBreaker(client.CircuitBreaker{Failures: 1, Rest: time.Hour}), client.WithRepos("*"))
 	})
 	await(`broken: no_worker.*1 worker has paused with an open circuit breaker.*workers --group broken`, "repo", "a")
 	await(`broken +\S+ +breaker_open`, "workers")
@@ -80,7 +80,7 @@ func TestListingsAgreeAboutAWorkerThatTakesNoPackets(t *testing.T) {
 			case <-ctx.Done():
 			}
 			return nil
-		})
+		}, client.WithRepos("*"))
 	})
 	await(`leaving +\S+ +draining`, "workers")
 	await(`leaving .* 0 +active\n`, "group", "list")

@@ -19,7 +19,7 @@
 //	// Work blocks until ctx ends.
 //	return c.Work(ctx, "indexer", func(ctx context.Context, d *client.Delivery) error {
 //		return index(ctx, d.RepoID, d.Content)
-//	})
+//	}, client.WithRepos("acme/*"))
 //
 // A [Client] is safe for concurrent use. Create one and share it.
 //
@@ -114,7 +114,7 @@
 //
 // # Logs, metrics and tests
 //
-// Without [WithLogger], the client logs only that it has met another cluster, or created a group without a filter. [WithObserver] adds hooks for
+// Without [WithLogger], the client logs only that it has met another cluster, or created a group with a comma in a pattern. [WithObserver] adds hooks for
 // metrics and traces. Package [github.com/waystation/waystation/client/clienttest] runs a node inside a test.
 //
 // # Reading the source

@@ -38,7 +38,7 @@ func Example() {
 	err = c.Work(ctx, "ci", func(_ context.Context, d *client.Delivery) error {
 		fmt.Printf("%s %d: %s\n", d.RepoID, d.Sequence, d.Content)
 		return nil
-	}, client.WithMaxPackets(1))
+	}, client.WithMaxPackets(1), client.WithRepos("*"))
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -152,7 +152,7 @@ func ExampleClient_Work() {
 		}
 		d.SetResult([]byte("1 file"))
 		return nil
-	}, client.WithConcurrency(4), client.WithMaxPackets(2))
+	}, client.WithConcurrency(4), client.WithMaxPackets(2), client.WithRepos("*"))
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -198,7 +198,7 @@ func ExampleWithFallback() {
 		client.WithPacketTimeout(time.Minute),
 		client.WithFallback(lint),
 		client.WithWorkerVersion("1.4.0"), client.WithWorkerWeight(2), client.WithWorkerMetadata(map[string]string{"model": "large"}),
-		client.WithMaxPackets(1))
+		client.WithMaxPackets(1), client.WithRepos("*"))
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -242,7 +242,7 @@ func ExampleWithCircuitBreaker() {
 		}
 		fmt.Println("reviewed")
 		return nil
-	}, client.WithCircuitBreaker(client.CircuitBreaker{Failures: 2, Rest: 50 * time.Millisecond}), client.WithMaxPackets(3))
+	}, client.WithCircuitBreaker(client.CircuitBreaker{Failures: 2, Rest: 50 * time.Millisecond}), client.WithMaxPackets(3), client.WithRepos("*"))
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -275,7 +275,7 @@ func ExampleWithAdaptiveConcurrency() {
 	err = c.Work(ctx, "reviewers", func(_ context.Context, d *client.Delivery) error {
 		fmt.Println("reviewing", d.RepoID, d.Sequence)
 		return nil
-	}, client.WithAdaptiveConcurrency(2, 64), client.WithRateLimit(50, 10), client.WithMaxPackets(1))
+	}, client.WithAdaptiveConcurrency(2, 64), client.WithRateLimit(50, 10), client.WithMaxPackets(1), client.WithRepos("*"))
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -317,7 +317,7 @@ func ExampleClient_WorkBatch() {
 		}
 		table = tx // with database/sql: return tx.Commit()
 		return nil
-	}), client.WithMaxPackets(4), client.WithPacketTimeout(time.Minute))
+	}), client.WithMaxPackets(4), client.WithPacketTimeout(time.Minute), client.WithRepos("*"))
 	if err != nil {
 		log.Fatal(err)
 	}

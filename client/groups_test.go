@@ -70,24 +70,6 @@ func TestSharedLimitKeepsEveryField(t *testing.T) {
 	})
 }
 
-func TestExistingGroupIsCheckedForOlderNodes(t *testing.T) {
-	for _, name := range []string{"g", "G"} {
-		withScript(t, "a:1", func(t *testing.T, s *scriptedClient) {
-			out := background(func() []any { return testkit.Values(s.Work(t.Context(), "g", succeed, WithExistingGroup())) })
-			s.next("a:1", 0).send(``)
-			s.next("a:1", 250*time.Millisecond).send(`groups{name:"` + name + `"}`)
-			if name == "g" {
-				testkit.Equal(t, "existing_group", s.next("a:1", 0).received().(*waystationv1.WorkRequest).GetOpen().GetExistingGroup(), true)
-				return
-			}
-			err := lastError(out)
-			testkit.Equal(t, "code", ErrorCode(err), CodeNotFound)
-			mentions(t, fmt.Sprint(err), `there is no group "g"`)
-			s.calls.expect(t, "streams")
-		})
-	}
-}
-
 func TestOnlyATakenNameIsErrGroupExists(t *testing.T) {
 	const taken = "there is one of this name"
 	withScript(t, "a:1", func(t *testing.T, s *scriptedClient) {
@@ -111,10 +93,10 @@ func TestGroupIsFoundByNameAndKeepsUnsetSettings(t *testing.T) {
 
 func TestFailedGroupCheckIsRetried(t *testing.T) {
 	withScript(t, "a:1,b:1", func(t *testing.T, s *scriptedClient) {
-		out := background(func() []any { return testkit.Values(s.Work(t.Context(), "g", succeed, WithExistingGroup())) })
+		out := background(func() []any { return testkit.Values(s.Work(t.Context(), "g", succeed, WithKinds("k"))) })
 		s.next("a:1", 0) // it never answers
 		r := s.next("b:1", groupCheckTimeout+100*time.Millisecond)
-		testkit.Equal(t, "method", r.method.Name(), "ListGroups")
+		testkit.Equal(t, "method", r.method.Name(), "ResolveGroup")
 		r.end(codes.PermissionDenied)
 		testkit.Equal(t, "code", ErrorCode(lastError(out)), CodePermissionDenied)
 	})
@@ -137,7 +119,7 @@ func TestNegativeSettingDoesNotRemoveALimit(t *testing.T) {
 
 func TestFailedGroupChecksBackOff(t *testing.T) {
 	withScript(t, "a:1", func(t *testing.T, s *scriptedClient) {
-		go s.Work(t.Context(), "g", succeed, WithExistingGroup())
+		go s.Work(t.Context(), "g", succeed, WithKinds("k"))
 		for _, ms := range []int64{0, 100, 200, 400} {
 			s.next("a:1", millis(ms)).end(codes.Unavailable)
 		}

@@ -11,9 +11,9 @@ import (
 	"github.com/waystation/waystation/internal/cadence"
 )
 
-// Work calls h for each packet of a consumer group, and blocks until ctx ends. It creates the group
-// if necessary, unless the client has a key or [WithExistingGroup] is given. A new group gets every
-// packet, unless [WithRepos] or [WithKinds] is given. Packets of one repository are handled one at a
+// Work calls h for each packet of a consumer group, and blocks until ctx ends. It creates a missing
+// group only if [WithRepos] or [WithKinds] says what the group takes, and otherwise fails with
+// [CodeNotFound]. Packets of one repository are handled one at a
 // time and in order; different repositories run concurrently (see [WithConcurrency]).
 //
 // When ctx ends, Work drains: it starts no more handlers, waits for the running ones (see

@@ -17,13 +17,12 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// WithExistingGroup makes [Client.Work] fail with [CodeNotFound] if its group does not exist.
-// Without it, a mistyped name creates a new group, for which the cluster then keeps every packet.
+// WithExistingGroup makes [Client.Work] fail with [CodeNotFound] if its group does not exist, even with [WithRepos] or [WithKinds].
 func WithExistingGroup() WorkOption { return func(c *workConfig) { c.existingGroup = true } }
 
 // WithRepos names the repositories whose packets the group takes, with the patterns of [GroupSettings].Repos.
-// Together with [WithKinds] it gives a new group its filter. If the group exists with another filter, [Client.Work]
-// fails with [CodeInvalidArgument]. Without both options, a worker joins a group whatever its filter is.
+// Together with [WithKinds] it gives a new group its filter; "*" takes every packet. If the group exists with another filter, [Client.Work]
+// fails with [CodeInvalidArgument]. Without both options, a worker joins a group whatever its filter is, and creates none.
 func WithRepos(patterns ...string) WorkOption {
 	return func(c *workConfig) { c.repos = append(c.repos, patterns...) }
 }
@@ -33,27 +32,24 @@ func WithKinds(patterns ...string) WorkOption {
 	return func(c *workConfig) { c.kinds = append(c.kinds, patterns...) }
 }
 
-// WithGroupCreated makes [Client.Work] call f when it has created its group, before it asks for packets. The call
-// replaces the warning that a new group without a filter gets every packet.
+// WithGroupCreated makes [Client.Work] call f when it has created its group, before it asks for packets.
 func WithGroupCreated(f func()) WorkOption { return func(c *workConfig) { c.groupCreated = f } }
 
 func (c *workConfig) hasFilter() bool { return len(c.repos)+len(c.kinds) > 0 }
 
-const (
-	// groupPropagationDelay is how long a node may take to learn of a group that another node just
-	// created.
-	groupPropagationDelay = 250 * time.Millisecond
-	groupCheckTimeout     = 5 * time.Second
-)
+const groupCheckTimeout = 5 * time.Second
 
 // errGroupCreated makes the worker open another stream, because its group exists now.
 var errGroupCreated = errors.New("the group was created")
 
-// createMissingGroup creates the group if cause says that it is missing, and otherwise returns cause. A stream never
-// creates its group, because that group would have no filter, and the worker would not learn that it is new.
+// createMissingGroup creates the group if cause says that it is missing, and otherwise returns cause. Only a worker
+// with a filter creates its group. Otherwise a mistyped name would take every packet.
 func (w *worker) createMissingGroup(cause error) error {
 	if e, ok := errors.AsType[*Error](cause); !ok || e.Code != CodeNotFound || e.Field != "group" || w.cfg.existingGroup {
 		return cause
+	}
+	if !w.cfg.hasFilter() {
+		return fmt.Errorf(`%w. In Go, the options are client.WithKinds and client.WithRepos, as in client.WithRepos("*")`, cause)
 	}
 	ctx, cancel := context.WithTimeout(w.c.ctx, groupCheckTimeout)
 	defer cancel()
@@ -71,9 +67,6 @@ func (w *worker) createMissingGroup(cause error) error {
 		}
 	case w.cfg.groupCreated != nil:
 		w.cfg.groupCreated()
-	case !w.cfg.hasFilter():
-		w.c.cfg.visibleLogger().Warn("waystation: the group is new, and gets every packet of every repository. "+
-			"To narrow that, use a new group with client.WithRepos or client.WithKinds, and delete this one", slog.String("group", w.cfg.group))
 	}
 	return errGroupCreated
 }
@@ -135,28 +128,12 @@ func filterText(repos, kinds []string) string {
 	return fmt.Sprintf("(repos: %s; kinds: %s)", setting.PatternsText(repos), setting.PatternsText(kinds))
 }
 
-// checkGroup verifies the group before a stream is opened: its filter, or else that it exists, because older nodes ignore
-// WorkOpen.existing_group.
+// checkGroup verifies the group's filter before a stream is opened, if the worker has one.
 func (w *worker) checkGroup(ctx context.Context, s waystationv1.WaystationClient) error {
-	if !w.cfg.existingGroup && !w.cfg.hasFilter() {
+	if !w.cfg.hasFilter() {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, groupCheckTimeout)
 	defer cancel()
-	if w.cfg.hasFilter() {
-		return w.preferDenial(ctx, s, w.checkFilter(ctx, s))
-	}
-	for _, wait := range []time.Duration{0, groupPropagationDelay} {
-		if err := sleep(ctx, wait); err != nil {
-			return err
-		}
-		resp, err := s.ListGroups(ctx, &waystationv1.ListGroupsRequest{Name: w.cfg.group})
-		if err != nil {
-			return fromStatus(ctx, err)
-		}
-		if slices.ContainsFunc(resp.GetGroups(), func(g *waystationv1.Group) bool { return g.GetName() == w.cfg.group }) {
-			return nil
-		}
-	}
-	return groupNotFoundError(w.cfg.group)
+	return w.preferDenial(ctx, s, w.checkFilter(ctx, s))
 }

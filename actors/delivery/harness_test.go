@@ -26,8 +26,8 @@ type testGroups struct {
 	byName map[string]repository.GroupConfig
 }
 
-// EnsureGroup brings the group into all partitions.
-func (g *testGroups) EnsureGroup(ctx context.Context, name string) (repository.GroupConfig, error) {
+// AwaitGroup brings the group into all partitions, so that a test need not create it.
+func (g *testGroups) AwaitGroup(ctx context.Context, name string) (repository.GroupConfig, error) {
 	if name == "nobody makes it" {
 		<-ctx.Done()
 		return repository.GroupConfig{}, ctx.Err()

@@ -31,8 +31,6 @@ type PullConfig struct {
 	Worker string
 	// Variant is as in SessionConfig.
 	Variant string
-	// MustExist is as in SessionConfig.
-	MustExist bool
 	// Try is ignored if there is a Worker.
 	Try Try
 	// Anonymous and Handouts are as in SessionConfig.
@@ -43,8 +41,8 @@ type PullConfig struct {
 // Session returns the configuration of the pull's session.
 func (c *PullConfig) Session() SessionConfig {
 	return SessionConfig{
-		Group: c.Group, Worker: c.Worker, LeaseMs: c.LeaseMs, Description: c.Description(), Variant: c.Variant, MustExist: c.MustExist,
-		Anonymous: c.Anonymous, Handouts: c.Handouts, groupWait: time.Duration(c.WaitMs)*time.Millisecond + groupCreationWait,
+		Group: c.Group, Worker: c.Worker, LeaseMs: c.LeaseMs, Description: c.Description(), Variant: c.Variant,
+		Anonymous: c.Anonymous, Handouts: c.Handouts, groupWait: time.Duration(c.WaitMs)*time.Millisecond + groupActivationWait,
 	}
 }
 
@@ -91,9 +89,9 @@ func (d *Service) Pull(ctx context.Context, cfg PullConfig) ([]Delivery, error) 
 	return out[:n], err
 }
 
-// groupCreationWait is how long a pull waits for the creation of its group, in addition to its own
-// wait. A pull may have no deadline, and a group cannot be created while a partition has no majority.
-const groupCreationWait = 5 * time.Second
+// groupActivationWait is how long a pull waits for its group to become active, in addition to its own
+// wait. A pull may have no deadline, and a group cannot become active while a partition has no majority.
+const groupActivationWait = 5 * time.Second
 
 // windowLoadWait is how long a pull waits for windows to load, however short its own wait is.
 // Otherwise it would miss packets that are ready. A pull without packets waits this long in

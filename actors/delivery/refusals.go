@@ -13,7 +13,7 @@ var refusedInactive = &refuse.Refusal{
 
 var refusedGroupTimeout = &refuse.Refusal{
 	Code: refuse.CodeUnavailable, Field: "group", RetryAfter: time.Second,
-	Message: "the group could not be created in time: the cluster may lack a majority of its nodes; pull again",
+	Message: "the group did not become active in time: the cluster may lack a majority of its nodes; pull again",
 }
 
 // refusedDeleted ends the connections of a deleted group.

@@ -23,9 +23,8 @@ import (
 
 // GroupSource provides the cluster's consumer groups.
 type GroupSource interface {
-	// EnsureGroup returns the group, and creates it if necessary. It blocks until all partitions
-	// have applied it.
-	EnsureGroup(ctx context.Context, name string) (repository.GroupConfig, error)
+	// AwaitGroup returns the group once all partitions have applied it. It refuses a missing group as Missing does.
+	AwaitGroup(ctx context.Context, name string) (repository.GroupConfig, error)
 	// Group returns an active group.
 	Group(name string) (repository.GroupConfig, bool)
 	// Missing returns nil if the group exists, active or not. Otherwise it returns NOT_FOUND, or
@@ -47,6 +46,7 @@ type Partition interface {
 	CachedSpan(refs []repository.Ref) (entry []byte, ok bool)
 	PrepareNext(repo string, packets []*waystationv1.CodePacket, from actors.Inheritance, x *repository.SettleResult) *refuse.Refusal
 	CheckNextIDs(repo string, earlier, next []repository.PublishPacket) *refuse.Refusal
+	WorkersRefusal() *refuse.Refusal
 	Committed(ref repository.Ref) (timing.Committed, bool)
 	CountMovedAsDead(group string, n int)
 }

@@ -43,21 +43,21 @@ func CheckNewGroup(name string) error {
 	return refuse.Invalid("group", fmt.Sprintf("%q starts or ends with a blank, or contains a control character, which is not allowed for a new group: %s", name, remedy))
 }
 
-// ensureGroup returns the group, and creates it if necessary. If limit is not 0, the creation may take at most that long.
-func (d *Service) ensureGroup(ctx context.Context, name string, limit time.Duration) (*consumerGroup, error) {
+// awaitGroup returns an existing group once it is active. If limit is not 0, it waits at most that long.
+func (d *Service) awaitGroup(ctx context.Context, name string, limit time.Duration) (*consumerGroup, error) {
 	if err := CheckGroup(namespace.Plain(name)); err != nil {
 		return nil, err
 	}
 	if cfg, ok := d.groupSource.Group(name); ok {
 		return d.groupFor(cfg)
 	}
-	creating := ctx
+	waiting := ctx
 	if limit > 0 {
 		var cancel context.CancelFunc
-		creating, cancel = context.WithTimeout(ctx, limit)
+		waiting, cancel = context.WithTimeout(ctx, limit)
 		defer cancel()
 	}
-	cfg, err := d.groupSource.EnsureGroup(creating, name)
+	cfg, err := d.groupSource.AwaitGroup(waiting, name)
 	if limit > 0 && errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil {
 		return nil, refusedGroupTimeout
 	} else if err != nil {

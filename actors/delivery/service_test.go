@@ -252,7 +252,7 @@ type failingGroups struct {
 	err error
 }
 
-func (g failingGroups) EnsureGroup(context.Context, string) (c repository.GroupConfig, err error) {
+func (g failingGroups) AwaitGroup(context.Context, string) (c repository.GroupConfig, err error) {
 	return c, g.err
 }
 
@@ -273,7 +273,6 @@ func TestGroupThatIsMissingOrCannotBeCreatedIsARefusal(t *testing.T) {
 		open := func(cfg SessionConfig) string {
 			return actorstest.CodeOf(testkit.ErrorOf(d.service.Open(t.Context(), cfg)))
 		}
-		testkit.Equal(t, "a group that must exist", open(SessionConfig{Group: "x", MustExist: true}), "NOT_FOUND group")
 		testkit.Equal(t, "its id", actorstest.CodeOf(testkit.ErrorOf(d.service.GroupID("x"))), "NOT_FOUND group")
 		for err, want := range map[error]string{fakeraft.ErrLeadershipLost: refuse.CodeUnavailable, refuse.Invalid("group", "no"): "INVALID_ARGUMENT group"} {
 			d.service.groupSource = failingGroups{d.service.groupSource, err}

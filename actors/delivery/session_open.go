@@ -46,12 +46,8 @@ type SessionConfig struct {
 	// OnDemand opens an on-demand session, which has no credit except through Connection.Ask. It is
 	// for a worker that is connected to another node or is served by several leaders.
 	OnDemand bool
-	// KnownGroup means that the caller has seen the group. A missing group is then reported as
-	// deleted, and is not created.
+	// KnownGroup means that the caller has seen the group. A missing group is then reported as deleted.
 	KnownGroup bool
-	// MustExist means that the worker does not want a missing group created, since it may have
-	// mistyped the name.
-	MustExist bool
 	// Anonymous means that no worker will reconnect as Worker.
 	Anonymous bool
 	// Handouts, if not nil, is put in doubt if the connection ends with packets that were leased and never taken.
@@ -68,7 +64,7 @@ type SessionConfig struct {
 	// ended, with the repository's plain name. It is called from any goroutine, and must not block.
 	OnRevoked func(RenewReply)
 
-	groupWait time.Duration // limits the wait for the group's creation; 0 means no limit
+	groupWait time.Duration // limits the wait for the group to become active; 0 means no limit
 }
 
 const (
@@ -111,14 +107,14 @@ func (d *Service) connect(ctx context.Context, cfg SessionConfig, pull bool) (*C
 	if err := cfg.check(); err != nil {
 		return nil, err
 	}
-	if cfg.KnownGroup || cfg.MustExist {
-		if why := d.groupSource.Missing(cfg.Group); why != nil && why.Code == refuse.CodeNotFound && cfg.KnownGroup {
+	if cfg.KnownGroup {
+		if why := d.groupSource.Missing(cfg.Group); why != nil && why.Code == refuse.CodeNotFound {
 			return nil, refusedDeleted
 		} else if why != nil {
 			return nil, why
 		}
 	}
-	g, err := d.ensureGroup(ctx, cfg.Group, cfg.groupWait)
+	g, err := d.awaitGroup(ctx, cfg.Group, cfg.groupWait)
 	if err != nil {
 		return nil, refuse.OrUnavailable(err)
 	}

@@ -44,7 +44,7 @@ func runWorkers(ctx context.Context, c *client.Client, l *ledger, f *fault, s *s
 	for group, handler := range map[string]client.Handler{indexerGroup: indexer{l, f, s}.index, reviewerGroup: review} {
 		for _, name := range []string{group + "-1", group + "-2"} {
 			workers.Go(func() {
-				err := c.Work(ctx, group, handler, client.WithWorkerName(name), client.WithExistingGroup(),
+				err := c.Work(ctx, group, handler, client.WithWorkerName(name),
 					client.WithConcurrency(1), client.WithDrainTimeout(100*time.Millisecond))
 				if ctx.Err() == nil { // the user has probably deleted the group or turned on authentication
 					s.sayf("The worker %s has stopped: %v", name, err)

@@ -19,7 +19,7 @@ func TestCancelStopsTheHandlerAndEndsTheCall(t *testing.T) {
 			<-ctx.Done()
 			cause <- context.Cause(ctx)
 			return ctx.Err()
-		}, client.WithMaxPackets(1))
+		}, client.WithMaxPackets(1), client.WithRepos("*"))
 	}()
 	go func() {
 		_, err := c.Call(t.Context(), &client.Packet{RepoID: "a", PacketID: "slow", Content: []byte("x")}, "ci")

@@ -3,8 +3,10 @@ package clienttest_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -46,7 +48,7 @@ func TestAllOrNothingLosesNoPacket(t *testing.T) {
 			}
 			committed = tx
 			return nil
-		}), client.WithExitWhenEmpty(5*time.Second))
+		}), client.WithExitWhenEmpty(5*time.Second), client.WithRepos("*"))
 		testkit.Equal(t, "error, and size of the failed batch", []any{err, first}, []any{nil, 8})
 		testkit.Equal(t, "committed", committed, []uint64{1, 2, 3, 4, 5, 7, 8})
 		testkit.Equal(t, "dead", deadNumbers(ctx, c), []uint64{6})
@@ -97,7 +99,7 @@ func TestKeySurvivesRetriesAndRedrives(t *testing.T) {
 
 func TestCallsForOneDeadLetterTouchNoOther(t *testing.T) {
 	withRelay(t, 7, func(ctx context.Context, t *testing.T, c *client.Client) {
-		testkit.Equal(t, "work", c.Work(ctx, "g", reject, client.WithMaxPackets(7)), nil)
+		testkit.Equal(t, "work", c.Work(ctx, "g", reject, client.WithMaxPackets(7), client.WithRepos("*")), nil)
 		for n, call := range map[uint64]func(context.Context, string, string, uint64) error{2: c.DiscardDeadLetter, 4: c.RedriveDeadLetter} {
 			testkit.Equal(t, "number 0", client.ErrorCode(call(ctx, "g", "r", 0)), client.CodeInvalidArgument)
 			testkit.Equal(t, "no repository", client.ErrorCode(call(ctx, "g", "", n)), client.CodeInvalidArgument)
@@ -151,7 +153,9 @@ func TestGroupsAreManaged(t *testing.T) {
 		testkit.Equal(t, "settings", []int{*s.MaxAttempts, *s.RateLimit}, []int{3, 0})
 		s.MaxBatch = new(7)
 		testkit.Equal(t, "read, changed and written", testkit.Must(c.UpdateGroup(ctx, "g", s)).Settings, s)
-		testkit.Equal(t, "mistyped", client.ErrorCode(c.Work(ctx, "G", reject, client.WithExistingGroup())), client.CodeNotFound)
+		testkit.Equal(t, "mistyped", client.ErrorCode(c.Work(ctx, "G", reject, client.WithRepos("*"), client.WithExistingGroup())), client.CodeNotFound)
+		err = c.Work(ctx, "G", reject)
+		testkit.Equal(t, fmt.Sprint("remedy in ", err), strings.Contains(fmt.Sprint(err), `client.WithRepos("*")`), true)
 		testkit.Equal(t, "work", c.Work(ctx, "g", reject, client.WithExistingGroup(), client.WithMaxPackets(1)), nil)
 		testkit.Equal(t, "groups", testkit.Must(c.Groups(ctx)), []string{"g"})
 		testkit.Equal(t, "delete", c.DeleteGroup(ctx, "g"), nil)

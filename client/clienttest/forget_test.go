@@ -14,7 +14,7 @@ import (
 func answerAll(t *testing.T, c *client.Client, packets int) {
 	for range packets {
 		handle := func(_ context.Context, d *client.Delivery) error { d.SetResult([]byte("result")); return nil }
-		testkit.NoError(t, c.Work(t.Context(), "g", handle, client.WithMaxPackets(1)))
+		testkit.NoError(t, c.Work(t.Context(), "g", handle, client.WithMaxPackets(1), client.WithRepos("*")))
 	}
 }
 

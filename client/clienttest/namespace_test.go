@@ -21,7 +21,7 @@ func TestAClientStaysInItsNamespace(t *testing.T) {
 				t.Errorf("%s got the packet of %s", name, d.Content)
 			}
 			return nil
-		}, client.WithMaxPackets(1))
+		}, client.WithMaxPackets(1), client.WithRepos("*"))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -64,7 +64,7 @@ func TestDelayedCallOfTheLargestSize(t *testing.T) {
 		go c.Work(ctx, "g", func(_ context.Context, d *client.Delivery) error {
 			d.SetResult(d.Content[:1<<20])
 			return nil
-		})
+		}, client.WithRepos("*"))
 		start := time.Now()
 		answer := testkit.Must(c.Call(ctx, &client.Packet{RepoID: "r", Content: make([]byte, 8<<20), DeliverAfter: time.Minute}, "g"))
 		testkit.Equal(t, "result", len(answer.Value), 1<<20)

@@ -116,11 +116,8 @@ func (l *eventLog) unexpected() error {
 
 func (l *eventLog) note(line string) { _, _ = fmt.Fprintln(l, line) }
 
-// Write appends to the transcript. A warning about another cluster or a new group also becomes an event.
+// Write appends to the transcript. A warning about another cluster also becomes an event.
 func (l *eventLog) Write(b []byte) (int, error) {
-	if strings.Contains(string(b), "gets every packet") {
-		l.add("warned-of-new-group")
-	}
 	for _, event := range clusterWarnings(string(b)) {
 		l.add("%s", event)
 	}

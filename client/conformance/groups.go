@@ -81,7 +81,7 @@ func (c *cluster) createGroup(f filter) bool {
 	return true
 }
 
-// admits reports whether a stream finds its group. Like a real node, it creates a missing group unless the stream forbids that.
+// admits reports whether a stream finds its group. Like a node of 0.6.0, it creates a missing group unless the stream forbids that.
 func (c *cluster) admits(first *pb.WorkRequest) bool {
 	if !first.GetOpen().GetExistingGroup() {
 		c.createGroup(filter{})

@@ -83,7 +83,7 @@ func TestRetriesAndNextStepsStayInTheSendersTrace(t *testing.T) {
 		_, query := c.tracer.Start(ctx, "query")
 		query.End()
 		return d.Then(client.Packet{Kind: "next"})
-	}, client.WithMaxPackets(3)))
+	}, client.WithMaxPackets(3), client.WithRepos("*")))
 	testkit.Equal(t, "spans", c.tree(), []string{
 		"request internal",
 		"send producer in #0 sequence=1",
@@ -131,7 +131,7 @@ func TestBatchLinksToItsPacketsWhoseNextStepsKeepTheirTraces(t *testing.T) {
 			return len(batch), batch[len(batch)-1].Then(client.Packet{})
 		}
 		return len(batch), nil
-	}, client.WithMaxPackets(3)))
+	}, client.WithMaxPackets(3), client.WithRepos("*")))
 	testkit.Equal(t, "spans", c.tree()[2:], []string{
 		"process g consumer link #0 link foreign message_count=2",
 		"process g consumer in foreign link foreign sequence=3 attempt=1",
@@ -145,7 +145,7 @@ func TestWithoutAnSDKTheTraceIsStillPassedOn(t *testing.T) {
 	testkit.NoError(t, c.Work(t.Context(), "g", func(_ context.Context, d *client.Delivery) error {
 		got = append(got, d.ChildTraceparent())
 		return nil
-	}, client.WithMaxPackets(2)))
+	}, client.WithMaxPackets(2), client.WithRepos("*")))
 	testkit.Equal(t, "traceparents", got, []string{"", foreign})
 }
 

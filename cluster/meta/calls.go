@@ -135,16 +135,6 @@ func (c *Calls) OpenProducer(ctx context.Context, name string) (epoch uint64, er
 	return r.Epoch, err
 }
 
-// EnsureGroup returns the named consumer group. If the group does not exist, EnsureGroup creates it
-// with a copy of settings.
-func (c *Calls) EnsureGroup(ctx context.Context, name string, settings []byte) (ConsumerGroup, error) {
-	if g, ok := c.store.View().Group(name); ok {
-		return g, nil
-	}
-	r, err := c.call(ctx, "ensure group", &EnsureGroup{Name: name, Settings: settings}, nil)
-	return r.Group, err
-}
-
 // SetGroup creates a consumer group if version is 0. Otherwise it changes the settings of a group
 // that has this version. It returns ErrGroupExists, ErrNoGroup or ErrGroupChanged if the
 // precondition fails. It copies settings.

@@ -186,15 +186,13 @@ func TestStoreRecordsEveryEntry(t *testing.T) {
 func TestCallsReturnTheLeadersResult(t *testing.T) {
 	s, ctx, forwarded := memoryStore(t), t.Context(), 0
 	s.Apply(entryOf(initCommand(), 6, 6))
-	s.Apply(entryOf(&EnsureGroup{Name: "known"}, 7, 6))
 	c := NewCalls(s, nil, forwardFunc(func(context.Context, uint8, []byte) ([]byte, error) {
 		forwarded++
 		return (&Result{Replica: 8}).append(nil), nil
 	}))
 	successor, err := c.ReplaceReplica(ctx, 1, 2, "")
 	testkit.Prints(t, "successor", "8 <nil>", successor, err)
-	g, err := c.EnsureGroup(ctx, "known", nil)
-	testkit.Prints(t, "a known group needs no command", "1 <nil> 1", g.ID, err, forwarded)
+	testkit.Equal(t, "forwarded", forwarded, 1)
 }
 
 // silentProposer never answers.
@@ -245,4 +243,10 @@ func TestAwaitSeesAChangeDuringItsCheck(t *testing.T) {
 		})
 		testkit.Prints(t, "waited", "0s", time.Since(begin))
 	})
+}
+
+// EnsureGroup proposes the command with which nodes of 0.6.0 create a worker's group.
+func (c *Calls) EnsureGroup(ctx context.Context, name string, settings []byte) (ConsumerGroup, error) {
+	r, err := c.call(ctx, "ensure group", &EnsureGroup{Name: name, Settings: settings}, nil)
+	return r.Group, err
 }

@@ -57,7 +57,7 @@ type Init struct {
 // one that no producer received, which is harmless.
 type OpenProducer struct{ Name string }
 
-// EnsureGroup creates a consumer group unless it exists. A retry returns the existing group.
+// EnsureGroup creates a consumer group unless it exists. A retry returns the existing group. Only nodes of 0.6.0 propose it.
 type EnsureGroup struct {
 	Name     string
 	Settings []byte

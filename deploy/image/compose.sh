@@ -77,7 +77,7 @@ await grep 'indexed demo/repo-3 #1: [1-9][0-9]* bytes' "$tree/worker.log"
 say "a client on the host, where the nodes' names do not resolve"
 echo hello | "$binary" send --addr "$(address_of node1):7400" --repo acme/host > /dev/null || fail "send from the host"
 await grep 'indexed acme/host #1: 6 bytes' "$tree/worker.log"
-timeout 120 "$binary" work --addr "$(address_of node1):7400" --group host --max 1 -- true 2> "$tree/host.log" || fail "work from the host"
+timeout 120 "$binary" work --addr "$(address_of node1):7400" --group host --repos '*' --max 1 -- true 2> "$tree/host.log" || fail "work from the host"
 
 if [ -n "${runner[prometheus]:-}" ]; then
 	say "Prometheus scrapes the nodes, and loads the alerts"

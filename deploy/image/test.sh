@@ -83,7 +83,7 @@ prints '^Uid:(\s+65532){4}$' cat "/proc/$(node_pid one)/status" || fail "the nod
 
 say "a packet is sent and worked"
 echo hello | execute one waystation send --repo acme/api > /dev/null || fail "send in the container"
-prints '^hello$' timeout 120 "$binary" work --addr 10.0.0.2:7400 --group ci --max 1 -- cat || fail "work from outside"
+prints '^hello$' timeout 120 "$binary" work --addr 10.0.0.2:7400 --group ci --repos '*' --max 1 -- cat || fail "work from outside"
 echo tick | execute one waystation schedule create nightly --cron '0 2 * * *' --time-zone Europe/Berlin --repo acme/nightly > /dev/null ||
 	fail "a schedule in a time zone"
 

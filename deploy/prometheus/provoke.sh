@@ -468,8 +468,8 @@ set_up() {
 	ws group create mailer --namespace shop > /dev/null
 	ws group create archive > /dev/null
 	ws group pause archive > /dev/null
-	worker calm "$calm" --group indexers -- true
-	worker indexers "$faulty" --group indexers -- true
+	worker calm "$calm" --group indexers --repos '*' -- true
+	worker indexers "$faulty" --group indexers --repos '*' -- true
 	sender c1 default
 	sender n1 default
 	sender n1 shop

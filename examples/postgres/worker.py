@@ -16,4 +16,4 @@ def apply(packet: Packet) -> None:
             db.execute("INSERT INTO ledger (repo, entry) VALUES (%s, %s)", [packet.repo, packet.text])
 
 
-Client().work("ledger", apply, concurrency=4)
+Client().work("ledger", apply, repos=["*"], concurrency=4)

@@ -17,4 +17,4 @@ async function apply(packet: Packet): Promise<void> {
   }
 }
 
-await new Client().work("ledger", apply, { concurrency: 4 });
+await new Client().work("ledger", apply, { repos: ["*"], concurrency: 4 });

@@ -45,5 +45,5 @@ func work(addr, group string, r *reviewer) error {
 		return err
 	}
 	defer c.Close()
-	return c.Work(ctx, group, r.handler(), client.WithExistingGroup(), client.WithConcurrency(1), client.WithPacketTimeout(10*time.Minute))
+	return c.Work(ctx, group, r.handler(), client.WithConcurrency(1), client.WithPacketTimeout(10*time.Minute))
 }

@@ -28,4 +28,4 @@ def handle(packet: Packet) -> None:
 
 
 if __name__ == "__main__":
-    Client().work("deployments", handle, existing_group=True)
+    Client().work("deployments", handle)

@@ -26,4 +26,4 @@ def handle(packet: Packet) -> None:
 
 
 if __name__ == "__main__":
-    Client().work("orders", handle, existing_group=True)
+    Client().work("orders", handle)

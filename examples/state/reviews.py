@@ -36,4 +36,4 @@ def handle(packet: Packet) -> None:
 
 
 if __name__ == "__main__":
-    Client().work("reviews", handle, existing_group=True, concurrency=8)
+    Client().work("reviews", handle, concurrency=8)

@@ -80,7 +80,7 @@ func (x *httpRequest) endpointOf(host string) string {
 
 func (x *httpRequest) Terms() plug.Terms {
 	t := plug.Terms{
-		MaxBytes: maxBodyBytes, Copies: bodyCopies, ExistingGroups: true, NoKey: errNoKey,
+		MaxBytes: maxBodyBytes, Copies: bodyCopies, NoKey: errNoKey,
 		Insecure: func(err error) error { return awswire.Errorf(awswire.InvalidSecurity, "%v", err) },
 	}
 	t.Settles = settles(x.target())

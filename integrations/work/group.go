@@ -4,43 +4,12 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"io"
-	"slices"
 
-	"github.com/waystation/waystation/client"
 	"github.com/waystation/waystation/internal/command"
 	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/filter"
-	"github.com/waystation/waystation/internal/protocol/namespace"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
-	"github.com/waystation/waystation/node/config"
 )
-
-// warnNewGroup warns that the worker has created its group. From then on its packets are retained
-// until that group settles them, even if the name is only a misspelling.
-func (o *options) warnNewGroup(ctx context.Context, stderr io.Writer, c *client.Client) {
-	if len(o.repos)+len(o.kinds) == 0 {
-		fmt.Fprintf(stderr, "waystation: group %s is new, and gets every packet of every repository. To narrow that, use a new group with --repos or --kinds, and delete this one\n",
-			command.Printable(o.group))
-	}
-	ctx, cancel := context.WithTimeout(ctx, command.ProbeTimeout)
-	defer cancel()
-	names, _ := c.Groups(ctx) // the suggestion is optional
-	if near := config.Nearest(o.group, slices.DeleteFunc(names, func(name string) bool { return name == o.group })); near != "" {
-		fmt.Fprintf(stderr, "waystation: did you mean %s? Then stop this worker and delete the new group: `%s`\n",
-			command.Printable(near), command.GroupCommandLine(ctx, "delete", o.group, " --yes"))
-	}
-}
-
-// suggestGroup replaces a worker's error with a suggestion if its group does not exist.
-func suggestGroup(ctx context.Context, c *client.Client, group string, cause error) error {
-	ctx, cancel := context.WithTimeout(ctx, command.ProbeTimeout)
-	defer cancel()
-	if names, err := c.Groups(ctx); err == nil && !slices.Contains(names, group) {
-		return command.UnknownGroup(group, names, namespace.In(c.Namespace()))
-	}
-	return cause
-}
 
 // warnUnknownVariant warns that the worker gets no packets because its group has no such variant. A
 // misspelt variant would otherwise look like an empty group. Errors are left for the worker itself
@@ -86,7 +55,7 @@ func warnOwnNextPackets(ctx context.Context, cmd *command.Invocation, group, kin
 	defer cmd.Node.Close() // an idle connection would count against the connection limit
 	g, err := command.FetchGroup(ctx, cmd.Node, group)
 	if f := (filter.Filter{Kinds: g.GetSettings().GetKinds()}); err == nil && f.TakesKind(kind) {
-		fmt.Fprintf(cmd.Err, "waystation: work: group %s also takes the packets of --then-kind, so a chain ends only with empty output, or as a dead letter at depth 16. "+
+		fmt.Fprintf(cmd.Err, "waystation: work: group %s also takes the packets of --then-kind, so a chain ends only with empty output, or at the group's --max-depth. "+
 			"To prevent that, use a group that was created with --kinds %s\n", command.Printable(group), command.ShellWord("!"+kind))
 	}
 }

@@ -64,10 +64,10 @@ type options struct {
 
 func addFlags(fs *pflag.FlagSet) *options {
 	o := &options{}
-	fs.StringVar(&o.group, "group", "", "`GROUP` to work for; created if missing, for which a key needs the permission admin (required)")
-	fs.StringArrayVar(&o.repos, "repos", nil, "give a new group only the repositories that match a `LIST` of patterns, as in group create, which also needs the permission admin; exit with code 1 if the group has another filter")
+	fs.StringVar(&o.group, "group", "", "`GROUP` to work for; if it is missing, --repos or --kinds creates it (required)")
+	fs.StringArrayVar(&o.repos, "repos", nil, "create a missing group for the repositories that match a `LIST` of patterns, or '*' for all, for which a key needs the permission admin; exit with code 1 if the group has another filter")
 	fs.StringArrayVar(&o.kinds, "kinds", nil, "like --repos, for a `LIST` of the kinds of packets")
-	fs.BoolVar(&o.existingGroup, "existing-group", false, "exit with code 1 if the group does not exist, instead of creating it")
+	fs.BoolVar(&o.existingGroup, "existing-group", false, "exit with code 1 if the group does not exist, even with --repos or --kinds")
 	fs.IntVar(&o.concurrency, "concurrency", 1, "run up to `N` commands or requests at a time, each for a different repository")
 	fs.IntVar(&o.max, "max", 0, "exit after `N` packets; 0: never")
 	fs.BoolVar(&o.exitWhenEmpty, "exit-when-empty", false, "exit once the group has no packets left; unlike the libraries' option, it waits for delays and back-offs")
@@ -102,7 +102,7 @@ func (o *options) clientOptions() []client.WorkOption {
 	opts = append(opts, client.WithWorkerVersion(cmp.Or(o.version, config.Version())), client.WithWorkerWeight(o.weight), client.WithWorkerMetadata(o.meta), client.WithVariant(o.variant))
 	opts = append(opts, client.WithWorkerName(o.name), client.WithMaxBatch(o.maxBatch))
 	opts = append(opts, client.WithRepos(setting.SplitPatterns(o.repos)...), client.WithKinds(setting.SplitPatterns(o.kinds)...))
-	if o.existingGroup {
+	if o.existingGroup || len(o.repos)+len(o.kinds) == 0 { // the node's refusal names the flags, so the library need not name its options
 		opts = append(opts, client.WithExistingGroup())
 	}
 	if o.slowStart {
@@ -156,16 +156,12 @@ func (o *options) run(ctx context.Context, cmd *command.Invocation, newHandler f
 // work handles packets until ctx ends, or until --max or --exit-when-empty applies.
 func (o *options) work(ctx context.Context, stderr io.Writer, c *client.Client, h client.Handler, more ...client.WorkOption) error {
 	opts := append(o.clientOptions(), more...)
-	opts = append(opts, client.WithGroupCreated(func() { o.warnNewGroup(ctx, stderr, c) }))
 	r := &EmptyWatcher{Client: c, Group: o.group, NamespaceArg: command.NamespaceArg(ctx), Stderr: stderr}
 	if o.exitWhenEmpty {
 		defer command.InBackground(ctx, r.Watch)()
 		opts = append(opts, client.WithExitWhenEmpty(EmptyExitDelay), client.WithExitIf(r.EmptySince))
 	}
 	if err := c.Work(ctx, o.group, h, opts...); err != nil && ctx.Err() == nil {
-		if o.existingGroup {
-			err = suggestGroup(ctx, c, o.group, err)
-		}
 		return fmt.Errorf("work: %w", err)
 	}
 	return r.ExitError()

@@ -78,8 +78,8 @@ func (r *testRun) prepareAccess(ctx context.Context) (err error) {
 // inspector returns a client that may see all nodes, and the dead letters of all repositories.
 func (r *testRun) inspector() *client.Client { return cmp.Or(r.adminClient, r.publishClient) }
 
-// createGroup creates the load's consumer group. Workers with a key do not create theirs, and a scenario may
-// publish before its workers start. On a --target, other groups would finish the first packets, which deletes them.
+// createGroup creates the load's consumer group. Its workers have no filter, so they do not create it, and a scenario may
+// publish before they start. On a --target, other groups would finish the first packets, which deletes them.
 func (r *testRun) createGroup(ctx context.Context) error {
 	var settings *waystationv1.GroupSettings
 	if r.o.Scenario.Durable.Stateful {

@@ -24,7 +24,7 @@ func (r *testRun) execute(ctx context.Context) error {
 		})
 	}
 	ownLoad, hasOwnLoad := r.scenario.(loadReplacer)
-	if hasOwnLoad || r.o.Scenario.Name == options.Counter || r.o.Work && (r.credentials.Key != nil || r.cfg.Fleet == nil) {
+	if hasOwnLoad || r.o.Scenario.Name == options.Counter || r.o.Work {
 		if err := r.createGroup(ctx); err != nil {
 			return err
 		}

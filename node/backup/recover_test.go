@@ -173,7 +173,7 @@ func TestRecoverKeepsGroupsThatMetaLacks(t *testing.T) {
 	c, _, stop := serve(t, newer)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	_ = c.Work(ctx, "late", func(context.Context, *client.Delivery) error { cancel(); return nil }) // creates the group
+	_ = c.Work(ctx, "late", func(context.Context, *client.Delivery) error { cancel(); return nil }, client.WithRepos("*")) // creates the group
 	stop()
 	want, ok := inspect(t, newer).view.Group("late")
 	testkit.Equal(t, "created", ok, true)

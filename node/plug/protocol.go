@@ -38,8 +38,6 @@ type Terms struct {
 	MaxBytes func(content int64) int64
 	// Copies is how often the body is in memory at once. It must be at least 1.
 	Copies int64
-	// ExistingGroups makes a pull fail if its group does not exist, instead of creating the group.
-	ExistingGroups bool
 	// Settles admits the request itself as a settlement. Its API calls need a context from AsSettlement.
 	Settles bool
 	// Call and Try identify a client's repeated request, whose pulls take back the leases of its earlier tries. Both may be zero.

@@ -28,7 +28,7 @@ first_packet() {
 		sleep 0.05
 	done
 	echo hello | "$@" send --repo acme/api > /dev/null
-	"$@" work --group ci --max 1 -- cat 2> work.log | { read -r line && [ "$line" = hello ] && now > "$tree/ended"; }
+	"$@" work --group ci --repos '*' --max 1 -- cat 2> work.log | { read -r line && [ "$line" = hello ] && now > "$tree/ended"; }
 }
 
 by_binary() {

@@ -18,6 +18,7 @@ func TestPositionsKeepOrderOverHTTP(t *testing.T) {
 
 func TestSettlingOutOfOrderOverHTTP(t *testing.T) {
 	n := startNode(t, t.TempDir())
+	n.run("group create g")
 	n.run("send --repo r")
 	n.run("send --repo r")
 	token := matches(`"lease_token":"(\d+)"`, n.want(200, "POST /v1/groups/g/pull", `{"wait_ms":60000,"lease_ms":600000}`))[0]

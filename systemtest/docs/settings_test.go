@@ -94,6 +94,8 @@ func TestRangesOfGroupDefaults(t *testing.T) {
 func TestRangesOfRequests(t *testing.T) {
 	n := startNode(t, t.TempDir(), "--max-batch", "100")
 	n.want(200, "POST /v1/packets", `{"packets":[`+strings.Repeat(`{"repo_id":"r","text":"x"},`, 150)+`{"repo_id":"r","text":"x"}]}`)
+	n.run("group create g")
+	n.run("group create other")
 	pulled := n.want(200, "POST /v1/groups/g/pull", `{"wait_ms":60000,"lease_ms":600000}`)
 	settlement := `{"repo_id":"r","sequence":1,"outcome":"retry","retry_after_ms":$N,"lease_token":` + matches(`"lease_token":"(\d+)"`, pulled)[0] + `}`
 	requests := map[string][][2]string{

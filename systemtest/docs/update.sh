@@ -112,6 +112,7 @@ for n in $(seq 40); do echo "packet $n"; done | split -l 1 - "$work/packet-"
 "$old" send --repo update/later --deliver-after 5s "$work/packet-aa" > /dev/null
 "$old" work --group fails --max 1 -- false > /dev/null 2>&1 || true
 "$old" send --repo update/answer --id question "$work/packet-aa" > /dev/null
+"$old" group create answers > /dev/null
 curl -sf "$http/v1/groups/answers/pull" -d '{"max":100,"wait_ms":20000,"worker":"w"}' | python3 -c '
 import base64, json, sys
 done = [{"repo_id": d["repo_id"], "sequence": d["sequence"], "lease_token": d["lease_token"], "outcome": "done",

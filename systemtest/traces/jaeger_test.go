@@ -120,7 +120,7 @@ func review(t *testing.T, addr, collector string) {
 			return errors.New("the model is busy")
 		}
 		return d.Then(client.Packet{Kind: "summary"})
-	}, client.WithMaxPackets(3)))
+	}, client.WithMaxPackets(3), client.WithRepos("*")))
 	testkit.NoError(t, provider.Shutdown(t.Context()))
 }
 

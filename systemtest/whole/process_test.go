@@ -32,6 +32,7 @@ func (c *cluster) startWorker(node int, group string, h client.Handler, opts ...
 	p.c = c.dial(p.card, node)
 	ctx, stop := context.WithCancel(context.Background())
 	p.stop = stop
+	opts = append(opts, client.WithRepos("*"))
 	go func() { p.ended <- p.c.Work(ctx, group, h, opts...) }()
 	return p
 }

@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 
 	"github.com/waystation/waystation/client"
+	"github.com/waystation/waystation/internal/testkit"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 	"github.com/waystation/waystation/node/config"
 )
@@ -241,6 +242,9 @@ func TestWorkerSleeps(t *testing.T) {
 func TestWorkersWithoutIdentity(t *testing.T) {
 	withCluster(t, 3, config.Default().Seed, func(t *testing.T, c *cluster) {
 		ctx, stop := context.WithCancel(context.Background())
+		creator := c.dial(c.net.card(clientHost), 0)
+		testkit.Must(creator.CreateGroup(ctx, "ci", client.GroupSettings{}))
+		creator.Close()
 		var opened, done [2]atomic.Int32
 		var hands sync.WaitGroup
 		for i := range 2 {

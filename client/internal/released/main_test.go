@@ -1,10 +1,12 @@
 package main
 
 import (
+	"context"
 	"testing"
 
 	"go.uber.org/goleak"
 
+	"github.com/waystation/waystation/client"
 	"github.com/waystation/waystation/client/clienttest"
 )
 
@@ -14,6 +16,9 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 func Example() {
 	relay := must(clienttest.Start(clienttest.WithLoopback()))
 	defer relay.Close()
+	c := must(client.Dial(context.Background(), relay.Addr()))
+	defer c.Close()
+	must(c.CreateGroup(context.Background(), "g", client.GroupSettings{})) // the program's worker names no filter
 	run(relay.Addr())
 	// Output:
 	// receipt true

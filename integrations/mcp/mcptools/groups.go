@@ -60,7 +60,7 @@ func (t *tools) existingGroup(ctx context.Context, name, repo string, sequence u
 		groups = t.takers(ctx, groups, repo, sequence)
 	}
 	switch {
-	case hasCode(err, codeDenied): // skipping the check is safe, because a pull with a key never creates a group
+	case hasCode(err, codeDenied): // the call about the group refuses a missing one
 		return name, nil
 	case err != nil:
 		return "", err
@@ -100,7 +100,8 @@ func (t *tools) askForGroup(ctx context.Context) string {
 	defer cancel()
 	var header metadata.MD
 	_, _ = t.api.ListGroups(ctx, &waystationv1.ListGroupsRequest{}, grpc.Header(&header)) // after an error, the suggested command has no --namespace
-	return shell.HintsInNamespace("ask your user to run `waystation group create NAME`", namespace.Flag(cmp.Or(header[namespace.MetadataKey]...)))
+	return shell.HintsInNamespace("ask your user to run `waystation group create NAME`", namespace.Flag(cmp.Or(header[namespace.MetadataKey]...))) +
+		" with --kinds or --repos (--repos '*' takes all work)"
 }
 
 func (t *tools) unknownGroup(ctx context.Context, name string, groups []*waystationv1.Group) error {

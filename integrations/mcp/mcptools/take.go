@@ -45,7 +45,7 @@ func (t *tools) take(ctx context.Context, in takeInput) (*takeOutput, error) {
 	if seconds > maxLeaseSeconds {
 		return nil, invalid("lease_seconds", "must be at most 43200")
 	}
-	group, err := t.existingGroup(ctx, in.Group, "", 0) // check first, because a pull would create a missing group
+	group, err := t.existingGroup(ctx, in.Group, "", 0)
 	if err != nil {
 		return nil, err
 	}

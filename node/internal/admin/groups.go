@@ -8,12 +8,10 @@ import (
 	"sync"
 	"time"
 
-	"github.com/waystation/waystation/actors/delivery"
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/cluster/meta"
 	"github.com/waystation/waystation/internal/protocol/namespace"
-	"github.com/waystation/waystation/node/config"
 	"github.com/waystation/waystation/node/internal/access"
 	"github.com/waystation/waystation/node/internal/api"
 )
@@ -24,7 +22,7 @@ type Groups struct {
 	*Config
 	admin *Admin
 
-	creating    access.KeyedMutex[string] // locks a group's name while a worker creates the group
+	activating  access.KeyedMutex[string] // locks a group's name while a worker activates the group
 	active      sync.Map                  // stored name to *repository.GroupConfig; written under mu
 	protos      sync.Map                  // id to *waystationv1.Group: see cachedProto
 	mu          sync.Mutex
@@ -93,62 +91,29 @@ func listsGroup(name string) viewTest {
 	return func(v *meta.View) bool { _, ok := v.Group(name); return ok }
 }
 
-// EnsureGroup returns the group, and creates it if it does not exist. Concurrent calls for one name
-// wait for the first.
-func (g *Groups) EnsureGroup(ctx context.Context, name string) (repository.GroupConfig, error) {
-	if c, ok := g.Group(name); ok {
-		return c, nil
+// AwaitGroup implements delivery.GroupSource. It creates no group, because a stream or a pull does not say what the group takes.
+// Concurrent calls for one name wait for the first.
+func (g *Groups) AwaitGroup(ctx context.Context, name string) (repository.GroupConfig, error) {
+	if why := g.Missing(name); why != nil {
+		return repository.GroupConfig{}, why
 	}
-	unlock, err := g.creating.Lock(ctx, name)
+	unlock, err := g.activating.Lock(ctx, name)
 	if err != nil {
 		return repository.GroupConfig{}, err
 	}
 	defer unlock()
-	if c, ok := g.Group(name); ok { // a concurrent call has created the group
+	if c, ok := g.Group(name); ok { // a concurrent call has activated the group
 		return c, nil
 	}
-	return g.createOnDemand(ctx, name)
-}
-
-func (g *Groups) createOnDemand(ctx context.Context, name string) (repository.GroupConfig, error) {
 	// The group may have been deleted or created again while this node was down.
 	if g.Meta.Await(ctx, func(*meta.View) bool { return g.CaughtUp() }); !g.CaughtUp() {
 		return repository.GroupConfig{}, refusalCatchingUp
 	}
-	if err := delivery.CheckNewGroup(namespace.Plain(name)); err != nil {
-		return repository.GroupConfig{}, err
-	}
-	if _, err := g.admin.views.toFind(ctx, listsGroup(name)); err != nil { // catch up with meta, because the group may already exist
-		return repository.GroupConfig{}, err
-	}
-	settings, err := g.admin.newGroupConfig(ctx, name)
+	record, err := g.find(ctx, name, g.admin.views.toFind)
 	if err != nil {
 		return repository.GroupConfig{}, err
-	}
-	if err := g.checkLimit(ctx, &settings); err != nil {
-		return repository.GroupConfig{}, err
-	}
-	g.logNewGroup(name)
-	record, err := g.Calls.EnsureGroup(ctx, name, settings.Append(nil))
-	if err != nil {
-		return repository.GroupConfig{}, groupRefusal(err)
 	}
 	return g.activate(ctx, record)
-}
-
-// logNewGroup logs that a worker is about to create a group. From then on every packet is retained
-// until that group settles it, even if the name is only a misspelling.
-func (g *Groups) logNewGroup(name string) {
-	v := g.Meta.View()
-	if _, ok := v.Group(name); ok {
-		return
-	}
-	if near := config.Nearest(namespace.Plain(name), plainGroupNames(v, namespace.Of(name))); near != "" {
-		g.Logger.Warn("a worker creates a group whose name resembles another group's: if the name is misspelt, delete the group, because it retains all packets",
-			g.groupAttr(name), slog.String("like", near))
-		return
-	}
-	g.Logger.Info("a worker creates a new group", g.groupAttr(name))
 }
 
 // activate applies a group to every partition, and then makes it available on this node.

@@ -97,14 +97,6 @@ func (c *Calls) ResolveGroup(ctx context.Context, q *waystationv1.ResolveGroupRe
 	return resp, nil
 }
 
-// withKeyHint adds advice to a "group not found" error if the caller has a key, because a worker with a key cannot create groups.
-func withKeyHint(caller *access.Caller, err error) error {
-	if r := missingGroup(err); r != nil && caller.Key() != nil {
-		return &refuse.Refusal{Code: r.Code, Field: r.Field, Message: r.Message + "; a worker with a key creates no group, so an admin must run `group create`"}
-	}
-	return err
-}
-
 // missingGroup returns err if it says that a group does not exist, and nil otherwise.
 func missingGroup(err error) *refuse.Refusal {
 	if r, ok := errors.AsType[*refuse.Refusal](err); ok && r.Code == refuse.CodeNotFound && r.Field == "group" {

@@ -101,7 +101,6 @@ func (c *Calls) PullEncoded(ctx context.Context, q *waystationv1.PullRequest) (*
 	defer done()
 	cfg := delivery.PullConfig{
 		Group: q.GetGroup(), Max: q.GetMax(), WaitMs: q.GetWaitMs(), LeaseMs: q.GetLeaseMs(), Worker: q.GetWorker(), Variant: q.GetVariant(),
-		MustExist: caller.Key() != nil || ctx.Value(existingGroupsKey{}) != nil,
 	}
 	cfg.Try, _ = ctx.Value(tryKey{}).(delivery.Try)
 	noRoom := cfg.WaitMs > 0 && !caller.MayWait()
@@ -119,7 +118,7 @@ func (c *Calls) PullEncoded(ctx context.Context, q *waystationv1.PullRequest) (*
 		if ctx.Err() == nil && waitCtx.Err() != nil {
 			return nil, ErrDraining
 		}
-		return nil, withKeyHint(caller, err)
+		return nil, c.explainToWorker(ctx, err)
 	}
 	b := make([]byte, 0, deliveriesSize(list))
 	for i := range list {

@@ -3,6 +3,9 @@ package api
 import (
 	"context"
 	"fmt"
+	"slices"
+	"strconv"
+	"strings"
 
 	"github.com/waystation/waystation/actors/delivery"
 	"github.com/waystation/waystation/actors/refuse"
@@ -19,7 +22,47 @@ func UnknownGroup(name string, groups []string) *refuse.Refusal {
 			remedy = fmt.Sprintf("did you mean %q? See `group list`", near)
 		}
 	}
-	return &refuse.Refusal{Code: refuse.CodeNotFound, Field: "group", Message: "there is no such group: " + remedy}
+	return &refuse.Refusal{Code: refuse.CodeNotFound, Field: "group", Message: noSuchGroup + remedy}
+}
+
+const (
+	noSuchGroup = "there is no such group: "
+	// maxNamedGroups limits the groups that a refusal names.
+	maxNamedGroups = 10
+)
+
+// explainToWorker rewords the refusal of a stream or a pull whose group does not exist. It returns other errors unchanged.
+func (c *Calls) explainToWorker(ctx context.Context, err error) error {
+	r := missingGroup(err)
+	if r == nil || !strings.HasPrefix(r.Message, noSuchGroup) {
+		return err
+	}
+	existing := "see `group list`"
+	if groups, err := c.cluster.Groups(ctx, ""); err == nil {
+		existing = nameGroups(visibleGroups(ctx, groups, false))
+	}
+	remedy := "A worker creates a group only if it says what the group takes, with --kinds or --repos (--repos '*' takes every packet). " +
+		"Otherwise run `group create` first"
+	if access.FromContext(ctx).Key() != nil {
+		remedy += ". Both need a key with the permission admin"
+	}
+	return &refuse.Refusal{Code: r.Code, Field: r.Field, Message: noSuchGroup + existing + ". " + remedy}
+}
+
+// nameGroups returns a clause that names the first groups, in alphabetical order.
+func nameGroups(groups []*waystationv1.Group) string {
+	if len(groups) == 0 {
+		return "there is none that you may use"
+	}
+	names := make([]string, len(groups))
+	for i, g := range groups {
+		names[i] = strconv.Quote(g.GetName())
+	}
+	slices.Sort(names)
+	if more := len(names) - maxNamedGroups; more > 0 {
+		names = append(names[:maxNamedGroups], fmt.Sprintf("and %d more", more))
+	}
+	return "the existing groups are " + strings.Join(names, ", ")
 }
 
 // groupNamed returns a group. The node catches up with meta before it reports that the group does not exist.

@@ -38,14 +38,6 @@ func (l *Local) AsNode() *Local { return &Local{codec: l.codec, handlers: l.hand
 // asNodeKey marks the context of a call that has the node's own authority.
 type asNodeKey struct{}
 
-// existingGroupsKey marks a context whose pulls create no group.
-type existingGroupsKey struct{}
-
-// WithExistingGroups returns a context in which a pull fails if its group does not exist, even without a key.
-func WithExistingGroups(ctx context.Context) context.Context {
-	return context.WithValue(ctx, existingGroupsKey{}, true)
-}
-
 // RegisterService implements grpc.ServiceRegistrar.
 func (l *Local) RegisterService(desc *grpc.ServiceDesc, _ any) {
 	for _, s := range desc.Streams {
@@ -60,7 +52,7 @@ func (l *Local) Invoke(ctx context.Context, method string, request, response any
 		return ErrNoRule()
 	}
 	if l.asNode {
-		ctx = context.WithValue(access.NewContext(WithExistingGroups(ctx), nil), asNodeKey{}, true)
+		ctx = context.WithValue(access.NewContext(ctx, nil), asNodeKey{}, true)
 	}
 	return GRPCError(handler(nil, &localStream{ctx: ctx, codec: l.codec, request: request, response: response, options: options}))
 }

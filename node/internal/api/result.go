@@ -205,7 +205,7 @@ func (c *Calls) awaitGroup(ctx context.Context, name string, frame []byte, maxWa
 			return err
 		}
 		if last {
-			refusal.Message += "; a group is created by its first worker, or by `group create`; nothing was published"
+			refusal.Message += "; a group is created by `group create`, or by a worker with --kinds or --repos; nothing was published"
 			return refusal
 		}
 		if err := c.pause(ctx, nil, groupPollInterval); err != nil {

@@ -146,7 +146,7 @@ func TestEveryFieldOfOpenReachesTheSession(t *testing.T) {
 			Group: "g", Worker: "w", Name: "n", LeaseMs: 1, MaxBatch: 2, Credit: 3, Variant: "v", Weight: 4, Version: "1.5",
 			Description: &delivery.WorkerDescription{Name: "n", Version: "1.5", Weight: 4, Metadata: map[string]string{"a": "b"}, HeartbeatMs: 6},
 		},
-		`"existing_group":true`:                      {MustExist: true},
+		`"existing_group":true`:                      {},
 		`"reports_started":true`:                     {},
 		`"large_leases":true`:                        {LargeLeases: true},
 		`"extra_packets":true`:                       {},

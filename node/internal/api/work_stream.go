@@ -143,7 +143,7 @@ func (w *workStream) open(first *waystationv1.WorkRequest) error {
 	w.hidesStarts, w.ranges = !o.GetReportsStarted(), o.GetRanges()
 	cfg := delivery.SessionConfig{
 		Group: o.GetGroup(), Worker: o.GetWorker(), Name: o.GetName(), LeaseMs: o.GetLeaseMs(), MaxBatch: o.GetMaxBatch(), Credit: credit,
-		Variant: o.GetVariant(), Weight: o.GetWeight(), Version: o.GetVersion(), MustExist: o.GetExistingGroup() || caller.Key() != nil,
+		Variant: o.GetVariant(), Weight: o.GetWeight(), Version: o.GetVersion(),
 		LargeLeases: o.GetLargeLeases(), ExtraPackets: o.GetExtraPackets() && o.GetLargeMessages(), // sizeProbe counts packets by their credit
 		GrowingLeases: o.GetGrowingLeases(), CarriesState: o.GetCarriesState(), HidesStarts: w.hidesStarts, OnRevoked: w.onRevoked, Concurrency: o.GetConcurrency(), Packed: codec.CallerAcceptsPacked(w.stream.Context()),
 		Handouts: &w.handouts,
@@ -156,10 +156,8 @@ func (w *workStream) open(first *waystationv1.WorkRequest) error {
 	}
 	w.calls.workerConflicts.makeUnique(w.namespace().ID, &cfg, time.Now())
 	session, err := w.calls.delivery.Open(w.stream.Context(), cfg)
-	if err != nil && o.GetExistingGroup() { // such a worker creates its group itself, if at all
-		return err
-	} else if err != nil {
-		return withKeyHint(caller, err)
+	if err != nil {
+		return w.calls.explainToWorker(w.stream.Context(), err)
 	}
 	if !o.GetLargeMessages() {
 		w.probe = newSizeProbe(session, &cfg, func() { cadence.Wake(w.Wake) })

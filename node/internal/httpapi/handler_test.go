@@ -160,12 +160,10 @@ func TestWithoutCalls(t *testing.T) {
 	}
 }
 
-func TestPullCanRequireAnExistingGroup(t *testing.T) {
-	for request, want := range map[string]int{"Name true": 200, "typo true": 404, "typo false": 200} {
-		group, existing, _ := strings.Cut(request, " ")
-		status, _, _ := newFixture().do(t, "POST", "/v1/groups/"+group+"/pull", `{"existing_group":`+existing+`}`)
-		testkit.Equal(t, request, status, want)
-	}
+// Programs written for nodes whose pulls created groups may still send the key.
+func TestPullAcceptsExistingGroup(t *testing.T) {
+	status, _, _ := newFixture().do(t, "POST", "/v1/groups/Name/pull", `{"existing_group":true}`)
+	testkit.Equal(t, "status", status, 200)
 }
 
 func TestOpenAPIFileIsServed(t *testing.T) {

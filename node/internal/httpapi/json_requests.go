@@ -32,7 +32,7 @@ func (r *jsonReader) packets(l *wire.Limits) (packets []wire.PacketFields, fault
 	return packets, faults
 }
 
-func (r *jsonReader) pull(req *waystationv1.PullRequest) (existingGroup bool) {
+func (r *jsonReader) pull(req *waystationv1.PullRequest) {
 	r.object(func(key string) {
 		switch key {
 		case "max":
@@ -46,12 +46,11 @@ func (r *jsonReader) pull(req *waystationv1.PullRequest) (existingGroup bool) {
 		case "variant":
 			req.Variant = r.text()
 		case "existing_group":
-			existingGroup = r.bool()
+			r.bool() // it has no effect, because no pull creates a group
 		default:
 			r.failUnknownField()
 		}
 	})
-	return existingGroup
 }
 
 // settle reads {"settlements":[…]}. It adds the errors of single settlements to faults, by index.

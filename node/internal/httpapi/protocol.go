@@ -97,9 +97,6 @@ func (x *protocolRequest) perform(rule *access.Rule, call plug.Call) (err error)
 		key, namespaces = &plug.Key{Name: k.Name, Namespace: k.Namespace.Name}, []string{k.Namespace.Name}
 	}
 	ctx := api.WithTry(localContext(r, x.authorization, namespaces), x.terms.Call, x.terms.Try)
-	if x.terms.ExistingGroups {
-		ctx = api.WithExistingGroups(ctx)
-	}
 	return call.Perform(ctx, key, x.body)
 }
 

@@ -9,20 +9,13 @@ import (
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/internal/protocol/apijson"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
-	"github.com/waystation/waystation/node/internal/access"
 	"github.com/waystation/waystation/node/internal/api"
 )
 
 func (h *Handler) pull(w http.ResponseWriter, r *http.Request, p requestParams) error {
 	req := &waystationv1.PullRequest{Group: p.name}
-	existing := false
-	if err := h.readJSONRequest(w, r, func(in *jsonReader) { existing = in.pull(req) }); err != nil {
+	if err := h.readJSONRequest(w, r, func(in *jsonReader) { in.pull(req) }); err != nil {
 		return err
-	}
-	if existing && access.FromContext(r.Context()).Key() == nil { // a key creates no group anyway
-		if _, err := h.calls.VisibleGroup(r.Context(), p.name, false); err != nil {
-			return err
-		}
 	}
 	ctx, finish := api.TrackAnswer(r.Context())
 	sent := false

@@ -247,8 +247,8 @@ func (c *threeNodes) close() {
 	c.w.Stop()
 }
 
-// EnsureGroup implements delivery.GroupSource.
-func (g *groupRegistry) EnsureGroup(ctx context.Context, name string) (repository.GroupConfig, error) {
+// AwaitGroup implements delivery.GroupSource.
+func (g *groupRegistry) AwaitGroup(ctx context.Context, name string) (repository.GroupConfig, error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if c, ok := g.byName[name]; ok {

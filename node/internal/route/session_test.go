@@ -110,7 +110,7 @@ func TestSessionConfigReachesEveryNode(t *testing.T) {
 		own := withoutOnRevoked(t, subs[0].cfg)
 		own.Notify, cfg.OnDemand, cfg.Credit, cfg.Handouts = nil, true, 0, nil
 		testkit.Equal(t, "here", own, cfg)
-		cfg.KnownGroup, cfg.MustExist, cfg.Description, cfg.Concurrency = true, false, nil, 0
+		cfg.KnownGroup, cfg.Description, cfg.Concurrency = true, nil, 0
 		testkit.Equal(t, "at another node", withoutOnRevoked(t, subs[1].cfg), cfg)
 		for batch, credit := range map[uint32]uint32{0: 32, 5: 5} {
 			s, subs = c.session(delivery.SessionConfig{MaxBatch: batch})

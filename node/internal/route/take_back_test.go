@@ -21,7 +21,7 @@ type hourLeases struct{ *threeNodes }
 
 func newHourLeases(t *testing.T) hourLeases {
 	c := newThreeNodes(t, nil)
-	_, err := c.groups.EnsureGroup(t.Context(), "g")
+	_, err := c.groups.AwaitGroup(t.Context(), "g")
 	testkit.NoError(t, err)
 	return hourLeases{c}
 }

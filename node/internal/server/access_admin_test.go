@@ -121,7 +121,8 @@ func TestOpenClusterManagesKeysOnlyWithAKey(t *testing.T) {
 	root.with("token of a proxy").want("Publish", packetFor("r"), codes.OK)
 	root.with(apikey.New()).want("Publish", packetFor("r"), codes.Unauthenticated, "does not know this key")
 	root.create("reader", grantRead).want("Publish", packetFor("r"), codes.PermissionDenied, "publish")
-	nobody.want("Pull", `{"group":"made-by-pull"}`, codes.OK)
+	nobody.want("CreateGroup", `{"name":"made-without-a-key"}`, codes.OK)
+	nobody.want("Pull", `{"group":"made-without-a-key"}`, codes.OK)
 }
 
 func TestNeitherPullNorWorkCreatesAGroupWithAKey(t *testing.T) {
@@ -182,4 +183,22 @@ func TestKeysSurviveRestoreWhichListsThem(t *testing.T) {
 	revoked.at(n).want("Publish", packetFor("r"), codes.Unauthenticated, "revoked")
 	root.at(n).with("").want("Publish", packetFor("r"), codes.Unauthenticated, "requires a key")
 	acme.at(n).create("new", grantRead).want("ReadPackets", `{"repo_id":"r"}`, codes.OK)
+}
+
+func TestWorkerOfAMissingGroupLearnsTheGroupsThatItMaySee(t *testing.T) {
+	t.Parallel()
+	open := keyHolder{t: t, n: start(t, dataDir(t))}
+	for i := range 12 {
+		open.must("CreateGroup", fmt.Sprintf(`{"name":"g%02d"}`, i), nil)
+	}
+	root := startKeyed(t)
+	root.must("CreateGroup", `{"name":"emails"}`, nil)
+	root.must("CreateGroup", `{"name":"secret"}`, nil)
+	worker := root.create("worker", `"grant":{"allow":["work"],"groups":["em*"]}`)
+	for h, names := range map[keyHolder]string{open: `"g09", and 2 more. `, worker: `groups are "emails". `} {
+		h.want("Pull", `{"group":"emials"}`, codes.NotFound, names, "--repos '*'")
+		h.want("Work", `{"open":{"group":"emials"}}`, codes.NotFound, names, "--repos '*'")
+		h.want("POST /v1/groups/emials/pull", "{}", codes.NotFound, "the existing groups are", "--kinds or --repos")
+		h.want("GET /v1/groups/emials/settings", "", codes.NotFound)
+	}
 }

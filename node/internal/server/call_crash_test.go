@@ -52,6 +52,7 @@ func TestCallWhileLeadersCrash(t *testing.T) {
 	for _, n := range nodes {
 		addresses = append(addresses, n.Addresses.GRPC)
 	}
+	nodes[0].ensureGroup("ci")
 	asks, works := dial(t, strings.Join(addresses, ",")), dial(t, strings.Join(addresses, ","))
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
@@ -138,6 +139,7 @@ func TestCallWhileLeadersCrash(t *testing.T) {
 func TestCallThatDies(t *testing.T) {
 	t.Parallel()
 	n := start(t, dataDir(t))
+	n.ensureGroup("ci")
 	c := dial(t, n.Addresses.GRPC)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()

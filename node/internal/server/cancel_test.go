@@ -27,6 +27,7 @@ func TestCancelThroughAnotherNode(t *testing.T) {
 	for _, ns := range []string{"default", "team"} {
 		first.publish("caf\u00e9/a", "slow", "Waystation-Packet-Id", "slow", "Waystation-Namespace", ns)
 		first.publish("caf\u00e9/a", "next", "Waystation-Namespace", ns)
+		first.must("POST /v1/groups", `{"name":"ci"}`, nil, "Waystation-Namespace", ns)
 		cancelInFlight(t, second, ns)
 	}
 }

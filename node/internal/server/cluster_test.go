@@ -91,7 +91,7 @@ func workersAnywhere(t *testing.T, at, asked *node) {
 	defer stop()
 	ended := make(chan error, 1)
 	go func() {
-		ended <- c.Work(ctx, "listed", func(context.Context, *client.Delivery) error { return nil }, client.WithWorkerName("w"))
+		ended <- c.Work(ctx, "listed", func(context.Context, *client.Delivery) error { return nil }, client.WithWorkerName("w"), client.WithRepos("*"))
 	}()
 	for i := range packets {
 		at.publish(fmt.Sprintf("listed/r%d", i), "x")
@@ -127,6 +127,7 @@ func shared(d *waystationv1.DescribeClusterResponse, cluster string, nodes int) 
 // at a third, wherever the leaders are.
 func anyNode(t *testing.T, repos int, asked, pulled, settled *node) {
 	t.Helper()
+	pulled.ensureGroup("plain")
 	done := map[string]bool{}
 	await(t, "all repositories to be worked off", func() bool {
 		var out struct {

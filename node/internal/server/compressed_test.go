@@ -41,6 +41,7 @@ func TestCompressedMessages(t *testing.T) {
 		if err := stream.CloseSend(); err != nil {
 			t.Error(err)
 		}
+		n.ensureGroup(name)
 		pulled, err := n.rpc.Pull(t.Context(), &waystationv1.PullRequest{Group: name, Max: 2, WaitMs: 10_000}, grpc.UseCompressor(name))
 		if err != nil || len(pulled.GetDeliveries()) == 0 || string(pulled.GetDeliveries()[0].GetPacket().GetContent()) != "hello" {
 			t.Errorf("%s: pulled %v, %v", name, pulled, err)

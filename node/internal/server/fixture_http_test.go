@@ -93,9 +93,18 @@ func (f *fixture) sendToEachPartition() {
 	}
 }
 
+// ensureGroup creates a group for all packets, unless it exists.
+func (f *fixture) ensureGroup(group string) {
+	f.t.Helper()
+	if f.get("/v1/groups/"+group+"/settings").Code == http.StatusNotFound {
+		f.postOK("/v1/groups", fmt.Sprintf(`{"name":%q}`, group))
+	}
+}
+
 // workOff settles packets of a group until none arrives for three seconds, and returns their number.
 func (f *fixture) workOff(group string) (n int) {
 	f.t.Helper()
+	f.ensureGroup(group)
 	for {
 		list, _ := f.postOK("/v1/groups/"+group+"/pull", `{"wait_ms":3000}`)["deliveries"].([]any)
 		if len(list) == 0 {

@@ -135,6 +135,7 @@ func TestCommandsNameFullDisksThatStopAPartition(t *testing.T) {
 	if code, out := first.eraseCommand("acme/api", sequence); code != 1 || !strings.Contains(out, "BALLAST") || strings.Contains(out, "may still take effect") {
 		t.Errorf("exit code %d: %s", code, out)
 	}
+	first.recordGroup("new")
 	await(t, "the error of an outage to name its cause", func() bool {
 		_, err := first.rpc.Pull(t.Context(), &waystationv1.PullRequest{Group: "new"})
 		return strings.Contains(fmt.Sprint(err), "Probable cause: too many nodes have a full disk")
@@ -211,6 +212,7 @@ func TestFullDiskIsWorkedFree(t *testing.T) {
 // workAll processes a number of packets, and retries the requests that a busy node refuses.
 func (n *node) workAll(packets int) {
 	n.t.Helper()
+	n.ensureGroup("ci")
 	for packets > 0 {
 		var got struct {
 			Deliveries []delivery `json:"deliveries"`

@@ -53,10 +53,10 @@ func TestPartitionsFollowTheGroupsInMeta(t *testing.T) {
 
 func TestConcurrentGroupChangesAreAllKept(t *testing.T) {
 	withTimedFixture(t, func(t *testing.T, f *fixture) {
+		f.postOK("/v1/groups", `{"name":"g"}`)
 		var all sync.WaitGroup
 		for _, change := range []string{`{"max_attempts":7}`, `{"max_batch":8}`, `{"lease":"9s"}`, `{"rate_limit":10}`} {
 			all.Go(func() {
-				testkit.Equal(t, "the pull that creates the group", f.post("/v1/groups/g/pull", "").Code, http.StatusOK)
 				testkit.Equal(t, change, f.post("/v1/groups/g", change).Code, http.StatusOK)
 			})
 		}
@@ -89,17 +89,6 @@ func TestConcurrentDeletionsOfGroupsGetSeparateEntries(t *testing.T) {
 	})
 }
 
-func TestGroupThatAWorkerCreatesIsLogged(t *testing.T) {
-	withTimedFixture(t, func(t *testing.T, f *fixture) {
-		f.postOK("/v1/groups", `{"name":"known"}`)
-		for _, name := range []string{"review", "review", "reviewx", "known"} {
-			f.postOK("/v1/groups/"+name+"/pull", "")
-		}
-		wantLines(t, &f.log, `msg="a worker creates`, 2)
-		wantLines(t, &f.log, `all packets" group=reviewx like=review`, 1)
-	})
-}
-
 func TestTooManyGroupsAreRefused(t *testing.T) {
 	withTimedFixture(t, func(t *testing.T, f *fixture) {
 		f.stopLoops()
@@ -108,7 +97,6 @@ func TestTooManyGroupsAreRefused(t *testing.T) {
 			_, err = f.calls.SetGroup(f.ctx, c.Name, 0, c.Append(nil))
 		}
 		f.postRefused("/v1/groups", `{"name":"more"}`, http.StatusTooManyRequests, `"field":"group"`)
-		f.postRefused("/v1/groups/more/pull", "", http.StatusTooManyRequests, `"field":"group"`)
 	})
 }
 

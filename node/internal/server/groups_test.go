@@ -115,12 +115,9 @@ func TestNewGroupsHavePlainNames(t *testing.T) {
 	n := start(t, dataDir(t))
 	n.publish("acme/api", "one")
 	for _, name := range []string{"ci\r", "ci\n", " ci", "ci ", "\ufeffci"} {
-		_, created := n.rpc.CreateGroup(t.Context(), &waystationv1.CreateGroupRequest{Name: name})
-		_, pulled := n.rpc.Pull(t.Context(), &waystationv1.PullRequest{Group: name, Max: 1, WaitMs: 1000})
-		for _, err := range []error{created, pulled} {
-			if err == nil || !strings.Contains(err.Error(), `write "ci"`) {
-				t.Errorf("%q: %v", name, err)
-			}
+		_, err := n.rpc.CreateGroup(t.Context(), &waystationv1.CreateGroupRequest{Name: name})
+		if err == nil || !strings.Contains(err.Error(), `write "ci"`) {
+			t.Errorf("%q: %v", name, err)
 		}
 	}
 	for _, name := range []string{"ci", "code review", "gr\u00f6\u00dfe", "a/b"} {
@@ -166,7 +163,7 @@ func TestGroupsAreDeleted(t *testing.T) {
 	if list, err := n.rpc.ListGroups(t.Context(), &waystationv1.ListGroupsRequest{}); err != nil || len(list.GetGroups()) != 0 {
 		t.Errorf("groups after a restart: %v, %v", list, err)
 	}
-	again, err := n.rpc.Pull(t.Context(), &waystationv1.PullRequest{Group: "ci", Max: 10, WaitMs: 30_000})
+	again, err := n.createAndPull(t.Context(), &waystationv1.PullRequest{Group: "ci", Max: 10, WaitMs: 30_000})
 	if err != nil || len(again.GetDeliveries()) != 1 || again.GetDeliveries()[0].GetSequence() != 3 {
 		t.Fatalf("another group of the name got %v, %v", again, err)
 	}

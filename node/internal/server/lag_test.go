@@ -204,7 +204,6 @@ func TestLeaderThatLagsDoesNotSayThatAGroupIsMissing(t *testing.T) {
 		both.Go(func() { entry.wantAnswers(true, requests...) })
 		leader.wantAnswers(true, append(requests, request{route: "POST /v1/groups/new/pull", body: "{}", want: 200})...)
 		both.Wait()
-		wantLines(t, &leader.log, "a worker creates a new group", 0)
 	}, withOneCopy)
 }
 

@@ -8,7 +8,6 @@ import (
 
 	"github.com/waystation/waystation/client"
 	"github.com/waystation/waystation/internal/testkit"
-	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
 // awaitStatus waits until a group's status in a repository, as "reason: text", begins with want.
@@ -72,21 +71,10 @@ func TestMistypedGroupIsRefused(t *testing.T) {
 	t.Parallel()
 	n := start(t, dataDir(t))
 	n.pull("indexer", "{}")
-	n.pull("indexer", `{"existing_group":true}`)
 	n.publish("r", "x")
 	const hint, g = `did you mean "indexer"?`, " /v1/groups/indxer"
-	work, err := n.rpc.Work(t.Context())
-	if err == nil {
-		err = work.Send(&waystationv1.WorkRequest{Open: &waystationv1.WorkOpen{Group: "indxer", ExistingGroup: true}})
-	}
-	if err == nil {
-		_, err = work.Recv()
-	}
-	if err == nil || !strings.Contains(err.Error(), hint) {
-		t.Errorf("work: %v", err)
-	}
 	for _, request := range []string{
-		"POST" + g + `/pull {"existing_group":true}`, "GET" + g, "DELETE" + g, "POST" + g + ` {"max_attempts":2}`,
+		"GET" + g, "DELETE" + g, "POST" + g + ` {"max_attempts":2}`,
 		"GET" + g + "/workers", "GET" + g + "/dead", "POST" + g + "/dead/redrive {}", "POST" + g + `/dead/discard {"reason":"poison"}`,
 		"POST" + g + `/settle {"settlements":[{"repo_id":"r","sequence":1,"lease_token":1,"outcome":"done"}]}`,
 		"POST" + g + `/renew {"leases":[{"repo_id":"r","lease_token":1}]}`,

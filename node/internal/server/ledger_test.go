@@ -109,7 +109,7 @@ func (b *packetLedger) send(ctx context.Context, n *node, repo string, packets i
 
 // work has a worker of the group ci take up to most packets and settle them.
 func (b *packetLedger) work(ctx context.Context, n *node, most uint32) error {
-	got, err := n.rpc.Pull(ctx, &waystationv1.PullRequest{Group: "ci", Max: most, WaitMs: 100, Worker: "w"})
+	got, err := n.createAndPull(ctx, &waystationv1.PullRequest{Group: "ci", Max: most, WaitMs: 100, Worker: "w"})
 	if err != nil || len(got.GetDeliveries()) == 0 {
 		return err
 	}

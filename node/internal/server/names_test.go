@@ -100,6 +100,7 @@ func TestOneOrderForBothForms(t *testing.T) {
 	}
 	ctx, stop := context.WithCancel(t.Context())
 	seen := 0
+	testkit.Must(c.CreateGroup(ctx, "ci", client.GroupSettings{}))
 	err := c.Work(ctx, "ci", func(_ context.Context, d *client.Delivery) error {
 		if string(d.Content) != fmt.Sprint(seen) || d.RepoID != composed {
 			t.Errorf("%q of %q comes after %d others", d.Content, d.RepoID, seen)

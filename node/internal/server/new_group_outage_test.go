@@ -27,10 +27,22 @@ func TestPullOfANewGroupReportsAPartitionsOutage(t *testing.T) {
 	for i := range engines {
 		testkit.NoError(t, engines[i].Load().RemoveGroup(1)) // the raft group of partition 0
 	}
+	first.recordGroup("new")
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	for _, n := range []*node{first, second} {
 		_, err := n.rpc.Pull(ctx, &waystationv1.PullRequest{Group: "new"})
 		testkit.Equal(t, fmt.Sprint("code of ", err), status.Code(err), codes.Unavailable)
 	}
+}
+
+// recordGroup returns once meta has a new group. It does not wait for the partitions, which may be unable to apply the group.
+func (n *node) recordGroup(name string) {
+	n.t.Helper()
+	await(n.t, "meta to have the group", func() bool {
+		ctx, cancel := context.WithTimeout(n.t.Context(), time.Second)
+		defer cancel()
+		_, err := n.rpc.CreateGroup(ctx, &waystationv1.CreateGroupRequest{Name: name})
+		return status.Code(err) == codes.InvalidArgument // the name is taken
+	})
 }

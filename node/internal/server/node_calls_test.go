@@ -107,6 +107,7 @@ func dial(t testing.TB, addresses string, options ...client.Option) *client.Clie
 // openWork opens a work stream with a credit of 1, and waits for the first response.
 func (n *node) openWork(group string) waystationv1.Waystation_WorkClient {
 	n.t.Helper()
+	n.ensureGroup(group)
 	return keyHolder{t: n.t, n: n}.openWorkFor(group)
 }
 
@@ -164,8 +165,31 @@ type delivery struct {
 	Redelivered bool   `json:"redelivered"`
 }
 
+// ensureGroup creates a group for all packets, unless it exists.
+func (n *node) ensureGroup(group string) {
+	n.t.Helper()
+	if n.read("/v1/groups/"+group+"/settings", nil) == http.StatusNotFound {
+		n.resend("POST", "/v1/groups", fmt.Sprintf(`{"name":%q}`, group), nil) // a concurrent or repeated request is refused
+	}
+}
+
+// createAndPull pulls over gRPC. If the group is missing, it creates the group for all packets, and pulls again.
+func (n *node) createAndPull(ctx context.Context, q *waystationv1.PullRequest) (*waystationv1.PullResponse, error) {
+	list, err := n.rpc.Pull(ctx, q)
+	if status.Code(err) != codes.NotFound {
+		return list, err
+	}
+	_, err = n.rpc.CreateGroup(ctx, &waystationv1.CreateGroupRequest{Name: q.GetGroup()})
+	if err != nil && status.Code(err) != codes.InvalidArgument { // another worker may have been faster
+		return nil, err
+	}
+	return n.rpc.Pull(ctx, q)
+}
+
+// pull pulls over HTTP. It creates a missing group.
 func (n *node) pull(group, body string) []delivery {
 	n.t.Helper()
+	n.ensureGroup(group)
 	var out struct {
 		Deliveries []delivery `json:"deliveries"`
 	}
@@ -210,7 +234,7 @@ func (d *delivery) settlement(outcome string) string {
 // failOne pulls a packet of a group, rejects it, and returns its number.
 func (n *node) failOne(group string) uint64 {
 	n.t.Helper()
-	list, err := n.rpc.Pull(n.t.Context(), &waystationv1.PullRequest{Group: group, Max: 1, WaitMs: 30_000})
+	list, err := n.createAndPull(n.t.Context(), &waystationv1.PullRequest{Group: group, Max: 1, WaitMs: 30_000})
 	if err != nil || len(list.GetDeliveries()) != 1 {
 		n.t.Fatalf("pull: %v, %v", list, err)
 	}
@@ -227,7 +251,7 @@ func (n *node) failOne(group string) uint64 {
 // pullNow returns the packets that a group delivers without waiting.
 func (n *node) pullNow(group string) []*waystationv1.Delivery {
 	n.t.Helper()
-	list, err := n.rpc.Pull(n.t.Context(), &waystationv1.PullRequest{Group: group, Max: 10})
+	list, err := n.createAndPull(n.t.Context(), &waystationv1.PullRequest{Group: group, Max: 10})
 	testkit.NoError(n.t, err)
 	return list.GetDeliveries()
 }

@@ -125,7 +125,7 @@ func (n *node) lease(group string) *outputWriter {
 	n.t.Helper()
 	w := &outputWriter{n: n, group: group}
 	await(n.t, "a packet for "+group, func() bool {
-		list, _ := n.rpc.Pull(n.t.Context(), &waystationv1.PullRequest{Group: group, Max: 1, WaitMs: 5000, LeaseMs: 600_000})
+		list, _ := n.createAndPull(n.t.Context(), &waystationv1.PullRequest{Group: group, Max: 1, WaitMs: 5000, LeaseMs: 600_000})
 		for _, w.Delivery = range list.GetDeliveries() {
 			return true
 		}

@@ -165,6 +165,7 @@ func TestDrainTellsAndFinishes(t *testing.T) {
 	t.Parallel()
 	n := start(t, dataDir(t), func(c *config.Config) { c.DrainTimeout = distant })
 	n.publish("acme/api", "x")
+	n.ensureGroup("ci")
 	work, err := n.rpc.Work(t.Context())
 	testkit.NoError(t, err)
 	testkit.NoError(t, work.Send(&waystationv1.WorkRequest{Open: &waystationv1.WorkOpen{Group: "ci", Credit: 1}}))

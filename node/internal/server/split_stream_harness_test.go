@@ -51,6 +51,9 @@ type splitWorker struct {
 // openSplit opens a work stream over HTTP. The first argument holds the JSON fields of the WorkOpen message.
 func (h keyHolder) openSplit(fields string, headers ...string) *splitWorker {
 	h.t.Helper()
+	if h.key == "" && h.ns == "" { // a team has its group already
+		h.n.ensureGroup("ci")
+	}
 	first := new(waystationv1.WorkRequest)
 	testkit.NoError(h.t, protojson.Unmarshal([]byte(`{"open":{`+fields+`}}`), first))
 	ctx, cancel := context.WithTimeout(h.t.Context(), 2*time.Minute)

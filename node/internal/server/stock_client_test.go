@@ -34,6 +34,8 @@ func TestStockClientGetsLargePackets(t *testing.T) {
 	for i, size := range sizes {
 		n.publish(fmt.Sprint("r", i), strings.Repeat("x", size))
 	}
+	n.ensureGroup("stream")
+	n.ensureGroup("pull")
 	client := n.stock()
 	t.Run("Work", func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
@@ -121,6 +123,7 @@ func TestStockStreamEndsWithNothingElseInHand(t *testing.T) {
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute) // shorter than a lease
 	defer cancel()
+	n.ensureGroup("ci")
 	client := n.stock()
 	for settled, ended := 0, false; settled < small || !ended; {
 		stream, err := client.Work(ctx)

@@ -151,6 +151,7 @@ func TestDamagedLearnerIsGivenUpButNotTheOnlyVoter(t *testing.T) {
 
 func TestWaitingWorkerIsGrantedInTheEntryThatPublishes(t *testing.T) {
 	withTimedFixture(t, func(t *testing.T, f *fixture) {
+		f.ensureGroup("g")
 		s, err := f.delivery.Open(f.ctx, delivery.SessionConfig{Group: "g", Worker: "w", Credit: 10})
 		testkit.NoError(t, err)
 		defer s.Close()

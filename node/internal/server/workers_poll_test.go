@@ -24,6 +24,7 @@ func TestWorkersOfAllNodesAreListedInPages(t *testing.T) {
 		self := &delivery.WorkerDescription{Name: "shown", Version: "v1", Weight: 3, Metadata: map[string]string{"a": "b"}, HeartbeatMs: 600_000}
 		ids := []string{"a1", "b1", "b2"}
 		for i, id := range ids {
+			nodes[i].ensureGroup(id[:1])
 			nodes[i].connectWorker(id[:1], id, self)
 		}
 		f := nodes[0]

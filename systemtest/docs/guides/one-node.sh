@@ -28,6 +28,7 @@ script review-next.sh 'cat > canary'
 script summarize.sh 'cat > summary'
 
 # These pages use curl, and so the default namespace.
+waystation group create review
 waystation send --repo acme/api change.diff
 token=$(curl -s -d '{"max":1,"wait_ms":10000}' "http://$WAYSTATION_HTTP/v1/groups/review/pull" | field lease_token)
 fill_in '"sequence":"17","lease_token":"5120"' "\"sequence\":\"1\",\"lease_token\":\"$token\""
@@ -91,7 +92,7 @@ expect state-commands '^\["tea"\]' 'carts/17 +reminder'
 
 new_namespace dead
 waystation send --repo acme/api change.diff
-waystation work --group ci --max 1 -- sh -c 'echo unknown schema >&2; exit 65'
+waystation work --group ci --repos '*' --max 1 -- sh -c 'echo unknown schema >&2; exit 65'
 count=$(waystation dead count --group ci 2>&1)
 fill_in '--error-group [0-9a-f]* --until [^ ]*' "--error-group $(grep -oE '[0-9a-f]{16}' <<< "$count") $(grep -o -- '--until [^,]*' <<< "$count")"
 expect redrive-counted 'redriven: 1'

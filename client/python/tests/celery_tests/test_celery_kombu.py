@@ -312,7 +312,7 @@ def test_a_group_without_a_filter_does_not_consume_results(team, url):
     with team.client() as relay:
         relay.admin.create_group("everything")
         backend.store_result("task", 1, states.SUCCESS)
-        relay.work("everything", lambda packet: None, exit_when_empty=0.3)
+        relay.work("everything", lambda packet: None, repos=["*"], exit_when_empty=0.3)
     assert backend.get_result("task") == 1
 
 

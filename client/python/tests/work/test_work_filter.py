@@ -30,6 +30,12 @@ def test_a_worker_with_a_key_checks_the_filter(queue: Any) -> None:
         queue.client.work("mail", print, repos="emails")
 
 
+def test_a_worker_creates_a_group_only_with_a_filter(queue: Any) -> None:
+    with pytest.raises(NotFoundError, match=r'existing groups are "g".*repos=\["\*"\]'):
+        queue.client.work("emials", print)
+    queue.client.work("g", print, repos=["*"], exit_when_empty=0)
+
+
 def test_a_worker_warns_of_a_comma_in_its_new_filter(queue: Any, caplog: pytest.LogCaptureFixture) -> None:
     queue.client.work("kc", print, kinds=["email,invoice"], exit_when_empty=0)
     assert 'a comma in its filter (repos: all; kinds: "email,invoice" (one pattern))' in caplog.text

@@ -132,11 +132,11 @@ describe("work", () => {
     assert.deepEqual(seen, ["first  0", "first  0", "of attempt 2 summary 1"]);
   });
 
-  it("ends a chain that feeds itself", LIMIT, async () => {
+  it("ends no chain by default", LIMIT, async () => {
     const g = await newGroup();
     await g.publish("a", "");
-    await g.client.work(g.name, (packet) => packet.next(""), g.until(17));
-    assert.match((await g.outcome("a", 17)).last_error!, /depth 16/);
+    await g.client.work(g.name, (packet) => packet.next(""), g.until(20));
+    assert.equal((await g.outcome("a", 20)).state, "done");
   });
 
   it("refunds the budget by the reported cost", LIMIT, async () => {
@@ -284,7 +284,8 @@ describe("work", () => {
     await assert.rejects(work({ breaker: { failures: 0 } }), { field: "breaker.failures" });
     await assert.rejects(work({}, "x".repeat(1000)), { code: "INVALID_ARGUMENT" });
     await assert.rejects(g.client.work(g.name, "./handler.js" as never), { field: "handler", message: /waystation\/pool/ });
-    await assert.rejects(work({ existingGroup: true }, "typo"), { code: "NOT_FOUND" });
+    await assert.rejects(work({ existingGroup: true, kinds: ["a"] }, "typo"), { code: "NOT_FOUND" });
+    await assert.rejects(work({}, "typo"), { code: "NOT_FOUND", message: /existing groups are .*repos: \["\*"\]/ });
     await assert.rejects(work({ repos: "emails" }), { field: "repos" });
     await assert.rejects(work({ repos: ["emails"] }), { code: "INVALID_ARGUMENT", message: /asks for \(repos: emails; kinds: all\)/ });
     await work({ repos: [g.repo("*")], exitWhenEmptyMs: 0 });

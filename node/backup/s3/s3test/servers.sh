@@ -76,7 +76,7 @@ restored_packets() { # [BACKUP]: restores it, and prints the checksum of each pa
 	rm -rf restored
 	"$program" restore --from "$store" --data-dir restored "$@" > restore.log 2>&1 || { cat restore.log; return; }
 	start_node restored 7402
-	"$program" work --addr 127.0.0.1:7402 --group check --exit-when-empty -- sh -c 'sha256sum >> restored/sums' > work.log 2>&1 || true
+	"$program" work --addr 127.0.0.1:7402 --group check --repos '*' --exit-when-empty -- sh -c 'sha256sum >> restored/sums' > work.log 2>&1 || true
 	kill $! && wait $!
 	cat restored/sums
 }

@@ -48,11 +48,14 @@ async def _compare_filter(transport: Transport, address: str, options: StreamOpt
 async def create_missing(transport: Transport, address: str, options: StreamOptions, cause: NotFoundError) -> None:
     """Create the group if `cause` says that it is missing, and otherwise raise `cause`.
 
-    A stream never creates its group: that group would have no filter, and the worker would not learn that it is new.
+    Only a worker with a filter creates its group. Otherwise a mistyped name would take every packet.
     """
     if cause.field != "group" or options.existing_group:
         raise cause
     given = {name: list(value) for name, value in (("repos", options.repos), ("kinds", options.kinds)) if value}
+    if not given:
+        remedy = 'In Python, the options are kinds and repos, as in repos=["*"]'
+        raise NotFoundError(f"{cause.message}. {remedy}", field="group") from None
     try:
         await transport.call_at(address, "POST", "/v1/groups", {"name": options.group, **given}, _TIMEOUT)
     except PermissionDeniedError:
@@ -66,13 +69,7 @@ async def create_missing(transport: Transport, address: str, options: StreamOpti
         if "there is one of this name" not in error.message:  # nodes have no error code for a taken name
             raise
     else:
-        if not given:
-            log.warning(
-                "group %s is new, and gets every packet of every repository. "
-                "To narrow that, use a new group with repos=[...] or kinds=[...], and delete this one",
-                options.group,
-            )
-        elif any("," in pattern for pattern in (*options.repos, *options.kinds)):
+        if any("," in pattern for pattern in (*options.repos, *options.kinds)):
             log.warning(
                 "group %s is new, and a comma in its filter %s is part of a name. "
                 "To list several patterns, pass each on its own to a new group, and delete this one",

@@ -50,8 +50,9 @@ class WorkOptions(TypedDict, total=False):
     """The options of `work`, `work_batch` and `work_across`. None selects the default, except for `time_limit`."""
 
     repos: list[str] | tuple[str, ...] | None
-    """The repositories that a new group takes, such as ["emails", "acme/*"]. By default it gets every packet.
+    """The repositories that a new group takes, such as ["emails", "acme/*"], or ["*"] for all.
 
+    Without `repos` or `kinds`, the worker creates no group, and raises NotFoundError if it is missing.
     If the group exists with other `repos` or `kinds`, the worker raises InvalidArgumentError.
     """
     kinds: list[str] | tuple[str, ...] | None
@@ -84,7 +85,7 @@ class WorkOptions(TypedDict, total=False):
     """False skips the check of each content against its CRC-32C, which takes about 2 us for each KiB."""
     breaker: CircuitBreaker | None
     existing_group: bool | None
-    """Raise NotFoundError instead of creating the group."""
+    """Raise NotFoundError instead of creating the group, even with `repos` or `kinds`."""
     variant: str | None
     name: str | None
     """The label in listings, which also show `version`, `weight` and `metadata`."""
