@@ -80,7 +80,7 @@ type Delivery struct {
 
 	stored       []byte // the repository's state as the node sent it; nil if it sent none
 	stateFollows bool   // the state is what the lease's earlier packets have made of it
-	maxDepth     uint32 // 0 for the default
+	maxDepth     uint32 // 0 for no limit
 
 	startsFirst bool   // the lease goes before those that the worker has read ahead
 	lateEffects uint32 // see isLate; it is not an atomic.Uint32, because a Delivery may be copied

@@ -106,7 +106,7 @@ type GroupSettings struct {
 	Stateful *bool
 	// StateTTL deletes a repository's state once no packet was done for this long, and no packet or timer waits; 0 means never.
 	StateTTL *time.Duration
-	// MaxDepth ends chains of [Delivery.Then] calls at this depth. 0 means 16, or 10,000 after a send or a timer, and math.MaxInt means no limit.
+	// MaxDepth ends chains of [Delivery.Then] calls at this depth. 0 means no limit.
 	MaxDepth *int
 }
 

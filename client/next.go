@@ -19,7 +19,7 @@ const levelTimeout = 10 * time.Second
 // and let the groups filter by kind.
 //
 // A settlement can publish at most 1,000 such packets, with a total size of 4 MiB. Their Depth is the delivery's Depth plus 1, and
-// 0 for a timer. If that would exceed [GroupSettings.MaxDepth], the delivery becomes a dead letter. This stops endless chains.
+// 0 for a timer. If the group sets [GroupSettings.MaxDepth] and that would exceed it, the delivery becomes a dead letter.
 //
 // If the client has a [Tracer], an empty Traceparent is set to [Delivery.ChildTraceparent].
 //

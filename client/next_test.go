@@ -50,7 +50,7 @@ func TestNextPacketsThatCannotBePublishedFailThePacket(t *testing.T) {
 		elapse(minScanInterval)
 		w.says(`settlements{repo_id:"r" sequence:1 lease_token:7 outcome:RETRY error:"publish next packets: PERMISSION_DENIED: m"}`)
 
-		w.send(`deliveries{packet{repo_id:"deep" depth:16} sequence:1 lease_token:7 lease_ms:60000}`, grantOf("deep", 2))
+		w.send(`deliveries{packet{repo_id:"deep" depth:16} sequence:1 lease_token:7 lease_ms:60000 max_depth:16}`, grantOf("deep", 2))
 		finish("deep")
 		w.says(`settlements{repo_id:"deep" sequence:1 lease_token:7 outcome:DEAD
 			error:"a packet of depth 16 cannot have next packets: check that the chain does not feed itself, or raise the limit with ` + "`group set --max-depth`" + `"}`)

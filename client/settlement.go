@@ -1,7 +1,6 @@
 package client
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -147,7 +146,7 @@ func (s *settlement) failIfNextRefused(refusal *Error) bool {
 // long. A retry would fail in the same way. The node checks the chain too, but too late: its refusal would arrive
 // after the lease's next packet has started.
 func checkResult(d *Delivery) error {
-	if d.deepens && d.Depth >= cmp.Or(d.maxDepth, wire.MaxDepth) {
+	if d.deepens && d.maxDepth != 0 && d.Depth >= d.maxDepth {
 		return Dead(fmt.Errorf("a packet of depth %d cannot have next packets: check that the chain does not feed itself, "+
 			"or raise the limit with `group set --max-depth`", d.Depth))
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"time"
 
@@ -74,12 +75,12 @@ func (pl *partitionLeader) resolveExtras(
 	}
 	settled, refusal := pl.readSettled(packet.Ref)
 	parent := wire.ProvenanceOf(settled)
-	limit := cmp.Or(depthLimit(cfg, settled), wire.MaxDepth)
+	full = cmp.Or(full, pl.noDiskForNext())
 	switch {
 	case refusal != nil:
 		return nil, nil, refusal
-	case parent.Depth >= limit && slices.ContainsFunc(x.Next, func(p *waystationv1.CodePacket) bool { return !actors.IsTimer(p) }):
-		return asDead(x, fmt.Sprintf(tooDeep, limit)), &lease.Extras{Cost: x.Cost}, nil
+	case cfg.MaxDepth != 0 && uint64(parent.Depth) >= cfg.MaxDepth && slices.ContainsFunc(x.Next, func(p *waystationv1.CodePacket) bool { return !actors.IsTimer(p) }):
+		return asDead(x, fmt.Sprintf(tooDeep, cfg.MaxDepth)), &lease.Extras{Cost: x.Cost}, nil
 	case full != nil && !repeated: // accept a repeated settlement, because its own next packets may have filled the backlog
 		return nil, nil, full
 	}
@@ -88,7 +89,7 @@ func (pl *partitionLeader) resolveExtras(
 		first = string(parent.FirstRoot)
 	}
 	refusal = pl.partition.PrepareNext(x.Repo, x.Next, actors.Inheritance{
-		Depth: parent.Depth + 1, Traceparent: pl.service.inheritedTraceparent(settled),
+		Depth: nextDepth(parent.Depth), Traceparent: pl.service.inheritedTraceparent(settled),
 		First: first, Root: cmp.Or(parent.InheritedAge(), first),
 	}, &extras.Effects)
 	if refusal == nil && !repeated && x.hasNextID() {
@@ -102,15 +103,19 @@ func (x *Settlement) hasNextID() bool {
 	return slices.ContainsFunc(x.Next, func(p *waystationv1.CodePacket) bool { return p.GetPacketId() != "" })
 }
 
-// depthLimit returns Delivery.MaxDepth for an encoded packet, which may be packed. 0 means wire.MaxDepth.
+// unlimitedDepth is the limit on depth that no packet reaches.
+const unlimitedDepth = math.MaxUint32
+
+// nextDepth returns the depth of a packet's next packets. It stops growing below unlimitedDepth, so that a chain can go on for ever.
+func nextDepth(depth uint32) uint32 { return min(depth, unlimitedDepth-2) + 1 }
+
+// depthLimit returns Delivery.MaxDepth for an encoded packet, which may be packed. Within a chain it spells out that there is
+// no limit, because the libraries of 0.6.0 take 0 for a limit of 16.
 func depthLimit(cfg *repository.GroupConfig, packet []byte) uint32 {
-	if cfg.MaxDepth != 0 {
-		return uint32(cfg.MaxDepth)
+	if cfg.MaxDepth == 0 && wire.ProvenanceOf(wire.OtherFields(packet)).Depth > 0 {
+		return unlimitedDepth
 	}
-	if string(wire.ProvenanceOf(wire.OtherFields(packet)).Root) == wire.NoRoot {
-		return wire.MaxActorDepth
-	}
-	return 0
+	return uint32(cfg.MaxDepth)
 }
 
 // noRoomForNext refuses the packets that a settlement publishes if the backlog or the namespace has reached twice its limit. The normal
@@ -126,6 +131,18 @@ func noRoomForNext(m *repository.View, x *Settlement) (*refuse.Refusal, error) {
 	default:
 		return nil, err
 	}
+}
+
+// noDiskForNext refuses the packets that a settlement publishes once workers have used their part of the disk reserve. The
+// limits of backlogs do not bound a loop that spreads over many repositories, or that sets timers.
+func (pl *partitionLeader) noDiskForNext() *refuse.Refusal {
+	why := pl.partition.WorkersRefusal()
+	if why == nil || why.Reason != refuse.ReasonDisk {
+		return nil
+	}
+	ofNext := *why
+	ofNext.Field = "next"
+	return &ofNext
 }
 
 // readSettled reads a leased packet's fields. A missing packet is not an error: it was already settled or withdrawn.

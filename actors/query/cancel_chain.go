@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
@@ -26,8 +27,8 @@ func (h *Handler) CancelChain(ctx context.Context, repo string, name PacketName)
 	}
 	resp, pending := &peerv1.CancelResponse{}, []*repository.Withdraw{w}
 	// A step may finish between the search and its cancel, and publish further steps. So the search is repeated until it
-	// finds nothing. The chain grows one step deeper with each such race, which bounds the rounds.
-	for range wire.MaxDepth + 1 {
+	// finds nothing.
+	for range maxChainSearches {
 		steps, missed, err := c.findSteps(ctx, p)
 		if err == nil && c.found == 0 && c.doubtful != 0 {
 			err = refuse.Invalid("chain", fmt.Sprintf(
@@ -41,7 +42,15 @@ func (h *Handler) CancelChain(ctx context.Context, repo string, name PacketName)
 		}
 		pending = nil
 	}
-	return resp, nil
+	return nil, refuse.AfterPart(resp.GetCancelled(), refusedGrowingChain)
+}
+
+// maxChainSearches bounds the work of one request, because a chain can grow without end.
+const maxChainSearches = 100
+
+var refusedGrowingChain = &refuse.Refusal{
+	Code: refuse.CodeUnavailable, RetryAfter: time.Second,
+	Message: "the chain grows faster than it can be cancelled: pause its group, and repeat the request",
 }
 
 // refuseLaterStep refuses a chain that starts at a next packet. Its descendants cannot be told from those of its siblings.

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -252,6 +253,32 @@ func TestSendsArriveOnceAndInOrder(t *testing.T) {
 		}
 		a.after(time.Minute, strings.Fields(strings.Repeat("complete ", sources))...)
 	})
+}
+
+// The end of each merge starts the next one. Earlier releases ended such chains at depth 16 or 10,000.
+func TestMergeQueueRunsWithoutEnd(t *testing.T) {
+	for _, x := range []struct {
+		stateful      bool
+		queue, runner string
+		merges        int
+	}{{false, "queue", "queue", 20}, {true, "queue", "runner", 5010}} {
+		withActors(t, client.GroupSettings{Stateful: &x.stateful}, func(a *actorTest) {
+			var merged atomic.Int64
+			a.work(func(_ context.Context, d *client.Delivery) error {
+				if d.Kind == "merge" {
+					return d.Then(client.Packet{RepoID: x.queue, Kind: "finished"})
+				}
+				if merged.Add(1) == int64(x.merges) {
+					a.note("all merged")
+					return nil
+				}
+				return d.Then(client.Packet{RepoID: x.runner, Kind: "merge"})
+			})
+			a.publish(kinds(x.runner, "merge")...)
+			testkit.Until(a.t, time.Hour, time.Second, "the last merge", func() bool { return merged.Load() == int64(x.merges) })
+			a.after(0, "all merged")
+		})
+	}
 }
 
 // Each repository takes two steps before it sends, so the chain has both kinds of next packets.

@@ -13,12 +13,6 @@ const (
 	// MaxNextBytes limits the total encoded size of the packets that one settlement publishes.
 	MaxNextBytes    = 4 << 20
 	MaxOldNextBytes = 1 << 20
-	// MaxDepth is the default limit of a chain in which the settlement of each packet publishes the next. A packet at this depth cannot
-	// publish another.
-	MaxDepth = 16
-	// MaxActorDepth replaces MaxDepth in a new stateful group, and in a chain with a send or a timer. Repositories answer each other
-	// many times, also through groups without state. So only an endless loop should reach this limit.
-	MaxActorDepth = 10_000
 	// MaxStateBytes limits a repository's state, and a checkpoint.
 	MaxStateBytes = 256 << 10
 )

@@ -133,6 +133,28 @@ func (g *Groups) save(ctx context.Context, name string, version uint32, cfg *rep
 	return groupToProto(record)
 }
 
+// seededDepth is the limit on depth that release 0.6.0 stored in each new stateful group that set none.
+const seededDepth = 10_000
+
+// clearSeededDepths removes that limit from all stateful groups. It does nothing from feature.EndlessChains on, where somebody has chosen it.
+func (g *Groups) clearSeededDepths(ctx context.Context) error {
+	v, err := g.admin.views.current(ctx)
+	if err != nil || v.Cluster.FeatureLevel >= feature.EndlessChains {
+		return err
+	}
+	for _, record := range v.Groups {
+		cfg, err := decodeGroup(record)
+		if err != nil || !cfg.Stateful || cfg.MaxDepth != seededDepth { // unreadable settings must not prevent an upgrade
+			continue
+		}
+		cfg.MaxDepth = 0
+		if _, err := g.save(ctx, record.Name, record.Version, &cfg); err != nil {
+			return fmt.Errorf("remove the default limit on depth of group %s: %w", v.DisplayName(record.Name), err)
+		}
+	}
+	return nil
+}
+
 // checkLimit refuses a new group in a namespace that is at its limit. Meta decides that too; this check keeps
 // most such attempts out of its log.
 func (g *Groups) checkLimit(ctx context.Context, c *repository.GroupConfig) error {

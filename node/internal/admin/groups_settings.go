@@ -52,9 +52,6 @@ func applyGroupSettings(c *repository.GroupConfig, s *waystationv1.GroupSettings
 	if creating && c.Stateful && s.OrderPolicy == nil {
 		c.OrderPolicy = repository.OrderBlock
 	}
-	if creating && c.Stateful && s.MaxDepth == nil {
-		c.MaxDepth = wire.MaxActorDepth
-	}
 	x.checkStateful(c)
 	if x.err == nil && c.BackoffMaxMs < c.BackoffBaseMs {
 		x.refuse("backoff_max", "must be at least backoff_base, which is %v", time.Duration(c.BackoffBaseMs)*time.Millisecond)

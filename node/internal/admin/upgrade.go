@@ -88,6 +88,11 @@ func (a *Admin) raiseClusterLevel(ctx context.Context, level uint32, what string
 			Message: fmt.Sprintf("%s raises the cluster's feature level, which all nodes must confirm: start or remove %s, or free disk space there", what, missing),
 		}
 	}
+	if v.Cluster.FeatureLevel < feature.EndlessChains && level >= feature.EndlessChains {
+		if err := a.ConsumerGroups.clearSeededDepths(ctx); err != nil { // before the raise, so that a repeated request completes it
+			return refuse.OrUnavailable(err)
+		}
+	}
 	if err := a.Calls.RaiseFeature(ctx, level); err != nil {
 		return refuse.OrUnavailable(err) // an older node has joined meanwhile; the next attempt names it
 	}

@@ -138,6 +138,22 @@ func TestWorkersMayUseAThirdOfTheReserve(t *testing.T) {
 	})
 }
 
+func TestNextPacketsStopAtTheWorkersPartOfTheReserve(t *testing.T) {
+	withTimedFixture(t, func(t *testing.T, f *fixture) {
+		f.postOK("/v1/groups", `{"name":"g"}`)
+		f.postOK("/v1/repos/r/packets", "x")
+		pulled := testkit.Must(f.rpc.Pull(f.ctx, &waystationv1.PullRequest{Group: "g", WaitMs: 5000, LeaseMs: 600_000}))
+		token := pulled.GetDeliveries()[0].GetLeaseToken()
+		body := fmt.Sprintf(`{"settlements":[{"repo_id":"r","sequence":1,"lease_token":"%d","outcome":"done","next":[{"text":"y"}]}]}`, token)
+		f.free.Store(testReserve * 6 / 10)
+		advance(diskPollInterval + admissionInterval)
+		f.postRefused("/v1/groups/g/settle", body, http.StatusTooManyRequests, `"field":"next"`)
+		f.free.Store(testReserve * 7 / 10)
+		advance(diskPollInterval + admissionInterval)
+		f.postOK("/v1/groups/g/settle", body)
+	})
+}
+
 func TestLowDiskRefusesPacketsUntilSpaceIsFree(t *testing.T) {
 	withTimedFixture(t, func(t *testing.T, f *fixture) {
 		f.postOK("/v1/groups", `{"name":"idle"}`)

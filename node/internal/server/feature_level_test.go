@@ -244,3 +244,23 @@ func TestUnchargedWaitsForAllNodes(t *testing.T) {
 		testkit.Equal(t, fmt.Sprint("the second attempt's number at level ", level), n.take("g", 1, "")[0].Attempt, want)
 	}
 }
+
+// Release 0.6.0 stored its default limit on depth in each stateful group.
+func TestUpgradeRemovesTheStoredDefaultDepth(t *testing.T) {
+	t.Parallel()
+	dir := dataDir(t)
+	n := startWith(t, dir, server.Hooks{FeatureLevel: feature.EndlessChains - 1})
+	n.must("POST /v1/groups", `{"name":"default","stateful":true,"max_depth":10000}`, nil)
+	n.must("POST /v1/groups", `{"name":"chosen","stateful":true,"max_depth":50}`, nil)
+	n.must("POST /v1/groups", `{"name":"stateless","max_depth":10000}`, nil)
+	n.stop()
+	n = start(t, dir)
+	upgrade := func() { testkit.Must(n.rpc.UpgradeCluster(t.Context(), &waystationv1.UpgradeClusterRequest{})) }
+	upgrade()
+	n.must("POST /v1/groups", `{"name":"later","stateful":true,"max_depth":10000}`, nil)
+	upgrade()
+	for name, want := range map[string]uint32{"default": 0, "chosen": 50, "stateless": 10_000, "later": 10_000} {
+		resp := testkit.Must(n.rpc.ResolveGroup(t.Context(), &waystationv1.ResolveGroupRequest{Name: name}))
+		testkit.Equal(t, name, resp.GetGroup().GetSettings().GetMaxDepth(), want)
+	}
+}

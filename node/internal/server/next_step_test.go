@@ -137,16 +137,18 @@ func nextRefused(t *testing.T, h keyHolder) {
 }
 
 func nextUntilTheDepthLimit(t *testing.T, h keyHolder) {
+	const limit = 3
+	h.mustHTTP("POST /v1/groups/ci", fmt.Sprintf(`{"max_depth":%d}`, limit), nil)
 	h.must("Publish", `{"packet":{"repo_id":"r","packet_id":"push"}}`, nil)
-	for depth := range uint32(wire.MaxDepth + 1) {
+	for depth := range uint32(limit + 1) {
 		d := h.pullOne("ci")
 		for range 2 {
 			got := h.settleWith("ci", d, doneWithNext)
-			testkit.Prints(t, "depth, dead, refused", fmt.Sprint(depth, depth == wire.MaxDepth, false), d.GetPacket().GetDepth(), got.GetDead(), got.GetError() != nil)
+			testkit.Prints(t, "depth, dead, refused", fmt.Sprint(depth, depth == limit, false), d.GetPacket().GetDepth(), got.GetDead(), got.GetError() != nil)
 		}
 	}
-	h.wantHead("r", wire.MaxDepth+1)
-	h.want("ListDeadLetters", `{"group":"ci"}`, codes.OK, "the greatest depth, 16")
+	h.wantHead("r", limit+1)
+	h.want("ListDeadLetters", `{"group":"ci"}`, codes.OK, "the greatest depth, 3")
 }
 
 func nextAfterASeekToADeadLetter(t *testing.T, h keyHolder) {

@@ -8,7 +8,7 @@ import (
 type Handlers struct {
 	Stateful   bool   // cannot change
 	StateTTLMs uint64 // 0: idle state is kept
-	MaxDepth   uint64 // 0: wire.MaxDepth
+	MaxDepth   uint64 // 0: no limit
 }
 
 // handlersSection tags Handlers in a group's settings. The number is stored.

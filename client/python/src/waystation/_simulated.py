@@ -59,7 +59,7 @@ class SimulatedGroup:
         *,
         now: datetime | None = None,
         max_attempts: int = 25,
-        max_depth: int = 10_000,
+        max_depth: int = 0,
     ) -> None:
         self.now, self.dead = (now or datetime.now()).astimezone(UTC), []
         self._handler, self._max_attempts, self._max_depth = handler, max_attempts, max_depth

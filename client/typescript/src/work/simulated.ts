@@ -24,7 +24,7 @@ export interface SimulatedGroupOptions {
   now?: Date | undefined;
   /** Default: 25. */
   maxAttempts?: number | undefined;
-  /** Default: 10,000, as in a stateful group. */
+  /** Ends a chain of next packets at this depth. By default there is no limit. */
   maxDepth?: number | undefined;
 }
 
@@ -110,7 +110,7 @@ export class SimulatedGroup {
     this.#runner = singleRunner(handler);
     this.#now = checkNumber("now", Number(options.now ?? Date.now()), 0, Infinity);
     this.#maxAttempts = checkInteger("maxAttempts", options.maxAttempts ?? 25, 1);
-    this.#maxDepth = checkInteger("maxDepth", options.maxDepth ?? 10_000, 0, 0xffffffff);
+    this.#maxDepth = checkInteger("maxDepth", options.maxDepth ?? 0, 0, 0xffffffff);
   }
 
   /**

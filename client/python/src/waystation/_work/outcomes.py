@@ -19,7 +19,6 @@ OUTCOME_NAMES = {DONE: "done", RETRY: "retry", DEAD: "dead", RELEASE: "release"}
 _MAX_RESULT = 1 << 20
 _MAX_ERROR = 4 << 10
 _MAX_DELAY = 86_400.0
-_DEFAULT_MAX_DEPTH = 16
 
 
 class Retry(Exception):
@@ -135,7 +134,7 @@ def success(packet: Packet, value: object, final: bool = True) -> Verdict:
 
 def _is_too_deep(packet: Packet) -> bool:
     """Report whether a next packet would exceed the group's limit on depth. A timer starts again at depth 0."""
-    if packet.depth < (packet._delivery.max_depth or _DEFAULT_MAX_DEPTH):
+    if not 0 < packet._delivery.max_depth <= packet.depth:
         return False
     return not all(has_time(_proto.CodePacket.FromString(data)) for data in packet._next)
 
