@@ -15,8 +15,8 @@ import (
 func runRetry(ctx context.Context, cmd *command.Invocation) error {
 	q := &waystationv1.RetryNowRequest{}
 	cmd.StringVar(&q.Group, "group", "", "end the wait in `GROUP`; other groups keep waiting (required)")
-	cmd.BoolVar(&q.All, "all", false, "do it for the next packet of each of the group's repositories, even if its sender asked for a delay")
-	cmd.BoolVar(&q.BackoffOnly, "backoff-only", false, "end only back-offs after failures, and keep delays and debounces")
+	cmd.BoolVar(&q.All, "all", false, "end the back-offs of all the group's repositories; delays and debounces stay")
+	cmd.BoolVar(&q.BackoffOnly, "backoff-only", false, "end only a back-off after a failure, and keep a delay or debounce, as --all does")
 	if err := cmd.ParseFlags("(REPO | --all) --group GROUP [flags]"); err != nil {
 		return err
 	}
@@ -38,7 +38,7 @@ func runRetry(ctx context.Context, cmd *command.Invocation) error {
 	case len(ended) > 0:
 		return cmd.Printf(answer, "ended %s%s\n", strings.Join(ended, ", "), statusLine(ctx, cmd, q.GetRepoId(), q.GetGroup(), true))
 	case q.GetAll():
-		return cmd.Printf(answer, "no wait was ended: none was found in group %s\n", command.Printable(q.GetGroup()))
+		return cmd.Printf(answer, "no wait was ended: no back-off was found in group %s\n", command.Printable(q.GetGroup()))
 	default:
 		return reportUnchanged(cmd, answer, "no wait was ended"+statusLine(ctx, cmd, q.GetRepoId(), q.GetGroup(), false))
 	}

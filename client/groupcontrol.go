@@ -79,10 +79,10 @@ func (c *Client) RetryNow(ctx context.Context, group, repo string) (EndedWaits, 
 	return c.retryNow(ctx, &waystationv1.RetryNowRequest{Group: group, RepoId: repo})
 }
 
-// RetryAllNow is like [Client.RetryNow] for all of a group's repositories. If backoffOnly is true, delays and
-// debounces stay. It blocks until all partitions are finished, and may be repeated.
-func (c *Client) RetryAllNow(ctx context.Context, group string, backoffOnly bool) (EndedWaits, error) {
-	return c.retryNow(ctx, &waystationv1.RetryNowRequest{Group: group, All: true, BackoffOnly: backoffOnly})
+// RetryAllNow ends the back-offs of all of a group's repositories. Delays and debounces stay, whatever the last
+// argument is. It blocks until all partitions are finished, and may be repeated.
+func (c *Client) RetryAllNow(ctx context.Context, group string, _ bool) (EndedWaits, error) {
+	return c.retryNow(ctx, &waystationv1.RetryNowRequest{Group: group, All: true, BackoffOnly: true})
 }
 
 func (c *Client) retryNow(ctx context.Context, req *waystationv1.RetryNowRequest) (EndedWaits, error) {

@@ -108,13 +108,14 @@ func (m *Machine) endWait(g *state.Group, r *state.Repo, l *state.Lane, x *Exped
 	for k := range l.Heads { // not 0, so that a packet that has failed is still delivered alone
 		l.Heads[k].NotBeforeMs = min(l.Heads[k].NotBeforeMs, now)
 	}
+	keepsDelay := x.Action == EndBackoff && m.state.Has(feature.RetryKeepsDelays) // a lane that backs off may wait for a delay or debounce too
 	readyMs, err := m.state.HeadReadyMs(g, r, l, priority)
-	if readyMs > now {
+	if readyMs > now && !keepsDelay {
 		l.EndedWait = record.EndedWait{Priority: priority, Seq: head.Info.Seq, AtMs: now}
 	}
 	l.Dirty = true
 	m.touchLane(g, r, l)
-	if err == nil {
+	if err == nil && !keepsDelay {
 		err = m.makeDue(g, r, l, priority, head.Info.Seq)
 	}
 	switch {

@@ -78,6 +78,19 @@ func TestEndedBackoffKeepsTheAttempts(t *testing.T) {
 	testkit.Equal(t, "attempt, and packets of the lease", answer(x.Attempt, len(x.Packets)), answer(uint32(2), 1))
 }
 
+func TestEndedBackoffKeepsTheDebounce(t *testing.T) {
+	for level, want := range map[uint64][]Seq{feature.RetryKeepsDelays - 1: {1}, feature.RetryKeepsDelays: nil} {
+		c := newClusterAt(t, level, nil)
+		c.changeGroup(1, func(g *GroupConfig) { g.NewestBy = "repo" })
+		c.walkAll(1)
+		c.publish("a", 1)
+		c.retry(1, "a")
+		c.changeGroup(1, func(g *GroupConfig) { g.DebounceMs = hour })
+		testkit.Equal(t, "effect", c.expedite(Expedite{Group: 1, Repo: []byte("a"), Action: EndBackoff}), BackoffEnded)
+		testkit.Equal(t, fmt.Sprint("delivered at level ", level), c.take(1, "a"), want)
+	}
+}
+
 func TestExpediteLeavesOtherNamespacesAndLevelsAlone(t *testing.T) {
 	for level, repo := range map[uint64]string{feature.Finished: "a", feature.Tenants: namespace.ID(7).Qualify("a")} {
 		c := newClusterAt(t, level, nil)

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/testkit"
 )
 
@@ -60,6 +61,9 @@ func (m *referenceModel) expectExpedite(r *modelRepo, l *modelLane, action Exped
 	}
 	for k := range l.heads {
 		l.heads[k].notBefore = min(l.heads[k].notBefore, m.now)
+	}
+	if action == EndBackoff && m.level() >= feature.RetryKeepsDelays {
+		return effect
 	}
 	if l.readyAt(p) > m.now {
 		l.due, l.dueAt = p, m.now

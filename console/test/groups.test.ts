@@ -271,10 +271,7 @@ test("packets behind a failing one count as waiting, and Retry now ends the wait
   await confirm(page, "Retry now");
   await see(page, "Ended 1 back-off.");
   await node.paste(retryAll);
-  await button(page, "Retry now").click();
-  await dialogOf(page).getByLabel("Also end delays and debounces").check();
-  await confirm(page, "Retry now");
-  await see(page, "Ended 0 back-offs, 1 delay and 0 debounces.");
+  assert.match(await node.paste("waystation retry delayed --group ci"), /ended 1 delay/);
 });
 
 test("the commands for a first worker run with a key, in the page's namespace", async (t) => {

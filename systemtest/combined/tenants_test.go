@@ -83,13 +83,14 @@ func TestRetryEndsWaits(t *testing.T) {
 	x := newTeam(t, "--backoff-base 1h --backoff-max 1h")
 	x.push("fails once")
 	x.work(1, func(*client.Delivery) error { return errors.New("not yet") })
-	x.sendTo("delayed", 1500, time.Hour)
-	x.wantOutput("ended 1 back-off\n", "retry --all --backoff-only --group g")
+	x.sendTo("delayed", 1500, 6*24*time.Hour)
+	x.wantOutput("ended 1 back-off\n", "retry --all --group g")
 	x.wantOutput("no wait was ended", "retry r --group g")
 	testkit.Equal(t, "after the back-off", x.work(1, nil), []string{"fails once"})
 	x.wantOutput("ended 1 delay", "retry delayed/7 --group g")
-	testkit.Equal(t, "the others", testkit.Must(x.RetryAllNow(t.Context(), "g", false)), client.EndedWaits{Delays: 1499})
-	testkit.Equal(t, "delivered", len(x.work(20, nil)), 20)
+	testkit.Equal(t, "the others", testkit.Must(x.RetryAllNow(t.Context(), "g", false)), client.EndedWaits{})
+	x.wantOutput("ended 1 delay", "retry delayed/1499 --group g")
+	testkit.Equal(t, "delivered", len(x.work(2, nil)), 2)
 }
 
 func TestRetryReachesAllRepositoriesOfANewGroup(t *testing.T) {

@@ -3,7 +3,7 @@ import { call } from "../../api/call";
 import { ApiError } from "../../api/errors";
 import { useOnce } from "../../api/usePoll";
 import { ActionButton, ActionDialog } from "../../components/Action";
-import { CheckField, SelectField, TextField } from "../../components/Fields";
+import { SelectField, TextField } from "../../components/Fields";
 import { DeletionLoss } from "../../components/Loss";
 import { Loaded, Notice } from "../../components/States";
 import { Text } from "../../components/Text";
@@ -74,25 +74,15 @@ export function PauseDialog({ group, resume, hold }: { group: string; resume: bo
 }
 
 function RetryAllDialog({ group }: { group: string }) {
-  const [delaysToo, setDelaysToo] = useState(false);
   return (
     <ActionDialog
       title={<Text>{`Retry all repositories of ${group} now`}</Text>}
       confirm="Retry now"
-      danger={delaysToo}
-      command={{ verb: "retry", flags: { all: true, group, "backoff-only": !delaysToo || undefined } }}
-      run={() => call("RetryNow", { path: { group }, body: { all: true, backoff_only: !delaysToo } })}
-      done={({ backoffs, delays, debounces }) =>
-        `Ended ${plural(backoffs, "back-off")}${delaysToo ? `, ${plural(delays, "delay")} and ${plural(debounces, "debounce")}` : ""}.`
-      }
+      command={{ verb: "retry", flags: { all: true, group } }}
+      run={() => call("RetryNow", { path: { group }, body: { all: true } })}
+      done={({ backoffs }) => `Ended ${plural(backoffs, "back-off")}.`}
     >
-      <p>Each packet that is waiting after a failure is tried again now. A pause, a hold and the group's limits still apply.</p>
-      <CheckField
-        label="Also end delays and debounces"
-        hint="Packets that their senders delayed on purpose are then delivered early. This cannot be undone."
-        value={delaysToo}
-        onChange={setDelaysToo}
-      />
+      <p>Each packet that is waiting after a failure is tried again now. Delays, debounces, a pause, a hold and the group's limits still apply.</p>
     </ActionDialog>
   );
 }

@@ -17,10 +17,10 @@ import (
 	"github.com/waystation/waystation/node/internal/api"
 )
 
-// RetryNow ends the wait of one repository's next packet and those of its name's unordered packets, or those of all the group's repositories.
+// RetryNow ends the wait of one repository's next packet and those of its name's unordered packets, or the back-offs of all the group's repositories.
 func (c *Control) RetryNow(ctx context.Context, q *waystationv1.RetryNowRequest) (*waystationv1.RetryNowResponse, error) {
 	req := &peerv1.ExpediteRequest{Action: uint32(repository.EndWait), Sequence: q.GetSequence()}
-	if q.GetBackoffOnly() {
+	if q.GetBackoffOnly() || q.GetAll() { // a delay ends only if somebody names its repository
 		req.Action = uint32(repository.EndBackoff)
 	}
 	switch {
