@@ -195,7 +195,7 @@ func TestWorkerOfAMissingGroupLearnsTheGroupsThatItMaySee(t *testing.T) {
 	root.must("CreateGroup", `{"name":"emails"}`, nil)
 	root.must("CreateGroup", `{"name":"secret"}`, nil)
 	worker := root.create("worker", `"grant":{"allow":["work"],"groups":["em*"]}`)
-	for h, names := range map[keyHolder]string{open: `"g09", and 2 more. `, worker: `groups are "emails". `} {
+	for h, names := range map[keyHolder]string{open: `g09\", and 2 more. `, worker: `groups are \"emails\". `} {
 		h.want("Pull", `{"group":"emials"}`, codes.NotFound, names, "--repos '*'")
 		h.want("Work", `{"open":{"group":"emials"}}`, codes.NotFound, names, "--repos '*'")
 		h.want("POST /v1/groups/emials/pull", "{}", codes.NotFound, "the existing groups are", "--kinds or --repos")

@@ -42,7 +42,8 @@ func (n *node) recordGroup(name string) {
 	await(n.t, "meta to have the group", func() bool {
 		ctx, cancel := context.WithTimeout(n.t.Context(), time.Second)
 		defer cancel()
-		_, err := n.rpc.CreateGroup(ctx, &waystationv1.CreateGroupRequest{Name: name})
-		return status.Code(err) == codes.InvalidArgument // the name is taken
+		_, _ = n.rpc.CreateGroup(ctx, &waystationv1.CreateGroupRequest{Name: name}) // it fails while it waits for the partitions
+		_, err := n.rpc.ResolveGroup(n.t.Context(), &waystationv1.ResolveGroupRequest{Name: name})
+		return err == nil
 	})
 }
