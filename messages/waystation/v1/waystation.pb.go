@@ -1855,8 +1855,8 @@ type WorkOpen struct {
 	// LargeMessages declares that the client can receive messages of 16 MiB. Without it, the first
 	// packet above 4 MiB waits until the worker has settled its other packets.
 	LargeMessages bool `protobuf:"varint,33,opt,name=large_messages,json=largeMessages,proto3" json:"large_messages,omitempty"`
-	// ExistingGroup ends the stream with NOT_FOUND if the group does not exist, instead of creating
-	// it. Older nodes ignore this field.
+	// ExistingGroup has no effect: a stream never creates its group, and ends with NOT_FOUND if the
+	// group does not exist. Nodes before 0.7.0 create the group unless this field is set.
 	ExistingGroup bool `protobuf:"varint,34,opt,name=existing_group,json=existingGroup,proto3" json:"existing_group,omitempty"`
 	// LargeLeases lets a lease exceed max_batch, up to the group's setting, if more packets wait and
 	// the worker has recently settled as many within half a second. Such a lease uses only credit that
@@ -2233,7 +2233,7 @@ type Delivery struct {
 	StateFollows bool `protobuf:"varint,18,opt,name=state_follows,json=stateFollows,proto3" json:"state_follows,omitempty"`
 	// Checkpoint is what an earlier attempt at this packet has last saved with SaveCheckpoint.
 	Checkpoint []byte `protobuf:"bytes,19,opt,name=checkpoint,proto3" json:"checkpoint,omitempty"`
-	// MaxDepth is the packet's limit on depth; 0 means 16.
+	// MaxDepth is the group's limit on depth. 0 and 4,294,967,295 mean no limit.
 	MaxDepth      uint32 `protobuf:"varint,20,opt,name=max_depth,json=maxDepth,proto3" json:"max_depth,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -7837,8 +7837,8 @@ type GroupSettings struct {
 	// StateTTL deletes a repository's state once no packet was done for this long, and no packet or timer waits. 0 means
 	// never. A shorter time reaches the existing states within a day.
 	StateTtl *durationpb.Duration `protobuf:"bytes,81,opt,name=state_ttl,json=stateTtl,proto3" json:"state_ttl,omitempty"`
-	// MaxDepth is the depth at which the group's handlers can no longer publish next packets. 0 means 16, or 10,000 after a send or
-	// a timer. 4,294,967,295 means no limit.
+	// MaxDepth is the depth at which the group's handlers can no longer publish next packets. 0 and 4,294,967,295 mean
+	// no limit.
 	MaxDepth      *uint32 `protobuf:"varint,82,opt,name=max_depth,json=maxDepth,proto3,oneof" json:"max_depth,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -11089,7 +11089,7 @@ type RetryNowRequest struct {
 	RepoId string                 `protobuf:"bytes,2,opt,name=repo_id,json=repoId,proto3" json:"repo_id,omitempty"`
 	// Sequence, if set, ends the wait only if the repository's next packet has this sequence.
 	Sequence uint64 `protobuf:"varint,3,opt,name=sequence,proto3" json:"sequence,omitempty"`
-	// All replaces repo_id, and selects all of the group's repositories.
+	// All replaces repo_id, and selects all of the group's repositories. It implies backoff_only.
 	All bool `protobuf:"varint,4,opt,name=all,proto3" json:"all,omitempty"`
 	// BackoffOnly ends only back-offs after failures, and keeps delays and debounces.
 	BackoffOnly   bool `protobuf:"varint,5,opt,name=backoff_only,json=backoffOnly,proto3" json:"backoff_only,omitempty"`
@@ -23643,15 +23643,15 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\vlease_token\x18\x02 \x01(\x04R\n" +
 	"leaseToken\x12D\n" +
 	"\x10lease_expires_at\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x0eleaseExpiresAt\x12*\n" +
-	"\x05error\x18\x04 \x01(\v2\x14.waystation.v1.ErrorR\x05error\"\x8e\x02\n" +
+	"\x05error\x18\x04 \x01(\v2\x14.waystation.v1.ErrorR\x05error\"\xf7\x01\n" +
 	"\vPullRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x10\n" +
 	"\x03max\x18\x02 \x01(\rR\x03max\x12\x17\n" +
 	"\await_ms\x18\x03 \x01(\rR\x06waitMs\x12\x19\n" +
 	"\blease_ms\x18\x04 \x01(\rR\aleaseMs\x12\x16\n" +
 	"\x06worker\x18\x05 \x01(\tR\x06worker\x12\x18\n" +
-	"\avariant\x18\x1e \x01(\tR\avariant:q\xd2\xf3\x18m\n" +
-	"\x0eexisting_group\x12SExistingGroup refuses the pull if the group does not exist, instead of creating it.\x1a\x04bool(\x01\"G\n" +
+	"\avariant\x18\x1e \x01(\tR\avariant:Z\xd2\xf3\x18V\n" +
+	"\x0eexisting_group\x12<ExistingGroup has no effect: a pull never creates its group.\x1a\x04bool(\x01\"G\n" +
 	"\fPullResponse\x127\n" +
 	"\n" +
 	"deliveries\x18\x01 \x03(\v2\x17.waystation.v1.DeliveryR\n" +
@@ -24078,7 +24078,7 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\tdiscarded\x18\x01 \x01(\x04R\tdiscarded\x12\x16\n" +
 	"\x06cursor\x18\x02 \x01(\tR\x06cursor\x12\x1e\n" +
 	"\x06looked\x18\x03 \x01(\x04B\x06\xe2\xf3\x18\x02\b\x05R\x06looked:z\xd2\xf3\x18v\n" +
-	"\x05scope\x12XScope is set if the request had no filter, and so covered all dead letters of the group.\x1a\x06string0\x03:\tdiscarded\"\xa6I\n" +
+	"\x05scope\x12XScope is set if the request had no filter, and so covered all dead letters of the group.\x1a\x06string0\x03:\tdiscarded\"\xafI\n" +
 	"\rGroupSettings\x12\xbe\x01\n" +
 	"\x05start\x18\x01 \x01(\tB\xa2\x01\xe2\xf3\x18\x02\b\x01\xe2\xf9\x18\x97\x01\n" +
 	"\x8b\x01where the group starts: earliest (the default), latest, or at the packets accepted since a `TIME`, such as 2026-12-01T08:00:00Z, -2h or -7d\x1a\x05startX\x01H\x00R\x05start\x88\x01\x01\x12\x94\x01\n" +
@@ -24179,10 +24179,10 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\x80\x01keep a state of up to 256 KiB for each repository, which changes when a packet is done; a dead letter then blocks its repository\x1a\bstatefulX\x01`\x13j\x10a stateful groupH\x17R\bstateful\x88\x01\x01\x12\xc1\x01\n" +
 	"\tstate_ttl\x18Q \x01(\v2\x19.google.protobuf.DurationB\x88\x01\xe2\xf3\x18\x02\b\x03\xe2\xf9\x18~\n" +
 	"Fdelete a repository's state after it was idle for `DURATION`; 0: never\x1a\tstate ttl*\x021s2\n" +
-	"87600h0m0sB\x05never`\x13j\x10a stateful groupR\bstateTtl\x12\xa6\x01\n" +
-	"\tmax_depth\x18R \x01(\rB\x83\x01\xe2\xf9\x18\x7f\n" +
-	"Hend a chain of next packets at depth `N`, or never with unlimited; 0: 16\x1a\tmax depth2\n" +
-	"4294967295B\x0216`\x13j\x16another limit on depthH\x18R\bmaxDepth\x88\x01\x01\x1a[\n" +
+	"87600h0m0sB\x05never`\x13j\x10a stateful groupR\bstateTtl\x12\xaf\x01\n" +
+	"\tmax_depth\x18R \x01(\rB\x8c\x01\xe2\xf9\x18\x87\x01\n" +
+	"Oend a chain of next packets at depth `N`, to stop a loop; 0 or unlimited: never\x1a\tmax depth2\n" +
+	"4294967295B\tunlimited`\x13j\x10a limit on depthH\x18R\bmaxDepth\x88\x01\x01\x1a[\n" +
 	"\x12KindResultTtlEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12/\n" +
 	"\x05value\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x05value:\x028\x01\x1a?\n" +

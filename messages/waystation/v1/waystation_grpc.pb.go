@@ -241,7 +241,7 @@ type WaystationClient interface {
 	ResetTenant(ctx context.Context, in *ResetTenantRequest, opts ...grpc.CallOption) (*ResetTenantResponse, error)
 	// PurgeTenant counts a tenant's unsettled packets, or removes those that an earlier call has counted. Its dead letters stay.
 	PurgeTenant(ctx context.Context, in *PurgeTenantRequest, opts ...grpc.CallOption) (*PurgeTenantResponse, error)
-	// RetryNow ends the back-off, delay or debounce of a repository's next packet in one group, or those of all the
+	// RetryNow ends the back-off, delay or debounce of a repository's next packet in one group, or the back-offs of all the
 	// group's repositories. It does not end a hold or a pause.
 	RetryNow(ctx context.Context, in *RetryNowRequest, opts ...grpc.CallOption) (*RetryNowResponse, error)
 	// PromoteRepository makes a repository the next that a worker of the group gets, until the packets that wait now
@@ -1510,7 +1510,7 @@ type WaystationServer interface {
 	ResetTenant(context.Context, *ResetTenantRequest) (*ResetTenantResponse, error)
 	// PurgeTenant counts a tenant's unsettled packets, or removes those that an earlier call has counted. Its dead letters stay.
 	PurgeTenant(context.Context, *PurgeTenantRequest) (*PurgeTenantResponse, error)
-	// RetryNow ends the back-off, delay or debounce of a repository's next packet in one group, or those of all the
+	// RetryNow ends the back-off, delay or debounce of a repository's next packet in one group, or the back-offs of all the
 	// group's repositories. It does not end a hold or a pause.
 	RetryNow(context.Context, *RetryNowRequest) (*RetryNowResponse, error)
 	// PromoteRepository makes a repository the next that a worker of the group gets, until the packets that wait now

@@ -642,8 +642,8 @@ class CreateGroupResponse(TypedDict):
     """StateTTL deletes a repository's state once no packet was done for this long, and no packet or timer
     waits. 0 means never. A shorter time reaches the existing states within a day."""
     max_depth: NotRequired[int]
-    """MaxDepth is the depth at which the group's handlers can no longer publish next packets. 0 means 16, or
-    10,000 after a send or a timer. 4,294,967,295 means no limit."""
+    """MaxDepth is the depth at which the group's handlers can no longer publish next packets. 0 and
+    4,294,967,295 mean no limit."""
     counts: NotRequired[GroupCounts]
     """Counts is set by ListGroups, if requested."""
     flow: NotRequired[GroupFlow]
@@ -876,8 +876,8 @@ class UpdateGroupResponse(TypedDict):
     """StateTTL deletes a repository's state once no packet was done for this long, and no packet or timer
     waits. 0 means never. A shorter time reaches the existing states within a day."""
     max_depth: NotRequired[int]
-    """MaxDepth is the depth at which the group's handlers can no longer publish next packets. 0 means 16, or
-    10,000 after a send or a timer. 4,294,967,295 means no limit."""
+    """MaxDepth is the depth at which the group's handlers can no longer publish next packets. 0 and
+    4,294,967,295 mean no limit."""
     counts: NotRequired[GroupCounts]
     """Counts is set by ListGroups, if requested."""
     flow: NotRequired[GroupFlow]
@@ -1041,8 +1041,8 @@ class Group(TypedDict):
     """StateTTL deletes a repository's state once no packet was done for this long, and no packet or timer
     waits. 0 means never. A shorter time reaches the existing states within a day."""
     max_depth: NotRequired[int]
-    """MaxDepth is the depth at which the group's handlers can no longer publish next packets. 0 means 16, or
-    10,000 after a send or a timer. 4,294,967,295 means no limit."""
+    """MaxDepth is the depth at which the group's handlers can no longer publish next packets. 0 and
+    4,294,967,295 mean no limit."""
     counts: NotRequired[GroupCounts]
     """Counts is set by ListGroups, if requested."""
     flow: NotRequired[GroupFlow]
@@ -1175,8 +1175,8 @@ class ResolveGroupResponse(TypedDict):
     """StateTTL deletes a repository's state once no packet was done for this long, and no packet or timer
     waits. 0 means never. A shorter time reaches the existing states within a day."""
     max_depth: NotRequired[int]
-    """MaxDepth is the depth at which the group's handlers can no longer publish next packets. 0 means 16, or
-    10,000 after a send or a timer. 4,294,967,295 means no limit."""
+    """MaxDepth is the depth at which the group's handlers can no longer publish next packets. 0 and
+    4,294,967,295 mean no limit."""
     counts: NotRequired[GroupCounts]
     """Counts is set by ListGroups, if requested."""
     flow: NotRequired[GroupFlow]
@@ -3199,7 +3199,7 @@ class Admin:
         state_ttl: StateTTL deletes a repository's state once no packet was done for this long, and no
             packet or timer waits. 0 means never. A shorter time reaches the existing states within a day.
         max_depth: MaxDepth is the depth at which the group's handlers can no longer publish next
-            packets. 0 means 16, or 10,000 after a send or a timer. 4,294,967,295 means no limit.
+            packets. 0 and 4,294,967,295 mean no limit.
         """
         request = Request("POST", "/v1/groups", (), {}, {"name": name, "start": start, "max_attempts": max_attempts, "backoff_base": backoff_base, "backoff_max": backoff_max, "lease": lease, "max_batch": max_batch, "order_policy": order_policy, "time_to_live": time_to_live, "strategy": strategy, "rate_limit": rate_limit, "worker_rate": worker_rate, "worker_rate_min": worker_rate_min, "result_ttl": result_ttl, "kind_result_ttl": kind_result_ttl, "variant": variant, "variant_share": variant_share, "variant_match": variant_match, "variant_max_failures": variant_max_failures, "repos": repos, "kinds": kinds, "paused": paused, "newest_by": newest_by, "debounce": debounce, "debounce_max": debounce_max, "stop_superseded": stop_superseded, "rate_period": rate_period, "budget": budget, "budget_period": budget_period, "max_in_flight": max_in_flight, "fair_by": fair_by, "tenant_weight": tenant_weight, "tenant_max_in_flight": tenant_max_in_flight, "tenant_rate_limit": tenant_rate_limit, "tenant_budget": tenant_budget, "more_rate_limits": more_rate_limits, "more_budgets": more_budgets, "limit": limit, "on_expiry": on_expiry, "late_done": late_done, "labels": labels, "stateful": stateful, "state_ttl": state_ttl, "max_depth": max_depth}, "CreateGroupRequest", "CreateGroupResponse", False, False)
         return cast(CreateGroupResponse, self._send(request))
@@ -3346,7 +3346,7 @@ class Admin:
         state_ttl: StateTTL deletes a repository's state once no packet was done for this long, and no
             packet or timer waits. 0 means never. A shorter time reaches the existing states within a day.
         max_depth: MaxDepth is the depth at which the group's handlers can no longer publish next
-            packets. 0 means 16, or 10,000 after a send or a timer. 4,294,967,295 means no limit.
+            packets. 0 and 4,294,967,295 mean no limit.
         accept_loss: AcceptLoss allows a change that destroys data. Without it, such a change is refused,
             and the error has the counts.
         """
@@ -3559,11 +3559,11 @@ class Admin:
         all: bool | None = None,
         backoff_only: bool | None = None,
     ) -> RetryNowResponse:
-        """RetryNow ends the back-off, delay or debounce of a repository's next packet in one group, or those of
-        all the group's repositories. It does not end a hold or a pause.
+        """RetryNow ends the back-off, delay or debounce of a repository's next packet in one group, or the
+        back-offs of all the group's repositories. It does not end a hold or a pause.
 
         sequence: Sequence, if set, ends the wait only if the repository's next packet has this sequence.
-        all: All replaces repo_id, and selects all of the group's repositories.
+        all: All replaces repo_id, and selects all of the group's repositories. It implies backoff_only.
         backoff_only: BackoffOnly ends only back-offs after failures, and keeps delays and debounces.
         """
         request = Request("POST", "/v1/groups/{}/retry", (group,), {}, {"repo_id": repo_id, "sequence": sequence, "all": all, "backoff_only": backoff_only}, "RetryNowRequest", "RetryNowResponse", False, True)
@@ -4880,7 +4880,7 @@ class AsyncAdmin:
         state_ttl: StateTTL deletes a repository's state once no packet was done for this long, and no
             packet or timer waits. 0 means never. A shorter time reaches the existing states within a day.
         max_depth: MaxDepth is the depth at which the group's handlers can no longer publish next
-            packets. 0 means 16, or 10,000 after a send or a timer. 4,294,967,295 means no limit.
+            packets. 0 and 4,294,967,295 mean no limit.
         """
         request = Request("POST", "/v1/groups", (), {}, {"name": name, "start": start, "max_attempts": max_attempts, "backoff_base": backoff_base, "backoff_max": backoff_max, "lease": lease, "max_batch": max_batch, "order_policy": order_policy, "time_to_live": time_to_live, "strategy": strategy, "rate_limit": rate_limit, "worker_rate": worker_rate, "worker_rate_min": worker_rate_min, "result_ttl": result_ttl, "kind_result_ttl": kind_result_ttl, "variant": variant, "variant_share": variant_share, "variant_match": variant_match, "variant_max_failures": variant_max_failures, "repos": repos, "kinds": kinds, "paused": paused, "newest_by": newest_by, "debounce": debounce, "debounce_max": debounce_max, "stop_superseded": stop_superseded, "rate_period": rate_period, "budget": budget, "budget_period": budget_period, "max_in_flight": max_in_flight, "fair_by": fair_by, "tenant_weight": tenant_weight, "tenant_max_in_flight": tenant_max_in_flight, "tenant_rate_limit": tenant_rate_limit, "tenant_budget": tenant_budget, "more_rate_limits": more_rate_limits, "more_budgets": more_budgets, "limit": limit, "on_expiry": on_expiry, "late_done": late_done, "labels": labels, "stateful": stateful, "state_ttl": state_ttl, "max_depth": max_depth}, "CreateGroupRequest", "CreateGroupResponse", False, False)
         return cast(CreateGroupResponse, await self._send(request))
@@ -5027,7 +5027,7 @@ class AsyncAdmin:
         state_ttl: StateTTL deletes a repository's state once no packet was done for this long, and no
             packet or timer waits. 0 means never. A shorter time reaches the existing states within a day.
         max_depth: MaxDepth is the depth at which the group's handlers can no longer publish next
-            packets. 0 means 16, or 10,000 after a send or a timer. 4,294,967,295 means no limit.
+            packets. 0 and 4,294,967,295 mean no limit.
         accept_loss: AcceptLoss allows a change that destroys data. Without it, such a change is refused,
             and the error has the counts.
         """
@@ -5240,11 +5240,11 @@ class AsyncAdmin:
         all: bool | None = None,
         backoff_only: bool | None = None,
     ) -> RetryNowResponse:
-        """RetryNow ends the back-off, delay or debounce of a repository's next packet in one group, or those of
-        all the group's repositories. It does not end a hold or a pause.
+        """RetryNow ends the back-off, delay or debounce of a repository's next packet in one group, or the
+        back-offs of all the group's repositories. It does not end a hold or a pause.
 
         sequence: Sequence, if set, ends the wait only if the repository's next packet has this sequence.
-        all: All replaces repo_id, and selects all of the group's repositories.
+        all: All replaces repo_id, and selects all of the group's repositories. It implies backoff_only.
         backoff_only: BackoffOnly ends only back-offs after failures, and keeps delays and debounces.
         """
         request = Request("POST", "/v1/groups/{}/retry", (group,), {}, {"repo_id": repo_id, "sequence": sequence, "all": all, "backoff_only": backoff_only}, "RetryNowRequest", "RetryNowResponse", False, True)

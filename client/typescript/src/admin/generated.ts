@@ -813,8 +813,8 @@ export interface CreateGroupResponse {
    */
   stateTtlMs?: number;
   /**
-   * MaxDepth is the depth at which the group's handlers can no longer publish next packets. 0 means 16, or
-   * 10,000 after a send or a timer. 4,294,967,295 means no limit.
+   * MaxDepth is the depth at which the group's handlers can no longer publish next packets. 0 and
+   * 4,294,967,295 mean no limit.
    */
   maxDepth?: number;
   /** Counts is set by ListGroups, if requested. */
@@ -1142,8 +1142,8 @@ export interface UpdateGroupResponse {
    */
   stateTtlMs?: number;
   /**
-   * MaxDepth is the depth at which the group's handlers can no longer publish next packets. 0 means 16, or
-   * 10,000 after a send or a timer. 4,294,967,295 means no limit.
+   * MaxDepth is the depth at which the group's handlers can no longer publish next packets. 0 and
+   * 4,294,967,295 mean no limit.
    */
   maxDepth?: number;
   /** Counts is set by ListGroups, if requested. */
@@ -1373,8 +1373,8 @@ export interface Group {
    */
   stateTtlMs?: number;
   /**
-   * MaxDepth is the depth at which the group's handlers can no longer publish next packets. 0 means 16, or
-   * 10,000 after a send or a timer. 4,294,967,295 means no limit.
+   * MaxDepth is the depth at which the group's handlers can no longer publish next packets. 0 and
+   * 4,294,967,295 mean no limit.
    */
   maxDepth?: number;
   /** Counts is set by ListGroups, if requested. */
@@ -1571,8 +1571,8 @@ export interface ResolveGroupResponse {
    */
   stateTtlMs?: number;
   /**
-   * MaxDepth is the depth at which the group's handlers can no longer publish next packets. 0 means 16, or
-   * 10,000 after a send or a timer. 4,294,967,295 means no limit.
+   * MaxDepth is the depth at which the group's handlers can no longer publish next packets. 0 and
+   * 4,294,967,295 mean no limit.
    */
   maxDepth?: number;
   /** Counts is set by ListGroups, if requested. */
@@ -3707,8 +3707,8 @@ export interface CreateGroupRequest {
    */
   stateTtlMs?: number | undefined;
   /**
-   * MaxDepth is the depth at which the group's handlers can no longer publish next packets. 0 means 16, or
-   * 10,000 after a send or a timer. 4,294,967,295 means no limit.
+   * MaxDepth is the depth at which the group's handlers can no longer publish next packets. 0 and
+   * 4,294,967,295 mean no limit.
    */
   maxDepth?: number | undefined;
 }
@@ -3893,8 +3893,8 @@ export interface UpdateGroupRequest {
    */
   stateTtlMs?: number | undefined;
   /**
-   * MaxDepth is the depth at which the group's handlers can no longer publish next packets. 0 means 16, or
-   * 10,000 after a send or a timer. 4,294,967,295 means no limit.
+   * MaxDepth is the depth at which the group's handlers can no longer publish next packets. 0 and
+   * 4,294,967,295 mean no limit.
    */
   maxDepth?: number | undefined;
   /**
@@ -3964,7 +3964,7 @@ export interface RetryNowRequest {
   repoId?: string | undefined;
   /** Sequence, if set, ends the wait only if the repository's next packet has this sequence. */
   sequence?: number | undefined;
-  /** All replaces repo_id, and selects all of the group's repositories. */
+  /** All replaces repo_id, and selects all of the group's repositories. It implies backoff_only. */
   all?: boolean | undefined;
   /** BackoffOnly ends only back-offs after failures, and keeps delays and debounces. */
   backoffOnly?: boolean | undefined;
@@ -4924,8 +4924,8 @@ export class Admin {
   }
 
   /**
-   * RetryNow ends the back-off, delay or debounce of a repository's next packet in one group, or those of
-   * all the group's repositories. It does not end a hold or a pause.
+   * RetryNow ends the back-off, delay or debounce of a repository's next packet in one group, or the
+   * back-offs of all the group's repositories. It does not end a hold or a pause.
    */
   retryNow(group: string, request: RetryNowRequest = {}, options?: AdminOptions): Promise<RetryNowResponse> {
     const route = { method: "POST", path: "/v1/groups/{group}/retry", fixed: "", query: [], request: "RetryNowRequest", answer: "RetryNowResponse", idempotent: false, lasts: true };
