@@ -171,7 +171,7 @@ func (c *stateRecount) record(table byte, k, v []byte) {
 		target, live := indexTarget{uint64(x.AtMs), g, repo, string(k)}, c.m.state.Group(g)
 		_, indexed, err := c.m.state.Reader.Get(c.m.state.Keys.DeadAge(x.AtMs, g, repo, record.LastSeqOf(k)))
 		c.must(err)
-		if indexed || !c.m.state.KeepsDeadLetter(cmp.Or(live, c.m.state.DeletedGroup(g)), repo, x.Reason) {
+		if indexed || x.Reason == ReasonExpired || !c.m.state.KeepsPackets(cmp.Or(live, c.m.state.DeletedGroup(g))) {
 			c.note(record.TableDeadAge|0x80, target)
 		}
 		c.refers(&x.Ref, record.PayloadDead, g, repo, k)

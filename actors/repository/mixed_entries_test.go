@@ -300,7 +300,12 @@ func (x *mixedRun) endAll() {
 	}
 	// Several rounds are needed. A lane stays blocked until its dead letter expires, and only then do its other
 	// packets become dead letters. Their skip records may be kept for as long as a webhook's id.
-	for range 12 {
+	for round := range 16 {
+		for _, g := range x.first().GroupsToWatch() {
+			if round == 4 && x.first().RetentionRule(g.ID, "").Spares && x.effects { // time takes nothing from a stateful group
+				x.do(dropOf(g.ID))
+			}
+		}
 		x.now += day
 		for n := 0; x.dueIn(0).Any(); n++ {
 			if x.do(x.maintain(5)); n > 2000 {

@@ -23,7 +23,12 @@ func (m *View) Extends(id record.GroupID) bool {
 
 // WouldExtend reports whether a new packet would be extended. The repository's name is the stored name.
 func (m *View) WouldExtend(repo, kind []byte) bool {
-	return slices.ContainsFunc(m.AppendTakers(nil, repo, kind), m.Extends)
+	for _, list := range m.takerLists(repo, kind) {
+		if slices.ContainsFunc(list, m.state.OutlastsRetentionBytes) {
+			return true
+		}
+	}
+	return false
 }
 
 // extendedShare is the part of Config.RetentionBytes that extended packets may use. The sweep by bytes cannot end them, so it would

@@ -180,18 +180,7 @@ func (m *View) GroupTakesRepo(id record.GroupID, repo string) bool {
 // AppendTakers appends the groups whose filters take a packet, in no particular order. It includes
 // the groups without a filter unless they are dormant, and visits no other group. repo is a stored name.
 func (m *View) AppendTakers(dst []record.GroupID, repo, kind []byte) []record.GroupID {
-	id, plain := namespace.Split(repo)
-	ns := m.state.Namespace(id)
-	if ns == nil {
-		return dst
-	}
-	lists := [3][]*state.Group{ns.Groups}
-	if ns.Selection.Filtered > 0 {
-		a := ns.Filters().Repos.ClassOfBytes(wire.BaseRepo(plain))
-		byKind := a.GroupsOfKind(kind)
-		lists = [3][]*state.Group{a.ByCursor, byKind[0], byKind[1]}
-	}
-	for _, list := range lists {
+	for _, list := range m.takerLists(repo, kind) {
 		for _, g := range list {
 			if !g.IsDormant() {
 				dst = append(dst, g.Cfg.ID)
@@ -199,6 +188,21 @@ func (m *View) AppendTakers(dst []record.GroupID, repo, kind []byte) []record.Gr
 		}
 	}
 	return dst
+}
+
+// takerLists returns the groups whose filters take a packet, dormant or not.
+func (m *View) takerLists(repo, kind []byte) (lists [3][]*state.Group) {
+	id, plain := namespace.Split(repo)
+	ns := m.state.Namespace(id)
+	if ns == nil {
+		return lists
+	}
+	if ns.Selection.Filtered == 0 {
+		return [3][]*state.Group{ns.Groups}
+	}
+	a := ns.Filters().Repos.ClassOfBytes(wire.BaseRepo(plain))
+	byKind := a.GroupsOfKind(kind)
+	return [3][]*state.Group{a.ByCursor, byKind[0], byKind[1]}
 }
 
 // PendingBackfills lists the groups whose backfill must continue even without workers: it has already
