@@ -196,6 +196,7 @@ func (t *groupModel) checkExpired(w *world, part repository.PartitionID) {
 				}
 				if is && x.reason == repository.ReasonRetention && t.blocksAtRetention(laneKey{id, repo}) {
 					l.blocked = seq
+					delete(l.attempts, seq) // a redrive starts them again
 				} else {
 					l.ended[seq] = true
 				}

@@ -263,7 +263,9 @@ func (e *entryCheck) expire(now func(*expiry) bool) {
 		}
 		y.waited = true
 		if y.reason == repository.ReasonRetention && e.blocksAtRetention(y.laneKey) && !e.couldStopNewer(y.laneKey, y.seq) {
-			e.lane(y.group, y.repo).blocked = y.seq
+			l := e.lane(y.group, y.repo)
+			l.blocked = y.seq
+			delete(l.attempts, y.seq) // a redrive starts them again
 		} else {
 			e.leave(e.lane(y.group, y.repo), y.repo, y.seq)
 		}
