@@ -82,12 +82,9 @@ func (o *Outbox) requeue(chosen []entry) (int, error) {
 // Drop deletes the given set-aside packets. An empty list selects all, except those that only wait behind a refused packet.
 // Those return to the queue. Drop returns the number of packets deleted.
 func (o *Outbox) Drop(numbers []int64) (int, error) {
-	chosen, err := o.chooseAside(numbers)
+	chosen, err := o.chooseToDrop(numbers)
 	if err != nil {
 		return 0, err
-	}
-	if len(numbers) == 0 {
-		chosen = slices.DeleteFunc(chosen, func(e entry) bool { return o.reasonBegins(e, behindReason) })
 	}
 	n, err := o.takeAside(chosen, func(l *ledger, e entry) error {
 		err := os.Remove(o.packetPath(asideDir, e.number))
@@ -104,6 +101,20 @@ func (o *Outbox) Drop(numbers []int64) (int, error) {
 		_, err = o.requeue(behind)
 	}
 	return n, err
+}
+
+// CountRefused returns how many packets Drop would delete without numbers.
+func (o *Outbox) CountRefused() (int, error) {
+	chosen, err := o.chooseToDrop(nil)
+	return len(chosen), err
+}
+
+func (o *Outbox) chooseToDrop(numbers []int64) ([]entry, error) {
+	chosen, err := o.chooseAside(numbers)
+	if len(numbers) == 0 {
+		chosen = slices.DeleteFunc(chosen, func(e entry) bool { return o.reasonBegins(e, behindReason) })
+	}
+	return chosen, err
 }
 
 // takeAside runs a function on each chosen set-aside packet. It takes the lock once per packet, so that storing is not blocked for long.

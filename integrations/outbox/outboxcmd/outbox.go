@@ -215,11 +215,11 @@ func runOutboxDrop(_ context.Context, cmd *command.Invocation) error {
 		if len(numbers) > 0 || *yes {
 			return o.Drop(numbers)
 		}
-		s, err := o.Status()
-		if err != nil || len(s.SetAside) == 0 {
+		refused, err := o.CountRefused()
+		if err != nil || refused == 0 {
 			return 0, err
 		}
-		return 0, command.Usagef("outbox drop: this would delete %s. Nothing was changed: confirm with --yes", command.CountOf(uint64(len(s.SetAside)), "packet"))
+		return 0, command.Usagef("outbox drop: this would delete %s. Nothing was changed: confirm with --yes", command.CountOf(uint64(refused), "packet"))
 	})
 }
 
