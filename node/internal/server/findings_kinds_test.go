@@ -49,6 +49,7 @@ func TestEachProblemHasItsFinding(t *testing.T) {
 			testkit.Must(c.rpc.RecordBackup(c.ctx, &waystationv1.RecordBackupRequest{StartedAt: timestamppb.New(time.Now().Add(-30 * time.Hour))}))
 		}, 0},
 		{"breakers_open default g", "1 worker takes no packets", func(c team) {
+			c.ensureGroup("g")
 			stream := testkit.Must(c.rpc.Work(c.ctx))
 			testkit.NoError(c.t, stream.Send(&waystationv1.WorkRequest{Open: &waystationv1.WorkOpen{Group: "g", Worker: "w", Credit: 1}}))
 			testkit.NoError(c.t, stream.Send(&waystationv1.WorkRequest{Drain: true, BreakerOpenMs: 30_000}))

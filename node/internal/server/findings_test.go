@@ -51,6 +51,9 @@ func (c team) send(repo string, packets int, headers ...string) {
 // attempt pulls one packet, and settles it with the given JSON fields. If the string is empty, the packet stays leased.
 func (c team) attempt(group, settlement string) {
 	c.t.Helper()
+	if c.key == "" && c.ns == "" { // the other teams create their groups themselves
+		c.ensureGroup(group)
+	}
 	var pulled struct{ Deliveries []map[string]any }
 	c.do("POST /v1/groups/"+group+"/pull", `{"max":1,"wait_ms":20000}`, &pulled)
 	if len(pulled.Deliveries) != 1 {
