@@ -225,7 +225,7 @@ describe() {
 	while read -r line; do
 		[ -z "$line" ] || packet+=("--meta=$line")
 	done <<< "${WAYSTATION_CI_META:-}"
-	id=ci-${commit:0:12}-$(printf '%s\0' "${packet[@]}" | git hash-object --stdin | cut -c1-16)
+	id=ci-${commit:0:12}-$(printf '%s\0' "${packet[@]}" | cat - "$scratch/diff" | git hash-object --stdin | cut -c1-16)
 }
 
 find_program() {
@@ -260,8 +260,7 @@ look_up() { # ID: sets state, answer and status
 	esac
 }
 
-# choose_id skips the ids of earlier runs that have ended without a verdict. Among them is a packet that counts as
-# done without a result: a group that was created later has never seen it, and must not pass it.
+# choose_id skips the ids of earlier runs that have ended without a verdict, or that this group never got.
 choose_id() {
 	local first=$id run=1
 	while look_up "$id" && [ "$state" = no-verdict ]; do
