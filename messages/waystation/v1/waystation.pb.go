@@ -24640,10 +24640,10 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\x06others\x18\a \x03(\x04B\x06\xe2\xf3\x18\x02\b\x03R\x06others\x12,\n" +
 	"\x0emore_may_exist\x18\b \x01(\bB\x06\xe2\xf3\x18\x02\b\x03R\fmoreMayExist\x122\n" +
 	"\x11unordered_repo_id\x18\t \x01(\tB\x06\xe2\xf3\x18\x02\b\x03R\x0funorderedRepoId:'\xd2\xf3\x18#\n" +
-	"\arepo_id\x12\x0fThe repository.\"\arepo_id\"\xe5\v\n" +
-	"\x11NamespaceSettings\x12\x97\x01\n" +
-	"\tretention\x18\x01 \x01(\v2\x19.google.protobuf.DurationB^\xe2\xf9\x18Z\n" +
-	"$keep a packet for at most `DURATION`\x1a\tretention*\x021m2\x053650dB\x13the cluster's valueR\aclusterR\tretention\x12\x9b\x01\n" +
+	"\arepo_id\x12\x0fThe repository.\"\arepo_id\"\xf3\v\n" +
+	"\x11NamespaceSettings\x12\xa5\x01\n" +
+	"\tretention\x18\x01 \x01(\v2\x19.google.protobuf.DurationBl\xe2\xf9\x18h\n" +
+	"2let a packet wait for `DURATION` before it expires\x1a\tretention*\x021m2\x053650dB\x13the cluster's valueR\aclusterR\tretention\x12\x9b\x01\n" +
 	"\fdedup_window\x18\x02 \x01(\v2\x19.google.protobuf.DurationB]\xe2\xf9\x18Y\n" +
 	"#remember a packet id for `DURATION`\x1a\fdedup window*\x021m2\x027dB\x13the cluster's valueR\aclusterR\vdedupWindow\x12\x8d\x01\n" +
 	"\x10max_packet_bytes\x18\x03 \x01(\x04B^\xe2\xf3\x18\x020\x02\xe2\xf9\x18T\n" +
