@@ -110,7 +110,7 @@ export declare class Client {
     /** Iterates over a group's dead letters. To redrive or discard them, use the methods of `admin`. */
     deadLetters(group: string, options?: Omit<ListDeadLettersRequest, "cursor"> & CallOptions): AsyncGenerator<DeadLetter, void>;
     /**
-     * Calls the handler for each packet of a group, and creates the group if necessary. The packets of a repository run
+     * Calls the handler for each packet of a group, which `repos` or `kinds` creates if necessary. The packets of a repository run
      * one at a time and in order. The worker stops on `signal`, SIGTERM, SIGINT, `exitWhenEmptyMs` or `close`. It
      * reconnects automatically. The promise resolves once the worker has finished its packets. The promise rejects only
      * if a node refuses the worker permanently, or if the worker stops before the node has answered.

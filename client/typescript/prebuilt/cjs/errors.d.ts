@@ -27,6 +27,10 @@ export declare class WaystationError extends Error {
 export declare class InvalidArgumentError extends WaystationError {
     name: string;
 }
+/** The id belongs to a packet with another kind or content. Give this packet an id of its own, or set `firstWins`. */
+export declare class IdConflictError extends InvalidArgumentError {
+    name: string;
+}
 /** The object does not exist, or no longer exists. */
 export declare class NotFoundError extends WaystationError {
     name: string;

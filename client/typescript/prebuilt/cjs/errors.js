@@ -1,6 +1,6 @@
 "use strict";
 Object.defineProperty(exports, "__esModule", { value: true });
-exports.KeyReplacedError = exports.ClosedError = exports.PermissionDeniedError = exports.UnauthenticatedError = exports.StaleLeaseError = exports.FencedError = exports.OutcomeUnknownError = exports.UnavailableError = exports.ResourceExhaustedError = exports.NotFoundError = exports.InvalidArgumentError = exports.WaystationError = void 0;
+exports.KeyReplacedError = exports.ClosedError = exports.PermissionDeniedError = exports.UnauthenticatedError = exports.StaleLeaseError = exports.FencedError = exports.OutcomeUnknownError = exports.UnavailableError = exports.ResourceExhaustedError = exports.NotFoundError = exports.IdConflictError = exports.InvalidArgumentError = exports.WaystationError = void 0;
 exports.errorOf = errorOf;
 exports.invalid = invalid;
 exports.closedError = closedError;
@@ -38,6 +38,11 @@ class InvalidArgumentError extends WaystationError {
     name = "InvalidArgumentError";
 }
 exports.InvalidArgumentError = InvalidArgumentError;
+/** The id belongs to a packet with another kind or content. Give this packet an id of its own, or set `firstWins`. */
+class IdConflictError extends InvalidArgumentError {
+    name = "IdConflictError";
+}
+exports.IdConflictError = IdConflictError;
 /** The object does not exist, or no longer exists. */
 class NotFoundError extends WaystationError {
     name = "NotFoundError";
@@ -96,6 +101,8 @@ const CLASSES = new Map([
     ["CLOSED", ClosedError],
 ]);
 function errorOf(code, message, details) {
+    if (details?.field === "id_conflict")
+        return new IdConflictError(code, message, details);
     return new (CLASSES.get(code) ?? WaystationError)(code, message, details);
 }
 /** A node refused a secret that the key file no longer has. The next try sends the new one. */

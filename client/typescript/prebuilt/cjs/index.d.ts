@@ -1,6 +1,6 @@
 export type * from "./admin/generated.js";
 export { Client, type BatchItem, type ClientOptions, type GroupOptions, type JsonPacket, type PublishOptions, type RepoPacket } from "./client.js";
-export { ClosedError, FencedError, InvalidArgumentError, NotFoundError, OutcomeUnknownError, PermissionDeniedError, ResourceExhaustedError, StaleLeaseError, UnauthenticatedError, UnavailableError, WaystationError, } from "./errors.js";
+export { ClosedError, FencedError, IdConflictError, InvalidArgumentError, NotFoundError, OutcomeUnknownError, PermissionDeniedError, ResourceExhaustedError, StaleLeaseError, UnauthenticatedError, UnavailableError, WaystationError, } from "./errors.js";
 export type { CallOptions } from "./net/connection.js";
 export type { Codec, TlsOptions } from "./net/platform.js";
 export { BatchError } from "./publish/batch.js";

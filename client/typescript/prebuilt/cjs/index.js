@@ -1,11 +1,12 @@
 "use strict";
 Object.defineProperty(exports, "__esModule", { value: true });
-exports.TimeLimitExceeded = exports.Retry = exports.LeaseLost = exports.HoldTenant = exports.HoldGroup = exports.DrainTimedOut = exports.Dead = exports.extendLease = exports.NoResultError = exports.UnsentError = exports.BatchError = exports.WaystationError = exports.UnavailableError = exports.UnauthenticatedError = exports.StaleLeaseError = exports.ResourceExhaustedError = exports.PermissionDeniedError = exports.OutcomeUnknownError = exports.NotFoundError = exports.InvalidArgumentError = exports.FencedError = exports.ClosedError = exports.Client = void 0;
+exports.TimeLimitExceeded = exports.Retry = exports.LeaseLost = exports.HoldTenant = exports.HoldGroup = exports.DrainTimedOut = exports.Dead = exports.extendLease = exports.NoResultError = exports.UnsentError = exports.BatchError = exports.WaystationError = exports.UnavailableError = exports.UnauthenticatedError = exports.StaleLeaseError = exports.ResourceExhaustedError = exports.PermissionDeniedError = exports.OutcomeUnknownError = exports.NotFoundError = exports.InvalidArgumentError = exports.IdConflictError = exports.FencedError = exports.ClosedError = exports.Client = void 0;
 var client_js_1 = require("./client.js");
 Object.defineProperty(exports, "Client", { enumerable: true, get: function () { return client_js_1.Client; } });
 var errors_js_1 = require("./errors.js");
 Object.defineProperty(exports, "ClosedError", { enumerable: true, get: function () { return errors_js_1.ClosedError; } });
 Object.defineProperty(exports, "FencedError", { enumerable: true, get: function () { return errors_js_1.FencedError; } });
+Object.defineProperty(exports, "IdConflictError", { enumerable: true, get: function () { return errors_js_1.IdConflictError; } });
 Object.defineProperty(exports, "InvalidArgumentError", { enumerable: true, get: function () { return errors_js_1.InvalidArgumentError; } });
 Object.defineProperty(exports, "NotFoundError", { enumerable: true, get: function () { return errors_js_1.NotFoundError; } });
 Object.defineProperty(exports, "OutcomeUnknownError", { enumerable: true, get: function () { return errors_js_1.OutcomeUnknownError; } });

@@ -29,6 +29,10 @@ export class WaystationError extends Error {
 export class InvalidArgumentError extends WaystationError {
     name = "InvalidArgumentError";
 }
+/** The id belongs to a packet with another kind or content. Give this packet an id of its own, or set `firstWins`. */
+export class IdConflictError extends InvalidArgumentError {
+    name = "IdConflictError";
+}
 /** The object does not exist, or no longer exists. */
 export class NotFoundError extends WaystationError {
     name = "NotFoundError";
@@ -78,6 +82,8 @@ const CLASSES = new Map([
     ["CLOSED", ClosedError],
 ]);
 export function errorOf(code, message, details) {
+    if (details?.field === "id_conflict")
+        return new IdConflictError(code, message, details);
     return new (CLASSES.get(code) ?? WaystationError)(code, message, details);
 }
 /** A node refused a secret that the key file no longer has. The next try sends the new one. */

@@ -6,7 +6,8 @@ export interface LookupPacketResponse {
     sequence: number;
     /**
      * PacketID has at most 256 bytes of UTF-8. Within the dedup window, and while the first packet waits, a
-     * second packet with the same id and repository is not stored.
+     * second packet with the same id and repository is not stored. It is a duplicate if it has the same kind
+     * and content. Otherwise it is refused, with the field `id_conflict`.
      */
     packetId?: string;
     priority?: string;
@@ -74,6 +75,11 @@ export interface LookupPacketResponse {
     timerInMs?: number;
     /** TimerAt replaces timer_in with a time on the cluster's clock. A time in the past means at once. */
     timerAt?: Date;
+    /**
+     * FirstWins makes the packet a duplicate of an earlier one with its id, even if their kinds or contents
+     * differ.
+     */
+    firstWins?: boolean;
     acceptedAt?: Date;
     groups: PacketState[];
     /**
@@ -106,8 +112,8 @@ export interface Position {
 export interface PacketState {
     group: string;
     /**
-     * State is one of waiting, leased, done, dead, cancelled, superseded, passed. Passed means that the packet
-     * is no longer stored, and the group has either settled it or never took it.
+     * State is one of waiting, leased, done, dead, cancelled, superseded, unknown. Unknown means that the
+     * packet does not wait, and that nothing shows that a worker of the group has finished it.
      */
     state: string;
     attempts: number;
@@ -157,7 +163,8 @@ export interface StoredPacket {
     sequence: number;
     /**
      * PacketID has at most 256 bytes of UTF-8. Within the dedup window, and while the first packet waits, a
-     * second packet with the same id and repository is not stored.
+     * second packet with the same id and repository is not stored. It is a duplicate if it has the same kind
+     * and content. Otherwise it is refused, with the field `id_conflict`.
      */
     packetId: string;
     priority: string;
@@ -225,6 +232,11 @@ export interface StoredPacket {
     timerInMs?: number;
     /** TimerAt replaces timer_in with a time on the cluster's clock. A time in the past means at once. */
     timerAt?: Date;
+    /**
+     * FirstWins makes the packet a duplicate of an earlier one with its id, even if their kinds or contents
+     * differ.
+     */
+    firstWins?: boolean;
     acceptedAt: Date;
 }
 export interface ReadLaneResponse {
@@ -261,8 +273,8 @@ export interface LanePacket {
     sequence: number;
     /**
      * State is one of waiting, delayed, leased, done, dead, cancelled, superseded, redriven, not_taken,
-     * passed. Not_taken means that the group's filter excludes the packet. Passed means that the packet is
-     * either done or was never meant for this group. Done has the reason passed unless a result is stored.
+     * unknown. Not_taken means that no worker of the group has had the packet, for example because of its
+     * filter. Unknown is as in PacketState.
      */
     state: string;
     /**
@@ -408,8 +420,8 @@ export interface GroupCursor {
     /** Rate is that worker's limit in packets per second; 0 means no limit. */
     rate?: number;
     /**
-     * BlockedBy is the sequence of the dead letter that blocks the repository under the order policy block; 0
-     * if there is none.
+     * BlockedBy is the sequence of the dead letter that blocks the repository under the group's order policy;
+     * 0 if there is none.
      */
     blockedBy?: number;
     /** DeadLetters counts the group's dead letters of this repository. */
@@ -606,7 +618,11 @@ export interface CreateGroupResponse {
      * grow beyond it.
      */
     maxBatch: number;
-    /** OrderPolicy is the effect of a dead letter on the later packets of its repository. */
+    /**
+     * OrderPolicy is the effect of a dead letter on the later packets of its repository. Under
+     * block-unless-rejected, the default, they wait unless a handler rejected the packet, a newer packet
+     * supersedes it, or its time to live ended.
+     */
     orderPolicy: string;
     /** Strategy chooses which waiting worker gets a repository's packets. */
     strategy: string;
@@ -766,8 +782,8 @@ export interface CreateGroupResponse {
      */
     stateTtlMs?: number;
     /**
-     * MaxDepth is the depth at which the group's handlers can no longer publish next packets. 0 means 16, or
-     * 10,000 after a send or a timer. 4,294,967,295 means no limit.
+     * MaxDepth is the depth at which the group's handlers can no longer publish next packets. 0 and
+     * 4,294,967,295 mean no limit.
      */
     maxDepth?: number;
     /** Counts is set by ListGroups, if requested. */
@@ -925,7 +941,11 @@ export interface UpdateGroupResponse {
      * grow beyond it.
      */
     maxBatch: number;
-    /** OrderPolicy is the effect of a dead letter on the later packets of its repository. */
+    /**
+     * OrderPolicy is the effect of a dead letter on the later packets of its repository. Under
+     * block-unless-rejected, the default, they wait unless a handler rejected the packet, a newer packet
+     * supersedes it, or its time to live ended.
+     */
     orderPolicy: string;
     /** Strategy chooses which waiting worker gets a repository's packets. */
     strategy: string;
@@ -1085,8 +1105,8 @@ export interface UpdateGroupResponse {
      */
     stateTtlMs?: number;
     /**
-     * MaxDepth is the depth at which the group's handlers can no longer publish next packets. 0 means 16, or
-     * 10,000 after a send or a timer. 4,294,967,295 means no limit.
+     * MaxDepth is the depth at which the group's handlers can no longer publish next packets. 0 and
+     * 4,294,967,295 mean no limit.
      */
     maxDepth?: number;
     /** Counts is set by ListGroups, if requested. */
@@ -1148,7 +1168,11 @@ export interface Group {
      * grow beyond it.
      */
     maxBatch: number;
-    /** OrderPolicy is the effect of a dead letter on the later packets of its repository. */
+    /**
+     * OrderPolicy is the effect of a dead letter on the later packets of its repository. Under
+     * block-unless-rejected, the default, they wait unless a handler rejected the packet, a newer packet
+     * supersedes it, or its time to live ended.
+     */
     orderPolicy: string;
     /** Strategy chooses which waiting worker gets a repository's packets. */
     strategy: string;
@@ -1308,8 +1332,8 @@ export interface Group {
      */
     stateTtlMs?: number;
     /**
-     * MaxDepth is the depth at which the group's handlers can no longer publish next packets. 0 means 16, or
-     * 10,000 after a send or a timer. 4,294,967,295 means no limit.
+     * MaxDepth is the depth at which the group's handlers can no longer publish next packets. 0 and
+     * 4,294,967,295 mean no limit.
      */
     maxDepth?: number;
     /** Counts is set by ListGroups, if requested. */
@@ -1341,7 +1365,11 @@ export interface ResolveGroupResponse {
      * grow beyond it.
      */
     maxBatch: number;
-    /** OrderPolicy is the effect of a dead letter on the later packets of its repository. */
+    /**
+     * OrderPolicy is the effect of a dead letter on the later packets of its repository. Under
+     * block-unless-rejected, the default, they wait unless a handler rejected the packet, a newer packet
+     * supersedes it, or its time to live ended.
+     */
     orderPolicy: string;
     /** Strategy chooses which waiting worker gets a repository's packets. */
     strategy: string;
@@ -1501,8 +1529,8 @@ export interface ResolveGroupResponse {
      */
     stateTtlMs?: number;
     /**
-     * MaxDepth is the depth at which the group's handlers can no longer publish next packets. 0 means 16, or
-     * 10,000 after a send or a timer. 4,294,967,295 means no limit.
+     * MaxDepth is the depth at which the group's handlers can no longer publish next packets. 0 and
+     * 4,294,967,295 mean no limit.
      */
     maxDepth?: number;
     /** Counts is set by ListGroups, if requested. */
@@ -1731,8 +1759,30 @@ export interface SeekGroupResponse {
     to: Date;
     /** Keep is how long the namespace keeps settled packets. */
     keepMs: number;
-    /** Warning is set if packets since that time may no longer be stored. */
-    warning?: string;
+}
+export interface CountLossResponse {
+    /** Text has the numbers in words, such as "delete 2 states". It is empty if nothing would be destroyed. */
+    text: string;
+    /** UnsettledPackets counts the packets that a group would never get to finish. */
+    unsettledPackets: number;
+    /**
+     * StoredPackets counts the packets of a deleted namespace, or those that are deleted although no group
+     * waits for them.
+     */
+    storedPackets: number;
+    deadLetters: number;
+    states: number;
+    timers: number;
+    /** TenantSettings counts the weights and limits of tenants. */
+    tenantSettings: number;
+    /** NewDeadLetters counts the waiting packets that would become dead letters. */
+    newDeadLetters: number;
+    /** Blockers counts the dead letters that would no longer block their repositories. */
+    blockers: number;
+    /** PausedTenants counts the tenants whose pause would end. */
+    pausedTenants: number;
+    /** Incomplete is true if there may be more, because a partition did not answer or had too much to count. */
+    incomplete: boolean;
 }
 export interface GetStateResponse {
     state: Uint8Array;
@@ -1907,6 +1957,11 @@ export interface CreateNamespaceResponse {
     keepMs?: number;
     /** Limits apply to all of the namespace's clients together. */
     limits?: Limits;
+    /**
+     * AllowUntaken says that the namespace gets packets that no group takes on purpose. They then raise no
+     * finding, are deleted at the retention, and are evicted when new packets need their space.
+     */
+    allowUntaken?: boolean;
 }
 /**
  * Limits is the share of the cluster that a key or a namespace may use, over all nodes together. 0 means no
@@ -1968,6 +2023,11 @@ export interface UpdateNamespaceResponse {
     keepMs?: number;
     /** Limits apply to all of the namespace's clients together. */
     limits?: Limits;
+    /**
+     * AllowUntaken says that the namespace gets packets that no group takes on purpose. They then raise no
+     * finding, are deleted at the retention, and are evicted when new packets need their space.
+     */
+    allowUntaken?: boolean;
 }
 export interface DeleteNamespaceResponse {
     /** The name of the namespace. */
@@ -1993,6 +2053,11 @@ export interface GetNamespaceResponse {
     keepMs?: number;
     /** Limits apply to all of the namespace's clients together. */
     limits?: Limits;
+    /**
+     * AllowUntaken says that the namespace gets packets that no group takes on purpose. They then raise no
+     * finding, are deleted at the retention, and are evicted when new packets need their space.
+     */
+    allowUntaken?: boolean;
     /** Effective has the values in force: the namespace's own, or else the cluster's. */
     effective: NamespaceSettings;
     /** Packets and bytes are the number and size of the namespace's stored packets. Bytes includes dead_bytes. */
@@ -2031,6 +2096,11 @@ export interface NamespaceSettings {
     keepMs?: number;
     /** Limits apply to all of the namespace's clients together. */
     limits?: Limits;
+    /**
+     * AllowUntaken says that the namespace gets packets that no group takes on purpose. They then raise no
+     * finding, are deleted at the retention, and are evicted when new packets need their space.
+     */
+    allowUntaken?: boolean;
 }
 export interface ListNamespacesResponse {
     namespaces: Namespace[];
@@ -2057,6 +2127,11 @@ export interface Namespace {
     keepMs?: number;
     /** Limits apply to all of the namespace's clients together. */
     limits?: Limits;
+    /**
+     * AllowUntaken says that the namespace gets packets that no group takes on purpose. They then raise no
+     * finding, are deleted at the retention, and are evicted when new packets need their space.
+     */
+    allowUntaken?: boolean;
 }
 export interface CreateScheduleResponse {
     name: string;
@@ -2107,7 +2182,8 @@ export interface CodePacketInput {
     metadata?: Record<string, string> | undefined;
     /**
      * PacketID has at most 256 bytes of UTF-8. Within the dedup window, and while the first packet waits, a
-     * second packet with the same id and repository is not stored.
+     * second packet with the same id and repository is not stored. It is a duplicate if it has the same kind
+     * and content. Otherwise it is refused, with the field `id_conflict`.
      */
     packetId?: string | undefined;
     position?: PositionInput | undefined;
@@ -2171,6 +2247,11 @@ export interface CodePacketInput {
     timerInMs?: number | undefined;
     /** TimerAt replaces timer_in with a time on the cluster's clock. A time in the past means at once. */
     timerAt?: Date | undefined;
+    /**
+     * FirstWins makes the packet a duplicate of an earlier one with its id, even if their kinds or contents
+     * differ.
+     */
+    firstWins?: boolean | undefined;
     /** Text replaces content with plain text. */
     text?: string | undefined;
     /** JSON replaces content with a value that is sent as JSON. */
@@ -3136,7 +3217,7 @@ export interface ReadLaneRequest {
     repo?: string | undefined;
     /**
      * Group is optional. If it is empty, stored packets have the state "waiting", and all other packets have
-     * the state "passed".
+     * the state "unknown".
      */
     group?: string | undefined;
     /**
@@ -3270,6 +3351,11 @@ export interface DiscardDeadLettersRequest {
     errorGroup?: string | undefined;
     errorText?: string | undefined;
     letters?: readonly DeadLetterRefInput[] | undefined;
+    /**
+     * The field `all` selects all dead letters of the group. A request without a condition is refused unless
+     * it is true.
+     */
+    all?: boolean | undefined;
     /** Rate limits the discards per second; 0 means no limit. */
     rate?: number | undefined;
 }
@@ -3295,7 +3381,11 @@ export interface CreateGroupRequest {
      * grow beyond it.
      */
     maxBatch?: number | undefined;
-    /** OrderPolicy is the effect of a dead letter on the later packets of its repository. */
+    /**
+     * OrderPolicy is the effect of a dead letter on the later packets of its repository. Under
+     * block-unless-rejected, the default, they wait unless a handler rejected the packet, a newer packet
+     * supersedes it, or its time to live ended.
+     */
     orderPolicy?: string | undefined;
     /**
      * TimeToLive applies to packets that do not set their own time to live; 0 means no limit. It counts from
@@ -3450,8 +3540,8 @@ export interface CreateGroupRequest {
      */
     stateTtlMs?: number | undefined;
     /**
-     * MaxDepth is the depth at which the group's handlers can no longer publish next packets. 0 means 16, or
-     * 10,000 after a send or a timer. 4,294,967,295 means no limit.
+     * MaxDepth is the depth at which the group's handlers can no longer publish next packets. 0 and
+     * 4,294,967,295 mean no limit.
      */
     maxDepth?: number | undefined;
 }
@@ -3476,7 +3566,11 @@ export interface UpdateGroupRequest {
      * grow beyond it.
      */
     maxBatch?: number | undefined;
-    /** OrderPolicy is the effect of a dead letter on the later packets of its repository. */
+    /**
+     * OrderPolicy is the effect of a dead letter on the later packets of its repository. Under
+     * block-unless-rejected, the default, they wait unless a handler rejected the packet, a newer packet
+     * supersedes it, or its time to live ended.
+     */
     orderPolicy?: string | undefined;
     /**
      * TimeToLive applies to packets that do not set their own time to live; 0 means no limit. It counts from
@@ -3631,10 +3725,15 @@ export interface UpdateGroupRequest {
      */
     stateTtlMs?: number | undefined;
     /**
-     * MaxDepth is the depth at which the group's handlers can no longer publish next packets. 0 means 16, or
-     * 10,000 after a send or a timer. 4,294,967,295 means no limit.
+     * MaxDepth is the depth at which the group's handlers can no longer publish next packets. 0 and
+     * 4,294,967,295 mean no limit.
      */
     maxDepth?: number | undefined;
+    /**
+     * AcceptLoss allows a change that destroys data. Without it, such a change is refused, and the error has
+     * the counts.
+     */
+    acceptLoss?: boolean | undefined;
 }
 export interface ListGroupsRequest {
     /** Counts also requests each group's counts, for which all partitions are asked. */
@@ -3687,7 +3786,7 @@ export interface RetryNowRequest {
     repoId?: string | undefined;
     /** Sequence, if set, ends the wait only if the repository's next packet has this sequence. */
     sequence?: number | undefined;
-    /** All replaces repo_id, and selects all of the group's repositories. */
+    /** All replaces repo_id, and selects all of the group's repositories. It implies backoff_only. */
     all?: boolean | undefined;
     /** BackoffOnly ends only back-offs after failures, and keeps delays and debounces. */
     backoffOnly?: boolean | undefined;
@@ -3701,8 +3800,27 @@ export interface SeekGroupRequest {
      * deleted.
      */
     state?: string | undefined;
+    /**
+     * AcceptLoss allows a seek into the past to skip older packets that the group has not settled. Without it,
+     * such a seek is refused, and the error has the counts.
+     */
+    acceptLoss?: boolean | undefined;
     /** To is now, earliest, a time in RFC 3339, or a time before now such as -2h. */
     to?: string | undefined;
+}
+export interface CountLossRequest {
+    /**
+     * Group is the group that would be deleted or sought. If it is empty, the deletion of the whole namespace
+     * is counted.
+     */
+    group?: string | undefined;
+    /**
+     * If seek_to is set, a seek to that time is counted. It is now, earliest, a time in RFC 3339, or a time
+     * before now such as -2h.
+     */
+    seekTo?: string | undefined;
+    /** SeekState is as `state` in SeekGroupRequest. */
+    seekState?: string | undefined;
 }
 export interface GetStateRequest {
     repo?: string | undefined;
@@ -3802,6 +3920,11 @@ export interface CreateNamespaceRequest {
     keepMs?: number | undefined;
     /** Limits apply to all of the namespace's clients together. */
     limits?: LimitsInput | undefined;
+    /**
+     * AllowUntaken says that the namespace gets packets that no group takes on purpose. They then raise no
+     * finding, are deleted at the retention, and are evicted when new packets need their space.
+     */
+    allowUntaken?: boolean | undefined;
 }
 export interface UpdateNamespaceRequest {
     /** Retention is how long a packet may wait. */
@@ -3820,6 +3943,16 @@ export interface UpdateNamespaceRequest {
     keepMs?: number | undefined;
     /** Limits apply to all of the namespace's clients together. */
     limits?: LimitsInput | undefined;
+    /**
+     * AllowUntaken says that the namespace gets packets that no group takes on purpose. They then raise no
+     * finding, are deleted at the retention, and are evicted when new packets need their space.
+     */
+    allowUntaken?: boolean | undefined;
+    /**
+     * AcceptLoss allows a change that destroys data. Without it, such a change is refused, and the error has
+     * the counts.
+     */
+    acceptLoss?: boolean | undefined;
 }
 export interface ListNamespacesRequest {
     /** Limit is the page size: at most 1,000; 0 means 1,000. */
@@ -3883,6 +4016,11 @@ export interface UpdateSharedLimitRequest {
     budget?: number | string | undefined;
     /** MaxInFlight limits the packets that the workers of all its groups hold together; 0 means no limit. */
     maxInFlight?: number | undefined;
+    /**
+     * AcceptLoss allows a change that destroys data. Without it, such a change is refused, and the error has
+     * the counts.
+     */
+    acceptLoss?: boolean | undefined;
 }
 export interface ListWorkersRequest {
     /** Limit is the page size: at most 1,000; 0 means 100. */
@@ -4220,8 +4358,8 @@ export declare class Admin {
      */
     purgeTenant(group: string, request?: PurgeTenantRequest, options?: AdminOptions): Promise<PurgeTenantResponse>;
     /**
-     * RetryNow ends the back-off, delay or debounce of a repository's next packet in one group, or those of
-     * all the group's repositories. It does not end a hold or a pause.
+     * RetryNow ends the back-off, delay or debounce of a repository's next packet in one group, or the
+     * back-offs of all the group's repositories. It does not end a hold or a pause.
      */
     retryNow(group: string, request?: RetryNowRequest, options?: AdminOptions): Promise<RetryNowResponse>;
     /**
@@ -4231,9 +4369,15 @@ export declare class Admin {
     promoteRepository(group: string, request?: PromoteRepositoryRequest, options?: AdminOptions): Promise<PromoteRepositoryResponse>;
     /**
      * SeekGroup makes a group continue with the stored packets that were accepted at or after a time. It
-     * returns once every partition has stored the request; the work follows.
+     * returns once every partition has stored the request; the work follows. A time beyond the namespace's
+     * `keep` is refused, unless all packets since then are known to be stored.
      */
     seekGroup(group: string, request?: SeekGroupRequest, options?: AdminOptions): Promise<SeekGroupResponse>;
+    /**
+     * CountLoss counts what the deletion of a group or a namespace, or a seek, would destroy. It changes
+     * nothing.
+     */
+    countLoss(request?: CountLossRequest, options?: AdminOptions): Promise<CountLossResponse>;
     /** GetState returns a repository's state in a stateful group. NOT_FOUND means that it has none. */
     getState(group: string, request?: GetStateRequest, options?: AdminOptions): Promise<GetStateResponse>;
     /** ListStates lists the repositories that have a state in a group, by name. It returns no states. */

@@ -1,4 +1,3 @@
-import { IdWarning } from "../id-warning.js";
 import { Cluster } from "./cluster.js";
 import { Nodes } from "./nodes.js";
 import type { HttpResponse, Platform, Pulses } from "./platform.js";
@@ -51,7 +50,6 @@ export declare class Connection {
     readonly nodes: Nodes;
     readonly cluster: Cluster;
     readonly compression: WireCompression;
-    readonly idWarning: IdWarning;
     private readonly transport;
     private readonly closing;
     private current;

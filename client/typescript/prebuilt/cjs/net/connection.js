@@ -5,7 +5,6 @@ exports.route = route;
 exports.parseJson = parseJson;
 const check_js_1 = require("../check.js");
 const errors_js_1 = require("../errors.js");
-const id_warning_js_1 = require("../id-warning.js");
 const timing_js_1 = require("../timing.js");
 const bytes_js_1 = require("../wire/bytes.js");
 const reader_js_1 = require("../wire/reader.js");
@@ -31,7 +30,6 @@ class Connection {
     nodes;
     cluster;
     compression;
-    idWarning = new id_warning_js_1.IdWarning();
     transport;
     closing = new AbortController();
     current = 0;

@@ -28,6 +28,8 @@ const exitWarnings = new Set();
 function printExitWarnings() {
     for (const message of exitWarnings)
         (0, node_fs_1.writeSync)(2, `${message()}\n`);
+    if (!Number(process.exitCode))
+        process.exitCode = 1;
 }
 /** The platform for Node.js. It uses node:http, which is faster than fetch and accepts custom certificates. */
 exports.nodePlatform = {

@@ -85,6 +85,6 @@ export interface Platform {
     isPipe?(path: string): boolean;
     /** Runs `task` after the current task and its promise callbacks have finished. */
     defer(task: () => void): void;
-    /** Prints the message if the process exits before the returned function is called. */
+    /** Prints the message, and makes the process fail, if it exits before the returned function is called. */
     warnAtExit(message: () => string): () => void;
 }

@@ -284,8 +284,6 @@ class Publisher {
         this.window.remove(entry.serial, entry.size);
         entry.lane.waiters?.forEach((wake) => wake());
         if (receipt)
-            this.connection.idWarning.check(receipt);
-        if (receipt)
             entry.send?.stored(receipt);
         else
             entry.send?.failed(error);

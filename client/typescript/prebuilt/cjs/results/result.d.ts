@@ -17,16 +17,13 @@ export interface Result {
      */
     readonly json?: any;
     readonly expiresAt: Date | undefined;
-    /**
-     * Why the packet is a dead letter, or why it was removed from this group alone. With the state "done", "passed" means that the
-     * node knows only that the group has moved past the packet: no result is stored, and the group may never have got the packet.
-     */
+    /** Why the packet is a dead letter, or why it was removed from this group alone. */
     readonly reason: string;
     readonly attempts: number;
     readonly lastError: string;
     /** If this packet was superseded, this is the sequence of the packet that replaced it. */
     readonly supersededBy: number;
-    /** The packet's id. `contentDiffers` is true if that id was already stored with other content or another kind. Only `call` sets these two fields. */
+    /** The packet's id. `contentDiffers` is true if the call has `firstWins`, and that id was already stored with other content or another kind. Only `call` sets these two fields. */
     readonly id: string;
     readonly contentDiffers: boolean;
 }

@@ -6,8 +6,13 @@ export type Priority = "normal" | "high" | "low";
 export type ContentEncoding = "identity" | "gzip" | "zstd";
 /** The optional fields of a packet. */
 export interface PacketOptions {
-    /** An id of at most 256 bytes. A second packet with this id in the same repository is a duplicate, even if another process sends it. */
+    /**
+     * An id of at most 256 bytes. A second packet with this id in the same repository is a duplicate, even if another process sends it.
+     * If it has another kind or content, it fails with an IdConflictError.
+     */
     id?: string | undefined;
+    /** If true, the packet is a duplicate of an earlier one with its id, even if their kinds or contents differ. */
+    firstWins?: boolean | undefined;
     /** The packet's type, which is used for metrics and routing. It has at most 64 bytes. */
     kind?: string | undefined;
     /** The packet's metadata. It may have at most 64 pairs, and 16 KiB in total. */
@@ -65,6 +70,7 @@ export interface WirePacket {
     sentAs: string;
     cost: number;
     unordered: boolean;
+    firstWins: boolean;
     depth: number;
     timer: string;
     timerInMs: number;

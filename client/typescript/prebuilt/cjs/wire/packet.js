@@ -14,7 +14,7 @@ const crc32c_js_1 = require("./crc32c.js");
 const writer_js_1 = require("./writer.js");
 exports.PACKET_OPTIONS = [
     "id", "kind", "metadata", "priority", "contentEncoding", "timeToLiveMs", "deliverAfterMs", "timer", "timerInMs", "timerAt",
-    "createdAt", "traceparent", "cost", "unordered", "idByContent", "idWindowMs", "forgetIdle", "checksum",
+    "createdAt", "traceparent", "cost", "unordered", "idByContent", "idWindowMs", "forgetIdle", "firstWins", "checksum",
 ];
 const PRIORITIES = ["normal", "high", "low"];
 const ENCODINGS = ["identity", "gzip", "zstd"];
@@ -118,7 +118,7 @@ function writeOptions(writer, o) {
     writer.bool(17, (0, check_js_1.checkFlag)("unordered", o.unordered)).bool(18, (0, check_js_1.checkFlag)("idByContent", o.idByContent));
     if (o.idWindowMs !== undefined)
         writer.time(22, Math.ceil((0, check_js_1.checkNumber)("idWindowMs", o.idWindowMs, 1000, MAX_ID_WINDOW_MS)));
-    writer.bool(23, (0, check_js_1.checkFlag)("forgetIdle", o.forgetIdle));
+    writer.bool(23, (0, check_js_1.checkFlag)("forgetIdle", o.forgetIdle)).bool(28, (0, check_js_1.checkFlag)("firstWins", o.firstWins));
     if (o.idWindowMs && !o.id && !o.idByContent)
         throw (0, errors_js_1.invalid)("idWindowMs", "needs an id: set id or idByContent");
     if (o.timeToLiveMs && o.deliverAfterMs && o.deliverAfterMs >= o.timeToLiveMs)
@@ -164,7 +164,7 @@ function readPacket(reader, repoGuess = "") {
     const p = {
         repo: "", content: NO_BYTES, metadata: {}, id: "", priority: "normal", contentEncoding: "identity", kind: "",
         timeToLiveMs: 0, deliverAfterMs: 0, createdAtMs: 0, traceparent: "", crc32c: undefined, sentAs: "",
-        cost: 0, unordered: false, depth: 0, timer: "", timerInMs: 0, timerAtMs: 0,
+        cost: 0, unordered: false, firstWins: false, depth: 0, timer: "", timerInMs: 0, timerAtMs: 0,
     };
     for (let field; (field = reader.next());) {
         switch (field) {
@@ -224,6 +224,9 @@ function readPacket(reader, repoGuess = "") {
                 break;
             case 27:
                 p.timerAtMs = reader.time();
+                break;
+            case 28:
+                p.firstWins = reader.bool();
                 break;
             default: reader.skip();
         }

@@ -5,7 +5,8 @@ import type { BreakerOptions } from "./breaker.js";
 /** The options of `work`, `workBatch` and `workAcross`. Durations are in milliseconds. */
 export interface WorkOptions {
     /**
-     * The repositories that a new group takes, such as `["emails", "acme/*"]`. By default it gets every packet.
+     * The repositories that a new group takes, such as `["emails", "acme/*"]`, or `["*"]` for all.
+     * Without `repos` or `kinds`, the worker creates no group, and fails with NOT_FOUND if it is missing.
      * If the group exists with other `repos` or `kinds`, the worker fails with INVALID_ARGUMENT.
      */
     repos?: readonly string[];
@@ -29,7 +30,7 @@ export interface WorkOptions {
     credit?: number;
     /** How many packets of one repository arrive under one lease. With `workBatch` the default is 32. */
     maxBatch?: number;
-    /** If true, the worker fails with NOT_FOUND if the group does not exist. By default, the worker creates the group. */
+    /** If true, the worker fails with NOT_FOUND if the group does not exist, even with `repos` or `kinds`. */
     existingGroup?: boolean;
     /** Checks each content against its CRC-32C, to detect damage between the node and the worker. The default is true. */
     verifyChecksums?: boolean;

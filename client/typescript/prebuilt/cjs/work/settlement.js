@@ -12,7 +12,6 @@ const outcomes_js_1 = require("./outcomes.js");
 const MAX_RESULT_BYTES = 1 << 20;
 const MAX_ERROR_BYTES = 4 << 10;
 const MAX_RETRY_AFTER_MS = 86_400_000;
-const DEFAULT_MAX_DEPTH = 16;
 const encoder = new TextEncoder();
 function newSettlement(packet, outcome) {
     return {
@@ -43,7 +42,7 @@ function doneSettlement(packet) {
     try {
         settlement.result = encodeResult(packet.result);
         // Limit chains of follow-up packets. The node limits them too, but its refusal would arrive after the lease's next packet has started.
-        if (effects?.deepens && packet.depth >= (packet.maxDepth || DEFAULT_MAX_DEPTH)) {
+        if (effects?.deepens && packet.maxDepth > 0 && packet.depth >= packet.maxDepth) {
             const remedy = "check that the chain does not feed itself, or raise the limit with `group set --max-depth`";
             throw new outcomes_js_1.Dead(`a packet of depth ${packet.depth} cannot have next packets: ${remedy}`);
         }

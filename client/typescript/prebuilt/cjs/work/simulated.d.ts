@@ -4,16 +4,17 @@ import type { BatchHandler, BatchPacket, DeliveredPacket, Handler } from "./pack
 export interface SimulatedGroupOptions {
     /** The time at which the simulated clock starts. Default: the real time. */
     now?: Date | undefined;
-    /** Default: 3. */
+    /** Default: 25. */
     maxAttempts?: number | undefined;
-    /** Default: 10,000, as in a stateful group. */
+    /** Ends a chain of next packets at this depth. By default there is no limit. */
     maxDepth?: number | undefined;
 }
 /**
  * A stateful group with one worker, whose clock moves only in `advance`. It needs no node.
  *
  * `publish` and `advance` call the handler for every packet that is due, including sends and fired timers. Await each call before
- * the next. A `Retry` waits at least a second. Any other error but `Dead` reaches the test, and the packet stays first in its repository.
+ * the next. A `Retry` waits at least a second, which doubles with each attempt up to five minutes. Any other error but `Dead` reaches the
+ * test, and the packet stays first in its repository.
  *
  * Filters, priorities, expiry, limits on rates and permissions are not simulated: use `temporaryNode` for those.
  */

@@ -22,6 +22,7 @@ const state_js_1 = require("./state.js");
 const GROUP_OPTIONS = new Set(["now", "maxAttempts", "maxDepth"]);
 const PUBLISH_OPTIONS = new Set(packet_js_1.PACKET_OPTIONS);
 const BACKOFF_MS = 1000;
+const MAX_BACKOFF_MS = 300_000;
 const NO_BYTES = new Uint8Array();
 class Repository {
     state = NO_BYTES;
@@ -30,7 +31,20 @@ class Repository {
     /** Whether a dead letter holds back the later packets. */
     blocked = false;
     timers = new Map();
-    ids = new Set();
+    /** The packet that has each id. */
+    ids = new Map();
+    /** Refuses a packet whose id belongs to a packet with another kind or content. */
+    checkIds(messages) {
+        for (const { fields } of messages) {
+            if (!fields.id || fields.firstWins)
+                continue;
+            const first = this.ids.get(fields.id) ?? messages.find((earlier) => earlier.fields.id === fields.id).fields;
+            if (isResend(fields, first))
+                continue;
+            const cause = `the id ${JSON.stringify(fields.id)} belongs to a packet with another kind or content`;
+            throw (0, errors_js_1.invalid)("id_conflict", `${cause}: give this packet an id of its own, or set firstWins`);
+        }
+    }
     cancel(timer) {
         this.timers.delete(timer);
         this.waiting = this.waiting.filter(({ fields }) => fields.timer !== timer);
@@ -46,7 +60,8 @@ class Repository {
  * A stateful group with one worker, whose clock moves only in `advance`. It needs no node.
  *
  * `publish` and `advance` call the handler for every packet that is due, including sends and fired timers. Await each call before
- * the next. A `Retry` waits at least a second. Any other error but `Dead` reaches the test, and the packet stays first in its repository.
+ * the next. A `Retry` waits at least a second, which doubles with each attempt up to five minutes. Any other error but `Dead` reaches the
+ * test, and the packet stays first in its repository.
  *
  * Filters, priorities, expiry, limits on rates and permissions are not simulated: use `temporaryNode` for those.
  */
@@ -65,8 +80,8 @@ class SimulatedGroup {
         (0, check_js_1.checkOptions)(options, GROUP_OPTIONS);
         this.#runner = (0, runners_js_1.singleRunner)(handler);
         this.#now = (0, check_js_1.checkNumber)("now", Number(options.now ?? Date.now()), 0, Infinity);
-        this.#maxAttempts = (0, check_js_1.checkInteger)("maxAttempts", options.maxAttempts ?? 3, 1);
-        this.#maxDepth = (0, check_js_1.checkInteger)("maxDepth", options.maxDepth ?? 10_000, 0, 0xffffffff);
+        this.#maxAttempts = (0, check_js_1.checkInteger)("maxAttempts", options.maxAttempts ?? 25, 1);
+        this.#maxDepth = (0, check_js_1.checkInteger)("maxDepth", options.maxDepth ?? 0, 0, 0xffffffff);
     }
     /**
      * Returns a group for a handler of `workBatch`. A batch has the packets of a repository that are due together, such as the sends of
@@ -90,7 +105,9 @@ class SimulatedGroup {
         (0, packet_js_1.checkRepo)(repo, options.unordered);
         const writer = new writer_js_1.Writer();
         (0, packet_js_1.writePacket)(writer, options.unordered ? `${repo}~unordered-${(0, bytes_js_1.randomName)().padEnd(32, "0")}` : repo, content, options);
-        this.#accept(this.#messageOf(writer.finish(), repo, 0));
+        const message = this.#messageOf(writer.finish(), repo, 0);
+        this.#repository(message.fields.repo).checkIds([message]);
+        this.#accept(message);
         await this.advance(0);
     }
     /** Lets time pass. Timers fire and packets run in the order of their times. */
@@ -154,9 +171,10 @@ class SimulatedGroup {
     #accept(message) {
         const { id, timer } = message.fields;
         const repo = this.#repository(message.fields.repo);
-        if (id && repo.ids.has(id))
+        const first = repo.ids.get(id);
+        if (id && first && (message.fields.firstWins || isResend(message.fields, first)))
             return;
-        repo.ids.add(id);
+        repo.ids.set(id, message.fields);
         this.#busy.add(repo);
         if (timer)
             repo.cancel(timer);
@@ -189,14 +207,16 @@ class SimulatedGroup {
             this.dead.push({ packet: call.packets[0], error: failure.error });
         }
         else {
+            const backoffMs = Math.min(BACKOFF_MS * 2 ** (first.attempt - 1), MAX_BACKOFF_MS);
             if (!failure.uncharged)
                 first.attempt++;
-            first.dueAt = this.#now + Math.max(failure.retryAfterMs, BACKOFF_MS);
+            first.dueAt = this.#now + Math.max(failure.retryAfterMs, backoffMs);
         }
     }
     #apply(repo, { packets, state }, settlements) {
         // A refusal must precede all effects.
         const next = settlements.map((s, i) => (s.next ?? []).map((encoded) => this.#messageOf(encoded, s.repo, packets[i].depth + 1)));
+        repo.checkIds(next.flat().filter(({ fields }) => fields.repo === packets[0].repo));
         repo.waiting.splice(0, settlements.length);
         repo.state = state?.current ?? NO_BYTES;
         settlements.forEach(({ cancelTimers = [] }, i) => {
@@ -252,6 +272,9 @@ class SimulatedGroup {
     }
 }
 exports.SimulatedGroup = SimulatedGroup;
+function isResend({ kind, content }, first) {
+    return kind === first.kind && content.length === first.content.length && content.every((byte, i) => byte === first.content[i]);
+}
 function hasTime(packet) {
     return packet.timerInMs + packet.timerAtMs > 0;
 }

@@ -1,6 +1,5 @@
 import { isBytes } from "../check.js";
 import { closedError, errorOf, KeyReplacedError, WaystationError } from "../errors.js";
-import { IdWarning } from "../id-warning.js";
 import { backoffMs, onAbort, sleep, throwIfAborted, watchdog } from "../timing.js";
 import { readAll, toBytes } from "../wire/bytes.js";
 import { decodeText, malformed } from "../wire/reader.js";
@@ -26,7 +25,6 @@ export class Connection {
     nodes;
     cluster;
     compression;
-    idWarning = new IdWarning();
     transport;
     closing = new AbortController();
     current = 0;

@@ -25,6 +25,8 @@ const exitWarnings = new Set();
 function printExitWarnings() {
     for (const message of exitWarnings)
         writeSync(2, `${message()}\n`);
+    if (!Number(process.exitCode))
+        process.exitCode = 1;
 }
 /** The platform for Node.js. It uses node:http, which is faster than fetch and accepts custom certificates. */
 export const nodePlatform = {

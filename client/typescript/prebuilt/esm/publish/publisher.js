@@ -281,8 +281,6 @@ export class Publisher {
         this.window.remove(entry.serial, entry.size);
         entry.lane.waiters?.forEach((wake) => wake());
         if (receipt)
-            this.connection.idWarning.check(receipt);
-        if (receipt)
             entry.send?.stored(receipt);
         else
             entry.send?.failed(error);

@@ -23,7 +23,7 @@ function wait(connection, path, body, deadline, options) {
         // A request with a body waits at least 1 ms, because 0 would select the node's default wait.
         const waitMs = Math.ceil(Math.max(Math.min(deadline - performance.now(), MAX_WAIT_MS), body ? 1 : 0));
         const silenceMs = waitMs + Math.min(SILENCE_MS, Math.max(leftMs - waitMs, 1000));
-        // `empty=true` is needed because the node otherwise answers "not found" if a packet is done but has no result.
+        // `empty=true` is needed because a node of version 0.6.0 otherwise answers "not found" if a packet is done but has no result.
         const query = `&wait_ms=${waitMs}${body ? "" : "&empty=true"}`;
         return connection.jsonAt(address, { method: body ? "POST" : "GET", path: path + query, body, signal: options.signal, silenceMs });
     });
@@ -42,7 +42,6 @@ export async function call(connection, encoded, deadline, options) {
     const result = resultOf(await whilePending(connection, start, deadline, options));
     if (result.state !== "done")
         throw new NoResultError(result);
-    connection.idWarning.check(result);
     return result;
 }
 /** Sends the first request, and then waits. It starts again if the cluster or the namespace is replaced, because the sequence may then name another packet. */
@@ -75,6 +74,7 @@ function packetJson(encoded, options) {
         created_at: p.createdAtMs ? new Date(p.createdAtMs) : undefined,
         unordered: p.unordered, id_by_content: Boolean(options.idByContent),
         id_window: options.idWindowMs ? `${Math.ceil(options.idWindowMs)}ms` : undefined, forget_idle: options.forgetIdle || undefined,
+        first_wins: p.firstWins || undefined,
     };
     return { repo: p.repo, body };
 }

@@ -6,7 +6,7 @@ import { crc32c } from "./crc32c.js";
 import { varintSize } from "./writer.js";
 export const PACKET_OPTIONS = [
     "id", "kind", "metadata", "priority", "contentEncoding", "timeToLiveMs", "deliverAfterMs", "timer", "timerInMs", "timerAt",
-    "createdAt", "traceparent", "cost", "unordered", "idByContent", "idWindowMs", "forgetIdle", "checksum",
+    "createdAt", "traceparent", "cost", "unordered", "idByContent", "idWindowMs", "forgetIdle", "firstWins", "checksum",
 ];
 const PRIORITIES = ["normal", "high", "low"];
 const ENCODINGS = ["identity", "gzip", "zstd"];
@@ -110,7 +110,7 @@ function writeOptions(writer, o) {
     writer.bool(17, checkFlag("unordered", o.unordered)).bool(18, checkFlag("idByContent", o.idByContent));
     if (o.idWindowMs !== undefined)
         writer.time(22, Math.ceil(checkNumber("idWindowMs", o.idWindowMs, 1000, MAX_ID_WINDOW_MS)));
-    writer.bool(23, checkFlag("forgetIdle", o.forgetIdle));
+    writer.bool(23, checkFlag("forgetIdle", o.forgetIdle)).bool(28, checkFlag("firstWins", o.firstWins));
     if (o.idWindowMs && !o.id && !o.idByContent)
         throw invalid("idWindowMs", "needs an id: set id or idByContent");
     if (o.timeToLiveMs && o.deliverAfterMs && o.deliverAfterMs >= o.timeToLiveMs)
@@ -156,7 +156,7 @@ export function readPacket(reader, repoGuess = "") {
     const p = {
         repo: "", content: NO_BYTES, metadata: {}, id: "", priority: "normal", contentEncoding: "identity", kind: "",
         timeToLiveMs: 0, deliverAfterMs: 0, createdAtMs: 0, traceparent: "", crc32c: undefined, sentAs: "",
-        cost: 0, unordered: false, depth: 0, timer: "", timerInMs: 0, timerAtMs: 0,
+        cost: 0, unordered: false, firstWins: false, depth: 0, timer: "", timerInMs: 0, timerAtMs: 0,
     };
     for (let field; (field = reader.next());) {
         switch (field) {
@@ -216,6 +216,9 @@ export function readPacket(reader, repoGuess = "") {
                 break;
             case 27:
                 p.timerAtMs = reader.time();
+                break;
+            case 28:
+                p.firstWins = reader.bool();
                 break;
             default: reader.skip();
         }

@@ -28,12 +28,14 @@ async function compareFilter({ connection, config }, address) {
     throw invalid("group", `"${config.group}" exists with the filter ${filterText(has)}, but this worker asks for ${filterText(config)}. ${remedy}`);
 }
 /**
- * Creates the group if `cause` says that it is missing, and otherwise throws `cause`. A stream never creates its group,
- * because that group would have no filter, and the worker would not learn that it is new.
+ * Creates the group if `cause` says that it is missing, and otherwise throws `cause`. Only a worker with a filter
+ * creates its group. Otherwise a mistyped name would take every packet.
  */
 export async function createMissingGroup({ connection, config }, address, cause) {
     if (!(cause instanceof WaystationError) || cause.code !== "NOT_FOUND" || cause.field !== "group" || config.existingGroup)
         throw cause;
+    if (!hasFilter(config))
+        throw errorOf("NOT_FOUND", `${cause.detail}. In TypeScript, the options are kinds and repos, as in repos: ["*"]`, { field: "group" });
     const { group: name, repos = [], kinds = [] } = config;
     try {
         await connection.send(address, { method: "POST", path: "/v1/groups", body: { name, ...(repos.length && { repos }), ...(kinds.length && { kinds }) } });
@@ -50,9 +52,6 @@ export async function createMissingGroup({ connection, config }, address, cause)
         const remedy = "To list several patterns, pass each on its own to a new group, and delete this one";
         config.onWarning(`the group is new, and a comma in its filter ${filterText(config)} is part of a name. ${remedy}`, undefined);
     }
-    if (hasFilter(config))
-        return;
-    config.onWarning("the group is new, and gets every packet of every repository. To narrow that, use a new group with the option repos or kinds, and delete this one", undefined);
 }
 /** Returns the command that creates a group, without the flags that are empty. */
 function createCommand(group, flags) {

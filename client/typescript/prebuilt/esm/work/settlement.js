@@ -3,7 +3,6 @@ import { Dead, describe, isDead, isHold, isRetry, isTenantHold } from "./outcome
 const MAX_RESULT_BYTES = 1 << 20;
 const MAX_ERROR_BYTES = 4 << 10;
 const MAX_RETRY_AFTER_MS = 86_400_000;
-const DEFAULT_MAX_DEPTH = 16;
 const encoder = new TextEncoder();
 function newSettlement(packet, outcome) {
     return {
@@ -34,7 +33,7 @@ export function doneSettlement(packet) {
     try {
         settlement.result = encodeResult(packet.result);
         // Limit chains of follow-up packets. The node limits them too, but its refusal would arrive after the lease's next packet has started.
-        if (effects?.deepens && packet.depth >= (packet.maxDepth || DEFAULT_MAX_DEPTH)) {
+        if (effects?.deepens && packet.maxDepth > 0 && packet.depth >= packet.maxDepth) {
             const remedy = "check that the chain does not feed itself, or raise the limit with `group set --max-depth`";
             throw new Dead(`a packet of depth ${packet.depth} cannot have next packets: ${remedy}`);
         }
