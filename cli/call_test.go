@@ -35,7 +35,7 @@ func TestCall(t *testing.T) {
 	if r := cli(t, "question", "call", "--repo", "acme/api", "--group", "ci", "--id", "q1"); r.code != exitOK || r.out != "re: question" {
 		t.Errorf("the same call: %+v", r)
 	}
-	if r := cli(t, "another question", "call", "--repo", "acme/api", "--group", "ci", "--id", "q1"); r.code != exitOK || r.out != "re: question" || !strings.Contains(r.err, "this content was not sent") {
+	if r := cli(t, "another question", "call", "--repo", "acme/api", "--group", "ci", "--id", "q1"); r.code != exitFailure || r.out != "" || !strings.Contains(r.err, "id_conflict") {
 		t.Errorf("another question under the same id: %+v", r)
 	}
 	for _, packet := range []string{"q1", "1"} {

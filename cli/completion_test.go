@@ -38,7 +38,7 @@ func TestCompletion(t *testing.T) {
 		"send --priority ":                  "normal high low",
 		"send --priority=h":                 "--priority=high",
 		"send --tls --pri":                  "--priority",
-		"group create g --order-policy b":   "block",
+		"group create g --order-policy b":   "block block-unless-rejected",
 		"completion ":                       "bash zsh fish",
 		"status --he":                       "--help",
 		"send --repo r ":                    "", // the shell offers files

@@ -82,7 +82,7 @@ func TestWithoutAResultAResponseMayHaveAnySize(t *testing.T) {
 	mustRun(t, "", "group", "create", "g")
 	page := fakemodel.Response{Status: 200, Body: strings.Repeat("x", command.MaxResultBytes+1)}
 	startCommand(t, "work", "--group", "g", "--max-result", "0", "--forward", serveForward(t, page.ServeHTTP))
-	testkit.Equal(t, "result", line(t, "x", "call --repo r --group g"), commandResult{})
+	line(t, "x", "call --repo r --group g").says(t, exitOK, "is done, and there is no result")
 }
 
 func TestUsageIsTheCost(t *testing.T) {

@@ -73,5 +73,5 @@ func TestCopiesKeepCostAndUnordered(t *testing.T) {
 		testkit.Equal(t, "the copy", r.Header.Get("Waystation-Base-Repo")+" "+r.Header.Get("Waystation-Cost"), "r 7")
 	}))
 	defer s.Close()
-	line(t, "", "work --group g --max 4 --forward "+s.URL+there).says(t, exitOK)
+	line(t, "", "work --group g --repos * --max 4 --forward "+s.URL+there).says(t, exitOK)
 }

@@ -18,7 +18,7 @@ import (
 // Without an error, done must be at least 1. The remaining packets are passed to the next call.
 //
 // An error together with done == len(batch) names no packet, as in "return len(batch), tx.Commit()".
-// Then none is done: the first packet is charged an attempt, and is retried alone.
+// Then none is done: the first packet is charged an attempt, and is retried alone. Only an error from [Dead] then rejects the last packet.
 //
 // In a stateful group, the packets of a call share the state, and are done together. After an error none is done: unless the first
 // packet has failed, it is retried alone, and no attempt is charged.
@@ -91,8 +91,8 @@ func checkBatchResult(n, done int, err error) (int, error) {
 	switch {
 	case done < 0 || done > n:
 		return 0, fmt.Errorf("the batch handler returned %d of %d packets: %w", done, n, err)
-	case done == n && n > 1 && IsDead(err): // the first packet runs again alone, because another one may be at fault
-		return 0, fmt.Errorf("the batch handler rejected %d packets together: %s", n, errorText(err))
+	case done == n && IsDead(err):
+		return n - 1, err
 	case done == n && err != nil:
 		return 0, err
 	case err != nil:

@@ -80,8 +80,9 @@ func TestWorkBatchAnswers(t *testing.T) {
 			{[]uint64{4}, 1, nil}, // after a failure the node delivers one packet alone
 			{[]uint64{5, 6, 7, 8}, 1, nil},
 			{[]uint64{6, 7, 8}, 0, Dead(errors.New("no such branch"))},
-			{[]uint64{7, 8}, 2, errors.New("could not commit")}, // no error is lost
-			{[]uint64{8}, 0, nil},                               // no progress counts as a failure
+			{[]uint64{7, 8}, 2, errors.New("could not commit")}, // an error that names no packet finishes none
+			{[]uint64{7}, 0, nil},                               // no progress counts as a failure
+			{[]uint64{7}, 1, nil},
 			{[]uint64{8}, 1, nil},
 		}
 		call := 0
@@ -101,14 +102,14 @@ func TestWorkBatchAnswers(t *testing.T) {
 			got = append(got, strings.TrimSpace(fmt.Sprintf("%d %v %s", st.GetSequence(), st.GetOutcome(), st.GetError())))
 		}
 		want := []string{
-			"1 DONE", "2 DONE", "3 DONE", "4 RETRY busy", "4 DONE", "5 DONE", "6 DEAD no such branch", "7 DONE",
-			"8 RETRY could not commit", "8 RETRY " + errNothingDone.Error(), "8 DONE",
+			"1 DONE", "2 DONE", "3 DONE", "4 RETRY busy", "4 DONE", "5 DONE", "6 DEAD no such branch",
+			"7 RETRY could not commit", "7 RETRY " + errNothingDone.Error(), "7 DONE", "8 DONE",
 		}
 		if !slices.Equal(got, want) {
 			t.Errorf("settled:\n%s\nwant:\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
 		}
 		for key, n := range attempts {
-			if want := map[string]uint32{"a4": 2, "a8": 3}[key]; n != max(want, 1) {
+			if want := map[string]uint32{"a4": 2, "a7": 3}[key]; n != max(want, 1) {
 				t.Errorf("%s: %d attempts", key, n)
 			}
 		}

@@ -56,25 +56,22 @@ func TestAllOrNothingLosesNoPacket(t *testing.T) {
 }
 
 func TestAFailedCommitFinishesNoPacketOfItsBatch(t *testing.T) {
-	for _, failure := range []error{errors.New("commit failed"), client.Dead(nil)} {
-		withRelay(t, 4, func(ctx context.Context, t *testing.T, c *client.Client) {
-			testkit.Must(c.CreateGroup(ctx, "g", client.GroupSettings{}))
-			var committed []uint64
-			commit := func(batch []*client.Delivery) error {
-				if len(batch) == 4 {
-					return failure
-				}
-				for _, d := range batch {
-					committed = append(committed, d.Sequence)
-				}
-				return nil
+	withRelay(t, 4, func(ctx context.Context, t *testing.T, c *client.Client) {
+		var committed []uint64
+		commit := func(batch []*client.Delivery) error {
+			if len(batch) == 4 {
+				return errors.New("commit failed")
 			}
-			testkit.NoError(t, c.WorkBatch(ctx, "g", func(_ context.Context, batch []*client.Delivery) (int, error) {
-				return len(batch), commit(batch)
-			}, client.WithExitWhenEmpty(5*time.Second)))
-			testkit.Equal(t, "committed", committed, []uint64{1, 2, 3, 4})
-		})
-	}
+			for _, d := range batch {
+				committed = append(committed, d.Sequence)
+			}
+			return nil
+		}
+		testkit.NoError(t, c.WorkBatch(ctx, "g", func(_ context.Context, batch []*client.Delivery) (int, error) {
+			return len(batch), commit(batch)
+		}, client.WithRepos("*"), client.WithExitWhenEmpty(5*time.Second)))
+		testkit.Equal(t, "committed", committed, []uint64{1, 2, 3, 4})
+	})
 }
 
 func TestKeySurvivesRetriesAndRedrives(t *testing.T) {

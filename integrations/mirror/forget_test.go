@@ -12,7 +12,7 @@ func TestCopiesKeepIDWindowAndForgetIdle(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		source, target := serveInMemory(t, time.Hour), serveInMemory(t, time.Hour)
 		m := testkit.Must(New(Config{
-			Source: source, Target: target, SourceID: "src", TargetID: "dst", Group: "mirror", Options: []client.WorkOption{client.WithMaxPackets(1)}, Logger: quiet,
+			Source: source, Target: target, SourceID: "src", TargetID: "dst", Group: "mirror", Options: []client.WorkOption{client.WithRepos("*"), client.WithMaxPackets(1)}, Logger: quiet,
 		}))
 		testkit.Must(source.Publish(t.Context(), &client.Packet{RepoID: "r", PacketID: "id", IDWindow: time.Minute, ForgetIdle: true}))
 		testkit.NoError(t, m.Run(t.Context()))

@@ -166,7 +166,7 @@ func TestNoPacketReturns(t *testing.T) {
 				pair := strings.ToLower(ids)
 				m, err := New(Config{
 					Source: clusters[pair[0]], Target: clusters[pair[1]], SourceID: ids[:1], TargetID: ids[1:], Group: pair,
-					SkipMirrored: c.skipMirrored, Options: []client.WorkOption{client.WithExitWhenEmpty(5 * time.Second)}, Logger: quiet,
+					SkipMirrored: c.skipMirrored, Options: []client.WorkOption{client.WithRepos("*"), client.WithExitWhenEmpty(5 * time.Second)}, Logger: quiet,
 				})
 				testkit.NoError(t, err)
 				testkit.NoError(t, m.Run(ctx))
@@ -196,7 +196,7 @@ func TestEachPacketWithARepeatedIDIsForwarded(t *testing.T) {
 		testkit.Bubble(t, func(t *testing.T) {
 			source, target := serveInMemory(t, time.Minute), serveInMemory(t, time.Minute)
 			m := testkit.Must(New(Config{
-				Source: source, Target: target, SourceID: "src", TargetID: "dst", Group: "mirror", Options: []client.WorkOption{client.WithMaxPackets(1)}, Logger: quiet,
+				Source: source, Target: target, SourceID: "src", TargetID: "dst", Group: "mirror", Options: []client.WorkOption{client.WithRepos("*"), client.WithMaxPackets(1)}, Logger: quiet,
 			}))
 			var repo, stored string
 			for _, text := range []string{"a", "a", "b"} {
@@ -264,7 +264,7 @@ func TestOvertakenFirstPacketIsNotMissing(t *testing.T) {
 		testkit.Must(source.Publish(t.Context(), &client.Packet{RepoID: "r", Priority: client.PriorityLow}))
 		testkit.Must(source.Publish(t.Context(), &client.Packet{RepoID: "r", Priority: client.PriorityHigh}))
 		m := testkit.Must(New(Config{
-			Source: source, Target: target, SourceID: "src", TargetID: "dst", Group: "mirror", Options: []client.WorkOption{client.WithMaxPackets(2)}, Logger: quiet,
+			Source: source, Target: target, SourceID: "src", TargetID: "dst", Group: "mirror", Options: []client.WorkOption{client.WithRepos("*"), client.WithMaxPackets(2)}, Logger: quiet,
 		}))
 		testkit.NoError(t, m.Run(t.Context()))
 		testkit.Equal(t, "stats", m.Stats(), Stats{Forwarded: 2})

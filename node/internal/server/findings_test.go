@@ -127,7 +127,7 @@ func (panickingSink) Results([]actors.PublishResult) { panic("the sink is broken
 func parkActor(t *testing.T, nodes []*fixture, repo string) {
 	team{fixture: nodes[0]}.send(repo, 1, "Waystation-Packet-Id", "a")
 	var resend wire.Packet // a duplicate packet, which the repository's actor answers
-	testkit.NoError(t, resend.Parse(wire.AppendPacket(nil, &wire.PacketFields{RepoID: repo, PacketID: "a"})))
+	testkit.NoError(t, resend.Parse(wire.AppendPacket(nil, &wire.PacketFields{RepoID: repo, PacketID: "a", FirstWins: true})))
 	leader := nodes[slices.IndexFunc(nodes, func(f *fixture) bool {
 		_, leads := f.relay.Partition(f.relay.PartitionOf([]byte(repo))).Leading()
 		return leads
