@@ -85,7 +85,7 @@ func TestResultAfterASeekBackIsTheLatest(t *testing.T) {
 
 func TestUnclaimedPacketsMakeRoomUnderTheDiskLimit(t *testing.T) {
 	startNode(t)
-	expectLine(t, exitOK, "", "namespace set default --keep 1h --disk-bytes 100KiB")
+	expectLine(t, exitOK, "", "namespace set default --keep 1h --disk-bytes 100KiB --allow-untaken")
 	expectLine(t, exitOK, "", "group create ci --kinds push --max-attempts 1")
 	for i := range 12 { // send twice the disk limit, spread over all partitions
 		expectLine(t, exitOK, "", fmt.Sprintf("send --repo kept%d --kind push --timeout 10s", i))

@@ -265,6 +265,7 @@ variables:
       	answer=$("$program" result --by-id --output=json "--group=$group" -- "$repo" "$1" 2>&1) || status=$?
       	case $answer in
       	*'"state":"done"'*) state=passed ;;
+      	*'"state":"dead"'*'the result is too large: '*) state=no-verdict ;;
       	*'"state":"dead"'*'"reason":"rejected"'*) state=rejected ;;
       	*'"state":"pending"'*) state=pending ;;
       	*'"state":"'* | *'NOT_FOUND: sequence:'* | *'does not take this packet'*) state=no-verdict ;;

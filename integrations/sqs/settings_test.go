@@ -61,6 +61,7 @@ func TestRetentionBytesRefusesMessagesAndEndsNone(t *testing.T) {
 		isStored := func(repo string) bool {
 			return len(testkit.Must(c.native.ReadPackets(c.admin, &waystationv1.ReadPacketsRequest{RepoId: repo, Limit: 1})).GetPackets()) > 0
 		}
+		testkit.Must(c.native.UpdateNamespace(c.admin, &waystationv1.UpdateNamespaceRequest{Name: "default", Settings: &waystationv1.NamespaceSettings{AllowUntaken: new(true)}}))
 		c.send(url, "oldest")
 		publish(70)
 		testkit.Equal(c.t, "native packets that are stored", []bool{isStored("native/0"), isStored("native/69")}, []bool{false, true})

@@ -43,7 +43,7 @@ func TestAllContradictionsAreReported(t *testing.T) {
 	c.Seed.Retention, c.Seed.RetentionBytes = 10*time.Second, 6*MiB
 	got := fmt.Sprint(c.ValidateNew())
 	for _, want := range []string{
-		"--retention: 10s: a packet that keeps failing waits for 15s between its 5 attempts",
+		"--retention: 10s: a packet that keeps failing waits for 15s between its first 5 attempts",
 		"--retention-bytes: 6MiB: each of the 6 partitions retains 1MiB of it, less than one packet of --max-content-bytes 8MiB",
 	} {
 		if !strings.Contains(got, want) {

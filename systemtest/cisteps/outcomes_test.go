@@ -124,7 +124,9 @@ func TestLateJobSupersedesNoPush(t *testing.T) {
 	r.relay.run("group create index --kinds push --newest-by meta:ref")
 	r.relay.run("send --repo acme/api --kind push --text newer --meta ref=" + mainRef)
 	r.start(t, r.nextPush(nil)).ends(0, "passed")
-	testkit.Equal(t, "the push", r.relay.run("work --group index --max 1 -- cat"), "newer")
+	pushes := r.relay.newWorker("index")
+	r.relay.run("call --repo acme/api --kind push --group index --text last --meta ref=other")
+	testkit.Equal(t, "pushes that ran", pushes.runs(), 2)
 }
 
 func TestNewerPushSupersedesAndCancelLeavesThePacket(t *testing.T) {
@@ -229,9 +231,14 @@ func TestProgramIsBuiltIfItIsMissing(t *testing.T) {
 	r.start(t, j).ends(2, "error", "could not be built")
 }
 
-func TestTruncatedOutputStillPasses(t *testing.T) {
+func TestLongOutputPassesUnlessItIsTheResult(t *testing.T) {
 	t.Parallel()
 	r := runner{github, newRelay(t), newForge(t)}
-	r.relay.newWorker("review").does("seq 200000")
-	r.start(t, job{event: push(mainRef, zeros, r.forge.commit("a.txt", "one\n"))}).ends(0, "passed")
+	j := job{event: push(mainRef, zeros, r.forge.commit("a.txt", "one\n"))}
+	w := r.relay.newWorker("review")
+	w.does("seq 200000")
+	r.start(t, j).ends(5, "failed", "omit --keep-output")
+	w.stop()
+	r.relay.start("work --stream-output --group review", "--", "seq", "200000")
+	r.start(t, j).ends(0, "passed")
 }
