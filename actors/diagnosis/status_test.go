@@ -103,7 +103,7 @@ func TestStatus(t *testing.T) {
 		{[]change{empty, stopped}, "stopped 0 0 repo --unpark -- '-a b'", "refused"},
 		{[]change{stopped}, "no_worker 10 0" + work, "refused"},
 		{[]change{empty, full("slow")}, "backlog_full 0 0 workers --group slow", `group "slow" is behind`},
-		{[]change{empty, full("")}, "backlog_full 0 0 ", "retention"},
+		{[]change{empty, full("")}, "backlog_full 0 0 ", "no group takes"},
 		{[]change{full("g")}, "no_worker 10 0" + work, "this group is behind"},
 	} {
 		f := &Facts{NowMs: 100, Repo: "-a b", Group: repository.DefaultGroupConfig("g")}
