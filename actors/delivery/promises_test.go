@@ -39,6 +39,8 @@ type promiseChecker struct {
 	within  map[string]repository.Seq // the last number handed out under the token
 	workers []*checkedWorker
 	holding bool // a partition commits nothing
+
+	noOutcomes bool // below feature.KnownOutcomes, a finished packet may read as unknown
 }
 
 // checkedWorker is a worker with its unsettled deliveries.
@@ -54,6 +56,7 @@ func TestPromisesToWorkers(t *testing.T) {
 			actorstest.Bubble(t, func(t *testing.T) {
 				c := newPromiseChecker(t, seed)
 				c.useLevelBefore(feature.Queues)
+				c.noOutcomes = true
 				c.run(700)
 			})
 		})
@@ -282,7 +285,9 @@ func (c *promiseChecker) finish() {
 				continue
 			}
 			info := c.lookup(repo, repository.Seq(i+1))
-			if s := info.Groups[0].State; s != "dead" && (s != "done" || !l.maybe) {
+			s := info.Groups[0].State
+			finished := s == "done" || s == "unknown" && c.noOutcomes
+			if s != "dead" && (!finished || !l.maybe) {
 				c.t.Errorf("%s %d is %s at the end: %+v", repo, i+1, s, l)
 			}
 		}

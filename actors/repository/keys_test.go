@@ -51,7 +51,7 @@ func TestNamesInTheAPI(t *testing.T) {
 	for want, values := range map[string][]any{
 		"[high normal low priority(3)]":                                 {PriorityHigh, PriorityNormal, PriorityLow, Priority(3)},
 		"[reason(0) attempts expired rejected retention poison parked]": {Reason(0), ReasonAttempts, ReasonExpired, ReasonRejected, ReasonRetention, ReasonPoison, ReasonParked},
-		"[skip block park policy(3)]":                                   {OrderSkip, OrderBlock, OrderPark, OrderPolicy(3)},
+		"[skip block park block-unless-rejected policy(4)]":             {OrderSkip, OrderBlock, OrderPark, OrderBlockUnlessRejected, OrderPolicy(4)},
 		"[earliest latest time start(3)]":                               {StartEarliest, StartLatest, StartTime, Start(3)},
 		"[least-loaded round-robin random weighted sticky strategy(5)]": {LeastLoaded, RoundRobin, Random, Weighted, Sticky, Strategy(5)},
 		"[damaged record 00ff: lease]":                                  {&CorruptError{Key: []byte{0, 255}, What: "lease"}},

@@ -48,7 +48,7 @@ func TestDoublingKeepsWhatWasWithinTheRetentionBytes(t *testing.T) {
 				t.Fatalf("%s: %d dead letters, want %d to %d", when, n, least, most)
 			}
 		}
-		f.postOK("/v1/groups", `{"name":"g","settings":{"order_policy":"skip"}}`) // by default, the limit refuses senders instead of ending packets
+		f.postOK("/v1/groups", `{"name":"g","order_policy":"skip"}`) // by default, the limit refuses senders instead of ending packets
 		large := f.repoIn(0)
 		f.sendKiB(large, 24, 30)
 		testkit.Equal(t, "warning", f.postOK(doublePath, `{"dry_run":true}`)["warning"], nil)

@@ -17,7 +17,7 @@ func TestIDWindowAndForgetIdleThroughEachNode(t *testing.T) {
 		h.mustHTTP("POST /v1/packets", `{"packets":[{"repo_id":"json","packet_id":"id","id_window":"300s","forget_idle":true}]}`, nil)
 		for _, repo := range []string{"headers", "json"} {
 			h.want("GET /v1/repos/"+repo+"/packets/id", "", codes.OK, `"id_window":"300s"`, `"forget_idle":true`)
-			testkit.Equal(t, "a resend", h.publishFields(`"repo_id":"`+repo+`","packet_id":"id","id_window":"1s"`).GetDuplicate(), true)
+			testkit.Equal(t, "a resend", h.publishFields(`"repo_id":"`+repo+`","packet_id":"id","id_window":"1s","first_wins":true`).GetDuplicate(), true)
 		}
 		for fields, want := range map[string]string{
 			`"packet_id":"x","id_window":"0.999s"`:  "from 1 second to 7 days",

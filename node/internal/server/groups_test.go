@@ -45,7 +45,7 @@ func TestGroupsAreMadeAndChanged(t *testing.T) {
 	if list := n.pullNow("ci"); len(list) != 0 {
 		t.Fatalf("behind a dead packet that blocks, after a restart: %v", list)
 	}
-	changed, err := n.rpc.UpdateGroup(t.Context(), &waystationv1.UpdateGroupRequest{Name: "ci", Settings: settings(func(s *waystationv1.GroupSettings) {
+	changed, err := n.rpc.UpdateGroup(t.Context(), &waystationv1.UpdateGroupRequest{AcceptLoss: true, Name: "ci", Settings: settings(func(s *waystationv1.GroupSettings) {
 		s.OrderPolicy, s.Lease = new("skip"), durationpb.New(5*time.Second)
 		s.Strategy, s.TimeToLive = new("sticky"), durationpb.New(time.Hour)
 		s.RateLimit, s.WorkerRate = new(uint32(5000)), new(uint32(100))

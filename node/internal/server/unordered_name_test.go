@@ -57,7 +57,7 @@ func TestSendersNameSelectsItsDeadLettersAndNoOthers(t *testing.T) {
 		var discarded waystationv1.DiscardDeadLettersResponse
 		h.must("DiscardDeadLetters", `{"group":"ci","repo_id":"q","sequence":2}`, &discarded)
 		testkit.Equal(t, "discarded by sequence", discarded.GetDiscarded(), 1)
-		h.want("DiscardDeadLetters", `{"group":"ci","cursor":"u0."}`, codes.InvalidArgument, "cursor")
+		h.want("DiscardDeadLetters", `{"group":"ci","all":true,"cursor":"u0."}`, codes.InvalidArgument, "cursor")
 		var counted waystationv1.CountDeadLettersResponse
 		total := uint64(0)
 		for more := true; more; more = counted.GetCursor() != "" {

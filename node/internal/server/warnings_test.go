@@ -156,7 +156,7 @@ func TestOnlyWaitingPacketsFillALimit(t *testing.T) {
 	withTimedFixture(t, func(t *testing.T, f *fixture) {
 		team{fixture: f}.do("POST /v1/namespaces", `{"name":"small","keep":"1h","backlog_packets":10}`, nil)
 		c := team{fixture: f, ns: "small"}
-		c.do("POST /v1/groups", `{"name":"g"}`, nil)
+		c.do("POST /v1/groups", `{"name":"g","order_policy":"skip"}`, nil) // by default, senders are refused earlier
 		for range 9 {
 			c.do("POST /v1/repos/r/packets", strings.Repeat("x", 3<<20), nil)
 		}
