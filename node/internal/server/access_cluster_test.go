@@ -116,7 +116,7 @@ func (c *keyedCluster) forwardEveryKind() {
 			{"UnparkRepository", repo},
 			{"DeleteState", state},
 			{"RedriveDeadLetters", `{"group":"ci"}`},
-			{"DiscardDeadLetters", `{"group":"ci"}`},
+			{"DiscardDeadLetters", `{"group":"ci","all":true}`},
 			{"PurgeGroup", `{"group":"ci"}`},
 			{"RetryNow", `{"group":"ci","all":true}`},
 			{"PromoteRepository", `{"group":"ci","repo_id":"r"}`},

@@ -51,7 +51,9 @@ func (x *eraseCase) redrive() {
 	x.nodes[0].must("POST /v1/groups/"+x.name+"/dead/redrive", `{"repo_id":"`+x.name+`"}`, nil)
 }
 
-func (x *eraseCase) set(settings string) { x.nodes[0].must("POST /v1/groups/"+x.name, settings, nil) }
+func (x *eraseCase) set(settings string) {
+	x.nodes[0].must("POST /v1/groups/"+x.name, `{"accept_loss":true,`+settings[1:], nil)
+}
 
 func (x *eraseCase) sendNewer() {
 	x.nodes[0].publish(x.name, "newer", "Waystation-Meta-Branch", "main")

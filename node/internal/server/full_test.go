@@ -135,13 +135,12 @@ func TestCommandsNameFullDisksThatStopAPartition(t *testing.T) {
 	if code, out := first.eraseCommand("acme/api", sequence); code != 1 || !strings.Contains(out, "BALLAST") || strings.Contains(out, "may still take effect") {
 		t.Errorf("exit code %d: %s", code, out)
 	}
-	first.recordGroup("new")
 	await(t, "the error of an outage to name its cause", func() bool {
-		_, err := first.rpc.Pull(t.Context(), &waystationv1.PullRequest{Group: "new"})
+		_, err := first.rpc.CreateGroup(t.Context(), &waystationv1.CreateGroupRequest{Name: "new"})
 		return strings.Contains(fmt.Sprint(err), "Probable cause: too many nodes have a full disk")
 	})
 	await(t, "the same over HTTP", func() bool {
-		_, answer := first.request("POST", "/v1/groups/new/pull", "{}")
+		_, answer := first.request("POST", "/v1/groups", `{"name":"new"}`)
 		return strings.Contains(string(answer), "Probable cause: too many nodes have a full disk")
 	})
 	free.Store(1 << 30)

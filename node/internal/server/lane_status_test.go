@@ -34,7 +34,7 @@ func (n *node) awaitStatus(repo, group, want string) {
 // whichever node leads or is asked.
 func statusAnywhere(t *testing.T, group string, at, asked *node) {
 	t.Helper()
-	if status := at.http("POST", "/v1/groups", `{"name":"`+group+`","start":"latest","max_attempts":1,"lease":"1h"}`, nil); status != 200 {
+	if status := at.http("POST", "/v1/groups", `{"name":"`+group+`","start":"latest","max_attempts":1,"order_policy":"skip","lease":"1h"}`, nil); status != 200 {
 		t.Fatalf("group: %d", status)
 	}
 	pulled, fails := group+"/pulled", group+"/fails"

@@ -277,6 +277,7 @@ func TestDeletingANamespaceEndsItsStreamsAndSeries(t *testing.T) {
 	if first, err := publishing.Recv(); err != nil || first.GetRoutes().GetHashSeed() != described.GetHashSeed() || described.GetHashSeed() == n.describe().GetHashSeed() {
 		t.Errorf("routes %v, %v, want the namespace's own seed %d", first, err, described.GetHashSeed())
 	}
+	testkit.Must(n.rpc.CreateGroup(ctx, &waystationv1.CreateGroupRequest{Name: "g"}))
 	working, err := n.rpc.Work(ctx)
 	testkit.NoError(t, err)
 	_ = working.Send(&waystationv1.WorkRequest{Open: &waystationv1.WorkOpen{Group: "g"}}) // Recv reports a failure

@@ -180,6 +180,7 @@ func TestNextStepAcrossAKilledLeader(t *testing.T) {
 	t.Parallel()
 	m := newMachine(t)
 	nodes := m.together()
+	nodes[0].ensureGroup("ci")
 	nodes[0].publish("r", "push")
 	h := keyHolder{t: t, n: nodes[0]}
 	settled := h.pullOne("ci")
@@ -232,6 +233,7 @@ func TestNextStepNeedsTheRightToPublish(t *testing.T) {
 func TestSettlementsBelowTheFeatureLevel(t *testing.T) {
 	t.Parallel()
 	h := keyHolder{t: t, n: startWith(t, dataDir(t), server.Hooks{FeatureLevel: feature.NextPackets - 1})}
+	h.n.ensureGroup("ci")
 	h.n.publish("r", "push")
 	d := h.pullOne("ci")
 	if e := h.settleWith("ci", d, doneWithNext).GetError(); !strings.Contains(e.GetMessage(), "waystation upgrade") {

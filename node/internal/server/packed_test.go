@@ -208,7 +208,7 @@ func TestEarlierVersionsCanRestoreOnlyBackupsFromBeforeTheUpgrade(t *testing.T) 
 	}
 	testkit.Equal(t, "before", formats(), []uint32{storage.StateFormat, storage.StateFormat})
 	testkit.Must(n.rpc.UpgradeCluster(t.Context(), &waystationv1.UpgradeClusterRequest{}))
-	testkit.Equal(t, "after", formats(), []uint32{21, 21})
+	testkit.Equal(t, "after", formats(), []uint32{22, 22})
 }
 
 // Packets are stored compressed. Their kind, metadata and cost must still apply, also to a group that is created after them.
