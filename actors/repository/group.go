@@ -77,7 +77,9 @@ func (m *Machine) applySetGroup(body []byte) error {
 	}
 	if len(ns.Groups) == 1 {
 		m.presumeSpare(ns)
-		m.state.SuspectUntaken(ns)
+		if ns.Counts.Bytes > 0 {
+			m.state.SuspectUntaken(ns)
+		}
 	}
 	m.addGroupSlot(g, m.index)
 	m.groupWasSet(g)
