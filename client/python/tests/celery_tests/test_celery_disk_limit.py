@@ -19,7 +19,7 @@ def fill(team, site, sizes=(250_000,)):
     for size in sizes:
         site.task("note", "x" * size).set(queue="ballast").delay()
     with team.root.client(namespace=team.namespace) as relay:
-        relay.admin.update_namespace(team.namespace, disk_bytes=100_000)
+        relay.admin.update_namespace(team.namespace, disk_bytes=100_000, accept_loss=True)
 
         def is_refused_everywhere():
             try:

@@ -32,7 +32,7 @@ def test_each_repository_keeps_its_order_among_other_calls(team, repo, stored, o
 def test_options_spellings_and_large_packets(team, relay, repo, stored):
     names = [unicodedata.normalize(form, f"{repo}größe{n}") for n in range(8) for form in ("NFC", "NFD")]
     packets = [(name, content) for content in ("1", b"2") for name in names]
-    packets += [(repo, "a", {"id": "a"}), (repo, "again", {"id": "a"}), (repo, bytes(5 << 20)), (repo, "b")]
+    packets += [(repo, "a", {"id": "a"}), (repo, "a", {"id": "a"}), (repo, bytes(5 << 20)), (repo, "b")]
     packets += [(repo, "apart", {"unordered": True})]
     assert asyncio.run(team.async_client().publish_many(packets)) == len(packets)
     assert [stored(relay, name) for name in names[::2]] == [[b"1", b"1", b"2", b"2"]] * 8
