@@ -64,8 +64,9 @@ func TestExamplesRun(t *testing.T) {
 		"waystation dead list": func() {
 			s.run("waystation send --repo emails --text bad && waystation work --group mailer --max 1 -- sh -c 'exit 65'")
 		},
-		"waystation mirror":     func() { s.run("waystation outbox flush && waystation outbox stop") },
-		"waystation outbox set": func() { s.run("waystation send --outbox spool --repo emails --text stored") },
+		"waystation group seek mailer": func() { s.run("waystation namespace set default --keep 1d") },
+		"waystation mirror":            func() { s.run("waystation outbox flush && waystation outbox stop") },
+		"waystation outbox set":        func() { s.run("waystation send --outbox spool --repo emails --text stored") },
 		"waystation git install": func() {
 			s.run("git init -q && git -c user.name=Ada -c user.email=ada@example.com commit -q --allow-empty -m first")
 		},

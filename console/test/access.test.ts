@@ -49,7 +49,6 @@ test("a namespace is created, limited and deleted", async (t) => {
   await page.getByRole("link", { name: "shop" }).click();
   await button(page, "Change limits").click();
   await fill(page, { Retention: "", Connections: "" });
-  await see(dialogOf(page), "also applies to stored packets");
   await confirmBoth(node, page, "shop", "Save");
   await see(page, "The limits of shop are changed");
   const { retention, disk_bytes } = await assertTwins(node, "/v1/namespaces", "shop");

@@ -271,7 +271,7 @@ test("packets behind a failing one count as waiting, and Retry now ends the wait
   await confirm(page, "Retry now");
   await see(page, "Ended 1 back-off.");
   await node.paste(retryAll);
-  assert.match(await node.paste("waystation retry delayed --group ci"), /ended 1 delay/);
+  assert.match(await node.paste(retryAll.replace("--all", "delayed")), /ended 1 delay/);
 });
 
 test("the commands for a first worker run with a key, in the page's namespace", async (t) => {

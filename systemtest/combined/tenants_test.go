@@ -93,7 +93,7 @@ func TestRetryEndsWaits(t *testing.T) {
 	testkit.Equal(t, "delivered", len(x.work(2, nil)), 2)
 }
 
-func TestRetryReachesAllRepositoriesOfANewGroup(t *testing.T) {
+func TestRetryInANewGroupEndsOnlyTheDelayThatItNames(t *testing.T) {
 	t.Parallel()
 	x := newTeam(t, "")
 	x.sendTo("delayed", 1500, time.Hour)
@@ -103,7 +103,12 @@ func TestRetryReachesAllRepositoriesOfANewGroup(t *testing.T) {
 			_, err := x.RetryAllNow(t.Context(), fmt.Sprint("new", i), false)
 			return err == nil
 		})
-		testkit.Equal(t, "the last repository", testkit.Must(x.QueuePosition(t.Context(), fmt.Sprint("new", i), "delayed/999", 0)).Queued, true)
+		queued := func() bool {
+			return testkit.Must(x.QueuePosition(t.Context(), fmt.Sprint("new", i), "delayed/999", 0)).Queued
+		}
+		testkit.Equal(t, "after a retry of all", queued(), false)
+		x.run("retry delayed/999 --group new%d", i)
+		testkit.Equal(t, "after its own retry", queued(), true)
 	}
 }
 
