@@ -335,6 +335,12 @@ var bugs = []bug{
 		pkg: "actors/repository", test: "TestResultKeepsItsID",
 	},
 	{
+		name: "a packet that the cursor has passed is done", promise: "done",
+		file: "actors/repository/internal/view/packet.go",
+		old:  "	default:\n		x.State = state.StatePassed", new: "	default:\n		x.State = state.StateDone",
+		pkg: "actors/repository", test: "TestUnfinishedPacketIsNeverDone",
+	},
+	{
 		name: "fairness: a tenant's turns ignore its weight", promise: "fair",
 		file: "actors/fair/tenant_clock.go",
 		old:  "return int(c.Fairness.WeightOf(tenant))", new: "return 1",

@@ -36,12 +36,13 @@ func TestEveryGuaranteeHasABug(t *testing.T) {
 		{"Every group gets every packet", "the first group's settlement deletes the packet"},
 		{"reaches an idle worker", "a lease that reached nobody stays hidden"},
 		{"Only real deliveries are counted", "a split leaves a lease's charge behind"},
-		{"never dropped silently", "a rejected packet leaves no dead letter"},
+		{"dropped silently", "a rejected packet leaves no dead letter"},
 		{"does not hold up the others", "a busy repository is leased ahead of those that wait"},
 		{"overloaded", "a full intake budget admits each repository's first packet"},
 		{"limits", "a share is lent whole if any of the limit is free"},
 		{"next packets", "a repeated settlement publishes its next packets again"},
 		{"one result", "a call's id is forgotten before its result"},
+		{"finished the packet", "a packet that the cursor has passed is done"},
 	}
 	page := string(testkit.Must(os.ReadFile("../../docs/start/guarantees.md")))
 	_, body, _ := strings.Cut(page, "---|\n")

@@ -13,6 +13,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
+	"github.com/waystation/waystation/cluster"
 	"github.com/waystation/waystation/internal/testkit"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 	"github.com/waystation/waystation/node/backup"
@@ -111,8 +112,9 @@ func TestCommandsNameFullDisksThatStopAPartition(t *testing.T) {
 	free.Store(1 << 30)
 	limited := func(c *config.Config) { c.Limits.DiskReserve = reserve }
 	first := start(t, dataDir(t))
-	for _, name := range []string{"second", "third"} {
-		startWith(t, dataDir(t), server.Hooks{DiskFree: free.Load}, joining(first, name), limited)
+	var engines [2]atomic.Pointer[cluster.Engine]
+	for i, name := range []string{"second", "third"} {
+		startWith(t, dataDir(t), server.Hooks{DiskFree: free.Load, OnEngineStart: engines[i].Store}, joining(first, name), limited)
 	}
 	first.awaitCopies(3)
 	first.pull("ci", `{}`)
@@ -135,16 +137,22 @@ func TestCommandsNameFullDisksThatStopAPartition(t *testing.T) {
 	if code, out := first.eraseCommand("acme/api", sequence); code != 1 || !strings.Contains(out, "BALLAST") || strings.Contains(out, "may still take effect") {
 		t.Errorf("exit code %d: %s", code, out)
 	}
+	free.Store(1 << 30)
+	first.take("ci", 1, "") // the refused erase has had no effect
+
+	for i := range engines { // a group cannot become active without this partition, so its pulls report an outage
+		testkit.NoError(t, engines[i].Load().RemoveGroup(1))
+	}
+	first.recordGroup("new")
+	free.Store(reserve/4 - 1)
 	await(t, "the error of an outage to name its cause", func() bool {
-		_, err := first.rpc.CreateGroup(t.Context(), &waystationv1.CreateGroupRequest{Name: "new"})
+		_, err := first.rpc.Pull(t.Context(), &waystationv1.PullRequest{Group: "new"})
 		return strings.Contains(fmt.Sprint(err), "Probable cause: too many nodes have a full disk")
 	})
 	await(t, "the same over HTTP", func() bool {
-		_, answer := first.request("POST", "/v1/groups", `{"name":"new"}`)
+		_, answer := first.request("POST", "/v1/groups/new/pull", "{}")
 		return strings.Contains(string(answer), "Probable cause: too many nodes have a full disk")
 	})
-	free.Store(1 << 30)
-	first.take("ci", 1, "") // the refused erase has had no effect
 }
 
 // When the log that is retained for a snapshot nears its limit, some packets are refused with a
