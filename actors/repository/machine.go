@@ -22,7 +22,7 @@ type Options struct {
 	// takes two bytes. The default is 64 MiB.
 	FilterBytes int
 	// ExpandedNamespaces limits the idle namespaces that are kept as objects instead of packed records.
-	// The default is 512.
+	// The default is 448.
 	ExpandedNamespaces int
 	// If Only names a group, the Machine loads no other group or namespace. It then answers only queries about that
 	// group's lanes, and must not apply entries.
@@ -120,7 +120,7 @@ func New(p PartitionID, r Reader, opt Options) (*Machine, error) {
 	m.View = view.New(&m.state)
 	m.state.FoundStart = m.keepStart
 	m.state.DefaultNamespace.Counts = &m.state.Stats.PacketCounts
-	m.state.Namespaces = state.NamespaceCache{Expanded: map[namespace.ID]*state.Namespace{}, MaxQueued: cmp.Or(max(opt.ExpandedNamespaces, 0), 512)}
+	m.state.Namespaces = state.NamespaceCache{Expanded: map[namespace.ID]*state.Namespace{}, MaxQueued: cmp.Or(max(opt.ExpandedNamespaces, 0), 448)}
 	m.state.Cfg.Version = 0      // so that any configure command is newer
 	m.state.Cfg.FeatureLevel = 1 // until that command, a node of an older build may apply the same entries
 	loads := []func() error{m.loadMeta, func() error { return m.loadNamespaces(opt.Only) }, m.loadSharedBuckets, m.initRepoFilter}

@@ -81,7 +81,7 @@ func (m *View) CountUntaken(x *Untaken, repo string, now int64, more func() bool
 func (m *View) oneKindLaneHasAll(r *state.Repo, priority record.Priority) bool {
 	return slices.ContainsFunc(m.state.GroupsOf(r), func(g *state.Group) bool {
 		l, err := m.state.LoadLane(g, r) // the count meets an error again
-		return err == nil && l.ByKind && uint64(l.Taken[priority]) == r.Priorities[priority].Count
+		return err == nil && l.ByKind && l.Taken[priority] == r.Priorities[priority].Count
 	})
 }
 
