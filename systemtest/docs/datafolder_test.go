@@ -21,7 +21,7 @@ import (
 // content is there. datafolder.sh writes the folders. The repository in/state was flushed to the state, and in/log
 // must be replayed from the log. The content expires ten years after it was written.
 func TestEarlierDataFolders(t *testing.T) {
-	for _, commit := range []string{"85883d2", "b3535e6", "19aeb57", "76b7493", "5adbfce2", "6baff97e", "a7ec3326"} {
+	for _, commit := range []string{"85883d2", "b3535e6", "19aeb57", "76b7493", "5adbfce2", "6baff97e", "a7ec3326", "f23294f45"} {
 		t.Run(commit, func(t *testing.T) {
 			dir := t.TempDir()
 			extractArchive(t, "testdata/data-"+commit+".tar.gz", dir)
