@@ -82,7 +82,10 @@ function RetryAllDialog({ group }: { group: string }) {
       run={() => call("RetryNow", { path: { group }, body: { all: true } })}
       done={({ backoffs }) => `Ended ${plural(backoffs, "back-off")}.`}
     >
-      <p>Each packet that is waiting after a failure is tried again now. Delays, debounces, a pause, a hold and the group's limits still apply.</p>
+      <p>
+        Each packet that is waiting after a failure is tried again now. Delays, debounces, a pause, a hold and the group's limits still
+        apply.
+      </p>
     </ActionDialog>
   );
 }
