@@ -49,6 +49,12 @@ func (e *entryCheck) isOverdue(r *repoModel, seq repository.Seq) bool {
 	return age >= e.least[namespace.Of(p.repo)].RetentionMs || p.ttl != 0 && age >= p.ttl
 }
 
+// hasOutlastedADeadLetter reports whether a packet is past both retentions, which only a jump of the clock brings about.
+func (e *entryCheck) hasOutlastedADeadLetter(r *repoModel, seq repository.Seq) bool {
+	const deadRetentionMs = 30 * 24 * 3_600_000 // the default
+	return uint64(e.timeMs-r.atMs[seq]) >= e.least[namespace.Of(r.bySeq[seq].repo)].RetentionMs+deadRetentionMs
+}
+
 // claim is how certain it is that a packet waits for a group.
 type claim uint8
 
@@ -131,7 +137,7 @@ func (e *entryCheck) checkStored() {
 			return
 		}
 		if f := r.fates[seq]; !f.taken && !e.switched && f.level >= feature.UntakenStays && len(groups) > 0 && groups[0].since < e.index && e.needsTaker(r, seq) &&
-			e.claimOn(groups, r, seq, e.index) == unclaimed { // no run lasts as long as a dead letter
+			e.claimOn(groups, r, seq, e.index) == unclaimed && !e.hasOutlastedADeadLetter(r, seq) {
 			e.w.violate("%s is deleted, although no group has taken it", r.bySeq[seq])
 		}
 		if !e.mayEnd(groups, r, seq) {
