@@ -255,19 +255,24 @@ func (e *entryCheck) leave(l *laneModel, repo string, seq repository.Seq) {
 func (e *entryCheck) expire(now func(*expiry) bool) {
 	for i := range e.expiries {
 		y := &e.expiries[i]
-		if y.waited || e.managed.groups[y.group] == nil || e.lane(y.group, y.repo).ended[y.seq] || !now(y) {
+		if y.waited || e.managed.groups[y.group] == nil || !now(y) {
+			continue
+		}
+		l := e.lane(y.group, y.repo)
+		blocks := y.reason == repository.ReasonRetention && e.blocksAtRetention(y.laneKey) && !e.couldStopNewer(y.laneKey, y.seq)
+		// One entry can both finish a seek and expire a packet that the seek has queued again. The model completes the seek afterwards.
+		if l.ended[y.seq] && (!blocks || !l.seeks(e.repos[y.repo], y.seq, e.index)) {
 			continue
 		}
 		if e.isLeased(y.laneKey, y.seq) {
 			e.w.violate("packet %d of %q expired under a lease of group %d", y.seq, y.repo, y.group)
 		}
 		y.waited = true
-		if y.reason == repository.ReasonRetention && e.blocksAtRetention(y.laneKey) && !e.couldStopNewer(y.laneKey, y.seq) {
-			l := e.lane(y.group, y.repo)
+		if blocks {
 			l.blocked = y.seq
 			delete(l.attempts, y.seq) // a redrive starts them again
 		} else {
-			e.leave(e.lane(y.group, y.repo), y.repo, y.seq)
+			e.leave(l, y.repo, y.seq)
 		}
 	}
 }

@@ -51,8 +51,7 @@ func (e *entryCheck) isOverdue(r *repoModel, seq repository.Seq) bool {
 
 // hasOutlastedADeadLetter reports whether a packet is past both retentions, which only a jump of the clock brings about.
 func (e *entryCheck) hasOutlastedADeadLetter(r *repoModel, seq repository.Seq) bool {
-	const deadRetentionMs = 30 * 24 * 3_600_000 // the default
-	return uint64(e.timeMs-r.atMs[seq]) >= e.least[namespace.Of(r.bySeq[seq].repo)].RetentionMs+deadRetentionMs
+	return uint64(e.timeMs-r.atMs[seq]) >= e.least[namespace.Of(r.bySeq[seq].repo)].RetentionMs+repository.DefaultConfig().DeadRetentionMs
 }
 
 // claim is how certain it is that a packet waits for a group.
