@@ -39,10 +39,10 @@ func TestLimitsHoldOnThreeNodes(t *testing.T) {
 	}
 	limitsPace(t, nodes[1], 200, 100*time.Millisecond)
 
-	limitsApply(nodes, "{connections: 1}", &waystationv1.Limits{Connections: new(uint64(1))})
+	limitsApply(nodes, "{tier: unlimited, connections: 1}", &waystationv1.Limits{Connections: new(uint64(1))})
 	limitsConnections(t, nodes)
 
-	limitsApply(nodes, "", nil)
+	limitsApply(nodes, "{tier: unlimited}", nil)
 	if limitsCreateGroups(t, nodes[0], "b", 1) != 0 {
 		t.Error("a group is refused after the limit was removed")
 	}
@@ -89,10 +89,7 @@ func limitsApply(nodes [3]*node, limits string, want *waystationv1.Limits) {
 	n.t.Helper()
 	c := limitsDial(n.t, n, "")
 	defer c.conn.Close() // it counts in the namespace
-	if limits != "" {
-		limits = "limits: " + limits + ", "
-	}
-	file, err := apply.Parse("limits.yaml", []byte("namespaces: {team: {"+limits+"groups: {ci: {}}}}"), apply.Sources{})
+	file, err := apply.Parse("limits.yaml", []byte("namespaces: {team: {limits: "+limits+", groups: {ci: {}}}}"), apply.Sources{})
 	testkit.NoError(n.t, err)
 	var plan *apply.Plan
 	await(n.t, "a plan without changes", func() bool {

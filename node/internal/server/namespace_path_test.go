@@ -108,7 +108,7 @@ func (x tenant) workAllRepos() {
 			}
 			d.SetResult([]byte(x.name))
 			return nil
-		}, client.WithWorkerName("w")) // the results below show whether it has worked
+		}, client.WithWorkerName("w"), client.WithRepos("*")) // the results below show whether it has worked
 	})
 	for i := 0; i < tenantRepos && ctx.Err() == nil; {
 		r, _ := x.rpc.GetResult(x.ctx(), &waystationv1.GetResultRequest{RepoId: fmt.Sprint("r", i), Group: "g", PacketId: "id", WaitMs: 1000})
