@@ -167,6 +167,23 @@ func TestFailedPacketsKeepNoOthersOut(t *testing.T) {
 	}, "dead", "list", "--group", "g")
 }
 
+func TestHeadersStayWithTheirOrigin(t *testing.T) {
+	startNode(t)
+	mustRun(t, "", "group", "create", "g")
+	serve := func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path != "/spare" {
+			w.WriteHeader(http.StatusServiceUnavailable)
+		}
+		fmt.Fprint(w, r.Header["Authorization"], r.Header["Content-Type"])
+	}
+	first, other := serveForward(t, serve), serveForward(t, serve)
+	for spare, want := range map[string]string{first: `"[secret] [a/b]"`, other: `"[] [a/b]"`} {
+		w := startCommand(t, strings.Fields("work --group g --header Authorization:secret --header Content-Type:a/b --forward "+first+" --fallback "+spare+"/spare")...)
+		line(t, "x", "call --repo r --group g").says(t, exitOK, want)
+		w.stop()
+	}
+}
+
 func TestTheFallbackMayBeAnotherProvider(t *testing.T) {
 	startNode(t)
 	mustRun(t, "", "group", "create", "g")

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
 	"slices"
 	"sync"
 	"time"
@@ -75,9 +77,22 @@ type Self struct {
 	Node identity.NodeID
 	// Cluster is the cluster that the data folder belongs to, or zero.
 	Cluster meta.ClusterID
-	// DataDir is the node's data folder. It is compared with the data folders of running nodes and
-	// quoted in errors.
+	// DataDir is the absolute path of the node's data folder.
 	DataDir string
+}
+
+// Finds reports whether this node may contact another one by itself. A member finds the nodes of its cluster. A new node finds those whose
+// data folders lie in the same folder as its own, so that the nodes of different projects stay apart.
+func (s Self) Finds(other local.NodeInfo) bool {
+	switch {
+	case other.NodeID == s.Node.String():
+		return false
+	case !s.Cluster.IsZero():
+		return parsedClusterID(other) == s.Cluster
+	}
+	here, errHere := os.Stat(filepath.Dir(s.DataDir))
+	there, errThere := os.Stat(filepath.Dir(other.DataDir))
+	return errHere == nil && errThere == nil && os.SameFile(here, there)
 }
 
 // pollInterval is the time between two checks while waiting for another node.
@@ -147,10 +162,9 @@ func (h *Home) findCluster(ctx context.Context, cluster string, self Self) (*Dec
 	if err := checkNoCopyRuns(all, self); err != nil {
 		return nil, err
 	}
-	clustered := slices.DeleteFunc(all, func(e local.NodeInfo) bool { return parsedClusterID(e).IsZero() || e.NodeID == self.Node.String() })
+	clustered := slices.DeleteFunc(all, func(e local.NodeInfo) bool { return parsedClusterID(e).IsZero() || !self.Finds(e) })
 	if !self.Cluster.IsZero() {
-		own := slices.DeleteFunc(clustered, func(e local.NodeInfo) bool { return parsedClusterID(e) != self.Cluster })
-		return &Decision{Choice: Resume, Nodes: own, home: h}, nil
+		return &Decision{Choice: Resume, Nodes: clustered, home: h}, nil
 	}
 	if len(clustered) == 0 {
 		return nil, checkUnresponsive(silent, self)
@@ -170,7 +184,7 @@ var errUnresponsive = errors.New("a node of this cluster name does not answer")
 
 func checkUnresponsive(silent []local.NodeInfo, self Self) error {
 	for _, e := range silent {
-		if e.NodeID != self.Node.String() && !parsedClusterID(e).IsZero() {
+		if self.Finds(e) && !parsedClusterID(e).IsZero() {
 			return fmt.Errorf("%w: process %d in %s, gossip at %s; end it, or choose a --cluster-name", errUnresponsive, e.PID, e.DataDir, e.Gossip)
 		}
 	}

@@ -59,6 +59,9 @@ func (p testHome) decides(self Self) (*Decision, error) {
 	ctx, cancel := context.WithCancel(p.Context())
 	defer cancel()
 	p.home.beforeWait = cancel
+	if self.DataDir == "" {
+		self.DataDir = p.TempDir() // beside the other nodes' folders
+	}
 	d, err := p.home.Decide(ctx, "c", self)
 	if err == nil {
 		p.Cleanup(func() { _ = d.Done(nil) })
@@ -66,12 +69,15 @@ func (p testHome) decides(self Self) (*Decision, error) {
 	return d, err
 }
 
-var self = Self{Node: nodeID(9), DataDir: "/data"}
+var self = Self{Node: nodeID(9)}
 
 func TestDecide(t *testing.T) {
 	red, blue := meta.ClusterID{1}, meta.ClusterID{2}
 	old := self
 	old.Cluster = red
+	elsewhere := Self{Node: self.Node, DataDir: filepath.Join(t.TempDir(), "data")}
+	moved := elsewhere
+	moved.Cluster = red
 	for name, c := range map[string]struct {
 		made   []meta.ClusterID
 		self   Self
@@ -82,6 +88,8 @@ func TestDecide(t *testing.T) {
 		"nobody":                     {nil, self, Bootstrap, 0, nil},
 		"one that has no cluster":    {[]meta.ClusterID{{}}, self, Bootstrap, 0, nil},
 		"a cluster":                  {[]meta.ClusterID{red, {}, red}, self, Join, 2, nil},
+		"another project":            {[]meta.ClusterID{red}, elsewhere, Bootstrap, 0, nil},
+		"own data, elsewhere":        {[]meta.ClusterID{red}, moved, Resume, 1, nil},
 		"two clusters":               {[]meta.ClusterID{red, blue}, self, 0, 0, ErrSeveralClusters},
 		"own data, nobody":           {nil, old, Resume, 0, nil},
 		"own data, its cluster":      {[]meta.ClusterID{red}, old, Resume, 1, nil},
@@ -119,7 +127,7 @@ func TestOneIsFirstAndGivesItBack(t *testing.T) {
 	if err != nil || a.Choice != Bootstrap {
 		t.Fatal(a, err)
 	}
-	other := Self{Node: nodeID(1), DataDir: "/other"}
+	other := Self{Node: nodeID(1)}
 	if d, err := p.decides(other); !errors.Is(err, context.Canceled) || !strings.Contains(err.Error(), "creating the cluster") {
 		t.Fatalf("a second one: %v %v", d, err)
 	}

@@ -5,7 +5,7 @@
 // # One machine
 //
 // The nodes of one user on one machine share a well-known folder ([Home]). Each running node has a
-// node file there with its addresses ([local.NodeInfo]). The first node of a cluster name takes an
+// node file there with its addresses ([local.NodeInfo]). [Self.Finds] says which of them count. The first node of a cluster name takes an
 // exclusive bootstrap lock in that folder, and holds it until it has written its node file with the
 // id of the new cluster. A node that waited for the lock then finds that file and joins. The
 // operating system releases the lock when its process exits for any reason. A node file is deleted

@@ -8,7 +8,6 @@ import (
 	"net"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -97,7 +96,7 @@ func spawn(t *testing.T, home string) *nodeProcess {
 	self, err := os.Executable()
 	testkit.NoError(t, err)
 	cmd := exec.Command(self)
-	cmd.Env = append(os.Environ(), childHome+"="+home, childData+"="+filepath.Join(t.TempDir(), "data"))
+	cmd.Env = append(os.Environ(), childHome+"="+home, childData+"="+t.TempDir())
 	r, w, err := os.Pipe()
 	testkit.NoError(t, err)
 	cmd.Stdin, cmd.Stderr = r, os.Stderr

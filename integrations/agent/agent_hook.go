@@ -21,6 +21,7 @@ import (
 	"github.com/waystation/waystation/integrations/outbox"
 	"github.com/waystation/waystation/integrations/outbox/outboxcmd"
 	"github.com/waystation/waystation/internal/command"
+	"github.com/waystation/waystation/internal/secretfilter"
 	"github.com/waystation/waystation/internal/shell"
 )
 
@@ -84,7 +85,7 @@ func (o *hookOptions) check(name string) error {
 	}
 	for flag, patterns := range map[string][]string{"--omit": o.omit, "--allow": o.allow} {
 		for _, pattern := range patterns {
-			if err := agenthook.CheckPattern(pattern); err != nil {
+			if err := secretfilter.CheckPattern(pattern); err != nil {
 				return command.Usagef("%s: %s %q: %v", name, flag, pattern, err)
 			}
 		}

@@ -71,13 +71,16 @@ var rules = []rule{
 	{name: attrFIFO, fallback: "true", choices: []string{"true", "false"}, fifoOnly: true},
 	{name: attrScope, fallback: "queue", choices: []string{"queue", "messageGroup"}, fifoOnly: true},
 	{name: attrThroughput, fallback: "perQueue", choices: []string{"perQueue", "perMessageGroupId"}, fifoOnly: true},
-	{name: attrManagedSSE, fallback: "true", choices: []string{"true", "false"}},
-	{name: attrKMSReuse, fallback: "300", least: 60, most: 24 * 3600},
+	{name: attrManagedSSE, choices: []string{"true", "false"}},
+	{name: attrKMSReuse, least: 60, most: 24 * 3600},
 	{name: attrKMSKey},
 	{name: attrPolicy},
 	{name: attrRedrive},
 	{name: attrRedriveAllow},
 }
+
+// unencrypted has the true values of the attributes for encryption, because a node encrypts nothing on disk. Templates may set others.
+var unencrypted = map[string]string{attrManagedSSE: "false", attrKMSKey: "", attrKMSReuse: ""}
 
 // ruleOf returns the zero rule for an attribute that cannot be set.
 func ruleOf(name string) rule {
@@ -144,14 +147,10 @@ func (o *op) checkAttributes(q *queue, given map[string]string) (map[string]stri
 		}
 		values[name] = value
 	}
-	switch kms, managed := values[attrKMSKey] != "", values[attrManagedSSE] == "true"; {
-	case kms && managed:
+	if values[attrKMSKey] != "" && values[attrManagedSSE] == "true" {
 		return nil, awswire.Errorf(awswire.InvalidAttributeName, "You can use one type of server-side encryption (SSE) at one time. You can either enable KMS SSE or SQS SSE.")
-	case kms:
-		values[attrManagedSSE] = "false"
-	case managed:
-		values[attrKMSKey] = ""
 	}
+	maps.DeleteFunc(values, func(name, _ string) bool { _, is := unencrypted[name]; return is })
 	return values, nil
 }
 
@@ -228,10 +227,11 @@ func (o *op) getAttributes(in *getRequest) (any, error) {
 		attrVisible: "", attrInFlight: "", attrDelayed: "",
 	}
 	for _, r := range rules {
-		if values[r.name] = q.attribute(r.name); r.fifoOnly && !q.fifo || r.name == attrKMSReuse && q.attribute(attrKMSKey) == "" {
+		if values[r.name] = q.attribute(r.name); r.fifoOnly && !q.fifo {
 			values[r.name] = ""
 		}
 	}
+	maps.Copy(values, unencrypted)
 	if q.fifo {
 		values[attrScope] = q.scope()
 	}

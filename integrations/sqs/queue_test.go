@@ -42,10 +42,10 @@ func TestQueuesAreCreatedListedAndDeleted(t *testing.T) {
 func TestAttributesAreStoredAndChecked(t *testing.T) {
 	withNode(t, func(c *client) {
 		url, fifo := c.create("jobs"), c.create("jobs.fifo")
-		c.want(c.attributes(url), "QueueArn", arn("jobs"), "MessageRetentionPeriod", "345600", "SqsManagedSseEnabled", "true", "FifoQueue", "", "KmsDataKeyReusePeriodSeconds", "")
+		c.want(c.attributes(url), "QueueArn", arn("jobs"), "MessageRetentionPeriod", "345600", "SqsManagedSseEnabled", "false", "FifoQueue", "", "KmsDataKeyReusePeriodSeconds", "")
 		c.want(c.attributes(fifo), "FifoQueue", "true", "DeduplicationScope", "queue")
 		c.do("SetQueueAttributes", args{"QueueUrl": url, "Attributes": texts{"VisibilityTimeout": "43200", "MessageRetentionPeriod": "1209600", "KmsMasterKeyId": "k"}})
-		c.want(c.attributes(url), "VisibilityTimeout", "43200", "MessageRetentionPeriod", "1209600", "SqsManagedSseEnabled", "false", "KmsDataKeyReusePeriodSeconds", "300")
+		c.want(c.attributes(url), "VisibilityTimeout", "43200", "MessageRetentionPeriod", "1209600", "SqsManagedSseEnabled", "false", "KmsMasterKeyId", "", "KmsDataKeyReusePeriodSeconds", "")
 		c.refused("GetQueueAttributes", args{"QueueUrl": url, "AttributeNames": []string{"Colour"}}, "Unknown Attribute Colour.")
 		c.create("closed", "RedriveAllowPolicy", `{"redrivePermission":"denyAll"}`)
 		for _, x := range [][3]string{

@@ -34,7 +34,7 @@ func (o *forwardOptions) flags(fs *pflag.FlagSet) {
 	fs.StringVar(&o.config.URL, "forward", "", "POST each packet to `URL` instead of running a command: 2xx is done; 402, 408, 425, 429, 498, 5xx, no response and --retry-status are retried; any other status makes a dead letter, unless all packets fail alike")
 	fs.StringVar(&o.config.Fallback, add("fallback"), "", "POST a packet to `URL` if --forward gives no response, a 5xx or an answer that fails, if it fails the packet twice, and while the --breaker is open")
 	fs.Var(&o.config.FallbackStatus, add("fallback-status"), "comma-separated `LIST` of further statuses, such as 402,429, after which --fallback gets the packet at once")
-	fs.StringArrayVar(&o.fallbackHeaders, add("fallback-header"), nil, "like --header, but send `HEADER` to --fallback, which then gets no --header except Content-Type")
+	fs.StringArrayVar(&o.fallbackHeaders, add("fallback-header"), nil, "like --header, but send `HEADER` to --fallback, which gets no --header except Content-Type if it has these or another origin")
 	fs.BoolVar(&o.config.UsageCost, add("usage-cost"), false, "charge the tokens that a model reports to the group's budget")
 	fs.BoolVar(&o.config.SkipCached, add("usage-skip-cached"), false, "with --usage-cost, do not charge input tokens that the provider has read from its cache")
 	fs.StringVar(&o.secretFile, add("secret-file"), "", "`FILE` of keys that sign the requests as Standard Webhooks, one per line: whsec_… or base64")

@@ -16,3 +16,6 @@ func OpenFileLimit() int { return math.MaxInt32 }
 
 // Reexec returns errors.ErrUnsupported on this system.
 func Reexec() error { return errors.ErrUnsupported }
+
+// CreatePrivateFiles does nothing, because new files inherit their folder's permissions on this system.
+func CreatePrivateFiles() {}

@@ -37,3 +37,6 @@ func Reexec() error {
 	}
 	return syscall.Exec(program, os.Args, os.Environ())
 }
+
+// CreatePrivateFiles makes all files and folders that this process creates from now on private to its user.
+func CreatePrivateFiles() { syscall.Umask(0o077) }

@@ -48,7 +48,7 @@ func WriteEndpoints(e *Endpoints) error {
 		return fmt.Errorf("encode endpoints: %w", err)
 	}
 	path := filepath.Join(e.DataDir, EndpointsFile)
-	if err := atomicfile.Write(path, atomicfile.Bytes(append(data, '\n')), atomicfile.Options{Mode: 0o644, Temp: path + ".tmp", NoSync: true}); err != nil {
+	if err := atomicfile.Write(path, atomicfile.Bytes(append(data, '\n')), atomicfile.Options{Mode: 0o600, Temp: path + ".tmp", NoSync: true}); err != nil {
 		return fmt.Errorf("write endpoints: %w", err)
 	}
 	return nil

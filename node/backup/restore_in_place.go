@@ -86,14 +86,6 @@ func lockUnused(dataDir string) (*storage.DirLock, error) {
 	if err := checkUnused(dataDir); err != nil {
 		return nil, err
 	}
-	if !discovery.Exists(dataDir) { // LockDir would let all users read it
-		if err := os.MkdirAll(dataDir, 0o750); err != nil {
-			return nil, err
-		}
-		if err := storage.SyncDir(filepath.Dir(filepath.Clean(dataDir))); err != nil {
-			return nil, err
-		}
-	}
 	lock, err := storage.LockDir(nil, dataDir)
 	if err != nil {
 		return nil, err
@@ -104,14 +96,14 @@ func lockUnused(dataDir string) (*storage.DirLock, error) {
 	return lock, nil
 }
 
-// checkUnused returns ErrNotEmpty if a folder has more than a new volume has, or a lock leaves behind.
+// checkUnused returns ErrNotEmpty if a folder has more than a new volume has, or a lock or `rm -r *` leaves behind.
 func checkUnused(dataDir string) error {
 	entries, err := os.ReadDir(dataDir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
 	for _, e := range entries {
-		if !slices.Contains([]string{"lost+found", ".snapshot"}, e.Name()) && !storage.IsLockFile(e.Name()) {
+		if !slices.Contains([]string{"lost+found", ".snapshot", ".gitignore"}, e.Name()) && !storage.IsLockFile(e.Name()) {
 			return fmt.Errorf("%w: %s has %s in it: name a new folder", ErrNotEmpty, dataDir, e.Name())
 		}
 	}

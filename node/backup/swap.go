@@ -72,7 +72,7 @@ func swapDatabases(dataDir, before string) error {
 		return fmt.Errorf("%w: %s says %q", ErrDamaged, filepath.Join(dataDir, recoveringDir, completeFile), before)
 	}
 	old, made := filepath.Join(dataDir, before), filepath.Join(dataDir, recoveringDir)
-	if err := os.MkdirAll(old, 0o750); err != nil {
+	if err := os.MkdirAll(old, 0o700); err != nil {
 		return err
 	}
 	for _, name := range []string{stateDir, logDir} {

@@ -51,6 +51,7 @@ func run(ctx context.Context, s command.Streams, args []string, in plug.Integrat
 	if s.OfProcess {
 		signal.Ignore(syscall.SIGPIPE) // a reader of the log that exits must not end the node
 		banner = &server.LossyWriter{Out: s.Out}
+		host.CreatePrivateFiles()
 	}
 	logger := newLogger(&cfg, log)
 	log.Resumed = func(dropped uint64) {

@@ -183,7 +183,7 @@ func (e *Machine) Observe(v View) Effects {
 }
 
 // joinExisting joins an existing cluster. If this node has promised, it must be the promised
-// cluster.
+// cluster. Otherwise the caller chooses among several clusters, as it does without this protocol.
 func (e *Machine) joinExisting(made []meta.ClusterID) Effects {
 	if e.promised != nil {
 		if slices.Contains(made, e.promised.Cluster) {
@@ -191,11 +191,6 @@ func (e *Machine) joinExisting(made []meta.ClusterID) Effects {
 		}
 		return e.fail("this node has promised to make cluster %s with %s, and there is cluster %s",
 			e.promised.Cluster, e.promised.Members, made[0])
-	}
-	for _, m := range made[1:] {
-		if m != made[0] {
-			return e.fail("there are clusters %s and %s under this name", made[0], m)
-		}
 	}
 	return e.join(made[0])
 }

@@ -368,7 +368,7 @@ func TestExpectStatus(t *testing.T) {
 	if out := New(nodeID(1), 3, nil).Observe(View{Existing: []meta.ClusterID{{9}}}); out.Join != (meta.ClusterID{9}) {
 		t.Errorf("a late node does not join: %+v", out)
 	}
-	if out := New(nodeID(1), 3, nil).Observe(View{Existing: []meta.ClusterID{{9}, {8}}}); !errors.Is(out.Err, ErrConflictingPromises) {
+	if out := New(nodeID(1), 3, nil).Observe(View{Existing: []meta.ClusterID{{9}, {8}}}); out.Err != nil || out.Join.IsZero() {
 		t.Errorf("two clusters: %+v", out)
 	}
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/waystation/waystation/client"
 	"github.com/waystation/waystation/internal/protocol/apikey"
 	"github.com/waystation/waystation/internal/protocol/wire"
+	"github.com/waystation/waystation/internal/secretfilter"
 )
 
 // The kinds of packets.
@@ -153,7 +154,7 @@ func (e *Event) content(at location, o Options) (content, omitted, credential st
 		content, credential = redacted, "waystation-key"
 	}
 	// Also search the whole file for a private key. The diff may show a part of the key without the BEGIN line by which keys are recognized.
-	if found := cmp.Or(findCredential(content, credentialFormats...), findCredential(string(onDisk), privateKey)); found != "" && !o.allows(at) {
+	if found := cmp.Or(secretfilter.FindCredential(content), secretfilter.FindPrivateKey(string(onDisk))); found != "" && !o.allows(at) {
 		return "", omittedCredential, found
 	}
 	return content, "", credential

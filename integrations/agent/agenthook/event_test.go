@@ -13,6 +13,7 @@ import (
 	"github.com/waystation/waystation/client"
 	"github.com/waystation/waystation/integrations/agent/agenthook"
 	"github.com/waystation/waystation/internal/protocol/apikey"
+	"github.com/waystation/waystation/internal/secretfilter"
 	"github.com/waystation/waystation/internal/testkit"
 )
 
@@ -147,7 +148,7 @@ func TestSecretsStayOnTheMachine(t *testing.T) {
 
 func TestPatternsThatWouldMatchNothingAreRefused(t *testing.T) {
 	for _, pattern := range []string{"", ".", "[", "/home/ada/api/secrets", "~/api/secrets", "../secrets", "**/prod", "*.a,*.b", "*.{a,b}"} {
-		if agenthook.CheckPattern(pattern) == nil {
+		if secretfilter.CheckPattern(pattern) == nil {
 			t.Errorf("%q is accepted", pattern)
 		}
 	}

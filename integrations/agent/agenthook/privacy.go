@@ -2,59 +2,35 @@ package agenthook
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io/fs"
 	"os"
 	"os/exec"
-	"path"
 	"path/filepath"
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/waystation/waystation/internal/secretfilter"
 )
 
 // gitTimeout limits how long git may run. It is shorter than the agent's timeout for hooks, so that the packet can still be stored.
 const gitTimeout = 8 * time.Second
 
-// privateNames are the files and folders that usually hold secrets.
-var privateNames = []string{
-	".env", ".env[._\\-]*", "*.env", ".envrc*", ".dev.vars*", ".git", "settings.local.json", "local.settings.json",
-	"[._]netrc", ".npmrc", ".pypirc", ".git-credentials", ".pgpass", ".my.cnf", ".htpasswd", ".s3cfg", ".dockercfg", ".vault[_\\-]*",
-	"*.pem", "*.key", "*.p8", "*.p12", "*.pfx", "*.ppk", "*.jks", "*.keystore", "id_rsa*", "id_dsa*", "id_ecdsa*", "id_ed25519*",
-	"*.tfvars", "*.tfvars.json", "*.tfstate", "*.tfstate.*", "kubeconfig", "*.kubeconfig", "client_secret*.json",
-	"credentials", "*credentials.json", "credentials.*ml", ".secrets", "secret.*ml", "*secrets.*ml", "secrets.json", "secrets.properties",
-}
-
-// privateFolders are folders whose files are private, even if the whole project is inside such a folder.
-var privateFolders = []string{".ssh", ".aws", ".gnupg", ".kube"}
-
-// CheckPattern returns an error if pattern cannot be used in Options.Private or Options.Allowed.
-func CheckPattern(pattern string) error {
-	_, err := path.Match(pattern, "")
-	// Reject a pattern that can never match. Otherwise a mistake in --omit would go unnoticed, and the private files would be sent.
-	outside := !filepath.IsLocal(pattern) || path.Clean(pattern) == "." || strings.HasPrefix(pattern, "~/")
-	otherSyntax := strings.Contains(pattern, "**") || strings.Contains(pattern, ",")
-	if err != nil || outside || otherSyntax {
-		return errors.New("want one name such as '*.secret', which matches in every folder, or one path from the top of the Git repository such as config/prod")
-	}
-	return nil
-}
-
 // allows reports whether the user has exempted the file from the built-in rules. For a link, only the target's path is matched.
 func (o Options) allows(at location) bool {
-	return slices.Contains(o.Allowed, "*") || at.path != "" && matchesAny(o.Allowed, at.pathsOf(at.target)...)
+	return slices.Contains(o.Allowed, "*") || at.path != "" && secretfilter.Matches(o.Allowed, at.pathsOf(at.target)...)
 }
 
 // withholds returns the reason why the file's content must not be sent, or "". It looks only at the file's path.
 func (o Options) withholds(at location) string {
 	paths := slices.Concat(at.pathsOf(at.target), at.pathsOf(at.alias), []string{filepath.Base(at.alias)})
 	switch {
-	case matchesAny(o.Private, paths...):
+	case secretfilter.Matches(o.Private, paths...):
 		return omittedPrivate
 	case o.allows(at):
 		return ""
-	case matchesAny(privateNames, paths...), matchesAny(privateFolders, filepath.ToSlash(at.target), filepath.ToSlash(at.alias)):
+	case secretfilter.HasPrivateName(paths...), secretfilter.InPrivateFolder(filepath.ToSlash(at.target), filepath.ToSlash(at.alias)):
 		return omittedPrivate
 	case o.AllowIgnored:
 		return ""
@@ -80,24 +56,6 @@ func (at location) pathsOf(file string) (paths []string) {
 		}
 	}
 	return paths
-}
-
-// matchesAny reports whether any pattern matches one of the files or one of their parent folders. A pattern may match
-// either the base name or the whole path. Matching is case-insensitive, because some file systems are case-insensitive too.
-func matchesAny(patterns []string, files ...string) bool {
-	for _, file := range files {
-		for name := strings.ToLower(file); name != path.Dir(name); name = path.Dir(name) {
-			for _, pattern := range patterns {
-				pattern = path.Clean(strings.ToLower(pattern))
-				byPath, _ := path.Match(pattern, name) // CheckPattern reports malformed patterns
-				byName, _ := path.Match(pattern, path.Base(name))
-				if byPath || byName {
-					return true
-				}
-			}
-		}
-	}
-	return false
 }
 
 // firstLink truncates a path after its first symbolic link below dir, because Git rejects paths that pass through a link.

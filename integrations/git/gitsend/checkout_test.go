@@ -94,3 +94,37 @@ func TestWorktreesAfterAChangeOfFormat(t *testing.T) {
 	}
 	testkit.Equal(t, "lines and tags", s.checkOut("work", "grep -c a a; git tag --points-at HEAD"), "1, 1 v1, 2, 3, 4")
 }
+
+const token = "ghp_" + "0123456789abcdefghijklmnopqrstuvwxyz"
+
+func TestWorkingCopyWithholdsPrivateFiles(t *testing.T) {
+	s := newSandbox(t)
+	s.sh("git init -q work")
+	s.install("work", func(s *gitsend.Settings) { s.Omit, s.Allow = "notes", ".env.example" })
+	s.sh(`cd work; save() { git add -A; git commit -qm change; }; commit a
+		echo hunter2 | tee .env notes; echo b | tee b .env.example; save; git reset -q --hard HEAD~
+		echo ` + token + ` >>a; save; commit a; echo clean >a; save; commit a`)
+	var withheld []string
+	for _, p := range s.packets("work") {
+		withheld = append(withheld, p.Metadata["withheld"])
+		if content := string(p.Content); strings.Contains(content, "hunter2") || strings.Contains(content, token) {
+			t.Errorf("a secret was sent:\n%s", content)
+		}
+	}
+	testkit.Equal(t, "withheld", withheld, []string{"", `[".env","notes"]`, `[".env","notes"]`, `["a"]`, `["a"]`, `["a"]`, ""})
+	testkit.Equal(t, "worktrees", s.checkOut("work", "git ls-files; cat a 2>/dev/null || true"), "a a, .env.example a b a, a a, , , a clean, a clean a")
+}
+
+func TestOnlyAWorkingCopyWithholdsABundle(t *testing.T) {
+	s := newSandbox(t)
+	s.sh("git init -q work; git init -q --bare server")
+	s.install("server", withFormat("bundle"))
+	s.sh("cd work; commit a; git checkout -q --detach; commit .env; git rm -q .env; commit b")
+	s.install("work", withFormat("bundle"))
+	s.sh("cd work; git branch -f main; git push -q ../server main")
+	for name, want := range map[string][]string{"work": {"none", `[".env"]`}, "server": {"bundle", ""}} {
+		p := s.packets(name)[0]
+		testkit.Equal(t, name, []string{p.Metadata["format"], p.Metadata["withheld"]}, want)
+		testkit.Equal(t, name+" sends content", len(p.Content) > 0, want[0] == "bundle")
+	}
+}

@@ -13,7 +13,7 @@ import (
 // maxObjectBytes limits how much of a commit or tag is read into memory. The limit cuts off the end of a long message.
 const maxObjectBytes = 256 << 10
 
-// objectReader reads commits and tags through a single `git cat-file` process, which is started at the first read.
+// objectReader reads objects through a single `git cat-file` process, which is started at the first read.
 type objectReader struct {
 	repo *Repository
 	cmd  *exec.Cmd
@@ -29,36 +29,44 @@ func (o *objectReader) read(ctx context.Context, id, kind string) (*commit, erro
 	if isZero(id) {
 		return nil, nil
 	}
-	c, err := o.ask(ctx, id+"^{"+kind+"}")
-	if err != nil {
-		o.close()
-		return nil, fmt.Errorf("read %s with git cat-file: %w", id, err)
+	id, text, err := o.readStart(ctx, id+"^{"+kind+"}", maxObjectBytes)
+	if id == "" || err != nil {
+		return nil, err
 	}
-	return c, nil
+	return parseCommit(id, text), nil
 }
 
-func (o *objectReader) ask(ctx context.Context, name string) (*commit, error) {
+// readStart returns an object's id, and its first bytes up to the limit. The id is "" if there is no such object.
+func (o *objectReader) readStart(ctx context.Context, name string, limit int) (id, text string, err error) {
+	if id, text, err = o.ask(ctx, name, limit); err != nil {
+		o.close()
+		return "", "", fmt.Errorf("read %s with git cat-file: %w", name, err)
+	}
+	return id, text, nil
+}
+
+func (o *objectReader) ask(ctx context.Context, name string, limit int) (id, text string, err error) {
 	if err := o.start(ctx); err != nil {
-		return nil, err
+		return "", "", err
 	}
 	if _, err := fmt.Fprintln(o.in, name); err != nil {
-		return nil, err
+		return "", "", err
 	}
 	line, err := o.out.ReadString('\n')
 	f := strings.Fields(line)
 	if err != nil || len(f) != 3 { // Git answers "NAME missing" for an unknown object
-		return nil, err
+		return "", "", err
 	}
 	size, err := strconv.Atoi(f[2])
 	if err != nil {
-		return nil, err
+		return "", "", err
 	}
-	text := make([]byte, min(size, maxObjectBytes))
-	if _, err := io.ReadFull(o.out, text); err != nil {
-		return nil, err
+	start := make([]byte, min(size, limit))
+	if _, err := io.ReadFull(o.out, start); err != nil {
+		return "", "", err
 	}
-	_, err = o.out.Discard(size - len(text) + 1)
-	return parseCommit(f[0], string(text)), err
+	_, err = o.out.Discard(size - len(start) + 1)
+	return f[0], string(start), err
 }
 
 func (o *objectReader) start(ctx context.Context) (err error) {

@@ -114,16 +114,31 @@ func (s *Sender) addContent(ctx context.Context, p *client.Packet, c change, fro
 	if from != "" {
 		p.Metadata["base"] = from
 	}
+	delete(p.Metadata, withheldKey) // of an earlier try with another base
 	format := s.settings.Format
+	var content []byte
 	if format == FormatBundle {
-		p.Content, err = s.repo.bundle(ctx, from, ref{c.ref, c.id}, s.settings.MaxBytes)
+		content, err = s.repo.bundle(ctx, from, ref{c.ref, c.id}, s.settings.MaxBytes)
 	} else {
-		p.Content, err = s.repo.diff(ctx, from, to, s.settings.MaxBytes)
+		content, err = s.repo.diff(ctx, from, to, s.settings.MaxBytes)
 	}
-	if err == nil {
-		p.Metadata["format"] = format
+	if err != nil {
+		return err
 	}
-	return err
+	private, err := s.privateFiles(ctx, from, to)
+	if err != nil {
+		return err
+	}
+	if len(private) > 0 {
+		if err := nameWithheld(p, private); err != nil || format == FormatBundle { // a commit cannot lose a file and keep its id
+			return err
+		}
+		if content, err = s.diffWithout(ctx, from, to, private); err != nil {
+			return err
+		}
+	}
+	p.Content, p.Metadata["format"] = content, format
+	return nil
 }
 
 // printable escapes control characters and invalid UTF-8 as \xNN. It also truncates the text to the given number of bytes.

@@ -27,6 +27,7 @@ type Sender struct {
 	ledger  ledger
 	commits commitSet
 	objects objectReader
+	bare    *bool // nil until Git was asked
 }
 
 // NewSender returns a Sender, which must be closed. The store callback puts a packet into the outbox durably, and

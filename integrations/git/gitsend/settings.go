@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/waystation/waystation/internal/secretfilter"
 	"github.com/waystation/waystation/internal/size"
 )
 
@@ -39,6 +40,8 @@ type Settings struct {
 	Format   string
 	Refs     string // the prefixes of the refs to send, separated by commas
 	MaxBytes int64  // the maximum size of a packet's content
+	// Omit and Allow are patterns, separated by commas. They add to the files that a working copy withholds, and exempt some.
+	Omit, Allow string
 	// SoleSender equals Repo if no other Git repository sends under that name. As a name, it does not outlast a change of Repo.
 	SoleSender string
 
@@ -60,6 +63,13 @@ func (s *Settings) Validate() error {
 	case len(s.URL) > maxURL:
 		return fmt.Errorf("--url has %d bytes, and the limit is %d", len(s.URL), maxURL)
 	}
+	for flag, list := range map[string]string{"--omit": s.Omit, "--allow": s.Allow} {
+		for _, pattern := range patternsIn(list) {
+			if err := secretfilter.CheckPattern(pattern); err != nil {
+				return fmt.Errorf("%s %q: %w", flag, pattern, err)
+			}
+		}
+	}
 	for _, prefix := range s.prefixes() {
 		if !strings.HasPrefix(prefix, "refs/") || strings.ContainsAny(prefix, `*?[\ `) || isBelow(prefix, "refs/remotes") {
 			return fmt.Errorf("--refs %q: want whole names or folders, such as refs/heads/main,refs/tags, without patterns and outside refs/remotes", prefix)
@@ -74,6 +84,10 @@ func (s *Settings) prefixes() []string {
 		list[i] = strings.TrimRight(strings.TrimSpace(list[i]), "/")
 	}
 	return list
+}
+
+func patternsIn(list string) []string {
+	return strings.FieldsFunc(list, func(r rune) bool { return r == ',' })
 }
 
 func isBelow(name, prefix string) bool {
@@ -122,7 +136,10 @@ func WithoutSecrets(url string) string {
 
 // texts returns pointers to the string settings, keyed by their names in Git's configuration.
 func (s *Settings) texts() map[string]*string {
-	return map[string]*string{"repo": &s.Repo, "program": &s.Program, "outbox": &s.Outbox, "url": &s.URL, "format": &s.Format, "refs": &s.Refs, "solesender": &s.SoleSender}
+	return map[string]*string{
+		"repo": &s.Repo, "program": &s.Program, "outbox": &s.Outbox, "url": &s.URL, "format": &s.Format, "refs": &s.Refs,
+		"solesender": &s.SoleSender, "omit": &s.Omit, "allow": &s.Allow,
+	}
 }
 
 // Settings reads the settings, without validating them. If the repository has no settings, it returns the defaults and ErrNotInstalled.
@@ -154,7 +171,7 @@ func (r *Repository) writeSettings(ctx context.Context, s *Settings) error {
 	for _, dir := range s.hookDirs {
 		changes = append(changes, []string{"--add", "waystation.hooks", dir})
 	}
-	for _, key := range []string{"repo", "outbox", "url", "format", "refs", "solesender", "program"} {
+	for _, key := range []string{"repo", "outbox", "url", "format", "refs", "solesender", "omit", "allow", "program"} {
 		if value := *s.texts()[key]; value != "" {
 			changes = append(changes, []string{"--replace-all", "waystation." + key, value})
 		} else {

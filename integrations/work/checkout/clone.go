@@ -103,6 +103,8 @@ func (c *clone) obtain(ctx context.Context, p *push) (string, error) {
 		base = cmp.Or(c.find(ctx, p.base), c.peel(ctx, standInRefs+p.base))
 	}
 	switch {
+	case !p.isDiff && p.pack == nil && p.withheld != nil:
+		return "", c.missing(fmt.Sprintf("the sender has withheld the content because of %.200q, and the commit %s", p.withheld, p.commit))
 	case !p.isDiff && p.pack == nil:
 		return "", c.missing("the packet has no diff or bundle, and its commit " + p.commit)
 	case p.base != "" && base == "":
@@ -175,6 +177,15 @@ func (c *clone) applyDiff(ctx context.Context, p *push, base string) (string, er
 	g := c.git().with("GIT_INDEX_FILE=" + filepath.Join(scratch, "index"))
 	if err := g.run(ctx, "read-tree", cmp.Or(base, "--empty")); err != nil {
 		return "", err
+	}
+	var removals []byte
+	for _, path := range p.withheld {
+		removals = fmt.Appendf(removals, "0 %s\t%s\x00", strings.Repeat("0", len(p.commit)), path)
+	}
+	if removals != nil {
+		if err := g.reading(removals).run(ctx, "update-index", "-z", "--index-info"); err != nil {
+			return "", err
+		}
 	}
 	if len(p.diff) > 0 {
 		if err := g.reading(quoteAmbiguousNames(p.diff)).run(ctx, "apply", "--cached", "--whitespace=nowarn"); err != nil {

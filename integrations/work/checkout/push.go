@@ -3,6 +3,7 @@ package checkout
 import (
 	"bytes"
 	"cmp"
+	"encoding/json"
 	"fmt"
 	"regexp"
 	"strings"
@@ -29,6 +30,8 @@ type push struct {
 	pack   []byte // the objects of a bundle
 	diff   []byte
 	isDiff bool // the content is a diff, possibly an empty one
+	// withheld lists the private files that the sender has left out. The diff applies to the base without them.
+	withheld []string
 }
 
 func parsePush(d *client.Delivery) (*push, error) {
@@ -55,6 +58,9 @@ func parsePush(d *client.Delivery) (*push, error) {
 	// diff cannot reproduce an empty subtree or a mode written as 040000. So skip the check for our own senders, whose diffs are always complete.
 	if ownSender.MatchString(d.PacketID) {
 		p.tree = ""
+	}
+	if list := m["withheld"]; list != "" && json.Unmarshal([]byte(list), &p.withheld) != nil {
+		return nil, fmt.Errorf("the metadata withheld is %.80q: send a JSON array of paths", list)
 	}
 	content, err := d.Decoded()
 	if err != nil {

@@ -30,7 +30,8 @@ type Config struct {
 	Keys []Key
 	// Header is sent with each request. Its Content-Type applies only to packets that have none.
 	Header http.Header
-	// If FallbackHeader is not empty, it replaces Header in requests to Fallback. A missing Content-Type is copied from Header.
+	// FallbackHeader replaces Header in requests to Fallback, unless it is empty and both URLs have the same origin. A missing
+	// Content-Type is copied from Header.
 	FallbackHeader http.Header
 	// FallbackStatus lists additional HTTP statuses that cause the packet to be sent to Fallback.
 	FallbackStatus Statuses
@@ -106,14 +107,24 @@ func (c *Config) Validate() error {
 	return errors.Join(errs...)
 }
 
-// forFallback returns the settings for requests to the fallback.
+// forFallback returns the settings for requests to the fallback. Header may have the first service's credentials, so it stays with that origin.
 func (c *Config) forFallback() *Config {
 	other := *c
-	if other.URL = c.Fallback; len(c.FallbackHeader) > 0 {
+	other.URL = c.Fallback
+	if len(c.FallbackHeader) > 0 || originOf(c.Fallback) != originOf(c.URL) {
 		other.Header = http.Header{"Content-Type": c.Header["Content-Type"]}
 		maps.Copy(other.Header, c.FallbackHeader)
 	}
 	return &other
+}
+
+// originOf returns a URL's scheme, host and port.
+func originOf(address string) string {
+	u, err := url.Parse(address)
+	if err != nil { // Validate reports it
+		return address
+	}
+	return u.Scheme + "://" + strings.ToLower(u.Host)
 }
 
 // validateHeader refuses headers that are invalid, or that are set separately for each request.

@@ -116,15 +116,25 @@ func MatchesPatterns(list []string, name string) bool {
 	return included || !restricted
 }
 
-// PatternsOverlap reports whether some name matches both lists. It tries one name for each pattern that includes. For a
-// prefix, that name ends in a byte that is not UTF-8, so only the exclusions of the whole prefix match it.
+// PatternsOverlap reports whether some name matches both lists.
 func PatternsOverlap(a, b []string) bool {
+	return anyTellingName(a, b, func(name string) bool { return MatchesPatterns(a, name) && MatchesPatterns(b, name) })
+}
+
+// PatternsCover reports whether every name that matches the inner list also matches the outer one.
+func PatternsCover(outer, inner []string) bool {
+	return !anyTellingName(outer, inner, func(name string) bool { return MatchesPatterns(inner, name) && !MatchesPatterns(outer, name) })
+}
+
+// anyTellingName tests one name for each pattern of two lists. Every other name matches the same patterns as one of these. For a
+// prefix, the name ends in a byte that is not UTF-8, so that no longer pattern matches it.
+func anyTellingName(a, b []string, test func(name string) bool) bool {
 	for _, text := range slices.Concat(a, b, []string{"*"}) {
 		p, _ := ParsePattern(text)
 		if p.Prefix {
 			p.Name += "\xff"
 		}
-		if !p.Excludes && MatchesPatterns(a, p.Name) && MatchesPatterns(b, p.Name) {
+		if test(p.Name) {
 			return true
 		}
 	}

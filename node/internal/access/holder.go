@@ -78,7 +78,7 @@ func (h *holder) merge(list []match) *Key {
 		k.allow, k.lives = k.allow|grantedBy(m.grant), append(k.lives, m.life)
 	}
 	repos := (*waystationv1.Grant).GetRepos
-	k.groups.Repos = mergePatterns(list, Work, (*waystationv1.Grant).GetGroups)
+	k.groups.Repos, k.works.Repos = mergePatterns(list, Work, (*waystationv1.Grant).GetGroups), mergePatterns(list, Work, repos)
 	k.Stored = &peerv1.StoredKey{Grant: &waystationv1.Grant{Allow: k.allow.Names(), Repos: mergePatterns(list, Publish|Read, repos), Groups: k.groups.Repos}}
 	k.publishes.Repos, k.reads.Repos = k.Stored.GetGrant().GetRepos(), k.Stored.GetGrant().GetRepos()
 	if k.allow&Publish != 0 && k.allow&Read != 0 { // a rule that allows reading everything must not widen publishing

@@ -50,11 +50,11 @@ type Key struct {
 	Stored    *peerv1.StoredKey
 	Record    *meta.AccessRecord // nil for NodeKey and for a token
 
-	allow                    Permissions
-	publishes, reads, groups repository.Filter // all use Repos
-	use                      *keyUse
-	ofToken                  bool
-	lives                    []*lifetime // of a token's rules
+	allow                           Permissions
+	publishes, reads, works, groups repository.Filter // all use Repos
+	use                             *keyUse
+	ofToken                         bool
+	lives                           []*lifetime // of a token's rules
 }
 
 // RecordName returns the stored name of the record of a namespace's key, or of a key of the cluster.
@@ -86,7 +86,7 @@ func DecodeRule(r *meta.AccessRecord, nsName string) (*Key, error) {
 	k, err := decode(rulePrefix, r, nsName)
 	if k != nil {
 		k.ofToken, k.allow = true, allPermissions
-		k.publishes.Repos, k.reads.Repos, k.groups.Repos = nil, nil, nil
+		k.publishes.Repos, k.reads.Repos, k.works.Repos, k.groups.Repos = nil, nil, nil, nil
 	}
 	return k, err
 }
@@ -106,7 +106,8 @@ func decode(prefix string, r *meta.AccessRecord, nsName string) (*Key, error) {
 		return nil, fmt.Errorf("decode %s: %w", plain, err)
 	}
 	grant := k.Stored.GetGrant()
-	k.allow, k.publishes.Repos, k.reads.Repos, k.groups.Repos = grantedBy(grant), grant.GetRepos(), grant.GetRepos(), grant.GetGroups()
+	k.allow, k.groups.Repos = grantedBy(grant), grant.GetGroups()
+	k.publishes.Repos, k.reads.Repos, k.works.Repos = grant.GetRepos(), grant.GetRepos(), grant.GetRepos()
 	_, err := ParsePermissions(grant.GetAllow())
 	return k, err
 }

@@ -42,6 +42,13 @@ func (c *Caller) AuditAsChange(request proto.Message) {
 	}
 }
 
+// CountChange records a change that a key may make very often. Equal changes are counted together, and evict no records of other changes.
+func (c *Caller) CountChange(subject string) {
+	if c.Key() != nil {
+		c.count(audit.KindChange, subject)
+	}
+}
+
 // NoteOutcome adds a change's result to its audit record, unless the result is empty. A call with a result is
 // recorded even if it fails. The result must have no contents or secrets.
 func NoteOutcome(ctx context.Context, result proto.Message) {
@@ -123,7 +130,7 @@ func (c *Caller) auditNamespace() namespace.Ref {
 	switch {
 	case c.Confined():
 		return c.key.Namespace
-	case c.ns.Name == "", c.rule.Is(OfCluster) && !putsRule, c.change.ofCluster:
+	case c.ns.Name == "", c.rule.Is(OfCluster|NoNamespace) && !putsRule, c.change.ofCluster:
 		return namespace.Ref{ID: meta.AuditOfCluster}
 	}
 	return c.ns

@@ -118,6 +118,18 @@ func (c *Caller) CheckGroup(group string) error {
 	return nil
 }
 
+// LimitsWork reports whether the caller may work only on some repositories.
+func (c *Caller) LimitsWork() bool { return c.Key() != nil && len(c.key.works.Repos) > 0 }
+
+// CheckCoversGroup refuses a worker, unless its key reaches every repository that matches the group's patterns.
+func (c *Caller) CheckCoversGroup(group string, repos []string) error {
+	if !c.LimitsWork() || filter.PatternsCover(c.key.works.Repos, repos) {
+		return nil
+	}
+	return c.deny(denied(reasonGroup, "group", "%s reaches only %.200s, and the group %.80q takes other repositories too: "+
+		"use a group whose --repos lie within the key's, or a key with wider --repos", c.key.Title(), strings.Join(c.key.works.Repos, ", "), group))
+}
+
 // CheckReachesGroup refuses a call about a group, unless the caller reaches a repository that matches the group's patterns.
 func (c *Caller) CheckReachesGroup(group string, repos []string) error {
 	if !c.LimitsRepos() || filter.PatternsOverlap(c.RepoPatterns(), repos) {

@@ -54,11 +54,13 @@ func (a *Admin) CancelTimer(ctx context.Context, q *waystationv1.CancelTimerRequ
 	resp := &waystationv1.CancelTimerResponse{Cancelled: x.GetChange().GetExisted()}
 	if q.GetErase() {
 		resp.Erasure = a.awaitErasure(ctx, repo, x.GetChange(), deadline)
+	} else if resp.Cancelled {
+		access.FromContext(ctx).CountChange(q.GetRepoId() + " " + q.GetName())
 	}
 	return resp, ctx.Err()
 }
 
-// checkTimerCancel checks a request and its caller. Senders cancel timers all the time, so only an erase is audited.
+// checkTimerCancel checks a request and its caller.
 func (a *Admin) checkTimerCancel(ctx context.Context, q *waystationv1.CancelTimerRequest) error {
 	switch caller := access.FromContext(ctx); {
 	case !caller.Reaches(q.GetRepoId()):

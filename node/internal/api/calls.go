@@ -93,10 +93,10 @@ func (c *Calls) PullEncoded(ctx context.Context, q *waystationv1.PullRequest) (*
 	if err := c.checkNotDraining(); err != nil {
 		return nil, err
 	}
-	caller := access.FromContext(ctx)
-	if err := caller.CheckGroup(q.GetGroup()); err != nil {
+	if err := c.checkWorker(ctx, q.GetGroup()); err != nil {
 		return nil, err
 	}
+	caller := access.FromContext(ctx)
 	waitCtx, done := c.untilDrain(ctx)
 	defer done()
 	cfg := delivery.PullConfig{
@@ -136,7 +136,7 @@ func (c *Calls) Settle(ctx context.Context, q *waystationv1.SettleRequest) (*way
 	if len(q.GetSettlements()) > MaxListLen {
 		return nil, refuse.Invalid("settlements", "are too many: at most 10,000 in one request")
 	}
-	if err := access.FromContext(ctx).CheckGroup(q.GetGroup()); err != nil {
+	if err := c.checkWorker(ctx, q.GetGroup()); err != nil {
 		return nil, err
 	}
 	list, err := settlementsOf(q.GetSettlements(), false)
@@ -160,7 +160,7 @@ func (c *Calls) Renew(ctx context.Context, q *waystationv1.RenewRequest) (*wayst
 	if len(q.GetLeases()) > MaxListLen {
 		return nil, refuse.Invalid("leases", "are too many: at most 10,000 in one request")
 	}
-	if err := access.FromContext(ctx).CheckGroup(q.GetGroup()); err != nil {
+	if err := c.checkWorker(ctx, q.GetGroup()); err != nil {
 		return nil, err
 	}
 	list, received := renewalsOf(q.GetLeases()), c.clientHasLeases(ctx)

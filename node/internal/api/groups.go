@@ -31,6 +31,19 @@ const (
 	maxNamedGroups = 10
 )
 
+// checkWorker refuses a call for a group's work, unless the caller may work for that group and on all its repositories.
+func (c *Calls) checkWorker(ctx context.Context, group string) error {
+	caller := access.FromContext(ctx)
+	if err := caller.CheckGroup(group); err != nil || !caller.LimitsWork() {
+		return err
+	}
+	g, err := c.groupNamed(ctx, group)
+	if err != nil {
+		return c.explainToWorker(ctx, err)
+	}
+	return caller.CheckCoversGroup(group, g.GetSettings().GetRepos())
+}
+
 // explainToWorker rewords the refusal of a stream or a pull whose group does not exist. It returns other errors unchanged.
 func (c *Calls) explainToWorker(ctx context.Context, err error) error {
 	r := missingGroup(err)

@@ -12,7 +12,7 @@ import (
 
 // WriteOutput appends to the live output of a leased packet. It still works while the node drains.
 func (c *Calls) WriteOutput(ctx context.Context, q *waystationv1.WriteOutputRequest) (*waystationv1.WriteOutputResponse, error) {
-	if err := access.FromContext(ctx).CheckGroup(q.GetGroup()); err != nil {
+	if err := c.checkWorker(ctx, q.GetGroup()); err != nil {
 		return nil, err
 	}
 	repo, err := c.resolve(ctx, q.GetRepoId())
@@ -27,7 +27,7 @@ func (c *Calls) WriteOutput(ctx context.Context, q *waystationv1.WriteOutputRequ
 
 // SaveCheckpoint stores the progress of a leased packet. It still works while the node drains.
 func (c *Calls) SaveCheckpoint(ctx context.Context, q *waystationv1.SaveCheckpointRequest) (*waystationv1.SaveCheckpointResponse, error) {
-	if err := access.FromContext(ctx).CheckGroup(q.GetGroup()); err != nil {
+	if err := c.checkWorker(ctx, q.GetGroup()); err != nil {
 		return nil, err
 	}
 	repo, err := c.resolve(ctx, q.GetRepoId())

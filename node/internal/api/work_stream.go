@@ -130,7 +130,7 @@ func (w *workStream) open(first *waystationv1.WorkRequest) error {
 		return refuse.Invalid("open", "is missing: the first request of a stream opens it")
 	}
 	caller := access.FromContext(w.stream.Context())
-	if err := caller.CheckGroup(o.GetGroup()); err != nil {
+	if err := w.calls.checkWorker(w.stream.Context(), o.GetGroup()); err != nil {
 		return err
 	}
 	if err := caller.CheckWait(true); err != nil {

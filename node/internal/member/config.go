@@ -39,6 +39,8 @@ type Config struct {
 	TLS *tls.Config
 	// AcceptPlain and DialPlain are as in transport.Config.
 	AcceptPlain, DialPlain bool
+	// AdminKey may be nil. Every node may then join.
+	AdminKey AdminKey
 	// ServerOptions configure the gRPC server on the peer port.
 	ServerOptions []grpc.ServerOption
 	// LocalSeeds returns the gossip addresses of the other nodes on this machine; nil disables

@@ -96,6 +96,7 @@ func (m *Member) joinCluster(ctx context.Context, seeds []string) (Membership, e
 	loggedAt, last := time.Time{}, error(nil)
 	seedFailures := joinFailures{since: time.Now()}
 	tlsFailures := seedFailures
+	m.contactAll(ctx, seeds)
 	for {
 		if seedFailures.lasts(len(seeds) > 0 && len(m.gossip.Members()) <= 1, func() (bool, error) { return m.probeGossip(ctx, seeds) }) {
 			return Membership{}, fmt.Errorf("%w: --join: %w%s", ErrRefused, seedFailures.lastErr, joinRemedy(seedFailures.lastErr))
@@ -143,7 +144,9 @@ func (m *Member) requestJoin(ctx context.Context, member gossip.Member) (Members
 	}
 	ctx, cancel := context.WithTimeout(ctx, joinTimeout)
 	defer cancel()
-	response, err := peer.Join(ctx, &peerv1.JoinRequest{Node: m.nodeProto(), ClusterName: m.cfg.Settings.ClusterName, Replace: m.cfg.Settings.Replace})
+	response, err := peer.Join(ctx, &peerv1.JoinRequest{
+		Node: m.nodeProto(), ClusterName: m.cfg.Settings.ClusterName, Replace: m.cfg.Settings.Replace, AdminKeyProof: m.adminKeyProof(),
+	})
 	if err != nil {
 		switch status.Code(err) {
 		case codes.AlreadyExists:

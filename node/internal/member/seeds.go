@@ -6,6 +6,7 @@ import (
 	"net"
 	"net/netip"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/waystation/waystation/cluster/gossip"
@@ -58,6 +59,16 @@ func joinEachName(ctx context.Context, seeds []string, join func(context.Context
 			return err == nil || errors.Is(err, gossip.ErrSelf)
 		})
 	}
+}
+
+// contactAll asks every seed for its members, and waits briefly for the answers. Otherwise a new node would join the cluster that answers
+// first, and never notice a second one.
+func (m *Member) contactAll(ctx context.Context, seeds []string) {
+	var asking sync.WaitGroup
+	for _, seed := range seeds {
+		asking.Go(func() { _, _ = m.probeGossip(ctx, []string{seed}) }) // joinCluster reports lasting failures
+	}
+	asking.Wait()
 }
 
 // joinCandidates returns the members to send a join request to. If gossip shows several clusters,

@@ -73,6 +73,9 @@ func (s *Service) Join(ctx context.Context, q *peerv1.JoinRequest) (*peerv1.Join
 	if err := s.m.verifyNodeRecord(callerCertificate(ctx), n, true); err != nil {
 		return nil, status.Error(codes.FailedPrecondition, err.Error())
 	}
+	if err := s.m.checkJoinSecret(ctx, n.ID, q.GetAdminKeyProof()); err != nil {
+		return nil, err
+	}
 	var replica storage.ReplicaID
 	if old, taken := p.Meta.View().NodeByName(n.Name); taken && old.ID != n.ID && q.GetReplace() {
 		replica, err = p.Replace(ctx, old, n)

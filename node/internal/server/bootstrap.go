@@ -87,7 +87,7 @@ func (bs *bootstrapper) claimPorts(addrs ...net.Addr) (err error) {
 // localGossipAddresses returns a function that lists the gossip addresses of the cluster's other
 // nodes on this machine. It is called whenever this node is alone, so that nodes find each other
 // even if all of them restart on new ports.
-func (bs *bootstrapper) localGossipAddresses(self identity.NodeID) func(context.Context) []string {
+func (bs *bootstrapper) localGossipAddresses(node identity.NodeID) func(context.Context) []string {
 	if bs.home == nil {
 		return nil
 	}
@@ -97,7 +97,7 @@ func (bs *bootstrapper) localGossipAddresses(self identity.NodeID) func(context.
 			return nil
 		}
 		for _, e := range list {
-			if e.NodeID != self.String() {
+			if bs.self(node).Finds(e) {
 				out = append(out, e.Gossip)
 			}
 		}
@@ -117,16 +117,21 @@ func (bs *bootstrapper) joinOrCreateCluster(ctx context.Context, m *member.Membe
 	if err := bs.home.RegisterStarting(ctx, bs.discoveryEntry(m)); err != nil {
 		return member.Membership{}, err
 	}
-	self := discovery.Self{Node: m.Self().ID, DataDir: bs.cfg.DataDir}
-	if b := m.Membership(); b != nil {
-		self.Cluster = b.Cluster
-	}
-	d, err := bs.home.Decide(ctx, bs.cfg.ClusterName, self)
+	d, err := bs.home.Decide(ctx, bs.cfg.ClusterName, bs.self(m.Self().ID))
 	if err != nil {
 		return member.Membership{}, err
 	}
 	bs.decision = d
 	return m.JoinOrCreate(ctx, d.GossipAddresses(), d.Choice == discovery.Bootstrap)
+}
+
+// self describes this node to discovery. It must not be called before joinOrCreateCluster.
+func (bs *bootstrapper) self(node identity.NodeID) discovery.Self {
+	self := discovery.Self{Node: node, DataDir: bs.cfg.DataDir}
+	if b := bs.member.Load().Membership(); b != nil {
+		self.Cluster = b.Cluster
+	}
+	return self
 }
 
 // announce makes this node visible to the other nodes on this machine, and releases the lock on

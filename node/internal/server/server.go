@@ -53,6 +53,11 @@ func Run(ctx context.Context, cfg config.Config, stdout io.Writer, logger *slog.
 	if err := backup.Interrupted(dir); err != nil {
 		return errors.Join(err, lock.Close())
 	}
+	if h.Disk == nil {
+		if err := makePrivate(dir); err != nil {
+			logger.Warn("other users may be able to read the data folder: make this user the owner of its files", slog.Any("error", err))
+		}
+	}
 	if err = r.run(ctx); errors.Is(err, errStopHangs) {
 		return err // the folder must stay locked, because the node may still write to it
 	}
@@ -313,7 +318,7 @@ func (in *instance) memberConfig() (member.Config, error) {
 		Settings: &in.cfg, Listener: in.ports.peer, Addresses: at, Fatal: in.fail, Logger: in.logger, Registerer: in.registry,
 		Format: cmp.Or(in.hooks.StorageFormat, storage.StateFormat), WallClock: func() int64 { return in.hooks.wallClock()().UnixNano() },
 		AcceptPlain: in.cfg.PeerTLS != config.PeerTLSRequire, DialPlain: in.cfg.PeerTLS == config.PeerTLSAccept,
-		TLS: peerCerts.config(), ServerOptions: peerOptions(wireLimits(&in.cfg.Limits), in.resources.maxMessageBytes()),
+		AdminKey: in.security.gate, TLS: peerCerts.config(), ServerOptions: peerOptions(wireLimits(&in.cfg.Limits), in.resources.maxMessageBytes()),
 	}
 	if n := in.hooks.Network; n != nil {
 		c.Addresses.Peer, c.Gossip, c.Dial, c.ListenGossip = n.Peer, n.Gossip, n.Dial, n.ListenGossip

@@ -28,7 +28,7 @@ const (
 	Several = "(several)"
 )
 
-// Event is a refused call or a read. Equal events are counted together.
+// Event is a refused call, a read or a frequent change. Equal events are counted together.
 type Event struct {
 	// Namespace has the number meta.AuditOfCluster and no name for the cluster itself.
 	Namespace                          namespace.Ref
@@ -69,7 +69,7 @@ func (s *summaries) count(e *Event, now time.Time) (first bool) {
 	defer s.mu.Unlock()
 	x := s.byEvent[*e]
 	if x == nil && s.inNamespace[e.Namespace.ID] >= maxSummaries {
-		if e.Address = Several; e.Kind == KindRead {
+		if e.Address = Several; e.Kind != KindRefused {
 			e.Detail = Several
 		}
 		x = s.byEvent[*e]

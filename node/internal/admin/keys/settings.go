@@ -61,8 +61,8 @@ func normalGrant(webhooks plug.Webhooks, g *waystationv1.Grant, cluster bool) (*
 		return nil, refuse.Invalid("groups", "is missing: name the groups for the permission work, or * for all")
 	case allow&access.Work == 0 && hasGroups:
 		return nil, refuse.Invalid("groups", "limits only the permission work: add it, or leave the groups out")
-	case allow&(access.Publish|access.Read) == 0 && hasRepos:
-		return nil, refuse.Invalid("repos", "limits only the permissions publish and read: a worker gets what its group takes, so give the group a filter")
+	case allow&(access.Publish|access.Read|access.Work) == 0 && hasRepos:
+		return nil, refuse.Invalid("repos", "limits only the permissions publish, work and read: add one of them, or leave the patterns out")
 	}
 	out.Allow = allow.Names()
 	return out, nil

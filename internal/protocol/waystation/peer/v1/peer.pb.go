@@ -455,7 +455,9 @@ type JoinRequest struct {
 	// ClusterId is empty for a new data folder.
 	ClusterId []byte `protobuf:"bytes,3,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
 	// Replace asks the cluster to remove the member that has the node's name. Older versions ignore it.
-	Replace       bool `protobuf:"varint,4,opt,name=replace,proto3" json:"replace,omitempty"`
+	Replace bool `protobuf:"varint,4,opt,name=replace,proto3" json:"replace,omitempty"`
+	// AdminKeyProof shows that the node has the key of --admin-key-file. It is an HMAC of the node's id, and empty without that file.
+	AdminKeyProof []byte `protobuf:"bytes,5,opt,name=admin_key_proof,json=adminKeyProof,proto3" json:"admin_key_proof,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -516,6 +518,13 @@ func (x *JoinRequest) GetReplace() bool {
 		return x.Replace
 	}
 	return false
+}
+
+func (x *JoinRequest) GetAdminKeyProof() []byte {
+	if x != nil {
+		return x.AdminKeyProof
+	}
+	return nil
 }
 
 type JoinResponse struct {
@@ -3374,13 +3383,14 @@ const file_waystation_peer_v1_peer_proto_rawDesc = "" +
 	"\vfeature_min\x18\f \x01(\rR\n" +
 	"featureMin\x12\x1f\n" +
 	"\vfeature_max\x18\r \x01(\rR\n" +
-	"featureMax\"\x97\x01\n" +
+	"featureMax\"\xbf\x01\n" +
 	"\vJoinRequest\x12,\n" +
 	"\x04node\x18\x01 \x01(\v2\x18.waystation.peer.v1.NodeR\x04node\x12!\n" +
 	"\fcluster_name\x18\x02 \x01(\tR\vclusterName\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x03 \x01(\fR\tclusterId\x12\x18\n" +
-	"\areplace\x18\x04 \x01(\bR\areplace\"\xe4\x01\n" +
+	"\areplace\x18\x04 \x01(\bR\areplace\x12&\n" +
+	"\x0fadmin_key_proof\x18\x05 \x01(\fR\radminKeyProof\"\xe4\x01\n" +
 	"\fJoinResponse\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\fR\tclusterId\x12!\n" +

@@ -1,4 +1,4 @@
-package agenthook
+package secretfilter
 
 import (
 	"regexp"
@@ -46,8 +46,13 @@ var credentialFormats = []credentialFormat{
 	},
 }
 
-// findCredential searches the text for credentials. It returns the name of the first matching format, or "" if no format matches.
-func findCredential(text string, formats ...credentialFormat) string {
+// FindCredential returns the kind of a credential that the text contains, such as "github-token", or "".
+func FindCredential(text string) string { return find(text, credentialFormats...) }
+
+// FindPrivateKey is like FindCredential, but looks only for a private key in PEM.
+func FindPrivateKey(text string) string { return find(text, privateKey) }
+
+func find(text string, formats ...credentialFormat) string {
 	text = strings.ToLower(text)
 	for _, f := range formats {
 		for prefix := range strings.FieldsSeq(f.prefixes) {
