@@ -3,12 +3,14 @@ package actors
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/waystation/waystation/actors/diagnosis"
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/internal/protocol/namespace"
+	"github.com/waystation/waystation/internal/protocol/wire"
 )
 
 const (
@@ -25,10 +27,11 @@ type cachedMessage struct {
 }
 
 // backlogRefusal refuses packets of a repository whose backlog is full. The message names the
-// slowest group, because that may be a misspelt group without workers. Only the partition loop
-// calls it.
+// slowest group, because that may be a misspelt group without workers.
 func (p *Partition) backlogRefusal(repo []byte, now time.Duration, drain *backlogDrain, refused int) *refuse.Refusal {
-	known, ok := p.loop.backlogMessages[string(repo)]
+	p.backlogMu.Lock()
+	defer p.backlogMu.Unlock()
+	known, ok := p.backlogMessages[string(repo)]
 	if !ok || now >= known.until {
 		known = cachedMessage{message: refusedBacklogFull.Message, until: now + backlogMessageTTL}
 		var slowest string
@@ -42,15 +45,32 @@ func (p *Partition) backlogRefusal(repo []byte, now time.Duration, drain *backlo
 		if err != nil {
 			p.relay.logger.Error("the slowest group of a full backlog could not be read", "partition", p.id, "error", err)
 		}
-		if p.loop.backlogMessages == nil || len(p.loop.backlogMessages) >= maxBacklogMessages {
-			p.loop.backlogMessages = make(map[string]cachedMessage)
+		if p.backlogMessages == nil || len(p.backlogMessages) >= maxBacklogMessages {
+			p.backlogMessages = make(map[string]cachedMessage)
 		}
-		p.loop.backlogMessages[string(repo)] = known
+		p.backlogMessages[string(repo)] = known
 		p.relay.noteFull(repo, slowest, refusedBacklogFull.Reason)
 	}
 	r := refusedBacklogFull.WithRetryAfter(drain.retryAfter(now, refused, known.stored))
 	r.Message = known.message
 	return r
+}
+
+// checkRoomForSends refuses sends if Apply would find no room for the first of them. Their source repeats them until they fit, and
+// each repetition would otherwise write the payloads to the log.
+func (p *Partition) checkRoomForSends(list []queuedPacket) *refuse.Refusal {
+	repo, first := list[0].repo.name, list[0].in.packet(list[0].at)
+	isRefused := func(m *repository.View) bool {
+		refused, err := m.RefusesSend(repo, first)
+		return refused && err == nil
+	}
+	switch {
+	case slices.ContainsFunc(list, func(q queuedPacket) bool { return !wire.IsSendProducer(q.in.packet(q.at).Producer) }), !repository.Read(p, isRefused):
+		return nil
+	case first.HasTimer:
+		return refusedTimersFull
+	}
+	return p.backlogRefusal(repo, p.relay.now(), &backlogDrain{}, len(list))
 }
 
 // backlogLimits describes the backlog limits that are in force in a namespace.

@@ -64,7 +64,7 @@ func TestBacklogMessageNamesTheSlowestGroupOfNow(t *testing.T) {
 	withRelay(t, nil, func(t *testing.T, h *relayHarness) {
 		p := h.partition("r")
 		testkit.Equal(t, "group without packets", p.MostBackloggedGroup(), "")
-		p.loop.backlogMessages = map[string]cachedMessage{"r": {message: "long ago", until: time.Second}}
+		p.backlogMessages = map[string]cachedMessage{"r": {message: "long ago", until: time.Second}}
 		h.publish(actorstest.PlainPacket("r", "x"))
 		testkit.Equal(t, "message", p.backlogRefusal([]byte("r"), time.Minute, &backlogDrain{}, 1).Message,
 			`r: the repository's backlog is full (the cluster has --backlog-packets 1000000, --backlog-bytes 1073741824): it waits for group "g", which has the most unsettled packets. `+

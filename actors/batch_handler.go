@@ -151,6 +151,9 @@ func (t *batchHandler) queuePackets() {
 		refusal = r.partition.checkDiskLimit(t.queued)
 	}
 	if refusal == nil {
+		refusal = r.partition.checkRoomForSends(t.queued)
+	}
+	if refusal == nil {
 		refusal = r.partition.queuePackets(t.queued)
 	}
 	if refusal != nil {

@@ -70,8 +70,12 @@ type Partition struct {
 	recent         census.Recent
 	commits        timing.Commits
 
-	packetRefusalFunc    atomic.Pointer[PacketGate] // see RefusePacketsWhile
-	checksDiskLimitUntil atomic.Int64               // on the relay's clock; see checkDiskLimit
+	backlogMu       sync.Mutex
+	backlogMessages map[string]cachedMessage // see backlogRefusal
+
+	keyEras              atomic.Pointer[repository.KeyEras] // nil until there are any; only a restore or a recovery changes them afterwards
+	packetRefusalFunc    atomic.Pointer[PacketGate]         // see RefusePacketsWhile
+	checksDiskLimitUntil atomic.Int64                       // on the relay's clock; see checkDiskLimit
 
 	term         atomic.Uint64 // the term in which intake is open, or 0; written under mu
 	waitingBytes atomic.Int64  // of the queued packets when the last entry was filled
@@ -228,8 +232,8 @@ func (p *Partition) RefusePacketsWhile(why PacketGate) {
 // publishes through Command must respect it. See RefusePacketsWhile.
 func (p *Partition) PacketRefusal() *refuse.Refusal { return p.refusalOf(0, false) }
 
-// WorkersRefusal is PacketRefusal for packets that the partition has accepted earlier, and that workers wait for.
-func (p *Partition) WorkersRefusal() *refuse.Refusal { return p.refusalOf(0, true) }
+// WorkersRefusal is PacketRefusal for what workers store, and for the timers that they wait for. If it returns nil, the bytes count as written.
+func (p *Partition) WorkersRefusal(bytes int) *refuse.Refusal { return p.refusalOf(bytes, true) }
 
 func (p *Partition) refusalOf(bytes int, fromWorker bool) *refuse.Refusal {
 	if why := p.packetRefusalFunc.Load(); why != nil {

@@ -15,20 +15,19 @@ import (
 
 // partitionLoop is the state that only the partition's goroutine uses.
 type partitionLoop struct {
-	pipeline        pipeline
-	finished        *entry // finished, but its packets are not answered yet
-	ledTerm         uint64 // the term that was reported to the listener, or 0
-	builder         repository.EntryBuilder
-	packer          packer
-	results         inflight.Gatherer[Sink, PublishResult]
-	arrivals        []Arrival
-	accepted        []census.Accepted
-	lingerUntil     time.Duration // the beat that a small entry waits for, or 0
-	packetsFrom     time.Duration // no packet is proposed before this time; see slowdown.go
-	lastBeat        int64         // the beat of the last proposal
-	groups          int           // of all namespaces; see takePackets
-	activeGroups    int           // groups that are not dormant; see maxEntryPackets
-	backlogMessages map[string]cachedMessage
+	pipeline     pipeline
+	finished     *entry // finished, but its packets are not answered yet
+	ledTerm      uint64 // the term that was reported to the listener, or 0
+	builder      repository.EntryBuilder
+	packer       packer
+	results      inflight.Gatherer[Sink, PublishResult]
+	arrivals     []Arrival
+	accepted     []census.Accepted
+	lingerUntil  time.Duration // the beat that a small entry waits for, or 0
+	packetsFrom  time.Duration // no packet is proposed before this time; see slowdown.go
+	lastBeat     int64         // the beat of the last proposal
+	groups       int           // of all namespaces; see takePackets
+	activeGroups int           // groups that are not dormant; see maxEntryPackets
 }
 
 // run is the partition loop. It builds raft entries from a partition's queued packets and commands. It then

@@ -43,6 +43,11 @@ var (
 		Code: refuse.CodeResourceExhausted, RetryAfter: time.Second, Reason: refuse.ReasonBacklog,
 		Message: "the repository's backlog is full; send again when workers have caught up, or delete the groups that have no workers",
 	}
+	refusedTimersFull = &refuse.Refusal{
+		Code: refuse.CodeResourceExhausted, RetryAfter: time.Second, Reason: refuse.ReasonBacklog,
+		Message: "the repository's timers have reached the limits of a backlog (--backlog-packets, --backlog-bytes): " +
+			"wait until some have fired, raise the limit, or see `timer list REPO` and `timer cancel REPO --all`",
+	}
 	refusedFenced = &refuse.Refusal{
 		Code: refuse.CodeFenced, Field: "position.epoch", Reason: refuse.ReasonFenced,
 		Message: "a newer epoch of this producer is known; only its newest owner may send",
@@ -112,6 +117,8 @@ func CodeRefusal(code repository.Code, expected uint64) *refuse.Refusal {
 		return refusedUnknownProducer
 	case repository.BacklogFull:
 		return refusedBacklogFull
+	case repository.TimersFull:
+		return refusedTimersFull
 	case repository.NamespaceFull:
 		return refusedNamespaceFull
 	case repository.TooOld:

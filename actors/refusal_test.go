@@ -91,7 +91,7 @@ func TestBacklogMessagesAreBounded(t *testing.T) {
 	for i := range 1025 {
 		_ = p.backlogRefusal(fmt.Append(nil, i), 1, &backlogDrain{}, 1)
 	}
-	testkit.Equal(t, "memory is bounded", len(p.loop.backlogMessages) <= 1024, true)
+	testkit.Equal(t, "memory is bounded", len(p.backlogMessages) <= 1024, true)
 }
 
 func TestRefusalsSayWhatToDo(t *testing.T) {

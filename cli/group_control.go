@@ -114,6 +114,7 @@ func countedPackets(x *waystationv1.PurgeGroupResponse) string {
 func runGroupSeek(ctx context.Context, cmd *command.Invocation) error {
 	to := cmd.String("to", "", "continue with the stored packets that were accepted since `TIME`: -2h, -7d, 2026-12-01T08:00:00Z, now or earliest (required)")
 	state := cmd.String("state", "", "`MODE` for a stateful group: keep its states, or reset them, which deletes them all")
+	repeats := cmd.Bool("repeat-effects", false, "with --state reset, also repeat the next packets, sends and timers of the packets that run again")
 	yes := cmd.Bool("yes", false, "confirm a seek with --state, or one that skips unprocessed packets; without it they are only counted")
 	if err := parseGroupArgs(cmd, "--to TIME"); err != nil {
 		return err
@@ -121,7 +122,7 @@ func runGroupSeek(ctx context.Context, cmd *command.Invocation) error {
 	if *to == "" {
 		return command.Usagef("group seek: --to is required, as in --to -2h")
 	}
-	req := &waystationv1.SeekGroupRequest{Group: cmd.Arg(0), State: *state, AcceptLoss: *yes}
+	req := &waystationv1.SeekGroupRequest{Group: cmd.Arg(0), State: *state, AcceptLoss: *yes, RepeatEffects: *repeats}
 	if err := apijson.ParseSeekTime(*to, req); err != nil {
 		return command.Usagef("group seek: --to %q: %v", *to, err)
 	}
@@ -154,7 +155,7 @@ func confirmSeek(ctx context.Context, cmd *command.Invocation, req *waystationv1
 		return err
 	}
 	loss := counted.GetLoss().GetText()
-	if req.GetState() != "" {
+	if req.GetState() == "keep" || req.GetState() != "" && req.GetRepeatEffects() {
 		loss = strings.TrimPrefix(loss+", repeat the sends and timers of the packets that run again", ", ")
 	}
 	return confirmLoss(cmd, loss, yes)

@@ -55,6 +55,9 @@ func printRepo(ctx context.Context, w io.Writer, resp *waystationv1.GetRepositor
 		fmt.Fprintf(w, "full\tpackets are refused until workers have caught up\n")
 	}
 	printSends(w, resp.GetSends())
+	if n := resp.GetTimers(); n > 0 {
+		fmt.Fprintf(w, "%s with %d bytes: see `timer list`\n", command.CountOf(n, "waiting timer"), resp.GetTimerBytes())
+	}
 	if len(resp.GetGroups()) == 0 {
 		fmt.Fprintf(w, "groups\tnone takes this repository, so its packets wait. Check its name, or try `work --group G --repos '*'%s -- CMD`\n", command.NamespaceArg(ctx))
 	} else if ordered {

@@ -173,6 +173,9 @@ func (c *restoreCommand) report(r *backup.Restored, more map[string]any) error {
 			"cluster": r.Name, "cluster_id": r.ID.String(), "node": c.RestoreOptions.Node, "data_dir": c.DataDir,
 			"expiring_packets": r.Packets, "expiring_dead_letters": r.Dead, "keys": listJSON(r.Keys), "rules": listJSON(r.Rules),
 		}
+		if r.Timers > 0 {
+			fields["held_timers"] = r.Timers
+		}
 		maps.Copy(fields, more)
 		return command.PrintJSON(c.Out, fields)
 	}

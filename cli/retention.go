@@ -30,6 +30,9 @@ func warnOverdue(w io.Writer, command, again string, o *backup.Overdue) {
 	if o.Dead > 0 {
 		fmt.Fprintf(w, "waystation: %s: WARNING: %d dead letters are older than the cluster keeps them: as soon as the node starts, they are removed\n", command, o.Dead)
 	}
+	if o.Timers > 0 {
+		fmt.Fprintf(w, "waystation: %s: the copy has %d timers. No timer fires until you run `waystation timer release`: first send the lost packets again, which may cancel timeouts\n", command, o.Timers)
+	}
 	if o.Packets > 0 || o.Dead > 0 {
 		fmt.Fprintf(w, "waystation: %s: to keep them, do not start the node yet: %s %s, with a --retention that is longer than their age, such as --retention 60d. That does not change a namespace's own retention: redrive its packets after the start\n", command, command, again)
 	}

@@ -5,19 +5,23 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"sync/atomic"
 	"time"
 
 	"github.com/spf13/pflag"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/waystation/waystation/client"
 	"github.com/waystation/waystation/internal/command"
+	"github.com/waystation/waystation/internal/enum"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
 func timerCommands() []command.Command {
 	return []command.Command{
 		{Name: "list", Args: "[REPO]", Summary: "list the timers that have not fired, by repository and name", Run: runTimerList},
-		{Name: "cancel", Args: "REPO NAME", Summary: "cancel a timer; exit code 1 if there is none, or a worker has started its packet", Run: runTimerCancel},
+		{Name: "cancel", Args: "REPO NAME", Summary: "cancel a timer, or all of a repository; exit code 1 if there is none, or a worker has started its packet", Run: runTimerCancel},
+		{Name: "release", Summary: "let the timers of a restored or recovered cluster fire", Run: runTimerRelease},
 	}
 }
 
@@ -73,9 +77,17 @@ func runTimerList(ctx context.Context, cmd *command.Invocation) error {
 
 func runTimerCancel(ctx context.Context, cmd *command.Invocation) error {
 	erase := erasureFlags(cmd, "the timer's packet, unless it has fired,")
-	err := cmd.ParseOperands("REPO NAME [flags]", 2, "want a repository and a timer's name, as in: timer cancel orders/17 timeout")
-	if err = cmp.Or(err, erase.check(cmd)); err != nil {
+	all, yes := cmd.Bool("all", false, "cancel all timers of REPO that have not fired, instead of one NAME"), lossFlag(cmd)
+	err := cmd.ParseFlags("REPO NAME [flags]")
+	switch err = cmp.Or(err, erase.check(cmd)); {
+	case err != nil:
 		return err
+	case *all && (cmd.NArg() != 1 || cmd.Arg(0) == "" || erase.wanted):
+		return command.Usagef("timer cancel: --all wants one repository, without a name and without --erase")
+	case *all:
+		return cancelAllTimers(ctx, cmd, cmd.Arg(0), *yes)
+	case cmd.NArg() != 2:
+		return command.Usagef("timer cancel: want a repository and a timer's name, as in: timer cancel orders/17 timeout")
 	}
 	q := &waystationv1.CancelTimerRequest{RepoId: cmd.Arg(0), Name: cmd.Arg(1), Erase: erase.wanted, WaitMs: erase.waitMs()}
 	resp, err := cmd.Node.CancelTimer(ctx, q, command.Within(erase.wait+command.CallTimeout))
@@ -94,4 +106,52 @@ func runTimerCancel(ctx context.Context, cmd *command.Invocation) error {
 		return command.ErrReported
 	}
 	return err
+}
+
+// cancelAllTimers cancels the timers that it has listed and counted, so that it ends even while senders set more.
+func cancelAllTimers(ctx context.Context, cmd *command.Invocation, repo string, yes bool) error {
+	var timers []*waystationv1.TimerInfo
+	for q := (&waystationv1.ListTimersRequest{RepoId: repo, Limit: 1000}); ; {
+		page, err := cmd.Node.ListTimers(ctx, q)
+		if err != nil {
+			return err
+		}
+		if timers, q.Cursor = append(timers, page.GetTimers()...), page.GetCursor(); q.GetCursor() == "" {
+			break
+		}
+	}
+	if len(timers) > 0 {
+		if err := confirmLoss(cmd, "cancel "+command.CountOf(uint64(len(timers)), "timer"), yes); err != nil {
+			return err
+		}
+	}
+	var cancelled atomic.Uint64
+	calls, ctx := errgroup.WithContext(ctx)
+	calls.SetLimit(256)
+	for i := 0; i < len(timers) && ctx.Err() == nil; i++ {
+		calls.Go(func() error {
+			resp, err := cmd.Node.CancelTimer(ctx, &waystationv1.CancelTimerRequest{RepoId: timers[i].GetRepoId(), Name: timers[i].GetName()})
+			cancelled.Add(enum.Bit[uint64](resp.GetCancelled()))
+			return err
+		})
+	}
+	if err := calls.Wait(); err != nil {
+		return err
+	}
+	n := cancelled.Load()
+	return cmd.Printf(&waystationv1.CancelTimerResponse{Cancelled: n > 0}, "cancelled %s of %s\n", command.CountOf(n, "timer"), command.Printable(repo))
+}
+
+func runTimerRelease(ctx context.Context, cmd *command.Invocation) error {
+	if err := cmd.ParseOperands("[flags]", 0, "want no arguments: it releases the timers of all namespaces"); err != nil {
+		return err
+	}
+	resp, err := cmd.Node.ReleaseTimers(ctx, &waystationv1.ReleaseTimersRequest{})
+	switch {
+	case err != nil:
+		return err
+	case resp.GetReleased():
+		return cmd.Printf(resp, "the timers are released; those that are overdue fire now\n")
+	}
+	return cmd.Printf(resp, "the timers were not held\n")
 }

@@ -53,16 +53,17 @@ func TestThenKindWithoutPublishBuysNothing(t *testing.T) {
 	admin.run("", "tail", "r").says(t, exitOK, "kind summary")
 }
 
-func TestThenKindBuysNoAnswerTwiceForARepositoryOutsideItsKey(t *testing.T) {
-	for repos, want := range map[string]int32{"ours/*": 1, "!theirs/*": 2} { // the second key looks unlimited until its first refusal
-		t.Run(repos, func(t *testing.T) {
-			admin := startReviews(t, "theirs/a", "ours/a")
-			url, bought := paidService(t, 0)
-			admin.withNewKey("worker", "--allow", "work,publish", "--groups", "g", "--repos", repos).run("", workThen(url)...).says(t, exitOK, "theirs/a #1 is a dead letter now", "does not reach")
-			testkit.Equal(t, "answers", bought.Load(), want)
-			admin.run("", "tail", "ours/a").says(t, exitOK, "kind summary")
-		})
-	}
+func TestThenKindBuysNothingForAGroupBeyondItsKey(t *testing.T) {
+	admin := startReviews(t, "theirs/a", "ours/a")
+	url, bought := paidService(t, 0)
+	worker := admin.withNewKey("worker", "--allow", "work,publish", "--groups", "g", "--repos", "ours/*")
+	worker.run("", workThen(url)...).says(t, exitFailure, "takes other repositories too")
+	testkit.Equal(t, "answers", bought.Load(), 0)
+	admin.run("", strings.Fields("group delete g --yes")...).says(t, exitOK)
+	admin.run("", strings.Fields("group create g --repos ours/* --kinds push")...).says(t, exitOK)
+	admin.run("diff", strings.Fields("send --repo ours/a --kind push")...).says(t, exitOK)
+	worker.run("", workThen(url)...).says(t, exitOK)
+	admin.run("", "tail", "ours/a").says(t, exitOK, "kind summary")
 }
 
 func TestThenKindStopsWhenItsKeyFileGetsANarrowerKey(t *testing.T) {

@@ -3,7 +3,10 @@
 package cli
 
 import (
+	"bytes"
 	"encoding/base64"
+	"encoding/json"
+	"fmt"
 	"io"
 	"net/http"
 	"strings"
@@ -52,4 +55,23 @@ func TestServiceChangesTheStateInAHeader(t *testing.T) {
 	line(t, "", "group create plain --max-attempts 1 --repos p").says(t, exitOK)
 	line(t, "YQ==", "send --repo p").says(t, exitOK)
 	line(t, "", "work --group plain --max 1 --forward "+url).says(t, exitOK, "group create --stateful")
+}
+
+func TestServiceChangesALargeStateInTheBody(t *testing.T) {
+	startNode(t)
+	line(t, "", "group create g --stateful").says(t, exitOK)
+	url := serveForward(t, func(w http.ResponseWriter, r *http.Request) {
+		var in struct{ Content, State []byte }
+		testkit.NoError(t, json.NewDecoder(r.Body).Decode(&in))
+		testkit.Equal(t, "headers", []string{r.Header.Get("Packet-State"), r.Header.Get("Content-Type")}, []string{"", "application/json"})
+		out := map[string][]byte{"result": fmt.Append(nil, "had ", len(in.State))}
+		if string(in.Content) != "keep" {
+			out["state"] = bytes.Repeat(in.Content, 256<<10)
+		}
+		testkit.NoError(t, json.NewEncoder(w).Encode(out))
+	})
+	defer startCommand(t, strings.Fields("work --group g --state-in-body --max-result 20 --forward "+url)...).stop()
+	for _, x := range [][2]string{{"x", "had 0"}, {"keep", "had 262144"}, {"keep", "had 262144"}} {
+		line(t, x[0], "call --repo r --group g").says(t, exitOK, x[1])
+	}
 }

@@ -28,6 +28,8 @@ type DeadLetter struct {
 	RedriveOf uint64
 	// FirstSequence is the sequence under which the packet was published.
 	FirstSequence uint64
+	// KeyScope is as in [Delivery].
+	KeyScope uint64
 	// Worker and WorkerVersion identify the worker of the last attempt. They are empty if there was
 	// no attempt, and with older nodes.
 	Worker, WorkerVersion string
@@ -79,8 +81,8 @@ func (c *Client) DeadLetters(ctx context.Context, q DeadLetterQuery) ([]DeadLett
 		dead[i] = DeadLetter{
 			RepoID: d.GetRepoId(), PacketID: d.GetPacketId(), Sequence: d.GetSequence(), Reason: d.GetReason(),
 			Attempts: d.GetAttempts(), LastError: d.GetLastError(), At: timeFrom(d.GetAt()), RedriveOf: d.GetRedriveOf(),
-			FirstSequence: cmp.Or(d.GetFirstSequence(), d.GetRedriveOf(), d.GetSequence()),
-			Worker:        d.GetWorker(), WorkerVersion: d.GetWorkerVersion(),
+			FirstSequence: cmp.Or(d.GetFirstSequence(), d.GetRedriveOf(), d.GetSequence()), KeyScope: d.GetKeyScope(),
+			Worker: d.GetWorker(), WorkerVersion: d.GetWorkerVersion(),
 		}
 		for _, f := range d.GetFailures() {
 			dead[i].Failures = append(dead[i].Failures, Failure{

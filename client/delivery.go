@@ -52,6 +52,8 @@ type Delivery struct {
 	// FirstSequence is the sequence under which the packet was published. A redrive may change
 	// Sequence, but never FirstSequence. See [Delivery.Key].
 	FirstSequence uint64
+	// KeyScope is the part of [Delivery.Key] that differs between namespaces and clusters. It is 0 for a packet from before release 0.7.0.
+	KeyScope uint64
 	// Cost is the sender's estimate of how much of the group's budget the packet uses. A cost of 0 counts as 1.
 	Cost uint32
 	// Depth is 0 for a timer, and if a sender has published the packet. If [Delivery.Then] has published it, Depth is the depth of the parent packet plus 1.

@@ -321,16 +321,16 @@ func ExampleClient_WorkBatch() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	fmt.Println("indexed:", table)
+	fmt.Println("indexed:", len(table))
 	for d, err := range c.AllDeadLetters(ctx, client.DeadLetterQuery{Group: "indexer"}) {
 		if err != nil {
 			log.Fatal(err)
 		}
-		fmt.Println("dead:", d.Key(), d.LastError)
+		fmt.Println("dead:", d.Sequence, d.LastError)
 	}
 	// Output:
-	// indexed: [acme/api#1 acme/api#2 acme/api#4]
-	// dead: acme/api#3 not a diff
+	// indexed: 3
+	// dead: 3 not a diff
 }
 
 // index stands for the real work. It sends the lease token with its writes, so that the other

@@ -88,8 +88,8 @@ func TestUnaryCallsKeepEveryField(t *testing.T) {
 		const query = `group:"g" repo_id:"r" reason:"why" since{seconds:2} until{seconds:3} limit:4 cursor:"from"`
 		check(func() []any { return testkit.Values(s.DeadLetters(ctx, q)) }, "ListDeadLetters", query,
 			`cursor:"next" dead{repo_id:"r" packet_id:"id" sequence:1 reason:"why" attempts:2 last_error:"e" at{seconds:3}
-			failures{at{seconds:4} error:"f" silent:true worker:"a" worker_version:"b"} redrive_of:5 first_sequence:6 worker:"c" worker_version:"d"}`,
-			[]DeadLetter{{"r", "id", 1, "why", 2, "e", unix(3), []Failure{{unix(4), "f", true, "a", "b"}}, 5, 6, "c", "d"}}, "next")
+			failures{at{seconds:4} error:"f" silent:true worker:"a" worker_version:"b"} redrive_of:5 first_sequence:6 key_scope:7 worker:"c" worker_version:"d"}`,
+			[]DeadLetter{{"r", "id", 1, "why", 2, "e", unix(3), []Failure{{unix(4), "f", true, "a", "b"}}, 5, 6, 7, "c", "d"}}, "next")
 		check(func() []any { return testkit.Values(s.DeadLetters(ctx, DeadLetterQuery{Limit: -1})) }, "ListDeadLetters", ``, ``, []DeadLetter{}, "")
 		check(func() []any { return testkit.Values(s.RedriveDeadLetters(ctx, q, 5)) }, "RedriveDeadLetters", query+` sequence:1 rate:5`, `redriven:6 cursor:"next"`, uint64(6), "next")
 		check(func() []any { return testkit.Values(s.DiscardDeadLetters(ctx, q)) }, "DiscardDeadLetters", query+` sequence:1`, `discarded:6 cursor:"next"`, uint64(6), "next")

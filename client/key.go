@@ -5,8 +5,8 @@ import (
 	"strconv"
 )
 
-// Key identifies the packet within its cluster and namespace, in the form "repository#first sequence". It is the
-// same for all attempts, redrives and groups.
+// Key identifies the packet among those of all namespaces and clusters, in the form "repository#first sequence@scope". It is the
+// same for all attempts, redrives and groups. A packet from before release 0.7.0 keeps its key, which has no scope.
 //
 // For an exactly-once effect, store the key under a unique constraint in the transaction that has
 // the effect. Do not store only the highest sequence: priorities and redrives deliver lower
@@ -15,12 +15,18 @@ import (
 // While the cluster has nodes that are too old to send FirstSequence, the key survives only the
 // first redrive.
 func (d *Delivery) Key() string {
-	return packetKey(d.RepoID, cmp.Or(d.FirstSequence, d.RedriveOf, d.Sequence))
+	return packetKey(d.RepoID, cmp.Or(d.FirstSequence, d.RedriveOf, d.Sequence), d.KeyScope)
 }
 
 // Key returns the same key as [Delivery.Key] does for the packet's deliveries.
 func (d DeadLetter) Key() string {
-	return packetKey(d.RepoID, cmp.Or(d.FirstSequence, d.RedriveOf, d.Sequence))
+	return packetKey(d.RepoID, cmp.Or(d.FirstSequence, d.RedriveOf, d.Sequence), d.KeyScope)
 }
 
-func packetKey(repo string, first uint64) string { return repo + "#" + strconv.FormatUint(first, 10) }
+func packetKey(repo string, first, scope uint64) string {
+	key := repo + "#" + strconv.FormatUint(first, 10)
+	if scope == 0 {
+		return key
+	}
+	return key + "@" + strconv.FormatUint(scope, 10)
+}

@@ -12,7 +12,7 @@ func TestKeyIsTheFirstNumber(t *testing.T) {
 			w := s.worker()
 			w.send(grantOf("r", 9, fields))
 			d := w.starts("r")
-			testkit.Equal(t, fields, testkit.Values(d.Key(), packetKey("r", d.FirstSequence)), testkit.Values(want, want))
+			testkit.Equal(t, fields, testkit.Values(d.Key(), packetKey("r", d.FirstSequence, 0)), testkit.Values(want, want))
 		})
 	}
 }

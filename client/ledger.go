@@ -52,6 +52,8 @@ type leasedLane struct {
 	mayRegain     bool        // lost on an earlier stream, so the node may redeliver the grant
 	awaitsRenewal bool        // the lease may have expired unnoticed: nothing runs until it is renewed
 
+	awaitsAnswers bool // the node may refuse an effect of the settlements, and with it the state that the next packet would get
+
 	heldToken uint64 // after HoldGroup, queued packets that have this lease token must not start
 
 	state      []byte // the repository's state after the packets that were done under stateToken
@@ -112,9 +114,9 @@ func (l *leasedLane) contains(sequence uint64) bool {
 }
 
 // available returns how many deliveries a handler can take: none while a handler runs or the lane
-// awaits a renewal.
+// awaits a renewal or answers.
 func (l *leasedLane) available() int {
-	if l.running != nil || l.awaitsRenewal {
+	if l.running != nil || l.awaitsRenewal || l.awaitsAnswers && len(l.settlements) > 0 {
 		return 0
 	}
 	return len(l.queue)
@@ -276,6 +278,7 @@ func (ld *leaseLedger) finishDelivery(l *leasedLane, d *Delivery, s settlement) 
 	}
 	// Send "done" even for a stale delivery. If the lease is in fact still valid, that avoids a
 	// second run.
+	l.awaitsAnswers = l.awaitsAnswers && len(l.settlements) > 0 || d.Stateful() && len(s.next)+len(s.cancelledTimers) > 0
 	l.settlements = append(l.settlements, s)
 	ld.unanswered++
 	ld.markDirty(l)

@@ -55,6 +55,7 @@ func (d *parsedDelivery) parse(message []byte, unpacker *wire.Unpacker) (err err
 	d.Sequence, d.Attempt, d.LeaseToken, d.lease = v.Sequence, v.Attempt, v.LeaseToken, millis(int64(v.LeaseMs))
 	d.Redelivered, d.RedriveOf, d.Suspect, d.extra = v.Redelivered, v.RedriveOf, v.Suspect, v.Extra
 	d.FirstSequence, d.startsFirst, d.Tenant = cmp.Or(v.FirstSequence, v.RedriveOf, v.Sequence), v.StartsFirst, v.Tenant
+	d.KeyScope = v.KeyScope
 	d.stored, d.stateFollows, d.Checkpoint, d.maxDepth = v.State, v.StateFollows, v.Checkpoint, v.MaxDepth
 	if d.Superseded = v.Superseded; len(v.SupersededMetadata) > 0 {
 		d.SupersededMetadata = map[string]string{}
@@ -209,5 +210,8 @@ func (w *worker) handleSettled(resp *workResponse, a *wire.SettlementResultView,
 		if ended && refusal != nil && !released {
 			w.c.cfg.logger.Warn("settlement refused", "group", w.cfg.group, "repo", repo, "sequence", sequence, "error", refusal)
 		}
+	}
+	if l.awaitsAnswers && l.available() > 0 {
+		w.schedule(l)
 	}
 }

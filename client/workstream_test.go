@@ -112,12 +112,12 @@ func TestWorkMessagesKeepEveryField(t *testing.T) {
 		w.send(`deliveries{`, strings.Replace(fullPacketText, "{", "{depth:9 ", 1), `superseded:10 superseded_metadata{key:"base" value:"a"}
 			sequence:1 attempt:2 lease_token:3 lease_ms:60000 lease_expires_at{seconds:2000000000 nanos:5}
 			redelivered:true accepted_at{seconds:4} redrive_of:5 suspect:true first_sequence:6 extra:true starts_first:true tenant:"acme"
-			checkpoint:"half" max_depth:11}`)
+			checkpoint:"half" max_depth:11 key_scope:12}`)
 		h := w.starts("r")
 		w.send(answerOf("unknown", 1), renewalOf(strings.Repeat("u", 150))) // must not overwrite the content
 		testkit.Equal(t, "delivery", *h.Delivery, Delivery{
 			"r", "id", 1, PriorityLow, 2, 3, p.Content, EncodingGzip, fullPacket().Metadata, "kind", "trace",
-			unix(7), unix(4), unix(13), unix(2e9).Add(5), true, 5, "acme", true, 6, 8, 9, "c/2", "c/1", 6 * time.Second, true, 10,
+			unix(7), unix(4), unix(13), unix(2e9).Add(5), true, 5, "acme", true, 6, 12, 8, 9, "c/2", "c/1", 6 * time.Second, true, 10,
 			map[string]string{"base": "a"},
 			[]byte("half"),
 			reply{},

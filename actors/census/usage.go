@@ -7,6 +7,7 @@ import (
 
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/internal/protocol/namespace"
+	"github.com/waystation/waystation/internal/protocol/wire"
 )
 
 // Usage says how much of a limit is used.
@@ -33,7 +34,7 @@ func (c *Census) Usage(watched []*WatchedPartition) (list []Usage) {
 	for _, w := range watched {
 		p := c.partition(w.ID)
 		_ = p.View(func(m *repository.View) error { // the operation that needs an unreadable partition reports it
-			list = slices.Concat(list, storageUsage(m, w), retentionUsage(m, w, c.nowMs()), timeToLiveUsage(w, c.nowMs()), deadRetentionUsage(m, w, c.nowMs()))
+			list = slices.Concat(list, storageUsage(m, w), heldUsage(m), retentionUsage(m, w, c.nowMs()), timeToLiveUsage(w, c.nowMs()), deadRetentionUsage(m, w, c.nowMs()))
 			return nil
 		})
 		for _, repo := range backlogsToCheck(p, w) {
@@ -66,6 +67,22 @@ func storageUsage(m *repository.View, w *WatchedPartition) (list []Usage) {
 		most -= most / 4 // see View.IsFullOfExtended
 	}
 	return append(list, Usage{Limit: "retention_bytes", Wide: true, Used: live, Most: most})
+}
+
+// heldUsage returns the states, timers and waiting sends that are near their limits.
+func heldUsage(m *repository.View) (list []Usage) {
+	near, _ := m.NearLimits() // a damaged replica has its own finding
+	for _, x := range near {
+		if x.Group != "" {
+			list = append(list, Usage{Limit: "state_bytes", Subject: x.Repo, Group: namespace.Plain(x.Group), Used: x.Bytes, Most: wire.MaxStateBytes})
+			continue
+		}
+		_, limits, _ := m.Namespace(namespace.Of(x.Repo))
+		list = append(list,
+			Usage{Limit: x.What + "_packets", Subject: x.Repo, Used: x.Packets, Most: limits.BacklogPackets},
+			Usage{Limit: x.What + "_bytes", Subject: x.Repo, Used: x.Bytes, Most: limits.BacklogBytes})
+	}
+	return list
 }
 
 func namespacesOf(m *repository.View) (ids []namespace.ID) {

@@ -1,6 +1,7 @@
 package delivery
 
 import (
+	"cmp"
 	"errors"
 	"slices"
 	"time"
@@ -64,7 +65,7 @@ func (h *Connection) takeUpTo(limit, maxBytes int, dst []Delivery) []Delivery {
 	if inTurn {
 		defer func() { h.endBacklogTurn(r.list) }()
 	}
-	if r.list = h.dequeue(limit, maxBytes, r.list); len(r.list) == 0 {
+	if r.list = h.dequeueWithValues(limit, maxBytes, r.list); len(r.list) == 0 {
 		return dst
 	}
 	pool := d.cfg.Buffers
@@ -73,7 +74,7 @@ func (h *Connection) takeUpTo(limit, maxBytes int, dst []Delivery) []Delivery {
 	}
 	r.read(d, pool)
 	for i := range r.list {
-		r.list[i].readValues()
+		r.list[i].err = cmp.Or(r.list[i].err, r.list[i].values.err)
 	}
 	if !h.packed {
 		r.unpack(pool)
@@ -109,7 +110,7 @@ func (h *Connection) appendDeliveries(dst []Delivery, list []handout) []Delivery
 			Repo: x.l.repo, Seq: x.item.Seq, Token: x.l.token, Attempt: x.attempt, LeaseMs: x.l.leaseMs,
 			ExpiresMs: x.expiresMs, AcceptedMs: x.item.AcceptedMs, Redelivered: x.redelivered, RedriveOf: x.item.RedriveOf,
 			Suspect: x.at == 0 && x.l.suspect, StartsFirst: x.at == 0 && x.l.startsFirst, FirstSeq: x.item.FirstSeq, Extra: x.item.Extra,
-			Packet: slices.Clip(x.payload), buffer: x.buffer, Tenant: x.l.tenant,
+			Packet: slices.Clip(x.payload), buffer: x.buffer, Tenant: x.l.tenant, KeyScope: x.l.leader.partition.KeyScope(x.l.repo, x.item.Ref),
 			State: x.values.state, StateFollows: x.values.stateFollows, Checkpoint: x.values.checkpoint, MaxDepth: depthLimit(cfg, x.payload),
 		})
 		if x.item.Replaces != nil {
@@ -169,7 +170,7 @@ func (h *Connection) dequeue(limit, maxBytes int, list []handout) []handout {
 			}
 			values := l.planValues(at)
 			list = append(list, handout{l: l, at: at, item: *it, attempt: attempt, expiresMs: expiresMs, redelivered: l.redelivered, values: values})
-			size += int(it.Ref.Size()) + values.assumedBytes()
+			size += int(it.Ref.Size()) + values.bytes()
 			if l.requester == h && !l.redelivered {
 				h.untaken--
 			}

@@ -31,6 +31,7 @@ type consumerGroup struct {
 	rounds           *runner
 	readyLanes       atomic.Int64 // follows the scheduler's Ready
 	onDemandSessions atomic.Int32 // connected sessions that are on-demand
+	meanStateBytes   atomic.Int64 // of the states that were last handed out
 	usedMs           atomic.Int64 // when the group last had a connected worker, on the monotonic clock
 
 	successes       successes

@@ -28,7 +28,7 @@ func TestDeliveryFields(t *testing.T) {
 		want := Delivery{Repo: "r", Seq: 1, Attempt: 1, LeaseMs: 7000, AcceptedMs: accepted, ExpiresMs: accepted + 8000}
 		held := w.atOnce()
 		testkit.Equal(t, "room behind a packet's bytes", cap(held[0].Packet), len(held[0].Packet))
-		want.Token, want.Packet = held[0].Token, held[0].Packet
+		want.Token, want.Packet, want.KeyScope = held[0].Token, held[0].Packet, max(held[0].KeyScope, 1)
 		testkit.Equal(t, "delivery", held[0], want)
 		c := testkit.Must(d.queries.Repository(t.Context(), "r")).Groups[0]
 		testkit.Equal(t, "lease", []any{c.Worker, wire.UnixMs(c.LeasedUntil), repository.Token(c.LeaseToken)}, []any{"shown", want.ExpiresMs, want.Token})

@@ -75,7 +75,7 @@ func (d *Service) Pull(ctx context.Context, cfg PullConfig) ([]Delivery, error) 
 	start := time.Now()
 	if h.redelivered == 0 {
 		h.awaitWindows(ctx, start)
-		h.SetCredit(uint32(h.Held()) + cfg.Max)
+		h.SetCredit(uint32(h.Held()) + h.pullCredit(cfg.Max))
 	}
 	out, err := h.collect(ctx, int(cfg.Max), start, h.PullWait(wait))
 	n := CountFitting(out, d.cfg.TakeBytes)
@@ -87,6 +87,12 @@ func (d *Service) Pull(ctx context.Context, cfg PullConfig) ([]Delivery, error) 
 		h.Settle(rest, func([]SettleReply) {})
 	}
 	return out[:n], err
+}
+
+// pullCredit returns how many packets a pull leases: no more than its answer can hold with states of the group's recent size.
+func (h *Connection) pullCredit(wanted uint32) uint32 {
+	g := h.s.g
+	return uint32(min(int64(wanted), 1+int64(g.service.cfg.TakeBytes)/max(g.meanStateBytes.Load(), 1)))
 }
 
 // groupActivationWait is how long a pull waits for its group to become active, in addition to its own
@@ -126,7 +132,7 @@ func (h *Connection) collect(ctx context.Context, limit int, start time.Time, wa
 		n := len(out)
 		out = withoutRepeats(h.takeUpTo(limit-n, room, out), n)
 		for i := n; i < len(out); i++ {
-			room -= len(out[i].Packet)
+			room -= len(out[i].Packet) + len(out[i].State) + len(out[i].Checkpoint)
 		}
 		waited, patience := time.Since(start), wait
 		switch {

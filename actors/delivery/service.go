@@ -46,7 +46,8 @@ type Partition interface {
 	CachedSpan(refs []repository.Ref) (entry []byte, ok bool)
 	PrepareNext(repo string, packets []*waystationv1.CodePacket, from actors.Inheritance, x *repository.SettleResult) *refuse.Refusal
 	CheckNextIDs(repo string, earlier, next []repository.PublishPacket) *refuse.Refusal
-	WorkersRefusal() *refuse.Refusal
+	WorkersRefusal(bytes int) *refuse.Refusal
+	KeyScope(repo string, payload repository.Ref) uint64
 	Committed(ref repository.Ref) (timing.Committed, bool)
 	CountMovedAsDead(group string, n int)
 }

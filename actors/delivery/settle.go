@@ -175,7 +175,7 @@ func (g *consumerGroup) settleOne(cb *commandBatch, s *session, x *Settlement, t
 		return
 	}
 	var extras *lease.Extras
-	if x.HasEffects() || x.Cost != nil || x.HoldGroup || x.HoldTenant || x.Paid {
+	if x.HasEffects() || x.needsRoom() || x.Cost != nil || x.HoldGroup || x.HoldTenant || x.Paid {
 		l.mu.Lock()
 		packet, _ := l.batch.Packet(x.Seq)
 		repeated, joined := l.batch.IsSettled(x.Seq), l.batch.JoinedBytes(x.Seq)

@@ -6,11 +6,9 @@ import (
 	"fmt"
 	"math"
 	"slices"
-	"time"
 
 	"github.com/waystation/waystation/actors"
 	"github.com/waystation/waystation/actors/applied"
-	"github.com/waystation/waystation/actors/internal/nocopy"
 	"github.com/waystation/waystation/actors/lease"
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
@@ -25,21 +23,12 @@ var (
 	refusedStateless      = refuse.Invalid("state", "is not allowed, because the group is not stateful: create a group with `group create --stateful`")
 	refusedUnorderedState = refuse.Invalid("state", "is not allowed for an unordered packet, which shares its repository with no other: send the packet in order, or save a checkpoint")
 	refusedJoined         = refuse.Invalid("with_following", "joins settlements whose results, states and next packets exceed 8 MiB together: use smaller batches")
-
-	refusedNextBacklog = &refuse.Refusal{
-		Code: refuse.CodeResourceExhausted, Field: "next", RetryAfter: time.Second,
-		Message: "the repository's backlog has reached twice its limit (--backlog-packets, --backlog-bytes): settle again later, or without next packets",
-	}
-	refusedNextDisk = &refuse.Refusal{
-		Code: refuse.CodeResourceExhausted, Field: "next", RetryAfter: time.Second,
-		Message: "the namespace has exceeded twice its disk limit (--disk-bytes): settle again later, or without next packets",
-	}
 )
 
 // maxJoinedBytes limits the effects of the settlements that WithFollowing puts into one entry.
 const maxJoinedBytes = 8 << 20
 
-// resolveExtras handles a settlement that carries a cost, a hold or effects. It returns the settlement that
+// resolveExtras handles a settlement that carries a cost, a hold, effects or a large result. It returns the settlement that
 // takes effect, and the extra fields for the settle command. It may read the settled packet from the disk.
 // The packet's sequence is 0 if the settlement names no known packet. For earlier, see Partition.CheckNextIDs.
 func (pl *partitionLeader) resolveExtras(
@@ -48,8 +37,8 @@ func (pl *partitionLeader) resolveExtras(
 	var level uint64
 	var full *refuse.Refusal
 	err := pl.partition.View(func(m *repository.View) (err error) {
-		if level = m.Config().FeatureLevel; len(x.Next) > 0 {
-			full, err = noRoomForNext(m, x)
+		if level = m.Config().FeatureLevel; x.needsRoom() {
+			full, err = noRoomInNamespace(m, cfg.ID, x)
 		}
 		return err
 	})
@@ -70,12 +59,14 @@ func (pl *partitionLeader) resolveExtras(
 		Cost: x.Cost, HoldGroup: x.HoldGroup, HoldTenant: x.HoldTenant, Paid: x.Paid, WithFollowing: x.WithFollowing && cfg.Stateful,
 		Effects: repository.SettleResult{State: x.State, CancelTimers: x.CancelTimers},
 	}
-	if len(x.Next) == 0 || packet.Seq == 0 {
+	if packet.Seq == 0 || len(x.Next) == 0 && (repeated || !x.needsRoom()) {
 		return x, extras, nil
+	}
+	if full = cmp.Or(full, pl.noRoomOnDisk(x)); len(x.Next) == 0 {
+		return x, extras, full
 	}
 	settled, refusal := pl.readSettled(packet.Ref)
 	parent := wire.ProvenanceOf(settled)
-	full = cmp.Or(full, pl.noDiskForNext())
 	switch {
 	case refusal != nil:
 		return nil, nil, refusal
@@ -116,33 +107,6 @@ func depthLimit(cfg *repository.GroupConfig, packet []byte) uint32 {
 		return unlimitedDepth
 	}
 	return uint32(cfg.MaxDepth)
-}
-
-// noRoomForNext refuses the packets that a settlement publishes if the backlog or the namespace has reached twice its limit. The normal
-// limit is not used here, because workers could then never empty a full backlog: their settlements would be refused. Timers and sends
-// do not enter the backlog.
-func noRoomForNext(m *repository.View, x *Settlement) (*refuse.Refusal, error) {
-	entersBacklog := func(p *waystationv1.CodePacket) bool { return !actors.IsTimer(p) && !actors.IsSend(x.Repo, p) }
-	switch disk, backlog, err := m.FullForWorkers(nocopy.Bytes(x.Repo)); {
-	case disk:
-		return refusedNextDisk, nil
-	case backlog && slices.ContainsFunc(x.Next, entersBacklog):
-		return refusedNextBacklog, nil
-	default:
-		return nil, err
-	}
-}
-
-// noDiskForNext refuses the packets that a settlement publishes once workers have used their part of the disk reserve. The
-// limits of backlogs do not bound a loop that spreads over many repositories, or that sets timers.
-func (pl *partitionLeader) noDiskForNext() *refuse.Refusal {
-	why := pl.partition.WorkersRefusal()
-	if why == nil || why.Reason != refuse.ReasonDisk {
-		return nil
-	}
-	ofNext := *why
-	ofNext.Field = "next"
-	return &ofNext
 }
 
 // readSettled reads a leased packet's fields. A missing packet is not an error: it was already settled or withdrawn.

@@ -37,6 +37,8 @@ type Delivery struct {
 	RedriveOf repository.Seq
 	// FirstSeq is the sequence under which a redriven packet was first published, or 0.
 	FirstSeq repository.Seq
+	// KeyScope is as in the public Delivery.
+	KeyScope uint64
 	// Suspect is set if the previous attempt ended without a settlement.
 	Suspect bool
 	// Extra is set if the packet does not use the worker's credit.

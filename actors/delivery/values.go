@@ -2,6 +2,7 @@ package delivery
 
 import (
 	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/internal/enum"
 	"github.com/waystation/waystation/internal/protocol/wire"
 )
 
@@ -14,17 +15,37 @@ import (
 // handoutValues holds the state and the checkpoint of a packet that is about to be handed out.
 type handoutValues struct {
 	readsState, readsCheckpoint, stateFollows bool
+	isRead                                    bool
+	err                                       error // why they cannot be read
 	state, checkpoint                         []byte
 }
 
-// assumedStateBytes stands for a state's size before the state is read. It keeps the largest states of one Take within a few times its limit.
-const assumedStateBytes = 16 << 10
-
-func (v *handoutValues) assumedBytes() int {
-	if v.readsState {
-		return assumedStateBytes
+// bytes returns the size of the values. Before they are read, it returns the largest possible size.
+func (v *handoutValues) bytes() int {
+	if v.isRead {
+		return len(v.state) + len(v.checkpoint)
 	}
-	return 0
+	return wire.MaxStateBytes * (enum.Bit[int](v.readsState) + enum.Bit[int](v.readsCheckpoint))
+}
+
+// dequeueWithValues is dequeue, and reads the packets' values. Their sizes are unknown before, so it takes several rounds to use maxBytes.
+func (h *Connection) dequeueWithValues(limit, maxBytes int, list []handout) []handout {
+	stateBytes, states := 0, 0
+	for again := true; again && maxBytes > 0; {
+		n := len(list)
+		list, again = h.dequeue(limit, maxBytes, list), false
+		for i := n; i < len(list); i++ {
+			v := &list[i].values
+			again = again || v.bytes() > 0
+			list[i].readValues()
+			maxBytes -= int(list[i].item.Ref.Size()) + v.bytes()
+			stateBytes, states = stateBytes+len(v.state), states+enum.Bit[int](v.readsState)
+		}
+	}
+	if states > 0 {
+		h.s.g.meanStateBytes.Store(int64(stateBytes / states))
+	}
+	return list
 }
 
 // planValues decides what a packet is delivered with. The caller holds l.mu.
@@ -41,10 +62,10 @@ func (l *openLease) planValues(at int) handoutValues {
 // readValues reads what planValues has chosen. After an error the packet is not delivered.
 func (x *handout) readValues() {
 	v, l := &x.values, x.l
-	if x.err != nil || !v.readsState && !v.readsCheckpoint {
+	if v.isRead = true; !v.readsState && !v.readsCheckpoint {
 		return
 	}
-	x.err = l.leader.partition.View(func(m *repository.View) (err error) {
+	v.err = l.leader.partition.View(func(m *repository.View) (err error) {
 		if v.readsState {
 			if v.state, _, err = m.State(l.s.g.id, l.repo); v.state == nil {
 				v.state = []byte{}

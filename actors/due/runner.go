@@ -20,6 +20,8 @@ import (
 type Config struct {
 	// Offer publishes packets to any partition, like actors.Relay.Offer.
 	Offer func(*actors.Frame, actors.Sink)
+	// TimersHeld reports whether no timer may fire. It may be nil.
+	TimersHeld func() bool
 	// NowMs returns log time.
 	NowMs  func() int64
 	Logger *slog.Logger

@@ -23,6 +23,9 @@ const (
 
 // fireTimers fires timers until none is due.
 func (r *Runner) fireTimers(ctx context.Context, p *actors.Partition) (nextMs int64, err error) {
+	if r.cfg.TimersHeld != nil && r.cfg.TimersHeld() {
+		return r.cfg.NowMs() + retryMs, nil
+	}
 	r.firing.Add(1)
 	defer r.firing.Add(-1)
 	for size := smallestRound; ; {
@@ -52,7 +55,11 @@ func (r *Runner) fireRound(ctx context.Context, p *actors.Partition, limit repos
 	if len(list) == 0 || err != nil {
 		return nil, nextMs, err
 	}
-	if refusal := p.WorkersRefusal(); refusal != nil {
+	bytes := 0
+	for i := range list {
+		bytes += len(list[i].Packet.Raw)
+	}
+	if refusal := p.WorkersRefusal(bytes); refusal != nil {
 		return nil, 0, refusal
 	}
 	return list, 0, cadence.Await(ctx, func(done func(error)) {

@@ -178,6 +178,7 @@ func (h *Handler) readDeadLetters(ctx context.Context, p Partition, g repository
 				return dead, append([]byte{}, before...), nil // a cursor that is not nil, because more follows
 			}
 			x := deadLetterProto(&list[i])
+			x.KeyScope = p.KeyScope(list[i].Repo, list[i].Ref)
 			if room.readBytes -= int(list[i].Ref.Size()); room.readBytes > 0 || q.Packets {
 				if err := h.addDeadPacket(x, p, list[i].Ref, q.Packets); err != nil {
 					return nil, nil, err

@@ -38,6 +38,8 @@ type Partition interface {
 	NextApply() <-chan struct{}
 	Command(add func(*repository.EntryBuilder), done func(*repository.Results, error))
 	Parked(repo string) bool
+	WorkersRefusal(bytes int) *refuse.Refusal
+	KeyScope(repo string, payload repository.Ref) uint64
 }
 
 // Delivery supplies the facts that are not in the replicated state; *delivery.Service implements it.

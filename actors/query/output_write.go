@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"sync/atomic"
+	"time"
 
 	"golang.org/x/sync/semaphore"
 
@@ -59,6 +60,10 @@ var (
 		Code: refuse.CodeStaleLease, Field: "lease_token",
 		Message: "the lease has ended, or does not hold this packet: its output is not stored",
 	}
+	refusedCheckpointDisk = &refuse.Refusal{
+		Code: refuse.CodeResourceExhausted, Field: "data", RetryAfter: time.Second,
+		Message: "the namespace has exceeded twice its disk limit (--disk-bytes): save again later, or raise the limit",
+	}
 	refusedCheckpointStale = &refuse.Refusal{
 		Code: refuse.CodeStaleLease, Field: "lease_token",
 		Message: "the lease has ended, or does not hold this packet: its checkpoint is not stored",
@@ -100,6 +105,9 @@ func (h *Handler) SaveCheckpoint(ctx context.Context, w OutputWrite) error {
 	if err != nil {
 		return err
 	}
+	if len(w.Data) > 0 && repository.Read(p, func(m *repository.View) bool { full, _, _ := m.FullForWorkers(nocopy.Bytes(w.Repo)); return full }) {
+		return refusedCheckpointDisk
+	}
 	p, leave, err := h.awaitTurn(ctx, p, len(w.Data))
 	defer leave()
 	if err != nil {
@@ -134,13 +142,16 @@ func (h *Handler) prepareWrite(w *OutputWrite) (repository.GroupID, Partition, e
 	return g, h.partitionOf(w.Repo), err
 }
 
-// awaitTurn waits until a partition has room for a write of so many bytes. The caller must propose exactly one command to the result.
+// awaitTurn waits until a partition has room for a write of so many bytes, and refuses it if the disks are full. The caller must propose exactly one command to the result.
 // It must call leave when it stops waiting for that command, also after an error.
 func (h *Handler) awaitTurn(ctx context.Context, p Partition, bytes int) (_ Partition, leave func(), _ error) {
 	queue, size := h.outputQueues.LoadOrCreate(p.ID(), newOutputQueue), int64(outputWriteOverhead+bytes)
 	leave = func() { queue.queued.Add(-size) }
 	if queue.queued.Add(size) > maxQueuedOutputBytes {
 		return nil, leave, refusedOutputBusy
+	}
+	if why := p.WorkersRefusal(bytes); bytes > 0 && why != nil && why.Reason == refuse.ReasonDisk {
+		return nil, leave, why
 	}
 	if err := queue.proposed.Acquire(ctx, size); err != nil {
 		return nil, leave, err

@@ -42,7 +42,7 @@ func (h *Handler) RepositoryIn(ctx context.Context, repo, group string) (*waysta
 	step := func(m *repository.View) error {
 		err := readHead(info, m, repo) // in each step, so that no cursor is beyond the head
 		if read == 0 {
-			err = cmp.Or(err, readSends(info, m, repo))
+			err = cmp.Or(err, readSends(info, m, repo), readTimerTotals(info, m, repo))
 			wanted, _ := m.GroupByID(only)
 			all := only == 0 || info.Full || len(wanted.Filter.Kinds) > 0
 			for _, g := range groupsOf(m, repo) {

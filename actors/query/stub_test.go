@@ -42,6 +42,10 @@ type stubPartition struct {
 
 func (p *stubPartition) ID() repository.PartitionID { return 3 }
 
+func (p *stubPartition) WorkersRefusal(int) *refuse.Refusal { return nil }
+
+func (p *stubPartition) KeyScope(string, repository.Ref) uint64 { return 0 }
+
 func (p *stubPartition) Parked(repo string) bool { return repo == p.parked }
 
 func (p *stubPartition) Barrier(done func(error)) { p.barrier(done) }

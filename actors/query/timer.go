@@ -95,6 +95,12 @@ func visitTimers(m *repository.View, repo, from string, visit func(*repository.P
 	return m.Timers(ns, plain, from, func(t *repository.PendingTimer) bool { return string(t.Repo) == repo && visit(t) })
 }
 
+func readTimerTotals(info *waystationv1.GetRepositoryResponse, m *repository.View, repo string) error {
+	x, err := m.TimerTotals(repo)
+	info.Timers, info.TimerBytes = x.Packets, x.Bytes
+	return err
+}
+
 var refusedOnlyTimers = &refuse.Refusal{
 	Code: refuse.CodeNotFound, Field: "repo_id", Message: "this repository has no packets yet, only timers that have not fired: see `timer list`",
 }

@@ -205,6 +205,9 @@ func (m *Machine) applyConfigure(body []byte) error {
 			return err
 		}
 	}
+	if m.state.KeyEras == nil && m.state.Has(feature.KeyScopes) {
+		m.beginKeyEras(old.Version == 0)
+	}
 	if old.FeatureLevel < feature.InstantMarks {
 		for _, id := range m.state.Overview.Limited {
 			m.presumeSpare(m.state.Namespace(id))

@@ -12,11 +12,12 @@ import (
 // heldRecount has what the records of states, checkpoints, timers and sends add up to.
 type heldRecount struct {
 	*stateRecount
-	usage          map[namespace.ID]record.DiskUsage // only Held and Sends are set
-	byGroup        map[GroupID]uint64
-	totals, stored map[string]record.SendTotals // by source: recounted, and as their records say
-	indexed, due   map[string]bool              // the keys that the indexes by time have, and those that they need
-	sends, queued  map[string]bool              // the keys of the sends, and those that the queues refer to
+	usage                map[namespace.ID]record.DiskUsage // only Held, Sends and Timers are set
+	byGroup              map[GroupID]uint64
+	totals, stored       map[string]record.SendTotals // by source: recounted, and as their records say
+	timers, storedTimers map[string]record.SendTotals // likewise for the pending timers
+	indexed, due         map[string]bool              // the keys that the indexes by time have, and those that they need
+	sends, queued        map[string]bool              // the keys of the sends, and those that the queues refer to
 }
 
 // checkHeld checks that the held bytes and the counts of sends balance, and that every record is on its way to an end.
@@ -24,10 +25,11 @@ func (c *stateRecount) checkHeld() {
 	h := heldRecount{
 		stateRecount: c, usage: map[namespace.ID]record.DiskUsage{}, byGroup: map[GroupID]uint64{},
 		totals: map[string]record.SendTotals{}, stored: map[string]record.SendTotals{},
+		timers: map[string]record.SendTotals{}, storedTimers: map[string]record.SendTotals{},
 		indexed: map[string]bool{}, due: map[string]bool{}, sends: map[string]bool{}, queued: map[string]bool{},
 	}
 	for k, v := range c.rep.state.all() {
-		if k[2] >= record.TableValue && k[2] <= record.TableSendDue {
+		if k[2] >= record.TableValue && k[2] <= record.TableSendDue || k[2] == record.TableTimerTotals {
 			h.add([]byte(k), v)
 		}
 	}
@@ -35,9 +37,14 @@ func (c *stateRecount) checkHeld() {
 		c.t.Fatalf("the indexes by time have %x, and need %x; the sends are %x, and the queues have %x; their totals are %v, recounted %v",
 			sortedKeys(h.indexed), sortedKeys(h.due), sortedKeys(h.sends), sortedKeys(h.queued), h.stored, h.totals)
 	}
+	if !maps.Equal(h.timers, h.storedTimers) {
+		c.t.Fatalf("the totals of timers are %v, recounted %v", h.storedTimers, h.timers)
+	}
 	for _, ns := range append(slices.Collect(c.m.state.OtherNamespaces()), &c.m.state.DefaultNamespace) {
 		if want := h.usage[ns.Cfg.ID]; ns.Usage.Held != want.Held || ns.Usage.Sends != want.Sends {
 			c.t.Fatalf("namespace %d holds %d bytes and %d sends, recounted %d and %d", ns.Cfg.ID, ns.Usage.Held, ns.Usage.Sends, want.Held, want.Sends)
+		} else if !ns.IsDropped() && ns.Usage.Timers != want.Timers {
+			c.t.Fatalf("namespace %d counts the timers %v, recounted %v", ns.Cfg.ID, ns.Usage.Timers, want.Timers)
 		}
 	}
 	for _, g := range slices.Concat(slices.Collect(c.m.state.GroupsSetAfter(0)), c.m.state.DeletedGroups) {
@@ -60,7 +67,15 @@ func (h *heldRecount) add(key, value []byte) {
 		h.value(groupInKey(key), repo, record.LastSeqOf(rest), value)
 	case record.TableTimer:
 		usage.Held += size
-		h.timer(repo, rest, value)
+		if t := h.timer(repo, rest, value); t.Fired == 0 && h.m.state.KeyEras.Covers(t.Index) && !dropped {
+			h.timers[repo] = record.SendTotals{Packets: h.timers[repo].Packets + 1, Bytes: h.timers[repo].Bytes + size}
+			usage.Timers = record.SendTotals{Packets: usage.Timers.Packets + 1, Bytes: usage.Timers.Bytes + size}
+		}
+	case record.TableTimerTotals:
+		var x record.SendTotals
+		if h.must(x.Decode(value)); !dropped {
+			h.storedTimers[repo] = x
+		}
 	case record.TableSend:
 		if usage.Held, usage.Sends = usage.Held+size, usage.Sends+1; !dropped {
 			h.sends[string(key)], h.totals[repo] = true, record.SendTotals{Packets: h.totals[repo].Packets + 1, Bytes: h.totals[repo].Bytes + size}
@@ -101,13 +116,13 @@ func (h *heldRecount) waitsAtAnyPriority(g *state.Group, repo string, l *state.L
 	return false
 }
 
-func (h *heldRecount) timer(repo string, name, value []byte) {
-	var t record.Timer
+func (h *heldRecount) timer(repo string, name, value []byte) (t record.Timer) {
 	if h.must(t.Decode(value)); t.Fired == 0 {
 		h.due[h.pendingKey(record.TableTimerDue, t.Due, repo, name)] = true
 	} else if h.keys[record.TableExpiry][takenTarget(0, repo, t.Fired)] == 0 && !h.isDropped(repo) {
 		h.t.Fatalf("the fired timer %q of %q has no expiry check", name, repo)
 	}
+	return t
 }
 
 func (h *heldRecount) queue(source string, target, value []byte, dropped bool) {

@@ -6,14 +6,31 @@ import (
 	"math"
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
-	"github.com/waystation/waystation/storage"
 )
 
 // SpillRange returns the key range [lower, upper) of partition p's spilled payloads.
 func SpillRange(p PartitionID) (lower, upper []byte) {
-	lower, _ = KeyRange(p)
-	lower = append(lower, record.TableSpill)
-	return lower, storage.PrefixEnd(lower)
+	return tableRange(p, record.TableSpill, record.TableSpill)
+}
+
+// HeldRange returns the key range of partition p's states, checkpoints, timers and waiting sends: see View.HeldBytes.
+func HeldRange(p PartitionID) (lower, upper []byte) {
+	return tableRange(p, record.TableValue, record.TableSendDue)
+}
+
+// ResultRange returns the key range of partition p's results.
+func ResultRange(p PartitionID) (lower, upper []byte) {
+	return tableRange(p, record.TableResult, record.TableResult)
+}
+
+// OutputRange returns the key range of partition p's live output.
+func OutputRange(p PartitionID) (lower, upper []byte) {
+	return tableRange(p, record.TableOutput, record.TableOutputPage)
+}
+
+func tableRange(p PartitionID, first, last byte) (lower, upper []byte) {
+	prefix, _ := KeyRange(p)
+	return append(bytes.Clone(prefix), first), append(prefix, last+1)
 }
 
 // NextSpillBoundary returns the lowest bound of any partition's SpillRange that is above key, or nil

@@ -163,6 +163,9 @@ func (m *Machine) loadMeta() (err error) {
 	if _, err := m.state.GetRecord(m.state.Keys.Meta(record.MetaErasedIDs), m.state.ErasedIDs.Decode); err != nil {
 		return err
 	}
+	if _, err := m.state.GetRecord(m.state.Keys.Meta(record.MetaKeyEras), m.state.KeyEras.Decode); err != nil {
+		return err
+	}
 	if _, err := m.state.GetRecord(m.state.Keys.Meta(record.MetaSealed), m.state.Seal.Decode); err != nil {
 		return err
 	}

@@ -56,6 +56,7 @@ type effectsTimer struct {
 	content string
 	atMs    int64
 	fired   Seq
+	earlier []Seq // packets of earlier timers of this name, which some group has not started
 }
 
 // A step changes the model as its command must change the partition. It returns the command, and adds the expected results to want.
@@ -74,11 +75,8 @@ type effectsResults struct {
 
 func TestEffectsAgainstModel(t *testing.T) {
 	acted := map[string]int{}
-	seeds := []uint64{107, 186} // these withdraw a fired timer that a group has finished within its first, still open lease
-	for i := range uint64(cmp.Or(*modelSeeds, 6)) {
-		seeds = append(seeds, *modelFirst+i)
-	}
-	for _, seed := range seeds {
+	for i := range uint64(cmp.Or(*modelSeeds, 16)) {
+		seed := *modelFirst + i
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			m := newEffectsModel(t, seed, acted)
 			for round := range uint64(3) {
@@ -99,7 +97,8 @@ func TestEffectsAgainstModel(t *testing.T) {
 		})
 	}
 	for _, what := range []string{
-		"fired", "fire ignored", "withdrawn", "withdrawn from one group", "kept for a slower group", "lease cut", "stale settlement", "checkpoint", "stale checkpoint",
+		"fired", "fire ignored", "withdrawn", "withdrawn from one group", "kept for a slower group", "earlier packet withdrawn", "timers full",
+		"lease cut", "stale settlement", "checkpoint", "stale checkpoint",
 		"state reset", "lease revoked", "send arrived", "send repeated", "send refused", "send to a full source", "source full", "stale sent",
 	} {
 		if acted[what] == 0 && *modelSeeds == 0 {
@@ -161,7 +160,9 @@ func (m *effectsModel) step() {
 		if content := m.unique(); r.part.publishOne(r.name, packet(content)).Code == OK {
 			r.accept(content)
 		}
-	case k < 45:
+	case k < 32:
+		m.sendTimer(r)
+	case k < 50:
 		m.stepSends(r.part)
 	default:
 		m.runEntry(r.part)
@@ -202,12 +203,9 @@ func (m *effectsModel) equal(c *testCluster, what string, got, want any) {
 func (m *effectsModel) anyStep(r *effectsRepo) (step effectsStep) {
 	g := m.rng.IntN(2)
 	switch k, l := m.rng.IntN(100), &r.lanes[g]; {
-	case k < 8:
-		p := m.anyTimer()
-		return func(*effectsResults) func(*EntryBuilder) { m.setTimer(r, p, nil); return publishOf(r.name, p) }
-	case k < 12:
+	case k < 5:
 		return m.cancelStep(r, m.anyName())
-	case k < 14:
+	case k < 7:
 		return m.setStateStep(r, g, m.anyValue())
 	case k < 24 && len(m.late) > 0:
 		if x := m.late[len(m.late)-1-m.rng.IntN(min(len(m.late), 12))]; x.repo.part == r.part {

@@ -23,24 +23,67 @@ func (m *effectsModel) setTimer(r *effectsRepo, p *PublishPacket, asking *effect
 		atMs = m.now + p.Timer.InMs + 1
 	}
 	m.cancelTimer(r, name, asking)
-	r.timers[name] = effectsTimer{content: string(p.Raw), atMs: atMs}
+	r.timers[name] = effectsTimer{content: string(p.Raw), atMs: atMs, earlier: r.timers[name].packets()}
+}
+
+// sendTimer sets a timer as a sender, whose timers are limited like a backlog.
+func (m *effectsModel) sendTimer(r *effectsRepo) {
+	p, pending := m.anyTimer(), 0
+	for _, t := range r.timers {
+		if t.fired == 0 {
+			pending++
+		}
+	}
+	old := r.timers[string(p.Timer.Name)]
+	full := pending >= effectsBacklog && (old.fired != 0 || len(old.content) < len(p.Raw))
+	code := r.part.publishOne(r.name, p).Code
+	if code != BacklogFull {
+		m.count("timers full", full)
+		m.equal(r.part, "the timers are full", code == TimersFull, full)
+	}
+	if code == OK {
+		m.setTimer(r, p, nil)
+	}
+}
+
+func (t effectsTimer) packets() []Seq {
+	if t.fired == 0 {
+		return t.earlier
+	}
+	return append(slices.Clip(t.earlier), t.fired)
 }
 
 // cancelTimer reports whether it has removed a pending timer, or a packet that no group has started.
 func (m *effectsModel) cancelTimer(r *effectsRepo, name string, asking *effectsLane) bool {
 	t, found := r.timers[name]
-	if delete(r.timers, name); t.fired == 0 {
-		return found
+	cancelled := found && t.fired == 0
+	var kept []Seq
+	for _, seq := range t.packets() {
+		waited := asking != nil && slices.Contains(asking.waiting, seq)
+		cancelled = m.withdraw(r, seq, asking) || cancelled
+		m.count("earlier packet withdrawn", seq != t.fired && waited && !slices.Contains(asking.waiting, seq))
+		if slices.ContainsFunc(r.lanes[:], func(l effectsLane) bool { return slices.Contains(l.waiting, seq) && !l.covers(seq) }) {
+			kept = append(kept, seq)
+		}
 	}
+	if delete(r.timers, name); len(kept) > 0 {
+		kept = kept[max(len(kept)-maxEarlierFirings, 0):]
+		r.timers[name] = effectsTimer{earlier: kept[:len(kept)-1], fired: kept[len(kept)-1]}
+	}
+	return cancelled
+}
+
+// withdraw reports whether it has removed the packet of a fired timer from all groups.
+func (m *effectsModel) withdraw(r *effectsRepo, seq Seq, asking *effectsLane) bool {
 	started, removed := false, false
 	for g := range r.lanes {
-		started = started || r.lanes[g].hasStarted(t.fired)
+		started = started || r.lanes[g].hasStarted(seq)
 	}
 	for g := range r.lanes {
-		if l := &r.lanes[g]; slices.Contains(l.waiting, t.fired) && !l.covers(t.fired) {
+		if l := &r.lanes[g]; slices.Contains(l.waiting, seq) && !l.covers(seq) {
 			if m.count("kept for a slower group", started && l != asking); !started || l == asking {
 				removed = true
-				l.end(t.fired)
+				l.end(seq)
 			}
 		}
 	}

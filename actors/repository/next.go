@@ -21,6 +21,7 @@ type settledRange struct {
 	after, through Seq   // the packets in (after, through]
 	except         []Seq // without these, which an earlier command has settled ahead; sorted
 	ahead          []Seq // and with these
+	rebuiltThrough Seq   // the packets up to here change only the state
 }
 
 func (x *settledRange) has(seq Seq) bool {
@@ -63,7 +64,7 @@ func (m *Machine) applyEffect(kind byte, body []byte, off int) error {
 	switch {
 	case d.Err() != nil:
 		return fmt.Errorf("decode command %d: %w", kind, d.Err())
-	case !m.settled.has(seq) || !m.state.Has(feature.NextPackets):
+	case !m.settled.has(seq) || !m.state.Has(feature.NextPackets), seq <= m.settled.rebuiltThrough && kind != cmdNewState:
 		return nil
 	case kind == cmdNext:
 		return m.applyNext(d.Rest(), off+d.Offset())

@@ -25,6 +25,8 @@ type RetentionPreview struct {
 	Packets int
 	// Dead counts the dead letters past their retention. They will be deleted.
 	Dead int
+	// Timers counts the pending timers, whether they are due or not.
+	Timers int
 
 	deadRetentionMs uint64
 	// ages collects the packet ages of each namespace, because the packets' records are read before the namespace's
@@ -70,6 +72,8 @@ func (o *RetentionPreview) CountRecord(key, value []byte) ([]byte, error) {
 			return nil, state.Corrupt(key, err.Error())
 		}
 		o.recount(&ns)
+	case record.TableTimerDue:
+		o.Timers++
 	case record.TableDeadAge:
 		if len(key) >= 11 && int64(binary.BigEndian.Uint64(key[3:])) < o.NowMs-int64(o.deadRetentionMs) {
 			o.Dead++

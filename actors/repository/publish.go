@@ -103,12 +103,12 @@ func (m *Machine) applyPublish(body []byte, off int, by publisher) error {
 		if err := p.applyPackets(&d, int(n)); err != nil {
 			return err
 		}
-		for _, seq := range p.replaced {
+		for i := range p.replaced {
 			var asking *state.Group
 			if by == byNext {
 				asking = m.settledIn
 			}
-			if _, err := m.withdrawFired(r, seq, asking); err != nil {
+			if _, err := m.withdrawPacketsOf(r, &p.replaced[i], asking); err != nil {
 				return err
 			}
 		}
@@ -133,7 +133,7 @@ type repoPublish struct {
 	by          publisher
 	anyAccepted bool
 	matched     []*state.Group // groups whose variant a packet has matched
-	replaced    []Seq          // the packets of fired timers that were replaced
+	replaced    []replacedTimer
 }
 
 // packetHeaderBytes is the approximate size of the fields before a packet's payload.
@@ -277,9 +277,13 @@ func (b *repoPublish) applyPacket(p *commandPacket) (PublishResult, error) {
 	return PublishResult{Seq: r.LastSeq, Code: OK}, nil
 }
 
-// checkRoom returns the code with which a full backlog or namespace refuses p, or OK. A timer is not part of the backlog.
+// checkRoom returns the code with which a full backlog or namespace refuses p, or OK.
 func (b *repoPublish) checkRoom(p *commandPacket) (Code, error) {
-	if !p.isTimer && b.isFull(p.size) {
+	if p.isTimer {
+		if code, err := b.checkRoomForTimer(p); code != OK || err != nil {
+			return code, err
+		}
+	} else if b.isFull(p.size) {
 		fits, err := b.makeRoom(p.size)
 		if !fits && err == nil && b.isSend(p) {
 			fits, err = b.hasRoomForSend()

@@ -16,6 +16,7 @@ type (
 	Priority        = record.Priority
 	Reason          = record.Reason
 	Ref             = record.Ref
+	KeyEras         = record.KeyEras
 	Fingerprint     = record.Fingerprint
 	Worker          = record.Worker
 	Failure         = record.Failure

@@ -22,14 +22,17 @@ func EmptySpillRecord(p PartitionID, index uint64) (key, value []byte) {
 }
 
 // RebaseRecord rewrites one record of a fully spilled partition that continues at another index. It sets
-// the applied and spilled indexes to index, and returns keep false for the raft configuration.
-func RebaseRecord(key, value []byte, index uint64) (v []byte, keep bool) {
+// the applied and spilled indexes to index, and returns keep false for the raft configuration. The salt must be random. It keeps the
+// packet keys of two copies of one partition apart.
+func RebaseRecord(key, value []byte, index, salt uint64) (v []byte, keep bool) {
 	if len(key) != 4 || key[2] != record.TableMeta {
 		return value, true
 	}
 	switch key[3] {
 	case record.MetaApplied, record.MetaSpilled:
 		return binary.BigEndian.AppendUint64(nil, index), true
+	case record.MetaKeyEras:
+		return record.KeyEras{{After: index, Salt: salt}}.Append(bytes.Clone(value)), true
 	case record.MetaRaftConf:
 		return nil, false
 	}

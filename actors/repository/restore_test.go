@@ -11,7 +11,7 @@ import (
 func (r *testReplica) moved(index uint64) *testReplica {
 	next := newReplica(r.t, r.opt)
 	for k, v := range r.state.all() {
-		if v, keep := RebaseRecord([]byte(k), v, index); keep {
+		if v, keep := RebaseRecord([]byte(k), v, index, 7); keep {
 			next.state.set([]byte(k), v)
 		}
 	}
@@ -83,7 +83,7 @@ func TestNumbersAfterARecovery(t *testing.T) {
 func TestRebaseChangesOnlyIndexesAndRaftConfiguration(t *testing.T) {
 	const index = "\x00\x00\x00\x00\x00\x00\x00\x09"
 	for tail, want := range map[string]string{"\x01a": index, "\x01x": index, "\x01v": "", "\x01s": "old", "\x01av": "old", "\x02a": "old", "": "old"} {
-		got, keep := RebaseRecord([]byte("\x00\x03"+tail), []byte("old"), 9)
+		got, keep := RebaseRecord([]byte("\x00\x03"+tail), []byte("old"), 9, 7)
 		testkit.Equal(t, fmt.Sprintf("%q", tail), answer(string(got), keep), answer(want, want != ""))
 	}
 }

@@ -113,6 +113,9 @@ func (m *Machine) countSends(ns *state.Namespace, source string, change record.S
 		m.eff.delete(m.state.Keys.SendQueue(source, nil))
 		return err
 	}
+	if ns.IsNearBacklog(x) {
+		m.state.NoteNearLimit(state.NearLimit{Table: record.TableSend, Repo: source})
+	}
 	m.vbuf = x.Append(m.vbuf[:0])
 	m.eff.setOrInsert(existed, m.state.Keys.SendQueue(source, nil), m.vbuf)
 	return err

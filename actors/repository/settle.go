@@ -142,6 +142,9 @@ func (m *Machine) settleDone(g *state.Group, r *state.Repo, l *state.Lane, s *Se
 		}
 	}
 	m.settled = settledRange{after: cursor, through: through, except: l.DoneAhead.Of(l.Token)}
+	if l.RebuiltThrough != nil {
+		m.settled.rebuiltThrough = l.RebuiltThrough[priority]
+	}
 	if g.Cfg.Stateful && through > cursor {
 		m.noteStateInUse(g, r, l)
 	}

@@ -26,6 +26,7 @@ type namespaceCounts struct {
 	retained         [Priorities]uint64
 	bytes, deadBytes uint64
 	held, sends      uint64
+	timers           record.SendTotals
 	groupsWithLanes  map[GroupID]bool // a group stays listed after its last lane is deleted
 }
 
@@ -119,6 +120,10 @@ func (h *Halves) countRecord(key, value []byte, factor uint64) error {
 		h.upper.group(groupInKey(key)).held += factor * record.HeldBytes(key, value)
 	case record.TableTimer:
 		ns.held += factor * record.HeldBytes(key, value)
+	case record.TableTimerTotals:
+		var x record.SendTotals
+		err = x.Decode(value)
+		ns.timers.Packets, ns.timers.Bytes = ns.timers.Packets+factor*x.Packets, ns.timers.Bytes+factor*x.Bytes
 	case record.TableSend:
 		ns.held, ns.sends = ns.held+factor*record.HeldBytes(key, value), ns.sends+factor
 	case record.TableRecheck:

@@ -50,7 +50,7 @@ func splitRuleOfMeta(name []byte) splitRule {
 	}
 	switch name[0] {
 	case record.MetaFence, record.MetaLastErase, record.MetaErasedIDs, record.MetaNewRetention, record.MetaForgottenSeq, record.MetaFinishedSeq,
-		record.MetaUsesSends:
+		record.MetaUsesSends, record.MetaKeyEras:
 		return toBoth
 	case record.MetaApplied, record.MetaConfig, record.MetaStats, record.MetaCarry:
 		return asSummary

@@ -71,6 +71,7 @@ var tables = [256]tableRules{
 	record.TableSendQueue:        {ofRepo, keyOf("repo rest"), toOwner, record.RemoveByPrefix, noData, whenDue, feature.Sends},
 	record.TableSendDue:          {ofRepo, keyOf("time index number repo rest"), toOwner, withItsRecord, noData, whenDue, feature.Sends},
 	record.TableDone:             {ofGroup, keyOf("group repo seq"), toOwner, asRange, noData, whenDue, feature.KnownOutcomes},
+	record.TableTimerTotals:      {ofRepo, keyOf("repo"), toOwnerCounted, record.RemoveByPrefix, noData, whenDue, feature.TimerLimits},
 }
 
 type (

@@ -19,7 +19,8 @@ import (
 //
 // A handler that cancels or replaces a timer must not get its packet, even if the timer has fired. Two rules ensure that:
 //
-//   - A named timer remembers its packet's sequence, so that the packet can be withdrawn.
+//   - A named timer remembers its packet's sequence, so that the packet can be withdrawn. If the packet stays in some group because
+//     another has started it, the next timer of that name remembers it too.
 //   - That packet is never leased behind another. Otherwise the worker would have it already when it handles the earlier packet.
 
 // fireCheckMs is how often the record of a fired timer is checked for deletion.
@@ -79,36 +80,95 @@ func (b *repoPublish) storeTimer(p *commandPacket, t *record.Timer) (PublishResu
 		name = fmt.Appendf(nil, "%s%[1]s%d.%d", wire.UnnamedTimerPrefix, t.Index, t.Number)
 	}
 	old, err := m.replaceTimer(b.ns, b.r.ID, name, t)
-	if old.Fired != 0 {
-		b.replaced = append(b.replaced, old.Fired)
+	if len(old.Packets()) > 0 {
+		b.replaced = append(b.replaced, replacedTimer{name, old})
 	}
 	return PublishResult{Code: OK}, err
+}
+
+// replacedTimer is the former record of a timer that has packets to withdraw.
+type replacedTimer struct {
+	name []byte
+	record.Timer
+}
+
+// checkRoomForTimer refuses a sender's timer if the repository's timers are full, or if fired timers have filled its backlog twice.
+// A timer that only replaces another always has room.
+func (b *repoPublish) checkRoomForTimer(p *commandPacket) (Code, error) {
+	st := &b.m.state
+	if b.by != bySender || !st.Has(feature.TimerLimits) {
+		return OK, nil
+	}
+	if !b.isSend(p) && b.ns.IsBacklogFullForWorkers(b.r.RetainedPackets(), b.r.Bytes) {
+		if fits, err := b.makeRoom(p.size); !fits || err != nil {
+			return BacklogFull, err
+		}
+	}
+	if full, err := st.TimersAreFull(b.ns, b.r.ID, b.isSend(p)); !full || err != nil {
+		return OK, err
+	}
+	var old record.Timer
+	if _, err := st.GetRecord(st.Keys.Timer(b.r.ID, p.timer.Name), old.Decode); len(old.Payload) >= len(p.payload) || err != nil {
+		return OK, err
+	}
+	return TimersFull, nil
 }
 
 // replaceTimer replaces the record of a timer, or deletes it if t is nil. It returns the former record without its slices, or zero.
 func (m *Machine) replaceTimer(ns *state.Namespace, repo string, name []byte, t *record.Timer) (old record.Timer, err error) {
 	held, err := m.loadHeld(m.state.Keys.Timer(repo, name), old.Decode)
 	if old.ID, old.Payload = nil, nil; err == nil && (held != 0 || t != nil) {
-		m.writeTimer(ns, repo, name, &old, held, t)
+		err = m.writeTimer(ns, repo, name, &old, held, t)
 	}
 	return old, err
 }
 
 // writeTimer is replaceTimer for a caller that has loaded the former record and its held bytes.
-func (m *Machine) writeTimer(ns *state.Namespace, repo string, name []byte, old *record.Timer, held uint64, t *record.Timer) {
+func (m *Machine) writeTimer(ns *state.Namespace, repo string, name []byte, old *record.Timer, held uint64, t *record.Timer) error {
+	var change record.SendTotals
 	if held != 0 && old.Fired == 0 {
 		m.eff.delete(m.state.Keys.Pending(record.TableTimerDue, old.Due, repo, name))
+		if m.state.KeyEras.Covers(old.Index) { // the first era begins with feature.TimerLimits
+			change.Packets, change.Bytes = removed, -held
+		}
 	}
 	var value []byte
 	if t != nil {
 		m.vbuf = t.Append(m.vbuf[:0])
 		value = m.vbuf
 	}
-	m.replaceHeld(ns, m.state.Keys.Timer(repo, name), value, held)
+	held += m.replaceHeld(ns, m.state.Keys.Timer(repo, name), value, held)
 	if t != nil && t.Fired == 0 {
 		m.eff.setNew(m.state.Keys.Pending(record.TableTimerDue, t.Due, repo, name), nil)
 		m.eff.Results.TimerSet = true
+		if m.state.KeyEras.Covers(t.Index) {
+			change.Packets, change.Bytes = change.Packets+1, change.Bytes+held
+		}
 	}
+	return m.countTimers(ns, repo, change)
+}
+
+// countTimers adds to the totals of a repository's pending timers. A negative change wraps around.
+func (m *Machine) countTimers(ns *state.Namespace, repo string, change record.SendTotals) error {
+	if change == (record.SendTotals{}) {
+		return nil
+	}
+	x, err := m.state.LoadTimerTotals(repo)
+	existed := x.Packets > 0
+	for _, sum := range [...]*record.SendTotals{&x, &ns.Usage.Timers} {
+		sum.Packets, sum.Bytes = sum.Packets+change.Packets, sum.Bytes+change.Bytes
+	}
+	m.touchNamespace(ns)
+	if x.Packets == 0 {
+		m.eff.delete(m.state.Keys.TimerTotals(repo))
+		return err
+	}
+	if ns.IsNearBacklog(x) {
+		m.state.NoteNearLimit(state.NearLimit{Table: record.TableTimer, Repo: repo})
+	}
+	m.vbuf = x.Append(m.vbuf[:0])
+	m.eff.setOrInsert(existed, m.state.Keys.TimerTotals(repo), m.vbuf)
+	return err
 }
 
 // AddFire adds a command that publishes a timer of View.DueTimers, if it is still pending and due. It requires feature.Timers.
@@ -144,15 +204,14 @@ func (m *Machine) applyFire(body []byte, off int) error {
 	}
 	var fired *record.Timer
 	if res.Code == OK && by == byNamedTimer {
-		fired = &record.Timer{Due: due, Fired: res.Seq}
+		fired = &record.Timer{Due: due, Fired: res.Seq, Earlier: t.Earlier}
 		m.eff.set(m.state.Keys.Expiry(m.state.LogTimeMs+fireCheckMs, 0, repo, res.Seq), name)
 	}
 	m.eff.Results.Fired += enum.Bit[int](res.Code == OK)
-	m.writeTimer(m.state.FindNamespace(namespace.Of(repo)), repo, name, &t, held, fired)
-	return nil
+	return m.writeTimer(m.state.FindNamespace(namespace.Of(repo)), repo, name, &t, held, fired)
 }
 
-// expireFired deletes the record of a fired timer whose packet no longer waits. Otherwise it returns the time of the next check.
+// expireFired deletes the record of a fired timer whose packets no longer wait. Otherwise it returns the time of the next check.
 func (m *Machine) expireFired(repo, name []byte, seq Seq) (againMs int64, err error) {
 	var t record.Timer
 	ns := m.state.Namespace(namespace.Of(repo))
@@ -163,116 +222,11 @@ func (m *Machine) expireFired(repo, name []byte, seq Seq) (againMs int64, err er
 	if err != nil {
 		return 0, err
 	}
-	if waits, err := (&state.WaitCheck{State: &m.state, R: r}).Waits(seq); waits || err != nil {
-		return m.state.LogTimeMs + fireCheckMs, err
+	for _, seq := range t.Packets() {
+		if waits, err := (&state.WaitCheck{State: &m.state, R: r}).Waits(seq); waits || err != nil {
+			return m.state.LogTimeMs + fireCheckMs, err
+		}
 	}
 	_, err = m.replaceTimer(ns, r.ID, name, nil)
 	return 0, err
-}
-
-func (e *EntryBuilder) addCancelTimers(x *SettleResult) {
-	e.beginCommand(cmdCancelTimers)
-	e.b = record.AppendUvarints(e.b, x.Seq)
-	for _, name := range x.CancelTimers {
-		e.b = record.AppendBytes(e.b, name)
-	}
-	e.endCommand()
-}
-
-func (m *Machine) applyCancelTimers(d *decode.Decoder) error {
-	for d.More() {
-		name := d.Bytes()
-		if d.Err() != nil {
-			return fmt.Errorf("decode cancelled timers: %w", d.Err())
-		}
-		if _, err := m.cancelTimer(m.settledIn.Namespace, m.settledRepo, name, m.settledIn); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// TimerCancel is a sender's request to cancel a timer.
-type TimerCancel struct {
-	Repo, Name []byte
-	// Erase makes each replica remove the payloads of cancelled and replaced timers from its disk.
-	Erase bool
-	Tag   uint64 // identifies the ChangeOutcome, whose code is OK or UnknownNamespace
-}
-
-// AddCancelTimer adds a command that cancels a timer. It requires feature.Timers.
-func (e *EntryBuilder) AddCancelTimer(x *TimerCancel) {
-	e.beginCommand(cmdCancelTimer)
-	e.b = record.AppendUvarints(e.b, x.Tag, enum.Bit[uint64](x.Erase))
-	e.b, e.erases = record.AppendBytes(record.AppendBytes(e.b, x.Repo), x.Name), e.erases || x.Erase
-	e.endCommand()
-}
-
-func (m *Machine) applyCancelTimer(body []byte) (err error) {
-	d := decode.New(body)
-	x := TimerCancel{Tag: d.Uvarint(), Erase: d.Uvarint() != 0, Repo: d.Bytes(), Name: d.Bytes()}
-	if d.Err() != nil {
-		return fmt.Errorf("decode cancelled timer: %w", d.Err())
-	}
-	out := ChangeOutcome{Code: UnknownNamespace}
-	if ns := m.state.Namespace(namespace.Of(x.Repo)); ns != nil && m.state.Has(feature.Timers) {
-		out.Code = OK
-		out.Existed, err = m.cancelTimer(ns, x.Repo, x.Name, nil)
-	}
-	m.finishChange(out, x.Tag, x.Erase)
-	return err
-}
-
-// cancelTimer reports whether it has removed a pending timer, or the packet of a fired one from all groups.
-func (m *Machine) cancelTimer(ns *state.Namespace, repo, name []byte, asking *state.Group) (cancelled bool, err error) {
-	old, err := m.replaceTimer(ns, string(repo), name, nil)
-	if old.Fired == 0 || err != nil {
-		return old.Index != 0, err
-	}
-	r, err := m.state.LoadRepo(repo)
-	if err != nil {
-		return false, err
-	}
-	return m.withdrawFired(r, old.Fired, asking)
-}
-
-// withdrawFired cancels the packet of a fired timer in all groups, and reports whether it did so. Once a group has started the packet, it
-// is an event that the other groups must see too. It is then withdrawn only from the group whose handler asks for that, which may be nil.
-func (m *Machine) withdrawFired(r *state.Repo, seq Seq, asking *state.Group) (all bool, err error) {
-	p, priority, err := m.state.FindPublished(r, seq)
-	if err != nil || p.Info.Seq == 0 {
-		return false, err
-	}
-	started, waitsInAsking := false, false
-	for _, g := range m.state.GroupsOf(r) {
-		l, waits, err := m.state.LoadLaneAndWaits(g, r, priority, seq)
-		if err != nil {
-			return false, err
-		}
-		if m.hasStarted(l, priority, seq, waits) {
-			started = true
-		} else if waits && g == asking {
-			waitsInAsking = true
-		}
-	}
-	x := withdrawal{m: m, r: r, cmd: &Withdraw{Repo: []byte(r.ID), Seq: seq}}
-	if !started {
-		err = x.run()
-		return x.removed, err
-	}
-	if waitsInAsking {
-		x.cmd.Group = asking.Cfg.ID
-		err = x.cancelInGroup(new(WithdrawOutcome))
-	}
-	return false, err
-}
-
-// hasStarted reports whether a packet is in flight in a lane, has failed there, or has ended. A packet that the lane has passed between two
-// of its leases counts too, because the lane keeps no record of the difference.
-func (m *Machine) hasStarted(l *state.Lane, priority Priority, seq Seq, waits bool) bool {
-	if !waits {
-		wasLeased := l.Token != 0 || l.Ended[0].Token != 0
-		return wasLeased && seq > l.Missed && seq <= max(l.Cursors[priority], l.HandedOut[priority]) || l.LeaseCovers(priority, seq)
-	}
-	return m.state.IsInFlight(l, priority, seq) || len(l.Heads[priority].ForPacket(seq).Failures) > 0 || l.BlockedSeq == seq
 }

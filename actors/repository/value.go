@@ -11,6 +11,7 @@ import (
 	"github.com/waystation/waystation/internal/enum"
 	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
+	"github.com/waystation/waystation/internal/protocol/wire"
 	"github.com/waystation/waystation/storage"
 )
 
@@ -40,6 +41,9 @@ func (m *Machine) setValue(g *state.Group, repo string, seq Seq, data []byte) er
 	if change := m.replaceHeld(g.Namespace, key, value, former); change != 0 {
 		g.Held += change
 		m.touchGroup(g)
+	}
+	if seq == 0 && state.IsNear(uint64(len(data)), wire.MaxStateBytes) {
+		m.state.NoteNearLimit(state.NearLimit{Table: record.TableValue, Group: g.Cfg.ID, Repo: repo})
 	}
 	if former == 0 && seq == 0 {
 		m.eff.set(m.state.Keys.Expiry(m.nextStateCheckMs(g, m.state.LogTimeMs), g.Cfg.ID, repo, stateCheck), record.AppendU64(nil, x.Created))

@@ -110,6 +110,7 @@ const (
 	Paused           = state.Paused
 	Limited          = state.Limited
 	Conflict         = state.Conflict
+	TimersFull       = state.TimersFull
 	OpSet            = state.OpSet
 	OpDelete         = state.OpDelete
 	OpDeleteRange    = state.OpDeleteRange

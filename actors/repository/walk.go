@@ -232,6 +232,7 @@ func (x *laneMover) rewind(cursor Seq, packets []record.Packet) error {
 	if l.ParkThrough != 0 {
 		m.endParking(x.g, x.r, l)
 	}
+	x.noteRebuild()
 	l.Cursors[x.priority], l.Heads[x.priority], l.Dirty = cursor, record.HeadAttempts{}, true
 	if !m.state.Has(feature.LateDoneGuards) { // from that level on, moveBack does this also for a lane in which no packet waits again
 		x.forgetLeases(0)
@@ -246,6 +247,20 @@ func (x *laneMover) rewind(cursor Seq, packets []record.Packet) error {
 		seqs[i] = packets[i].Info.Seq
 	}
 	return m.forgetOutcomes(x.g, x.r, seqs)
+}
+
+// noteRebuild records how far the lane had come, before a rebuild lowers its cursor. After any other seek, the packets have all their effects.
+func (x *laneMover) noteRebuild() {
+	var through [Priorities]Seq
+	if x.l.RebuiltThrough != nil {
+		through = *x.l.RebuiltThrough
+	}
+	if through[x.priority] = max(through[x.priority], x.l.Cursors[x.priority]); !x.mark.Rebuilds {
+		through[x.priority] = 0
+	}
+	if x.l.RebuiltThrough = nil; through != [Priorities]Seq{} {
+		x.l.RebuiltThrough = new(through)
+	}
 }
 
 // takeFound is moveBack for a group that filters by kind. It goes as far as the leader has read the

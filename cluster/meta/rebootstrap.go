@@ -33,6 +33,8 @@ type RebootstrapOptions struct {
 	Namespaces []Namespace
 	// Splits raises the number of splits, if the partitions' records are further divided than meta's say.
 	Splits uint16
+	// HoldTimers keeps all timers from firing until the operator releases them: see View.TimersHeld.
+	HoldTimers bool
 	// Why is written to the operations log, unless it is empty.
 	Why string
 }
@@ -100,6 +102,9 @@ func Rebootstrap(old []Record, how RebootstrapOptions) (RebootstrapResult, error
 	b.addMissingGroups(nextID)
 	b.put(producerRecord(unknownProducers, b.skipEpochs(b.unknownProducerEpoch)))
 	b.addReplicas()
+	if how.HoldTimers {
+		b.holdTimers()
+	}
 	n := how.Node
 	n.State, n.ChangedMs = NodeActive, how.NowMs
 	n.JoinedMs = cmp.Or(n.JoinedMs, how.NowMs)

@@ -27,6 +27,8 @@ type options struct {
 	refusals      Refusals
 	exitWhenEmpty bool
 	skipMirrored  bool
+	packetsOnly   bool
+	held          heldWatcher
 }
 
 func addFlags(fs *pflag.FlagSet) *options {
@@ -36,7 +38,8 @@ func addFlags(fs *pflag.FlagSet) *options {
 	fs.StringVar(&o.group, "group", "", "`GROUP` that stores the mirror's progress; created if missing (default: one for each target)")
 	fs.IntVar(&o.concurrency, "concurrency", 64, "forward up to `N` repositories at a time, and hold up to 16 times as many packets; raise it for a distant target")
 	fs.BoolVar(&o.skipMirrored, "skip-mirrored", false, "skip all packets that a mirror has brought to the source, not only those from the target; for clusters that mirror each other")
-	fs.BoolVar(&o.exitWhenEmpty, "exit-when-empty", false, "exit once nothing is left to forward; exit code 1 if dead letters block packets")
+	fs.BoolVar(&o.packetsOnly, "packets-only", false, "also forward the repositories of stateful groups, although the target gets none of their states, waiting timers and waiting sends")
+	fs.BoolVar(&o.exitWhenEmpty, "exit-when-empty", false, "exit once nothing is left to forward; exit code 1 if dead letters block packets, or timers wait")
 	command.CredentialFlags(fs, "to-", " for the target")
 	return o
 }
@@ -88,7 +91,7 @@ func Run(ctx context.Context, cmd *command.Invocation) error {
 		return targetError(err)
 	}
 	defer target.Close()
-	r := &work.EmptyWatcher{Client: source, NamespaceArg: command.NamespaceArg(ctx), Stderr: cmd.Err}
+	r := &work.EmptyWatcher{Client: source, NamespaceArg: command.NamespaceArg(ctx), Stderr: cmd.Err, IsQuiet: o.held.isQuiet}
 	m, err := o.newMirror(drain, cmd, source, target, r)
 	if err != nil {
 		return err
@@ -110,6 +113,7 @@ func Run(ctx context.Context, cmd *command.Invocation) error {
 	}
 	if err = cmp.Or(r.ExitError(), refusalError(r.Exited(), r.Group, m.Stats())); err == nil && r.Exited() {
 		warnOfDeadLetters(ctx, r)
+		err = o.held.exitError()
 	}
 	return err
 }
@@ -190,20 +194,26 @@ func (o *options) newMirror(ctx context.Context, cmd *command.Invocation, source
 	if o.exitWhenEmpty {
 		options = append(options, client.WithExitWhenEmpty(work.EmptyExitDelay), client.WithExitIf(r.EmptySince))
 	}
-	m, err := New(Config{
+	cfg := Config{
 		Source: source, Target: target, SourceID: from, TargetID: to, SourceCluster: sourceCluster, TargetCluster: targetCluster,
 		Group: group, SkipMirrored: o.skipMirrored, Refusals: &o.refusals, Options: options, Logger: logger,
-	})
-	if err != nil {
-		return nil, err
 	}
-	return m, ensureMirrorGroup(ctx, cmd, group)
+	if o.held.source = cmd.Node.SharedClient(); !o.packetsOnly {
+		cfg.IsStateful = o.held.isStateful
+	}
+	m, err := New(cfg)
+	if err == nil {
+		err = ensureMirrorGroup(ctx, cmd, group)
+	}
+	if err == nil && (!o.packetsOnly || o.exitWhenEmpty) { // fail now if the source cannot answer
+		_, err = o.held.isStateful(ctx, "")
+	}
+	return m, err
 }
 
 // ensureMirrorGroup creates the mirror's group, or checks that the existing group has the order
 // policy block. With another policy, later packets would overtake a packet that the target refuses.
 func ensureMirrorGroup(ctx context.Context, cmd *command.Invocation, group string) error {
-	defer cmd.Node.Close() // an idle connection would count against the connection limit
 	groups, err := cmd.Node.ListGroups(ctx, &waystationv1.ListGroupsRequest{})
 	if err != nil {
 		return err

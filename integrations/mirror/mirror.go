@@ -43,6 +43,8 @@ type Config struct {
 	// If SkipMirrored is true, every packet that came from any mirror is skipped. By default, only packets that have already passed through
 	// the cluster TargetID are skipped. That default fails once the target is restored or recreated, because its id then changes.
 	SkipMirrored bool
+	// IsStateful reports whether a repository's packets must be refused, because the target would lack its state. It may be nil.
+	IsStateful func(ctx context.Context, repo string) (bool, error)
 	// Refusals has observed Target since it was dialled. If it is nil, a refused batch waits, and keeps its part of the credit.
 	Refusals *Refusals
 	// Options configure the worker on the source.
@@ -167,6 +169,9 @@ func (m *Mirror) handle(ctx context.Context, batch []*client.Delivery) (done int
 			done = i + 1
 			continue
 		}
+		if stop = m.refuseStateful(ctx, d); stop != nil {
+			break
+		}
 		p, err := m.targetPacket(ctx, d, route)
 		if err != nil {
 			stop = err
@@ -258,6 +263,21 @@ func (m *Mirror) settlementError(d *client.Delivery, err error) error {
 	m.cfg.Logger.Error("the target refused a packet permanently: its lane waits until the dead letter is redriven or discarded",
 		"repository", d.RepoID, "sequence", d.Sequence, "error", err)
 	return client.Dead(err)
+}
+
+// refuseStateful makes a dead letter of a packet whose repository has a state.
+func (m *Mirror) refuseStateful(ctx context.Context, d *client.Delivery) error {
+	if m.cfg.IsStateful == nil {
+		return nil
+	}
+	switch stateful, err := m.cfg.IsStateful(ctx, d.RepoID); {
+	case err != nil:
+		return client.Uncharged(client.RetryAfter(err, noTargetDelay))
+	case stateful:
+		m.cfg.Logger.Error("the repository is not forwarded", "repository", d.RepoID, "error", errStateful)
+		return client.Dead(errStateful)
+	}
+	return nil
 }
 
 // targetPacket builds the packet for the target. A packet without an id gets one from generatedID.

@@ -29,6 +29,8 @@ type EmptyWatcher struct {
 	Group        string
 	NamespaceArg string // the --namespace flag to append to suggested commands, or ""
 	Stderr       io.Writer
+	// IsQuiet reports whether no packet is on its way into the group. It is asked before the packets are counted, and may be nil.
+	IsQuiet func(context.Context) bool
 
 	mu             sync.Mutex
 	workerIdle     bool      // EmptySince was called since the last poll
@@ -106,7 +108,7 @@ func (w *EmptyWatcher) poll(ctx context.Context, asked bool) {
 		return
 	}
 	w.outageReported = false
-	if !asked {
+	if !asked || w.IsQuiet != nil && !w.IsQuiet(ctx) {
 		return
 	}
 	sum, known := w.remaining(ctx, info.Nodes)

@@ -13,7 +13,7 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// maxGuarded limits how many repositories, and how many packets, a nextGuard remembers.
+// maxGuarded limits how many packets a nextGuard remembers.
 const maxGuarded = 10_000
 
 // errCannotPublish stops a worker whose key may publish no next packet at all.
@@ -22,8 +22,8 @@ var errCannotPublish = errors.New("--then-kind needs another key")
 // nextGuard keeps a worker with --then-kind from paying for work whose next packet the node will refuse. The node drops the
 // result together with a refused next packet, so every retry would pay again.
 //
-// The guard asks the node before the work begins. One question is enough for a key that reaches all repositories; for another
-// key it asks once for each repository. It also remembers the refusals that it could not foresee. A nil guard allows everything.
+// The guard asks the node before the work begins. One question is enough, because a key reaches all repositories of its group.
+// The guard also remembers the refusals that it could not foresee. A nil guard allows everything.
 type nextGuard struct {
 	group      string
 	stopWorker context.CancelCauseFunc
@@ -31,7 +31,7 @@ type nextGuard struct {
 	turn       *semaphore.Weighted // guards node
 
 	mu      sync.Mutex
-	allowed map[string]bool // the repositories that the key may publish to; the name "" stands for all
+	allowed bool // the node has said that the key may publish
 	refused map[packetID]*client.Error
 }
 
@@ -45,7 +45,7 @@ func (o *options) newNextGuard(ctx context.Context, cmd *command.Invocation, sto
 	if o.thenKind == "" {
 		return nil
 	}
-	g := &nextGuard{group: o.group, stopWorker: stopWorker, turn: semaphore.NewWeighted(1), allowed: map[string]bool{}, refused: map[packetID]*client.Error{}}
+	g := &nextGuard{group: o.group, stopWorker: stopWorker, turn: semaphore.NewWeighted(1), refused: map[packetID]*client.Error{}}
 	if command.CredentialsOf(ctx).Key != nil {
 		g.node = cmd.Node
 		g.stopIfUnfit(g.ask(ctx, ""))
@@ -73,7 +73,7 @@ func (g *nextGuard) wrap(ctx context.Context, h client.Handler) client.Handler {
 // foresee returns the refusal that the next packet of d would get, or nil if none is known.
 func (g *nextGuard) foresee(ctx context.Context, d *client.Delivery) *client.Error {
 	g.mu.Lock()
-	refusal, allowed := g.refused[packetID{d.RepoID, d.Sequence}], g.allowed[""] || g.allowed[d.BaseRepoID()]
+	refusal, allowed := g.refused[packetID{d.RepoID, d.Sequence}], g.allowed
 	g.mu.Unlock()
 	if refusal != nil || g.node == nil || allowed && d.Attempt <= 1 { // an earlier attempt may have been refused at another worker
 		return refusal
@@ -99,15 +99,9 @@ func (g *nextGuard) ask(ctx context.Context, repo string) *client.Error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	e := r.GetResults()[0].GetError()
-	if len(g.allowed) >= maxGuarded {
-		clear(g.allowed)
-	}
-	if e.GetCode() == client.CodePermissionDenied {
-		delete(g.allowed, "")
-		delete(g.allowed, repo)
+	if g.allowed = e.GetCode() != client.CodePermissionDenied; !g.allowed {
 		return &client.Error{Code: e.GetCode(), Field: e.GetField(), Message: e.GetMessage()}
 	}
-	g.allowed[repo] = true
 	return nil
 }
 
@@ -130,7 +124,7 @@ func (g *nextGuard) onWorked(e client.WorkEvent) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if refusal.Code == client.CodePermissionDenied {
-		clear(g.allowed)
+		g.allowed = false
 	}
 	if len(g.refused) >= maxGuarded {
 		clear(g.refused)

@@ -15,6 +15,8 @@ type Overdue struct {
 	Packets int `json:"expiring_packets"`
 	// Dead counts the dead letters that are past their own retention. They are deleted.
 	Dead int `json:"expiring_dead_letters"`
+	// Timers counts the pending timers. If there are any, no timer fires until the operator releases them.
+	Timers int `json:"held_timers,omitempty"`
 }
 
 // newOverdueCounter returns a counter for the records of one partition. keep is the new retention;
@@ -28,4 +30,5 @@ func (o *Overdue) add(x *repository.RetentionPreview) {
 	o.Retention = time.Duration(x.RetentionMs) * time.Millisecond
 	o.Packets += x.Packets
 	o.Dead += x.Dead
+	o.Timers += x.Timers
 }

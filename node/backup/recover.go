@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"slices"
@@ -155,12 +156,12 @@ func (r *recovery) reposition(x groupSource) error {
 	if x.empty {
 		return r.createEmpty(g, at)
 	}
-	old, failed := newOverdueCounter(r.retention), error(nil)
+	old, failed, salt := newOverdueCounter(r.retention), error(nil), rand.Uint64()
 	change := func(k, v []byte) ([]byte, bool) {
 		if failed == nil {
 			v, failed = old.CountRecord(k, v)
 		}
-		return repository.RebaseRecord(k, v, at.Index)
+		return repository.RebaseRecord(k, v, at.Index, salt)
 	}
 	return r.stageRecords(g, r.state, change, func(stage *storage.Stage) error {
 		if failed != nil {
@@ -309,7 +310,8 @@ func (r *recovery) rewriteMeta(x groupSource) (meta.RebootstrapResult, error) {
 	}
 	return meta.Rebootstrap(old, meta.RebootstrapOptions{
 		Node: node, Applied: x.newPosition().Index, Splits: uint16(r.layout.Splits), NowMs: time.Now().UnixMilli(), Groups: r.groups, Namespaces: r.namespaces,
-		Why: fmt.Sprintf("recovered on node %s, loss accepted; given up: %s", node.Name, strings.Join(gone, ", ")),
+		HoldTimers: r.overdue.Timers > 0,
+		Why:        fmt.Sprintf("recovered on node %s, loss accepted; given up: %s", node.Name, strings.Join(gone, ", ")),
 	})
 }
 

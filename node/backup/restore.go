@@ -11,6 +11,7 @@ import (
 	"hash/crc32"
 	"io"
 	"log/slog"
+	mathrand "math/rand/v2"
 	"slices"
 	"time"
 
@@ -129,6 +130,7 @@ func (t *restoreTarget) build(ctx context.Context, m *Manifest, node meta.Node) 
 		return c, err
 	}
 	how := meta.RebootstrapOptions{Name: t.options.Cluster, Node: node, Applied: metaAt.Index, NowMs: time.Now().UnixMilli(), Splits: uint16(parts.layout.Splits)}
+	how.HoldTimers = c.Timers > 0
 	_, _ = rand.Read(how.Cluster[:]) // documented never to fail
 	made, err := meta.Rebootstrap(old, how)
 	if err != nil {
@@ -256,8 +258,9 @@ func (t *restoreTarget) restorePartition(ctx context.Context, f File, old *repos
 	if err != nil {
 		return nil, err
 	}
+	salt := mathrand.Uint64()
 	head, err := t.forEachRecord(ctx, f, func(head *waystationv1.GroupHead, k, v []byte) error {
-		v, keep := repository.RebaseRecord(k, v, t.restoredPosition(head).Index)
+		v, keep := repository.RebaseRecord(k, v, t.restoredPosition(head).Index, salt)
 		if !keep {
 			return nil
 		}

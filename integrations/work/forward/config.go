@@ -35,6 +35,8 @@ type Config struct {
 	FallbackHeader http.Header
 	// FallbackStatus lists additional HTTP statuses that cause the packet to be sent to Fallback.
 	FallbackStatus Statuses
+	// If StateInBody is true, each request and response is a stateEnvelope, instead of the packet and its result.
+	StateInBody bool
 	// MaxHeaders limits a request's headers, in bytes. Metadata that does not fit is omitted.
 	MaxHeaders int
 	// Retry lists the statuses that cause a retry, in addition to 402, 408, 425, 429, 498 and 5xx.
@@ -96,6 +98,7 @@ func (c *Config) Validate() error {
 	errs = append(errs, cmp.Or(c.validateHeader(), c.forFallback().validateHeader()))
 	errs.AddIf(c.Fallback == "" && len(c.FallbackHeader)+len(c.FallbackStatus) > 0, "fallback: its headers and statuses require its URL")
 	errs.AddIf(c.MaxHeaders < minHeaderBytes || c.MaxHeaders > maxHeaderBytes, "headers: %d bytes are not between %d and %d", c.MaxHeaders, minHeaderBytes, maxHeaderBytes)
+	errs.AddIf(c.StateInBody && (c.StreamOutput || c.UsageCost), "state in the body: the response is then neither live output nor a model's answer")
 	p := c.Pool
 	errs.AddIf(c.Timeout <= 0, "timeout: %v must be positive", c.Timeout)
 	errs.AddIf(c.OutageGrace < 0, "outage grace: %v must not be negative", c.OutageGrace)

@@ -22,14 +22,15 @@ import (
 // newRequest builds the POST for a delivery. The id is the same for all attempts, but the timestamp
 // and the signature change.
 func (c *Config) newRequest(ctx context.Context, url string, d *client.Delivery, now time.Time) (*http.Request, error) {
-	r, err := http.NewRequestWithContext(ctx, http.MethodPost, url, bytes.NewReader(d.Content))
+	body := c.requestBody(d)
+	r, err := http.NewRequestWithContext(ctx, http.MethodPost, url, bytes.NewReader(body))
 	if err != nil {
 		return nil, fmt.Errorf("make request: %w", err)
 	}
 	r.URL = webhook.AddQuery(r.URL, d.Metadata)
 	c.setBaseHeaders(r, d)
 	h := r.Header
-	id := MessageID(c.Group, d.RepoID, d.Sequence)
+	id := messageIDOf(c.Group, d)
 	if d.ContentEncoding != client.EncodingIdentity {
 		h.Set("Content-Encoding", strings.ToLower(d.ContentEncoding.String()))
 	}
@@ -63,9 +64,9 @@ func (c *Config) newRequest(ctx context.Context, url string, d *client.Delivery,
 	if len(c.Keys) > 0 {
 		h.Set("Webhook-Id", id)
 		h.Set("Webhook-Timestamp", timestampHeader(now))
-		h.Set("Webhook-Signature", signatureHeader(c.Keys, id, now, d.Content))
+		h.Set("Webhook-Signature", signatureHeader(c.Keys, id, now, body))
 	}
-	setStateHeader(h, d)
+	c.setStateHeaders(h, d)
 	c.addMetadataHeaders(r, d)
 	return r, nil
 }
@@ -124,8 +125,16 @@ const omittedHeader = "Waystation-Metadata-Omitted"
 // headerSize returns the size of a header's line, including ": " and CRLF.
 func headerSize(name, value string) int { return len(name) + len(value) + 4 }
 
-// MessageID returns the id under which a service sees a packet. It is the same for all attempts,
-// differs between groups, and is safe to use in headers and signatures.
+// messageIDOf returns the id under which a service sees a packet. Like the packet key, it is the same for all attempts and redrives.
+// A packet without a scope keeps the id that release 0.6.0 gave it.
+func messageIDOf(group string, d *client.Delivery) string {
+	if d.KeyScope == 0 {
+		return MessageID(group, d.RepoID, d.Sequence)
+	}
+	return MessageID(group, d.Key(), 0)
+}
+
+// MessageID hashes the parts of an id. The result differs between groups, and is safe to use in headers and signatures.
 func MessageID(group, repo string, sequence uint64) string {
 	h := sha256.New()
 	for _, part := range []string{group, repo} { // with lengths: "a"+"bc" is not "ab"+"c"

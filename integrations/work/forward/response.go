@@ -62,7 +62,7 @@ func (f *Forwarder) readBody(resp *http.Response, d *client.Delivery, abort func
 		closing.Stop()
 	case costFollows || failure == nil && f.cfg.StreamOutput:
 		_, err = io.Copy(io.Discard, from)
-	case failure == nil && (f.cfg.MaxResult > 0 || f.cfg.Next != nil):
+	case failure == nil && (f.cfg.MaxResult > 0 || f.cfg.Next != nil || f.cfg.StateInBody):
 		_, err = io.Copy(io.Discard, io.LimitReader(from, int64(raw.room)))
 	case failure == nil:
 		_, _ = io.CopyN(io.Discard, from, maxDiscardBytes) // on an error, the connection is just not reused

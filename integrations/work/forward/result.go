@@ -13,7 +13,12 @@ import (
 
 // finish stores the body of a successful response as the packet's result, and passes the body to Config.Next if that is set.
 // A result is never cut. A body that is too long is not retried, because the service would repeat its work for the same answer.
-func (f *Forwarder) finish(d *client.Delivery, r *reply) error {
+func (f *Forwarder) finish(d *client.Delivery, r *reply) (err error) {
+	if f.cfg.StateInBody {
+		if r.body, err = openEnvelope(r.body, d); err != nil {
+			return err
+		}
+	}
 	if limit := f.cfg.MaxResult; limit > 0 {
 		if len(r.body) > limit {
 			return client.Dead(fmt.Errorf("%w: the service has processed the packet, but its answer has more than %d bytes: "+

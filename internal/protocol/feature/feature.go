@@ -109,4 +109,8 @@ const (
 	EndlessChains    = 20 // a chain of packets ends only at a depth that its group has set
 	IDConflicts      = 20 // an id that returns with another kind or content is refused
 	KnownOutcomes    = 20 // a group knows which packets its workers have finished
+	KeyScopes        = 20 // packet keys differ between namespaces and clusters
+	TimerLimits      = 20 // a repository's timers are counted and limited
+	EarlierFirings   = 20 // a timer remembers all its packets that a group may still cancel
+	Rebuilds         = 20 // a seek can run packets again without their effects on others
 )

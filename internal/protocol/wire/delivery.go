@@ -25,6 +25,8 @@ type DeliveryView struct {
 	Superseded uint64
 	// SupersededMetadata is the metadata of the oldest replaced packet, as encoded protobuf map entries.
 	SupersededMetadata []byte
+	// KeyScope is as in Delivery.
+	KeyScope uint64
 	// Tenant is as in Delivery.
 	Tenant string
 	// State is nil if the delivery has none, and empty if the repository has no state yet. StateFollows and Checkpoint are as in Delivery.
@@ -41,6 +43,7 @@ const (
 	stateFollowsKey = 18<<3 | varint
 	checkpointKey   = 19<<3 | bytes
 	maxDepthKey     = 20<<3 | varint
+	keyScopeKey     = 21<<3 | varint
 )
 
 const supersededMetadataKey = 14<<3 | bytes
@@ -88,7 +91,7 @@ func AppendDeliveryHead(b []byte, d *DeliveryView) []byte {
 	if len(d.Checkpoint) > 0 {
 		size += 1 + sizeLen(len(d.Checkpoint))
 	}
-	size += sizeWideUint(protowire.EncodeBool(d.StateFollows)) + sizeWideUint(uint64(d.MaxDepth))
+	size += sizeWideUint(protowire.EncodeBool(d.StateFollows)) + sizeWideUint(uint64(d.MaxDepth)) + sizeWideUint(d.KeyScope)
 	b = appendLen(b, 1<<3|byte(bytes), size)
 	b = appendUint(b, 2<<3|byte(varint), d.Sequence)
 	b = appendUint(b, 3<<3|byte(varint), uint64(d.Attempt))
@@ -114,6 +117,7 @@ func AppendDeliveryHead(b []byte, d *DeliveryView) []byte {
 		b = protowire.AppendBytes(protowire.AppendVarint(b, checkpointKey), d.Checkpoint)
 	}
 	b = appendWideUint(appendWideUint(b, stateFollowsKey, protowire.EncodeBool(d.StateFollows)), maxDepthKey, uint64(d.MaxDepth))
+	b = appendWideUint(b, keyScopeKey, d.KeyScope)
 	return appendLen(b, 1<<3|byte(bytes), len(d.Packet))
 }
 

@@ -64,6 +64,8 @@ func (d *DeliveryView) parse(message []byte) (expires, accepted protoTime, err e
 			d.StateFollows = s.value != 0
 		case checkpointKey:
 			d.Checkpoint = s.bytes
+		case keyScopeKey:
+			d.KeyScope = s.value
 		case maxDepthKey:
 			d.MaxDepth = uint32(s.value)
 		}

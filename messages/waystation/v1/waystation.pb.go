@@ -242,7 +242,7 @@ func (x CallSpec_Permission) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use CallSpec_Permission.Descriptor instead.
 func (CallSpec_Permission) EnumDescriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{296, 0}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{301, 0}
 }
 
 // Trait is a property of a call.
@@ -330,7 +330,7 @@ func (x CallSpec_Trait) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use CallSpec_Trait.Descriptor instead.
 func (CallSpec_Trait) EnumDescriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{296, 1}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{301, 1}
 }
 
 // Body is the form of a request's body.
@@ -395,7 +395,7 @@ func (x HttpRoute_Body) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use HttpRoute_Body.Descriptor instead.
 func (HttpRoute_Body) EnumDescriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{297, 0}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{302, 0}
 }
 
 // Answer is the form of a successful response.
@@ -448,7 +448,7 @@ func (x HttpRoute_Answer) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use HttpRoute_Answer.Descriptor instead.
 func (HttpRoute_Answer) EnumDescriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{297, 1}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{302, 1}
 }
 
 // Shown is the condition under which a JSON key appears in a response.
@@ -511,7 +511,7 @@ func (x JsonField_Shown) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use JsonField_Shown.Descriptor instead.
 func (JsonField_Shown) EnumDescriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{298, 0}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{303, 0}
 }
 
 // Format selects a JSON notation for a value, instead of the default notation.
@@ -575,7 +575,7 @@ func (x JsonField_Format) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use JsonField_Format.Descriptor instead.
 func (JsonField_Format) EnumDescriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{298, 1}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{303, 1}
 }
 
 // Position numbers the packets that one producer sends to one repository. The cluster uses it to keep
@@ -2234,7 +2234,10 @@ type Delivery struct {
 	// Checkpoint is what an earlier attempt at this packet has last saved with SaveCheckpoint.
 	Checkpoint []byte `protobuf:"bytes,19,opt,name=checkpoint,proto3" json:"checkpoint,omitempty"`
 	// MaxDepth is the group's limit on depth. 0 and 4,294,967,295 mean no limit.
-	MaxDepth      uint32 `protobuf:"varint,20,opt,name=max_depth,json=maxDepth,proto3" json:"max_depth,omitempty"`
+	MaxDepth uint32 `protobuf:"varint,20,opt,name=max_depth,json=maxDepth,proto3" json:"max_depth,omitempty"`
+	// KeyScope differs between namespaces and clusters, and is 0 for a packet from before feature level 20. The packet key is repo_id,
+	// "#" and first_sequence, followed by "@" and key_scope unless that is 0.
+	KeyScope      uint64 `protobuf:"varint,21,opt,name=key_scope,json=keyScope,proto3" json:"key_scope,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2405,6 +2408,13 @@ func (x *Delivery) GetCheckpoint() []byte {
 func (x *Delivery) GetMaxDepth() uint32 {
 	if x != nil {
 		return x.MaxDepth
+	}
+	return 0
+}
+
+func (x *Delivery) GetKeyScope() uint64 {
+	if x != nil {
+		return x.KeyScope
 	}
 	return 0
 }
@@ -5755,7 +5765,10 @@ type GetRepositoryResponse struct {
 	// PacketId is the id from which an unordered packet's long name was made. It needs id_only and the permission to read. It is empty if the id is forgotten.
 	PacketId string `protobuf:"bytes,10,opt,name=packet_id,json=packetId,proto3" json:"packet_id,omitempty"`
 	// Sends is set if packets wait at this repository for other repositories.
-	Sends         *WaitingSends `protobuf:"bytes,11,opt,name=sends,proto3" json:"sends,omitempty"`
+	Sends *WaitingSends `protobuf:"bytes,11,opt,name=sends,proto3" json:"sends,omitempty"`
+	// Timers and timer_bytes count the timers that have not fired, without those that were set before feature level 20.
+	Timers        uint64 `protobuf:"varint,12,opt,name=timers,proto3" json:"timers,omitempty"`
+	TimerBytes    uint64 `protobuf:"varint,13,opt,name=timer_bytes,json=timerBytes,proto3" json:"timer_bytes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5865,6 +5878,20 @@ func (x *GetRepositoryResponse) GetSends() *WaitingSends {
 		return x.Sends
 	}
 	return nil
+}
+
+func (x *GetRepositoryResponse) GetTimers() uint64 {
+	if x != nil {
+		return x.Timers
+	}
+	return 0
+}
+
+func (x *GetRepositoryResponse) GetTimerBytes() uint64 {
+	if x != nil {
+		return x.TimerBytes
+	}
+	return 0
 }
 
 // WaitingSends describes the packets that a repository's handlers have sent, and that have not reached their targets yet.
@@ -7115,6 +7142,8 @@ type DeadLetter struct {
 	// Worker and worker_version identify the worker of the last attempt; empty if there was none.
 	Worker        string `protobuf:"bytes,12,opt,name=worker,proto3" json:"worker,omitempty"`
 	WorkerVersion string `protobuf:"bytes,13,opt,name=worker_version,json=workerVersion,proto3" json:"worker_version,omitempty"`
+	// KeyScope is as in Delivery.
+	KeyScope      uint64 `protobuf:"varint,14,opt,name=key_scope,json=keyScope,proto3" json:"key_scope,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -7238,6 +7267,13 @@ func (x *DeadLetter) GetWorkerVersion() string {
 		return x.WorkerVersion
 	}
 	return ""
+}
+
+func (x *DeadLetter) GetKeyScope() uint64 {
+	if x != nil {
+		return x.KeyScope
+	}
+	return 0
 }
 
 // Failure is one failed attempt at a packet.
@@ -11340,7 +11376,10 @@ type SeekGroupRequest struct {
 	State string `protobuf:"bytes,4,opt,name=state,proto3" json:"state,omitempty"`
 	// AcceptLoss allows a seek into the past to skip older packets that the group has not settled. Without it, such a seek is
 	// refused, and the error has the counts.
-	AcceptLoss    bool `protobuf:"varint,5,opt,name=accept_loss,json=acceptLoss,proto3" json:"accept_loss,omitempty"`
+	AcceptLoss bool `protobuf:"varint,5,opt,name=accept_loss,json=acceptLoss,proto3" json:"accept_loss,omitempty"`
+	// RepeatEffects applies to state reset. Without it, the packets that run again change only the states: their next packets,
+	// sends and timers are dropped.
+	RepeatEffects bool `protobuf:"varint,6,opt,name=repeat_effects,json=repeatEffects,proto3" json:"repeat_effects,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -11406,6 +11445,13 @@ func (x *SeekGroupRequest) GetState() string {
 func (x *SeekGroupRequest) GetAcceptLoss() bool {
 	if x != nil {
 		return x.AcceptLoss
+	}
+	return false
+}
+
+func (x *SeekGroupRequest) GetRepeatEffects() bool {
+	if x != nil {
+		return x.RepeatEffects
 	}
 	return false
 }
@@ -13178,6 +13224,240 @@ func (x *CancelTimerRequest) GetWaitMs() uint32 {
 	return 0
 }
 
+type GetHeldRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Waiting also asks all partitions for timers_wait and sends_wait. The call fails if one does not answer.
+	Waiting       bool `protobuf:"varint,1,opt,name=waiting,proto3" json:"waiting,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GetHeldRequest) Reset() {
+	*x = GetHeldRequest{}
+	mi := &file_waystation_v1_waystation_proto_msgTypes[158]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GetHeldRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GetHeldRequest) ProtoMessage() {}
+
+func (x *GetHeldRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_waystation_v1_waystation_proto_msgTypes[158]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GetHeldRequest.ProtoReflect.Descriptor instead.
+func (*GetHeldRequest) Descriptor() ([]byte, []int) {
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{158}
+}
+
+func (x *GetHeldRequest) GetWaiting() bool {
+	if x != nil {
+		return x.Waiting
+	}
+	return false
+}
+
+type StatefulRepos struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Repos is as in GroupSettings. It is also empty if the group takes repositories that the key does not cover.
+	Repos         []string `protobuf:"bytes,1,rep,name=repos,proto3" json:"repos,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StatefulRepos) Reset() {
+	*x = StatefulRepos{}
+	mi := &file_waystation_v1_waystation_proto_msgTypes[159]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StatefulRepos) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StatefulRepos) ProtoMessage() {}
+
+func (x *StatefulRepos) ProtoReflect() protoreflect.Message {
+	mi := &file_waystation_v1_waystation_proto_msgTypes[159]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StatefulRepos.ProtoReflect.Descriptor instead.
+func (*StatefulRepos) Descriptor() ([]byte, []int) {
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{159}
+}
+
+func (x *StatefulRepos) GetRepos() []string {
+	if x != nil {
+		return x.Repos
+	}
+	return nil
+}
+
+type GetHeldResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Stateful has one element for each stateful group.
+	Stateful []*StatefulRepos `protobuf:"bytes,1,rep,name=stateful,proto3" json:"stateful,omitempty"`
+	// TimersWait is true if a timer has not fired.
+	TimersWait bool `protobuf:"varint,2,opt,name=timers_wait,json=timersWait,proto3" json:"timers_wait,omitempty"`
+	// SendsWait is true if a send has not reached its target.
+	SendsWait     bool `protobuf:"varint,3,opt,name=sends_wait,json=sendsWait,proto3" json:"sends_wait,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GetHeldResponse) Reset() {
+	*x = GetHeldResponse{}
+	mi := &file_waystation_v1_waystation_proto_msgTypes[160]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GetHeldResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GetHeldResponse) ProtoMessage() {}
+
+func (x *GetHeldResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_waystation_v1_waystation_proto_msgTypes[160]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GetHeldResponse.ProtoReflect.Descriptor instead.
+func (*GetHeldResponse) Descriptor() ([]byte, []int) {
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{160}
+}
+
+func (x *GetHeldResponse) GetStateful() []*StatefulRepos {
+	if x != nil {
+		return x.Stateful
+	}
+	return nil
+}
+
+func (x *GetHeldResponse) GetTimersWait() bool {
+	if x != nil {
+		return x.TimersWait
+	}
+	return false
+}
+
+func (x *GetHeldResponse) GetSendsWait() bool {
+	if x != nil {
+		return x.SendsWait
+	}
+	return false
+}
+
+type ReleaseTimersRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReleaseTimersRequest) Reset() {
+	*x = ReleaseTimersRequest{}
+	mi := &file_waystation_v1_waystation_proto_msgTypes[161]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReleaseTimersRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReleaseTimersRequest) ProtoMessage() {}
+
+func (x *ReleaseTimersRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_waystation_v1_waystation_proto_msgTypes[161]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReleaseTimersRequest.ProtoReflect.Descriptor instead.
+func (*ReleaseTimersRequest) Descriptor() ([]byte, []int) {
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{161}
+}
+
+type ReleaseTimersResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Released is false if the timers were not held.
+	Released      bool `protobuf:"varint,1,opt,name=released,proto3" json:"released,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReleaseTimersResponse) Reset() {
+	*x = ReleaseTimersResponse{}
+	mi := &file_waystation_v1_waystation_proto_msgTypes[162]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReleaseTimersResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReleaseTimersResponse) ProtoMessage() {}
+
+func (x *ReleaseTimersResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_waystation_v1_waystation_proto_msgTypes[162]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReleaseTimersResponse.ProtoReflect.Descriptor instead.
+func (*ReleaseTimersResponse) Descriptor() ([]byte, []int) {
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{162}
+}
+
+func (x *ReleaseTimersResponse) GetReleased() bool {
+	if x != nil {
+		return x.Released
+	}
+	return false
+}
+
 type CancelTimerResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Cancelled is false if there was no such timer, or a worker has started its packet.
@@ -13190,7 +13470,7 @@ type CancelTimerResponse struct {
 
 func (x *CancelTimerResponse) Reset() {
 	*x = CancelTimerResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[158]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[163]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13202,7 +13482,7 @@ func (x *CancelTimerResponse) String() string {
 func (*CancelTimerResponse) ProtoMessage() {}
 
 func (x *CancelTimerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[158]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[163]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13215,7 +13495,7 @@ func (x *CancelTimerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelTimerResponse.ProtoReflect.Descriptor instead.
 func (*CancelTimerResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{158}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{163}
 }
 
 func (x *CancelTimerResponse) GetCancelled() bool {
@@ -13250,7 +13530,7 @@ type ErasePacketRequest struct {
 
 func (x *ErasePacketRequest) Reset() {
 	*x = ErasePacketRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[159]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[164]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13262,7 +13542,7 @@ func (x *ErasePacketRequest) String() string {
 func (*ErasePacketRequest) ProtoMessage() {}
 
 func (x *ErasePacketRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[159]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[164]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13275,7 +13555,7 @@ func (x *ErasePacketRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ErasePacketRequest.ProtoReflect.Descriptor instead.
 func (*ErasePacketRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{159}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{164}
 }
 
 func (x *ErasePacketRequest) GetRepoId() string {
@@ -13347,7 +13627,7 @@ type ErasePacketResponse struct {
 
 func (x *ErasePacketResponse) Reset() {
 	*x = ErasePacketResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[160]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[165]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13359,7 +13639,7 @@ func (x *ErasePacketResponse) String() string {
 func (*ErasePacketResponse) ProtoMessage() {}
 
 func (x *ErasePacketResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[160]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[165]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13372,7 +13652,7 @@ func (x *ErasePacketResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ErasePacketResponse.ProtoReflect.Descriptor instead.
 func (*ErasePacketResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{160}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{165}
 }
 
 func (x *ErasePacketResponse) GetSequence() uint64 {
@@ -13466,7 +13746,7 @@ type NamespaceSettings struct {
 
 func (x *NamespaceSettings) Reset() {
 	*x = NamespaceSettings{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[161]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[166]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13478,7 +13758,7 @@ func (x *NamespaceSettings) String() string {
 func (*NamespaceSettings) ProtoMessage() {}
 
 func (x *NamespaceSettings) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[161]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[166]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13491,7 +13771,7 @@ func (x *NamespaceSettings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NamespaceSettings.ProtoReflect.Descriptor instead.
 func (*NamespaceSettings) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{161}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{166}
 }
 
 func (x *NamespaceSettings) GetRetention() *durationpb.Duration {
@@ -13570,7 +13850,7 @@ type Namespace struct {
 
 func (x *Namespace) Reset() {
 	*x = Namespace{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[162]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[167]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13582,7 +13862,7 @@ func (x *Namespace) String() string {
 func (*Namespace) ProtoMessage() {}
 
 func (x *Namespace) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[162]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[167]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13595,7 +13875,7 @@ func (x *Namespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Namespace.ProtoReflect.Descriptor instead.
 func (*Namespace) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{162}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{167}
 }
 
 func (x *Namespace) GetName() string {
@@ -13629,7 +13909,7 @@ type CreateNamespaceRequest struct {
 
 func (x *CreateNamespaceRequest) Reset() {
 	*x = CreateNamespaceRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[163]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[168]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13641,7 +13921,7 @@ func (x *CreateNamespaceRequest) String() string {
 func (*CreateNamespaceRequest) ProtoMessage() {}
 
 func (x *CreateNamespaceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[163]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[168]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13654,7 +13934,7 @@ func (x *CreateNamespaceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateNamespaceRequest.ProtoReflect.Descriptor instead.
 func (*CreateNamespaceRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{163}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{168}
 }
 
 func (x *CreateNamespaceRequest) GetName() string {
@@ -13680,7 +13960,7 @@ type CreateNamespaceResponse struct {
 
 func (x *CreateNamespaceResponse) Reset() {
 	*x = CreateNamespaceResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[164]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[169]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13692,7 +13972,7 @@ func (x *CreateNamespaceResponse) String() string {
 func (*CreateNamespaceResponse) ProtoMessage() {}
 
 func (x *CreateNamespaceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[164]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[169]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13705,7 +13985,7 @@ func (x *CreateNamespaceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateNamespaceResponse.ProtoReflect.Descriptor instead.
 func (*CreateNamespaceResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{164}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{169}
 }
 
 func (x *CreateNamespaceResponse) GetNamespace() *Namespace {
@@ -13727,7 +14007,7 @@ type UpdateNamespaceRequest struct {
 
 func (x *UpdateNamespaceRequest) Reset() {
 	*x = UpdateNamespaceRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[165]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[170]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13739,7 +14019,7 @@ func (x *UpdateNamespaceRequest) String() string {
 func (*UpdateNamespaceRequest) ProtoMessage() {}
 
 func (x *UpdateNamespaceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[165]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[170]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13752,7 +14032,7 @@ func (x *UpdateNamespaceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateNamespaceRequest.ProtoReflect.Descriptor instead.
 func (*UpdateNamespaceRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{165}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{170}
 }
 
 func (x *UpdateNamespaceRequest) GetName() string {
@@ -13785,7 +14065,7 @@ type UpdateNamespaceResponse struct {
 
 func (x *UpdateNamespaceResponse) Reset() {
 	*x = UpdateNamespaceResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[166]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[171]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13797,7 +14077,7 @@ func (x *UpdateNamespaceResponse) String() string {
 func (*UpdateNamespaceResponse) ProtoMessage() {}
 
 func (x *UpdateNamespaceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[166]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[171]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13810,7 +14090,7 @@ func (x *UpdateNamespaceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateNamespaceResponse.ProtoReflect.Descriptor instead.
 func (*UpdateNamespaceResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{166}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{171}
 }
 
 func (x *UpdateNamespaceResponse) GetNamespace() *Namespace {
@@ -13829,7 +14109,7 @@ type DeleteNamespaceRequest struct {
 
 func (x *DeleteNamespaceRequest) Reset() {
 	*x = DeleteNamespaceRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[167]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[172]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13841,7 +14121,7 @@ func (x *DeleteNamespaceRequest) String() string {
 func (*DeleteNamespaceRequest) ProtoMessage() {}
 
 func (x *DeleteNamespaceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[167]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[172]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13854,7 +14134,7 @@ func (x *DeleteNamespaceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteNamespaceRequest.ProtoReflect.Descriptor instead.
 func (*DeleteNamespaceRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{167}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{172}
 }
 
 func (x *DeleteNamespaceRequest) GetName() string {
@@ -13872,7 +14152,7 @@ type DeleteNamespaceResponse struct {
 
 func (x *DeleteNamespaceResponse) Reset() {
 	*x = DeleteNamespaceResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[168]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[173]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13884,7 +14164,7 @@ func (x *DeleteNamespaceResponse) String() string {
 func (*DeleteNamespaceResponse) ProtoMessage() {}
 
 func (x *DeleteNamespaceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[168]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[173]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13897,7 +14177,7 @@ func (x *DeleteNamespaceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteNamespaceResponse.ProtoReflect.Descriptor instead.
 func (*DeleteNamespaceResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{168}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{173}
 }
 
 type GetNamespaceRequest struct {
@@ -13909,7 +14189,7 @@ type GetNamespaceRequest struct {
 
 func (x *GetNamespaceRequest) Reset() {
 	*x = GetNamespaceRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[169]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[174]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13921,7 +14201,7 @@ func (x *GetNamespaceRequest) String() string {
 func (*GetNamespaceRequest) ProtoMessage() {}
 
 func (x *GetNamespaceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[169]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[174]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13934,7 +14214,7 @@ func (x *GetNamespaceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetNamespaceRequest.ProtoReflect.Descriptor instead.
 func (*GetNamespaceRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{169}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{174}
 }
 
 func (x *GetNamespaceRequest) GetName() string {
@@ -13965,7 +14245,7 @@ type GetNamespaceResponse struct {
 
 func (x *GetNamespaceResponse) Reset() {
 	*x = GetNamespaceResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[170]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[175]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13977,7 +14257,7 @@ func (x *GetNamespaceResponse) String() string {
 func (*GetNamespaceResponse) ProtoMessage() {}
 
 func (x *GetNamespaceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[170]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[175]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13990,7 +14270,7 @@ func (x *GetNamespaceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetNamespaceResponse.ProtoReflect.Descriptor instead.
 func (*GetNamespaceResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{170}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{175}
 }
 
 func (x *GetNamespaceResponse) GetNamespace() *Namespace {
@@ -14063,7 +14343,7 @@ type ListNamespacesRequest struct {
 
 func (x *ListNamespacesRequest) Reset() {
 	*x = ListNamespacesRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[171]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[176]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14075,7 +14355,7 @@ func (x *ListNamespacesRequest) String() string {
 func (*ListNamespacesRequest) ProtoMessage() {}
 
 func (x *ListNamespacesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[171]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[176]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14088,7 +14368,7 @@ func (x *ListNamespacesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNamespacesRequest.ProtoReflect.Descriptor instead.
 func (*ListNamespacesRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{171}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{176}
 }
 
 func (x *ListNamespacesRequest) GetLimit() uint32 {
@@ -14123,7 +14403,7 @@ type ListNamespacesResponse struct {
 
 func (x *ListNamespacesResponse) Reset() {
 	*x = ListNamespacesResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[172]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[177]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14135,7 +14415,7 @@ func (x *ListNamespacesResponse) String() string {
 func (*ListNamespacesResponse) ProtoMessage() {}
 
 func (x *ListNamespacesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[172]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[177]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14148,7 +14428,7 @@ func (x *ListNamespacesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNamespacesResponse.ProtoReflect.Descriptor instead.
 func (*ListNamespacesResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{172}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{177}
 }
 
 func (x *ListNamespacesResponse) GetNamespaces() []*Namespace {
@@ -14181,7 +14461,7 @@ type ScheduleDefinition struct {
 
 func (x *ScheduleDefinition) Reset() {
 	*x = ScheduleDefinition{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[173]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[178]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14193,7 +14473,7 @@ func (x *ScheduleDefinition) String() string {
 func (*ScheduleDefinition) ProtoMessage() {}
 
 func (x *ScheduleDefinition) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[173]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[178]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14206,7 +14486,7 @@ func (x *ScheduleDefinition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleDefinition.ProtoReflect.Descriptor instead.
 func (*ScheduleDefinition) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{173}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{178}
 }
 
 func (x *ScheduleDefinition) GetCron() string {
@@ -14245,7 +14525,7 @@ type Schedule struct {
 
 func (x *Schedule) Reset() {
 	*x = Schedule{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[174]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[179]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14257,7 +14537,7 @@ func (x *Schedule) String() string {
 func (*Schedule) ProtoMessage() {}
 
 func (x *Schedule) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[174]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[179]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14270,7 +14550,7 @@ func (x *Schedule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Schedule.ProtoReflect.Descriptor instead.
 func (*Schedule) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{174}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{179}
 }
 
 func (x *Schedule) GetName() string {
@@ -14318,7 +14598,7 @@ type CreateScheduleRequest struct {
 
 func (x *CreateScheduleRequest) Reset() {
 	*x = CreateScheduleRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[175]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[180]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14330,7 +14610,7 @@ func (x *CreateScheduleRequest) String() string {
 func (*CreateScheduleRequest) ProtoMessage() {}
 
 func (x *CreateScheduleRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[175]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[180]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14343,7 +14623,7 @@ func (x *CreateScheduleRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateScheduleRequest.ProtoReflect.Descriptor instead.
 func (*CreateScheduleRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{175}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{180}
 }
 
 func (x *CreateScheduleRequest) GetName() string {
@@ -14369,7 +14649,7 @@ type CreateScheduleResponse struct {
 
 func (x *CreateScheduleResponse) Reset() {
 	*x = CreateScheduleResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[176]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[181]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14381,7 +14661,7 @@ func (x *CreateScheduleResponse) String() string {
 func (*CreateScheduleResponse) ProtoMessage() {}
 
 func (x *CreateScheduleResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[176]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[181]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14394,7 +14674,7 @@ func (x *CreateScheduleResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateScheduleResponse.ProtoReflect.Descriptor instead.
 func (*CreateScheduleResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{176}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{181}
 }
 
 func (x *CreateScheduleResponse) GetSchedule() *Schedule {
@@ -14414,7 +14694,7 @@ type UpdateScheduleRequest struct {
 
 func (x *UpdateScheduleRequest) Reset() {
 	*x = UpdateScheduleRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[177]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[182]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14426,7 +14706,7 @@ func (x *UpdateScheduleRequest) String() string {
 func (*UpdateScheduleRequest) ProtoMessage() {}
 
 func (x *UpdateScheduleRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[177]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[182]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14439,7 +14719,7 @@ func (x *UpdateScheduleRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateScheduleRequest.ProtoReflect.Descriptor instead.
 func (*UpdateScheduleRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{177}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{182}
 }
 
 func (x *UpdateScheduleRequest) GetName() string {
@@ -14465,7 +14745,7 @@ type UpdateScheduleResponse struct {
 
 func (x *UpdateScheduleResponse) Reset() {
 	*x = UpdateScheduleResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[178]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[183]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14477,7 +14757,7 @@ func (x *UpdateScheduleResponse) String() string {
 func (*UpdateScheduleResponse) ProtoMessage() {}
 
 func (x *UpdateScheduleResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[178]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[183]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14490,7 +14770,7 @@ func (x *UpdateScheduleResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateScheduleResponse.ProtoReflect.Descriptor instead.
 func (*UpdateScheduleResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{178}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{183}
 }
 
 func (x *UpdateScheduleResponse) GetSchedule() *Schedule {
@@ -14509,7 +14789,7 @@ type DeleteScheduleRequest struct {
 
 func (x *DeleteScheduleRequest) Reset() {
 	*x = DeleteScheduleRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[179]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[184]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14521,7 +14801,7 @@ func (x *DeleteScheduleRequest) String() string {
 func (*DeleteScheduleRequest) ProtoMessage() {}
 
 func (x *DeleteScheduleRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[179]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[184]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14534,7 +14814,7 @@ func (x *DeleteScheduleRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteScheduleRequest.ProtoReflect.Descriptor instead.
 func (*DeleteScheduleRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{179}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{184}
 }
 
 func (x *DeleteScheduleRequest) GetName() string {
@@ -14552,7 +14832,7 @@ type DeleteScheduleResponse struct {
 
 func (x *DeleteScheduleResponse) Reset() {
 	*x = DeleteScheduleResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[180]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[185]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14564,7 +14844,7 @@ func (x *DeleteScheduleResponse) String() string {
 func (*DeleteScheduleResponse) ProtoMessage() {}
 
 func (x *DeleteScheduleResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[180]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[185]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14577,7 +14857,7 @@ func (x *DeleteScheduleResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteScheduleResponse.ProtoReflect.Descriptor instead.
 func (*DeleteScheduleResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{180}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{185}
 }
 
 type ListSchedulesRequest struct {
@@ -14594,7 +14874,7 @@ type ListSchedulesRequest struct {
 
 func (x *ListSchedulesRequest) Reset() {
 	*x = ListSchedulesRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[181]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[186]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14606,7 +14886,7 @@ func (x *ListSchedulesRequest) String() string {
 func (*ListSchedulesRequest) ProtoMessage() {}
 
 func (x *ListSchedulesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[181]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[186]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14619,7 +14899,7 @@ func (x *ListSchedulesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSchedulesRequest.ProtoReflect.Descriptor instead.
 func (*ListSchedulesRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{181}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{186}
 }
 
 func (x *ListSchedulesRequest) GetCursor() string {
@@ -14654,7 +14934,7 @@ type ListSchedulesResponse struct {
 
 func (x *ListSchedulesResponse) Reset() {
 	*x = ListSchedulesResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[182]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[187]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14666,7 +14946,7 @@ func (x *ListSchedulesResponse) String() string {
 func (*ListSchedulesResponse) ProtoMessage() {}
 
 func (x *ListSchedulesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[182]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[187]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14679,7 +14959,7 @@ func (x *ListSchedulesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSchedulesResponse.ProtoReflect.Descriptor instead.
 func (*ListSchedulesResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{182}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{187}
 }
 
 func (x *ListSchedulesResponse) GetSchedules() []*Schedule {
@@ -14712,7 +14992,7 @@ type SharedLimitSettings struct {
 
 func (x *SharedLimitSettings) Reset() {
 	*x = SharedLimitSettings{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[183]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[188]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14724,7 +15004,7 @@ func (x *SharedLimitSettings) String() string {
 func (*SharedLimitSettings) ProtoMessage() {}
 
 func (x *SharedLimitSettings) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[183]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[188]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14737,7 +15017,7 @@ func (x *SharedLimitSettings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SharedLimitSettings.ProtoReflect.Descriptor instead.
 func (*SharedLimitSettings) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{183}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{188}
 }
 
 func (x *SharedLimitSettings) GetRateLimit() string {
@@ -14777,7 +15057,7 @@ type SharedLimit struct {
 
 func (x *SharedLimit) Reset() {
 	*x = SharedLimit{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[184]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[189]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14789,7 +15069,7 @@ func (x *SharedLimit) String() string {
 func (*SharedLimit) ProtoMessage() {}
 
 func (x *SharedLimit) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[184]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[189]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14802,7 +15082,7 @@ func (x *SharedLimit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SharedLimit.ProtoReflect.Descriptor instead.
 func (*SharedLimit) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{184}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{189}
 }
 
 func (x *SharedLimit) GetName() string {
@@ -14850,7 +15130,7 @@ type SharedLimitUse struct {
 
 func (x *SharedLimitUse) Reset() {
 	*x = SharedLimitUse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[185]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[190]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14862,7 +15142,7 @@ func (x *SharedLimitUse) String() string {
 func (*SharedLimitUse) ProtoMessage() {}
 
 func (x *SharedLimitUse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[185]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[190]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14875,7 +15155,7 @@ func (x *SharedLimitUse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SharedLimitUse.ProtoReflect.Descriptor instead.
 func (*SharedLimitUse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{185}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{190}
 }
 
 func (x *SharedLimitUse) GetGroup() string {
@@ -14902,7 +15182,7 @@ type CreateSharedLimitRequest struct {
 
 func (x *CreateSharedLimitRequest) Reset() {
 	*x = CreateSharedLimitRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[186]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[191]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14914,7 +15194,7 @@ func (x *CreateSharedLimitRequest) String() string {
 func (*CreateSharedLimitRequest) ProtoMessage() {}
 
 func (x *CreateSharedLimitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[186]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[191]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14927,7 +15207,7 @@ func (x *CreateSharedLimitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateSharedLimitRequest.ProtoReflect.Descriptor instead.
 func (*CreateSharedLimitRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{186}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{191}
 }
 
 func (x *CreateSharedLimitRequest) GetName() string {
@@ -14953,7 +15233,7 @@ type CreateSharedLimitResponse struct {
 
 func (x *CreateSharedLimitResponse) Reset() {
 	*x = CreateSharedLimitResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[187]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[192]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14965,7 +15245,7 @@ func (x *CreateSharedLimitResponse) String() string {
 func (*CreateSharedLimitResponse) ProtoMessage() {}
 
 func (x *CreateSharedLimitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[187]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[192]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14978,7 +15258,7 @@ func (x *CreateSharedLimitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateSharedLimitResponse.ProtoReflect.Descriptor instead.
 func (*CreateSharedLimitResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{187}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{192}
 }
 
 func (x *CreateSharedLimitResponse) GetLimit() *SharedLimit {
@@ -15000,7 +15280,7 @@ type UpdateSharedLimitRequest struct {
 
 func (x *UpdateSharedLimitRequest) Reset() {
 	*x = UpdateSharedLimitRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[188]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[193]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15012,7 +15292,7 @@ func (x *UpdateSharedLimitRequest) String() string {
 func (*UpdateSharedLimitRequest) ProtoMessage() {}
 
 func (x *UpdateSharedLimitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[188]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[193]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15025,7 +15305,7 @@ func (x *UpdateSharedLimitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateSharedLimitRequest.ProtoReflect.Descriptor instead.
 func (*UpdateSharedLimitRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{188}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{193}
 }
 
 func (x *UpdateSharedLimitRequest) GetName() string {
@@ -15058,7 +15338,7 @@ type UpdateSharedLimitResponse struct {
 
 func (x *UpdateSharedLimitResponse) Reset() {
 	*x = UpdateSharedLimitResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[189]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[194]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15070,7 +15350,7 @@ func (x *UpdateSharedLimitResponse) String() string {
 func (*UpdateSharedLimitResponse) ProtoMessage() {}
 
 func (x *UpdateSharedLimitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[189]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[194]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15083,7 +15363,7 @@ func (x *UpdateSharedLimitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateSharedLimitResponse.ProtoReflect.Descriptor instead.
 func (*UpdateSharedLimitResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{189}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{194}
 }
 
 func (x *UpdateSharedLimitResponse) GetLimit() *SharedLimit {
@@ -15102,7 +15382,7 @@ type DeleteSharedLimitRequest struct {
 
 func (x *DeleteSharedLimitRequest) Reset() {
 	*x = DeleteSharedLimitRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[190]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[195]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15114,7 +15394,7 @@ func (x *DeleteSharedLimitRequest) String() string {
 func (*DeleteSharedLimitRequest) ProtoMessage() {}
 
 func (x *DeleteSharedLimitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[190]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[195]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15127,7 +15407,7 @@ func (x *DeleteSharedLimitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSharedLimitRequest.ProtoReflect.Descriptor instead.
 func (*DeleteSharedLimitRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{190}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{195}
 }
 
 func (x *DeleteSharedLimitRequest) GetName() string {
@@ -15145,7 +15425,7 @@ type DeleteSharedLimitResponse struct {
 
 func (x *DeleteSharedLimitResponse) Reset() {
 	*x = DeleteSharedLimitResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[191]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[196]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15157,7 +15437,7 @@ func (x *DeleteSharedLimitResponse) String() string {
 func (*DeleteSharedLimitResponse) ProtoMessage() {}
 
 func (x *DeleteSharedLimitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[191]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[196]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15170,7 +15450,7 @@ func (x *DeleteSharedLimitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSharedLimitResponse.ProtoReflect.Descriptor instead.
 func (*DeleteSharedLimitResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{191}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{196}
 }
 
 type ListSharedLimitsRequest struct {
@@ -15183,7 +15463,7 @@ type ListSharedLimitsRequest struct {
 
 func (x *ListSharedLimitsRequest) Reset() {
 	*x = ListSharedLimitsRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[192]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[197]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15195,7 +15475,7 @@ func (x *ListSharedLimitsRequest) String() string {
 func (*ListSharedLimitsRequest) ProtoMessage() {}
 
 func (x *ListSharedLimitsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[192]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[197]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15208,7 +15488,7 @@ func (x *ListSharedLimitsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSharedLimitsRequest.ProtoReflect.Descriptor instead.
 func (*ListSharedLimitsRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{192}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{197}
 }
 
 func (x *ListSharedLimitsRequest) GetName() string {
@@ -15227,7 +15507,7 @@ type ListSharedLimitsResponse struct {
 
 func (x *ListSharedLimitsResponse) Reset() {
 	*x = ListSharedLimitsResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[193]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[198]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15239,7 +15519,7 @@ func (x *ListSharedLimitsResponse) String() string {
 func (*ListSharedLimitsResponse) ProtoMessage() {}
 
 func (x *ListSharedLimitsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[193]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[198]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15252,7 +15532,7 @@ func (x *ListSharedLimitsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSharedLimitsResponse.ProtoReflect.Descriptor instead.
 func (*ListSharedLimitsResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{193}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{198}
 }
 
 func (x *ListSharedLimitsResponse) GetLimits() []*SharedLimit {
@@ -15283,7 +15563,7 @@ type CheckSettingsRequest struct {
 
 func (x *CheckSettingsRequest) Reset() {
 	*x = CheckSettingsRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[194]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[199]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15295,7 +15575,7 @@ func (x *CheckSettingsRequest) String() string {
 func (*CheckSettingsRequest) ProtoMessage() {}
 
 func (x *CheckSettingsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[194]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[199]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15308,7 +15588,7 @@ func (x *CheckSettingsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckSettingsRequest.ProtoReflect.Descriptor instead.
 func (*CheckSettingsRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{194}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{199}
 }
 
 func (x *CheckSettingsRequest) GetName() string {
@@ -15418,7 +15698,7 @@ type CheckSettingsResponse struct {
 
 func (x *CheckSettingsResponse) Reset() {
 	*x = CheckSettingsResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[195]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[200]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15430,7 +15710,7 @@ func (x *CheckSettingsResponse) String() string {
 func (*CheckSettingsResponse) ProtoMessage() {}
 
 func (x *CheckSettingsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[195]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[200]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15443,7 +15723,7 @@ func (x *CheckSettingsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckSettingsResponse.ProtoReflect.Descriptor instead.
 func (*CheckSettingsResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{195}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{200}
 }
 
 func (x *CheckSettingsResponse) GetGroup() *GroupSettings {
@@ -15489,7 +15769,7 @@ type UpgradeClusterRequest struct {
 
 func (x *UpgradeClusterRequest) Reset() {
 	*x = UpgradeClusterRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[196]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[201]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15501,7 +15781,7 @@ func (x *UpgradeClusterRequest) String() string {
 func (*UpgradeClusterRequest) ProtoMessage() {}
 
 func (x *UpgradeClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[196]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[201]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15514,7 +15794,7 @@ func (x *UpgradeClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpgradeClusterRequest.ProtoReflect.Descriptor instead.
 func (*UpgradeClusterRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{196}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{201}
 }
 
 type UpgradeClusterResponse struct {
@@ -15526,7 +15806,7 @@ type UpgradeClusterResponse struct {
 
 func (x *UpgradeClusterResponse) Reset() {
 	*x = UpgradeClusterResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[197]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[202]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15538,7 +15818,7 @@ func (x *UpgradeClusterResponse) String() string {
 func (*UpgradeClusterResponse) ProtoMessage() {}
 
 func (x *UpgradeClusterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[197]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[202]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15551,7 +15831,7 @@ func (x *UpgradeClusterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpgradeClusterResponse.ProtoReflect.Descriptor instead.
 func (*UpgradeClusterResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{197}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{202}
 }
 
 func (x *UpgradeClusterResponse) GetFeatureLevel() uint32 {
@@ -15571,7 +15851,7 @@ type ListFindingsRequest struct {
 
 func (x *ListFindingsRequest) Reset() {
 	*x = ListFindingsRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[198]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[203]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15583,7 +15863,7 @@ func (x *ListFindingsRequest) String() string {
 func (*ListFindingsRequest) ProtoMessage() {}
 
 func (x *ListFindingsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[198]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[203]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15596,7 +15876,7 @@ func (x *ListFindingsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListFindingsRequest.ProtoReflect.Descriptor instead.
 func (*ListFindingsRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{198}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{203}
 }
 
 func (x *ListFindingsRequest) GetLimit() uint32 {
@@ -15621,7 +15901,7 @@ type ListFindingsResponse struct {
 
 func (x *ListFindingsResponse) Reset() {
 	*x = ListFindingsResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[199]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[204]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15633,7 +15913,7 @@ func (x *ListFindingsResponse) String() string {
 func (*ListFindingsResponse) ProtoMessage() {}
 
 func (x *ListFindingsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[199]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[204]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15646,7 +15926,7 @@ func (x *ListFindingsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListFindingsResponse.ProtoReflect.Descriptor instead.
 func (*ListFindingsResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{199}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{204}
 }
 
 func (x *ListFindingsResponse) GetFindings() []*Finding {
@@ -15708,7 +15988,7 @@ type Finding struct {
 
 func (x *Finding) Reset() {
 	*x = Finding{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[200]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[205]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15720,7 +16000,7 @@ func (x *Finding) String() string {
 func (*Finding) ProtoMessage() {}
 
 func (x *Finding) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[200]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[205]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15733,7 +16013,7 @@ func (x *Finding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Finding.ProtoReflect.Descriptor instead.
 func (*Finding) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{200}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{205}
 }
 
 func (x *Finding) GetKind() string {
@@ -15830,7 +16110,7 @@ type GetFiguresRequest struct {
 
 func (x *GetFiguresRequest) Reset() {
 	*x = GetFiguresRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[201]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[206]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15842,7 +16122,7 @@ func (x *GetFiguresRequest) String() string {
 func (*GetFiguresRequest) ProtoMessage() {}
 
 func (x *GetFiguresRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[201]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[206]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15855,7 +16135,7 @@ func (x *GetFiguresRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetFiguresRequest.ProtoReflect.Descriptor instead.
 func (*GetFiguresRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{201}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{206}
 }
 
 func (x *GetFiguresRequest) GetSince() *timestamppb.Timestamp {
@@ -15885,7 +16165,7 @@ type GetFiguresResponse struct {
 
 func (x *GetFiguresResponse) Reset() {
 	*x = GetFiguresResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[202]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[207]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15897,7 +16177,7 @@ func (x *GetFiguresResponse) String() string {
 func (*GetFiguresResponse) ProtoMessage() {}
 
 func (x *GetFiguresResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[202]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[207]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15910,7 +16190,7 @@ func (x *GetFiguresResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetFiguresResponse.ProtoReflect.Descriptor instead.
 func (*GetFiguresResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{202}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{207}
 }
 
 func (x *GetFiguresResponse) GetPoints() []*FigurePoint {
@@ -15988,7 +16268,7 @@ type FigurePoint struct {
 
 func (x *FigurePoint) Reset() {
 	*x = FigurePoint{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[203]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[208]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16000,7 +16280,7 @@ func (x *FigurePoint) String() string {
 func (*FigurePoint) ProtoMessage() {}
 
 func (x *FigurePoint) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[203]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[208]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16013,7 +16293,7 @@ func (x *FigurePoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FigurePoint.ProtoReflect.Descriptor instead.
 func (*FigurePoint) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{203}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{208}
 }
 
 func (x *FigurePoint) GetAt() *timestamppb.Timestamp {
@@ -16126,7 +16406,7 @@ type Percentiles struct {
 
 func (x *Percentiles) Reset() {
 	*x = Percentiles{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[204]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[209]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16138,7 +16418,7 @@ func (x *Percentiles) String() string {
 func (*Percentiles) ProtoMessage() {}
 
 func (x *Percentiles) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[204]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[209]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16151,7 +16431,7 @@ func (x *Percentiles) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Percentiles.ProtoReflect.Descriptor instead.
 func (*Percentiles) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{204}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{209}
 }
 
 func (x *Percentiles) GetP50() float64 {
@@ -16176,7 +16456,7 @@ type DescribeClusterRequest struct {
 
 func (x *DescribeClusterRequest) Reset() {
 	*x = DescribeClusterRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[205]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[210]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16188,7 +16468,7 @@ func (x *DescribeClusterRequest) String() string {
 func (*DescribeClusterRequest) ProtoMessage() {}
 
 func (x *DescribeClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[205]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[210]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16201,7 +16481,7 @@ func (x *DescribeClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeClusterRequest.ProtoReflect.Descriptor instead.
 func (*DescribeClusterRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{205}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{210}
 }
 
 type DescribeClusterResponse struct {
@@ -16243,7 +16523,7 @@ type DescribeClusterResponse struct {
 
 func (x *DescribeClusterResponse) Reset() {
 	*x = DescribeClusterResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[206]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[211]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16255,7 +16535,7 @@ func (x *DescribeClusterResponse) String() string {
 func (*DescribeClusterResponse) ProtoMessage() {}
 
 func (x *DescribeClusterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[206]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[211]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16268,7 +16548,7 @@ func (x *DescribeClusterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeClusterResponse.ProtoReflect.Descriptor instead.
 func (*DescribeClusterResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{206}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{211}
 }
 
 func (x *DescribeClusterResponse) GetClusterId() string {
@@ -16407,7 +16687,7 @@ type Zone struct {
 
 func (x *Zone) Reset() {
 	*x = Zone{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[207]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[212]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16419,7 +16699,7 @@ func (x *Zone) String() string {
 func (*Zone) ProtoMessage() {}
 
 func (x *Zone) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[207]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[212]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16432,7 +16712,7 @@ func (x *Zone) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Zone.ProtoReflect.Descriptor instead.
 func (*Zone) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{207}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{212}
 }
 
 func (x *Zone) GetName() string {
@@ -16502,7 +16782,7 @@ type RoundTrip struct {
 
 func (x *RoundTrip) Reset() {
 	*x = RoundTrip{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[208]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[213]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16514,7 +16794,7 @@ func (x *RoundTrip) String() string {
 func (*RoundTrip) ProtoMessage() {}
 
 func (x *RoundTrip) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[208]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[213]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16527,7 +16807,7 @@ func (x *RoundTrip) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RoundTrip.ProtoReflect.Descriptor instead.
 func (*RoundTrip) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{208}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{213}
 }
 
 func (x *RoundTrip) GetZone() string {
@@ -16556,7 +16836,7 @@ type ZoneSurvival struct {
 
 func (x *ZoneSurvival) Reset() {
 	*x = ZoneSurvival{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[209]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[214]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16568,7 +16848,7 @@ func (x *ZoneSurvival) String() string {
 func (*ZoneSurvival) ProtoMessage() {}
 
 func (x *ZoneSurvival) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[209]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[214]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16581,7 +16861,7 @@ func (x *ZoneSurvival) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ZoneSurvival.ProtoReflect.Descriptor instead.
 func (*ZoneSurvival) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{209}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{214}
 }
 
 func (x *ZoneSurvival) GetSurvives() bool {
@@ -16609,7 +16889,7 @@ type PreferZonesRequest struct {
 
 func (x *PreferZonesRequest) Reset() {
 	*x = PreferZonesRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[210]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[215]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16621,7 +16901,7 @@ func (x *PreferZonesRequest) String() string {
 func (*PreferZonesRequest) ProtoMessage() {}
 
 func (x *PreferZonesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[210]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[215]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16634,7 +16914,7 @@ func (x *PreferZonesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreferZonesRequest.ProtoReflect.Descriptor instead.
 func (*PreferZonesRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{210}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{215}
 }
 
 func (x *PreferZonesRequest) GetZones() []string {
@@ -16654,7 +16934,7 @@ type PreferZonesResponse struct {
 
 func (x *PreferZonesResponse) Reset() {
 	*x = PreferZonesResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[211]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[216]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16666,7 +16946,7 @@ func (x *PreferZonesResponse) String() string {
 func (*PreferZonesResponse) ProtoMessage() {}
 
 func (x *PreferZonesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[211]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[216]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16679,7 +16959,7 @@ func (x *PreferZonesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreferZonesResponse.ProtoReflect.Descriptor instead.
 func (*PreferZonesResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{211}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{216}
 }
 
 func (x *PreferZonesResponse) GetWarning() string {
@@ -16700,7 +16980,7 @@ type DrainZoneRequest struct {
 
 func (x *DrainZoneRequest) Reset() {
 	*x = DrainZoneRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[212]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[217]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16712,7 +16992,7 @@ func (x *DrainZoneRequest) String() string {
 func (*DrainZoneRequest) ProtoMessage() {}
 
 func (x *DrainZoneRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[212]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[217]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16725,7 +17005,7 @@ func (x *DrainZoneRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainZoneRequest.ProtoReflect.Descriptor instead.
 func (*DrainZoneRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{212}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{217}
 }
 
 func (x *DrainZoneRequest) GetZone() string {
@@ -16750,7 +17030,7 @@ type DrainZoneResponse struct {
 
 func (x *DrainZoneResponse) Reset() {
 	*x = DrainZoneResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[213]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[218]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16762,7 +17042,7 @@ func (x *DrainZoneResponse) String() string {
 func (*DrainZoneResponse) ProtoMessage() {}
 
 func (x *DrainZoneResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[213]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[218]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16775,7 +17055,7 @@ func (x *DrainZoneResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainZoneResponse.ProtoReflect.Descriptor instead.
 func (*DrainZoneResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{213}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{218}
 }
 
 // Doubling describes the growth of the number of partitions.
@@ -16801,7 +17081,7 @@ type Doubling struct {
 
 func (x *Doubling) Reset() {
 	*x = Doubling{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[214]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[219]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16813,7 +17093,7 @@ func (x *Doubling) String() string {
 func (*Doubling) ProtoMessage() {}
 
 func (x *Doubling) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[214]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[219]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16826,7 +17106,7 @@ func (x *Doubling) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Doubling.ProtoReflect.Descriptor instead.
 func (*Doubling) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{214}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{219}
 }
 
 func (x *Doubling) GetState() string {
@@ -16896,7 +17176,7 @@ type SplitProgress struct {
 
 func (x *SplitProgress) Reset() {
 	*x = SplitProgress{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[215]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[220]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16908,7 +17188,7 @@ func (x *SplitProgress) String() string {
 func (*SplitProgress) ProtoMessage() {}
 
 func (x *SplitProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[215]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[220]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16921,7 +17201,7 @@ func (x *SplitProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SplitProgress.ProtoReflect.Descriptor instead.
 func (*SplitProgress) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{215}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{220}
 }
 
 func (x *SplitProgress) GetNode() string {
@@ -16972,7 +17252,7 @@ type DoublePartitionsRequest struct {
 
 func (x *DoublePartitionsRequest) Reset() {
 	*x = DoublePartitionsRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[216]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[221]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16984,7 +17264,7 @@ func (x *DoublePartitionsRequest) String() string {
 func (*DoublePartitionsRequest) ProtoMessage() {}
 
 func (x *DoublePartitionsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[216]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[221]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16997,7 +17277,7 @@ func (x *DoublePartitionsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DoublePartitionsRequest.ProtoReflect.Descriptor instead.
 func (*DoublePartitionsRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{216}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{221}
 }
 
 func (x *DoublePartitionsRequest) GetDryRun() bool {
@@ -17032,7 +17312,7 @@ type DoublePartitionsResponse struct {
 
 func (x *DoublePartitionsResponse) Reset() {
 	*x = DoublePartitionsResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[217]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[222]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17044,7 +17324,7 @@ func (x *DoublePartitionsResponse) String() string {
 func (*DoublePartitionsResponse) ProtoMessage() {}
 
 func (x *DoublePartitionsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[217]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[222]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17057,7 +17337,7 @@ func (x *DoublePartitionsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DoublePartitionsResponse.ProtoReflect.Descriptor instead.
 func (*DoublePartitionsResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{217}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{222}
 }
 
 func (x *DoublePartitionsResponse) GetPartitions() uint32 {
@@ -17110,7 +17390,7 @@ type SplitSpace struct {
 
 func (x *SplitSpace) Reset() {
 	*x = SplitSpace{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[218]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[223]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17122,7 +17402,7 @@ func (x *SplitSpace) String() string {
 func (*SplitSpace) ProtoMessage() {}
 
 func (x *SplitSpace) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[218]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[223]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17135,7 +17415,7 @@ func (x *SplitSpace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SplitSpace.ProtoReflect.Descriptor instead.
 func (*SplitSpace) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{218}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{223}
 }
 
 func (x *SplitSpace) GetNode() string {
@@ -17167,7 +17447,7 @@ type StopDoublingRequest struct {
 
 func (x *StopDoublingRequest) Reset() {
 	*x = StopDoublingRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[219]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[224]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17179,7 +17459,7 @@ func (x *StopDoublingRequest) String() string {
 func (*StopDoublingRequest) ProtoMessage() {}
 
 func (x *StopDoublingRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[219]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[224]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17192,7 +17472,7 @@ func (x *StopDoublingRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopDoublingRequest.ProtoReflect.Descriptor instead.
 func (*StopDoublingRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{219}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{224}
 }
 
 type StopDoublingResponse struct {
@@ -17209,7 +17489,7 @@ type StopDoublingResponse struct {
 
 func (x *StopDoublingResponse) Reset() {
 	*x = StopDoublingResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[220]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[225]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17221,7 +17501,7 @@ func (x *StopDoublingResponse) String() string {
 func (*StopDoublingResponse) ProtoMessage() {}
 
 func (x *StopDoublingResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[220]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[225]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17234,7 +17514,7 @@ func (x *StopDoublingResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopDoublingResponse.ProtoReflect.Descriptor instead.
 func (*StopDoublingResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{220}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{225}
 }
 
 func (x *StopDoublingResponse) GetStopped() bool {
@@ -17269,7 +17549,7 @@ type SetAutoDoublingRequest struct {
 
 func (x *SetAutoDoublingRequest) Reset() {
 	*x = SetAutoDoublingRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[221]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[226]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17281,7 +17561,7 @@ func (x *SetAutoDoublingRequest) String() string {
 func (*SetAutoDoublingRequest) ProtoMessage() {}
 
 func (x *SetAutoDoublingRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[221]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[226]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17294,7 +17574,7 @@ func (x *SetAutoDoublingRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetAutoDoublingRequest.ProtoReflect.Descriptor instead.
 func (*SetAutoDoublingRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{221}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{226}
 }
 
 func (x *SetAutoDoublingRequest) GetMax() uint32 {
@@ -17314,7 +17594,7 @@ type SetAutoDoublingResponse struct {
 
 func (x *SetAutoDoublingResponse) Reset() {
 	*x = SetAutoDoublingResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[222]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[227]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17326,7 +17606,7 @@ func (x *SetAutoDoublingResponse) String() string {
 func (*SetAutoDoublingResponse) ProtoMessage() {}
 
 func (x *SetAutoDoublingResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[222]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[227]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17339,7 +17619,7 @@ func (x *SetAutoDoublingResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetAutoDoublingResponse.ProtoReflect.Descriptor instead.
 func (*SetAutoDoublingResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{222}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{227}
 }
 
 func (x *SetAutoDoublingResponse) GetWarning() string {
@@ -17362,7 +17642,7 @@ type UpdateSafety struct {
 
 func (x *UpdateSafety) Reset() {
 	*x = UpdateSafety{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[223]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[228]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17374,7 +17654,7 @@ func (x *UpdateSafety) String() string {
 func (*UpdateSafety) ProtoMessage() {}
 
 func (x *UpdateSafety) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[223]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[228]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17387,7 +17667,7 @@ func (x *UpdateSafety) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateSafety.ProtoReflect.Descriptor instead.
 func (*UpdateSafety) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{223}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{228}
 }
 
 func (x *UpdateSafety) GetSafe() bool {
@@ -17422,7 +17702,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[224]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[229]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17434,7 +17714,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[224]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[229]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17447,7 +17727,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{224}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{229}
 }
 
 func (x *Event) GetAt() *timestamppb.Timestamp {
@@ -17496,7 +17776,7 @@ type Operation struct {
 
 func (x *Operation) Reset() {
 	*x = Operation{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[225]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[230]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17508,7 +17788,7 @@ func (x *Operation) String() string {
 func (*Operation) ProtoMessage() {}
 
 func (x *Operation) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[225]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[230]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17521,7 +17801,7 @@ func (x *Operation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Operation.ProtoReflect.Descriptor instead.
 func (*Operation) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{225}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{230}
 }
 
 func (x *Operation) GetAt() *timestamppb.Timestamp {
@@ -17550,7 +17830,7 @@ type DrainNodeRequest struct {
 
 func (x *DrainNodeRequest) Reset() {
 	*x = DrainNodeRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[226]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[231]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17562,7 +17842,7 @@ func (x *DrainNodeRequest) String() string {
 func (*DrainNodeRequest) ProtoMessage() {}
 
 func (x *DrainNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[226]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[231]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17575,7 +17855,7 @@ func (x *DrainNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainNodeRequest.ProtoReflect.Descriptor instead.
 func (*DrainNodeRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{226}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{231}
 }
 
 func (x *DrainNodeRequest) GetNode() string {
@@ -17602,7 +17882,7 @@ type DrainNodeResponse struct {
 
 func (x *DrainNodeResponse) Reset() {
 	*x = DrainNodeResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[227]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[232]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17614,7 +17894,7 @@ func (x *DrainNodeResponse) String() string {
 func (*DrainNodeResponse) ProtoMessage() {}
 
 func (x *DrainNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[227]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[232]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17627,7 +17907,7 @@ func (x *DrainNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainNodeResponse.ProtoReflect.Descriptor instead.
 func (*DrainNodeResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{227}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{232}
 }
 
 func (x *DrainNodeResponse) GetWarning() string {
@@ -17647,7 +17927,7 @@ type RemoveNodeRequest struct {
 
 func (x *RemoveNodeRequest) Reset() {
 	*x = RemoveNodeRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[228]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[233]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17659,7 +17939,7 @@ func (x *RemoveNodeRequest) String() string {
 func (*RemoveNodeRequest) ProtoMessage() {}
 
 func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[228]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[233]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17672,7 +17952,7 @@ func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeRequest.ProtoReflect.Descriptor instead.
 func (*RemoveNodeRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{228}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{233}
 }
 
 func (x *RemoveNodeRequest) GetNode() string {
@@ -17692,7 +17972,7 @@ type RemoveNodeResponse struct {
 
 func (x *RemoveNodeResponse) Reset() {
 	*x = RemoveNodeResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[229]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[234]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17704,7 +17984,7 @@ func (x *RemoveNodeResponse) String() string {
 func (*RemoveNodeResponse) ProtoMessage() {}
 
 func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[229]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[234]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17717,7 +17997,7 @@ func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeResponse.ProtoReflect.Descriptor instead.
 func (*RemoveNodeResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{229}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{234}
 }
 
 func (x *RemoveNodeResponse) GetWarning() string {
@@ -17757,7 +18037,7 @@ type Node struct {
 
 func (x *Node) Reset() {
 	*x = Node{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[230]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[235]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17769,7 +18049,7 @@ func (x *Node) String() string {
 func (*Node) ProtoMessage() {}
 
 func (x *Node) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[230]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[235]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17782,7 +18062,7 @@ func (x *Node) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Node.ProtoReflect.Descriptor instead.
 func (*Node) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{230}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{235}
 }
 
 func (x *Node) GetId() string {
@@ -17890,7 +18170,7 @@ type NodeDisk struct {
 
 func (x *NodeDisk) Reset() {
 	*x = NodeDisk{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[231]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[236]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17902,7 +18182,7 @@ func (x *NodeDisk) String() string {
 func (*NodeDisk) ProtoMessage() {}
 
 func (x *NodeDisk) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[231]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[236]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17915,7 +18195,7 @@ func (x *NodeDisk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeDisk.ProtoReflect.Descriptor instead.
 func (*NodeDisk) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{231}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{236}
 }
 
 func (x *NodeDisk) GetFreeBytes() uint64 {
@@ -17951,7 +18231,7 @@ type Addresses struct {
 
 func (x *Addresses) Reset() {
 	*x = Addresses{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[232]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[237]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17963,7 +18243,7 @@ func (x *Addresses) String() string {
 func (*Addresses) ProtoMessage() {}
 
 func (x *Addresses) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[232]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[237]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17976,7 +18256,7 @@ func (x *Addresses) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Addresses.ProtoReflect.Descriptor instead.
 func (*Addresses) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{232}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{237}
 }
 
 func (x *Addresses) GetGrpc() string {
@@ -18028,7 +18308,7 @@ type Partition struct {
 
 func (x *Partition) Reset() {
 	*x = Partition{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[233]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[238]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18040,7 +18320,7 @@ func (x *Partition) String() string {
 func (*Partition) ProtoMessage() {}
 
 func (x *Partition) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[233]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[238]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18053,7 +18333,7 @@ func (x *Partition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Partition.ProtoReflect.Descriptor instead.
 func (*Partition) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{233}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{238}
 }
 
 func (x *Partition) GetId() uint32 {
@@ -18122,7 +18402,7 @@ type VerifyClusterRequest struct {
 
 func (x *VerifyClusterRequest) Reset() {
 	*x = VerifyClusterRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[234]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[239]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18134,7 +18414,7 @@ func (x *VerifyClusterRequest) String() string {
 func (*VerifyClusterRequest) ProtoMessage() {}
 
 func (x *VerifyClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[234]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[239]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18147,7 +18427,7 @@ func (x *VerifyClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifyClusterRequest.ProtoReflect.Descriptor instead.
 func (*VerifyClusterRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{234}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{239}
 }
 
 func (x *VerifyClusterRequest) GetLimitMs() uint32 {
@@ -18167,7 +18447,7 @@ type VerifyClusterResponse struct {
 
 func (x *VerifyClusterResponse) Reset() {
 	*x = VerifyClusterResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[235]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[240]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18179,7 +18459,7 @@ func (x *VerifyClusterResponse) String() string {
 func (*VerifyClusterResponse) ProtoMessage() {}
 
 func (x *VerifyClusterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[235]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[240]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18192,7 +18472,7 @@ func (x *VerifyClusterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifyClusterResponse.ProtoReflect.Descriptor instead.
 func (*VerifyClusterResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{235}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{240}
 }
 
 func (x *VerifyClusterResponse) GetGroups() []*VerifiedGroup {
@@ -18219,7 +18499,7 @@ type VerifiedGroup struct {
 
 func (x *VerifiedGroup) Reset() {
 	*x = VerifiedGroup{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[236]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[241]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18231,7 +18511,7 @@ func (x *VerifiedGroup) String() string {
 func (*VerifiedGroup) ProtoMessage() {}
 
 func (x *VerifiedGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[236]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[241]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18244,7 +18524,7 @@ func (x *VerifiedGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifiedGroup.ProtoReflect.Descriptor instead.
 func (*VerifiedGroup) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{236}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{241}
 }
 
 func (x *VerifiedGroup) GetMeta() bool {
@@ -18304,7 +18584,7 @@ type VerifiedReplica struct {
 
 func (x *VerifiedReplica) Reset() {
 	*x = VerifiedReplica{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[237]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[242]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18316,7 +18596,7 @@ func (x *VerifiedReplica) String() string {
 func (*VerifiedReplica) ProtoMessage() {}
 
 func (x *VerifiedReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[237]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[242]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18329,7 +18609,7 @@ func (x *VerifiedReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifiedReplica.ProtoReflect.Descriptor instead.
 func (*VerifiedReplica) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{237}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{242}
 }
 
 func (x *VerifiedReplica) GetNode() string {
@@ -18413,7 +18693,7 @@ type ExportGroupRequest struct {
 
 func (x *ExportGroupRequest) Reset() {
 	*x = ExportGroupRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[238]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[243]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18425,7 +18705,7 @@ func (x *ExportGroupRequest) String() string {
 func (*ExportGroupRequest) ProtoMessage() {}
 
 func (x *ExportGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[238]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[243]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18438,7 +18718,7 @@ func (x *ExportGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportGroupRequest.ProtoReflect.Descriptor instead.
 func (*ExportGroupRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{238}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{243}
 }
 
 func (x *ExportGroupRequest) GetGroup() uint32 {
@@ -18459,7 +18739,7 @@ type ExportGroupResponse struct {
 
 func (x *ExportGroupResponse) Reset() {
 	*x = ExportGroupResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[239]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[244]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18471,7 +18751,7 @@ func (x *ExportGroupResponse) String() string {
 func (*ExportGroupResponse) ProtoMessage() {}
 
 func (x *ExportGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[239]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[244]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18484,7 +18764,7 @@ func (x *ExportGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportGroupResponse.ProtoReflect.Descriptor instead.
 func (*ExportGroupResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{239}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{244}
 }
 
 func (x *ExportGroupResponse) GetHead() *GroupHead {
@@ -18511,7 +18791,7 @@ type RecordBackupRequest struct {
 
 func (x *RecordBackupRequest) Reset() {
 	*x = RecordBackupRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[240]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[245]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18523,7 +18803,7 @@ func (x *RecordBackupRequest) String() string {
 func (*RecordBackupRequest) ProtoMessage() {}
 
 func (x *RecordBackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[240]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[245]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18536,7 +18816,7 @@ func (x *RecordBackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordBackupRequest.ProtoReflect.Descriptor instead.
 func (*RecordBackupRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{240}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{245}
 }
 
 func (x *RecordBackupRequest) GetStartedAt() *timestamppb.Timestamp {
@@ -18554,7 +18834,7 @@ type RecordBackupResponse struct {
 
 func (x *RecordBackupResponse) Reset() {
 	*x = RecordBackupResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[241]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[246]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18566,7 +18846,7 @@ func (x *RecordBackupResponse) String() string {
 func (*RecordBackupResponse) ProtoMessage() {}
 
 func (x *RecordBackupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[241]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[246]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18579,7 +18859,7 @@ func (x *RecordBackupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordBackupResponse.ProtoReflect.Descriptor instead.
 func (*RecordBackupResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{241}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{246}
 }
 
 // GroupHead describes an exported raft group.
@@ -18607,7 +18887,7 @@ type GroupHead struct {
 
 func (x *GroupHead) Reset() {
 	*x = GroupHead{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[242]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[247]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18619,7 +18899,7 @@ func (x *GroupHead) String() string {
 func (*GroupHead) ProtoMessage() {}
 
 func (x *GroupHead) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[242]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[247]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18632,7 +18912,7 @@ func (x *GroupHead) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupHead.ProtoReflect.Descriptor instead.
 func (*GroupHead) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{242}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{247}
 }
 
 func (x *GroupHead) GetClusterId() []byte {
@@ -18726,7 +19006,7 @@ type ListWorkersRequest struct {
 
 func (x *ListWorkersRequest) Reset() {
 	*x = ListWorkersRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[243]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[248]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18738,7 +19018,7 @@ func (x *ListWorkersRequest) String() string {
 func (*ListWorkersRequest) ProtoMessage() {}
 
 func (x *ListWorkersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[243]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[248]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18751,7 +19031,7 @@ func (x *ListWorkersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListWorkersRequest.ProtoReflect.Descriptor instead.
 func (*ListWorkersRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{243}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{248}
 }
 
 func (x *ListWorkersRequest) GetGroup() string {
@@ -18790,7 +19070,7 @@ type ListWorkersResponse struct {
 
 func (x *ListWorkersResponse) Reset() {
 	*x = ListWorkersResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[244]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[249]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18802,7 +19082,7 @@ func (x *ListWorkersResponse) String() string {
 func (*ListWorkersResponse) ProtoMessage() {}
 
 func (x *ListWorkersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[244]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[249]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18815,7 +19095,7 @@ func (x *ListWorkersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListWorkersResponse.ProtoReflect.Descriptor instead.
 func (*ListWorkersResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{244}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{249}
 }
 
 func (x *ListWorkersResponse) GetWorkers() []*Worker {
@@ -18876,7 +19156,7 @@ type Worker struct {
 
 func (x *Worker) Reset() {
 	*x = Worker{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[245]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[250]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18888,7 +19168,7 @@ func (x *Worker) String() string {
 func (*Worker) ProtoMessage() {}
 
 func (x *Worker) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[245]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[250]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18901,7 +19181,7 @@ func (x *Worker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Worker.ProtoReflect.Descriptor instead.
 func (*Worker) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{245}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{250}
 }
 
 func (x *Worker) GetGroup() string {
@@ -19030,7 +19310,7 @@ type ListSlowPacketsRequest struct {
 
 func (x *ListSlowPacketsRequest) Reset() {
 	*x = ListSlowPacketsRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[246]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[251]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19042,7 +19322,7 @@ func (x *ListSlowPacketsRequest) String() string {
 func (*ListSlowPacketsRequest) ProtoMessage() {}
 
 func (x *ListSlowPacketsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[246]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[251]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19055,7 +19335,7 @@ func (x *ListSlowPacketsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSlowPacketsRequest.ProtoReflect.Descriptor instead.
 func (*ListSlowPacketsRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{246}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{251}
 }
 
 func (x *ListSlowPacketsRequest) GetGroup() string {
@@ -19091,7 +19371,7 @@ type ListSlowPacketsResponse struct {
 
 func (x *ListSlowPacketsResponse) Reset() {
 	*x = ListSlowPacketsResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[247]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[252]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19103,7 +19383,7 @@ func (x *ListSlowPacketsResponse) String() string {
 func (*ListSlowPacketsResponse) ProtoMessage() {}
 
 func (x *ListSlowPacketsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[247]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[252]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19116,7 +19396,7 @@ func (x *ListSlowPacketsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSlowPacketsResponse.ProtoReflect.Descriptor instead.
 func (*ListSlowPacketsResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{247}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{252}
 }
 
 func (x *ListSlowPacketsResponse) GetPackets() []*SlowPacket {
@@ -19163,7 +19443,7 @@ type SlowPacket struct {
 
 func (x *SlowPacket) Reset() {
 	*x = SlowPacket{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[248]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[253]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19175,7 +19455,7 @@ func (x *SlowPacket) String() string {
 func (*SlowPacket) ProtoMessage() {}
 
 func (x *SlowPacket) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[248]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[253]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19188,7 +19468,7 @@ func (x *SlowPacket) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SlowPacket.ProtoReflect.Descriptor instead.
 func (*SlowPacket) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{248}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{253}
 }
 
 func (x *SlowPacket) GetNamespace() string {
@@ -19304,7 +19584,7 @@ type Limits struct {
 
 func (x *Limits) Reset() {
 	*x = Limits{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[249]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[254]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19316,7 +19596,7 @@ func (x *Limits) String() string {
 func (*Limits) ProtoMessage() {}
 
 func (x *Limits) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[249]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[254]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19329,7 +19609,7 @@ func (x *Limits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Limits.ProtoReflect.Descriptor instead.
 func (*Limits) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{249}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{254}
 }
 
 func (x *Limits) GetTier() string {
@@ -19398,7 +19678,7 @@ type RateLimit struct {
 
 func (x *RateLimit) Reset() {
 	*x = RateLimit{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[250]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[255]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19410,7 +19690,7 @@ func (x *RateLimit) String() string {
 func (*RateLimit) ProtoMessage() {}
 
 func (x *RateLimit) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[250]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[255]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19423,7 +19703,7 @@ func (x *RateLimit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RateLimit.ProtoReflect.Descriptor instead.
 func (*RateLimit) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{250}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{255}
 }
 
 func (x *RateLimit) GetResource() string {
@@ -19474,7 +19754,7 @@ type Grant struct {
 
 func (x *Grant) Reset() {
 	*x = Grant{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[251]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[256]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19486,7 +19766,7 @@ func (x *Grant) String() string {
 func (*Grant) ProtoMessage() {}
 
 func (x *Grant) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[251]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[256]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19499,7 +19779,7 @@ func (x *Grant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Grant.ProtoReflect.Descriptor instead.
 func (*Grant) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{251}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{256}
 }
 
 func (x *Grant) GetAllow() []string {
@@ -19561,7 +19841,7 @@ type Key struct {
 
 func (x *Key) Reset() {
 	*x = Key{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[252]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[257]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19573,7 +19853,7 @@ func (x *Key) String() string {
 func (*Key) ProtoMessage() {}
 
 func (x *Key) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[252]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[257]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19586,7 +19866,7 @@ func (x *Key) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Key.ProtoReflect.Descriptor instead.
 func (*Key) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{252}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{257}
 }
 
 func (x *Key) GetName() string {
@@ -19684,7 +19964,7 @@ type CreateKeyRequest struct {
 
 func (x *CreateKeyRequest) Reset() {
 	*x = CreateKeyRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[253]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[258]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19696,7 +19976,7 @@ func (x *CreateKeyRequest) String() string {
 func (*CreateKeyRequest) ProtoMessage() {}
 
 func (x *CreateKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[253]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[258]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19709,7 +19989,7 @@ func (x *CreateKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateKeyRequest.ProtoReflect.Descriptor instead.
 func (*CreateKeyRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{253}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{258}
 }
 
 func (x *CreateKeyRequest) GetName() string {
@@ -19769,7 +20049,7 @@ type CreateKeyResponse struct {
 
 func (x *CreateKeyResponse) Reset() {
 	*x = CreateKeyResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[254]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[259]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19781,7 +20061,7 @@ func (x *CreateKeyResponse) String() string {
 func (*CreateKeyResponse) ProtoMessage() {}
 
 func (x *CreateKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[254]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[259]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19794,7 +20074,7 @@ func (x *CreateKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateKeyResponse.ProtoReflect.Descriptor instead.
 func (*CreateKeyResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{254}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{259}
 }
 
 func (x *CreateKeyResponse) GetKey() *Key {
@@ -19838,7 +20118,7 @@ type UpdateKeyRequest struct {
 
 func (x *UpdateKeyRequest) Reset() {
 	*x = UpdateKeyRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[255]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[260]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19850,7 +20130,7 @@ func (x *UpdateKeyRequest) String() string {
 func (*UpdateKeyRequest) ProtoMessage() {}
 
 func (x *UpdateKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[255]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[260]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19863,7 +20143,7 @@ func (x *UpdateKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateKeyRequest.ProtoReflect.Descriptor instead.
 func (*UpdateKeyRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{255}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{260}
 }
 
 func (x *UpdateKeyRequest) GetName() string {
@@ -19904,7 +20184,7 @@ type UpdateKeyResponse struct {
 
 func (x *UpdateKeyResponse) Reset() {
 	*x = UpdateKeyResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[256]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[261]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19916,7 +20196,7 @@ func (x *UpdateKeyResponse) String() string {
 func (*UpdateKeyResponse) ProtoMessage() {}
 
 func (x *UpdateKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[256]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[261]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19929,7 +20209,7 @@ func (x *UpdateKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateKeyResponse.ProtoReflect.Descriptor instead.
 func (*UpdateKeyResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{256}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{261}
 }
 
 func (x *UpdateKeyResponse) GetKey() *Key {
@@ -19961,7 +20241,7 @@ type RotateKeyRequest struct {
 
 func (x *RotateKeyRequest) Reset() {
 	*x = RotateKeyRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[257]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[262]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19973,7 +20253,7 @@ func (x *RotateKeyRequest) String() string {
 func (*RotateKeyRequest) ProtoMessage() {}
 
 func (x *RotateKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[257]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[262]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19986,7 +20266,7 @@ func (x *RotateKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateKeyRequest.ProtoReflect.Descriptor instead.
 func (*RotateKeyRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{257}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{262}
 }
 
 func (x *RotateKeyRequest) GetName() string {
@@ -20037,7 +20317,7 @@ type RotateKeyResponse struct {
 
 func (x *RotateKeyResponse) Reset() {
 	*x = RotateKeyResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[258]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[263]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20049,7 +20329,7 @@ func (x *RotateKeyResponse) String() string {
 func (*RotateKeyResponse) ProtoMessage() {}
 
 func (x *RotateKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[258]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[263]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20062,7 +20342,7 @@ func (x *RotateKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateKeyResponse.ProtoReflect.Descriptor instead.
 func (*RotateKeyResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{258}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{263}
 }
 
 func (x *RotateKeyResponse) GetKey() *Key {
@@ -20103,7 +20383,7 @@ type RevokeKeyRequest struct {
 
 func (x *RevokeKeyRequest) Reset() {
 	*x = RevokeKeyRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[259]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[264]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20115,7 +20395,7 @@ func (x *RevokeKeyRequest) String() string {
 func (*RevokeKeyRequest) ProtoMessage() {}
 
 func (x *RevokeKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[259]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[264]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20128,7 +20408,7 @@ func (x *RevokeKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeKeyRequest.ProtoReflect.Descriptor instead.
 func (*RevokeKeyRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{259}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{264}
 }
 
 func (x *RevokeKeyRequest) GetName() string {
@@ -20156,7 +20436,7 @@ type RevokeKeyResponse struct {
 
 func (x *RevokeKeyResponse) Reset() {
 	*x = RevokeKeyResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[260]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[265]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20168,7 +20448,7 @@ func (x *RevokeKeyResponse) String() string {
 func (*RevokeKeyResponse) ProtoMessage() {}
 
 func (x *RevokeKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[260]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[265]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20181,7 +20461,7 @@ func (x *RevokeKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeKeyResponse.ProtoReflect.Descriptor instead.
 func (*RevokeKeyResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{260}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{265}
 }
 
 func (x *RevokeKeyResponse) GetKey() *Key {
@@ -20220,7 +20500,7 @@ type PutKeyRequest struct {
 
 func (x *PutKeyRequest) Reset() {
 	*x = PutKeyRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[261]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[266]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20232,7 +20512,7 @@ func (x *PutKeyRequest) String() string {
 func (*PutKeyRequest) ProtoMessage() {}
 
 func (x *PutKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[261]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[266]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20245,7 +20525,7 @@ func (x *PutKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutKeyRequest.ProtoReflect.Descriptor instead.
 func (*PutKeyRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{261}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{266}
 }
 
 func (x *PutKeyRequest) GetName() string {
@@ -20324,7 +20604,7 @@ type PutKeyResponse struct {
 
 func (x *PutKeyResponse) Reset() {
 	*x = PutKeyResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[262]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[267]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20336,7 +20616,7 @@ func (x *PutKeyResponse) String() string {
 func (*PutKeyResponse) ProtoMessage() {}
 
 func (x *PutKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[262]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[267]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20349,7 +20629,7 @@ func (x *PutKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutKeyResponse.ProtoReflect.Descriptor instead.
 func (*PutKeyResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{262}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{267}
 }
 
 func (x *PutKeyResponse) GetKey() *Key {
@@ -20407,7 +20687,7 @@ type IssuerSettings struct {
 
 func (x *IssuerSettings) Reset() {
 	*x = IssuerSettings{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[263]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[268]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20419,7 +20699,7 @@ func (x *IssuerSettings) String() string {
 func (*IssuerSettings) ProtoMessage() {}
 
 func (x *IssuerSettings) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[263]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[268]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20432,7 +20712,7 @@ func (x *IssuerSettings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IssuerSettings.ProtoReflect.Descriptor instead.
 func (*IssuerSettings) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{263}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{268}
 }
 
 func (x *IssuerSettings) GetUrl() string {
@@ -20514,7 +20794,7 @@ type Issuer struct {
 
 func (x *Issuer) Reset() {
 	*x = Issuer{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[264]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[269]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20526,7 +20806,7 @@ func (x *Issuer) String() string {
 func (*Issuer) ProtoMessage() {}
 
 func (x *Issuer) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[264]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[269]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20539,7 +20819,7 @@ func (x *Issuer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Issuer.ProtoReflect.Descriptor instead.
 func (*Issuer) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{264}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{269}
 }
 
 func (x *Issuer) GetName() string {
@@ -20589,7 +20869,7 @@ type IssuerOutage struct {
 
 func (x *IssuerOutage) Reset() {
 	*x = IssuerOutage{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[265]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[270]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20601,7 +20881,7 @@ func (x *IssuerOutage) String() string {
 func (*IssuerOutage) ProtoMessage() {}
 
 func (x *IssuerOutage) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[265]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[270]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20614,7 +20894,7 @@ func (x *IssuerOutage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IssuerOutage.ProtoReflect.Descriptor instead.
 func (*IssuerOutage) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{265}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{270}
 }
 
 func (x *IssuerOutage) GetNode() string {
@@ -20650,7 +20930,7 @@ type PutIssuerRequest struct {
 
 func (x *PutIssuerRequest) Reset() {
 	*x = PutIssuerRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[266]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[271]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20662,7 +20942,7 @@ func (x *PutIssuerRequest) String() string {
 func (*PutIssuerRequest) ProtoMessage() {}
 
 func (x *PutIssuerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[266]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[271]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20675,7 +20955,7 @@ func (x *PutIssuerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutIssuerRequest.ProtoReflect.Descriptor instead.
 func (*PutIssuerRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{266}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{271}
 }
 
 func (x *PutIssuerRequest) GetName() string {
@@ -20712,7 +20992,7 @@ type PutIssuerResponse struct {
 
 func (x *PutIssuerResponse) Reset() {
 	*x = PutIssuerResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[267]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[272]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20724,7 +21004,7 @@ func (x *PutIssuerResponse) String() string {
 func (*PutIssuerResponse) ProtoMessage() {}
 
 func (x *PutIssuerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[267]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[272]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20737,7 +21017,7 @@ func (x *PutIssuerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutIssuerResponse.ProtoReflect.Descriptor instead.
 func (*PutIssuerResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{267}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{272}
 }
 
 func (x *PutIssuerResponse) GetIssuer() *Issuer {
@@ -20777,7 +21057,7 @@ type DeleteIssuerRequest struct {
 
 func (x *DeleteIssuerRequest) Reset() {
 	*x = DeleteIssuerRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[268]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[273]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20789,7 +21069,7 @@ func (x *DeleteIssuerRequest) String() string {
 func (*DeleteIssuerRequest) ProtoMessage() {}
 
 func (x *DeleteIssuerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[268]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[273]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20802,7 +21082,7 @@ func (x *DeleteIssuerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteIssuerRequest.ProtoReflect.Descriptor instead.
 func (*DeleteIssuerRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{268}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{273}
 }
 
 func (x *DeleteIssuerRequest) GetName() string {
@@ -20820,7 +21100,7 @@ type DeleteIssuerResponse struct {
 
 func (x *DeleteIssuerResponse) Reset() {
 	*x = DeleteIssuerResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[269]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[274]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20832,7 +21112,7 @@ func (x *DeleteIssuerResponse) String() string {
 func (*DeleteIssuerResponse) ProtoMessage() {}
 
 func (x *DeleteIssuerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[269]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[274]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20845,7 +21125,7 @@ func (x *DeleteIssuerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteIssuerResponse.ProtoReflect.Descriptor instead.
 func (*DeleteIssuerResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{269}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{274}
 }
 
 type ListIssuersRequest struct {
@@ -20856,7 +21136,7 @@ type ListIssuersRequest struct {
 
 func (x *ListIssuersRequest) Reset() {
 	*x = ListIssuersRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[270]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[275]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20868,7 +21148,7 @@ func (x *ListIssuersRequest) String() string {
 func (*ListIssuersRequest) ProtoMessage() {}
 
 func (x *ListIssuersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[270]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[275]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20881,7 +21161,7 @@ func (x *ListIssuersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListIssuersRequest.ProtoReflect.Descriptor instead.
 func (*ListIssuersRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{270}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{275}
 }
 
 type ListIssuersResponse struct {
@@ -20893,7 +21173,7 @@ type ListIssuersResponse struct {
 
 func (x *ListIssuersResponse) Reset() {
 	*x = ListIssuersResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[271]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[276]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20905,7 +21185,7 @@ func (x *ListIssuersResponse) String() string {
 func (*ListIssuersResponse) ProtoMessage() {}
 
 func (x *ListIssuersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[271]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[276]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20918,7 +21198,7 @@ func (x *ListIssuersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListIssuersResponse.ProtoReflect.Descriptor instead.
 func (*ListIssuersResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{271}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{276}
 }
 
 func (x *ListIssuersResponse) GetIssuers() []*Issuer {
@@ -20947,7 +21227,7 @@ type SignInOption struct {
 
 func (x *SignInOption) Reset() {
 	*x = SignInOption{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[272]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[277]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20959,7 +21239,7 @@ func (x *SignInOption) String() string {
 func (*SignInOption) ProtoMessage() {}
 
 func (x *SignInOption) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[272]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[277]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20972,7 +21252,7 @@ func (x *SignInOption) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SignInOption.ProtoReflect.Descriptor instead.
 func (*SignInOption) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{272}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{277}
 }
 
 func (x *SignInOption) GetIssuer() string {
@@ -21030,7 +21310,7 @@ type IssuerEndpoints struct {
 
 func (x *IssuerEndpoints) Reset() {
 	*x = IssuerEndpoints{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[273]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[278]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21042,7 +21322,7 @@ func (x *IssuerEndpoints) String() string {
 func (*IssuerEndpoints) ProtoMessage() {}
 
 func (x *IssuerEndpoints) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[273]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[278]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21055,7 +21335,7 @@ func (x *IssuerEndpoints) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IssuerEndpoints.ProtoReflect.Descriptor instead.
 func (*IssuerEndpoints) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{273}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{278}
 }
 
 func (x *IssuerEndpoints) GetAuthorization() string {
@@ -21094,7 +21374,7 @@ type ListSignInsRequest struct {
 
 func (x *ListSignInsRequest) Reset() {
 	*x = ListSignInsRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[274]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[279]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21106,7 +21386,7 @@ func (x *ListSignInsRequest) String() string {
 func (*ListSignInsRequest) ProtoMessage() {}
 
 func (x *ListSignInsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[274]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[279]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21119,7 +21399,7 @@ func (x *ListSignInsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSignInsRequest.ProtoReflect.Descriptor instead.
 func (*ListSignInsRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{274}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{279}
 }
 
 type ListSignInsResponse struct {
@@ -21131,7 +21411,7 @@ type ListSignInsResponse struct {
 
 func (x *ListSignInsResponse) Reset() {
 	*x = ListSignInsResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[275]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[280]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21143,7 +21423,7 @@ func (x *ListSignInsResponse) String() string {
 func (*ListSignInsResponse) ProtoMessage() {}
 
 func (x *ListSignInsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[275]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[280]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21156,7 +21436,7 @@ func (x *ListSignInsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSignInsResponse.ProtoReflect.Descriptor instead.
 func (*ListSignInsResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{275}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{280}
 }
 
 func (x *ListSignInsResponse) GetOptions() []*SignInOption {
@@ -21178,7 +21458,7 @@ type BeginSignInRequest struct {
 
 func (x *BeginSignInRequest) Reset() {
 	*x = BeginSignInRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[276]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[281]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21190,7 +21470,7 @@ func (x *BeginSignInRequest) String() string {
 func (*BeginSignInRequest) ProtoMessage() {}
 
 func (x *BeginSignInRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[276]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[281]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21203,7 +21483,7 @@ func (x *BeginSignInRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BeginSignInRequest.ProtoReflect.Descriptor instead.
 func (*BeginSignInRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{276}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{281}
 }
 
 func (x *BeginSignInRequest) GetIssuer() string {
@@ -21229,7 +21509,7 @@ type BeginSignInResponse struct {
 
 func (x *BeginSignInResponse) Reset() {
 	*x = BeginSignInResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[277]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[282]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21241,7 +21521,7 @@ func (x *BeginSignInResponse) String() string {
 func (*BeginSignInResponse) ProtoMessage() {}
 
 func (x *BeginSignInResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[277]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[282]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21254,7 +21534,7 @@ func (x *BeginSignInResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BeginSignInResponse.ProtoReflect.Descriptor instead.
 func (*BeginSignInResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{277}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{282}
 }
 
 func (x *BeginSignInResponse) GetUrl() string {
@@ -21276,7 +21556,7 @@ type FinishSignInRequest struct {
 
 func (x *FinishSignInRequest) Reset() {
 	*x = FinishSignInRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[278]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[283]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21288,7 +21568,7 @@ func (x *FinishSignInRequest) String() string {
 func (*FinishSignInRequest) ProtoMessage() {}
 
 func (x *FinishSignInRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[278]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[283]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21301,7 +21581,7 @@ func (x *FinishSignInRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishSignInRequest.ProtoReflect.Descriptor instead.
 func (*FinishSignInRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{278}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{283}
 }
 
 func (x *FinishSignInRequest) GetCode() string {
@@ -21340,7 +21620,7 @@ type Trust struct {
 
 func (x *Trust) Reset() {
 	*x = Trust{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[279]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[284]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21352,7 +21632,7 @@ func (x *Trust) String() string {
 func (*Trust) ProtoMessage() {}
 
 func (x *Trust) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[279]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[284]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21365,7 +21645,7 @@ func (x *Trust) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Trust.ProtoReflect.Descriptor instead.
 func (*Trust) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{279}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{284}
 }
 
 func (x *Trust) GetIssuer() string {
@@ -21402,7 +21682,7 @@ type ClaimMatch struct {
 
 func (x *ClaimMatch) Reset() {
 	*x = ClaimMatch{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[280]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[285]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21414,7 +21694,7 @@ func (x *ClaimMatch) String() string {
 func (*ClaimMatch) ProtoMessage() {}
 
 func (x *ClaimMatch) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[280]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[285]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21427,7 +21707,7 @@ func (x *ClaimMatch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClaimMatch.ProtoReflect.Descriptor instead.
 func (*ClaimMatch) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{280}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{285}
 }
 
 func (x *ClaimMatch) GetName() string {
@@ -21461,7 +21741,7 @@ type Rule struct {
 
 func (x *Rule) Reset() {
 	*x = Rule{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[281]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[286]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21473,7 +21753,7 @@ func (x *Rule) String() string {
 func (*Rule) ProtoMessage() {}
 
 func (x *Rule) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[281]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[286]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21486,7 +21766,7 @@ func (x *Rule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rule.ProtoReflect.Descriptor instead.
 func (*Rule) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{281}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{286}
 }
 
 func (x *Rule) GetName() string {
@@ -21546,7 +21826,7 @@ type PutRuleRequest struct {
 
 func (x *PutRuleRequest) Reset() {
 	*x = PutRuleRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[282]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[287]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21558,7 +21838,7 @@ func (x *PutRuleRequest) String() string {
 func (*PutRuleRequest) ProtoMessage() {}
 
 func (x *PutRuleRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[282]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[287]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21571,7 +21851,7 @@ func (x *PutRuleRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutRuleRequest.ProtoReflect.Descriptor instead.
 func (*PutRuleRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{282}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{287}
 }
 
 func (x *PutRuleRequest) GetName() string {
@@ -21621,7 +21901,7 @@ type PutRuleResponse struct {
 
 func (x *PutRuleResponse) Reset() {
 	*x = PutRuleResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[283]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[288]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21633,7 +21913,7 @@ func (x *PutRuleResponse) String() string {
 func (*PutRuleResponse) ProtoMessage() {}
 
 func (x *PutRuleResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[283]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[288]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21646,7 +21926,7 @@ func (x *PutRuleResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutRuleResponse.ProtoReflect.Descriptor instead.
 func (*PutRuleResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{283}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{288}
 }
 
 func (x *PutRuleResponse) GetRule() *Rule {
@@ -21680,7 +21960,7 @@ type DeleteRuleRequest struct {
 
 func (x *DeleteRuleRequest) Reset() {
 	*x = DeleteRuleRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[284]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[289]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21692,7 +21972,7 @@ func (x *DeleteRuleRequest) String() string {
 func (*DeleteRuleRequest) ProtoMessage() {}
 
 func (x *DeleteRuleRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[284]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[289]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21705,7 +21985,7 @@ func (x *DeleteRuleRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteRuleRequest.ProtoReflect.Descriptor instead.
 func (*DeleteRuleRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{284}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{289}
 }
 
 func (x *DeleteRuleRequest) GetName() string {
@@ -21734,7 +22014,7 @@ type DeleteRuleResponse struct {
 
 func (x *DeleteRuleResponse) Reset() {
 	*x = DeleteRuleResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[285]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[290]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21746,7 +22026,7 @@ func (x *DeleteRuleResponse) String() string {
 func (*DeleteRuleResponse) ProtoMessage() {}
 
 func (x *DeleteRuleResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[285]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[290]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21759,7 +22039,7 @@ func (x *DeleteRuleResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteRuleResponse.ProtoReflect.Descriptor instead.
 func (*DeleteRuleResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{285}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{290}
 }
 
 func (x *DeleteRuleResponse) GetDeleted() bool {
@@ -21785,7 +22065,7 @@ type ListRulesRequest struct {
 
 func (x *ListRulesRequest) Reset() {
 	*x = ListRulesRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[286]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[291]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21797,7 +22077,7 @@ func (x *ListRulesRequest) String() string {
 func (*ListRulesRequest) ProtoMessage() {}
 
 func (x *ListRulesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[286]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[291]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21810,7 +22090,7 @@ func (x *ListRulesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRulesRequest.ProtoReflect.Descriptor instead.
 func (*ListRulesRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{286}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{291}
 }
 
 func (x *ListRulesRequest) GetCluster() bool {
@@ -21829,7 +22109,7 @@ type ListRulesResponse struct {
 
 func (x *ListRulesResponse) Reset() {
 	*x = ListRulesResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[287]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[292]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21841,7 +22121,7 @@ func (x *ListRulesResponse) String() string {
 func (*ListRulesResponse) ProtoMessage() {}
 
 func (x *ListRulesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[287]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[292]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21854,7 +22134,7 @@ func (x *ListRulesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRulesResponse.ProtoReflect.Descriptor instead.
 func (*ListRulesResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{287}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{292}
 }
 
 func (x *ListRulesResponse) GetRules() []*Rule {
@@ -21879,7 +22159,7 @@ type ListKeysRequest struct {
 
 func (x *ListKeysRequest) Reset() {
 	*x = ListKeysRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[288]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[293]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21891,7 +22171,7 @@ func (x *ListKeysRequest) String() string {
 func (*ListKeysRequest) ProtoMessage() {}
 
 func (x *ListKeysRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[288]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[293]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21904,7 +22184,7 @@ func (x *ListKeysRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListKeysRequest.ProtoReflect.Descriptor instead.
 func (*ListKeysRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{288}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{293}
 }
 
 func (x *ListKeysRequest) GetCluster() bool {
@@ -21946,7 +22226,7 @@ type ListKeysResponse struct {
 
 func (x *ListKeysResponse) Reset() {
 	*x = ListKeysResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[289]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[294]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21958,7 +22238,7 @@ func (x *ListKeysResponse) String() string {
 func (*ListKeysResponse) ProtoMessage() {}
 
 func (x *ListKeysResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[289]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[294]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21971,7 +22251,7 @@ func (x *ListKeysResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListKeysResponse.ProtoReflect.Descriptor instead.
 func (*ListKeysResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{289}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{294}
 }
 
 func (x *ListKeysResponse) GetKeys() []*Key {
@@ -22028,7 +22308,7 @@ type ConsoleSession struct {
 
 func (x *ConsoleSession) Reset() {
 	*x = ConsoleSession{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[290]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[295]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22040,7 +22320,7 @@ func (x *ConsoleSession) String() string {
 func (*ConsoleSession) ProtoMessage() {}
 
 func (x *ConsoleSession) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[290]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[295]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22053,7 +22333,7 @@ func (x *ConsoleSession) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConsoleSession.ProtoReflect.Descriptor instead.
 func (*ConsoleSession) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{290}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{295}
 }
 
 func (x *ConsoleSession) GetKey() string {
@@ -22171,7 +22451,7 @@ type RequireKeysRequest struct {
 
 func (x *RequireKeysRequest) Reset() {
 	*x = RequireKeysRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[291]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[296]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22183,7 +22463,7 @@ func (x *RequireKeysRequest) String() string {
 func (*RequireKeysRequest) ProtoMessage() {}
 
 func (x *RequireKeysRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[291]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[296]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22196,7 +22476,7 @@ func (x *RequireKeysRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequireKeysRequest.ProtoReflect.Descriptor instead.
 func (*RequireKeysRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{291}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{296}
 }
 
 func (x *RequireKeysRequest) GetOff() bool {
@@ -22216,7 +22496,7 @@ type RequireKeysResponse struct {
 
 func (x *RequireKeysResponse) Reset() {
 	*x = RequireKeysResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[292]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[297]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22228,7 +22508,7 @@ func (x *RequireKeysResponse) String() string {
 func (*RequireKeysResponse) ProtoMessage() {}
 
 func (x *RequireKeysResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[292]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[297]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22241,7 +22521,7 @@ func (x *RequireKeysResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequireKeysResponse.ProtoReflect.Descriptor instead.
 func (*RequireKeysResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{292}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{297}
 }
 
 func (x *RequireKeysResponse) GetRequired() bool {
@@ -22278,7 +22558,7 @@ type ListAuditRequest struct {
 
 func (x *ListAuditRequest) Reset() {
 	*x = ListAuditRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[293]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[298]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22290,7 +22570,7 @@ func (x *ListAuditRequest) String() string {
 func (*ListAuditRequest) ProtoMessage() {}
 
 func (x *ListAuditRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[293]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[298]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22303,7 +22583,7 @@ func (x *ListAuditRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAuditRequest.ProtoReflect.Descriptor instead.
 func (*ListAuditRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{293}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{298}
 }
 
 func (x *ListAuditRequest) GetSince() *timestamppb.Timestamp {
@@ -22366,7 +22646,7 @@ type ListAuditResponse struct {
 
 func (x *ListAuditResponse) Reset() {
 	*x = ListAuditResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[294]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[299]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22378,7 +22658,7 @@ func (x *ListAuditResponse) String() string {
 func (*ListAuditResponse) ProtoMessage() {}
 
 func (x *ListAuditResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[294]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[299]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22391,7 +22671,7 @@ func (x *ListAuditResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAuditResponse.ProtoReflect.Descriptor instead.
 func (*ListAuditResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{294}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{299}
 }
 
 func (x *ListAuditResponse) GetRecords() []*AuditRecord {
@@ -22437,7 +22717,7 @@ type AuditRecord struct {
 
 func (x *AuditRecord) Reset() {
 	*x = AuditRecord{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[295]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[300]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22449,7 +22729,7 @@ func (x *AuditRecord) String() string {
 func (*AuditRecord) ProtoMessage() {}
 
 func (x *AuditRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[295]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[300]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22462,7 +22742,7 @@ func (x *AuditRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditRecord.ProtoReflect.Descriptor instead.
 func (*AuditRecord) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{295}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{300}
 }
 
 func (x *AuditRecord) GetAt() *timestamppb.Timestamp {
@@ -22561,7 +22841,7 @@ type CallSpec struct {
 
 func (x *CallSpec) Reset() {
 	*x = CallSpec{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[296]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[301]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22573,7 +22853,7 @@ func (x *CallSpec) String() string {
 func (*CallSpec) ProtoMessage() {}
 
 func (x *CallSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[296]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[301]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22586,7 +22866,7 @@ func (x *CallSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CallSpec.ProtoReflect.Descriptor instead.
 func (*CallSpec) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{296}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{301}
 }
 
 func (x *CallSpec) GetName() string {
@@ -22664,7 +22944,7 @@ type HttpRoute struct {
 
 func (x *HttpRoute) Reset() {
 	*x = HttpRoute{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[297]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[302]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22676,7 +22956,7 @@ func (x *HttpRoute) String() string {
 func (*HttpRoute) ProtoMessage() {}
 
 func (x *HttpRoute) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[297]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[302]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22689,7 +22969,7 @@ func (x *HttpRoute) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HttpRoute.ProtoReflect.Descriptor instead.
 func (*HttpRoute) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{297}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{302}
 }
 
 func (x *HttpRoute) GetHttp() string {
@@ -22821,7 +23101,7 @@ type JsonField struct {
 
 func (x *JsonField) Reset() {
 	*x = JsonField{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[298]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[303]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22833,7 +23113,7 @@ func (x *JsonField) String() string {
 func (*JsonField) ProtoMessage() {}
 
 func (x *JsonField) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[298]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[303]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22846,7 +23126,7 @@ func (x *JsonField) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JsonField.ProtoReflect.Descriptor instead.
 func (*JsonField) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{298}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{303}
 }
 
 func (x *JsonField) GetShown() JsonField_Shown {
@@ -22968,7 +23248,7 @@ type JsonKey struct {
 
 func (x *JsonKey) Reset() {
 	*x = JsonKey{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[299]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[304]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22980,7 +23260,7 @@ func (x *JsonKey) String() string {
 func (*JsonKey) ProtoMessage() {}
 
 func (x *JsonKey) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[299]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[304]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22993,7 +23273,7 @@ func (x *JsonKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JsonKey.ProtoReflect.Descriptor instead.
 func (*JsonKey) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{299}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{304}
 }
 
 func (x *JsonKey) GetName() string {
@@ -23081,7 +23361,7 @@ type Setting struct {
 
 func (x *Setting) Reset() {
 	*x = Setting{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[300]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[305]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23093,7 +23373,7 @@ func (x *Setting) String() string {
 func (*Setting) ProtoMessage() {}
 
 func (x *Setting) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[300]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[305]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23106,7 +23386,7 @@ func (x *Setting) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Setting.ProtoReflect.Descriptor instead.
 func (*Setting) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{300}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{305}
 }
 
 func (x *Setting) GetHelp() string {
@@ -23211,7 +23491,7 @@ type HttpRoute_Header struct {
 
 func (x *HttpRoute_Header) Reset() {
 	*x = HttpRoute_Header{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[311]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[316]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23223,7 +23503,7 @@ func (x *HttpRoute_Header) String() string {
 func (*HttpRoute_Header) ProtoMessage() {}
 
 func (x *HttpRoute_Header) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[311]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[316]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23236,7 +23516,7 @@ func (x *HttpRoute_Header) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HttpRoute_Header.ProtoReflect.Descriptor instead.
 func (*HttpRoute_Header) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{297, 0}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{302, 0}
 }
 
 func (x *HttpRoute_Header) GetName() string {
@@ -23266,7 +23546,7 @@ type HttpRoute_Event struct {
 
 func (x *HttpRoute_Event) Reset() {
 	*x = HttpRoute_Event{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[312]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[317]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -23278,7 +23558,7 @@ func (x *HttpRoute_Event) String() string {
 func (*HttpRoute_Event) ProtoMessage() {}
 
 func (x *HttpRoute_Event) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[312]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[317]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -23291,7 +23571,7 @@ func (x *HttpRoute_Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HttpRoute_Event.ProtoReflect.Descriptor instead.
 func (*HttpRoute_Event) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{297, 1}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{302, 1}
 }
 
 func (x *HttpRoute_Event) GetName() string {
@@ -23559,7 +23839,7 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"returnable\x18\x06 \x01(\bR\n" +
 	"returnable\x12\x1a\n" +
 	"\breturned\x18\a \x01(\rR\breturned\x12\x16\n" +
-	"\x06ranges\x18\b \x01(\bR\x06ranges\"\xeb\a\n" +
+	"\x06ranges\x18\b \x01(\bR\x06ranges\"\x90\b\n" +
 	"\bDelivery\x129\n" +
 	"\x06packet\x18\x01 \x01(\v2\x19.waystation.v1.CodePacketB\x06\xe2\xf3\x18\x02 \x01R\x06packet\x12)\n" +
 	"\bsequence\x18\x02 \x01(\x04B\r\xe2\xf3\x18\t\x1a\arepo_idR\bsequence\x12\x18\n" +
@@ -23589,7 +23869,8 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\n" +
 	"checkpoint\x18\x13 \x01(\fB\x06\xe2\xf3\x18\x02\b\x03R\n" +
 	"checkpoint\x12#\n" +
-	"\tmax_depth\x18\x14 \x01(\rB\x06\xe2\xf3\x18\x02\b\x03R\bmaxDepth\x1aE\n" +
+	"\tmax_depth\x18\x14 \x01(\rB\x06\xe2\xf3\x18\x02\b\x03R\bmaxDepth\x12#\n" +
+	"\tkey_scope\x18\x15 \x01(\x04B\x06\xe2\xf3\x18\x02\b\x03R\bkeyScope\x1aE\n" +
 	"\x17SupersededMetadataEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\b\n" +
@@ -23882,7 +24163,7 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\arepo_id\x18\x01 \x01(\tR\x06repoId\x12\x14\n" +
 	"\x05group\x18\x02 \x01(\tR\x05group\x12\x1c\n" +
 	"\tunordered\x18\x03 \x01(\bR\tunordered\x12\x17\n" +
-	"\aid_only\x18\x04 \x01(\bR\x06idOnly\"\x95\x03\n" +
+	"\aid_only\x18\x04 \x01(\bR\x06idOnly\"\xde\x03\n" +
 	"\x15GetRepositoryResponse\x12\x17\n" +
 	"\arepo_id\x18\x01 \x01(\tR\x06repoId\x12\x12\n" +
 	"\x04head\x18\x02 \x01(\x04R\x04head\x12\x18\n" +
@@ -23898,7 +24179,10 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"incomplete\x12#\n" +
 	"\tpacket_id\x18\n" +
 	" \x01(\tB\x06\xe2\xf3\x18\x02\b\x03R\bpacketId\x129\n" +
-	"\x05sends\x18\v \x01(\v2\x1b.waystation.v1.WaitingSendsB\x06\xe2\xf3\x18\x02\b\x03R\x05sends\"\xdc\x01\n" +
+	"\x05sends\x18\v \x01(\v2\x1b.waystation.v1.WaitingSendsB\x06\xe2\xf3\x18\x02\b\x03R\x05sends\x12\x1e\n" +
+	"\x06timers\x18\f \x01(\x04B\x06\xe2\xf3\x18\x02\b\x03R\x06timers\x12'\n" +
+	"\vtimer_bytes\x18\r \x01(\x04B\x06\xe2\xf3\x18\x02\b\x03R\n" +
+	"timerBytes\"\xdc\x01\n" +
 	"\fWaitingSends\x12\x18\n" +
 	"\apackets\x18\x01 \x01(\x04R\apackets\x12\x14\n" +
 	"\x05bytes\x18\x02 \x01(\x04R\x05bytes\x12\x12\n" +
@@ -24010,7 +24294,7 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"last_error\x18\t \x01(\tR\tlastError\"D\n" +
 	"\rDeadLetterRef\x12\x17\n" +
 	"\arepo_id\x18\x01 \x01(\tR\x06repoId\x12\x1a\n" +
-	"\bsequence\x18\x02 \x01(\x04R\bsequence\"\x97\x04\n" +
+	"\bsequence\x18\x02 \x01(\x04R\bsequence\"\xbc\x04\n" +
 	"\n" +
 	"DeadLetter\x12\x17\n" +
 	"\arepo_id\x18\x01 \x01(\tR\x06repoId\x12\x1a\n" +
@@ -24029,7 +24313,8 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	" \x01(\v2\x19.waystation.v1.CodePacketB\x06\xe2\xf3\x18\x02\b\x05R\x06packet\x12%\n" +
 	"\x0efirst_sequence\x18\v \x01(\x04R\rfirstSequence\x12\x1e\n" +
 	"\x06worker\x18\f \x01(\tB\x06\xe2\xf3\x18\x02\b\x03R\x06worker\x12-\n" +
-	"\x0eworker_version\x18\r \x01(\tB\x06\xe2\xf3\x18\x02\b\x03R\rworkerVersion\"\xba\x01\n" +
+	"\x0eworker_version\x18\r \x01(\tB\x06\xe2\xf3\x18\x02\b\x03R\rworkerVersion\x12#\n" +
+	"\tkey_scope\x18\x0e \x01(\x04B\x06\xe2\xf3\x18\x02\b\x03R\bkeyScope\"\xba\x01\n" +
 	"\aFailure\x122\n" +
 	"\x02at\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampB\x06\xe2\xf3\x18\x02\b\x01R\x02at\x12\x14\n" +
 	"\x05error\x18\x02 \x01(\tR\x05error\x12\x16\n" +
@@ -24468,14 +24753,15 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\arepo_id\x18\x02 \x01(\tR\x06repoId\"k\n" +
 	"\x19PromoteRepositoryResponse\x12\x1a\n" +
 	"\bpromoted\x18\x01 \x01(\bR\bpromoted\x122\n" +
-	"\x11unordered_repo_id\x18\x02 \x01(\tB\x06\xe2\xf3\x18\x02\b\x03R\x0funorderedRepoId\"\xa8\x02\n" +
+	"\x11unordered_repo_id\x18\x02 \x01(\tB\x06\xe2\xf3\x18\x02\b\x03R\x0funorderedRepoId\"\xcf\x02\n" +
 	"\x10SeekGroupRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x122\n" +
 	"\x02to\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampB\x06\xe2\xf3\x18\x02\b\x05R\x02to\x123\n" +
 	"\x03ago\x18\x03 \x01(\v2\x19.google.protobuf.DurationB\x06\xe2\xf3\x18\x02\b\x05R\x03ago\x12\x14\n" +
 	"\x05state\x18\x04 \x01(\tR\x05state\x12\x1f\n" +
 	"\vaccept_loss\x18\x05 \x01(\bR\n" +
-	"acceptLoss:^\xd2\xf3\x18Z\n" +
+	"acceptLoss\x12%\n" +
+	"\x0erepeat_effects\x18\x06 \x01(\bR\rrepeatEffects:^\xd2\xf3\x18Z\n" +
 	"\x02to\x12JTo is now, earliest, a time in RFC 3339, or a time before now such as -2h.\x1a\x06string(\x01\"\xa4\x01\n" +
 	"\x11SeekGroupResponse\x122\n" +
 	"\x02to\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampB\x06\xe2\xf3\x18\x02\b\x01R\x02to\x125\n" +
@@ -24616,7 +24902,20 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\arepo_id\x18\x01 \x01(\tB \xe2\xf3\x18\x1cB\x04repoR\x14write ?repo=acme/apiR\x06repoId\x12-\n" +
 	"\x04name\x18\x02 \x01(\tB\x19\xe2\xf3\x18\x15R\x13write &name=timeoutR\x04name\x12\x14\n" +
 	"\x05erase\x18\x03 \x01(\bR\x05erase\x12\x17\n" +
-	"\await_ms\x18\x04 \x01(\rR\x06waitMs\"m\n" +
+	"\await_ms\x18\x04 \x01(\rR\x06waitMs\"*\n" +
+	"\x0eGetHeldRequest\x12\x18\n" +
+	"\awaiting\x18\x01 \x01(\bR\awaiting\"%\n" +
+	"\rStatefulRepos\x12\x14\n" +
+	"\x05repos\x18\x01 \x03(\tR\x05repos\"\x8b\x01\n" +
+	"\x0fGetHeldResponse\x128\n" +
+	"\bstateful\x18\x01 \x03(\v2\x1c.waystation.v1.StatefulReposR\bstateful\x12\x1f\n" +
+	"\vtimers_wait\x18\x02 \x01(\bR\n" +
+	"timersWait\x12\x1d\n" +
+	"\n" +
+	"sends_wait\x18\x03 \x01(\bR\tsendsWait\"\x16\n" +
+	"\x14ReleaseTimersRequest\"3\n" +
+	"\x15ReleaseTimersResponse\x12\x1a\n" +
+	"\breleased\x18\x01 \x01(\bR\breleased\"m\n" +
 	"\x13CancelTimerResponse\x12\x1c\n" +
 	"\tcancelled\x18\x01 \x01(\bR\tcancelled\x128\n" +
 	"\aerasure\x18\x02 \x01(\v2\x16.waystation.v1.ErasureB\x06\xe2\xf3\x18\x02\b\x03R\aerasure\"\xbe\x01\n" +
@@ -25534,7 +25833,7 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\x04DONE\x10\x01\x12\t\n" +
 	"\x05RETRY\x10\x02\x12\b\n" +
 	"\x04DEAD\x10\x03\x12\v\n" +
-	"\aRELEASE\x10\x042ݙ\x01\n" +
+	"\aRELEASE\x10\x042\xb2\x9b\x01\n" +
 	"\n" +
 	"Waystation\x12\x8f\x04\n" +
 	"\aPublish\x12\x1d.waystation.v1.PublishRequest\x1a\x1e.waystation.v1.PublishResponse\"\xc4\x03\xca\xf3\x18\xbf\x03\x12\x04send\x1a\x01\x012!\n" +
@@ -25656,7 +25955,10 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"timer list\x1a\x02\x03\x042\"\n" +
 	" GET /v1/timers?repo&limit&cursor\x12\x99\x01\n" +
 	"\vCancelTimer\x12!.waystation.v1.CancelTimerRequest\x1a\".waystation.v1.CancelTimerResponse\"C\xca\xf3\x18?\x12\ftimer cancel\x1a\x02\x01\x052+\n" +
-	")DELETE /v1/timers?repo&name&erase&wait_ms\x12\xa1\x01\n" +
+	")DELETE /v1/timers?repo&name&erase&wait_ms\x12Z\n" +
+	"\aGetHeld\x12\x1d.waystation.v1.GetHeldRequest\x1a\x1e.waystation.v1.GetHeldResponse\"\x10\xca\xf3\x18\f\x12\x06mirror\x1a\x02\x02\x04\x12w\n" +
+	"\rReleaseTimers\x12#.waystation.v1.ReleaseTimersRequest\x1a$.waystation.v1.ReleaseTimersResponse\"\x1b\xca\xf3\x18\x17\x12\rtimer release\x1a\x01\x05\"\x03\x01\x03\n" +
+	"\x12\xa1\x01\n" +
 	"\x10ListRepositories\x12&.waystation.v1.ListRepositoriesRequest\x1a'.waystation.v1.ListRepositoriesResponse\"<\xca\xf3\x188\x12\x05repos\x1a\x01\x042,\n" +
 	"*GET /v1/repos?by&group&prefix&limit&cursor\x12\xb0\x01\n" +
 	"\x15ListStuckRepositories\x12+.waystation.v1.ListStuckRepositoriesRequest\x1a,.waystation.v1.ListStuckRepositoriesResponse\"<\xca\xf3\x188\x12\rrepos --stuck\x1a\x01\x042$\n" +
@@ -25852,7 +26154,7 @@ func file_waystation_v1_waystation_proto_rawDescGZIP() []byte {
 }
 
 var file_waystation_v1_waystation_proto_enumTypes = make([]protoimpl.EnumInfo, 9)
-var file_waystation_v1_waystation_proto_msgTypes = make([]protoimpl.MessageInfo, 313)
+var file_waystation_v1_waystation_proto_msgTypes = make([]protoimpl.MessageInfo, 318)
 var file_waystation_v1_waystation_proto_goTypes = []any{
 	(Priority)(0),                         // 0: waystation.v1.Priority
 	(ContentEncoding)(0),                  // 1: waystation.v1.ContentEncoding
@@ -26021,185 +26323,190 @@ var file_waystation_v1_waystation_proto_goTypes = []any{
 	(*ListTimersResponse)(nil),            // 164: waystation.v1.ListTimersResponse
 	(*TimerInfo)(nil),                     // 165: waystation.v1.TimerInfo
 	(*CancelTimerRequest)(nil),            // 166: waystation.v1.CancelTimerRequest
-	(*CancelTimerResponse)(nil),           // 167: waystation.v1.CancelTimerResponse
-	(*ErasePacketRequest)(nil),            // 168: waystation.v1.ErasePacketRequest
-	(*ErasePacketResponse)(nil),           // 169: waystation.v1.ErasePacketResponse
-	(*NamespaceSettings)(nil),             // 170: waystation.v1.NamespaceSettings
-	(*Namespace)(nil),                     // 171: waystation.v1.Namespace
-	(*CreateNamespaceRequest)(nil),        // 172: waystation.v1.CreateNamespaceRequest
-	(*CreateNamespaceResponse)(nil),       // 173: waystation.v1.CreateNamespaceResponse
-	(*UpdateNamespaceRequest)(nil),        // 174: waystation.v1.UpdateNamespaceRequest
-	(*UpdateNamespaceResponse)(nil),       // 175: waystation.v1.UpdateNamespaceResponse
-	(*DeleteNamespaceRequest)(nil),        // 176: waystation.v1.DeleteNamespaceRequest
-	(*DeleteNamespaceResponse)(nil),       // 177: waystation.v1.DeleteNamespaceResponse
-	(*GetNamespaceRequest)(nil),           // 178: waystation.v1.GetNamespaceRequest
-	(*GetNamespaceResponse)(nil),          // 179: waystation.v1.GetNamespaceResponse
-	(*ListNamespacesRequest)(nil),         // 180: waystation.v1.ListNamespacesRequest
-	(*ListNamespacesResponse)(nil),        // 181: waystation.v1.ListNamespacesResponse
-	(*ScheduleDefinition)(nil),            // 182: waystation.v1.ScheduleDefinition
-	(*Schedule)(nil),                      // 183: waystation.v1.Schedule
-	(*CreateScheduleRequest)(nil),         // 184: waystation.v1.CreateScheduleRequest
-	(*CreateScheduleResponse)(nil),        // 185: waystation.v1.CreateScheduleResponse
-	(*UpdateScheduleRequest)(nil),         // 186: waystation.v1.UpdateScheduleRequest
-	(*UpdateScheduleResponse)(nil),        // 187: waystation.v1.UpdateScheduleResponse
-	(*DeleteScheduleRequest)(nil),         // 188: waystation.v1.DeleteScheduleRequest
-	(*DeleteScheduleResponse)(nil),        // 189: waystation.v1.DeleteScheduleResponse
-	(*ListSchedulesRequest)(nil),          // 190: waystation.v1.ListSchedulesRequest
-	(*ListSchedulesResponse)(nil),         // 191: waystation.v1.ListSchedulesResponse
-	(*SharedLimitSettings)(nil),           // 192: waystation.v1.SharedLimitSettings
-	(*SharedLimit)(nil),                   // 193: waystation.v1.SharedLimit
-	(*SharedLimitUse)(nil),                // 194: waystation.v1.SharedLimitUse
-	(*CreateSharedLimitRequest)(nil),      // 195: waystation.v1.CreateSharedLimitRequest
-	(*CreateSharedLimitResponse)(nil),     // 196: waystation.v1.CreateSharedLimitResponse
-	(*UpdateSharedLimitRequest)(nil),      // 197: waystation.v1.UpdateSharedLimitRequest
-	(*UpdateSharedLimitResponse)(nil),     // 198: waystation.v1.UpdateSharedLimitResponse
-	(*DeleteSharedLimitRequest)(nil),      // 199: waystation.v1.DeleteSharedLimitRequest
-	(*DeleteSharedLimitResponse)(nil),     // 200: waystation.v1.DeleteSharedLimitResponse
-	(*ListSharedLimitsRequest)(nil),       // 201: waystation.v1.ListSharedLimitsRequest
-	(*ListSharedLimitsResponse)(nil),      // 202: waystation.v1.ListSharedLimitsResponse
-	(*CheckSettingsRequest)(nil),          // 203: waystation.v1.CheckSettingsRequest
-	(*CheckSettingsResponse)(nil),         // 204: waystation.v1.CheckSettingsResponse
-	(*UpgradeClusterRequest)(nil),         // 205: waystation.v1.UpgradeClusterRequest
-	(*UpgradeClusterResponse)(nil),        // 206: waystation.v1.UpgradeClusterResponse
-	(*ListFindingsRequest)(nil),           // 207: waystation.v1.ListFindingsRequest
-	(*ListFindingsResponse)(nil),          // 208: waystation.v1.ListFindingsResponse
-	(*Finding)(nil),                       // 209: waystation.v1.Finding
-	(*GetFiguresRequest)(nil),             // 210: waystation.v1.GetFiguresRequest
-	(*GetFiguresResponse)(nil),            // 211: waystation.v1.GetFiguresResponse
-	(*FigurePoint)(nil),                   // 212: waystation.v1.FigurePoint
-	(*Percentiles)(nil),                   // 213: waystation.v1.Percentiles
-	(*DescribeClusterRequest)(nil),        // 214: waystation.v1.DescribeClusterRequest
-	(*DescribeClusterResponse)(nil),       // 215: waystation.v1.DescribeClusterResponse
-	(*Zone)(nil),                          // 216: waystation.v1.Zone
-	(*RoundTrip)(nil),                     // 217: waystation.v1.RoundTrip
-	(*ZoneSurvival)(nil),                  // 218: waystation.v1.ZoneSurvival
-	(*PreferZonesRequest)(nil),            // 219: waystation.v1.PreferZonesRequest
-	(*PreferZonesResponse)(nil),           // 220: waystation.v1.PreferZonesResponse
-	(*DrainZoneRequest)(nil),              // 221: waystation.v1.DrainZoneRequest
-	(*DrainZoneResponse)(nil),             // 222: waystation.v1.DrainZoneResponse
-	(*Doubling)(nil),                      // 223: waystation.v1.Doubling
-	(*SplitProgress)(nil),                 // 224: waystation.v1.SplitProgress
-	(*DoublePartitionsRequest)(nil),       // 225: waystation.v1.DoublePartitionsRequest
-	(*DoublePartitionsResponse)(nil),      // 226: waystation.v1.DoublePartitionsResponse
-	(*SplitSpace)(nil),                    // 227: waystation.v1.SplitSpace
-	(*StopDoublingRequest)(nil),           // 228: waystation.v1.StopDoublingRequest
-	(*StopDoublingResponse)(nil),          // 229: waystation.v1.StopDoublingResponse
-	(*SetAutoDoublingRequest)(nil),        // 230: waystation.v1.SetAutoDoublingRequest
-	(*SetAutoDoublingResponse)(nil),       // 231: waystation.v1.SetAutoDoublingResponse
-	(*UpdateSafety)(nil),                  // 232: waystation.v1.UpdateSafety
-	(*Event)(nil),                         // 233: waystation.v1.Event
-	(*Operation)(nil),                     // 234: waystation.v1.Operation
-	(*DrainNodeRequest)(nil),              // 235: waystation.v1.DrainNodeRequest
-	(*DrainNodeResponse)(nil),             // 236: waystation.v1.DrainNodeResponse
-	(*RemoveNodeRequest)(nil),             // 237: waystation.v1.RemoveNodeRequest
-	(*RemoveNodeResponse)(nil),            // 238: waystation.v1.RemoveNodeResponse
-	(*Node)(nil),                          // 239: waystation.v1.Node
-	(*NodeDisk)(nil),                      // 240: waystation.v1.NodeDisk
-	(*Addresses)(nil),                     // 241: waystation.v1.Addresses
-	(*Partition)(nil),                     // 242: waystation.v1.Partition
-	(*VerifyClusterRequest)(nil),          // 243: waystation.v1.VerifyClusterRequest
-	(*VerifyClusterResponse)(nil),         // 244: waystation.v1.VerifyClusterResponse
-	(*VerifiedGroup)(nil),                 // 245: waystation.v1.VerifiedGroup
-	(*VerifiedReplica)(nil),               // 246: waystation.v1.VerifiedReplica
-	(*ExportGroupRequest)(nil),            // 247: waystation.v1.ExportGroupRequest
-	(*ExportGroupResponse)(nil),           // 248: waystation.v1.ExportGroupResponse
-	(*RecordBackupRequest)(nil),           // 249: waystation.v1.RecordBackupRequest
-	(*RecordBackupResponse)(nil),          // 250: waystation.v1.RecordBackupResponse
-	(*GroupHead)(nil),                     // 251: waystation.v1.GroupHead
-	(*ListWorkersRequest)(nil),            // 252: waystation.v1.ListWorkersRequest
-	(*ListWorkersResponse)(nil),           // 253: waystation.v1.ListWorkersResponse
-	(*Worker)(nil),                        // 254: waystation.v1.Worker
-	(*ListSlowPacketsRequest)(nil),        // 255: waystation.v1.ListSlowPacketsRequest
-	(*ListSlowPacketsResponse)(nil),       // 256: waystation.v1.ListSlowPacketsResponse
-	(*SlowPacket)(nil),                    // 257: waystation.v1.SlowPacket
-	(*Limits)(nil),                        // 258: waystation.v1.Limits
-	(*RateLimit)(nil),                     // 259: waystation.v1.RateLimit
-	(*Grant)(nil),                         // 260: waystation.v1.Grant
-	(*Key)(nil),                           // 261: waystation.v1.Key
-	(*CreateKeyRequest)(nil),              // 262: waystation.v1.CreateKeyRequest
-	(*CreateKeyResponse)(nil),             // 263: waystation.v1.CreateKeyResponse
-	(*UpdateKeyRequest)(nil),              // 264: waystation.v1.UpdateKeyRequest
-	(*UpdateKeyResponse)(nil),             // 265: waystation.v1.UpdateKeyResponse
-	(*RotateKeyRequest)(nil),              // 266: waystation.v1.RotateKeyRequest
-	(*RotateKeyResponse)(nil),             // 267: waystation.v1.RotateKeyResponse
-	(*RevokeKeyRequest)(nil),              // 268: waystation.v1.RevokeKeyRequest
-	(*RevokeKeyResponse)(nil),             // 269: waystation.v1.RevokeKeyResponse
-	(*PutKeyRequest)(nil),                 // 270: waystation.v1.PutKeyRequest
-	(*PutKeyResponse)(nil),                // 271: waystation.v1.PutKeyResponse
-	(*IssuerSettings)(nil),                // 272: waystation.v1.IssuerSettings
-	(*Issuer)(nil),                        // 273: waystation.v1.Issuer
-	(*IssuerOutage)(nil),                  // 274: waystation.v1.IssuerOutage
-	(*PutIssuerRequest)(nil),              // 275: waystation.v1.PutIssuerRequest
-	(*PutIssuerResponse)(nil),             // 276: waystation.v1.PutIssuerResponse
-	(*DeleteIssuerRequest)(nil),           // 277: waystation.v1.DeleteIssuerRequest
-	(*DeleteIssuerResponse)(nil),          // 278: waystation.v1.DeleteIssuerResponse
-	(*ListIssuersRequest)(nil),            // 279: waystation.v1.ListIssuersRequest
-	(*ListIssuersResponse)(nil),           // 280: waystation.v1.ListIssuersResponse
-	(*SignInOption)(nil),                  // 281: waystation.v1.SignInOption
-	(*IssuerEndpoints)(nil),               // 282: waystation.v1.IssuerEndpoints
-	(*ListSignInsRequest)(nil),            // 283: waystation.v1.ListSignInsRequest
-	(*ListSignInsResponse)(nil),           // 284: waystation.v1.ListSignInsResponse
-	(*BeginSignInRequest)(nil),            // 285: waystation.v1.BeginSignInRequest
-	(*BeginSignInResponse)(nil),           // 286: waystation.v1.BeginSignInResponse
-	(*FinishSignInRequest)(nil),           // 287: waystation.v1.FinishSignInRequest
-	(*Trust)(nil),                         // 288: waystation.v1.Trust
-	(*ClaimMatch)(nil),                    // 289: waystation.v1.ClaimMatch
-	(*Rule)(nil),                          // 290: waystation.v1.Rule
-	(*PutRuleRequest)(nil),                // 291: waystation.v1.PutRuleRequest
-	(*PutRuleResponse)(nil),               // 292: waystation.v1.PutRuleResponse
-	(*DeleteRuleRequest)(nil),             // 293: waystation.v1.DeleteRuleRequest
-	(*DeleteRuleResponse)(nil),            // 294: waystation.v1.DeleteRuleResponse
-	(*ListRulesRequest)(nil),              // 295: waystation.v1.ListRulesRequest
-	(*ListRulesResponse)(nil),             // 296: waystation.v1.ListRulesResponse
-	(*ListKeysRequest)(nil),               // 297: waystation.v1.ListKeysRequest
-	(*ListKeysResponse)(nil),              // 298: waystation.v1.ListKeysResponse
-	(*ConsoleSession)(nil),                // 299: waystation.v1.ConsoleSession
-	(*RequireKeysRequest)(nil),            // 300: waystation.v1.RequireKeysRequest
-	(*RequireKeysResponse)(nil),           // 301: waystation.v1.RequireKeysResponse
-	(*ListAuditRequest)(nil),              // 302: waystation.v1.ListAuditRequest
-	(*ListAuditResponse)(nil),             // 303: waystation.v1.ListAuditResponse
-	(*AuditRecord)(nil),                   // 304: waystation.v1.AuditRecord
-	(*CallSpec)(nil),                      // 305: waystation.v1.CallSpec
-	(*HttpRoute)(nil),                     // 306: waystation.v1.HttpRoute
-	(*JsonField)(nil),                     // 307: waystation.v1.JsonField
-	(*JsonKey)(nil),                       // 308: waystation.v1.JsonKey
-	(*Setting)(nil),                       // 309: waystation.v1.Setting
-	nil,                                   // 310: waystation.v1.CodePacket.MetadataEntry
-	nil,                                   // 311: waystation.v1.WorkOpen.MetadataEntry
-	nil,                                   // 312: waystation.v1.Delivery.SupersededMetadataEntry
-	nil,                                   // 313: waystation.v1.GroupSettings.KindResultTtlEntry
-	nil,                                   // 314: waystation.v1.GroupSettings.TenantWeightEntry
-	nil,                                   // 315: waystation.v1.GroupSettings.TenantMaxInFlightEntry
-	nil,                                   // 316: waystation.v1.GroupSettings.TenantRateLimitEntry
-	nil,                                   // 317: waystation.v1.GroupSettings.TenantBudgetEntry
-	nil,                                   // 318: waystation.v1.GroupSettings.LabelsEntry
-	nil,                                   // 319: waystation.v1.Worker.MetadataEntry
-	(*HttpRoute_Header)(nil),              // 320: waystation.v1.HttpRoute.Header
-	(*HttpRoute_Event)(nil),               // 321: waystation.v1.HttpRoute.Event
-	(*durationpb.Duration)(nil),           // 322: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil),         // 323: google.protobuf.Timestamp
-	(*descriptorpb.ServiceOptions)(nil),   // 324: google.protobuf.ServiceOptions
-	(*descriptorpb.MethodOptions)(nil),    // 325: google.protobuf.MethodOptions
-	(*descriptorpb.MessageOptions)(nil),   // 326: google.protobuf.MessageOptions
-	(*descriptorpb.FieldOptions)(nil),     // 327: google.protobuf.FieldOptions
+	(*GetHeldRequest)(nil),                // 167: waystation.v1.GetHeldRequest
+	(*StatefulRepos)(nil),                 // 168: waystation.v1.StatefulRepos
+	(*GetHeldResponse)(nil),               // 169: waystation.v1.GetHeldResponse
+	(*ReleaseTimersRequest)(nil),          // 170: waystation.v1.ReleaseTimersRequest
+	(*ReleaseTimersResponse)(nil),         // 171: waystation.v1.ReleaseTimersResponse
+	(*CancelTimerResponse)(nil),           // 172: waystation.v1.CancelTimerResponse
+	(*ErasePacketRequest)(nil),            // 173: waystation.v1.ErasePacketRequest
+	(*ErasePacketResponse)(nil),           // 174: waystation.v1.ErasePacketResponse
+	(*NamespaceSettings)(nil),             // 175: waystation.v1.NamespaceSettings
+	(*Namespace)(nil),                     // 176: waystation.v1.Namespace
+	(*CreateNamespaceRequest)(nil),        // 177: waystation.v1.CreateNamespaceRequest
+	(*CreateNamespaceResponse)(nil),       // 178: waystation.v1.CreateNamespaceResponse
+	(*UpdateNamespaceRequest)(nil),        // 179: waystation.v1.UpdateNamespaceRequest
+	(*UpdateNamespaceResponse)(nil),       // 180: waystation.v1.UpdateNamespaceResponse
+	(*DeleteNamespaceRequest)(nil),        // 181: waystation.v1.DeleteNamespaceRequest
+	(*DeleteNamespaceResponse)(nil),       // 182: waystation.v1.DeleteNamespaceResponse
+	(*GetNamespaceRequest)(nil),           // 183: waystation.v1.GetNamespaceRequest
+	(*GetNamespaceResponse)(nil),          // 184: waystation.v1.GetNamespaceResponse
+	(*ListNamespacesRequest)(nil),         // 185: waystation.v1.ListNamespacesRequest
+	(*ListNamespacesResponse)(nil),        // 186: waystation.v1.ListNamespacesResponse
+	(*ScheduleDefinition)(nil),            // 187: waystation.v1.ScheduleDefinition
+	(*Schedule)(nil),                      // 188: waystation.v1.Schedule
+	(*CreateScheduleRequest)(nil),         // 189: waystation.v1.CreateScheduleRequest
+	(*CreateScheduleResponse)(nil),        // 190: waystation.v1.CreateScheduleResponse
+	(*UpdateScheduleRequest)(nil),         // 191: waystation.v1.UpdateScheduleRequest
+	(*UpdateScheduleResponse)(nil),        // 192: waystation.v1.UpdateScheduleResponse
+	(*DeleteScheduleRequest)(nil),         // 193: waystation.v1.DeleteScheduleRequest
+	(*DeleteScheduleResponse)(nil),        // 194: waystation.v1.DeleteScheduleResponse
+	(*ListSchedulesRequest)(nil),          // 195: waystation.v1.ListSchedulesRequest
+	(*ListSchedulesResponse)(nil),         // 196: waystation.v1.ListSchedulesResponse
+	(*SharedLimitSettings)(nil),           // 197: waystation.v1.SharedLimitSettings
+	(*SharedLimit)(nil),                   // 198: waystation.v1.SharedLimit
+	(*SharedLimitUse)(nil),                // 199: waystation.v1.SharedLimitUse
+	(*CreateSharedLimitRequest)(nil),      // 200: waystation.v1.CreateSharedLimitRequest
+	(*CreateSharedLimitResponse)(nil),     // 201: waystation.v1.CreateSharedLimitResponse
+	(*UpdateSharedLimitRequest)(nil),      // 202: waystation.v1.UpdateSharedLimitRequest
+	(*UpdateSharedLimitResponse)(nil),     // 203: waystation.v1.UpdateSharedLimitResponse
+	(*DeleteSharedLimitRequest)(nil),      // 204: waystation.v1.DeleteSharedLimitRequest
+	(*DeleteSharedLimitResponse)(nil),     // 205: waystation.v1.DeleteSharedLimitResponse
+	(*ListSharedLimitsRequest)(nil),       // 206: waystation.v1.ListSharedLimitsRequest
+	(*ListSharedLimitsResponse)(nil),      // 207: waystation.v1.ListSharedLimitsResponse
+	(*CheckSettingsRequest)(nil),          // 208: waystation.v1.CheckSettingsRequest
+	(*CheckSettingsResponse)(nil),         // 209: waystation.v1.CheckSettingsResponse
+	(*UpgradeClusterRequest)(nil),         // 210: waystation.v1.UpgradeClusterRequest
+	(*UpgradeClusterResponse)(nil),        // 211: waystation.v1.UpgradeClusterResponse
+	(*ListFindingsRequest)(nil),           // 212: waystation.v1.ListFindingsRequest
+	(*ListFindingsResponse)(nil),          // 213: waystation.v1.ListFindingsResponse
+	(*Finding)(nil),                       // 214: waystation.v1.Finding
+	(*GetFiguresRequest)(nil),             // 215: waystation.v1.GetFiguresRequest
+	(*GetFiguresResponse)(nil),            // 216: waystation.v1.GetFiguresResponse
+	(*FigurePoint)(nil),                   // 217: waystation.v1.FigurePoint
+	(*Percentiles)(nil),                   // 218: waystation.v1.Percentiles
+	(*DescribeClusterRequest)(nil),        // 219: waystation.v1.DescribeClusterRequest
+	(*DescribeClusterResponse)(nil),       // 220: waystation.v1.DescribeClusterResponse
+	(*Zone)(nil),                          // 221: waystation.v1.Zone
+	(*RoundTrip)(nil),                     // 222: waystation.v1.RoundTrip
+	(*ZoneSurvival)(nil),                  // 223: waystation.v1.ZoneSurvival
+	(*PreferZonesRequest)(nil),            // 224: waystation.v1.PreferZonesRequest
+	(*PreferZonesResponse)(nil),           // 225: waystation.v1.PreferZonesResponse
+	(*DrainZoneRequest)(nil),              // 226: waystation.v1.DrainZoneRequest
+	(*DrainZoneResponse)(nil),             // 227: waystation.v1.DrainZoneResponse
+	(*Doubling)(nil),                      // 228: waystation.v1.Doubling
+	(*SplitProgress)(nil),                 // 229: waystation.v1.SplitProgress
+	(*DoublePartitionsRequest)(nil),       // 230: waystation.v1.DoublePartitionsRequest
+	(*DoublePartitionsResponse)(nil),      // 231: waystation.v1.DoublePartitionsResponse
+	(*SplitSpace)(nil),                    // 232: waystation.v1.SplitSpace
+	(*StopDoublingRequest)(nil),           // 233: waystation.v1.StopDoublingRequest
+	(*StopDoublingResponse)(nil),          // 234: waystation.v1.StopDoublingResponse
+	(*SetAutoDoublingRequest)(nil),        // 235: waystation.v1.SetAutoDoublingRequest
+	(*SetAutoDoublingResponse)(nil),       // 236: waystation.v1.SetAutoDoublingResponse
+	(*UpdateSafety)(nil),                  // 237: waystation.v1.UpdateSafety
+	(*Event)(nil),                         // 238: waystation.v1.Event
+	(*Operation)(nil),                     // 239: waystation.v1.Operation
+	(*DrainNodeRequest)(nil),              // 240: waystation.v1.DrainNodeRequest
+	(*DrainNodeResponse)(nil),             // 241: waystation.v1.DrainNodeResponse
+	(*RemoveNodeRequest)(nil),             // 242: waystation.v1.RemoveNodeRequest
+	(*RemoveNodeResponse)(nil),            // 243: waystation.v1.RemoveNodeResponse
+	(*Node)(nil),                          // 244: waystation.v1.Node
+	(*NodeDisk)(nil),                      // 245: waystation.v1.NodeDisk
+	(*Addresses)(nil),                     // 246: waystation.v1.Addresses
+	(*Partition)(nil),                     // 247: waystation.v1.Partition
+	(*VerifyClusterRequest)(nil),          // 248: waystation.v1.VerifyClusterRequest
+	(*VerifyClusterResponse)(nil),         // 249: waystation.v1.VerifyClusterResponse
+	(*VerifiedGroup)(nil),                 // 250: waystation.v1.VerifiedGroup
+	(*VerifiedReplica)(nil),               // 251: waystation.v1.VerifiedReplica
+	(*ExportGroupRequest)(nil),            // 252: waystation.v1.ExportGroupRequest
+	(*ExportGroupResponse)(nil),           // 253: waystation.v1.ExportGroupResponse
+	(*RecordBackupRequest)(nil),           // 254: waystation.v1.RecordBackupRequest
+	(*RecordBackupResponse)(nil),          // 255: waystation.v1.RecordBackupResponse
+	(*GroupHead)(nil),                     // 256: waystation.v1.GroupHead
+	(*ListWorkersRequest)(nil),            // 257: waystation.v1.ListWorkersRequest
+	(*ListWorkersResponse)(nil),           // 258: waystation.v1.ListWorkersResponse
+	(*Worker)(nil),                        // 259: waystation.v1.Worker
+	(*ListSlowPacketsRequest)(nil),        // 260: waystation.v1.ListSlowPacketsRequest
+	(*ListSlowPacketsResponse)(nil),       // 261: waystation.v1.ListSlowPacketsResponse
+	(*SlowPacket)(nil),                    // 262: waystation.v1.SlowPacket
+	(*Limits)(nil),                        // 263: waystation.v1.Limits
+	(*RateLimit)(nil),                     // 264: waystation.v1.RateLimit
+	(*Grant)(nil),                         // 265: waystation.v1.Grant
+	(*Key)(nil),                           // 266: waystation.v1.Key
+	(*CreateKeyRequest)(nil),              // 267: waystation.v1.CreateKeyRequest
+	(*CreateKeyResponse)(nil),             // 268: waystation.v1.CreateKeyResponse
+	(*UpdateKeyRequest)(nil),              // 269: waystation.v1.UpdateKeyRequest
+	(*UpdateKeyResponse)(nil),             // 270: waystation.v1.UpdateKeyResponse
+	(*RotateKeyRequest)(nil),              // 271: waystation.v1.RotateKeyRequest
+	(*RotateKeyResponse)(nil),             // 272: waystation.v1.RotateKeyResponse
+	(*RevokeKeyRequest)(nil),              // 273: waystation.v1.RevokeKeyRequest
+	(*RevokeKeyResponse)(nil),             // 274: waystation.v1.RevokeKeyResponse
+	(*PutKeyRequest)(nil),                 // 275: waystation.v1.PutKeyRequest
+	(*PutKeyResponse)(nil),                // 276: waystation.v1.PutKeyResponse
+	(*IssuerSettings)(nil),                // 277: waystation.v1.IssuerSettings
+	(*Issuer)(nil),                        // 278: waystation.v1.Issuer
+	(*IssuerOutage)(nil),                  // 279: waystation.v1.IssuerOutage
+	(*PutIssuerRequest)(nil),              // 280: waystation.v1.PutIssuerRequest
+	(*PutIssuerResponse)(nil),             // 281: waystation.v1.PutIssuerResponse
+	(*DeleteIssuerRequest)(nil),           // 282: waystation.v1.DeleteIssuerRequest
+	(*DeleteIssuerResponse)(nil),          // 283: waystation.v1.DeleteIssuerResponse
+	(*ListIssuersRequest)(nil),            // 284: waystation.v1.ListIssuersRequest
+	(*ListIssuersResponse)(nil),           // 285: waystation.v1.ListIssuersResponse
+	(*SignInOption)(nil),                  // 286: waystation.v1.SignInOption
+	(*IssuerEndpoints)(nil),               // 287: waystation.v1.IssuerEndpoints
+	(*ListSignInsRequest)(nil),            // 288: waystation.v1.ListSignInsRequest
+	(*ListSignInsResponse)(nil),           // 289: waystation.v1.ListSignInsResponse
+	(*BeginSignInRequest)(nil),            // 290: waystation.v1.BeginSignInRequest
+	(*BeginSignInResponse)(nil),           // 291: waystation.v1.BeginSignInResponse
+	(*FinishSignInRequest)(nil),           // 292: waystation.v1.FinishSignInRequest
+	(*Trust)(nil),                         // 293: waystation.v1.Trust
+	(*ClaimMatch)(nil),                    // 294: waystation.v1.ClaimMatch
+	(*Rule)(nil),                          // 295: waystation.v1.Rule
+	(*PutRuleRequest)(nil),                // 296: waystation.v1.PutRuleRequest
+	(*PutRuleResponse)(nil),               // 297: waystation.v1.PutRuleResponse
+	(*DeleteRuleRequest)(nil),             // 298: waystation.v1.DeleteRuleRequest
+	(*DeleteRuleResponse)(nil),            // 299: waystation.v1.DeleteRuleResponse
+	(*ListRulesRequest)(nil),              // 300: waystation.v1.ListRulesRequest
+	(*ListRulesResponse)(nil),             // 301: waystation.v1.ListRulesResponse
+	(*ListKeysRequest)(nil),               // 302: waystation.v1.ListKeysRequest
+	(*ListKeysResponse)(nil),              // 303: waystation.v1.ListKeysResponse
+	(*ConsoleSession)(nil),                // 304: waystation.v1.ConsoleSession
+	(*RequireKeysRequest)(nil),            // 305: waystation.v1.RequireKeysRequest
+	(*RequireKeysResponse)(nil),           // 306: waystation.v1.RequireKeysResponse
+	(*ListAuditRequest)(nil),              // 307: waystation.v1.ListAuditRequest
+	(*ListAuditResponse)(nil),             // 308: waystation.v1.ListAuditResponse
+	(*AuditRecord)(nil),                   // 309: waystation.v1.AuditRecord
+	(*CallSpec)(nil),                      // 310: waystation.v1.CallSpec
+	(*HttpRoute)(nil),                     // 311: waystation.v1.HttpRoute
+	(*JsonField)(nil),                     // 312: waystation.v1.JsonField
+	(*JsonKey)(nil),                       // 313: waystation.v1.JsonKey
+	(*Setting)(nil),                       // 314: waystation.v1.Setting
+	nil,                                   // 315: waystation.v1.CodePacket.MetadataEntry
+	nil,                                   // 316: waystation.v1.WorkOpen.MetadataEntry
+	nil,                                   // 317: waystation.v1.Delivery.SupersededMetadataEntry
+	nil,                                   // 318: waystation.v1.GroupSettings.KindResultTtlEntry
+	nil,                                   // 319: waystation.v1.GroupSettings.TenantWeightEntry
+	nil,                                   // 320: waystation.v1.GroupSettings.TenantMaxInFlightEntry
+	nil,                                   // 321: waystation.v1.GroupSettings.TenantRateLimitEntry
+	nil,                                   // 322: waystation.v1.GroupSettings.TenantBudgetEntry
+	nil,                                   // 323: waystation.v1.GroupSettings.LabelsEntry
+	nil,                                   // 324: waystation.v1.Worker.MetadataEntry
+	(*HttpRoute_Header)(nil),              // 325: waystation.v1.HttpRoute.Header
+	(*HttpRoute_Event)(nil),               // 326: waystation.v1.HttpRoute.Event
+	(*durationpb.Duration)(nil),           // 327: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil),         // 328: google.protobuf.Timestamp
+	(*descriptorpb.ServiceOptions)(nil),   // 329: google.protobuf.ServiceOptions
+	(*descriptorpb.MethodOptions)(nil),    // 330: google.protobuf.MethodOptions
+	(*descriptorpb.MessageOptions)(nil),   // 331: google.protobuf.MessageOptions
+	(*descriptorpb.FieldOptions)(nil),     // 332: google.protobuf.FieldOptions
 }
 var file_waystation_v1_waystation_proto_depIdxs = []int32{
-	310, // 0: waystation.v1.CodePacket.metadata:type_name -> waystation.v1.CodePacket.MetadataEntry
+	315, // 0: waystation.v1.CodePacket.metadata:type_name -> waystation.v1.CodePacket.MetadataEntry
 	9,   // 1: waystation.v1.CodePacket.position:type_name -> waystation.v1.Position
 	0,   // 2: waystation.v1.CodePacket.priority:type_name -> waystation.v1.Priority
 	1,   // 3: waystation.v1.CodePacket.content_encoding:type_name -> waystation.v1.ContentEncoding
-	322, // 4: waystation.v1.CodePacket.time_to_live:type_name -> google.protobuf.Duration
-	322, // 5: waystation.v1.CodePacket.deliver_after:type_name -> google.protobuf.Duration
-	323, // 6: waystation.v1.CodePacket.created_at:type_name -> google.protobuf.Timestamp
-	322, // 7: waystation.v1.CodePacket.id_window:type_name -> google.protobuf.Duration
-	322, // 8: waystation.v1.CodePacket.timer_in:type_name -> google.protobuf.Duration
-	323, // 9: waystation.v1.CodePacket.timer_at:type_name -> google.protobuf.Timestamp
+	327, // 4: waystation.v1.CodePacket.time_to_live:type_name -> google.protobuf.Duration
+	327, // 5: waystation.v1.CodePacket.deliver_after:type_name -> google.protobuf.Duration
+	328, // 6: waystation.v1.CodePacket.created_at:type_name -> google.protobuf.Timestamp
+	327, // 7: waystation.v1.CodePacket.id_window:type_name -> google.protobuf.Duration
+	327, // 8: waystation.v1.CodePacket.timer_in:type_name -> google.protobuf.Duration
+	328, // 9: waystation.v1.CodePacket.timer_at:type_name -> google.protobuf.Timestamp
 	10,  // 10: waystation.v1.PublishRequest.packet:type_name -> waystation.v1.CodePacket
 	11,  // 11: waystation.v1.PublishResponse.receipt:type_name -> waystation.v1.Receipt
 	10,  // 12: waystation.v1.PublishStreamRequest.packets:type_name -> waystation.v1.CodePacket
 	20,  // 13: waystation.v1.PublishStreamResponse.results:type_name -> waystation.v1.PublishResult
 	17,  // 14: waystation.v1.PublishStreamResponse.routes:type_name -> waystation.v1.Routes
-	259, // 15: waystation.v1.PublishStreamResponse.rate_limit:type_name -> waystation.v1.RateLimit
+	264, // 15: waystation.v1.PublishStreamResponse.rate_limit:type_name -> waystation.v1.RateLimit
 	18,  // 16: waystation.v1.Routes.nodes:type_name -> waystation.v1.RouteNode
 	19,  // 17: waystation.v1.Routes.partitions:type_name -> waystation.v1.RoutePartition
 	11,  // 18: waystation.v1.PublishResult.receipt:type_name -> waystation.v1.Receipt
@@ -26209,18 +26516,18 @@ var file_waystation_v1_waystation_proto_depIdxs = []int32{
 	28,  // 22: waystation.v1.WorkRequest.renewals:type_name -> waystation.v1.LeaseRef
 	28,  // 23: waystation.v1.WorkRequest.returns:type_name -> waystation.v1.LeaseRef
 	22,  // 24: waystation.v1.WorkRequest.progress:type_name -> waystation.v1.WorkProgress
-	311, // 25: waystation.v1.WorkOpen.metadata:type_name -> waystation.v1.WorkOpen.MetadataEntry
+	316, // 25: waystation.v1.WorkOpen.metadata:type_name -> waystation.v1.WorkOpen.MetadataEntry
 	25,  // 26: waystation.v1.WorkResponse.deliveries:type_name -> waystation.v1.Delivery
 	27,  // 27: waystation.v1.WorkResponse.settlements:type_name -> waystation.v1.SettlementResult
 	29,  // 28: waystation.v1.WorkResponse.renewals:type_name -> waystation.v1.RenewResult
 	10,  // 29: waystation.v1.Delivery.packet:type_name -> waystation.v1.CodePacket
-	323, // 30: waystation.v1.Delivery.lease_expires_at:type_name -> google.protobuf.Timestamp
-	323, // 31: waystation.v1.Delivery.accepted_at:type_name -> google.protobuf.Timestamp
-	312, // 32: waystation.v1.Delivery.superseded_metadata:type_name -> waystation.v1.Delivery.SupersededMetadataEntry
+	328, // 30: waystation.v1.Delivery.lease_expires_at:type_name -> google.protobuf.Timestamp
+	328, // 31: waystation.v1.Delivery.accepted_at:type_name -> google.protobuf.Timestamp
+	317, // 32: waystation.v1.Delivery.superseded_metadata:type_name -> waystation.v1.Delivery.SupersededMetadataEntry
 	2,   // 33: waystation.v1.Settlement.outcome:type_name -> waystation.v1.Outcome
 	10,  // 34: waystation.v1.Settlement.next:type_name -> waystation.v1.CodePacket
 	12,  // 35: waystation.v1.SettlementResult.error:type_name -> waystation.v1.Error
-	323, // 36: waystation.v1.RenewResult.lease_expires_at:type_name -> google.protobuf.Timestamp
+	328, // 36: waystation.v1.RenewResult.lease_expires_at:type_name -> google.protobuf.Timestamp
 	12,  // 37: waystation.v1.RenewResult.error:type_name -> waystation.v1.Error
 	25,  // 38: waystation.v1.PullResponse.deliveries:type_name -> waystation.v1.Delivery
 	26,  // 39: waystation.v1.SettleRequest.settlements:type_name -> waystation.v1.Settlement
@@ -26231,470 +26538,475 @@ var file_waystation_v1_waystation_proto_depIdxs = []int32{
 	11,  // 44: waystation.v1.CallResponse.receipt:type_name -> waystation.v1.Receipt
 	40,  // 45: waystation.v1.CallResponse.result:type_name -> waystation.v1.PacketResult
 	40,  // 46: waystation.v1.GetResultResponse.result:type_name -> waystation.v1.PacketResult
-	323, // 47: waystation.v1.PacketResult.expires_at:type_name -> google.protobuf.Timestamp
+	328, // 47: waystation.v1.PacketResult.expires_at:type_name -> google.protobuf.Timestamp
 	40,  // 48: waystation.v1.ReadOutputResponse.outcome:type_name -> waystation.v1.PacketResult
 	53,  // 49: waystation.v1.LookupPacketResponse.packet:type_name -> waystation.v1.StoredPacket
 	54,  // 50: waystation.v1.LookupPacketResponse.groups:type_name -> waystation.v1.PacketState
 	52,  // 51: waystation.v1.LookupPacketResponse.preview:type_name -> waystation.v1.ContentPreview
 	10,  // 52: waystation.v1.StoredPacket.packet:type_name -> waystation.v1.CodePacket
-	323, // 53: waystation.v1.StoredPacket.accepted_at:type_name -> google.protobuf.Timestamp
+	328, // 53: waystation.v1.StoredPacket.accepted_at:type_name -> google.protobuf.Timestamp
 	86,  // 54: waystation.v1.PacketState.failures:type_name -> waystation.v1.Failure
 	57,  // 55: waystation.v1.ReadLaneResponse.packets:type_name -> waystation.v1.LanePacket
-	323, // 56: waystation.v1.ReadLaneResponse.now:type_name -> google.protobuf.Timestamp
+	328, // 56: waystation.v1.ReadLaneResponse.now:type_name -> google.protobuf.Timestamp
 	0,   // 57: waystation.v1.LanePacket.priority:type_name -> waystation.v1.Priority
-	323, // 58: waystation.v1.LanePacket.accepted_at:type_name -> google.protobuf.Timestamp
-	323, // 59: waystation.v1.LanePacket.until:type_name -> google.protobuf.Timestamp
+	328, // 58: waystation.v1.LanePacket.accepted_at:type_name -> google.protobuf.Timestamp
+	328, // 59: waystation.v1.LanePacket.until:type_name -> google.protobuf.Timestamp
 	60,  // 60: waystation.v1.SearchRepositoriesResponse.repos:type_name -> waystation.v1.RepositoryMatch
 	63,  // 61: waystation.v1.SearchPacketsResponse.packets:type_name -> waystation.v1.PacketMatch
-	323, // 62: waystation.v1.PacketMatch.accepted_at:type_name -> google.protobuf.Timestamp
+	328, // 62: waystation.v1.PacketMatch.accepted_at:type_name -> google.protobuf.Timestamp
 	53,  // 63: waystation.v1.ReadPacketsResponse.packets:type_name -> waystation.v1.StoredPacket
 	75,  // 64: waystation.v1.GetRepositoryResponse.groups:type_name -> waystation.v1.GroupCursor
 	70,  // 65: waystation.v1.GetRepositoryResponse.sends:type_name -> waystation.v1.WaitingSends
-	323, // 66: waystation.v1.WaitingSends.refused_since:type_name -> google.protobuf.Timestamp
+	328, // 66: waystation.v1.WaitingSends.refused_since:type_name -> google.protobuf.Timestamp
 	78,  // 67: waystation.v1.GroupCursor.cursors:type_name -> waystation.v1.Cursors
-	323, // 68: waystation.v1.GroupCursor.leased_until:type_name -> google.protobuf.Timestamp
-	323, // 69: waystation.v1.GroupCursor.ready_at:type_name -> google.protobuf.Timestamp
+	328, // 68: waystation.v1.GroupCursor.leased_until:type_name -> google.protobuf.Timestamp
+	328, // 69: waystation.v1.GroupCursor.ready_at:type_name -> google.protobuf.Timestamp
 	77,  // 70: waystation.v1.GroupCursor.status:type_name -> waystation.v1.LaneStatus
 	76,  // 71: waystation.v1.GroupCursor.unordered:type_name -> waystation.v1.UnorderedPackets
 	77,  // 72: waystation.v1.UnorderedPackets.status:type_name -> waystation.v1.LaneStatus
-	323, // 73: waystation.v1.LaneStatus.since:type_name -> google.protobuf.Timestamp
-	323, // 74: waystation.v1.LaneStatus.until:type_name -> google.protobuf.Timestamp
-	323, // 75: waystation.v1.ListDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
-	323, // 76: waystation.v1.ListDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
+	328, // 73: waystation.v1.LaneStatus.since:type_name -> google.protobuf.Timestamp
+	328, // 74: waystation.v1.LaneStatus.until:type_name -> google.protobuf.Timestamp
+	328, // 75: waystation.v1.ListDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
+	328, // 76: waystation.v1.ListDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
 	85,  // 77: waystation.v1.ListDeadLettersResponse.dead:type_name -> waystation.v1.DeadLetter
-	323, // 78: waystation.v1.CountDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
-	323, // 79: waystation.v1.CountDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
+	328, // 78: waystation.v1.CountDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
+	328, // 79: waystation.v1.CountDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
 	83,  // 80: waystation.v1.CountDeadLettersResponse.error_groups:type_name -> waystation.v1.ErrorGroup
-	323, // 81: waystation.v1.CountDeadLettersResponse.until:type_name -> google.protobuf.Timestamp
-	323, // 82: waystation.v1.ErrorGroup.first_at:type_name -> google.protobuf.Timestamp
-	323, // 83: waystation.v1.ErrorGroup.last_at:type_name -> google.protobuf.Timestamp
-	323, // 84: waystation.v1.DeadLetter.at:type_name -> google.protobuf.Timestamp
+	328, // 81: waystation.v1.CountDeadLettersResponse.until:type_name -> google.protobuf.Timestamp
+	328, // 82: waystation.v1.ErrorGroup.first_at:type_name -> google.protobuf.Timestamp
+	328, // 83: waystation.v1.ErrorGroup.last_at:type_name -> google.protobuf.Timestamp
+	328, // 84: waystation.v1.DeadLetter.at:type_name -> google.protobuf.Timestamp
 	86,  // 85: waystation.v1.DeadLetter.failures:type_name -> waystation.v1.Failure
 	10,  // 86: waystation.v1.DeadLetter.packet:type_name -> waystation.v1.CodePacket
-	323, // 87: waystation.v1.Failure.at:type_name -> google.protobuf.Timestamp
-	323, // 88: waystation.v1.RedriveDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
-	323, // 89: waystation.v1.RedriveDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
+	328, // 87: waystation.v1.Failure.at:type_name -> google.protobuf.Timestamp
+	328, // 88: waystation.v1.RedriveDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
+	328, // 89: waystation.v1.RedriveDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
 	84,  // 90: waystation.v1.RedriveDeadLettersRequest.letters:type_name -> waystation.v1.DeadLetterRef
-	323, // 91: waystation.v1.DiscardDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
-	323, // 92: waystation.v1.DiscardDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
+	328, // 91: waystation.v1.DiscardDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
+	328, // 92: waystation.v1.DiscardDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
 	84,  // 93: waystation.v1.DiscardDeadLettersRequest.letters:type_name -> waystation.v1.DeadLetterRef
-	322, // 94: waystation.v1.GroupSettings.backoff_base:type_name -> google.protobuf.Duration
-	322, // 95: waystation.v1.GroupSettings.backoff_max:type_name -> google.protobuf.Duration
-	322, // 96: waystation.v1.GroupSettings.lease:type_name -> google.protobuf.Duration
-	322, // 97: waystation.v1.GroupSettings.time_to_live:type_name -> google.protobuf.Duration
-	322, // 98: waystation.v1.GroupSettings.result_ttl:type_name -> google.protobuf.Duration
-	313, // 99: waystation.v1.GroupSettings.kind_result_ttl:type_name -> waystation.v1.GroupSettings.KindResultTtlEntry
-	322, // 100: waystation.v1.GroupSettings.debounce:type_name -> google.protobuf.Duration
-	322, // 101: waystation.v1.GroupSettings.debounce_max:type_name -> google.protobuf.Duration
-	322, // 102: waystation.v1.GroupSettings.rate_period:type_name -> google.protobuf.Duration
-	322, // 103: waystation.v1.GroupSettings.budget_period:type_name -> google.protobuf.Duration
-	314, // 104: waystation.v1.GroupSettings.tenant_weight:type_name -> waystation.v1.GroupSettings.TenantWeightEntry
-	315, // 105: waystation.v1.GroupSettings.tenant_max_in_flight:type_name -> waystation.v1.GroupSettings.TenantMaxInFlightEntry
-	316, // 106: waystation.v1.GroupSettings.tenant_rate_limit:type_name -> waystation.v1.GroupSettings.TenantRateLimitEntry
-	317, // 107: waystation.v1.GroupSettings.tenant_budget:type_name -> waystation.v1.GroupSettings.TenantBudgetEntry
-	318, // 108: waystation.v1.GroupSettings.labels:type_name -> waystation.v1.GroupSettings.LabelsEntry
-	322, // 109: waystation.v1.GroupSettings.state_ttl:type_name -> google.protobuf.Duration
+	327, // 94: waystation.v1.GroupSettings.backoff_base:type_name -> google.protobuf.Duration
+	327, // 95: waystation.v1.GroupSettings.backoff_max:type_name -> google.protobuf.Duration
+	327, // 96: waystation.v1.GroupSettings.lease:type_name -> google.protobuf.Duration
+	327, // 97: waystation.v1.GroupSettings.time_to_live:type_name -> google.protobuf.Duration
+	327, // 98: waystation.v1.GroupSettings.result_ttl:type_name -> google.protobuf.Duration
+	318, // 99: waystation.v1.GroupSettings.kind_result_ttl:type_name -> waystation.v1.GroupSettings.KindResultTtlEntry
+	327, // 100: waystation.v1.GroupSettings.debounce:type_name -> google.protobuf.Duration
+	327, // 101: waystation.v1.GroupSettings.debounce_max:type_name -> google.protobuf.Duration
+	327, // 102: waystation.v1.GroupSettings.rate_period:type_name -> google.protobuf.Duration
+	327, // 103: waystation.v1.GroupSettings.budget_period:type_name -> google.protobuf.Duration
+	319, // 104: waystation.v1.GroupSettings.tenant_weight:type_name -> waystation.v1.GroupSettings.TenantWeightEntry
+	320, // 105: waystation.v1.GroupSettings.tenant_max_in_flight:type_name -> waystation.v1.GroupSettings.TenantMaxInFlightEntry
+	321, // 106: waystation.v1.GroupSettings.tenant_rate_limit:type_name -> waystation.v1.GroupSettings.TenantRateLimitEntry
+	322, // 107: waystation.v1.GroupSettings.tenant_budget:type_name -> waystation.v1.GroupSettings.TenantBudgetEntry
+	323, // 108: waystation.v1.GroupSettings.labels:type_name -> waystation.v1.GroupSettings.LabelsEntry
+	327, // 109: waystation.v1.GroupSettings.state_ttl:type_name -> google.protobuf.Duration
 	91,  // 110: waystation.v1.Group.settings:type_name -> waystation.v1.GroupSettings
 	93,  // 111: waystation.v1.Group.counts:type_name -> waystation.v1.GroupCounts
 	94,  // 112: waystation.v1.Group.flow:type_name -> waystation.v1.GroupFlow
-	323, // 113: waystation.v1.GroupCounts.oldest_accepted_at:type_name -> google.protobuf.Timestamp
-	323, // 114: waystation.v1.GroupCounts.held_until:type_name -> google.protobuf.Timestamp
-	322, // 115: waystation.v1.GroupCounts.limit_period:type_name -> google.protobuf.Duration
-	322, // 116: waystation.v1.GroupFlow.catch_up:type_name -> google.protobuf.Duration
+	328, // 113: waystation.v1.GroupCounts.oldest_accepted_at:type_name -> google.protobuf.Timestamp
+	328, // 114: waystation.v1.GroupCounts.held_until:type_name -> google.protobuf.Timestamp
+	327, // 115: waystation.v1.GroupCounts.limit_period:type_name -> google.protobuf.Duration
+	327, // 116: waystation.v1.GroupFlow.catch_up:type_name -> google.protobuf.Duration
 	95,  // 117: waystation.v1.GroupFlow.rates:type_name -> waystation.v1.GroupRates
 	96,  // 118: waystation.v1.GroupFlow.variants:type_name -> waystation.v1.VariantFlow
 	95,  // 119: waystation.v1.VariantFlow.rates:type_name -> waystation.v1.GroupRates
 	92,  // 120: waystation.v1.GetGroupHistoryResponse.group:type_name -> waystation.v1.Group
 	99,  // 121: waystation.v1.GetGroupHistoryResponse.minutes:type_name -> waystation.v1.GroupMinute
 	100, // 122: waystation.v1.GetGroupHistoryResponse.forecast:type_name -> waystation.v1.ForecastMinute
-	323, // 123: waystation.v1.GroupMinute.at:type_name -> google.protobuf.Timestamp
-	323, // 124: waystation.v1.ForecastMinute.at:type_name -> google.protobuf.Timestamp
+	328, // 123: waystation.v1.GroupMinute.at:type_name -> google.protobuf.Timestamp
+	328, // 124: waystation.v1.ForecastMinute.at:type_name -> google.protobuf.Timestamp
 	91,  // 125: waystation.v1.CreateGroupRequest.settings:type_name -> waystation.v1.GroupSettings
 	92,  // 126: waystation.v1.CreateGroupResponse.group:type_name -> waystation.v1.Group
 	91,  // 127: waystation.v1.UpdateGroupRequest.settings:type_name -> waystation.v1.GroupSettings
 	92,  // 128: waystation.v1.UpdateGroupResponse.group:type_name -> waystation.v1.Group
 	105, // 129: waystation.v1.UpdateGroupResponse.resumed:type_name -> waystation.v1.Resumed
-	323, // 130: waystation.v1.Resumed.held_until:type_name -> google.protobuf.Timestamp
+	328, // 130: waystation.v1.Resumed.held_until:type_name -> google.protobuf.Timestamp
 	92,  // 131: waystation.v1.ListGroupsResponse.groups:type_name -> waystation.v1.Group
 	92,  // 132: waystation.v1.ResolveGroupResponse.group:type_name -> waystation.v1.Group
 	116, // 133: waystation.v1.GetGroupActivityResponse.running:type_name -> waystation.v1.RunningPacket
 	117, // 134: waystation.v1.GetGroupActivityResponse.tenants:type_name -> waystation.v1.TenantActivity
-	323, // 135: waystation.v1.RunningPacket.since:type_name -> google.protobuf.Timestamp
-	323, // 136: waystation.v1.Tenant.oldest_accepted_at:type_name -> google.protobuf.Timestamp
+	328, // 135: waystation.v1.RunningPacket.since:type_name -> google.protobuf.Timestamp
+	328, // 136: waystation.v1.Tenant.oldest_accepted_at:type_name -> google.protobuf.Timestamp
 	121, // 137: waystation.v1.Tenant.limits:type_name -> waystation.v1.LimitUse
 	77,  // 138: waystation.v1.Tenant.status:type_name -> waystation.v1.LaneStatus
 	120, // 139: waystation.v1.Tenant.last_failure:type_name -> waystation.v1.TenantFailure
 	119, // 140: waystation.v1.Tenant.waiting_repos:type_name -> waystation.v1.WaitingRepository
-	323, // 141: waystation.v1.WaitingRepository.accepted_at:type_name -> google.protobuf.Timestamp
-	323, // 142: waystation.v1.TenantFailure.at:type_name -> google.protobuf.Timestamp
-	322, // 143: waystation.v1.LimitUse.period:type_name -> google.protobuf.Duration
-	323, // 144: waystation.v1.LimitUse.frees_at:type_name -> google.protobuf.Timestamp
+	328, // 141: waystation.v1.WaitingRepository.accepted_at:type_name -> google.protobuf.Timestamp
+	328, // 142: waystation.v1.TenantFailure.at:type_name -> google.protobuf.Timestamp
+	327, // 143: waystation.v1.LimitUse.period:type_name -> google.protobuf.Duration
+	328, // 144: waystation.v1.LimitUse.frees_at:type_name -> google.protobuf.Timestamp
 	118, // 145: waystation.v1.ListTenantsResponse.tenants:type_name -> waystation.v1.Tenant
 	118, // 146: waystation.v1.GetTenantResponse.tenant:type_name -> waystation.v1.Tenant
-	322, // 147: waystation.v1.GetPositionResponse.wait:type_name -> google.protobuf.Duration
+	327, // 147: waystation.v1.GetPositionResponse.wait:type_name -> google.protobuf.Duration
 	77,  // 148: waystation.v1.GetPositionResponse.limit:type_name -> waystation.v1.LaneStatus
-	323, // 149: waystation.v1.SeekGroupRequest.to:type_name -> google.protobuf.Timestamp
-	322, // 150: waystation.v1.SeekGroupRequest.ago:type_name -> google.protobuf.Duration
-	323, // 151: waystation.v1.SeekGroupResponse.to:type_name -> google.protobuf.Timestamp
-	322, // 152: waystation.v1.SeekGroupResponse.keep:type_name -> google.protobuf.Duration
+	328, // 149: waystation.v1.SeekGroupRequest.to:type_name -> google.protobuf.Timestamp
+	327, // 150: waystation.v1.SeekGroupRequest.ago:type_name -> google.protobuf.Duration
+	328, // 151: waystation.v1.SeekGroupResponse.to:type_name -> google.protobuf.Timestamp
+	327, // 152: waystation.v1.SeekGroupResponse.keep:type_name -> google.protobuf.Duration
 	144, // 153: waystation.v1.CountLossResponse.loss:type_name -> waystation.v1.Loss
 	147, // 154: waystation.v1.ListRepositoriesResponse.repos:type_name -> waystation.v1.RepositorySummary
-	323, // 155: waystation.v1.RepositorySummary.oldest_accepted_at:type_name -> google.protobuf.Timestamp
+	328, // 155: waystation.v1.RepositorySummary.oldest_accepted_at:type_name -> google.protobuf.Timestamp
 	150, // 156: waystation.v1.ListStuckRepositoriesResponse.repos:type_name -> waystation.v1.StuckRepository
-	323, // 157: waystation.v1.StuckRepository.since:type_name -> google.protobuf.Timestamp
+	328, // 157: waystation.v1.StuckRepository.since:type_name -> google.protobuf.Timestamp
 	77,  // 158: waystation.v1.StuckRepository.status:type_name -> waystation.v1.LaneStatus
-	323, // 159: waystation.v1.GetStateResponse.changed_at:type_name -> google.protobuf.Timestamp
+	328, // 159: waystation.v1.GetStateResponse.changed_at:type_name -> google.protobuf.Timestamp
 	157, // 160: waystation.v1.ListStatesResponse.states:type_name -> waystation.v1.StateInfo
-	323, // 161: waystation.v1.StateInfo.changed_at:type_name -> google.protobuf.Timestamp
+	328, // 161: waystation.v1.StateInfo.changed_at:type_name -> google.protobuf.Timestamp
 	162, // 162: waystation.v1.DeleteStateResponse.erasure:type_name -> waystation.v1.Erasure
 	165, // 163: waystation.v1.ListTimersResponse.timers:type_name -> waystation.v1.TimerInfo
-	323, // 164: waystation.v1.TimerInfo.due_at:type_name -> google.protobuf.Timestamp
-	162, // 165: waystation.v1.CancelTimerResponse.erasure:type_name -> waystation.v1.Erasure
-	322, // 166: waystation.v1.NamespaceSettings.retention:type_name -> google.protobuf.Duration
-	322, // 167: waystation.v1.NamespaceSettings.dedup_window:type_name -> google.protobuf.Duration
-	322, // 168: waystation.v1.NamespaceSettings.keep:type_name -> google.protobuf.Duration
-	258, // 169: waystation.v1.NamespaceSettings.limits:type_name -> waystation.v1.Limits
-	170, // 170: waystation.v1.Namespace.settings:type_name -> waystation.v1.NamespaceSettings
-	170, // 171: waystation.v1.CreateNamespaceRequest.settings:type_name -> waystation.v1.NamespaceSettings
-	171, // 172: waystation.v1.CreateNamespaceResponse.namespace:type_name -> waystation.v1.Namespace
-	170, // 173: waystation.v1.UpdateNamespaceRequest.settings:type_name -> waystation.v1.NamespaceSettings
-	171, // 174: waystation.v1.UpdateNamespaceResponse.namespace:type_name -> waystation.v1.Namespace
-	171, // 175: waystation.v1.GetNamespaceResponse.namespace:type_name -> waystation.v1.Namespace
-	170, // 176: waystation.v1.GetNamespaceResponse.effective:type_name -> waystation.v1.NamespaceSettings
-	171, // 177: waystation.v1.ListNamespacesResponse.namespaces:type_name -> waystation.v1.Namespace
-	10,  // 178: waystation.v1.ScheduleDefinition.packet:type_name -> waystation.v1.CodePacket
-	182, // 179: waystation.v1.Schedule.definition:type_name -> waystation.v1.ScheduleDefinition
-	323, // 180: waystation.v1.Schedule.last_at:type_name -> google.protobuf.Timestamp
-	323, // 181: waystation.v1.Schedule.next_at:type_name -> google.protobuf.Timestamp
-	182, // 182: waystation.v1.CreateScheduleRequest.definition:type_name -> waystation.v1.ScheduleDefinition
-	183, // 183: waystation.v1.CreateScheduleResponse.schedule:type_name -> waystation.v1.Schedule
-	182, // 184: waystation.v1.UpdateScheduleRequest.definition:type_name -> waystation.v1.ScheduleDefinition
-	183, // 185: waystation.v1.UpdateScheduleResponse.schedule:type_name -> waystation.v1.Schedule
-	183, // 186: waystation.v1.ListSchedulesResponse.schedules:type_name -> waystation.v1.Schedule
-	192, // 187: waystation.v1.SharedLimit.settings:type_name -> waystation.v1.SharedLimitSettings
-	194, // 188: waystation.v1.SharedLimit.use:type_name -> waystation.v1.SharedLimitUse
-	121, // 189: waystation.v1.SharedLimitUse.limits:type_name -> waystation.v1.LimitUse
-	192, // 190: waystation.v1.CreateSharedLimitRequest.settings:type_name -> waystation.v1.SharedLimitSettings
-	193, // 191: waystation.v1.CreateSharedLimitResponse.limit:type_name -> waystation.v1.SharedLimit
-	192, // 192: waystation.v1.UpdateSharedLimitRequest.settings:type_name -> waystation.v1.SharedLimitSettings
-	193, // 193: waystation.v1.UpdateSharedLimitResponse.limit:type_name -> waystation.v1.SharedLimit
-	193, // 194: waystation.v1.ListSharedLimitsResponse.limits:type_name -> waystation.v1.SharedLimit
-	91,  // 195: waystation.v1.CheckSettingsRequest.group:type_name -> waystation.v1.GroupSettings
-	170, // 196: waystation.v1.CheckSettingsRequest.namespace:type_name -> waystation.v1.NamespaceSettings
-	182, // 197: waystation.v1.CheckSettingsRequest.schedule:type_name -> waystation.v1.ScheduleDefinition
-	192, // 198: waystation.v1.CheckSettingsRequest.shared_limit:type_name -> waystation.v1.SharedLimitSettings
-	91,  // 199: waystation.v1.CheckSettingsResponse.group:type_name -> waystation.v1.GroupSettings
-	170, // 200: waystation.v1.CheckSettingsResponse.namespace:type_name -> waystation.v1.NamespaceSettings
-	182, // 201: waystation.v1.CheckSettingsResponse.schedule:type_name -> waystation.v1.ScheduleDefinition
-	192, // 202: waystation.v1.CheckSettingsResponse.shared_limit:type_name -> waystation.v1.SharedLimitSettings
-	144, // 203: waystation.v1.CheckSettingsResponse.loss:type_name -> waystation.v1.Loss
-	209, // 204: waystation.v1.ListFindingsResponse.findings:type_name -> waystation.v1.Finding
-	323, // 205: waystation.v1.ListFindingsResponse.checked_at:type_name -> google.protobuf.Timestamp
-	323, // 206: waystation.v1.Finding.since:type_name -> google.protobuf.Timestamp
-	323, // 207: waystation.v1.GetFiguresRequest.since:type_name -> google.protobuf.Timestamp
-	212, // 208: waystation.v1.GetFiguresResponse.points:type_name -> waystation.v1.FigurePoint
-	323, // 209: waystation.v1.GetFiguresResponse.now:type_name -> google.protobuf.Timestamp
-	323, // 210: waystation.v1.GetFiguresResponse.next_since:type_name -> google.protobuf.Timestamp
-	323, // 211: waystation.v1.FigurePoint.at:type_name -> google.protobuf.Timestamp
-	213, // 212: waystation.v1.FigurePoint.receipt_ms:type_name -> waystation.v1.Percentiles
-	213, // 213: waystation.v1.FigurePoint.wait_ms:type_name -> waystation.v1.Percentiles
-	239, // 214: waystation.v1.DescribeClusterResponse.nodes:type_name -> waystation.v1.Node
-	242, // 215: waystation.v1.DescribeClusterResponse.partitions:type_name -> waystation.v1.Partition
-	234, // 216: waystation.v1.DescribeClusterResponse.operations:type_name -> waystation.v1.Operation
-	233, // 217: waystation.v1.DescribeClusterResponse.events:type_name -> waystation.v1.Event
-	216, // 218: waystation.v1.DescribeClusterResponse.zones:type_name -> waystation.v1.Zone
-	218, // 219: waystation.v1.DescribeClusterResponse.zone_survival:type_name -> waystation.v1.ZoneSurvival
-	223, // 220: waystation.v1.DescribeClusterResponse.doubling:type_name -> waystation.v1.Doubling
-	217, // 221: waystation.v1.Zone.round_trips:type_name -> waystation.v1.RoundTrip
-	224, // 222: waystation.v1.Doubling.nodes:type_name -> waystation.v1.SplitProgress
-	227, // 223: waystation.v1.DoublePartitionsResponse.disks:type_name -> waystation.v1.SplitSpace
-	323, // 224: waystation.v1.Event.at:type_name -> google.protobuf.Timestamp
-	323, // 225: waystation.v1.Operation.at:type_name -> google.protobuf.Timestamp
-	241, // 226: waystation.v1.Node.addresses:type_name -> waystation.v1.Addresses
-	240, // 227: waystation.v1.Node.disk:type_name -> waystation.v1.NodeDisk
-	245, // 228: waystation.v1.VerifyClusterResponse.groups:type_name -> waystation.v1.VerifiedGroup
-	246, // 229: waystation.v1.VerifiedGroup.replicas:type_name -> waystation.v1.VerifiedReplica
-	251, // 230: waystation.v1.ExportGroupResponse.head:type_name -> waystation.v1.GroupHead
-	323, // 231: waystation.v1.RecordBackupRequest.started_at:type_name -> google.protobuf.Timestamp
-	254, // 232: waystation.v1.ListWorkersResponse.workers:type_name -> waystation.v1.Worker
-	319, // 233: waystation.v1.Worker.metadata:type_name -> waystation.v1.Worker.MetadataEntry
-	323, // 234: waystation.v1.Worker.since:type_name -> google.protobuf.Timestamp
-	323, // 235: waystation.v1.Worker.last_heard:type_name -> google.protobuf.Timestamp
-	257, // 236: waystation.v1.ListSlowPacketsResponse.packets:type_name -> waystation.v1.SlowPacket
-	323, // 237: waystation.v1.SlowPacket.settled_at:type_name -> google.protobuf.Timestamp
-	322, // 238: waystation.v1.Limits.burst:type_name -> google.protobuf.Duration
-	260, // 239: waystation.v1.Key.grant:type_name -> waystation.v1.Grant
-	258, // 240: waystation.v1.Key.limits:type_name -> waystation.v1.Limits
-	323, // 241: waystation.v1.Key.created_at:type_name -> google.protobuf.Timestamp
-	323, // 242: waystation.v1.Key.expires_at:type_name -> google.protobuf.Timestamp
-	323, // 243: waystation.v1.Key.revoked_at:type_name -> google.protobuf.Timestamp
-	323, // 244: waystation.v1.Key.last_used_at:type_name -> google.protobuf.Timestamp
-	323, // 245: waystation.v1.Key.previous_until:type_name -> google.protobuf.Timestamp
-	260, // 246: waystation.v1.CreateKeyRequest.grant:type_name -> waystation.v1.Grant
-	258, // 247: waystation.v1.CreateKeyRequest.limits:type_name -> waystation.v1.Limits
-	322, // 248: waystation.v1.CreateKeyRequest.expires:type_name -> google.protobuf.Duration
-	261, // 249: waystation.v1.CreateKeyResponse.key:type_name -> waystation.v1.Key
-	258, // 250: waystation.v1.UpdateKeyRequest.limits:type_name -> waystation.v1.Limits
-	322, // 251: waystation.v1.UpdateKeyRequest.expires:type_name -> google.protobuf.Duration
-	261, // 252: waystation.v1.UpdateKeyResponse.key:type_name -> waystation.v1.Key
-	322, // 253: waystation.v1.RotateKeyRequest.overlap:type_name -> google.protobuf.Duration
-	322, // 254: waystation.v1.RotateKeyRequest.expires:type_name -> google.protobuf.Duration
-	261, // 255: waystation.v1.RotateKeyResponse.key:type_name -> waystation.v1.Key
-	261, // 256: waystation.v1.RevokeKeyResponse.key:type_name -> waystation.v1.Key
-	260, // 257: waystation.v1.PutKeyRequest.grant:type_name -> waystation.v1.Grant
-	258, // 258: waystation.v1.PutKeyRequest.limits:type_name -> waystation.v1.Limits
-	322, // 259: waystation.v1.PutKeyRequest.overlap:type_name -> google.protobuf.Duration
-	261, // 260: waystation.v1.PutKeyResponse.key:type_name -> waystation.v1.Key
-	261, // 261: waystation.v1.PutKeyResponse.previous:type_name -> waystation.v1.Key
-	272, // 262: waystation.v1.Issuer.settings:type_name -> waystation.v1.IssuerSettings
-	274, // 263: waystation.v1.Issuer.outages:type_name -> waystation.v1.IssuerOutage
-	323, // 264: waystation.v1.IssuerOutage.since:type_name -> google.protobuf.Timestamp
-	272, // 265: waystation.v1.PutIssuerRequest.settings:type_name -> waystation.v1.IssuerSettings
-	273, // 266: waystation.v1.PutIssuerResponse.issuer:type_name -> waystation.v1.Issuer
-	273, // 267: waystation.v1.PutIssuerResponse.previous:type_name -> waystation.v1.Issuer
-	273, // 268: waystation.v1.ListIssuersResponse.issuers:type_name -> waystation.v1.Issuer
-	282, // 269: waystation.v1.SignInOption.endpoints:type_name -> waystation.v1.IssuerEndpoints
-	281, // 270: waystation.v1.ListSignInsResponse.options:type_name -> waystation.v1.SignInOption
-	289, // 271: waystation.v1.Trust.claims:type_name -> waystation.v1.ClaimMatch
-	288, // 272: waystation.v1.Rule.trust:type_name -> waystation.v1.Trust
-	260, // 273: waystation.v1.Rule.grant:type_name -> waystation.v1.Grant
-	323, // 274: waystation.v1.Rule.created_at:type_name -> google.protobuf.Timestamp
-	288, // 275: waystation.v1.PutRuleRequest.trust:type_name -> waystation.v1.Trust
-	260, // 276: waystation.v1.PutRuleRequest.grant:type_name -> waystation.v1.Grant
-	290, // 277: waystation.v1.PutRuleResponse.rule:type_name -> waystation.v1.Rule
-	290, // 278: waystation.v1.PutRuleResponse.previous:type_name -> waystation.v1.Rule
-	290, // 279: waystation.v1.ListRulesResponse.rules:type_name -> waystation.v1.Rule
-	261, // 280: waystation.v1.ListKeysResponse.keys:type_name -> waystation.v1.Key
-	323, // 281: waystation.v1.ConsoleSession.expires_at:type_name -> google.protobuf.Timestamp
-	323, // 282: waystation.v1.ConsoleSession.now:type_name -> google.protobuf.Timestamp
-	323, // 283: waystation.v1.ListAuditRequest.since:type_name -> google.protobuf.Timestamp
-	323, // 284: waystation.v1.ListAuditRequest.until:type_name -> google.protobuf.Timestamp
-	304, // 285: waystation.v1.ListAuditResponse.records:type_name -> waystation.v1.AuditRecord
-	323, // 286: waystation.v1.AuditRecord.at:type_name -> google.protobuf.Timestamp
-	323, // 287: waystation.v1.AuditRecord.first_at:type_name -> google.protobuf.Timestamp
-	3,   // 288: waystation.v1.CallSpec.needs:type_name -> waystation.v1.CallSpec.Permission
-	4,   // 289: waystation.v1.CallSpec.traits:type_name -> waystation.v1.CallSpec.Trait
-	306, // 290: waystation.v1.CallSpec.route:type_name -> waystation.v1.HttpRoute
-	5,   // 291: waystation.v1.HttpRoute.body:type_name -> waystation.v1.HttpRoute.Body
-	321, // 292: waystation.v1.HttpRoute.events:type_name -> waystation.v1.HttpRoute.Event
-	6,   // 293: waystation.v1.HttpRoute.answer:type_name -> waystation.v1.HttpRoute.Answer
-	320, // 294: waystation.v1.HttpRoute.headers:type_name -> waystation.v1.HttpRoute.Header
-	7,   // 295: waystation.v1.JsonField.shown:type_name -> waystation.v1.JsonField.Shown
-	8,   // 296: waystation.v1.JsonField.format:type_name -> waystation.v1.JsonField.Format
-	7,   // 297: waystation.v1.JsonKey.shown:type_name -> waystation.v1.JsonField.Shown
-	322, // 298: waystation.v1.GroupSettings.KindResultTtlEntry.value:type_name -> google.protobuf.Duration
-	324, // 299: waystation.v1.other_call:extendee -> google.protobuf.ServiceOptions
-	325, // 300: waystation.v1.call:extendee -> google.protobuf.MethodOptions
-	326, // 301: waystation.v1.json_key:extendee -> google.protobuf.MessageOptions
-	326, // 302: waystation.v1.json_ignores_null:extendee -> google.protobuf.MessageOptions
-	327, // 303: waystation.v1.json:extendee -> google.protobuf.FieldOptions
-	327, // 304: waystation.v1.setting:extendee -> google.protobuf.FieldOptions
-	305, // 305: waystation.v1.other_call:type_name -> waystation.v1.CallSpec
-	305, // 306: waystation.v1.call:type_name -> waystation.v1.CallSpec
-	308, // 307: waystation.v1.json_key:type_name -> waystation.v1.JsonKey
-	307, // 308: waystation.v1.json:type_name -> waystation.v1.JsonField
-	309, // 309: waystation.v1.setting:type_name -> waystation.v1.Setting
-	13,  // 310: waystation.v1.Waystation.Publish:input_type -> waystation.v1.PublishRequest
-	15,  // 311: waystation.v1.Waystation.PublishStream:input_type -> waystation.v1.PublishStreamRequest
-	21,  // 312: waystation.v1.Waystation.Work:input_type -> waystation.v1.WorkRequest
-	30,  // 313: waystation.v1.Waystation.Pull:input_type -> waystation.v1.PullRequest
-	32,  // 314: waystation.v1.Waystation.Settle:input_type -> waystation.v1.SettleRequest
-	34,  // 315: waystation.v1.Waystation.Renew:input_type -> waystation.v1.RenewRequest
-	36,  // 316: waystation.v1.Waystation.Call:input_type -> waystation.v1.CallRequest
-	38,  // 317: waystation.v1.Waystation.GetResult:input_type -> waystation.v1.GetResultRequest
-	41,  // 318: waystation.v1.Waystation.WriteOutput:input_type -> waystation.v1.WriteOutputRequest
-	43,  // 319: waystation.v1.Waystation.SaveCheckpoint:input_type -> waystation.v1.SaveCheckpointRequest
-	45,  // 320: waystation.v1.Waystation.ReadOutput:input_type -> waystation.v1.ReadOutputRequest
-	50,  // 321: waystation.v1.Waystation.LookupPacket:input_type -> waystation.v1.LookupPacketRequest
-	64,  // 322: waystation.v1.Waystation.ReadPackets:input_type -> waystation.v1.ReadPacketsRequest
-	55,  // 323: waystation.v1.Waystation.ReadLane:input_type -> waystation.v1.ReadLaneRequest
-	58,  // 324: waystation.v1.Waystation.SearchRepositories:input_type -> waystation.v1.SearchRepositoriesRequest
-	61,  // 325: waystation.v1.Waystation.SearchPackets:input_type -> waystation.v1.SearchPacketsRequest
-	66,  // 326: waystation.v1.Waystation.OpenProducer:input_type -> waystation.v1.OpenProducerRequest
-	68,  // 327: waystation.v1.Waystation.GetRepository:input_type -> waystation.v1.GetRepositoryRequest
-	71,  // 328: waystation.v1.Waystation.ResolveRepository:input_type -> waystation.v1.ResolveRepositoryRequest
-	73,  // 329: waystation.v1.Waystation.UnparkRepository:input_type -> waystation.v1.UnparkRepositoryRequest
-	79,  // 330: waystation.v1.Waystation.ListDeadLetters:input_type -> waystation.v1.ListDeadLettersRequest
-	81,  // 331: waystation.v1.Waystation.CountDeadLetters:input_type -> waystation.v1.CountDeadLettersRequest
-	87,  // 332: waystation.v1.Waystation.RedriveDeadLetters:input_type -> waystation.v1.RedriveDeadLettersRequest
-	89,  // 333: waystation.v1.Waystation.DiscardDeadLetters:input_type -> waystation.v1.DiscardDeadLettersRequest
-	101, // 334: waystation.v1.Waystation.CreateGroup:input_type -> waystation.v1.CreateGroupRequest
-	103, // 335: waystation.v1.Waystation.UpdateGroup:input_type -> waystation.v1.UpdateGroupRequest
-	106, // 336: waystation.v1.Waystation.DeleteGroup:input_type -> waystation.v1.DeleteGroupRequest
-	108, // 337: waystation.v1.Waystation.ListGroups:input_type -> waystation.v1.ListGroupsRequest
-	110, // 338: waystation.v1.Waystation.ResolveGroup:input_type -> waystation.v1.ResolveGroupRequest
-	97,  // 339: waystation.v1.Waystation.GetGroupHistory:input_type -> waystation.v1.GetGroupHistoryRequest
-	114, // 340: waystation.v1.Waystation.GetGroupActivity:input_type -> waystation.v1.GetGroupActivityRequest
-	134, // 341: waystation.v1.Waystation.GetPosition:input_type -> waystation.v1.GetPositionRequest
-	112, // 342: waystation.v1.Waystation.PurgeGroup:input_type -> waystation.v1.PurgeGroupRequest
-	122, // 343: waystation.v1.Waystation.ListTenants:input_type -> waystation.v1.ListTenantsRequest
-	124, // 344: waystation.v1.Waystation.GetTenant:input_type -> waystation.v1.GetTenantRequest
-	126, // 345: waystation.v1.Waystation.PauseTenant:input_type -> waystation.v1.PauseTenantRequest
-	128, // 346: waystation.v1.Waystation.ResumeTenant:input_type -> waystation.v1.ResumeTenantRequest
-	130, // 347: waystation.v1.Waystation.ResetTenant:input_type -> waystation.v1.ResetTenantRequest
-	132, // 348: waystation.v1.Waystation.PurgeTenant:input_type -> waystation.v1.PurgeTenantRequest
-	136, // 349: waystation.v1.Waystation.RetryNow:input_type -> waystation.v1.RetryNowRequest
-	138, // 350: waystation.v1.Waystation.PromoteRepository:input_type -> waystation.v1.PromoteRepositoryRequest
-	140, // 351: waystation.v1.Waystation.SeekGroup:input_type -> waystation.v1.SeekGroupRequest
-	142, // 352: waystation.v1.Waystation.CountLoss:input_type -> waystation.v1.CountLossRequest
-	153, // 353: waystation.v1.Waystation.GetState:input_type -> waystation.v1.GetStateRequest
-	155, // 354: waystation.v1.Waystation.ListStates:input_type -> waystation.v1.ListStatesRequest
-	158, // 355: waystation.v1.Waystation.SetState:input_type -> waystation.v1.SetStateRequest
-	160, // 356: waystation.v1.Waystation.DeleteState:input_type -> waystation.v1.DeleteStateRequest
-	163, // 357: waystation.v1.Waystation.ListTimers:input_type -> waystation.v1.ListTimersRequest
-	166, // 358: waystation.v1.Waystation.CancelTimer:input_type -> waystation.v1.CancelTimerRequest
-	145, // 359: waystation.v1.Waystation.ListRepositories:input_type -> waystation.v1.ListRepositoriesRequest
-	148, // 360: waystation.v1.Waystation.ListStuckRepositories:input_type -> waystation.v1.ListStuckRepositoriesRequest
-	151, // 361: waystation.v1.Waystation.CancelPacket:input_type -> waystation.v1.CancelPacketRequest
-	168, // 362: waystation.v1.Waystation.ErasePacket:input_type -> waystation.v1.ErasePacketRequest
-	172, // 363: waystation.v1.Waystation.CreateNamespace:input_type -> waystation.v1.CreateNamespaceRequest
-	174, // 364: waystation.v1.Waystation.UpdateNamespace:input_type -> waystation.v1.UpdateNamespaceRequest
-	176, // 365: waystation.v1.Waystation.DeleteNamespace:input_type -> waystation.v1.DeleteNamespaceRequest
-	178, // 366: waystation.v1.Waystation.GetNamespace:input_type -> waystation.v1.GetNamespaceRequest
-	180, // 367: waystation.v1.Waystation.ListNamespaces:input_type -> waystation.v1.ListNamespacesRequest
-	184, // 368: waystation.v1.Waystation.CreateSchedule:input_type -> waystation.v1.CreateScheduleRequest
-	186, // 369: waystation.v1.Waystation.UpdateSchedule:input_type -> waystation.v1.UpdateScheduleRequest
-	188, // 370: waystation.v1.Waystation.DeleteSchedule:input_type -> waystation.v1.DeleteScheduleRequest
-	190, // 371: waystation.v1.Waystation.ListSchedules:input_type -> waystation.v1.ListSchedulesRequest
-	195, // 372: waystation.v1.Waystation.CreateSharedLimit:input_type -> waystation.v1.CreateSharedLimitRequest
-	197, // 373: waystation.v1.Waystation.UpdateSharedLimit:input_type -> waystation.v1.UpdateSharedLimitRequest
-	199, // 374: waystation.v1.Waystation.DeleteSharedLimit:input_type -> waystation.v1.DeleteSharedLimitRequest
-	201, // 375: waystation.v1.Waystation.ListSharedLimits:input_type -> waystation.v1.ListSharedLimitsRequest
-	203, // 376: waystation.v1.Waystation.CheckSettings:input_type -> waystation.v1.CheckSettingsRequest
-	205, // 377: waystation.v1.Waystation.UpgradeCluster:input_type -> waystation.v1.UpgradeClusterRequest
-	252, // 378: waystation.v1.Waystation.ListWorkers:input_type -> waystation.v1.ListWorkersRequest
-	255, // 379: waystation.v1.Waystation.ListSlowPackets:input_type -> waystation.v1.ListSlowPacketsRequest
-	207, // 380: waystation.v1.Waystation.ListFindings:input_type -> waystation.v1.ListFindingsRequest
-	210, // 381: waystation.v1.Waystation.GetFigures:input_type -> waystation.v1.GetFiguresRequest
-	214, // 382: waystation.v1.Waystation.DescribeCluster:input_type -> waystation.v1.DescribeClusterRequest
-	235, // 383: waystation.v1.Waystation.DrainNode:input_type -> waystation.v1.DrainNodeRequest
-	237, // 384: waystation.v1.Waystation.RemoveNode:input_type -> waystation.v1.RemoveNodeRequest
-	219, // 385: waystation.v1.Waystation.PreferZones:input_type -> waystation.v1.PreferZonesRequest
-	221, // 386: waystation.v1.Waystation.DrainZone:input_type -> waystation.v1.DrainZoneRequest
-	225, // 387: waystation.v1.Waystation.DoublePartitions:input_type -> waystation.v1.DoublePartitionsRequest
-	228, // 388: waystation.v1.Waystation.StopDoubling:input_type -> waystation.v1.StopDoublingRequest
-	230, // 389: waystation.v1.Waystation.SetAutoDoubling:input_type -> waystation.v1.SetAutoDoublingRequest
-	243, // 390: waystation.v1.Waystation.VerifyCluster:input_type -> waystation.v1.VerifyClusterRequest
-	247, // 391: waystation.v1.Waystation.ExportGroup:input_type -> waystation.v1.ExportGroupRequest
-	249, // 392: waystation.v1.Waystation.RecordBackup:input_type -> waystation.v1.RecordBackupRequest
-	262, // 393: waystation.v1.Waystation.CreateKey:input_type -> waystation.v1.CreateKeyRequest
-	264, // 394: waystation.v1.Waystation.UpdateKey:input_type -> waystation.v1.UpdateKeyRequest
-	266, // 395: waystation.v1.Waystation.RotateKey:input_type -> waystation.v1.RotateKeyRequest
-	268, // 396: waystation.v1.Waystation.RevokeKey:input_type -> waystation.v1.RevokeKeyRequest
-	297, // 397: waystation.v1.Waystation.ListKeys:input_type -> waystation.v1.ListKeysRequest
-	270, // 398: waystation.v1.Waystation.PutKey:input_type -> waystation.v1.PutKeyRequest
-	275, // 399: waystation.v1.Waystation.PutIssuer:input_type -> waystation.v1.PutIssuerRequest
-	277, // 400: waystation.v1.Waystation.DeleteIssuer:input_type -> waystation.v1.DeleteIssuerRequest
-	279, // 401: waystation.v1.Waystation.ListIssuers:input_type -> waystation.v1.ListIssuersRequest
-	283, // 402: waystation.v1.Waystation.ListSignIns:input_type -> waystation.v1.ListSignInsRequest
-	291, // 403: waystation.v1.Waystation.PutRule:input_type -> waystation.v1.PutRuleRequest
-	293, // 404: waystation.v1.Waystation.DeleteRule:input_type -> waystation.v1.DeleteRuleRequest
-	295, // 405: waystation.v1.Waystation.ListRules:input_type -> waystation.v1.ListRulesRequest
-	300, // 406: waystation.v1.Waystation.RequireKeys:input_type -> waystation.v1.RequireKeysRequest
-	302, // 407: waystation.v1.Waystation.ListAudit:input_type -> waystation.v1.ListAuditRequest
-	14,  // 408: waystation.v1.Waystation.Publish:output_type -> waystation.v1.PublishResponse
-	16,  // 409: waystation.v1.Waystation.PublishStream:output_type -> waystation.v1.PublishStreamResponse
-	24,  // 410: waystation.v1.Waystation.Work:output_type -> waystation.v1.WorkResponse
-	31,  // 411: waystation.v1.Waystation.Pull:output_type -> waystation.v1.PullResponse
-	33,  // 412: waystation.v1.Waystation.Settle:output_type -> waystation.v1.SettleResponse
-	35,  // 413: waystation.v1.Waystation.Renew:output_type -> waystation.v1.RenewResponse
-	37,  // 414: waystation.v1.Waystation.Call:output_type -> waystation.v1.CallResponse
-	39,  // 415: waystation.v1.Waystation.GetResult:output_type -> waystation.v1.GetResultResponse
-	42,  // 416: waystation.v1.Waystation.WriteOutput:output_type -> waystation.v1.WriteOutputResponse
-	44,  // 417: waystation.v1.Waystation.SaveCheckpoint:output_type -> waystation.v1.SaveCheckpointResponse
-	46,  // 418: waystation.v1.Waystation.ReadOutput:output_type -> waystation.v1.ReadOutputResponse
-	51,  // 419: waystation.v1.Waystation.LookupPacket:output_type -> waystation.v1.LookupPacketResponse
-	65,  // 420: waystation.v1.Waystation.ReadPackets:output_type -> waystation.v1.ReadPacketsResponse
-	56,  // 421: waystation.v1.Waystation.ReadLane:output_type -> waystation.v1.ReadLaneResponse
-	59,  // 422: waystation.v1.Waystation.SearchRepositories:output_type -> waystation.v1.SearchRepositoriesResponse
-	62,  // 423: waystation.v1.Waystation.SearchPackets:output_type -> waystation.v1.SearchPacketsResponse
-	67,  // 424: waystation.v1.Waystation.OpenProducer:output_type -> waystation.v1.OpenProducerResponse
-	69,  // 425: waystation.v1.Waystation.GetRepository:output_type -> waystation.v1.GetRepositoryResponse
-	72,  // 426: waystation.v1.Waystation.ResolveRepository:output_type -> waystation.v1.ResolveRepositoryResponse
-	74,  // 427: waystation.v1.Waystation.UnparkRepository:output_type -> waystation.v1.UnparkRepositoryResponse
-	80,  // 428: waystation.v1.Waystation.ListDeadLetters:output_type -> waystation.v1.ListDeadLettersResponse
-	82,  // 429: waystation.v1.Waystation.CountDeadLetters:output_type -> waystation.v1.CountDeadLettersResponse
-	88,  // 430: waystation.v1.Waystation.RedriveDeadLetters:output_type -> waystation.v1.RedriveDeadLettersResponse
-	90,  // 431: waystation.v1.Waystation.DiscardDeadLetters:output_type -> waystation.v1.DiscardDeadLettersResponse
-	102, // 432: waystation.v1.Waystation.CreateGroup:output_type -> waystation.v1.CreateGroupResponse
-	104, // 433: waystation.v1.Waystation.UpdateGroup:output_type -> waystation.v1.UpdateGroupResponse
-	107, // 434: waystation.v1.Waystation.DeleteGroup:output_type -> waystation.v1.DeleteGroupResponse
-	109, // 435: waystation.v1.Waystation.ListGroups:output_type -> waystation.v1.ListGroupsResponse
-	111, // 436: waystation.v1.Waystation.ResolveGroup:output_type -> waystation.v1.ResolveGroupResponse
-	98,  // 437: waystation.v1.Waystation.GetGroupHistory:output_type -> waystation.v1.GetGroupHistoryResponse
-	115, // 438: waystation.v1.Waystation.GetGroupActivity:output_type -> waystation.v1.GetGroupActivityResponse
-	135, // 439: waystation.v1.Waystation.GetPosition:output_type -> waystation.v1.GetPositionResponse
-	113, // 440: waystation.v1.Waystation.PurgeGroup:output_type -> waystation.v1.PurgeGroupResponse
-	123, // 441: waystation.v1.Waystation.ListTenants:output_type -> waystation.v1.ListTenantsResponse
-	125, // 442: waystation.v1.Waystation.GetTenant:output_type -> waystation.v1.GetTenantResponse
-	127, // 443: waystation.v1.Waystation.PauseTenant:output_type -> waystation.v1.PauseTenantResponse
-	129, // 444: waystation.v1.Waystation.ResumeTenant:output_type -> waystation.v1.ResumeTenantResponse
-	131, // 445: waystation.v1.Waystation.ResetTenant:output_type -> waystation.v1.ResetTenantResponse
-	133, // 446: waystation.v1.Waystation.PurgeTenant:output_type -> waystation.v1.PurgeTenantResponse
-	137, // 447: waystation.v1.Waystation.RetryNow:output_type -> waystation.v1.RetryNowResponse
-	139, // 448: waystation.v1.Waystation.PromoteRepository:output_type -> waystation.v1.PromoteRepositoryResponse
-	141, // 449: waystation.v1.Waystation.SeekGroup:output_type -> waystation.v1.SeekGroupResponse
-	143, // 450: waystation.v1.Waystation.CountLoss:output_type -> waystation.v1.CountLossResponse
-	154, // 451: waystation.v1.Waystation.GetState:output_type -> waystation.v1.GetStateResponse
-	156, // 452: waystation.v1.Waystation.ListStates:output_type -> waystation.v1.ListStatesResponse
-	159, // 453: waystation.v1.Waystation.SetState:output_type -> waystation.v1.SetStateResponse
-	161, // 454: waystation.v1.Waystation.DeleteState:output_type -> waystation.v1.DeleteStateResponse
-	164, // 455: waystation.v1.Waystation.ListTimers:output_type -> waystation.v1.ListTimersResponse
-	167, // 456: waystation.v1.Waystation.CancelTimer:output_type -> waystation.v1.CancelTimerResponse
-	146, // 457: waystation.v1.Waystation.ListRepositories:output_type -> waystation.v1.ListRepositoriesResponse
-	149, // 458: waystation.v1.Waystation.ListStuckRepositories:output_type -> waystation.v1.ListStuckRepositoriesResponse
-	152, // 459: waystation.v1.Waystation.CancelPacket:output_type -> waystation.v1.CancelPacketResponse
-	169, // 460: waystation.v1.Waystation.ErasePacket:output_type -> waystation.v1.ErasePacketResponse
-	173, // 461: waystation.v1.Waystation.CreateNamespace:output_type -> waystation.v1.CreateNamespaceResponse
-	175, // 462: waystation.v1.Waystation.UpdateNamespace:output_type -> waystation.v1.UpdateNamespaceResponse
-	177, // 463: waystation.v1.Waystation.DeleteNamespace:output_type -> waystation.v1.DeleteNamespaceResponse
-	179, // 464: waystation.v1.Waystation.GetNamespace:output_type -> waystation.v1.GetNamespaceResponse
-	181, // 465: waystation.v1.Waystation.ListNamespaces:output_type -> waystation.v1.ListNamespacesResponse
-	185, // 466: waystation.v1.Waystation.CreateSchedule:output_type -> waystation.v1.CreateScheduleResponse
-	187, // 467: waystation.v1.Waystation.UpdateSchedule:output_type -> waystation.v1.UpdateScheduleResponse
-	189, // 468: waystation.v1.Waystation.DeleteSchedule:output_type -> waystation.v1.DeleteScheduleResponse
-	191, // 469: waystation.v1.Waystation.ListSchedules:output_type -> waystation.v1.ListSchedulesResponse
-	196, // 470: waystation.v1.Waystation.CreateSharedLimit:output_type -> waystation.v1.CreateSharedLimitResponse
-	198, // 471: waystation.v1.Waystation.UpdateSharedLimit:output_type -> waystation.v1.UpdateSharedLimitResponse
-	200, // 472: waystation.v1.Waystation.DeleteSharedLimit:output_type -> waystation.v1.DeleteSharedLimitResponse
-	202, // 473: waystation.v1.Waystation.ListSharedLimits:output_type -> waystation.v1.ListSharedLimitsResponse
-	204, // 474: waystation.v1.Waystation.CheckSettings:output_type -> waystation.v1.CheckSettingsResponse
-	206, // 475: waystation.v1.Waystation.UpgradeCluster:output_type -> waystation.v1.UpgradeClusterResponse
-	253, // 476: waystation.v1.Waystation.ListWorkers:output_type -> waystation.v1.ListWorkersResponse
-	256, // 477: waystation.v1.Waystation.ListSlowPackets:output_type -> waystation.v1.ListSlowPacketsResponse
-	208, // 478: waystation.v1.Waystation.ListFindings:output_type -> waystation.v1.ListFindingsResponse
-	211, // 479: waystation.v1.Waystation.GetFigures:output_type -> waystation.v1.GetFiguresResponse
-	215, // 480: waystation.v1.Waystation.DescribeCluster:output_type -> waystation.v1.DescribeClusterResponse
-	236, // 481: waystation.v1.Waystation.DrainNode:output_type -> waystation.v1.DrainNodeResponse
-	238, // 482: waystation.v1.Waystation.RemoveNode:output_type -> waystation.v1.RemoveNodeResponse
-	220, // 483: waystation.v1.Waystation.PreferZones:output_type -> waystation.v1.PreferZonesResponse
-	222, // 484: waystation.v1.Waystation.DrainZone:output_type -> waystation.v1.DrainZoneResponse
-	226, // 485: waystation.v1.Waystation.DoublePartitions:output_type -> waystation.v1.DoublePartitionsResponse
-	229, // 486: waystation.v1.Waystation.StopDoubling:output_type -> waystation.v1.StopDoublingResponse
-	231, // 487: waystation.v1.Waystation.SetAutoDoubling:output_type -> waystation.v1.SetAutoDoublingResponse
-	244, // 488: waystation.v1.Waystation.VerifyCluster:output_type -> waystation.v1.VerifyClusterResponse
-	248, // 489: waystation.v1.Waystation.ExportGroup:output_type -> waystation.v1.ExportGroupResponse
-	250, // 490: waystation.v1.Waystation.RecordBackup:output_type -> waystation.v1.RecordBackupResponse
-	263, // 491: waystation.v1.Waystation.CreateKey:output_type -> waystation.v1.CreateKeyResponse
-	265, // 492: waystation.v1.Waystation.UpdateKey:output_type -> waystation.v1.UpdateKeyResponse
-	267, // 493: waystation.v1.Waystation.RotateKey:output_type -> waystation.v1.RotateKeyResponse
-	269, // 494: waystation.v1.Waystation.RevokeKey:output_type -> waystation.v1.RevokeKeyResponse
-	298, // 495: waystation.v1.Waystation.ListKeys:output_type -> waystation.v1.ListKeysResponse
-	271, // 496: waystation.v1.Waystation.PutKey:output_type -> waystation.v1.PutKeyResponse
-	276, // 497: waystation.v1.Waystation.PutIssuer:output_type -> waystation.v1.PutIssuerResponse
-	278, // 498: waystation.v1.Waystation.DeleteIssuer:output_type -> waystation.v1.DeleteIssuerResponse
-	280, // 499: waystation.v1.Waystation.ListIssuers:output_type -> waystation.v1.ListIssuersResponse
-	284, // 500: waystation.v1.Waystation.ListSignIns:output_type -> waystation.v1.ListSignInsResponse
-	292, // 501: waystation.v1.Waystation.PutRule:output_type -> waystation.v1.PutRuleResponse
-	294, // 502: waystation.v1.Waystation.DeleteRule:output_type -> waystation.v1.DeleteRuleResponse
-	296, // 503: waystation.v1.Waystation.ListRules:output_type -> waystation.v1.ListRulesResponse
-	301, // 504: waystation.v1.Waystation.RequireKeys:output_type -> waystation.v1.RequireKeysResponse
-	303, // 505: waystation.v1.Waystation.ListAudit:output_type -> waystation.v1.ListAuditResponse
-	408, // [408:506] is the sub-list for method output_type
-	310, // [310:408] is the sub-list for method input_type
-	305, // [305:310] is the sub-list for extension type_name
-	299, // [299:305] is the sub-list for extension extendee
-	0,   // [0:299] is the sub-list for field type_name
+	328, // 164: waystation.v1.TimerInfo.due_at:type_name -> google.protobuf.Timestamp
+	168, // 165: waystation.v1.GetHeldResponse.stateful:type_name -> waystation.v1.StatefulRepos
+	162, // 166: waystation.v1.CancelTimerResponse.erasure:type_name -> waystation.v1.Erasure
+	327, // 167: waystation.v1.NamespaceSettings.retention:type_name -> google.protobuf.Duration
+	327, // 168: waystation.v1.NamespaceSettings.dedup_window:type_name -> google.protobuf.Duration
+	327, // 169: waystation.v1.NamespaceSettings.keep:type_name -> google.protobuf.Duration
+	263, // 170: waystation.v1.NamespaceSettings.limits:type_name -> waystation.v1.Limits
+	175, // 171: waystation.v1.Namespace.settings:type_name -> waystation.v1.NamespaceSettings
+	175, // 172: waystation.v1.CreateNamespaceRequest.settings:type_name -> waystation.v1.NamespaceSettings
+	176, // 173: waystation.v1.CreateNamespaceResponse.namespace:type_name -> waystation.v1.Namespace
+	175, // 174: waystation.v1.UpdateNamespaceRequest.settings:type_name -> waystation.v1.NamespaceSettings
+	176, // 175: waystation.v1.UpdateNamespaceResponse.namespace:type_name -> waystation.v1.Namespace
+	176, // 176: waystation.v1.GetNamespaceResponse.namespace:type_name -> waystation.v1.Namespace
+	175, // 177: waystation.v1.GetNamespaceResponse.effective:type_name -> waystation.v1.NamespaceSettings
+	176, // 178: waystation.v1.ListNamespacesResponse.namespaces:type_name -> waystation.v1.Namespace
+	10,  // 179: waystation.v1.ScheduleDefinition.packet:type_name -> waystation.v1.CodePacket
+	187, // 180: waystation.v1.Schedule.definition:type_name -> waystation.v1.ScheduleDefinition
+	328, // 181: waystation.v1.Schedule.last_at:type_name -> google.protobuf.Timestamp
+	328, // 182: waystation.v1.Schedule.next_at:type_name -> google.protobuf.Timestamp
+	187, // 183: waystation.v1.CreateScheduleRequest.definition:type_name -> waystation.v1.ScheduleDefinition
+	188, // 184: waystation.v1.CreateScheduleResponse.schedule:type_name -> waystation.v1.Schedule
+	187, // 185: waystation.v1.UpdateScheduleRequest.definition:type_name -> waystation.v1.ScheduleDefinition
+	188, // 186: waystation.v1.UpdateScheduleResponse.schedule:type_name -> waystation.v1.Schedule
+	188, // 187: waystation.v1.ListSchedulesResponse.schedules:type_name -> waystation.v1.Schedule
+	197, // 188: waystation.v1.SharedLimit.settings:type_name -> waystation.v1.SharedLimitSettings
+	199, // 189: waystation.v1.SharedLimit.use:type_name -> waystation.v1.SharedLimitUse
+	121, // 190: waystation.v1.SharedLimitUse.limits:type_name -> waystation.v1.LimitUse
+	197, // 191: waystation.v1.CreateSharedLimitRequest.settings:type_name -> waystation.v1.SharedLimitSettings
+	198, // 192: waystation.v1.CreateSharedLimitResponse.limit:type_name -> waystation.v1.SharedLimit
+	197, // 193: waystation.v1.UpdateSharedLimitRequest.settings:type_name -> waystation.v1.SharedLimitSettings
+	198, // 194: waystation.v1.UpdateSharedLimitResponse.limit:type_name -> waystation.v1.SharedLimit
+	198, // 195: waystation.v1.ListSharedLimitsResponse.limits:type_name -> waystation.v1.SharedLimit
+	91,  // 196: waystation.v1.CheckSettingsRequest.group:type_name -> waystation.v1.GroupSettings
+	175, // 197: waystation.v1.CheckSettingsRequest.namespace:type_name -> waystation.v1.NamespaceSettings
+	187, // 198: waystation.v1.CheckSettingsRequest.schedule:type_name -> waystation.v1.ScheduleDefinition
+	197, // 199: waystation.v1.CheckSettingsRequest.shared_limit:type_name -> waystation.v1.SharedLimitSettings
+	91,  // 200: waystation.v1.CheckSettingsResponse.group:type_name -> waystation.v1.GroupSettings
+	175, // 201: waystation.v1.CheckSettingsResponse.namespace:type_name -> waystation.v1.NamespaceSettings
+	187, // 202: waystation.v1.CheckSettingsResponse.schedule:type_name -> waystation.v1.ScheduleDefinition
+	197, // 203: waystation.v1.CheckSettingsResponse.shared_limit:type_name -> waystation.v1.SharedLimitSettings
+	144, // 204: waystation.v1.CheckSettingsResponse.loss:type_name -> waystation.v1.Loss
+	214, // 205: waystation.v1.ListFindingsResponse.findings:type_name -> waystation.v1.Finding
+	328, // 206: waystation.v1.ListFindingsResponse.checked_at:type_name -> google.protobuf.Timestamp
+	328, // 207: waystation.v1.Finding.since:type_name -> google.protobuf.Timestamp
+	328, // 208: waystation.v1.GetFiguresRequest.since:type_name -> google.protobuf.Timestamp
+	217, // 209: waystation.v1.GetFiguresResponse.points:type_name -> waystation.v1.FigurePoint
+	328, // 210: waystation.v1.GetFiguresResponse.now:type_name -> google.protobuf.Timestamp
+	328, // 211: waystation.v1.GetFiguresResponse.next_since:type_name -> google.protobuf.Timestamp
+	328, // 212: waystation.v1.FigurePoint.at:type_name -> google.protobuf.Timestamp
+	218, // 213: waystation.v1.FigurePoint.receipt_ms:type_name -> waystation.v1.Percentiles
+	218, // 214: waystation.v1.FigurePoint.wait_ms:type_name -> waystation.v1.Percentiles
+	244, // 215: waystation.v1.DescribeClusterResponse.nodes:type_name -> waystation.v1.Node
+	247, // 216: waystation.v1.DescribeClusterResponse.partitions:type_name -> waystation.v1.Partition
+	239, // 217: waystation.v1.DescribeClusterResponse.operations:type_name -> waystation.v1.Operation
+	238, // 218: waystation.v1.DescribeClusterResponse.events:type_name -> waystation.v1.Event
+	221, // 219: waystation.v1.DescribeClusterResponse.zones:type_name -> waystation.v1.Zone
+	223, // 220: waystation.v1.DescribeClusterResponse.zone_survival:type_name -> waystation.v1.ZoneSurvival
+	228, // 221: waystation.v1.DescribeClusterResponse.doubling:type_name -> waystation.v1.Doubling
+	222, // 222: waystation.v1.Zone.round_trips:type_name -> waystation.v1.RoundTrip
+	229, // 223: waystation.v1.Doubling.nodes:type_name -> waystation.v1.SplitProgress
+	232, // 224: waystation.v1.DoublePartitionsResponse.disks:type_name -> waystation.v1.SplitSpace
+	328, // 225: waystation.v1.Event.at:type_name -> google.protobuf.Timestamp
+	328, // 226: waystation.v1.Operation.at:type_name -> google.protobuf.Timestamp
+	246, // 227: waystation.v1.Node.addresses:type_name -> waystation.v1.Addresses
+	245, // 228: waystation.v1.Node.disk:type_name -> waystation.v1.NodeDisk
+	250, // 229: waystation.v1.VerifyClusterResponse.groups:type_name -> waystation.v1.VerifiedGroup
+	251, // 230: waystation.v1.VerifiedGroup.replicas:type_name -> waystation.v1.VerifiedReplica
+	256, // 231: waystation.v1.ExportGroupResponse.head:type_name -> waystation.v1.GroupHead
+	328, // 232: waystation.v1.RecordBackupRequest.started_at:type_name -> google.protobuf.Timestamp
+	259, // 233: waystation.v1.ListWorkersResponse.workers:type_name -> waystation.v1.Worker
+	324, // 234: waystation.v1.Worker.metadata:type_name -> waystation.v1.Worker.MetadataEntry
+	328, // 235: waystation.v1.Worker.since:type_name -> google.protobuf.Timestamp
+	328, // 236: waystation.v1.Worker.last_heard:type_name -> google.protobuf.Timestamp
+	262, // 237: waystation.v1.ListSlowPacketsResponse.packets:type_name -> waystation.v1.SlowPacket
+	328, // 238: waystation.v1.SlowPacket.settled_at:type_name -> google.protobuf.Timestamp
+	327, // 239: waystation.v1.Limits.burst:type_name -> google.protobuf.Duration
+	265, // 240: waystation.v1.Key.grant:type_name -> waystation.v1.Grant
+	263, // 241: waystation.v1.Key.limits:type_name -> waystation.v1.Limits
+	328, // 242: waystation.v1.Key.created_at:type_name -> google.protobuf.Timestamp
+	328, // 243: waystation.v1.Key.expires_at:type_name -> google.protobuf.Timestamp
+	328, // 244: waystation.v1.Key.revoked_at:type_name -> google.protobuf.Timestamp
+	328, // 245: waystation.v1.Key.last_used_at:type_name -> google.protobuf.Timestamp
+	328, // 246: waystation.v1.Key.previous_until:type_name -> google.protobuf.Timestamp
+	265, // 247: waystation.v1.CreateKeyRequest.grant:type_name -> waystation.v1.Grant
+	263, // 248: waystation.v1.CreateKeyRequest.limits:type_name -> waystation.v1.Limits
+	327, // 249: waystation.v1.CreateKeyRequest.expires:type_name -> google.protobuf.Duration
+	266, // 250: waystation.v1.CreateKeyResponse.key:type_name -> waystation.v1.Key
+	263, // 251: waystation.v1.UpdateKeyRequest.limits:type_name -> waystation.v1.Limits
+	327, // 252: waystation.v1.UpdateKeyRequest.expires:type_name -> google.protobuf.Duration
+	266, // 253: waystation.v1.UpdateKeyResponse.key:type_name -> waystation.v1.Key
+	327, // 254: waystation.v1.RotateKeyRequest.overlap:type_name -> google.protobuf.Duration
+	327, // 255: waystation.v1.RotateKeyRequest.expires:type_name -> google.protobuf.Duration
+	266, // 256: waystation.v1.RotateKeyResponse.key:type_name -> waystation.v1.Key
+	266, // 257: waystation.v1.RevokeKeyResponse.key:type_name -> waystation.v1.Key
+	265, // 258: waystation.v1.PutKeyRequest.grant:type_name -> waystation.v1.Grant
+	263, // 259: waystation.v1.PutKeyRequest.limits:type_name -> waystation.v1.Limits
+	327, // 260: waystation.v1.PutKeyRequest.overlap:type_name -> google.protobuf.Duration
+	266, // 261: waystation.v1.PutKeyResponse.key:type_name -> waystation.v1.Key
+	266, // 262: waystation.v1.PutKeyResponse.previous:type_name -> waystation.v1.Key
+	277, // 263: waystation.v1.Issuer.settings:type_name -> waystation.v1.IssuerSettings
+	279, // 264: waystation.v1.Issuer.outages:type_name -> waystation.v1.IssuerOutage
+	328, // 265: waystation.v1.IssuerOutage.since:type_name -> google.protobuf.Timestamp
+	277, // 266: waystation.v1.PutIssuerRequest.settings:type_name -> waystation.v1.IssuerSettings
+	278, // 267: waystation.v1.PutIssuerResponse.issuer:type_name -> waystation.v1.Issuer
+	278, // 268: waystation.v1.PutIssuerResponse.previous:type_name -> waystation.v1.Issuer
+	278, // 269: waystation.v1.ListIssuersResponse.issuers:type_name -> waystation.v1.Issuer
+	287, // 270: waystation.v1.SignInOption.endpoints:type_name -> waystation.v1.IssuerEndpoints
+	286, // 271: waystation.v1.ListSignInsResponse.options:type_name -> waystation.v1.SignInOption
+	294, // 272: waystation.v1.Trust.claims:type_name -> waystation.v1.ClaimMatch
+	293, // 273: waystation.v1.Rule.trust:type_name -> waystation.v1.Trust
+	265, // 274: waystation.v1.Rule.grant:type_name -> waystation.v1.Grant
+	328, // 275: waystation.v1.Rule.created_at:type_name -> google.protobuf.Timestamp
+	293, // 276: waystation.v1.PutRuleRequest.trust:type_name -> waystation.v1.Trust
+	265, // 277: waystation.v1.PutRuleRequest.grant:type_name -> waystation.v1.Grant
+	295, // 278: waystation.v1.PutRuleResponse.rule:type_name -> waystation.v1.Rule
+	295, // 279: waystation.v1.PutRuleResponse.previous:type_name -> waystation.v1.Rule
+	295, // 280: waystation.v1.ListRulesResponse.rules:type_name -> waystation.v1.Rule
+	266, // 281: waystation.v1.ListKeysResponse.keys:type_name -> waystation.v1.Key
+	328, // 282: waystation.v1.ConsoleSession.expires_at:type_name -> google.protobuf.Timestamp
+	328, // 283: waystation.v1.ConsoleSession.now:type_name -> google.protobuf.Timestamp
+	328, // 284: waystation.v1.ListAuditRequest.since:type_name -> google.protobuf.Timestamp
+	328, // 285: waystation.v1.ListAuditRequest.until:type_name -> google.protobuf.Timestamp
+	309, // 286: waystation.v1.ListAuditResponse.records:type_name -> waystation.v1.AuditRecord
+	328, // 287: waystation.v1.AuditRecord.at:type_name -> google.protobuf.Timestamp
+	328, // 288: waystation.v1.AuditRecord.first_at:type_name -> google.protobuf.Timestamp
+	3,   // 289: waystation.v1.CallSpec.needs:type_name -> waystation.v1.CallSpec.Permission
+	4,   // 290: waystation.v1.CallSpec.traits:type_name -> waystation.v1.CallSpec.Trait
+	311, // 291: waystation.v1.CallSpec.route:type_name -> waystation.v1.HttpRoute
+	5,   // 292: waystation.v1.HttpRoute.body:type_name -> waystation.v1.HttpRoute.Body
+	326, // 293: waystation.v1.HttpRoute.events:type_name -> waystation.v1.HttpRoute.Event
+	6,   // 294: waystation.v1.HttpRoute.answer:type_name -> waystation.v1.HttpRoute.Answer
+	325, // 295: waystation.v1.HttpRoute.headers:type_name -> waystation.v1.HttpRoute.Header
+	7,   // 296: waystation.v1.JsonField.shown:type_name -> waystation.v1.JsonField.Shown
+	8,   // 297: waystation.v1.JsonField.format:type_name -> waystation.v1.JsonField.Format
+	7,   // 298: waystation.v1.JsonKey.shown:type_name -> waystation.v1.JsonField.Shown
+	327, // 299: waystation.v1.GroupSettings.KindResultTtlEntry.value:type_name -> google.protobuf.Duration
+	329, // 300: waystation.v1.other_call:extendee -> google.protobuf.ServiceOptions
+	330, // 301: waystation.v1.call:extendee -> google.protobuf.MethodOptions
+	331, // 302: waystation.v1.json_key:extendee -> google.protobuf.MessageOptions
+	331, // 303: waystation.v1.json_ignores_null:extendee -> google.protobuf.MessageOptions
+	332, // 304: waystation.v1.json:extendee -> google.protobuf.FieldOptions
+	332, // 305: waystation.v1.setting:extendee -> google.protobuf.FieldOptions
+	310, // 306: waystation.v1.other_call:type_name -> waystation.v1.CallSpec
+	310, // 307: waystation.v1.call:type_name -> waystation.v1.CallSpec
+	313, // 308: waystation.v1.json_key:type_name -> waystation.v1.JsonKey
+	312, // 309: waystation.v1.json:type_name -> waystation.v1.JsonField
+	314, // 310: waystation.v1.setting:type_name -> waystation.v1.Setting
+	13,  // 311: waystation.v1.Waystation.Publish:input_type -> waystation.v1.PublishRequest
+	15,  // 312: waystation.v1.Waystation.PublishStream:input_type -> waystation.v1.PublishStreamRequest
+	21,  // 313: waystation.v1.Waystation.Work:input_type -> waystation.v1.WorkRequest
+	30,  // 314: waystation.v1.Waystation.Pull:input_type -> waystation.v1.PullRequest
+	32,  // 315: waystation.v1.Waystation.Settle:input_type -> waystation.v1.SettleRequest
+	34,  // 316: waystation.v1.Waystation.Renew:input_type -> waystation.v1.RenewRequest
+	36,  // 317: waystation.v1.Waystation.Call:input_type -> waystation.v1.CallRequest
+	38,  // 318: waystation.v1.Waystation.GetResult:input_type -> waystation.v1.GetResultRequest
+	41,  // 319: waystation.v1.Waystation.WriteOutput:input_type -> waystation.v1.WriteOutputRequest
+	43,  // 320: waystation.v1.Waystation.SaveCheckpoint:input_type -> waystation.v1.SaveCheckpointRequest
+	45,  // 321: waystation.v1.Waystation.ReadOutput:input_type -> waystation.v1.ReadOutputRequest
+	50,  // 322: waystation.v1.Waystation.LookupPacket:input_type -> waystation.v1.LookupPacketRequest
+	64,  // 323: waystation.v1.Waystation.ReadPackets:input_type -> waystation.v1.ReadPacketsRequest
+	55,  // 324: waystation.v1.Waystation.ReadLane:input_type -> waystation.v1.ReadLaneRequest
+	58,  // 325: waystation.v1.Waystation.SearchRepositories:input_type -> waystation.v1.SearchRepositoriesRequest
+	61,  // 326: waystation.v1.Waystation.SearchPackets:input_type -> waystation.v1.SearchPacketsRequest
+	66,  // 327: waystation.v1.Waystation.OpenProducer:input_type -> waystation.v1.OpenProducerRequest
+	68,  // 328: waystation.v1.Waystation.GetRepository:input_type -> waystation.v1.GetRepositoryRequest
+	71,  // 329: waystation.v1.Waystation.ResolveRepository:input_type -> waystation.v1.ResolveRepositoryRequest
+	73,  // 330: waystation.v1.Waystation.UnparkRepository:input_type -> waystation.v1.UnparkRepositoryRequest
+	79,  // 331: waystation.v1.Waystation.ListDeadLetters:input_type -> waystation.v1.ListDeadLettersRequest
+	81,  // 332: waystation.v1.Waystation.CountDeadLetters:input_type -> waystation.v1.CountDeadLettersRequest
+	87,  // 333: waystation.v1.Waystation.RedriveDeadLetters:input_type -> waystation.v1.RedriveDeadLettersRequest
+	89,  // 334: waystation.v1.Waystation.DiscardDeadLetters:input_type -> waystation.v1.DiscardDeadLettersRequest
+	101, // 335: waystation.v1.Waystation.CreateGroup:input_type -> waystation.v1.CreateGroupRequest
+	103, // 336: waystation.v1.Waystation.UpdateGroup:input_type -> waystation.v1.UpdateGroupRequest
+	106, // 337: waystation.v1.Waystation.DeleteGroup:input_type -> waystation.v1.DeleteGroupRequest
+	108, // 338: waystation.v1.Waystation.ListGroups:input_type -> waystation.v1.ListGroupsRequest
+	110, // 339: waystation.v1.Waystation.ResolveGroup:input_type -> waystation.v1.ResolveGroupRequest
+	97,  // 340: waystation.v1.Waystation.GetGroupHistory:input_type -> waystation.v1.GetGroupHistoryRequest
+	114, // 341: waystation.v1.Waystation.GetGroupActivity:input_type -> waystation.v1.GetGroupActivityRequest
+	134, // 342: waystation.v1.Waystation.GetPosition:input_type -> waystation.v1.GetPositionRequest
+	112, // 343: waystation.v1.Waystation.PurgeGroup:input_type -> waystation.v1.PurgeGroupRequest
+	122, // 344: waystation.v1.Waystation.ListTenants:input_type -> waystation.v1.ListTenantsRequest
+	124, // 345: waystation.v1.Waystation.GetTenant:input_type -> waystation.v1.GetTenantRequest
+	126, // 346: waystation.v1.Waystation.PauseTenant:input_type -> waystation.v1.PauseTenantRequest
+	128, // 347: waystation.v1.Waystation.ResumeTenant:input_type -> waystation.v1.ResumeTenantRequest
+	130, // 348: waystation.v1.Waystation.ResetTenant:input_type -> waystation.v1.ResetTenantRequest
+	132, // 349: waystation.v1.Waystation.PurgeTenant:input_type -> waystation.v1.PurgeTenantRequest
+	136, // 350: waystation.v1.Waystation.RetryNow:input_type -> waystation.v1.RetryNowRequest
+	138, // 351: waystation.v1.Waystation.PromoteRepository:input_type -> waystation.v1.PromoteRepositoryRequest
+	140, // 352: waystation.v1.Waystation.SeekGroup:input_type -> waystation.v1.SeekGroupRequest
+	142, // 353: waystation.v1.Waystation.CountLoss:input_type -> waystation.v1.CountLossRequest
+	153, // 354: waystation.v1.Waystation.GetState:input_type -> waystation.v1.GetStateRequest
+	155, // 355: waystation.v1.Waystation.ListStates:input_type -> waystation.v1.ListStatesRequest
+	158, // 356: waystation.v1.Waystation.SetState:input_type -> waystation.v1.SetStateRequest
+	160, // 357: waystation.v1.Waystation.DeleteState:input_type -> waystation.v1.DeleteStateRequest
+	163, // 358: waystation.v1.Waystation.ListTimers:input_type -> waystation.v1.ListTimersRequest
+	166, // 359: waystation.v1.Waystation.CancelTimer:input_type -> waystation.v1.CancelTimerRequest
+	167, // 360: waystation.v1.Waystation.GetHeld:input_type -> waystation.v1.GetHeldRequest
+	170, // 361: waystation.v1.Waystation.ReleaseTimers:input_type -> waystation.v1.ReleaseTimersRequest
+	145, // 362: waystation.v1.Waystation.ListRepositories:input_type -> waystation.v1.ListRepositoriesRequest
+	148, // 363: waystation.v1.Waystation.ListStuckRepositories:input_type -> waystation.v1.ListStuckRepositoriesRequest
+	151, // 364: waystation.v1.Waystation.CancelPacket:input_type -> waystation.v1.CancelPacketRequest
+	173, // 365: waystation.v1.Waystation.ErasePacket:input_type -> waystation.v1.ErasePacketRequest
+	177, // 366: waystation.v1.Waystation.CreateNamespace:input_type -> waystation.v1.CreateNamespaceRequest
+	179, // 367: waystation.v1.Waystation.UpdateNamespace:input_type -> waystation.v1.UpdateNamespaceRequest
+	181, // 368: waystation.v1.Waystation.DeleteNamespace:input_type -> waystation.v1.DeleteNamespaceRequest
+	183, // 369: waystation.v1.Waystation.GetNamespace:input_type -> waystation.v1.GetNamespaceRequest
+	185, // 370: waystation.v1.Waystation.ListNamespaces:input_type -> waystation.v1.ListNamespacesRequest
+	189, // 371: waystation.v1.Waystation.CreateSchedule:input_type -> waystation.v1.CreateScheduleRequest
+	191, // 372: waystation.v1.Waystation.UpdateSchedule:input_type -> waystation.v1.UpdateScheduleRequest
+	193, // 373: waystation.v1.Waystation.DeleteSchedule:input_type -> waystation.v1.DeleteScheduleRequest
+	195, // 374: waystation.v1.Waystation.ListSchedules:input_type -> waystation.v1.ListSchedulesRequest
+	200, // 375: waystation.v1.Waystation.CreateSharedLimit:input_type -> waystation.v1.CreateSharedLimitRequest
+	202, // 376: waystation.v1.Waystation.UpdateSharedLimit:input_type -> waystation.v1.UpdateSharedLimitRequest
+	204, // 377: waystation.v1.Waystation.DeleteSharedLimit:input_type -> waystation.v1.DeleteSharedLimitRequest
+	206, // 378: waystation.v1.Waystation.ListSharedLimits:input_type -> waystation.v1.ListSharedLimitsRequest
+	208, // 379: waystation.v1.Waystation.CheckSettings:input_type -> waystation.v1.CheckSettingsRequest
+	210, // 380: waystation.v1.Waystation.UpgradeCluster:input_type -> waystation.v1.UpgradeClusterRequest
+	257, // 381: waystation.v1.Waystation.ListWorkers:input_type -> waystation.v1.ListWorkersRequest
+	260, // 382: waystation.v1.Waystation.ListSlowPackets:input_type -> waystation.v1.ListSlowPacketsRequest
+	212, // 383: waystation.v1.Waystation.ListFindings:input_type -> waystation.v1.ListFindingsRequest
+	215, // 384: waystation.v1.Waystation.GetFigures:input_type -> waystation.v1.GetFiguresRequest
+	219, // 385: waystation.v1.Waystation.DescribeCluster:input_type -> waystation.v1.DescribeClusterRequest
+	240, // 386: waystation.v1.Waystation.DrainNode:input_type -> waystation.v1.DrainNodeRequest
+	242, // 387: waystation.v1.Waystation.RemoveNode:input_type -> waystation.v1.RemoveNodeRequest
+	224, // 388: waystation.v1.Waystation.PreferZones:input_type -> waystation.v1.PreferZonesRequest
+	226, // 389: waystation.v1.Waystation.DrainZone:input_type -> waystation.v1.DrainZoneRequest
+	230, // 390: waystation.v1.Waystation.DoublePartitions:input_type -> waystation.v1.DoublePartitionsRequest
+	233, // 391: waystation.v1.Waystation.StopDoubling:input_type -> waystation.v1.StopDoublingRequest
+	235, // 392: waystation.v1.Waystation.SetAutoDoubling:input_type -> waystation.v1.SetAutoDoublingRequest
+	248, // 393: waystation.v1.Waystation.VerifyCluster:input_type -> waystation.v1.VerifyClusterRequest
+	252, // 394: waystation.v1.Waystation.ExportGroup:input_type -> waystation.v1.ExportGroupRequest
+	254, // 395: waystation.v1.Waystation.RecordBackup:input_type -> waystation.v1.RecordBackupRequest
+	267, // 396: waystation.v1.Waystation.CreateKey:input_type -> waystation.v1.CreateKeyRequest
+	269, // 397: waystation.v1.Waystation.UpdateKey:input_type -> waystation.v1.UpdateKeyRequest
+	271, // 398: waystation.v1.Waystation.RotateKey:input_type -> waystation.v1.RotateKeyRequest
+	273, // 399: waystation.v1.Waystation.RevokeKey:input_type -> waystation.v1.RevokeKeyRequest
+	302, // 400: waystation.v1.Waystation.ListKeys:input_type -> waystation.v1.ListKeysRequest
+	275, // 401: waystation.v1.Waystation.PutKey:input_type -> waystation.v1.PutKeyRequest
+	280, // 402: waystation.v1.Waystation.PutIssuer:input_type -> waystation.v1.PutIssuerRequest
+	282, // 403: waystation.v1.Waystation.DeleteIssuer:input_type -> waystation.v1.DeleteIssuerRequest
+	284, // 404: waystation.v1.Waystation.ListIssuers:input_type -> waystation.v1.ListIssuersRequest
+	288, // 405: waystation.v1.Waystation.ListSignIns:input_type -> waystation.v1.ListSignInsRequest
+	296, // 406: waystation.v1.Waystation.PutRule:input_type -> waystation.v1.PutRuleRequest
+	298, // 407: waystation.v1.Waystation.DeleteRule:input_type -> waystation.v1.DeleteRuleRequest
+	300, // 408: waystation.v1.Waystation.ListRules:input_type -> waystation.v1.ListRulesRequest
+	305, // 409: waystation.v1.Waystation.RequireKeys:input_type -> waystation.v1.RequireKeysRequest
+	307, // 410: waystation.v1.Waystation.ListAudit:input_type -> waystation.v1.ListAuditRequest
+	14,  // 411: waystation.v1.Waystation.Publish:output_type -> waystation.v1.PublishResponse
+	16,  // 412: waystation.v1.Waystation.PublishStream:output_type -> waystation.v1.PublishStreamResponse
+	24,  // 413: waystation.v1.Waystation.Work:output_type -> waystation.v1.WorkResponse
+	31,  // 414: waystation.v1.Waystation.Pull:output_type -> waystation.v1.PullResponse
+	33,  // 415: waystation.v1.Waystation.Settle:output_type -> waystation.v1.SettleResponse
+	35,  // 416: waystation.v1.Waystation.Renew:output_type -> waystation.v1.RenewResponse
+	37,  // 417: waystation.v1.Waystation.Call:output_type -> waystation.v1.CallResponse
+	39,  // 418: waystation.v1.Waystation.GetResult:output_type -> waystation.v1.GetResultResponse
+	42,  // 419: waystation.v1.Waystation.WriteOutput:output_type -> waystation.v1.WriteOutputResponse
+	44,  // 420: waystation.v1.Waystation.SaveCheckpoint:output_type -> waystation.v1.SaveCheckpointResponse
+	46,  // 421: waystation.v1.Waystation.ReadOutput:output_type -> waystation.v1.ReadOutputResponse
+	51,  // 422: waystation.v1.Waystation.LookupPacket:output_type -> waystation.v1.LookupPacketResponse
+	65,  // 423: waystation.v1.Waystation.ReadPackets:output_type -> waystation.v1.ReadPacketsResponse
+	56,  // 424: waystation.v1.Waystation.ReadLane:output_type -> waystation.v1.ReadLaneResponse
+	59,  // 425: waystation.v1.Waystation.SearchRepositories:output_type -> waystation.v1.SearchRepositoriesResponse
+	62,  // 426: waystation.v1.Waystation.SearchPackets:output_type -> waystation.v1.SearchPacketsResponse
+	67,  // 427: waystation.v1.Waystation.OpenProducer:output_type -> waystation.v1.OpenProducerResponse
+	69,  // 428: waystation.v1.Waystation.GetRepository:output_type -> waystation.v1.GetRepositoryResponse
+	72,  // 429: waystation.v1.Waystation.ResolveRepository:output_type -> waystation.v1.ResolveRepositoryResponse
+	74,  // 430: waystation.v1.Waystation.UnparkRepository:output_type -> waystation.v1.UnparkRepositoryResponse
+	80,  // 431: waystation.v1.Waystation.ListDeadLetters:output_type -> waystation.v1.ListDeadLettersResponse
+	82,  // 432: waystation.v1.Waystation.CountDeadLetters:output_type -> waystation.v1.CountDeadLettersResponse
+	88,  // 433: waystation.v1.Waystation.RedriveDeadLetters:output_type -> waystation.v1.RedriveDeadLettersResponse
+	90,  // 434: waystation.v1.Waystation.DiscardDeadLetters:output_type -> waystation.v1.DiscardDeadLettersResponse
+	102, // 435: waystation.v1.Waystation.CreateGroup:output_type -> waystation.v1.CreateGroupResponse
+	104, // 436: waystation.v1.Waystation.UpdateGroup:output_type -> waystation.v1.UpdateGroupResponse
+	107, // 437: waystation.v1.Waystation.DeleteGroup:output_type -> waystation.v1.DeleteGroupResponse
+	109, // 438: waystation.v1.Waystation.ListGroups:output_type -> waystation.v1.ListGroupsResponse
+	111, // 439: waystation.v1.Waystation.ResolveGroup:output_type -> waystation.v1.ResolveGroupResponse
+	98,  // 440: waystation.v1.Waystation.GetGroupHistory:output_type -> waystation.v1.GetGroupHistoryResponse
+	115, // 441: waystation.v1.Waystation.GetGroupActivity:output_type -> waystation.v1.GetGroupActivityResponse
+	135, // 442: waystation.v1.Waystation.GetPosition:output_type -> waystation.v1.GetPositionResponse
+	113, // 443: waystation.v1.Waystation.PurgeGroup:output_type -> waystation.v1.PurgeGroupResponse
+	123, // 444: waystation.v1.Waystation.ListTenants:output_type -> waystation.v1.ListTenantsResponse
+	125, // 445: waystation.v1.Waystation.GetTenant:output_type -> waystation.v1.GetTenantResponse
+	127, // 446: waystation.v1.Waystation.PauseTenant:output_type -> waystation.v1.PauseTenantResponse
+	129, // 447: waystation.v1.Waystation.ResumeTenant:output_type -> waystation.v1.ResumeTenantResponse
+	131, // 448: waystation.v1.Waystation.ResetTenant:output_type -> waystation.v1.ResetTenantResponse
+	133, // 449: waystation.v1.Waystation.PurgeTenant:output_type -> waystation.v1.PurgeTenantResponse
+	137, // 450: waystation.v1.Waystation.RetryNow:output_type -> waystation.v1.RetryNowResponse
+	139, // 451: waystation.v1.Waystation.PromoteRepository:output_type -> waystation.v1.PromoteRepositoryResponse
+	141, // 452: waystation.v1.Waystation.SeekGroup:output_type -> waystation.v1.SeekGroupResponse
+	143, // 453: waystation.v1.Waystation.CountLoss:output_type -> waystation.v1.CountLossResponse
+	154, // 454: waystation.v1.Waystation.GetState:output_type -> waystation.v1.GetStateResponse
+	156, // 455: waystation.v1.Waystation.ListStates:output_type -> waystation.v1.ListStatesResponse
+	159, // 456: waystation.v1.Waystation.SetState:output_type -> waystation.v1.SetStateResponse
+	161, // 457: waystation.v1.Waystation.DeleteState:output_type -> waystation.v1.DeleteStateResponse
+	164, // 458: waystation.v1.Waystation.ListTimers:output_type -> waystation.v1.ListTimersResponse
+	172, // 459: waystation.v1.Waystation.CancelTimer:output_type -> waystation.v1.CancelTimerResponse
+	169, // 460: waystation.v1.Waystation.GetHeld:output_type -> waystation.v1.GetHeldResponse
+	171, // 461: waystation.v1.Waystation.ReleaseTimers:output_type -> waystation.v1.ReleaseTimersResponse
+	146, // 462: waystation.v1.Waystation.ListRepositories:output_type -> waystation.v1.ListRepositoriesResponse
+	149, // 463: waystation.v1.Waystation.ListStuckRepositories:output_type -> waystation.v1.ListStuckRepositoriesResponse
+	152, // 464: waystation.v1.Waystation.CancelPacket:output_type -> waystation.v1.CancelPacketResponse
+	174, // 465: waystation.v1.Waystation.ErasePacket:output_type -> waystation.v1.ErasePacketResponse
+	178, // 466: waystation.v1.Waystation.CreateNamespace:output_type -> waystation.v1.CreateNamespaceResponse
+	180, // 467: waystation.v1.Waystation.UpdateNamespace:output_type -> waystation.v1.UpdateNamespaceResponse
+	182, // 468: waystation.v1.Waystation.DeleteNamespace:output_type -> waystation.v1.DeleteNamespaceResponse
+	184, // 469: waystation.v1.Waystation.GetNamespace:output_type -> waystation.v1.GetNamespaceResponse
+	186, // 470: waystation.v1.Waystation.ListNamespaces:output_type -> waystation.v1.ListNamespacesResponse
+	190, // 471: waystation.v1.Waystation.CreateSchedule:output_type -> waystation.v1.CreateScheduleResponse
+	192, // 472: waystation.v1.Waystation.UpdateSchedule:output_type -> waystation.v1.UpdateScheduleResponse
+	194, // 473: waystation.v1.Waystation.DeleteSchedule:output_type -> waystation.v1.DeleteScheduleResponse
+	196, // 474: waystation.v1.Waystation.ListSchedules:output_type -> waystation.v1.ListSchedulesResponse
+	201, // 475: waystation.v1.Waystation.CreateSharedLimit:output_type -> waystation.v1.CreateSharedLimitResponse
+	203, // 476: waystation.v1.Waystation.UpdateSharedLimit:output_type -> waystation.v1.UpdateSharedLimitResponse
+	205, // 477: waystation.v1.Waystation.DeleteSharedLimit:output_type -> waystation.v1.DeleteSharedLimitResponse
+	207, // 478: waystation.v1.Waystation.ListSharedLimits:output_type -> waystation.v1.ListSharedLimitsResponse
+	209, // 479: waystation.v1.Waystation.CheckSettings:output_type -> waystation.v1.CheckSettingsResponse
+	211, // 480: waystation.v1.Waystation.UpgradeCluster:output_type -> waystation.v1.UpgradeClusterResponse
+	258, // 481: waystation.v1.Waystation.ListWorkers:output_type -> waystation.v1.ListWorkersResponse
+	261, // 482: waystation.v1.Waystation.ListSlowPackets:output_type -> waystation.v1.ListSlowPacketsResponse
+	213, // 483: waystation.v1.Waystation.ListFindings:output_type -> waystation.v1.ListFindingsResponse
+	216, // 484: waystation.v1.Waystation.GetFigures:output_type -> waystation.v1.GetFiguresResponse
+	220, // 485: waystation.v1.Waystation.DescribeCluster:output_type -> waystation.v1.DescribeClusterResponse
+	241, // 486: waystation.v1.Waystation.DrainNode:output_type -> waystation.v1.DrainNodeResponse
+	243, // 487: waystation.v1.Waystation.RemoveNode:output_type -> waystation.v1.RemoveNodeResponse
+	225, // 488: waystation.v1.Waystation.PreferZones:output_type -> waystation.v1.PreferZonesResponse
+	227, // 489: waystation.v1.Waystation.DrainZone:output_type -> waystation.v1.DrainZoneResponse
+	231, // 490: waystation.v1.Waystation.DoublePartitions:output_type -> waystation.v1.DoublePartitionsResponse
+	234, // 491: waystation.v1.Waystation.StopDoubling:output_type -> waystation.v1.StopDoublingResponse
+	236, // 492: waystation.v1.Waystation.SetAutoDoubling:output_type -> waystation.v1.SetAutoDoublingResponse
+	249, // 493: waystation.v1.Waystation.VerifyCluster:output_type -> waystation.v1.VerifyClusterResponse
+	253, // 494: waystation.v1.Waystation.ExportGroup:output_type -> waystation.v1.ExportGroupResponse
+	255, // 495: waystation.v1.Waystation.RecordBackup:output_type -> waystation.v1.RecordBackupResponse
+	268, // 496: waystation.v1.Waystation.CreateKey:output_type -> waystation.v1.CreateKeyResponse
+	270, // 497: waystation.v1.Waystation.UpdateKey:output_type -> waystation.v1.UpdateKeyResponse
+	272, // 498: waystation.v1.Waystation.RotateKey:output_type -> waystation.v1.RotateKeyResponse
+	274, // 499: waystation.v1.Waystation.RevokeKey:output_type -> waystation.v1.RevokeKeyResponse
+	303, // 500: waystation.v1.Waystation.ListKeys:output_type -> waystation.v1.ListKeysResponse
+	276, // 501: waystation.v1.Waystation.PutKey:output_type -> waystation.v1.PutKeyResponse
+	281, // 502: waystation.v1.Waystation.PutIssuer:output_type -> waystation.v1.PutIssuerResponse
+	283, // 503: waystation.v1.Waystation.DeleteIssuer:output_type -> waystation.v1.DeleteIssuerResponse
+	285, // 504: waystation.v1.Waystation.ListIssuers:output_type -> waystation.v1.ListIssuersResponse
+	289, // 505: waystation.v1.Waystation.ListSignIns:output_type -> waystation.v1.ListSignInsResponse
+	297, // 506: waystation.v1.Waystation.PutRule:output_type -> waystation.v1.PutRuleResponse
+	299, // 507: waystation.v1.Waystation.DeleteRule:output_type -> waystation.v1.DeleteRuleResponse
+	301, // 508: waystation.v1.Waystation.ListRules:output_type -> waystation.v1.ListRulesResponse
+	306, // 509: waystation.v1.Waystation.RequireKeys:output_type -> waystation.v1.RequireKeysResponse
+	308, // 510: waystation.v1.Waystation.ListAudit:output_type -> waystation.v1.ListAuditResponse
+	411, // [411:511] is the sub-list for method output_type
+	311, // [311:411] is the sub-list for method input_type
+	306, // [306:311] is the sub-list for extension type_name
+	300, // [300:306] is the sub-list for extension extendee
+	0,   // [0:300] is the sub-list for field type_name
 }
 
 func init() { file_waystation_v1_waystation_proto_init() }
@@ -26711,28 +27023,28 @@ func file_waystation_v1_waystation_proto_init() {
 	file_waystation_v1_waystation_proto_msgTypes[85].OneofWrappers = []any{}
 	file_waystation_v1_waystation_proto_msgTypes[90].OneofWrappers = []any{}
 	file_waystation_v1_waystation_proto_msgTypes[100].OneofWrappers = []any{}
-	file_waystation_v1_waystation_proto_msgTypes[161].OneofWrappers = []any{}
-	file_waystation_v1_waystation_proto_msgTypes[183].OneofWrappers = []any{}
-	file_waystation_v1_waystation_proto_msgTypes[194].OneofWrappers = []any{
+	file_waystation_v1_waystation_proto_msgTypes[166].OneofWrappers = []any{}
+	file_waystation_v1_waystation_proto_msgTypes[188].OneofWrappers = []any{}
+	file_waystation_v1_waystation_proto_msgTypes[199].OneofWrappers = []any{
 		(*CheckSettingsRequest_Group)(nil),
 		(*CheckSettingsRequest_Namespace)(nil),
 		(*CheckSettingsRequest_Schedule)(nil),
 		(*CheckSettingsRequest_SharedLimit)(nil),
 	}
-	file_waystation_v1_waystation_proto_msgTypes[203].OneofWrappers = []any{}
-	file_waystation_v1_waystation_proto_msgTypes[214].OneofWrappers = []any{}
-	file_waystation_v1_waystation_proto_msgTypes[218].OneofWrappers = []any{}
-	file_waystation_v1_waystation_proto_msgTypes[230].OneofWrappers = []any{}
-	file_waystation_v1_waystation_proto_msgTypes[248].OneofWrappers = []any{}
-	file_waystation_v1_waystation_proto_msgTypes[249].OneofWrappers = []any{}
-	file_waystation_v1_waystation_proto_msgTypes[300].OneofWrappers = []any{}
+	file_waystation_v1_waystation_proto_msgTypes[208].OneofWrappers = []any{}
+	file_waystation_v1_waystation_proto_msgTypes[219].OneofWrappers = []any{}
+	file_waystation_v1_waystation_proto_msgTypes[223].OneofWrappers = []any{}
+	file_waystation_v1_waystation_proto_msgTypes[235].OneofWrappers = []any{}
+	file_waystation_v1_waystation_proto_msgTypes[253].OneofWrappers = []any{}
+	file_waystation_v1_waystation_proto_msgTypes[254].OneofWrappers = []any{}
+	file_waystation_v1_waystation_proto_msgTypes[305].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_waystation_v1_waystation_proto_rawDesc), len(file_waystation_v1_waystation_proto_rawDesc)),
 			NumEnums:      9,
-			NumMessages:   313,
+			NumMessages:   318,
 			NumExtensions: 6,
 			NumServices:   1,
 		},

@@ -71,6 +71,8 @@ const (
 	Waystation_DeleteState_FullMethodName           = "/waystation.v1.Waystation/DeleteState"
 	Waystation_ListTimers_FullMethodName            = "/waystation.v1.Waystation/ListTimers"
 	Waystation_CancelTimer_FullMethodName           = "/waystation.v1.Waystation/CancelTimer"
+	Waystation_GetHeld_FullMethodName               = "/waystation.v1.Waystation/GetHeld"
+	Waystation_ReleaseTimers_FullMethodName         = "/waystation.v1.Waystation/ReleaseTimers"
 	Waystation_ListRepositories_FullMethodName      = "/waystation.v1.Waystation/ListRepositories"
 	Waystation_ListStuckRepositories_FullMethodName = "/waystation.v1.Waystation/ListStuckRepositories"
 	Waystation_CancelPacket_FullMethodName          = "/waystation.v1.Waystation/CancelPacket"
@@ -266,6 +268,10 @@ type WaystationClient interface {
 	// CancelTimer cancels a timer. If the timer has fired, its packet is withdrawn, unless a group has started it.
 	// It may be repeated. A key needs the permission to publish to the repository, or admin for an erase.
 	CancelTimer(ctx context.Context, in *CancelTimerRequest, opts ...grpc.CallOption) (*CancelTimerResponse, error)
+	// GetHeld describes what the namespace holds besides packets. A mirror asks for it, because it copies none of that.
+	GetHeld(ctx context.Context, in *GetHeldRequest, opts ...grpc.CallOption) (*GetHeldResponse, error)
+	// ReleaseTimers lets the timers of a restored or recovered cluster fire. They wait for that, so that lost packets can be sent again first.
+	ReleaseTimers(ctx context.Context, in *ReleaseTimersRequest, opts ...grpc.CallOption) (*ReleaseTimersResponse, error)
 	// ListRepositories returns the repositories with the largest backlog, the oldest waiting packet,
 	// or the most packets in the last minute.
 	ListRepositories(ctx context.Context, in *ListRepositoriesRequest, opts ...grpc.CallOption) (*ListRepositoriesResponse, error)
@@ -886,6 +892,26 @@ func (c *waystationClient) CancelTimer(ctx context.Context, in *CancelTimerReque
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(CancelTimerResponse)
 	err := c.cc.Invoke(ctx, Waystation_CancelTimer_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *waystationClient) GetHeld(ctx context.Context, in *GetHeldRequest, opts ...grpc.CallOption) (*GetHeldResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(GetHeldResponse)
+	err := c.cc.Invoke(ctx, Waystation_GetHeld_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *waystationClient) ReleaseTimers(ctx context.Context, in *ReleaseTimersRequest, opts ...grpc.CallOption) (*ReleaseTimersResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ReleaseTimersResponse)
+	err := c.cc.Invoke(ctx, Waystation_ReleaseTimers_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -1535,6 +1561,10 @@ type WaystationServer interface {
 	// CancelTimer cancels a timer. If the timer has fired, its packet is withdrawn, unless a group has started it.
 	// It may be repeated. A key needs the permission to publish to the repository, or admin for an erase.
 	CancelTimer(context.Context, *CancelTimerRequest) (*CancelTimerResponse, error)
+	// GetHeld describes what the namespace holds besides packets. A mirror asks for it, because it copies none of that.
+	GetHeld(context.Context, *GetHeldRequest) (*GetHeldResponse, error)
+	// ReleaseTimers lets the timers of a restored or recovered cluster fire. They wait for that, so that lost packets can be sent again first.
+	ReleaseTimers(context.Context, *ReleaseTimersRequest) (*ReleaseTimersResponse, error)
 	// ListRepositories returns the repositories with the largest backlog, the oldest waiting packet,
 	// or the most packets in the last minute.
 	ListRepositories(context.Context, *ListRepositoriesRequest) (*ListRepositoriesResponse, error)
@@ -1811,6 +1841,12 @@ func (UnimplementedWaystationServer) ListTimers(context.Context, *ListTimersRequ
 }
 func (UnimplementedWaystationServer) CancelTimer(context.Context, *CancelTimerRequest) (*CancelTimerResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method CancelTimer not implemented")
+}
+func (UnimplementedWaystationServer) GetHeld(context.Context, *GetHeldRequest) (*GetHeldResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method GetHeld not implemented")
+}
+func (UnimplementedWaystationServer) ReleaseTimers(context.Context, *ReleaseTimersRequest) (*ReleaseTimersResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ReleaseTimers not implemented")
 }
 func (UnimplementedWaystationServer) ListRepositories(context.Context, *ListRepositoriesRequest) (*ListRepositoriesResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ListRepositories not implemented")
@@ -2836,6 +2872,42 @@ func _Waystation_CancelTimer_Handler(srv interface{}, ctx context.Context, dec f
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(WaystationServer).CancelTimer(ctx, req.(*CancelTimerRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Waystation_GetHeld_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(GetHeldRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(WaystationServer).GetHeld(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Waystation_GetHeld_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(WaystationServer).GetHeld(ctx, req.(*GetHeldRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Waystation_ReleaseTimers_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ReleaseTimersRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(WaystationServer).ReleaseTimers(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Waystation_ReleaseTimers_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(WaystationServer).ReleaseTimers(ctx, req.(*ReleaseTimersRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -3909,6 +3981,14 @@ var Waystation_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "CancelTimer",
 			Handler:    _Waystation_CancelTimer_Handler,
+		},
+		{
+			MethodName: "GetHeld",
+			Handler:    _Waystation_GetHeld_Handler,
+		},
+		{
+			MethodName: "ReleaseTimers",
+			Handler:    _Waystation_ReleaseTimers_Handler,
 		},
 		{
 			MethodName: "ListRepositories",

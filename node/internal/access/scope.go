@@ -123,7 +123,7 @@ func (c *Caller) LimitsWork() bool { return c.Key() != nil && len(c.key.works.Re
 
 // CheckCoversGroup refuses a worker, unless its key reaches every repository that matches the group's patterns.
 func (c *Caller) CheckCoversGroup(group string, repos []string) error {
-	if !c.LimitsWork() || filter.PatternsCover(c.key.works.Repos, repos) {
+	if c.CoversRepos(repos) {
 		return nil
 	}
 	return c.deny(denied(reasonGroup, "group", "%s reaches only %.200s, and the group %.80q takes other repositories too: "+
@@ -154,4 +154,9 @@ func (c *Caller) CheckCluster() error {
 // Deny refuses a call that asks for more than the caller's key holds.
 func (c *Caller) Deny(field, format string, args ...any) error {
 	return c.deny(denied(reasonPermission, field, format, args...))
+}
+
+// CoversRepos reports whether the caller may work on all repositories that a group with these patterns takes.
+func (c *Caller) CoversRepos(repos []string) bool {
+	return !c.LimitsWork() || filter.PatternsCover(c.key.works.Repos, repos)
 }

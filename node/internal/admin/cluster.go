@@ -3,7 +3,9 @@ package admin
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
+	"strings"
 	"time"
 	"unicode/utf8"
 
@@ -98,6 +100,11 @@ func (a *Admin) setNodeState(ctx context.Context, node string, state meta.NodeSt
 	if why := lastNodeReason(v, n.ID, state); why != "" {
 		return "", &refuse.Refusal{Code: refuse.CodeInvalidArgument, Field: "node", Message: why}
 	}
+	if state == meta.NodeDraining && n.State != meta.NodeDraining {
+		if err := a.checkCopiesAfterDrain(ctx, v, n.ID); err != nil {
+			return "", err
+		}
+	}
 	warning = a.zoneWarning(ctx, n.ID, state)
 	if state == meta.NodeRemoved {
 		return warning, a.newRemoval(n.ID).run(ctx)
@@ -106,6 +113,27 @@ func (a *Admin) setNodeState(ctx context.Context, node string, state meta.NodeSt
 		awaitJoined(ctx, a.Meta.Await, n.ID)
 	}
 	return warning, a.Calls.SetNodeState(ctx, n.ID, state)
+}
+
+// checkCopiesAfterDrain refuses a drain that leaves too few nodes for --replication while another node is down. The partitions
+// would shrink to the nodes that are left, and the drain could not be undone until that node returns.
+func (a *Admin) checkCopiesAfterDrain(ctx context.Context, v *meta.View, drained identity.NodeID) error {
+	reports, up := a.Member.Reports(ctx), 0
+	var down []string
+	for _, n := range v.NodesIn(meta.NodeJoining, meta.NodeActive) {
+		switch {
+		case n.ID == drained:
+		case reports[n.ID] == nil && n.ID != a.Self:
+			down = append(down, n.Name)
+		default:
+			up++
+		}
+	}
+	if up >= a.Settings.Replication || len(down) == 0 {
+		return nil
+	}
+	return refuse.Invalid("node", fmt.Sprintf("cannot be drained while these nodes are down: %s. Only %d of the %d nodes that --replication needs would be left. "+
+		"Start or remove them, or add a node", strings.Join(down, ", "), up, a.Settings.Replication))
 }
 
 func findNode(v *meta.View, node string) (meta.Node, bool) {

@@ -76,7 +76,8 @@ func (s *PeerService) CountNamespace(_ context.Context, q *peerv1.CountNamespace
 			x.Packets, x.Bytes = m.NamespaceRetained(id)
 			usage := m.NamespaceUsage(id)
 			x.DeadBytes, x.HeldBytes = usage.Stored-usage.Held-x.GetBytes(), usage.Held
-			return nil
+			x.SendsWait = usage.Sends > 0
+			return m.Timers(id, "", "", func(*repository.PendingTimer) bool { x.TimersWait = true; return false })
 		})
 		if err == nil {
 			out.Partitions = append(out.Partitions, x)
@@ -88,25 +89,33 @@ func (s *PeerService) CountNamespace(_ context.Context, q *peerv1.CountNamespace
 // countStored asks the partitions' leaders what a namespace stores, and writes the totals to out. It
 // returns the cluster's limits.
 func (r *Namespaces) countStored(ctx context.Context, id namespace.ID, out *waystationv1.GetNamespaceResponse) repository.Limits {
-	ctx, cancel := r.admin.Member.WithReportTimeout(ctx)
+	counts, cluster, unanswered := r.admin.countNamespace(ctx, id)
+	for _, x := range counts {
+		out.Packets, out.Bytes = out.Packets+x.GetPackets(), out.Bytes+x.GetBytes()+x.GetDeadBytes()+x.GetHeldBytes()
+		out.DeadBytes, out.HeldBytes = out.DeadBytes+x.GetDeadBytes(), out.HeldBytes+x.GetHeldBytes()
+	}
+	out.Unanswered = unanswered
+	return cluster
+}
+
+// countNamespace returns one count for each partition whose leader answers.
+func (a *Admin) countNamespace(ctx context.Context, id namespace.ID) (counts []*peerv1.NamespaceCount, cluster repository.Limits, unanswered []uint32) {
+	ctx, cancel := a.Member.WithReportTimeout(ctx)
 	defer cancel()
 	q := &peerv1.CountNamespaceRequest{Namespace: uint32(id)}
-	responses, _ := peers.Ask(ctx, r.admin.Member.Leaders(), peerv1.PeerClient.CountNamespace, r.admin.Peer.CountNamespace, q)
-	var cluster repository.Limits
-	counted := partition.NewCoverage(r.admin.Relay.Layout()) // two nodes answer for a partition whose leadership moves
+	responses, _ := peers.Ask(ctx, a.Member.Leaders(), peerv1.PeerClient.CountNamespace, a.Peer.CountNamespace, q)
+	counted := partition.NewCoverage(a.Relay.Layout()) // two nodes answer for a partition whose leadership moves
 	for _, resp := range responses {
 		if c := (repository.NamespaceConfig{}); c.Decode(resp.GetClusterLimits()) == nil {
 			cluster = c.Limits
 		}
 		for _, x := range resp.GetPartitions() {
 			if counted.AddOnce(x.GetPartition()) {
-				out.Packets, out.Bytes = out.Packets+x.GetPackets(), out.Bytes+x.GetBytes()+x.GetDeadBytes()+x.GetHeldBytes()
-				out.DeadBytes, out.HeldBytes = out.DeadBytes+x.GetDeadBytes(), out.HeldBytes+x.GetHeldBytes()
+				counts = append(counts, x)
 			}
 		}
 	}
-	out.Unanswered = counted.MissingNumbers(r.admin.Relay.Layout())
-	return cluster
+	return counts, cluster, counted.MissingNumbers(a.Relay.Layout())
 }
 
 // awaitDeletionOnAllNodes waits briefly until the running nodes know of a deletion. If the name is

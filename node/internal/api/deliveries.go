@@ -76,7 +76,7 @@ func deliveryView(d *delivery.Delivery) wire.DeliveryView {
 		Packet: d.Packet, Sequence: uint64(d.Seq), LeaseToken: uint64(d.Token), Attempt: d.Attempt, LeaseMs: d.LeaseMs,
 		LeaseExpiresMs: d.ExpiresMs, AcceptedMs: d.AcceptedMs, Redelivered: d.Redelivered, RedriveOf: uint64(d.RedriveOf),
 		Suspect: d.Suspect, FirstSequence: uint64(d.FirstSeq), Extra: d.Extra, StartsFirst: d.StartsFirst,
-		Superseded: d.Superseded, SupersededMetadata: d.SupersededMetadata, Tenant: d.Tenant,
+		Superseded: d.Superseded, SupersededMetadata: d.SupersededMetadata, Tenant: d.Tenant, KeyScope: d.KeyScope,
 		State: d.State, StateFollows: d.StateFollows, Checkpoint: d.Checkpoint, MaxDepth: d.MaxDepth,
 	}
 }

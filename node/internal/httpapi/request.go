@@ -22,6 +22,8 @@ import (
 const (
 	// maxRequestBytes limits a JSON request that carries no packets.
 	maxRequestBytes = 4 << 20
+	// maxSettleBytes fits the largest next packets, result and state of one settlement, in base64.
+	maxSettleBytes = 8 << 20
 	// maxScheduleBytes limits the body of a schedule request. The largest allowed packet fits even if JSON escapes every byte.
 	maxScheduleBytes = 1 << 20
 )

@@ -34,7 +34,7 @@ func (h *Handler) pull(w http.ResponseWriter, r *http.Request, p requestParams) 
 
 func (h *Handler) settle(w http.ResponseWriter, r *http.Request, p requestParams) error {
 	req, faults := &waystationv1.SettleRequest{Group: p.name}, map[int]*refuse.Refusal{}
-	if err := h.readJSONRequest(w, r, func(in *jsonReader) { in.settle(req, faults, h.calls.Limits()) }); err != nil {
+	if err := h.readJSON(w, r, maxSettleBytes, true, func(in *jsonReader) { in.settle(req, faults, h.calls.Limits()) }); err != nil {
 		return err
 	}
 	results := make([]*waystationv1.SettlementResult, len(req.GetSettlements()))

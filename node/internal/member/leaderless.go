@@ -6,6 +6,7 @@ import (
 	"github.com/waystation/waystation/cluster"
 	"github.com/waystation/waystation/cluster/meta"
 	"github.com/waystation/waystation/cluster/transport"
+	"github.com/waystation/waystation/internal/credential"
 	"github.com/waystation/waystation/storage"
 )
 
@@ -37,7 +38,16 @@ func isLeaderlessReporter(st *cluster.Status, reachable func(storage.ReplicaID) 
 	return false
 }
 
-// LacksCopy reports whether a group has fewer durable copies than its desired number of voters. It
+// WantedCopies returns --replication. A lone node on loopback that has never had another is a trial, and wants one copy unless the flag is given.
+func (m *Member) WantedCopies() int {
+	nodes := m.components.Load().Meta.View().Nodes
+	if len(nodes) == 1 && !m.cfg.Settings.Given("replication") && credential.IsLoopback(nodes[0].Addresses.Peer) {
+		return 1
+	}
+	return m.cfg.Settings.Replication
+}
+
+// LacksCopy reports whether a group has fewer durable copies than WantedCopies, or than its desired number of voters. It
 // is true only on the group's leader or, without a leader, on the node that ReportsForLeaderless
 // selects.
 func (m *Member) LacksCopy(g storage.RaftGroupID) bool {
@@ -46,7 +56,7 @@ func (m *Member) LacksCopy(g storage.RaftGroupID) bool {
 	if !st.Leads {
 		return m.ReportsForLeaderless(g)
 	}
-	return lacksCopy(&st, m.commits.expectedIndex(g, st.Term, st.Commit), p.Meta.View().DesiredReplicas(g))
+	return len(st.Conf.Voters) < m.WantedCopies() || lacksCopy(&st, m.commits.expectedIndex(g, st.Term, st.Commit), p.Meta.View().DesiredReplicas(g))
 }
 
 func lacksCopy(st *cluster.Status, acked uint64, wish []meta.Replica) bool {

@@ -72,7 +72,7 @@ func parseDeliveries(raw [][]byte, keepPacked bool) ([]delivery.Delivery, error)
 			Repo: repo, Seq: repository.Seq(v.Sequence), Token: repository.Token(v.LeaseToken), Attempt: v.Attempt, LeaseMs: v.LeaseMs,
 			ExpiresMs: v.LeaseExpiresMs, AcceptedMs: v.AcceptedMs, Redelivered: v.Redelivered, RedriveOf: repository.Seq(v.RedriveOf),
 			Suspect: v.Suspect, FirstSeq: repository.Seq(v.FirstSequence), Extra: v.Extra, StartsFirst: v.StartsFirst, Packet: v.Packet,
-			Superseded: v.Superseded, SupersededMetadata: v.SupersededMetadata, Tenant: v.Tenant,
+			Superseded: v.Superseded, SupersededMetadata: v.SupersededMetadata, Tenant: v.Tenant, KeyScope: v.KeyScope,
 			State: v.State, StateFollows: v.StateFollows, Checkpoint: v.Checkpoint, MaxDepth: v.MaxDepth,
 		}
 	}

@@ -112,6 +112,7 @@ func changesOfAnOperator() []auditedChange {
 		{"SetAutoDoubling", `{"max":1}`, "POST /v1/partitions/auto", `{"max":1}`, `{"max":1}`, "ok"},
 		{"StopDoubling", `{}`, "POST /v1/partitions/stop", `{}`, `{}`, "ok"},
 		{"UpgradeCluster", `{}`, "", "", `{}`, "ok"},
+		{"ReleaseTimers", `{}`, "", "", `{}`, "ok"},
 	}
 }
 

@@ -215,7 +215,8 @@ func (n *node) startRouter(b *member.Membership, in *instance) (err error) {
 		f.Key = access.NodeKey // the worker's key was checked with the settlement, and may have ended since
 		relay.Offer(f, sink)
 	}
-	if n.due, err = due.New(due.Config{Offer: offerSends, NowMs: n.clock.NowMs, Logger: n.logger}, in.registry); err != nil {
+	timersHeld := func() bool { return n.meta.View().TimersHeld() }
+	if n.due, err = due.New(due.Config{Offer: offerSends, TimersHeld: timersHeld, NowMs: n.clock.NowMs, Logger: n.logger}, in.registry); err != nil {
 		return err
 	}
 	return in.registry.Register(n.admin.ForecastCollector())

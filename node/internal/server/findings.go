@@ -30,24 +30,48 @@ const (
 	slowWrites        = 3 // the number of slow writes that causes a finding
 )
 
-// largestNamespace returns the namespace whose packets and dead letters take the most space on this node.
-func (n *node) largestNamespace() string {
-	stored, largest := map[namespace.ID]uint64{}, namespace.Default
+// largestNamespace returns the namespace that takes the most space on this node, and what it stores here.
+func (n *node) largestNamespace() (name string, u repository.NamespaceUsage) {
+	sums, largest := map[namespace.ID]repository.NamespaceUsage{}, namespace.Default
 	for _, p := range n.relay.Partitions() {
-		_ = p.View(func(m *repository.View) error { // an unreadable partition has its own finding
-			stored[namespace.Default] += m.NamespaceStoredBytes(namespace.Default)
-			for _, ns := range n.meta.View().Namespaces {
-				stored[ns.ID] += m.NamespaceStoredBytes(ns.ID)
-			}
-			return nil
+		p.Read(func(m *repository.View) {
+			m.EachNamespace(func(id namespace.ID, _ uint64) {
+				u := m.NamespaceUsage(id)
+				sums[id] = repository.NamespaceUsage{Stored: sums[id].Stored + u.Stored, Held: sums[id].Held + u.Held}
+			})
 		})
 	}
-	for id, bytes := range stored {
-		if bytes > stored[largest] {
+	for id, u := range sums {
+		if u.Stored > sums[largest].Stored {
 			largest = id
 		}
 	}
-	return n.namespaceName(largest)
+	return n.namespaceName(largest), sums[largest]
+}
+
+// diskFinding reports a disk that is nearly full. Its remedy depends on what fills the disk.
+func (n *node) diskFinding(free, reserve int64) *waystationv1.Finding {
+	kind := overview.DiskFilling
+	if free < space.Floor(space.Publish, reserve) {
+		kind = overview.DiskFull
+	}
+	reason := fmt.Sprintf("%d MiB are free. A partition refuses packets when most of its nodes have less free space than their --disk-reserve. This node's reserve is %d MiB", free/mib, reserve/mib)
+	if free < space.Floor(space.MakeDeadLetters, reserve) {
+		reason += ". With so little space, expiry waits, and so do the repositories whose next packet has expired. Purge such a group before you discard its dead letters: see docs/operate/disk.md"
+	}
+	if free < space.Floor(space.Purge, reserve) {
+		reason += ". Purges, seeks and erases wait too: stop the senders, and delete the file BALLAST in the data folder. If that is not enough, enlarge the disk"
+	}
+	ns, u := n.largestNamespace()
+	f := overview.NewFinding(kind, reason, shell.InNamespace("group list", namespace.Flag(ns)))
+	switch own := max(int64(u.Stored), n.stores.state.DiskBytes()); {
+	case own < reserve/8:
+		f.Command, f.Remedy = "", fmt.Sprintf("Delete other files from this disk, or enlarge it. The node stores only about %d MiB, so a purge would free too little.", own/mib)
+	case u.Held > u.Stored/2:
+		f.Command = shell.InNamespace("timer list", namespace.Flag(ns))
+		f.Remedy = fmt.Sprintf("Enlarge the disk, cancel timers, or delete states: see also `state list`. They take %d MiB in the largest namespace, and a purge does not free them.", u.Held/mib)
+	}
+	return f
 }
 
 // machineFindings implements overview.Config.MachineFindings.
@@ -65,18 +89,7 @@ func (n *node) machineFindings() (list []*waystationv1.Finding) {
 		add(overview.LogDropped, "", "the node has dropped %d lines, because nothing reads its standard error, or that is too slow", lines)
 	}
 	if free, reserve := n.disk.free.Load(), n.disk.reserve; space.Room(space.RunUnwarned, free, reserve) < 0 {
-		kind := overview.DiskFilling
-		if free < space.Floor(space.Publish, reserve) {
-			kind = overview.DiskFull
-		}
-		waits := ""
-		if free < space.Floor(space.MakeDeadLetters, reserve) {
-			waits = ". With so little space, expiry waits, and so do the repositories whose next packet has expired. Purge such a group before you discard its dead letters: see docs/operate/disk.md"
-		}
-		if free < space.Floor(space.Purge, reserve) {
-			waits += ". Purges, seeks and erases wait too: stop the senders, and delete the file BALLAST in the data folder. If that is not enough, enlarge the disk"
-		}
-		add(kind, shell.InNamespace("group list", namespace.Flag(n.largestNamespace())), "%d MiB are free. A partition refuses packets when most of its nodes have less free space than their --disk-reserve. This node's reserve is %d MiB%s", free/mib, reserve/mib, waits)
+		list = append(list, n.diskFinding(free, reserve))
 	}
 	if offset := n.clock.Skew().Abs(); offset > maxClockOffset {
 		add(overview.ClockOff, "", "the node's clock differs from the other nodes' clocks by %v. A node cannot lead partitions while the difference is above one second", offset.Round(100*time.Millisecond))

@@ -32,7 +32,7 @@ const (
 	forgottenBytes = 400
 )
 
-// spillReclaimer compacts the Pebble database to free the space of deleted payloads and deleted unordered packets. Pebble itself
+// spillReclaimer compacts the Pebble database to free the space of deleted payloads, unordered packets and values. Pebble itself
 // frees such space only when more data is written, but there may be no more writes after a backlog or on a full disk.
 type spillReclaimer struct {
 	state      *storage.State
@@ -50,6 +50,7 @@ type spillReclaimer struct {
 	quiet    atomic.Bool // the node hardly writes
 
 	pauses      map[repository.PartitionID]compactionPause
+	valuePauses map[string]compactionPause       // by the lower bound of a valueRange
 	retained    map[repository.PartitionID]int64 // bytes, at the previous check
 	deadLetters map[repository.PartitionID]deadLetterUsage
 	forgotten   map[repository.PartitionID]uint64 // the value that View.Forgotten had at the last compaction
@@ -60,6 +61,13 @@ type spillReclaimer struct {
 type compactionPause struct {
 	until  time.Time
 	needed int64 // bytes
+}
+
+func pauseFor(diskFull bool, needed int64) compactionPause {
+	if diskFull {
+		return compactionPause{time.Now().Add(fullReclaimPause), needed}
+	}
+	return compactionPause{time.Now().Add(reclaimPause), needed}
 }
 
 func (p compactionPause) isOver(needed int64) bool {
@@ -86,7 +94,7 @@ func newSpillReclaimer(state *storage.State, partitions func() []*actors.Partiti
 		state: state, partitions: partitions, free: free, pace: func(int) bool { return true }, logger: logger,
 		wakeup: make(chan struct{}, 1), pauses: map[repository.PartitionID]compactionPause{},
 		retained: map[repository.PartitionID]int64{}, deadLetters: map[repository.PartitionID]deadLetterUsage{},
-		forgotten: map[repository.PartitionID]uint64{},
+		forgotten: map[repository.PartitionID]uint64{}, valuePauses: map[string]compactionPause{},
 	}
 }
 
@@ -156,7 +164,19 @@ func (r *spillReclaimer) reclaim(ctx context.Context, diskFull bool) error {
 			candidates = append(candidates, s)
 		}
 	}
+	values, err := r.reclaimableValues(partitions, minGain, diskFull)
+	if err != nil {
+		return err
+	}
+	for _, v := range values {
+		needed -= v.gain
+	}
 	copyFits := needed <= space.Room(space.CompactState, r.free(), 0)
+	for i := 0; i < len(values) && (copyFits || diskFull); i++ {
+		if err := r.reclaimValues(ctx, &values[i], diskFull, copyFits); err != nil {
+			return err
+		}
+	}
 	for i := 0; i < len(candidates) && (copyFits || diskFull); i++ {
 		if err := r.reclaimSpill(ctx, &candidates[i], diskFull, copyFits); err != nil {
 			return err
@@ -206,28 +226,29 @@ func (r *spillReclaimer) measure(p *actors.Partition) (s spillUsage, err error) 
 }
 
 // reclaimSpill compacts one partition's spill and records the result.
-func (r *spillReclaimer) reclaimSpill(ctx context.Context, s *spillUsage, diskFull, copyFits bool) (err error) {
+func (r *spillReclaimer) reclaimSpill(ctx context.Context, s *spillUsage, diskFull, copyFits bool) error {
 	lower, upper := repository.SpillRange(s.partition)
+	after, err := r.shrink(ctx, lower, upper, diskFull, copyFits)
+	if err == nil {
+		r.deadLetters[s.partition] = deadLetterUsage{s.deadLetters, max(after-s.retained, 0)}
+	}
+	if err != nil || after > s.needed+s.reclaimable()/2 {
+		r.pauses[s.partition] = pauseFor(diskFull, s.retained+r.deadLetters[s.partition].bytesOf(s.deadLetters))
+	}
+	return err
+}
+
+// shrink frees the deleted records of a key range, and returns the bytes that are left.
+func (r *spillReclaimer) shrink(ctx context.Context, lower, upper []byte, diskFull, copyFits bool) (left int64, err error) {
 	if copyFits {
 		err = r.compact(ctx, lower, upper, diskFull)
 	} else {
 		_, err = r.state.Scrub(ctx, lower, upper, roomPacer(r.room))
 	}
-	var after int64
-	if err == nil {
-		after, err = r.state.EstimateDiskUsage(lower, upper)
+	if err != nil {
+		return 0, err
 	}
-	if err == nil {
-		r.deadLetters[s.partition] = deadLetterUsage{s.deadLetters, max(after-s.retained, 0)}
-	}
-	if err != nil || after > s.needed+s.reclaimable()/2 {
-		pause := reclaimPause
-		if diskFull {
-			pause = fullReclaimPause
-		}
-		r.pauses[s.partition] = compactionPause{time.Now().Add(pause), s.retained + r.deadLetters[s.partition].bytesOf(s.deadLetters)}
-	}
-	return err
+	return r.state.EstimateDiskUsage(lower, upper)
 }
 
 // compact compacts a key range in parts, which are paced unless the disk is full.

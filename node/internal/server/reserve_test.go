@@ -32,10 +32,15 @@ type setDisk struct{ free, polls atomic.Int64 }
 
 func (d *setDisk) start(t *testing.T, change ...func(*config.Config)) *node {
 	t.Helper()
+	return d.startIn(t, dataDir(t), change...)
+}
+
+func (d *setDisk) startIn(t *testing.T, dir string, change ...func(*config.Config)) *node {
+	t.Helper()
 	d.free.Store(ampleFree)
 	measure := func() int64 { d.polls.Add(1); return d.free.Load() }
 	change = slices.Insert(change, 0, uncompressed, func(c *config.Config) { c.Limits.DiskReserve, c.Partitions = setReserve, 1 })
-	return startWith(t, dataDir(t), server.Hooks{DiskFree: measure}, change...)
+	return startWith(t, dir, server.Hooks{DiskFree: measure}, change...)
 }
 
 // shrinkTo sets the free space, and waits until the node has seen it.

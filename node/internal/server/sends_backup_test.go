@@ -44,6 +44,7 @@ func (r ring) wantRestored(dir string) {
 	data, _, err := restoreWith(r.t, dir, 6)
 	testkit.NoError(r.t, err)
 	c, packets := team{fixture: startFixture(r.t, useMemoryNetwork, onRealDisk, func(in *instance) { in.cfg.DataDir = data })}, 0
+	testkit.Must(c.admin.ReleaseTimers(c.ctx, nil))
 	advance(time.Minute) // for the sends, and for leases to expire
 	for i := range r.repos {
 		packets += c.workOff(fmt.Sprint("g", i))

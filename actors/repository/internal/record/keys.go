@@ -313,6 +313,11 @@ func (k *Keys) Timer(repo string, name []byte) []byte {
 	return k.keepKeyBuf(append(AppendRepo(k.Table(TableTimer), repo), name...))
 }
 
+// TimerTotals returns the key of the totals of a repository's pending timers.
+func (k *Keys) TimerTotals(repo string) []byte {
+	return k.keepKeyBuf(AppendRepo(k.Table(TableTimerTotals), repo))
+}
+
 // Send returns the key of a packet that waits in a SendQueue.
 func (k *Keys) Send(source string, target []byte, number uint64) []byte {
 	return k.keepKeyBuf(AppendU64(AppendRepo(AppendRepo(k.Table(TableSend), source), target), number))

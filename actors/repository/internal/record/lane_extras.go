@@ -31,6 +31,8 @@ type LaneExtras struct {
 	DoneMs      int64        // the log time at which a packet was last done; only in a stateful group
 
 	UnblockedMs int64 // the log time at which a decision last restarted the waiting packets' retention, or 0; requires feature.NeededStays
+
+	RebuiltThrough *[Priorities]Seq // the packets up to here run again only to rebuild the state; immutable; requires feature.Rebuilds
 }
 
 // Wait identifies a waiting packet. SinceMs is when that packet, or the oldest packet that it has superseded, began to wait.
@@ -50,7 +52,7 @@ const tenantNamingSection, missedSection = 0x60, 0x61
 
 const checkpointsSection, doneSection = 0x68, 0x69
 
-const unblockedSection = 0x74
+const unblockedSection, rebuiltSection = 0x74, 0x75
 
 func (x *LaneExtras) appendExtras(b []byte) []byte {
 	b = AppendUvarints(AppendUvarints(AppendUvarints(b, x.Gaps[:]...), x.GapFloors[:]...), uint64(x.Valued), uint64(x.OutputThrough))
@@ -99,6 +101,9 @@ func (x *LaneExtras) appendExtras(b []byte) []byte {
 	}
 	if x.UnblockedMs != 0 {
 		b = AppendUvarints(append(b, unblockedSection), uint64(x.UnblockedMs))
+	}
+	if x.RebuiltThrough != nil {
+		b = AppendUvarints(append(b, rebuiltSection), x.RebuiltThrough[:]...)
 	}
 	c := x.Charge
 	if c == nil {
@@ -165,6 +170,10 @@ func (x *LaneExtras) decodeExtras(d *decode.Decoder) {
 	}
 	if d.Tag(unblockedSection) {
 		x.UnblockedMs = int64(d.Uvarint())
+	}
+	if d.Tag(rebuiltSection) {
+		x.RebuiltThrough = new([Priorities]Seq)
+		readUvarints(d, x.RebuiltThrough[:])
 	}
 	tenant, windows := "", WindowSet{}
 	if d.Tag(chargedTenantSection) {

@@ -1,9 +1,8 @@
 package record
 
 import (
-	"encoding/binary"
-
 	"github.com/waystation/waystation/internal/decode"
+	"github.com/waystation/waystation/internal/enum"
 )
 
 // Mark is a seek or a purge of a group in one partition.
@@ -21,6 +20,8 @@ type Mark struct {
 	Scope TenantScope
 	// ResetsState makes a seek delete the group's states and checkpoints. Only a command has it, and it requires feature.State.
 	ResetsState bool
+	// Rebuilds makes a seek drop the next packets, sends and timers of the packets that it queues again. It requires feature.Rebuilds.
+	Rebuilds bool
 }
 
 // MarkKind is the kind of a Mark.
@@ -69,17 +70,23 @@ const (
 // markScoped is added to a stored kind if a TenantScope follows. An older program then fails, instead of purging the whole group.
 const markScoped = 0x80
 
+// markRebuilds is added to a stored kind for Mark.Rebuilds.
+const markRebuilds = 0x40
+
 // Append appends the encoding to b.
 func (x *Mark) Append(b []byte) []byte {
 	if x.Scope.Tenant != "" {
 		return x.Scope.append(AppendUvarints(append(b, byte(x.Kind)|markScoped), uint64(x.AtMs), x.Index))
 	}
-	return binary.AppendUvarint(binary.AppendUvarint(append(b, byte(x.Kind)), uint64(x.AtMs)), x.Index)
+	return AppendUvarints(append(b, byte(x.Kind)|markRebuilds*enum.Bit[byte](x.Rebuilds)), uint64(x.AtMs), x.Index)
 }
 
 // Decode reads what Append wrote.
 func (x *Mark) Decode(d *decode.Decoder) {
 	x.Kind, x.AtMs, x.Index = MarkKind(d.Byte()), int64(d.Uvarint()), d.Uvarint()
+	if x.Kind == MarkSeek|markRebuilds {
+		x.Kind, x.Rebuilds = MarkSeek, true
+	}
 	if x.Kind&markScoped != 0 {
 		if x.Kind, x.Scope = x.Kind&^markScoped, readScope(d); x.Kind == MarkSeek || x.Scope.Tenant == "" {
 			d.Fail()

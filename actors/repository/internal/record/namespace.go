@@ -55,7 +55,7 @@ func (ns *Namespace) appendBuckets(b []byte) []byte {
 const timedBucketsSection, idleNamesSection, loweredSection, heldSection = 1, 2, 3, 4
 
 // These follow them, and require feature.UntakenStays.
-const allowUntakenSection, lastGroupSection = 5, 6
+const allowUntakenSection, lastGroupSection, timersSection = 5, 6, 7
 
 // appendOptional appends the parts that most records omit.
 func (ns *Namespace) appendOptional(b []byte) []byte {
@@ -80,6 +80,9 @@ func (ns *Namespace) appendOptional(b []byte) []byte {
 	}
 	if ns.LastGroupMs != 0 {
 		b = AppendUvarints(append(b, lastGroupSection), uint64(ns.LastGroupMs))
+	}
+	if t := ns.Usage.Timers; t.Packets != 0 {
+		b = AppendUvarints(append(b, timersSection), t.Packets, t.Bytes)
 	}
 	return b
 }
@@ -132,6 +135,9 @@ func (ns *Namespace) decodeOptional(d *decode.Decoder) {
 	if d.Tag(lastGroupSection) {
 		ns.LastGroupMs = int64(d.Uvarint())
 	}
+	if d.Tag(timersSection) {
+		ns.Usage.Timers = SendTotals{d.Uvarint(), d.Uvarint()}
+	}
 }
 
 // LoweredLimits holds the least that a namespace has stored since its disk limit or a backlog limit was lowered.
@@ -165,6 +171,8 @@ type DiskUsage struct {
 	Spare     SpareBytes
 	// Held is the size of the states, checkpoints, timers and waiting sends: see HeldBytes. Sends is the number of the latter.
 	Held, Sends uint64
+	// Timers is the sum of TableTimerTotals, which omits the timers from before feature.TimerLimits.
+	Timers SendTotals
 }
 
 // SpareBytes holds an upper bound (Count) on a namespace's evictable bytes: those of packets that no group waits for.

@@ -2,6 +2,7 @@ package record
 
 import (
 	"encoding/binary"
+	"slices"
 
 	"github.com/waystation/waystation/internal/decode"
 )
@@ -36,6 +37,8 @@ func SplitPending(key []byte) (atMs int64, repo, name []byte, ok bool) {
 type Timer struct {
 	Due
 	Fired Seq // the packet's sequence, or 0 while the timer is pending
+	// Earlier lists the packets of this name's earlier timers that a group may still cancel. It requires feature.EarlierFirings.
+	Earlier []Seq
 
 	Priority           Priority
 	RawCRC, ContentCRC uint32
@@ -43,24 +46,35 @@ type Timer struct {
 	ID, Payload        []byte
 }
 
+// Packets returns Earlier, and the timer's own packet if it has fired.
+func (t *Timer) Packets() []Seq {
+	if t.Fired == 0 {
+		return t.Earlier
+	}
+	return append(slices.Clip(t.Earlier), t.Fired)
+}
+
 // Append appends the encoding to b.
 func (t *Timer) Append(b []byte) []byte {
-	if b = AppendUvarints(t.Due.Append(append(b, Version1)), t.Fired); t.Fired != 0 {
-		return b
+	if b = AppendUvarints(t.Due.Append(append(b, Version1)), t.Fired); t.Fired == 0 {
+		b = binary.LittleEndian.AppendUint32(binary.LittleEndian.AppendUint32(append(b, byte(t.Priority)), t.RawCRC), t.ContentCRC)
+		b = AppendBytes(AppendBytes(AppendUvarints(b, t.TTLMs), t.ID), t.Payload)
 	}
-	b = binary.LittleEndian.AppendUint32(binary.LittleEndian.AppendUint32(append(b, byte(t.Priority)), t.RawCRC), t.ContentCRC)
-	return AppendBytes(AppendBytes(AppendUvarints(b, t.TTLMs), t.ID), t.Payload)
+	return AppendUvarints(b, t.Earlier...)
 }
 
 // Decode reads what Append wrote. t refers to b.
 func (t *Timer) Decode(b []byte) error {
 	d := decode.New(b)
 	d.Version(Version1)
-	if *t = (Timer{Due: ReadDue(&d), Fired: Seq(d.Uvarint())}); t.Fired != 0 {
-		return d.Err()
+	if *t = (Timer{Due: ReadDue(&d), Fired: Seq(d.Uvarint())}); t.Fired == 0 {
+		t.Priority, t.RawCRC, t.ContentCRC = Priority(d.Byte()), d.Little32(), d.Little32()
+		t.TTLMs, t.ID, t.Payload = d.Uvarint(), d.Bytes(), d.Bytes()
 	}
-	t.Priority, t.RawCRC, t.ContentCRC = Priority(d.Byte()), d.Little32(), d.Little32()
-	if t.TTLMs, t.ID, t.Payload = d.Uvarint(), d.Bytes(), d.Bytes(); t.Priority >= Priorities {
+	for d.More() {
+		t.Earlier = append(t.Earlier, Seq(d.Uvarint()))
+	}
+	if t.Priority >= Priorities {
 		d.Fail()
 	}
 	return d.Err()
@@ -99,7 +113,7 @@ func (q *SendQueue) Decode(b []byte) error {
 	return d.Err()
 }
 
-// SendTotals counts the packets in all SendQueues of one source, and their HeldBytes.
+// SendTotals counts the packets in all SendQueues of one source, and their HeldBytes. TableTimerTotals counts pending timers in the same way.
 type SendTotals struct{ Packets, Bytes uint64 }
 
 // Append appends the encoding to b.

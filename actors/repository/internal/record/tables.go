@@ -61,7 +61,8 @@ const (
 	TableSendQueue        = 0x36
 	TableSendDue          = 0x37
 	TableDone             = 0x38 // older ranges of the packets that a lane's workers have finished
-	TableCount            = 0x39 // above every table
+	TableTimerTotals      = 0x39
+	TableCount            = 0x3a // above every table
 )
 
 // The records of TableMeta.
@@ -80,6 +81,7 @@ const (
 	MetaForgottenSeq = 'u'
 	MetaFinishedSeq  = 'w'
 	MetaUsesSends    = 'n' // requires feature.Sends
+	MetaKeyEras      = 'p' // requires feature.KeyScopes
 	MetaSealed       = 'z' // requires feature.Splits
 )
 

@@ -28,6 +28,7 @@ const (
 	Paused                // the group is paused
 	Limited               // the partition's share of a limit is used up, the group is held, or the grant lacks a cost
 	Conflict              // the id belongs to the packet Seq, which has another kind or content
+	TimersFull            // the repository's timers have reached the limits of a backlog
 )
 
 // PublishResult is Apply's decision on one packet.

@@ -50,12 +50,14 @@ type Partition struct {
 	ForgottenSeq      uint64 // an upper bound on the sequences of forgotten repositories
 	FinishedSeq       uint64 // the highest sequence of any repository that was finished
 	UsesSends         uint64 // 1 once the partition has stored or accepted a send
+	KeyEras           record.KeyEras
 	SpillSurvey       SpillSurvey
 	LastDetached      storage.DetachedRange // the range that the next detached entry may extend, or zero
 	Released          ReleasedEntries
 	laggards          laggardHints
 	Suspects          map[record.GroupID][]Suspect
 	UntakenSuspects   map[namespace.ID]bool // see SuspectUntaken; they are not stored, so Apply must not depend on them
+	NearLimit         map[NearLimit]bool    // see NoteNearLimit; not stored either
 	Untaken           PacketTotals          // those that must stay, as the leader has last counted them; not stored either
 	Repos             *repoCache
 	RepoFilter        KeyFilter // of the repositories that have a record

@@ -118,3 +118,6 @@ func (m *View) findFirst(repo string, p *PublishPacket, now int64) (record.ID, b
 	}
 	return m.state.FindTimerWithID(repo, p.ID)
 }
+
+// KeyEras returns the eras of the packet keys. There are none below feature.KeyScopes.
+func (m *View) KeyEras() record.KeyEras { return m.state.KeyEras }

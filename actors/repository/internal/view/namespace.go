@@ -155,6 +155,9 @@ type NamespaceUsage struct {
 	OldestKeptMs int64
 	// Held is the size of the states, checkpoints, timers and waiting sends.
 	Held uint64
+	// Timers counts the pending timers, as View.TimerTotals does. Sends is the number of waiting sends.
+	Timers record.SendTotals
+	Sends  uint64
 }
 
 // NamespaceUsage returns a namespace's usage, or zeros if the partition does not know the namespace.
@@ -164,7 +167,7 @@ func (m *View) NamespaceUsage(id namespace.ID) NamespaceUsage {
 	if ns == nil {
 		return NamespaceUsage{}
 	}
-	return NamespaceUsage{ns.Limits.DiskBytes, ns.StoredBytes(), ns.Usage.Elsewhere, ns.Spare(), m.state.OldestKeptMs[id], ns.Usage.Held}
+	return NamespaceUsage{ns.Limits.DiskBytes, ns.StoredBytes(), ns.Usage.Elsewhere, ns.Spare(), m.state.OldestKeptMs[id], ns.Usage.Held, ns.Usage.Timers, ns.Usage.Sends}
 }
 
 // ExceedsDiskLimit reports whether Apply would certainly refuse a sender's new packet of this size for its namespace's disk limit.

@@ -111,7 +111,8 @@ def content_of(content: _T | None, options: Mapping[str, Any], field: str = "con
     if "json" not in options:
         raise InvalidArgumentError("is missing: pass bytes or str, or a value as the option json", field=field)
     try:
-        return json.dumps(options["json"], ensure_ascii=False, allow_nan=False, separators=(",", ":")).encode()
+        text = json.dumps(options["json"], ensure_ascii=False, allow_nan=False, separators=(",", ":"))
+        return text.encode(errors="backslashreplace")  # half a surrogate pair becomes its escape in JSON
     except (TypeError, ValueError, RecursionError) as error:
         raise InvalidArgumentError(f"is not a JSON value: {error}", field="json") from None
 

@@ -329,6 +329,12 @@ class GetRepositoryResponse(TypedDict):
     permission to read. It is empty if the id is forgotten."""
     sends: NotRequired[WaitingSends]
     """Sends is set if packets wait at this repository for other repositories."""
+    timers: NotRequired[int]
+    """Timers and timer_bytes count the timers that have not fired, without those that were set before feature
+    level 20."""
+    timer_bytes: NotRequired[int]
+    """Timers and timer_bytes count the timers that have not fired, without those that were set before feature
+    level 20."""
 
 
 class GroupCursor(TypedDict):
@@ -453,6 +459,8 @@ class DeadLetter(TypedDict):
     """Worker and worker_version identify the worker of the last attempt; empty if there was none."""
     failures: list[Failure]
     """Failures are the last 10 failed attempts at most, oldest first."""
+    key_scope: NotRequired[int]
+    """KeyScope is as in Delivery."""
 
 
 class CountDeadLettersResponse(TypedDict):
@@ -3587,6 +3595,7 @@ class Admin:
         *,
         state: str | None = None,
         accept_loss: bool | None = None,
+        repeat_effects: bool | None = None,
         to: str | None = None,
     ) -> SeekGroupResponse:
         """SeekGroup makes a group continue with the stored packets that were accepted at or after a time. It
@@ -3597,9 +3606,11 @@ class Admin:
             repositories are deleted.
         accept_loss: AcceptLoss allows a seek into the past to skip older packets that the group has not
             settled. Without it, such a seek is refused, and the error has the counts.
+        repeat_effects: RepeatEffects applies to state reset. Without it, the packets that run again
+            change only the states: their next packets, sends and timers are dropped.
         to: To is now, earliest, a time in RFC 3339, or a time before now such as -2h.
         """
-        request = Request("POST", "/v1/groups/{}/seek", (group,), {}, {"state": state, "accept_loss": accept_loss, "to": to}, "SeekGroupRequest", "SeekGroupResponse", False, False)
+        request = Request("POST", "/v1/groups/{}/seek", (group,), {}, {"state": state, "accept_loss": accept_loss, "repeat_effects": repeat_effects, "to": to}, "SeekGroupRequest", "SeekGroupResponse", False, False)
         return cast(SeekGroupResponse, self._send(request))
 
     def count_loss(
@@ -5268,6 +5279,7 @@ class AsyncAdmin:
         *,
         state: str | None = None,
         accept_loss: bool | None = None,
+        repeat_effects: bool | None = None,
         to: str | None = None,
     ) -> SeekGroupResponse:
         """SeekGroup makes a group continue with the stored packets that were accepted at or after a time. It
@@ -5278,9 +5290,11 @@ class AsyncAdmin:
             repositories are deleted.
         accept_loss: AcceptLoss allows a seek into the past to skip older packets that the group has not
             settled. Without it, such a seek is refused, and the error has the counts.
+        repeat_effects: RepeatEffects applies to state reset. Without it, the packets that run again
+            change only the states: their next packets, sends and timers are dropped.
         to: To is now, earliest, a time in RFC 3339, or a time before now such as -2h.
         """
-        request = Request("POST", "/v1/groups/{}/seek", (group,), {}, {"state": state, "accept_loss": accept_loss, "to": to}, "SeekGroupRequest", "SeekGroupResponse", False, False)
+        request = Request("POST", "/v1/groups/{}/seek", (group,), {}, {"state": state, "accept_loss": accept_loss, "repeat_effects": repeat_effects, "to": to}, "SeekGroupRequest", "SeekGroupResponse", False, False)
         return cast(SeekGroupResponse, await self._send(request))
 
     async def count_loss(
@@ -6176,14 +6190,14 @@ _SHAPES: Shapes = {
     "RepositoryMatch": {"head": "int64", "backlog": "int64", "sequence": "int64"},
     "SearchPacketsResponse": {"packets": "PacketMatch", "through": "int64", "head": "int64"},
     "PacketMatch": {"sequence": "int64", "accepted_at": "time"},
-    "GetRepositoryResponse": {"head": "int64", "backlog": "int64", "backlog_bytes": "int64", "groups": "GroupCursor", "sends": "WaitingSends"},
+    "GetRepositoryResponse": {"head": "int64", "backlog": "int64", "backlog_bytes": "int64", "groups": "GroupCursor", "sends": "WaitingSends", "timers": "int64", "timer_bytes": "int64"},
     "GroupCursor": {"cursors": "Cursors", "leased_until": "time", "lease_token": "int64", "ready_at": "time", "waiting": "int64", "blocked_by": "int64", "dead_letters": "int64", "status": "LaneStatus", "unordered": "UnorderedPackets"},
     "Cursors": {"high": "int64", "normal": "int64", "low": "int64"},
     "LaneStatus": {"since": "time", "until": "time"},
     "UnorderedPackets": {"waiting": "int64", "running": "int64", "dead_letters": "int64", "status": "LaneStatus"},
     "WaitingSends": {"packets": "int64", "bytes": "int64", "refused_since": "time"},
     "ListDeadLettersResponse": {"dead": "DeadLetter"},
-    "DeadLetter": {"sequence": "int64", "at": "time", "redrive_of": "int64", "first_sequence": "int64", "failures": "Failure"},
+    "DeadLetter": {"sequence": "int64", "at": "time", "redrive_of": "int64", "first_sequence": "int64", "failures": "Failure", "key_scope": "int64"},
     "CountDeadLettersResponse": {"count": "int64", "error_groups": "ErrorGroup", "until": "time", "examined": "int64"},
     "ErrorGroup": {"count": "int64", "first_at": "time", "last_at": "time", "sequence": "int64"},
     "RedriveDeadLettersResponse": {"redriven": "int64"},

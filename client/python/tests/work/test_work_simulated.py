@@ -103,3 +103,9 @@ def test_a_taken_id_is_refused():
         with pytest.raises(IdConflictError):
             group.publish("a", content, id=id)
     assert [packet.text for packet in group.packets("a")] == ["email", "step"]
+
+
+def test_any_valid_json_can_become_the_state():
+    group = SimulatedGroup(lambda packet: packet.set_state(json=packet.json()))
+    group.publish("a", b'\xef\xbb\xbf["thanks \\ud83d"]')
+    assert group.state_json("a") == ["thanks \ud83d"]

@@ -419,6 +419,16 @@ export interface GetRepositoryResponse {
   packetId?: string;
   /** Sends is set if packets wait at this repository for other repositories. */
   sends?: WaitingSends;
+  /**
+   * Timers and timer_bytes count the timers that have not fired, without those that were set before feature
+   * level 20.
+   */
+  timers?: number;
+  /**
+   * Timers and timer_bytes count the timers that have not fired, without those that were set before feature
+   * level 20.
+   */
+  timerBytes?: number;
 }
 
 /** GroupCursor is a group's progress in one repository. */
@@ -561,6 +571,8 @@ export interface DeadLetter {
   workerVersion?: string;
   /** Failures are the last 10 failed attempts at most, oldest first. */
   failures: Failure[];
+  /** KeyScope is as in Delivery. */
+  keyScope?: number;
 }
 
 export interface CountDeadLettersResponse {
@@ -3985,6 +3997,11 @@ export interface SeekGroupRequest {
    * such a seek is refused, and the error has the counts.
    */
   acceptLoss?: boolean | undefined;
+  /**
+   * RepeatEffects applies to state reset. Without it, the packets that run again change only the states:
+   * their next packets, sends and timers are dropped.
+   */
+  repeatEffects?: boolean | undefined;
   /** To is now, earliest, a time in RFC 3339, or a time before now such as -2h. */
   to?: string | undefined;
 }
@@ -4474,7 +4491,7 @@ const shapes: Shapes = {
   RepositoryMatch: [["repoId", "repo_id", ""], ["head", "head", "int64"], ["backlog", "backlog", "int64"], ["sequence", "sequence", "int64"]],
   SearchPacketsResponse: [["packets", "packets", "PacketMatch"], ["cursor", "cursor", ""], ["through", "through", "int64"], ["head", "head", "int64"], ["searched", "searched", ""], ["incomplete", "incomplete", ""]],
   PacketMatch: [["sequence", "sequence", "int64"], ["packetId", "packet_id", ""], ["acceptedAt", "accepted_at", "time"], ["field", "field", ""], ["before", "before", ""], ["match", "match", ""], ["after", "after", ""], ["unorderedRepoId", "unordered_repo_id", ""]],
-  GetRepositoryResponse: [["repoId", "repo_id", ""], ["head", "head", "int64"], ["backlog", "backlog", "int64"], ["backlogBytes", "backlog_bytes", "int64"], ["partition", "partition", ""], ["parked", "parked", ""], ["full", "full", ""], ["groups", "groups", "GroupCursor"], ["incomplete", "incomplete", ""], ["packetId", "packet_id", ""], ["sends", "sends", "WaitingSends"]],
+  GetRepositoryResponse: [["repoId", "repo_id", ""], ["head", "head", "int64"], ["backlog", "backlog", "int64"], ["backlogBytes", "backlog_bytes", "int64"], ["partition", "partition", ""], ["parked", "parked", ""], ["full", "full", ""], ["groups", "groups", "GroupCursor"], ["incomplete", "incomplete", ""], ["packetId", "packet_id", ""], ["sends", "sends", "WaitingSends"], ["timers", "timers", "int64"], ["timerBytes", "timer_bytes", "int64"]],
   GroupCursor: [["group", "group", ""], ["cursors", "cursors", "Cursors"], ["leasedUntil", "leased_until", "time"], ["attempts", "attempts", ""], ["leaseToken", "lease_token", "int64"], ["readyAt", "ready_at", "time"], ["waiting", "waiting", "int64"], ["worker", "worker", ""], ["rate", "rate", ""], ["blockedBy", "blocked_by", "int64"], ["deadLetters", "dead_letters", "int64"], ["waitingCapped", "waiting_capped", ""], ["deadLettersCapped", "dead_letters_capped", ""], ["lastError", "last_error", ""], ["status", "status", "LaneStatus"], ["unordered", "unordered", "UnorderedPackets"]],
   Cursors: [["high", "high", "int64"], ["normal", "normal", "int64"], ["low", "low", "int64"]],
   LaneStatus: [["reason", "reason", ""], ["text", "text", ""], ["since", "since", "time"], ["until", "until", "time"], ["remedy", "remedy", ""]],
@@ -4483,7 +4500,7 @@ const shapes: Shapes = {
   ResolveRepositoryResponse: [["repoId", "repo_id", ""]],
   UnparkRepositoryResponse: [["unparked", "unparked", ""]],
   ListDeadLettersResponse: [["dead", "dead", "DeadLetter"], ["cursor", "cursor", ""], ["lines", "lines", ""], ["missing", "missing", ""]],
-  DeadLetter: [["repoId", "repo_id", ""], ["sequence", "sequence", "int64"], ["packetId", "packet_id", ""], ["reason", "reason", ""], ["attempts", "attempts", ""], ["lastError", "last_error", ""], ["at", "at", "time"], ["redriveOf", "redrive_of", "int64"], ["firstSequence", "first_sequence", "int64"], ["worker", "worker", ""], ["workerVersion", "worker_version", ""], ["failures", "failures", "Failure"]],
+  DeadLetter: [["repoId", "repo_id", ""], ["sequence", "sequence", "int64"], ["packetId", "packet_id", ""], ["reason", "reason", ""], ["attempts", "attempts", ""], ["lastError", "last_error", ""], ["at", "at", "time"], ["redriveOf", "redrive_of", "int64"], ["firstSequence", "first_sequence", "int64"], ["worker", "worker", ""], ["workerVersion", "worker_version", ""], ["failures", "failures", "Failure"], ["keyScope", "key_scope", "int64"]],
   CountDeadLettersResponse: [["count", "count", "int64"], ["errorGroups", "error_groups", "ErrorGroup"], ["until", "until", "time"], ["cursor", "cursor", ""], ["examined", "examined", "int64"], ["unanswered", "unanswered", ""]],
   ErrorGroup: [["id", "id", ""], ["reason", "reason", ""], ["pattern", "pattern", ""], ["count", "count", "int64"], ["firstAt", "first_at", "time"], ["lastAt", "last_at", "time"], ["repoId", "repo_id", ""], ["sequence", "sequence", "int64"], ["lastError", "last_error", ""]],
   RedriveDeadLettersResponse: [["redriven", "redriven", "int64"], ["scope", "scope", ""], ["cursor", "cursor", ""]],
@@ -4638,7 +4655,7 @@ const shapes: Shapes = {
   PurgeTenantRequest: [["tenant", "tenant", ""], ["mark", "mark", ""]],
   RetryNowRequest: [["repoId", "repo_id", ""], ["sequence", "sequence", "int64"], ["all", "all", ""], ["backoffOnly", "backoff_only", ""]],
   PromoteRepositoryRequest: [["repoId", "repo_id", ""]],
-  SeekGroupRequest: [["state", "state", ""], ["acceptLoss", "accept_loss", ""], ["to", "to", ""]],
+  SeekGroupRequest: [["state", "state", ""], ["acceptLoss", "accept_loss", ""], ["repeatEffects", "repeat_effects", ""], ["to", "to", ""]],
   CountLossRequest: [["group", "group", ""], ["seekTo", "seek_to", ""], ["seekState", "seek_state", ""]],
   GetStateRequest: [["repo", "repo", ""]],
   ListStatesRequest: [["prefix", "prefix", ""], ["limit", "limit", ""], ["cursor", "cursor", ""]],

@@ -1,6 +1,6 @@
 import { WaystationError } from "../errors.js";
 import { fromBase64 } from "../wire/bytes.js";
-import { decodeText } from "../wire/reader.js";
+import { decodeText, parseJson } from "../wire/reader.js";
 
 export type ResultState = "pending" | "done" | "dead" | "cancelled" | "superseded";
 
@@ -69,7 +69,7 @@ export function resultOf(json: ResultJson): Result {
     contentDiffers: json.content_differs ?? false,
   };
   // The method is not enumerable, so that a result can still be cloned and compared.
-  return Object.defineProperty(result, "json", { value: (): unknown => (result.text ? JSON.parse(result.text) : undefined) });
+  return Object.defineProperty(result, "json", { value: (): unknown => (result.text ? parseJson(result.text) : undefined) });
 }
 
 /** Thrown by `call` if its packet was stored but is not done. The code is the packet's state: `DEAD`, `CANCELLED`, `SUPERSEDED` or `PENDING`. */

@@ -6,6 +6,11 @@ export function decodeText(bytes: Uint8Array): string {
   return decoder.decode(bytes);
 }
 
+/** Parses JSON as people save it, which may begin with a byte order mark. */
+export function parseJson(text: string): unknown {
+  return JSON.parse(text.startsWith("\uFEFF") ? text.slice(1) : text);
+}
+
 export function malformed(what: string): WaystationError {
   return errorOf("UNKNOWN", `the node's answer is malformed: ${what}`);
 }

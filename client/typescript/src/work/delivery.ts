@@ -4,7 +4,7 @@ import { errorOf, messageOf, WaystationError } from "../errors.js";
 import { crc32c } from "../wire/crc32c.js";
 import { type JsonContent, splitJson } from "../wire/json.js";
 import { type Content, type ContentEncoding, type Priority, readPacket, type WirePacket } from "../wire/packet.js";
-import { decodeText, malformed, Reader } from "../wire/reader.js";
+import { decodeText, malformed, parseJson, Reader } from "../wire/reader.js";
 import { Effects } from "./effects.js";
 import { lateWarning } from "./late.js";
 import type { WorkConfig } from "./options.js";
@@ -157,7 +157,11 @@ export class Delivery implements BatchPacket, Extendable, Limited, DeliveredPack
   /** When the lease expires, according to the node's clock. */
   get leaseExpiresAt(): number { return this.#find(6)?.time() ?? 0; }
   get baseRepo(): string { return this.repo.replace(UNORDERED_SUFFIX, ""); }
-  get key(): string { return `${this.repo}#${this.#firstSequence || this.redriveOf || this.sequence}`; }
+  get key(): string {
+    const key = `${this.repo}#${this.#firstSequence || this.redriveOf || this.sequence}`;
+    const scope = this.#find(21)?.uint();
+    return scope ? `${key}@${scope}` : key;
+  }
   get text(): string { return decodeText(this.content); }
   get id(): string { return this.#wire.id; }
   get kind(): string { return this.#wire.kind; }
@@ -180,7 +184,7 @@ export class Delivery implements BatchPacket, Extendable, Limited, DeliveredPack
   }
 
   json(): unknown {
-    return JSON.parse(this.text);
+    return parseJson(this.text);
   }
 
   setCost(cost: number): void {

@@ -84,7 +84,7 @@ export class Dispatcher {
       while (this.runnable.length > 0 && this.mayStart()) {
         const lane = this.runnable.shift()!;
         lane.runnable = false;
-        if (!lane.canStart(this.readClocks())) continue; // the lane is scheduled again when its lease is renewed
+        if (!lane.canStart(this.readClocks())) continue; // the lane is scheduled again when its lease is renewed, or its effects are answered
         if (this.mustRelease(lane)) this.release(lane);
         else this.start(lane);
       }

@@ -16,6 +16,8 @@ export class Lane implements LeaseRef {
   call: Call | undefined;
   /** The unanswered settlements, in the order in which their packets finished. */
   settlements: Settlement[] = [];
+  /** Whether the node may refuse an effect of the settlements, and with it the state that the next packet would get. */
+  awaitsAnswers = false;
   resendAt = 0;
   /** Where `Progress` lists the lease as started, or 0. */
   cell = 0;
@@ -63,7 +65,7 @@ export class Lane implements LeaseRef {
   }
 
   canStart(now: number): boolean {
-    return this.call === undefined && this.queue.length > 0 && now < this.validUntil;
+    return this.call === undefined && this.queue.length > 0 && now < this.validUntil && !this.awaitsAnswers;
   }
 
   /** Whether the lease can be returned to the node. All its settlements must be answered first. */
@@ -171,6 +173,9 @@ export class Ledger {
     }
     // "Done" is sent even under a stale lease. If the lease is in fact valid, that avoids a second run.
     lane.settlements.push(settlement);
+    if (settlement.next !== undefined || settlement.cancelTimers !== undefined) {
+      lane.awaitsAnswers ||= delivery.stateFollows || delivery.storedState !== undefined;
+    }
     this.unanswered++;
     this.unsent.add(lane);
   }
@@ -213,6 +218,7 @@ export class Ledger {
     }
     if (at === 0) lane.settlements.shift();
     else lane.settlements.splice(at, 1);
+    if (lane.settlements.length === 0) lane.awaitsAnswers = false;
     this.unanswered--;
     this.dropIfUnused(lane);
     return settlement;

@@ -2,7 +2,7 @@ import { errorOf, invalid, WaystationError } from "../errors.js";
 import { toBase64, toBytes } from "../wire/bytes.js";
 import { type JsonContent, splitJson } from "../wire/json.js";
 import { checkContent, type Content } from "../wire/packet.js";
-import { decodeText } from "../wire/reader.js";
+import { decodeText, parseJson } from "../wire/reader.js";
 import type { WorkContext } from "./options.js";
 import { Dead, LeaseLost } from "./outcomes.js";
 
@@ -33,7 +33,7 @@ export function readState(state: State | undefined): Uint8Array {
 }
 
 export function parseState(bytes: Uint8Array | undefined, fallback: unknown): unknown {
-  return bytes === undefined || bytes.length === 0 ? fallback : JSON.parse(decodeText(bytes));
+  return bytes === undefined || bytes.length === 0 ? fallback : parseJson(decodeText(bytes));
 }
 
 /** Replaces the state, and returns its bytes. A state that is too large throws `Dead`, because a retry would fail in the same way. */

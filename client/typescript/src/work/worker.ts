@@ -276,7 +276,10 @@ export class Worker implements DispatcherHost {
   }
 
   private onSettled({ repo, error, dead }: SettlementResult, sequence: number, now: number): void {
+    const lane = this.ledger.lanes.get(repo);
+    const awaited = lane?.awaitsAnswers === true;
     const settlement = this.ledger.onSettled(repo, sequence, error, now);
+    if (awaited) this.dispatcher.schedule(lane, now);
     if (settlement?.outcome === Outcome.Release) return;
     if (error !== undefined && !error.retriable && error.field !== "revoked") {
       this.config.onWarning(`the settlement of ${repo}#${sequence} was refused`, error);

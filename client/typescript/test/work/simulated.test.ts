@@ -91,3 +91,13 @@ test("a simulated group refuses a taken id", async () => {
   await assert.rejects(group.publish("a", "step"), { name: "IdConflictError" });
   assert.deepEqual(group.packets("a").map(({ text }) => text), ["email", "step"]);
 });
+
+test("JSON may begin with a byte order mark", async () => {
+  const seen: unknown[] = [];
+  const group = new SimulatedGroup((packet) => {
+    seen.push(packet.json());
+    packet.setState(packet.content);
+  });
+  await group.publish("a", "\uFEFF[1]");
+  assert.deepEqual([seen, group.stateJson("a")], [[[1]], [1]]);
+});

@@ -125,7 +125,7 @@ func (c *Control) purge(ctx context.Context, id repository.GroupID, mark string)
 		return nil, err
 	}
 	remedy := "the purge may take effect in some partitions: repeat the purge with the same mark"
-	if err := c.mark(ctx, id, repository.MarkPurge, false, then, remedy); err != nil {
+	if err := c.mark(ctx, repository.Mark{Group: id, Kind: repository.MarkPurge}, then, remedy); err != nil {
 		return nil, err
 	}
 	return resp, nil
@@ -150,12 +150,21 @@ func (c *Control) SeekGroup(ctx context.Context, q *waystationv1.SeekGroupReques
 	if err := c.cfg.RequireLevel(ctx, feature.Managed, "seeking a group"); err != nil {
 		return nil, err
 	}
+	rebuilds := x.resets && !q.GetRepeatEffects()
+	if rebuilds && c.cfg.FeatureLevel() < feature.Rebuilds {
+		return nil, refuse.Invalid("state", "reset would repeat sends and timers at this feature level: run `waystation upgrade`, or ask for that with repeat_effects")
+	}
+	if rebuilds { // wait until all partitions have the level too
+		if err := c.cfg.RequireLevel(ctx, feature.Rebuilds, "rebuilding states"); err != nil {
+			return nil, err
+		}
+	}
 	at := time.UnixMilli(x.atMs).UTC()
 	for i := range x.positions {
 		x.positions[i] = position{timeMs: x.atMs}
 	}
 	remedy := fmt.Sprintf("the seek may take effect in some partitions: seek again to %s, which delivers their packets since then once more", at.Format(time.RFC3339Nano))
-	if err := c.mark(ctx, x.group, repository.MarkSeek, x.resets, x.count, remedy); err != nil {
+	if err := c.mark(ctx, repository.Mark{Group: x.group, Kind: repository.MarkSeek, ResetsState: x.resets, Rebuilds: rebuilds}, x.count, remedy); err != nil {
 		return nil, err
 	}
 	return &waystationv1.SeekGroupResponse{To: timestamppb.New(at), Keep: durationpb.New(time.Duration(x.keepMs) * time.Millisecond)}, nil
@@ -297,11 +306,14 @@ func (c *Control) askLeaders(ctx context.Context, id repository.GroupID) ([]answ
 
 // mark makes every partition apply a mark at its position. All attempts carry the same request number, so a partition
 // applies the mark once, even if its answer is lost. Its children remember the number too.
-func (c *Control) mark(ctx context.Context, id repository.GroupID, kind repository.MarkKind, resetsState bool, counted *count, remedy string) error {
+func (c *Control) mark(ctx context.Context, x repository.Mark, counted *count, remedy string) error {
 	request := rand.Uint64() | 1 // never 0
 	_, err := inAllPartitions(ctx, c, "did not confirm", remedy, func(ctx context.Context, p repository.PartitionID) (*peerv1.MarkGroupResponse, error) {
 		at := counted.positionOf(p, c.cfg.Layout().Initial)
-		req := &peerv1.MarkGroupRequest{Partition: uint32(p), Group: uint32(id), Request: request, Kind: uint32(kind), AtMs: at.timeMs, Index: at.index, ResetsState: resetsState}
+		req := &peerv1.MarkGroupRequest{
+			Partition: uint32(p), Group: uint32(x.Group), Request: request, Kind: uint32(x.Kind), AtMs: at.timeMs, Index: at.index,
+			ResetsState: x.ResetsState, Rebuilds: x.Rebuilds,
+		}
 		return callLeader(ctx, c, req, peerv1.Peer_MarkGroup_FullMethodName, func(ctx context.Context, q *peerv1.MarkGroupRequest) (*peerv1.MarkGroupResponse, error) {
 			return &peerv1.MarkGroupResponse{}, c.leader.mark(ctx, q)
 		})

@@ -115,7 +115,7 @@ func (s *leaderService) mark(ctx context.Context, q *peerv1.MarkGroupRequest) er
 	// millisecond, and those of a leader whose clock is slightly behind the caller's.
 	s.awaitTime(q.GetAtMs())
 	x := &repository.Mark{Group: repository.GroupID(q.GetGroup()), Request: q.GetRequest(), Kind: repository.MarkKind(q.GetKind()), AtMs: q.GetAtMs(), Index: q.GetIndex()}
-	x.ResetsState = q.GetResetsState()
+	x.ResetsState, x.Rebuilds = q.GetResetsState(), q.GetRebuilds()
 	return storeMark(ctx, p, x)
 }
 

@@ -95,7 +95,10 @@ func (o *Overview) check(ctx context.Context) (_ *check, keep time.Duration) {
 		c.add(a.GetFindings()...)
 		lastBackupMs = max(lastBackupMs, a.GetLastBackupMs())
 	}
-	c.add(clusterFindings(cluster, o.cfg.Member.NameOf(o.cfg.Self), lastBackupMs, c.atMs)...)
+	c.add(clusterFindings(cluster, o.cfg.Member.NameOf(o.cfg.Self), o.cfg.Member.WantedCopies(), lastBackupMs, c.atMs)...)
+	if o.cfg.Meta.View().TimersHeld() {
+		c.add(NewFinding(timersHeld, "the cluster was restored or recovered, and no timer fires until you release them", "timer release"))
+	}
 	if problem := o.cfg.Member.ForeignProblem(); problem != "" {
 		c.add(NewFinding(anotherCluster, problem, "status"))
 	}

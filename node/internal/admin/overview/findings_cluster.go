@@ -27,14 +27,16 @@ const (
 	maxOfAKind = 100
 )
 
-func clusterFindings(d *waystationv1.DescribeClusterResponse, self string, lastBackupMs, nowMs int64) (list []*waystationv1.Finding) {
+func clusterFindings(d *waystationv1.DescribeClusterResponse, self string, wantedCopies int, lastBackupMs, nowMs int64) (list []*waystationv1.Finding) {
 	partitions := partition.Distinct(d.GetPartitions())
-	leaderless, lacking, all := 0, 0, len(partitions)
+	leaderless, lacking, few, all := 0, 0, 0, len(partitions)
 	for _, p := range partitions {
 		if p.GetLeader() == "" || lacksWritingMajority(d, p) {
 			leaderless++
 		} else if int(p.GetDurableCopies()) < len(p.GetVoters()) {
 			lacking++
+		} else if len(p.GetVoters()) < wantedCopies {
+			few++
 		}
 	}
 	if leaderless > 0 {
@@ -47,6 +49,11 @@ func clusterFindings(d *waystationv1.DescribeClusterResponse, self string, lastB
 	}
 	if lacking > 0 {
 		list = append(list, NewFinding(copiesMissing, fmt.Sprintf("in %d of %d partitions, a voting replica is unreachable or behind. One more failure may stop those partitions", lacking, all), "nodes"))
+	}
+	if few > 0 {
+		f := NewFinding(copiesMissing, fmt.Sprintf("%d of %d partitions have fewer than the %d copies of --replication", few, all, wantedCopies), "nodes")
+		f.Remedy = "Add nodes, or undo a drain, and wait until they have their copies. If fewer copies are intended, restart all nodes with a lower --replication."
+		list = append(list, f)
 	}
 	if v := d.GetZoneSurvival(); !v.GetSurvives() && spansZones(d) {
 		list = append(list, NewFinding(zoneRisk, "the cluster "+v.GetReason(), "zones"))

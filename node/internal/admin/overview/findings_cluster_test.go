@@ -37,14 +37,14 @@ func TestALeaderWithoutAWritingMajorityCountsAsNone(t *testing.T) {
 		for id := range uint32(3) {
 			d.Partitions = append(d.Partitions, &waystationv1.Partition{Id: id, Leader: "a", Voters: []string{"a", "b", "c"}, DurableCopies: 1})
 		}
-		testkit.Equal(t, states[0]+", "+states[1], kindsOf(clusterFindings(d, "a", 0, 0)), want)
+		testkit.Equal(t, states[0]+", "+states[1], kindsOf(clusterFindings(d, "a", 0, 0, 0)), want)
 	}
 }
 
 func TestAnUpgradeIsPendingBelowTheSupportedLevel(t *testing.T) {
 	for level, want := range map[uint32]string{10: "upgrade_pending", 11: ""} {
 		d := &waystationv1.DescribeClusterResponse{FeatureLevel: level, SupportedFeatureLevel: 11}
-		testkit.Equal(t, "kinds", kindsOf(clusterFindings(d, "n1", 0, 0)), want)
+		testkit.Equal(t, "kinds", kindsOf(clusterFindings(d, "n1", 0, 0, 0)), want)
 	}
 }
 

@@ -45,6 +45,7 @@ const (
 	nodeInsecure      Kind = "node_insecure"
 	namespaceFull     Kind = "namespace_full"
 	backlogFull       Kind = "backlog_full"
+	timersHeld        Kind = "timers_held"
 	sendsRefused      Kind = "sends_refused"
 	repositoryStopped Kind = "repository_stopped"
 	repositoryBlocked Kind = "repository_blocked"
@@ -111,6 +112,7 @@ var kinds = []kindInfo{
 	{serviceFailing, warning, "The service that the workers call is failing", "Repair that service, or wait for its provider. The packets are retried automatically. If only one packet fails, it may be the cause: check it, and cancel it if it is faulty."},
 	{groupHeld, notice, "A group is held, because its service is failing", "Repair the service that the workers call, or wait for its provider. The group resumes by itself once a trial packet succeeds. After a repair, resume it to skip the wait."},
 	{tenantHeld, notice, "One tenant's requests fail, so it is held", "Fix what the error names for this tenant, such as its key, its quota or its requests. It resumes by itself once a trial packet succeeds. If its packets are invalid, purge the tenant."},
+	{timersHeld, warning, "Timers wait for their release", "Send the packets again that the cluster has lost, so that they can cancel their timeouts. Then release the timers."},
 	{sendsRefused, warning, "A repository's sends are refused", "Let the target's workers catch up, or remove the other cause that the refusal names. No send is lost: they are repeated automatically, in order."},
 	{repositoryBlocked, warning, "A dead letter blocks a repository", "Fix the cause and redrive the dead letter, which delivers the packet again. Or discard it to skip the packet."},
 	{repositoryParked, warning, "A repository's packets are parked", "Fix the cause, and redrive the repository's dead letters. They keep their order."},

@@ -11,6 +11,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/waystation/waystation/actors/census"
+	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/cluster/meta"
 	"github.com/waystation/waystation/internal/metric"
 	"github.com/waystation/waystation/internal/protocol/namespace"
@@ -25,9 +26,11 @@ const exportedShare, nearShare = 0.5, 0.8
 type limitText struct{ what, remedy, command string }
 
 const (
-	catchUp    = "Add workers to the group that is behind, or delete that group if it is unused. Or raise the limit with `namespace set "
-	whyItWaits = "Remove the cause that `repo` shows, such as a pause or too few workers. "
-	morePort   = "Find the clients that hold the connections. Or add nodes, or raise --memory-limit and `ulimit -n`."
+	catchUp     = "Add workers to the group that is behind, or delete that group if it is unused. Or raise the limit with `namespace set "
+	whyItWaits  = "Remove the cause that `repo` shows, such as a pause or too few workers. "
+	fewerTimers = "Cancel timers with `timer cancel REPO --all`. Or raise the limits of a backlog with `namespace set`."
+	fewerSends  = "Let the workers of the targets catch up, or raise the limits of a backlog with `namespace set`."
+	morePort    = "Find the clients that hold the connections. Or add nodes, or raise --memory-limit and `ulimit -n`."
 )
 
 // limitTexts has all values of the label `limit`. docs/reference/findings.md lists them.
@@ -35,6 +38,11 @@ var limitTexts = map[string]limitText{
 	"disk_bytes":        {"bytes of --disk-bytes", "Let the namespace's workers catch up, or discard dead letters. Or raise the limit with `namespace set --disk-bytes`.", "group list"},
 	"backlog_packets":   {"packets of --backlog-packets", catchUp + "--backlog-packets`.", "repos --by backlog"},
 	"backlog_bytes":     {"bytes of --backlog-bytes", catchUp + "--backlog-bytes`.", "repos --by backlog"},
+	"timer_packets":     {"timers that --backlog-packets allows", fewerTimers, "timer list"},
+	"timer_bytes":       {"bytes of timers that --backlog-bytes allows", fewerTimers, "timer list"},
+	"send_packets":      {"waiting sends that --backlog-packets allows", fewerSends, "repos --by backlog"},
+	"send_bytes":        {"bytes of waiting sends that --backlog-bytes allows", fewerSends, "repos --by backlog"},
+	"state_bytes":       {"bytes of a state", "Let the handler keep less in the state, such as a list that only grows. A larger state is refused, and its repository then stops.", ""},
 	"retention":         {"a packet has waited for %.0f%% of the --retention. It expires in %v", whyItWaits + "Or raise the limit with `namespace set --retention`, or delete the group if it is unused.", "repos --by age"},
 	"time_to_live":      {"a packet has waited for %.0f%% of its time to live. It expires in %v", whyItWaits + "Or raise the group's --time-to-live. A packet's own time to live cannot be raised.", "repos --by age"},
 	"dead_retention":    {"a dead letter has been kept for %.0f%% of the --dead-retention. It is deleted in %v", "Redrive the dead letters that you need, and discard the others.", "group list"},
@@ -155,13 +163,14 @@ func withoutRepeats(list []finding) []finding {
 	})
 }
 
-// limitCollector exports the fullest use of each limit in each namespace, its untaken packets, and how old the packets are that no tenant's limit holds back.
+// limitCollector exports the fullest use of each limit in each namespace, its untaken packets, timers and sends, and how old the packets are that no tenant's limit holds back.
 type limitCollector struct {
 	metric.Families
-	overview *Overview
-	used     metric.Family
-	untaken  metric.Family
-	age      metric.GroupDesc
+	overview                        *Overview
+	used                            metric.Family
+	untaken                         metric.Family
+	timers, timerBytes, sends, held metric.Family
+	age                             metric.GroupDesc
 }
 
 // LimitCollector returns the collector for the use of limits.
@@ -169,6 +178,11 @@ func (o *Overview) LimitCollector() prometheus.Collector {
 	c := &limitCollector{overview: o}
 	c.used = c.Gauge("waystation_capacity_used_ratio", "The part of a limit that is used, if that is at least half. Take the maximum over the nodes.", "limit", "namespace")
 	c.untaken = c.Gauge("waystation_untaken_packets", "Stored packets that no group has taken, unless that is intended; absent if there are none. Sum over the nodes.", "namespace")
+	const overNodes = "; absent if there are none. Sum over the nodes."
+	c.timers = c.Gauge("waystation_waiting_timers", "Timers that have not fired"+overNodes, "namespace")
+	c.timerBytes = c.Gauge("waystation_waiting_timer_bytes", "Size of the timers that have not fired"+overNodes, "namespace")
+	c.sends = c.Gauge("waystation_waiting_sends", "Sends that their target has not accepted yet"+overNodes, "namespace")
+	c.held = c.Gauge("waystation_held_bytes", "Size of the states, checkpoints, timers and waiting sends"+overNodes, "namespace")
 	c.age = c.Group(o.cfg.NamespaceName, "waystation_other_tenants_packet_age_seconds",
 		"Age of the oldest running or next packet of the tenants that do not wait for their own limit, hold or pause; absent if no tenant waits.")
 	return c
@@ -186,10 +200,42 @@ func (c *limitCollector) Collect(ch chan<- prometheus.Metric) {
 	for ns, x := range o.reportedUntaken() {
 		c.untaken.Send(ch, float64(x.Packets), ns)
 	}
+	for ns, u := range o.heldByNamespace() {
+		send := func(f metric.Family, value uint64) {
+			if value > 0 {
+				f.Send(ch, float64(value), ns)
+			}
+		}
+		send(c.timers, u.Timers.Packets)
+		send(c.timerBytes, u.Timers.Bytes)
+		send(c.sends, u.Sends)
+		send(c.held, u.Held)
+	}
 	for _, u := range o.usage(watched) {
 		if labels := [2]string{u.Limit, o.namespaceOf(u)}; !sent[labels] {
 			sent[labels] = true
 			c.used.Send(ch, share(u), labels[:]...)
 		}
 	}
+}
+
+// heldByNamespace sums up what the partitions that this node leads hold besides packets.
+func (o *Overview) heldByNamespace() map[string]repository.NamespaceUsage {
+	sums := map[string]repository.NamespaceUsage{}
+	for _, p := range o.cfg.Relay.Partitions() {
+		if _, leads := p.Leading(); !leads {
+			continue
+		}
+		p.Read(func(m *repository.View) {
+			m.EachNamespace(func(id namespace.ID, _ uint64) {
+				if u, name := m.NamespaceUsage(id), o.cfg.NamespaceName(id); u.Held > 0 && name != "" {
+					sum := sums[name]
+					sum.Held, sum.Sends = sum.Held+u.Held, sum.Sends+u.Sends
+					sum.Timers.Packets, sum.Timers.Bytes = sum.Timers.Packets+u.Timers.Packets, sum.Timers.Bytes+u.Timers.Bytes
+					sums[name] = sum
+				}
+			})
+		})
+	}
+	return sums
 }

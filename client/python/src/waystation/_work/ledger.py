@@ -50,6 +50,7 @@ class Lane:
     handler_time = 0.0
     state = b""  # the repository's state after the packets that were done under `state_token`
     state_token = 0
+    has_effects = False  # the node may refuse an unanswered settlement, and with it the state for the next packet
 
     def __init__(self, repo: str) -> None:
         self.repo = repo
@@ -63,6 +64,10 @@ class Lane:
         if until > self.valid_until:
             self.unconfirmed_for = max(self.unconfirmed_for - (until - self.valid_until), 0.0)
             self.valid_until = until
+
+    def can_start(self) -> bool:
+        """Report whether a packet waits, and neither a handler nor the answer to an effect comes before it."""
+        return bool(self.queue) and not self.running and not (self.has_effects and self.unanswered)
 
     def knows_state(self) -> bool:
         """Report whether the next packet's state is known. It is not if earlier packets ran in a lane that is gone."""
@@ -140,6 +145,8 @@ class Ledger:
             lane.queue.clear()
             self._mark_ended(lane.repo, lane.token)
         self._add(lane, packet.lease_token, [packet.sequence], verdict)
+        if packet._state is not None and (verdict.fields.get("next") or verdict.fields.get("cancel_timers")):
+            lane.has_effects = True
 
     def settle_done(self, lane: Lane, packets: list[Packet]) -> None:
         """Settle several packets of one lease as done, without results."""
@@ -147,7 +154,9 @@ class Ledger:
 
     def _add(self, lane: Lane, token: int, sequences: list[int], verdict: Verdict) -> None:
         self.unanswered += len(sequences)
-        if verdict is PLAIN_DONE and lane.unanswered:
+        if not lane.unanswered:
+            lane.has_effects = False
+        elif verdict is PLAIN_DONE:
             last = lane.unanswered[-1]
             if not last.sent and last.verdict is verdict and last.token == token:
                 last.sequences += sequences

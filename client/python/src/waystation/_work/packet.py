@@ -168,8 +168,10 @@ class Packet:
 
     @property
     def key(self) -> str:
-        """An id that stays the same across attempts and redrives. Use it to deduplicate side effects."""
-        return f"{self.repo}#{self._delivery.first_sequence or self._delivery.redrive_of or self.sequence}"
+        """An id that no other packet has, in all attempts and redrives. Use it to deduplicate side effects."""
+        d = self._delivery
+        key = f"{self.repo}#{d.first_sequence or d.redrive_of or self.sequence}"
+        return f"{key}@{d.key_scope}" if d.key_scope else key
 
     @property
     def base_repo(self) -> str:

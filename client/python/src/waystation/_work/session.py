@@ -151,6 +151,8 @@ class Session:
                 if (error or self.report_all) and final.verdict is not _UNSEEN:
                     outcome = OUTCOME_NAMES[final.verdict.outcome]
                     reports += (Settled(repo, number, final.token, outcome, dead, error) for number in final.sequences)
+                if final.lane.has_effects:
+                    self.schedule(final.lane, now)
         return reports
 
     def _on_renewal(self, renewal: Any, now: float) -> None:
@@ -205,7 +207,7 @@ class Session:
 
     def schedule(self, lane: Lane, now: float) -> None:
         """Queue a repository for a handler, if it has waiting packets and none is running."""
-        if lane.queue and not lane.running and not lane.runnable:
+        if not lane.runnable and lane.can_start():
             lane.runnable, lane.waiting_since = True, now
             if lane.starts_first:
                 self.runnable.appendleft(lane)
@@ -218,7 +220,7 @@ class Session:
         while self.runnable:
             lane = self.runnable.popleft()
             lane.runnable = False
-            if lane.queue and not lane.running and now < lane.valid_until:
+            if lane.can_start() and now < lane.valid_until:
                 lane.starts_first = False
                 if lane.knows_state():
                     return lane

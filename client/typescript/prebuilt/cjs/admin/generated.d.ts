@@ -403,6 +403,16 @@ export interface GetRepositoryResponse {
     packetId?: string;
     /** Sends is set if packets wait at this repository for other repositories. */
     sends?: WaitingSends;
+    /**
+     * Timers and timer_bytes count the timers that have not fired, without those that were set before feature
+     * level 20.
+     */
+    timers?: number;
+    /**
+     * Timers and timer_bytes count the timers that have not fired, without those that were set before feature
+     * level 20.
+     */
+    timerBytes?: number;
 }
 /** GroupCursor is a group's progress in one repository. */
 export interface GroupCursor {
@@ -536,6 +546,8 @@ export interface DeadLetter {
     workerVersion?: string;
     /** Failures are the last 10 failed attempts at most, oldest first. */
     failures: Failure[];
+    /** KeyScope is as in Delivery. */
+    keyScope?: number;
 }
 export interface CountDeadLettersResponse {
     /** Count is the number of matching dead letters that this call has found. */
@@ -3805,6 +3817,11 @@ export interface SeekGroupRequest {
      * such a seek is refused, and the error has the counts.
      */
     acceptLoss?: boolean | undefined;
+    /**
+     * RepeatEffects applies to state reset. Without it, the packets that run again change only the states:
+     * their next packets, sends and timers are dropped.
+     */
+    repeatEffects?: boolean | undefined;
     /** To is now, earliest, a time in RFC 3339, or a time before now such as -2h. */
     to?: string | undefined;
 }

@@ -25,7 +25,7 @@ function resultOf(json) {
         contentDiffers: json.content_differs ?? false,
     };
     // The method is not enumerable, so that a result can still be cloned and compared.
-    return Object.defineProperty(result, "json", { value: () => (result.text ? JSON.parse(result.text) : undefined) });
+    return Object.defineProperty(result, "json", { value: () => (result.text ? (0, reader_js_1.parseJson)(result.text) : undefined) });
 }
 /** Thrown by `call` if its packet was stored but is not done. The code is the packet's state: `DEAD`, `CANCELLED`, `SUPERSEDED` or `PENDING`. */
 class NoResultError extends errors_js_1.WaystationError {

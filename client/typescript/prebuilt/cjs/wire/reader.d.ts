@@ -1,5 +1,7 @@
 import { type WaystationError } from "../errors.js";
 export declare function decodeText(bytes: Uint8Array): string;
+/** Parses JSON as people save it, which may begin with a byte order mark. */
+export declare function parseJson(text: string): unknown;
 export declare function malformed(what: string): WaystationError;
 /**
  * Reads one protobuf message. For each field, call `next` to get its number. Then either read its value with one method, or call `skip`.

@@ -2,11 +2,16 @@
 Object.defineProperty(exports, "__esModule", { value: true });
 exports.Reader = void 0;
 exports.decodeText = decodeText;
+exports.parseJson = parseJson;
 exports.malformed = malformed;
 const errors_js_1 = require("../errors.js");
 const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
 function decodeText(bytes) {
     return decoder.decode(bytes);
+}
+/** Parses JSON as people save it, which may begin with a byte order mark. */
+function parseJson(text) {
+    return JSON.parse(text.startsWith("\uFEFF") ? text.slice(1) : text);
 }
 function malformed(what) {
     return (0, errors_js_1.errorOf)("UNKNOWN", `the node's answer is malformed: ${what}`);

@@ -178,7 +178,11 @@ class Delivery {
     /** When the lease expires, according to the node's clock. */
     get leaseExpiresAt() { return this.#find(6)?.time() ?? 0; }
     get baseRepo() { return this.repo.replace(UNORDERED_SUFFIX, ""); }
-    get key() { return `${this.repo}#${this.#firstSequence || this.redriveOf || this.sequence}`; }
+    get key() {
+        const key = `${this.repo}#${this.#firstSequence || this.redriveOf || this.sequence}`;
+        const scope = this.#find(21)?.uint();
+        return scope ? `${key}@${scope}` : key;
+    }
     get text() { return (0, reader_js_1.decodeText)(this.content); }
     get id() { return this.#wire.id; }
     get kind() { return this.#wire.kind; }
@@ -199,7 +203,7 @@ class Delivery {
         return (this.#output ??= this.#context.openOutput(this, () => this.#call));
     }
     json() {
-        return JSON.parse(this.text);
+        return (0, reader_js_1.parseJson)(this.text);
     }
     setCost(cost) {
         this.reportedCost = (0, check_js_1.checkInteger)("cost", cost, 0, 0xffffffff);

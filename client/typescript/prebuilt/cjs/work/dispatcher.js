@@ -78,7 +78,7 @@ class Dispatcher {
                 const lane = this.runnable.shift();
                 lane.runnable = false;
                 if (!lane.canStart(this.readClocks()))
-                    continue; // the lane is scheduled again when its lease is renewed
+                    continue; // the lane is scheduled again when its lease is renewed, or its effects are answered
                 if (this.mustRelease(lane))
                     this.release(lane);
                 else

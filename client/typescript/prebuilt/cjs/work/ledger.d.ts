@@ -16,6 +16,8 @@ export declare class Lane implements LeaseRef {
     call: Call | undefined;
     /** The unanswered settlements, in the order in which their packets finished. */
     settlements: Settlement[];
+    /** Whether the node may refuse an effect of the settlements, and with it the state that the next packet would get. */
+    awaitsAnswers: boolean;
     resendAt: number;
     /** Where `Progress` lists the lease as started, or 0. */
     cell: number;

@@ -32,7 +32,7 @@ function readState(state) {
     return new Uint8Array(state?.current ?? []);
 }
 function parseState(bytes, fallback) {
-    return bytes === undefined || bytes.length === 0 ? fallback : JSON.parse((0, reader_js_1.decodeText)(bytes));
+    return bytes === undefined || bytes.length === 0 ? fallback : (0, reader_js_1.parseJson)((0, reader_js_1.decodeText)(bytes));
 }
 /** Replaces the state, and returns its bytes. A state that is too large throws `Dead`, because a retry would fail in the same way. */
 function writeState(state, value) {

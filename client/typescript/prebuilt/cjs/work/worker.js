@@ -275,7 +275,11 @@ class Worker {
         this.wake();
     }
     onSettled({ repo, error, dead }, sequence, now) {
+        const lane = this.ledger.lanes.get(repo);
+        const awaited = lane?.awaitsAnswers === true;
         const settlement = this.ledger.onSettled(repo, sequence, error, now);
+        if (awaited)
+            this.dispatcher.schedule(lane, now);
         if (settlement?.outcome === messages_js_1.Outcome.Release)
             return;
         if (error !== undefined && !error.retriable && error.field !== "revoked") {

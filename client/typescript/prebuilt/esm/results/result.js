@@ -1,6 +1,6 @@
 import { WaystationError } from "../errors.js";
 import { fromBase64 } from "../wire/bytes.js";
-import { decodeText } from "../wire/reader.js";
+import { decodeText, parseJson } from "../wire/reader.js";
 export function resultOf(json) {
     const content = json.result === undefined ? undefined : fromBase64(json.result);
     const result = {
@@ -21,7 +21,7 @@ export function resultOf(json) {
         contentDiffers: json.content_differs ?? false,
     };
     // The method is not enumerable, so that a result can still be cloned and compared.
-    return Object.defineProperty(result, "json", { value: () => (result.text ? JSON.parse(result.text) : undefined) });
+    return Object.defineProperty(result, "json", { value: () => (result.text ? parseJson(result.text) : undefined) });
 }
 /** Thrown by `call` if its packet was stored but is not done. The code is the packet's state: `DEAD`, `CANCELLED`, `SUPERSEDED` or `PENDING`. */
 export class NoResultError extends WaystationError {

@@ -3,6 +3,10 @@ const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
 export function decodeText(bytes) {
     return decoder.decode(bytes);
 }
+/** Parses JSON as people save it, which may begin with a byte order mark. */
+export function parseJson(text) {
+    return JSON.parse(text.startsWith("\uFEFF") ? text.slice(1) : text);
+}
 export function malformed(what) {
     return errorOf("UNKNOWN", `the node's answer is malformed: ${what}`);
 }

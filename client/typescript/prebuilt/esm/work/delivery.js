@@ -3,7 +3,7 @@ import { errorOf, messageOf, WaystationError } from "../errors.js";
 import { crc32c } from "../wire/crc32c.js";
 import { splitJson } from "../wire/json.js";
 import { readPacket } from "../wire/packet.js";
-import { decodeText, malformed, Reader } from "../wire/reader.js";
+import { decodeText, malformed, parseJson, Reader } from "../wire/reader.js";
 import { Effects } from "./effects.js";
 import { lateWarning } from "./late.js";
 import { Retry } from "./outcomes.js";
@@ -175,7 +175,11 @@ export class Delivery {
     /** When the lease expires, according to the node's clock. */
     get leaseExpiresAt() { return this.#find(6)?.time() ?? 0; }
     get baseRepo() { return this.repo.replace(UNORDERED_SUFFIX, ""); }
-    get key() { return `${this.repo}#${this.#firstSequence || this.redriveOf || this.sequence}`; }
+    get key() {
+        const key = `${this.repo}#${this.#firstSequence || this.redriveOf || this.sequence}`;
+        const scope = this.#find(21)?.uint();
+        return scope ? `${key}@${scope}` : key;
+    }
     get text() { return decodeText(this.content); }
     get id() { return this.#wire.id; }
     get kind() { return this.#wire.kind; }
@@ -196,7 +200,7 @@ export class Delivery {
         return (this.#output ??= this.#context.openOutput(this, () => this.#call));
     }
     json() {
-        return JSON.parse(this.text);
+        return parseJson(this.text);
     }
     setCost(cost) {
         this.reportedCost = checkInteger("cost", cost, 0, 0xffffffff);

@@ -12,6 +12,8 @@ export class Lane {
     call;
     /** The unanswered settlements, in the order in which their packets finished. */
     settlements = [];
+    /** Whether the node may refuse an effect of the settlements, and with it the state that the next packet would get. */
+    awaitsAnswers = false;
     resendAt = 0;
     /** Where `Progress` lists the lease as started, or 0. */
     cell = 0;
@@ -54,7 +56,7 @@ export class Lane {
         return packet.stateFollows && this.carried?.token === packet.leaseToken ? this.carried.state : packet.storedState;
     }
     canStart(now) {
-        return this.call === undefined && this.queue.length > 0 && now < this.validUntil;
+        return this.call === undefined && this.queue.length > 0 && now < this.validUntil && !this.awaitsAnswers;
     }
     /** Whether the lease can be returned to the node. All its settlements must be answered first. */
     get canBeReturned() {
@@ -168,6 +170,9 @@ export class Ledger {
         }
         // "Done" is sent even under a stale lease. If the lease is in fact valid, that avoids a second run.
         lane.settlements.push(settlement);
+        if (settlement.next !== undefined || settlement.cancelTimers !== undefined) {
+            lane.awaitsAnswers ||= delivery.stateFollows || delivery.storedState !== undefined;
+        }
         this.unanswered++;
         this.unsent.add(lane);
     }
@@ -215,6 +220,8 @@ export class Ledger {
             lane.settlements.shift();
         else
             lane.settlements.splice(at, 1);
+        if (lane.settlements.length === 0)
+            lane.awaitsAnswers = false;
         this.unanswered--;
         this.dropIfUnused(lane);
         return settlement;

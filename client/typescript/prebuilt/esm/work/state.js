@@ -2,7 +2,7 @@ import { errorOf, invalid, WaystationError } from "../errors.js";
 import { toBase64, toBytes } from "../wire/bytes.js";
 import { splitJson } from "../wire/json.js";
 import { checkContent } from "../wire/packet.js";
-import { decodeText } from "../wire/reader.js";
+import { decodeText, parseJson } from "../wire/reader.js";
 import { Dead, LeaseLost } from "./outcomes.js";
 const MAX_BYTES = 256 << 10;
 const NO_OPTIONS = {};
@@ -23,7 +23,7 @@ export function readState(state) {
     return new Uint8Array(state?.current ?? []);
 }
 export function parseState(bytes, fallback) {
-    return bytes === undefined || bytes.length === 0 ? fallback : JSON.parse(decodeText(bytes));
+    return bytes === undefined || bytes.length === 0 ? fallback : parseJson(decodeText(bytes));
 }
 /** Replaces the state, and returns its bytes. A state that is too large throws `Dead`, because a retry would fail in the same way. */
 export function writeState(state, value) {

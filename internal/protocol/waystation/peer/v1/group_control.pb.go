@@ -198,6 +198,7 @@ type MarkGroupRequest struct {
 	AtMs          int64                  `protobuf:"varint,5,opt,name=at_ms,json=atMs,proto3" json:"at_ms,omitempty"`
 	Index         uint64                 `protobuf:"varint,6,opt,name=index,proto3" json:"index,omitempty"`
 	ResetsState   bool                   `protobuf:"varint,7,opt,name=resets_state,json=resetsState,proto3" json:"resets_state,omitempty"`
+	Rebuilds      bool                   `protobuf:"varint,8,opt,name=rebuilds,proto3" json:"rebuilds,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -277,6 +278,13 @@ func (x *MarkGroupRequest) GetIndex() uint64 {
 func (x *MarkGroupRequest) GetResetsState() bool {
 	if x != nil {
 		return x.ResetsState
+	}
+	return false
+}
+
+func (x *MarkGroupRequest) GetRebuilds() bool {
+	if x != nil {
+		return x.Rebuilds
 	}
 	return false
 }
@@ -1016,7 +1024,7 @@ const file_waystation_peer_v1_group_control_proto_rawDesc = "" +
 	"\x04held\x18\x06 \x01(\bR\x04held\x12\"\n" +
 	"\rheld_until_ms\x18\a \x01(\x03R\vheldUntilMs\x126\n" +
 	"\n" +
-	"shared_use\x18\b \x03(\v2\x17.waystation.v1.LimitUseR\tsharedUse\"\xc2\x01\n" +
+	"shared_use\x18\b \x03(\v2\x17.waystation.v1.LimitUseR\tsharedUse\"\xde\x01\n" +
 	"\x10MarkGroupRequest\x12\x1c\n" +
 	"\tpartition\x18\x01 \x01(\rR\tpartition\x12\x14\n" +
 	"\x05group\x18\x02 \x01(\rR\x05group\x12\x18\n" +
@@ -1024,7 +1032,8 @@ const file_waystation_peer_v1_group_control_proto_rawDesc = "" +
 	"\x04kind\x18\x04 \x01(\rR\x04kind\x12\x13\n" +
 	"\x05at_ms\x18\x05 \x01(\x03R\x04atMs\x12\x14\n" +
 	"\x05index\x18\x06 \x01(\x04R\x05index\x12!\n" +
-	"\fresets_state\x18\a \x01(\bR\vresetsState\"\x13\n" +
+	"\fresets_state\x18\a \x01(\bR\vresetsState\x12\x1a\n" +
+	"\brebuilds\x18\b \x01(\bR\brebuilds\"\x13\n" +
 	"\x11MarkGroupResponse\"\xb1\x02\n" +
 	"\x12CountChangeRequest\x12\x1c\n" +
 	"\tpartition\x18\x01 \x01(\rR\tpartition\x12\x1c\n" +

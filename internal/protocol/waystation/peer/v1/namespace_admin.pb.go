@@ -207,6 +207,8 @@ type NamespaceCount struct {
 	Bytes         uint64                 `protobuf:"varint,3,opt,name=bytes,proto3" json:"bytes,omitempty"`
 	DeadBytes     uint64                 `protobuf:"varint,4,opt,name=dead_bytes,json=deadBytes,proto3" json:"dead_bytes,omitempty"`
 	HeldBytes     uint64                 `protobuf:"varint,5,opt,name=held_bytes,json=heldBytes,proto3" json:"held_bytes,omitempty"`
+	TimersWait    bool                   `protobuf:"varint,6,opt,name=timers_wait,json=timersWait,proto3" json:"timers_wait,omitempty"`
+	SendsWait     bool                   `protobuf:"varint,7,opt,name=sends_wait,json=sendsWait,proto3" json:"sends_wait,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -274,6 +276,20 @@ func (x *NamespaceCount) GetHeldBytes() uint64 {
 		return x.HeldBytes
 	}
 	return 0
+}
+
+func (x *NamespaceCount) GetTimersWait() bool {
+	if x != nil {
+		return x.TimersWait
+	}
+	return false
+}
+
+func (x *NamespaceCount) GetSendsWait() bool {
+	if x != nil {
+		return x.SendsWait
+	}
+	return false
 }
 
 type AwaitDeletionRequest struct {
@@ -370,7 +386,7 @@ const file_waystation_peer_v1_namespace_admin_proto_rawDesc = "" +
 	"\n" +
 	"partitions\x18\x01 \x03(\v2\".waystation.peer.v1.NamespaceCountR\n" +
 	"partitions\x12%\n" +
-	"\x0ecluster_limits\x18\x02 \x01(\fR\rclusterLimits\"\x9c\x01\n" +
+	"\x0ecluster_limits\x18\x02 \x01(\fR\rclusterLimits\"\xdc\x01\n" +
 	"\x0eNamespaceCount\x12\x1c\n" +
 	"\tpartition\x18\x01 \x01(\rR\tpartition\x12\x18\n" +
 	"\apackets\x18\x02 \x01(\x04R\apackets\x12\x14\n" +
@@ -378,7 +394,11 @@ const file_waystation_peer_v1_namespace_admin_proto_rawDesc = "" +
 	"\n" +
 	"dead_bytes\x18\x04 \x01(\x04R\tdeadBytes\x12\x1d\n" +
 	"\n" +
-	"held_bytes\x18\x05 \x01(\x04R\theldBytes\"4\n" +
+	"held_bytes\x18\x05 \x01(\x04R\theldBytes\x12\x1f\n" +
+	"\vtimers_wait\x18\x06 \x01(\bR\n" +
+	"timersWait\x12\x1d\n" +
+	"\n" +
+	"sends_wait\x18\a \x01(\bR\tsendsWait\"4\n" +
 	"\x14AwaitDeletionRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\rR\tnamespace\"\x17\n" +
 	"\x15AwaitDeletionResponseBNZLgithub.com/waystation/waystation/internal/protocol/waystation/peer/v1;peerv1b\x06proto3"
