@@ -9,3 +9,8 @@ install-test: ## Install from a package, a clone and a git URL, and run the comm
 
 first-packet: ## Measure the time from nothing to the first processed packet; WAYS="binary install run"
 	bash systemtest/docs/first-packet.sh $(WAYS)
+
+.PHONY: time-zones
+time-zones: ## Renew the built-in time zones from the newest release of Python's package tzdata
+	dir=$$(mktemp -d) && python3 -m pip install --quiet --no-compile --target $$dir tzdata && cd $$dir/tzdata/zoneinfo && \
+		find . -name __init__.py -delete && head -1 tzdata.zi && python3 -m zipfile -c $(CURDIR)/actors/schedule/zones.zip [A-Z]* && rm -r $$dir

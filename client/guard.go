@@ -14,7 +14,11 @@ import (
 // [WithPacketTimeout].
 var ErrPacketTimeout = errors.New("packet timed out")
 
-// WithPacketTimeout limits each handler call to d. The default is 0, for no limit. Other values
+// DefaultPacketTimeout limits the handler calls of a worker without [WithPacketTimeout]. That worker checks its handlers once a
+// minute, so their contexts have no deadline, and it calls no fallback after a timeout.
+const DefaultPacketTimeout = time.Hour
+
+// WithPacketTimeout limits each handler call to d, instead of [DefaultPacketTimeout]. 0 means no limit. Other values
 // below 1 ms make Work fail.
 //
 // After d, the handler's context ends with the cause [ErrPacketTimeout]. If the handler does not
@@ -24,7 +28,7 @@ var ErrPacketTimeout = errors.New("packet timed out")
 // An abandoned handler keeps running until it returns, but no longer affects the packet, and Work
 // does not wait for it. It must not modify the delivery's content or metadata.
 func WithPacketTimeout(d time.Duration) WorkOption {
-	return func(c *workConfig) { c.packetTimeout = d }
+	return func(c *workConfig) { c.packetTimeout, c.hasOwnTimeout = d, true }
 }
 
 // WithFallback calls h for each packet whose handler panicked, timed out, or returned an error that is not from [Dead].

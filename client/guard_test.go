@@ -264,3 +264,22 @@ func TestFallbackResultKeepsAllThatFits(t *testing.T) {
 	room := maxResult - len(FallbackResult(io.EOF, []byte("x"))) + 1
 	testkit.Equal(t, "sizes", []int{len(FallbackResult(io.EOF, []byte(letters(room)))), len(FallbackResult(io.EOF, []byte(letters(room+1))))}, []int{maxResult, len(FallbackResult(io.EOF, nil))})
 }
+
+func TestHungHandlerFailsAfterAnHourByDefault(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
+		r, began, release := relay(t, nil), time.Now(), make(chan struct{})
+		defer close(release)
+		fill(r, 1, "a")
+		causes := make(chan error, 1)
+		testkit.NoError(t, dial(t, r).Work(t.Context(), "ci", func(ctx context.Context, d *Delivery) error {
+			if d.Attempt == 1 {
+				<-ctx.Done()
+				causes <- context.Cause(ctx)
+				<-release
+			}
+			return nil
+		}, WithMaxPackets(1), WithLease(10*time.Minute)))
+		testkit.Equal(t, "timed out, after", []any{errors.Is(<-causes, ErrPacketTimeout), time.Since(began).Truncate(5 * time.Minute)}, []any{true, time.Hour})
+		testkit.Equal(t, "the first settlement", r.Settled()[0].GetError(), "packet timed out: 1h0m0s")
+	})
+}

@@ -185,6 +185,9 @@ func (w *worker) run(ctx context.Context) error {
 	defer w.cancelHandlers(nil)
 	defer context.AfterFunc(ctx, w.drain)()
 	defer context.AfterFunc(w.c.ctx, func() { w.stopHandlers(ErrClosed) })()
+	if !w.cfg.hasOwnTimeout {
+		go cadence.Repeat(w.handlerCtx, hungCheckInterval, nil, w.stopHungCalls)
+	}
 	var err, last error
 	var outage outageLog
 	for failures := 1; ; failures++ {

@@ -37,6 +37,7 @@ type workConfig struct {
 	variant        string
 	warmUp         func(context.Context) error
 	packetTimeout  time.Duration
+	hasOwnTimeout  bool
 	batchWait      time.Duration // how long WorkAcross waits for a batch to fill
 	fallback       Handler
 	fallbackFor    func(error) bool

@@ -49,8 +49,11 @@ func (x *Limit) Window(g *repository.GroupConfig, tenant string) repository.Limi
 	return g.AllLimits()[x.Resource]
 }
 
-// OfLimit returns the status of a lane that only f.Limit delays. It needs NowMs, Repo, Group and Lane.Tenant. ok is false if nothing does.
+// OfLimit returns the status of a lane that only f.Limit or its group's pause delays. It needs NowMs, Repo, Group and Lane.Tenant. ok is false if nothing does.
 func OfLimit(f *Facts) (s Status, ok bool) {
+	if f.Group.Paused {
+		return f.pausedStatus("its packets"), true
+	}
 	s, ok = f.limitStatus()
 	s.Text = oneLine(s.Text)
 	return s, ok

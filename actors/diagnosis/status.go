@@ -65,10 +65,7 @@ func (f *Facts) primaryStatus() Status {
 	case next.Seq == 0:
 		return f.emptyStatus()
 	case f.Group.Paused:
-		return Status{
-			Reason: Paused, Text: fmt.Sprintf("the group is paused, so no worker gets packet %d; packets can still expire during the pause", next.Seq),
-			Remedy: strings.TrimSpace(formatCommand("group resume", f.Group.Name, "")),
-		}
+		return f.pausedStatus(fmt.Sprint("packet ", next.Seq))
 	case l.SendsFull:
 		return Status{
 			Reason: SendsFull, Remedy: "findings",
@@ -331,4 +328,11 @@ func (f *Facts) noWorkerStatus(n workerCounts, variant string) Status {
 
 func stoppedVariantText(v *repository.Variant) string {
 	return fmt.Sprintf("variant %q is stopped (%s)", v.Name, v.Stopped)
+}
+
+func (f *Facts) pausedStatus(what string) Status {
+	return Status{
+		Reason: Paused, Text: "the group is paused, so no worker gets " + what + "; packets can still expire during the pause",
+		Remedy: strings.TrimSpace(formatCommand("group resume", f.Group.Name, "")),
+	}
 }

@@ -12,7 +12,6 @@ import (
 	"strconv"
 	"strings"
 	"time"
-	_ "time/tzdata" // for machines without zone files
 
 	cron "github.com/netresearch/go-cron"
 )
@@ -30,18 +29,6 @@ const (
 type Timetable struct {
 	spec *cron.SpecSchedule
 	zone *time.Location
-}
-
-// LoadZone returns the zone of an IANA name, or UTC for "". It refuses names whose meaning depends
-// on the machine. It may read the machine's zone files.
-func LoadZone(name string) (*time.Location, error) {
-	// IANA names begin with a capital, unlike "localtime", "posix/…" and "right/…" in zone folders.
-	if name == "" || 'A' <= name[0] && name[0] <= 'Z' && name != "Local" && !strings.Contains(name, "//") && !strings.Contains(name, ".") {
-		if zone, err := time.LoadLocation(name); err == nil {
-			return zone, nil
-		}
-	}
-	return nil, fmt.Errorf("%.70q is not a time zone: want an IANA name such as Europe/Berlin or UTC", name)
 }
 
 // Parse reads a cron expression of five fields, or a shorthand such as @daily. It refuses an

@@ -167,3 +167,23 @@ func FuzzJoin(f *testing.F) {
 		testkit.Equal(t, "texts", assemble(join(body.String())), assemble(body.String()))
 	})
 }
+
+func TestStreamIsBilledFromItsFirstOutputOrCount(t *testing.T) {
+	const started = `{"type":"response.created","response":{"usage":null}}|{"type":"response.in_progress"}`
+	const azure = `{"choices":[],"prompt_filter_results":[{}]}|{"choices":[{"delta":{"role":"assistant","content":""}}]}`
+	for events, billed := range map[string]bool{
+		started: false,
+		azure:   false,
+		started + `|{"type":"response.output_text.delta","delta":"a"}`:     true,
+		azure + `|{"choices":[{"delta":{"content":"a"}}]}`:                 true,
+		`{"type":"message_start","message":{"usage":{"input_tokens":10}}}`: true,
+		`{"step":1}`: true,
+	} {
+		for _, code := range []string{"insufficient_quota", "rate_limit_exceeded", "server_is_overloaded"} {
+			body := "data: " + strings.ReplaceAll(events+`|{"type":"error","error":{"code":"`+code+`","message":"no"}}`, "|", "\n\ndata: ")
+			if f := new(provider.Answer).Read(nil, strings.NewReader(body), nil); f == nil || f.Billed != billed || f.Cause != provider.Limited {
+				t.Errorf("%s: %+v", body, f)
+			}
+		}
+	}
+}

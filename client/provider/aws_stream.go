@@ -28,7 +28,7 @@ func (s *stream) readAWS(from io.Reader) *Failure {
 			return &Failure{Err: fmt.Errorf("read answer: the stream ended before its last event: %w", err)}
 		}
 		if name := cmp.Or(awsHeader(headers, ":exception-type"), awsHeader(headers, ":error-code")); name != "" {
-			s.unanswered = !s.begun
+			s.unanswered = !s.produced
 			return reportedError("the stream reported "+name, name, payload)
 		}
 		name := awsHeader(headers, ":event-type")
@@ -43,6 +43,7 @@ func (s *stream) readAWS(from io.Reader) *Failure {
 		}
 		failure, isError := s.add(name, v, payload)
 		if s.begun = true; isError {
+			s.unanswered = !s.produced
 			return reportedError("the stream reported an error", "", payload)
 		} else if failure != nil {
 			return failure

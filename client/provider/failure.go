@@ -35,7 +35,7 @@ type Failure struct {
 	Cause      Cause
 	Status     int           // the HTTP status; 0 if there was no response, or if a 2xx response failed
 	RetryAfter time.Duration // 0 if the service named no delay
-	Billed     bool          // a 2xx response has failed, and was more than an error, an empty body or a proxy's page
+	Billed     bool          // a 2xx response has failed, and had output or token counts
 
 	fromProvider bool // the error has the format that model providers use
 	reusedConn   bool // a reused idle connection was closed before a response arrived
@@ -82,7 +82,7 @@ func Send(c *http.Client, r *http.Request) (*http.Response, *Failure) {
 // Size limits for reading a failed response, and for quoting its body and its Location header in an error.
 const maxErrorBytes, maxQuotedBytes, maxLocationBytes = 256 << 10, 512, 256
 
-// ReadError reads a response whose status is not 2xx. The statuses 402, 408, 425, 429 and 498 are retried, and so are the errors that
+// ReadError reads a response whose status is not 2xx. The statuses 402, 408, 409, 425, 429 and 498 are retried, and so are the errors that
 // a known provider's own SDK retries. The callback selects further statuses below 500 to retry.
 // If the callback is nil, the further statuses are those that indicate a wrong address or wrong credentials.
 func ReadError(resp *http.Response, retries func(status int) bool) *Failure {
@@ -108,11 +108,11 @@ func ReadError(resp *http.Response, retries func(status int) bool) *Failure {
 		f.Cause = Limited
 	case status == http.StatusPaymentRequired, status == statusNoCapacity, status == http.StatusServiceUnavailable, concernsService(status) && retries(status):
 		f.Cause = Unavailable
-	case status < 500 && status != http.StatusRequestTimeout && status != http.StatusTooEarly && !retries(status) && hint != "true":
+	case status < 500 && !slices.Contains(unclearStatuses, status) && !retries(status) && hint != "true":
 		f.Cause = Rejected
 	}
 	f.RetryAfter = cmp.Or(f.RetryAfter, e.delay())
-	f.fromProvider = hint == "true" || hint != "false" && e.Type != "" && e.Message != ""
+	f.fromProvider = hint == "true" || hint != "false" && e.Message != "" && (e.Type != "" || e.Code != nil && e.Status != nil) // the latter is Gemini's form
 	cause, known := e.cause()
 	if !known && f.Cause == Rejected && hint != "false" {
 		cause, known = e.statusCause(resp, body)
@@ -126,6 +126,9 @@ func ReadError(resp *http.Response, retries func(status int) bool) *Failure {
 	}
 	return f
 }
+
+// unclearStatuses are the statuses below 500 that do not blame the packet. With 409, a service says that it still runs an earlier attempt.
+var unclearStatuses = []int{http.StatusRequestTimeout, http.StatusConflict, http.StatusTooEarly}
 
 // StatusOverloaded is Anthropic's status for an overload.
 const StatusOverloaded = 529

@@ -53,9 +53,6 @@ type counts struct {
 	cached               string // the part of the input that was read from a cache
 }
 
-// conflictIsRetried is the rule of the SDKs of OpenAI, Anthropic and Cohere, to which a 409 is a lock that has timed out.
-var conflictIsRetried = map[int]Cause{409: Unclear}
-
 // formats lists the known formats. The first one whose marks match an answer applies to all of that answer.
 var formats = []*format{
 	{ // OpenAI's chat and text completions and embeddings, and the many servers that copy them
@@ -67,10 +64,9 @@ var formats = []*format{
 		choices: "choices", reasons: []path{newPath("finish_reason")},
 		good: "stop length tool_calls function_call " + // other servers use the remaining names
 			"eos eos_token stop_sequence end_turn complete max_tokens model_length tool_call tool_use",
-		filtered:   "content_filter",
-		failed:     newSigns("choices.*.error=*"),
-		errorMarks: newSigns("error.message error.type error.param error.code"),
-		statuses:   conflictIsRetried, delayHeader: "Retry-After-Ms",
+		filtered:    "content_filter",
+		failed:      newSigns("choices.*.error=*"),
+		delayHeader: "Retry-After-Ms",
 		errors: []errorRule{
 			errorIs(TooLarge, `request.too.large|this model's maximum context length|context_length_exceeded`), // the first has the status 429
 			errorIs(Limited, `insufficient_quota|billing_(hard_limit_reached|not_active)`),
@@ -88,9 +84,8 @@ var formats = []*format{
 			"object=response background=true status=queued|in_progress"), // the sender has asked only for the response's id
 		reasons: []path{newPath("incomplete_details.reason"), newPath("response.incomplete_details.reason")},
 		good:    "max_output_tokens max_tokens max_messages steered", filtered: "content_filter",
-		failed:   newSigns("type|:event=response.failed"),
-		statuses: conflictIsRetried,
-		counts:   counts{within: "response usage input_tokens_details", input: "input_tokens", output: "output_tokens", total: "total_tokens", cached: "cached_tokens"},
+		failed: newSigns("type|:event=response.failed"),
+		counts: counts{within: "response usage input_tokens_details", input: "input_tokens", output: "output_tokens", total: "total_tokens", cached: "cached_tokens"},
 	},
 	{ // Anthropic's messages
 		sharedURL: regexp.MustCompile(`/v1/messages$`),
@@ -99,8 +94,6 @@ var formats = []*format{
 		content:   newSigns("type=message content=*"),
 		reasons:   []path{newPath("stop_reason"), newPath("delta.stop_reason")},
 		good:      "end_turn max_tokens stop_sequence tool_use pause_turn compaction model_context_window_exceeded", filtered: "refusal",
-		errorMarks: newSigns("type=error error.type error.message"),
-		statuses:   conflictIsRetried,
 		errors: []errorRule{
 			errorIs(TooLarge, `(the )?(prompt|input) is too (long|large)`),
 			errorIs(Limited, `your credit balance is too low|you have reached your specified .*usage limits|billing_error|overloaded_error`),
@@ -135,7 +128,7 @@ var formats = []*format{
 		ends:    newSigns("type|:event=message-end", "finish_reason=*"),
 		reasons: []path{newPath("finish_reason"), newPath("delta.finish_reason")},
 		good:    "complete stop_sequence max_tokens tool_call", filtered: "error_toxic error_limit",
-		statuses:    map[int]Cause{409: Unclear, 499: Unclear},
+		statuses:    map[int]Cause{499: Unclear},
 		resetHeader: "X-Ratelimit-Reset",
 		counts:      counts{within: "delta response usage meta billed_units", input: "input_tokens", output: "output_tokens", cached: "cached_tokens"},
 	},
@@ -186,6 +179,14 @@ var formats = []*format{
 
 // anyError recognises an error event in any stream, also in that of a user's own service.
 var anyError = newSigns("type|:event=error|response.failed", "error=*")
+
+// A stream is billed from its first output or token count. An announcement has no output, and a chat's chunk may have none.
+var (
+	announcement = newSigns("type|:event=ping|response.created|response.queued|response.in_progress|message_start|message-start|messageStart",
+		"event_type=stream-start", dataField)
+	chunkOutput = newSigns("choices.*.text|message|finish_reason=*",
+		"choices.*.delta.content|reasoning|reasoning_content|refusal|tool_calls|function_call|audio=*")
+)
 
 // noReason lists what some servers send as the reason while the model is still writing.
 const noReason = "null finish_reason_unspecified"

@@ -75,7 +75,7 @@ func (j *Judge) Settle(ctx context.Context, d *client.Delivery, began time.Time,
 		v.excuse = "a request without the packet fails too"
 	}
 	err := f.Err
-	if f.Cause == Rejected || v.excuse != "" && j.HoldGroup {
+	if f.Cause == Rejected || v.excuse != "" && j.HoldGroup || !f.mayBeOutage(d) {
 		err = &breakerExemptError{err}
 	} else if v.failures > 1 {
 		err = &repeatedError{err}
@@ -88,10 +88,15 @@ func (j *Judge) Settle(ctx context.Context, d *client.Delivery, began time.Time,
 	case f.Cause == Rejected: // rule 7
 		j.forget(d)
 		return client.Dead(err)
-	case f.Cause == Unclear:
+	case f.Cause == Unclear && f.Status != http.StatusConflict: // the service has not worked on a conflicting request
 		err = &costlyError{err}
 	}
 	return client.RetryAfter(err, f.RetryAfter)
+}
+
+// mayBeOutage is false if the service has answered with its own delay, or if the status may concern only the packet or its tenant's key.
+func (f *Failure) mayBeOutage(d *client.Delivery) bool {
+	return f.RetryAfter == 0 && f.Status != http.StatusConflict && (d.Tenant == "" || f.Status/100 != 4)
 }
 
 // verdict is what the outcomes of other packets say about a failure.
@@ -238,7 +243,7 @@ func (e *breakerExemptError) Unwrap() error { return e.error }
 
 // CountsForBreaker reports whether a Judge's error should count towards opening the breaker. Use it
 // as client.CircuitBreaker.IsFailure. It returns false if the Judge still needs the outcomes of
-// other packets, or has already paused the whole group.
+// other packets, if it has paused the whole group, or if the failure is no sign of an outage.
 func CountsForBreaker(err error) bool {
 	return !client.IsDead(err) && !errors.As(err, new(*breakerExemptError))
 }

@@ -38,7 +38,7 @@ func verdict(err error) string {
 func TestBlame(t *testing.T) {
 	for name, steps := range map[string]string{
 		"one sender's bad packets":        "a1 422 dead, a2 422 dead, a3 422 dead, a4 422 dead",
-		"different rejections":            "a1 400 dead, b1 409 dead, c1 422 dead",
+		"different rejections":            "a1 400 dead, b1 413 dead, c1 422 dead",
 		"rejections among successes":      "a1 400 dead, b1 400 dead, x1 200 done, c1 400 dead",
 		"all rejected":                    "a1 400 dead, b1 400 dead, c1 400 free, d1 400 free, wait, c1 400 dead, d1 400 dead",
 		"all rejected but one":            "a1 400 dead, b1 400 dead, c1 400 free, x1 200 done, c1 400 dead",
@@ -205,4 +205,21 @@ func TestAChargedFailureKeepsItsDelay(t *testing.T) {
 	if verdict(err) != "charged" || !hasDelay(err, 7*time.Second) {
 		t.Errorf("%#v", err)
 	}
+}
+
+func TestOnlySignsOfAnOutageCountForTheBreaker(t *testing.T) {
+	for _, x := range []struct {
+		status          int
+		headers, tenant string
+		counts          bool
+	}{{503, "", "acme", true}, {401, "", "", true}, {401, "", "acme", false}, {429, "retry-after=1", "", false}, {409, "", "", false}} {
+		err := new(provider.Judge).Settle(t.Context(), &client.Delivery{RepoID: "r", Tenant: x.tenant}, time.Now(), readError(x.status, x.headers, ""))
+		testkit.Equal(t, fmt.Sprint(x), []bool{provider.CountsForBreaker(err), client.IsDead(err), provider.IsCostly(err)}, []bool{x.counts, false, false})
+	}
+}
+
+func TestGeminisServerErrorIsAProvidersError(t *testing.T) {
+	f := readError(500, "", `{"error":{"code":500,"message":"An internal error has occurred.","status":"INTERNAL"}}`)
+	err := (&provider.Judge{Grace: time.Minute}).Settle(t.Context(), &client.Delivery{RepoID: "r"}, time.Now(), f)
+	testkit.Equal(t, "the retry is free", strings.Contains(err.Error(), "no attempt is charged"), true)
 }

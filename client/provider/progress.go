@@ -14,6 +14,7 @@ type progress struct {
 	header document
 	format *format // nil until a document has the marks of one
 
+	produced     bool   // a document has had output
 	ended        bool   // one of the format's ends has arrived
 	open, closed uint64 // bit sets of the unfinished and the finished choices; bit N stands for choice N
 }
@@ -47,12 +48,22 @@ func (p *progress) add(name string, v document, data []byte) (_ *Failure, isErro
 	case anyError.in(v) || f != nil && f.failed.in(v):
 		return nil, true
 	case f == nil:
+		p.produced = p.produced || len(data) > 0 && hasOutput(v)
 		return nil, false
 	case f.blocked.in(v):
 		return &Failure{Err: quote("the provider has blocked the prompt", data), Cause: Rejected}, false
 	}
+	p.produced = p.produced || len(data) > 0 && hasOutput(v)
 	p.ended = p.ended || p.format.ends.in(v)
 	return p.addChoices(v, data), false
+}
+
+// hasOutput reports whether a document is more than the announcement of an answer.
+func hasOutput(v document) bool {
+	if _, isChunk := v["choices"]; isChunk {
+		return chunkOutput.in(v)
+	}
+	return !announcement.in(v)
 }
 
 // addChoices records which choices have finished. It returns a failure if one has stopped for a bad reason.

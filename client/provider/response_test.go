@@ -43,7 +43,8 @@ func TestProvidersHeaders(t *testing.T) {
 			testkit.Equal(t, headers, readError(429, headers, "").RetryAfter.String(), want)
 		}
 	})
-	testkit.Equal(t, "409", readError(409, "x-should-retry=true", "").Cause, provider.Unclear)
+	testkit.Equal(t, "400", readError(400, "x-should-retry=true", "").Cause, provider.Unclear)
+	testkit.Equal(t, "409", readError(409, "", "").Cause, provider.Unclear)
 	testkit.Equal(t, "429", readError(429, "x-should-retry=false", "").Cause, provider.Limited)
 	testkit.Equal(t, "no credit", readError(400, "x-should-retry=false", fakemodel.Outages["Anthropic credit"].Body).Cause, provider.Limited)
 	testkit.Equal(t, "quoted packet", readError(400, "", `{"error":{"message":"bad role: insufficient_quota"}}`).Cause, provider.Rejected)

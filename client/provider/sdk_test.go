@@ -69,6 +69,9 @@ func hasVerdict(f *provider.Failure, want string) bool {
 
 func TestResponsesFromTheSDKs(t *testing.T) {
 	for _, r := range sdkResponses() {
+		if r.Status == http.StatusConflict { // Gemini's SDK gives up, but a 409 is retried for every service
+			r.Want = "retry"
+		}
 		for _, path := range []string{r.Path, "/gateway"} { // the body alone must be enough, except for Cohere's errors
 			if r.Path = path; path == "/gateway" && strings.HasPrefix(r.Name, "Cohere") && r.Status != http.StatusOK {
 				continue
@@ -141,7 +144,7 @@ func TestAUsersOwnServiceIsNoProvider(t *testing.T) {
 			}
 		}
 	}
-	for _, own.Status = range []int{409, 424, 499} {
+	for _, own.Status = range []int{424, 499} {
 		if _, f := own.read("diff", `{"error":{"type":"conflict","message":"exists"}}`); !f.RefusesPacket() {
 			t.Errorf("%+v", f)
 		}

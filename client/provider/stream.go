@@ -86,6 +86,7 @@ func (s *stream) read(h http.Header, body io.Reader) *Failure {
 		err = cmp.Or(err, errCut)
 	}
 	if s.failure == nil && err != nil {
+		s.unanswered = s.begun && !s.produced
 		return &Failure{Err: fmt.Errorf("read answer: %w", err)}
 	}
 	return s.failure
@@ -122,7 +123,7 @@ type stream struct {
 	cutLine bool // the latest JSON line is incomplete
 	sawEnd  bool // StreamEnd has arrived
 	failure *Failure
-	// unanswered is true if the body has only an error, or is empty or a page. Every other failed body counts as billed.
+	// unanswered is true if the body has no output before its error or its end, or is empty or a page. Every other failed body counts as billed.
 	unanswered bool
 }
 
@@ -148,7 +149,6 @@ func (s *stream) endEvent() {
 	name, data := s.name, bytes.TrimSpace(s.data)
 	s.name, s.data = "", s.data[:0]
 	s.sawEnd = s.sawEnd || string(data) == StreamEnd
-	first := !s.begun
 	s.begun = s.begun || !s.sawEnd && name != "ping" && len(name)+len(data) > 0
 	var v document
 	_ = json.Unmarshal(data, &v) // an event need not be JSON
@@ -158,7 +158,7 @@ func (s *stream) endEvent() {
 	failure, isError := s.add(name, v, data)
 	// If a JSON line is not from a model, ignore an error inside it, because the error may concern only one item of a list.
 	if isError && (s.events || s.FromModel || len(v) == 1) {
-		failure, s.unanswered = reportedError("the stream reported an error", "", data), first
+		failure, s.unanswered = reportedError("the stream reported an error", "", data), !s.produced
 	}
 	if s.failure = cmp.Or(s.failure, failure); s.failure == nil && s.each != nil && len(data) > 0 {
 		s.each(data)

@@ -136,7 +136,7 @@ func (m *Mirror) Run(ctx context.Context) error {
 			err = client.Uncharged(err)
 		}
 		return done, err
-	}, m.cfg.Options...)
+	}, append([]client.WorkOption{client.WithPacketTimeout(0)}, m.cfg.Options...)...) // a handler waits for as long as the target is down
 	if replaced() {
 		return context.Cause(ctx)
 	}

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"os"
 	"strings"
+	"time"
 
 	"github.com/spf13/pflag"
 
@@ -54,6 +55,9 @@ func (o *forwardOptions) flags(fs *pflag.FlagSet) {
 // defaultForwardBreaker is the default value of --breaker when --forward is given. The breaker reduces the load on a service that
 // is down. The value is higher than a group's default number of attempts, so that a single bad packet does not open the breaker.
 const defaultForwardBreaker = 10
+
+// defaultForwardRest is short, because a trial during an outage uses no attempt, and no work is done until the next one.
+const defaultForwardRest = 5 * time.Second
 
 // firstGivenFlag returns the name of a given flag that requires --forward, or "".
 func (o *forwardOptions) firstGivenFlag(fs *pflag.FlagSet) string {

@@ -81,14 +81,14 @@ func addFlags(fs *pflag.FlagSet) *options {
 	fs.StringVar(&o.variant, "variant", "", "`NAME` of the group's variant that this worker belongs to, such as canary (default: none, a stable worker)")
 	fs.BoolVar(&o.slowStart, "slow-start", false, "start with one packet at a time, and double the number as packets succeed")
 	fs.IntVar(&o.breaker, "breaker", 0, "after `N` failures in a row, take no packets for --breaker-rest (or send them to --fallback), then try one; 0: never (default with --forward: 10)")
-	fs.DurationVar(&o.breakerRest, "breaker-rest", time.Minute, "keep the circuit breaker open for `DURATION`")
+	fs.DurationVar(&o.breakerRest, "breaker-rest", time.Minute, "keep the circuit breaker open for `DURATION`; 5s with --forward, unless it has a --fallback")
 	fs.IntVar(&o.minConcurrency, "concurrency-min", 0, "adapt the concurrency to the packets' latency, between `N` and --concurrency; 0: do not adapt")
 	fs.Float64Var(&o.rate, "rate", 0, "start at most `N` packets per second, or a rate such as 50/min; 0: no limit")
 	command.AlsoParse(fs, "rate", apijson.ParsePerSecond)
 	fs.BoolVar(&o.keepOutput, "keep-output", false, "store the command's standard output as the packet's result, which the call command prints; more than 1 MiB makes a dead letter")
 	fs.BoolVar(&o.streamOutput, "stream-output", false, "send the command's standard output, or the body of a 2xx response, to the readers of result --follow as it is written")
 	fs.StringVar(&o.thenKind, "then-kind", "", "with the settlement, publish the command's standard output, or the body of a 2xx response, as a packet of the kind `NAME` in the same repository; empty output publishes nothing, and more than 1 MiB makes a dead letter")
-	fs.DurationVar(&o.timeout, "timeout", forward.DefaultConfig().Timeout, "allow `DURATION` for a request and its response, or for a command, which is then stopped and charged an attempt; a command has no limit unless this flag is given")
+	fs.DurationVar(&o.timeout, "timeout", forward.DefaultConfig().Timeout, "allow `DURATION` for a request and its response, or for a command, which is then stopped and charged an attempt; for a command, 0 means no limit")
 	fs.IntVar(&o.laterExit, "later-exit", 0, "if the command exits with the code `N`, such as 75, retry the packet without counting an attempt")
 	fs.BoolVar(&o.holdGroup, "hold-group", false, "after a 429 or an outage of the service, or after the code of --later-exit, hold all of the group's workers for the Retry-After")
 	fs.DurationVar(&o.drainTimeout, "drain-timeout", defaultDrainTimeout, "after a stop signal, let running packets finish for up to `DURATION`; then stop them and return them without counting an attempt")
@@ -101,6 +101,7 @@ func (o *options) clientOptions() []client.WorkOption {
 	opts := []client.WorkOption{client.WithConcurrency(o.concurrency), client.WithMaxPackets(o.max), client.WithLease(o.lease), client.WithCredit(o.credit), client.WithDrainTimeout(o.drainTimeout)}
 	opts = append(opts, client.WithWorkerVersion(cmp.Or(o.version, config.Version())), client.WithWorkerWeight(o.weight), client.WithWorkerMetadata(o.meta), client.WithVariant(o.variant))
 	opts = append(opts, client.WithWorkerName(o.name), client.WithMaxBatch(o.maxBatch))
+	opts = append(opts, client.WithPacketTimeout(0)) // the handlers apply --timeout themselves
 	opts = append(opts, client.WithRepos(setting.SplitPatterns(o.repos)...), client.WithKinds(setting.SplitPatterns(o.kinds)...))
 	if o.existingGroup || len(o.repos)+len(o.kinds) == 0 { // the node's refusal names the flags, so the library need not name its options
 		opts = append(opts, client.WithExistingGroup())
@@ -236,6 +237,9 @@ func Run(ctx context.Context, cmd *command.Invocation) error {
 		if !cmd.Changed("breaker") {
 			o.breaker = defaultForwardBreaker
 		}
+		if !cmd.Changed("breaker-rest") && o.forward.config.Fallback == "" {
+			o.breakerRest = defaultForwardRest
+		}
 		return o.forward.run(ctx, cmd, o)
 	}
 	return o.runCommands(ctx, cmd, argv)
@@ -256,10 +260,7 @@ func (o *options) runCommands(ctx context.Context, cmd *command.Invocation, argv
 	return o.run(ctx, cmd, func(w workerControl) (client.Handler, []client.WorkOption) {
 		r := &commandRunner{
 			workerControl: w, streams: cmd.Streams, namespace: command.NamespaceOf(ctx), group: o.group, argv: argv, waitDelay: killAfter,
-			outputOptions: o.outputOptions, laterExit: o.laterExit, holdGroup: o.holdGroup,
-		}
-		if cmd.Changed("timeout") {
-			r.timeout = o.timeout
+			outputOptions: o.outputOptions, laterExit: o.laterExit, holdGroup: o.holdGroup, timeout: o.timeout,
 		}
 		if cache != nil {
 			return r.handleInWorktree(cache), nil

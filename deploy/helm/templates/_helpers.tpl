@@ -52,6 +52,7 @@ annotations:
 
 {{- define "waystation.image" -}}
 {{- with .Values.image -}}
+{{- if kindIs "float64" .tag }}{{ fail "image.tag is a number, and YAML reads one with a leading 0 as octal: put it in quotes" }}{{ end -}}
 {{- if .digest }}{{ .repository }}@{{ .digest }}{{ else }}{{ .repository }}:{{ .tag | default $.Chart.AppVersion | include "waystation.text" }}{{ end -}}
 {{- end -}}
 {{- end -}}

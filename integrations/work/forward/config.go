@@ -39,7 +39,7 @@ type Config struct {
 	StateInBody bool
 	// MaxHeaders limits a request's headers, in bytes. Metadata that does not fit is omitted.
 	MaxHeaders int
-	// Retry lists the statuses that cause a retry, in addition to 402, 408, 425, 429, 498 and 5xx.
+	// Retry lists the statuses that cause a retry, in addition to 402, 408, 409, 425, 429, 498 and 5xx.
 	Retry Statuses
 	// Timeout limits one request, including its response.
 	Timeout time.Duration
@@ -82,7 +82,7 @@ const (
 // DefaultConfig returns the default settings.
 func DefaultConfig() Config {
 	return Config{
-		Timeout: 30 * time.Second, MaxResult: command.MaxResultBytes, MaxHeaders: 15 << 10, Retry: defaultRetry(), OutageGrace: provider.DefaultGrace,
+		Timeout: client.DefaultPacketTimeout, MaxResult: command.MaxResultBytes, MaxHeaders: 15 << 10, Retry: defaultRetry(), OutageGrace: provider.DefaultGrace,
 		Warn: func(*client.Delivery, string) {},
 		Pool: PoolConfig{KeepMin: 5, KeepMax: 20, Burst: 10, Wait: 30 * time.Second},
 	}

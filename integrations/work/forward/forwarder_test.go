@@ -72,7 +72,7 @@ func TestNoRequestUnderALostLease(t *testing.T) {
 // The settlement for each status.
 func TestVerdicts(t *testing.T) {
 	for status, want := range map[int]string{
-		200: "done", 201: "done", 204: "done", 400: "dead", 409: "dead", 413: "dead", 422: "dead",
+		200: "done", 201: "done", 204: "done", 400: "dead", 409: "retry", 413: "dead", 422: "dead",
 		301: "retry", 302: "retry", 307: "retry", 401: "retry", 403: "retry", 404: "retry", 405: "retry", 410: "retry", 415: "retry", // not specific to the packet
 		408: "retry", 425: "retry", 429: "retry", 500: "retry", 502: "retry", 503: "retry", 599: "retry",
 	} {
@@ -112,8 +112,8 @@ func TestVerdicts(t *testing.T) {
 // The operator chooses which statuses are retried.
 func TestStatuses(t *testing.T) {
 	for text, x := range map[string]struct{ again, dead []int }{
-		"":        {[]int{429, 500}, []int{301, 404, 409}},
-		"409":     {[]int{409, 429, 503}, []int{404, 410}},
+		"":        {[]int{409, 429, 500}, []int{301, 404, 422}},
+		"422":     {[]int{422, 429, 503}, []int{404, 410}},
 		"404,4xx": {[]int{400, 404, 422}, []int{302}},
 		" 3XX ":   {[]int{302, 308}, []int{404}},
 	} {

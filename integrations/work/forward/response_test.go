@@ -45,7 +45,7 @@ func TestWhichClientErrorsAreRetriedByDefault(t *testing.T) {
 			retried = append(retried, status)
 		}
 	}
-	if want := []int{401, 402, 403, 404, 405, 407, 408, 410, 415, 421, 425, 426, 429, 498}; !slices.Equal(retried, want) {
+	if want := []int{401, 402, 403, 404, 405, 407, 408, 409, 410, 415, 421, 425, 426, 429, 498}; !slices.Equal(retried, want) {
 		t.Errorf("got %v, want %v", retried, want)
 	}
 }

@@ -298,3 +298,12 @@ func TestOutageQuotesItsOwnErrorAndNotThatOfAHeldTenant(t *testing.T) {
 		wantParts(c.t, c.awaitFindings("group_held default g").Findings[0].Reason, "503: the model is down")
 	})
 }
+
+func TestTenantOfAPausedGroupWaitsForThePause(t *testing.T) {
+	withTenants(t, `,"rate_limit":1,"rate_period":"1h"`, func(c team, _ []*fixture) {
+		c.workFor(2*time.Second, always(succeed))
+		c.do("POST /v1/groups/g", `{"paused":true}`, nil)
+		advance(time.Second)
+		c.want("GET /v1/groups/g/tenants", "", http.StatusOK, `"reason":"paused"`, "group resume g")
+	})
+}

@@ -57,7 +57,7 @@ func (c *Control) countTenantsLocally(ctx context.Context, q *peerv1.CountTenant
 			return nil, err
 		}
 		why := c.cfg.WhyWaiting(repository.PartitionID(q.GetPartition()), x.g.ID, name)
-		if why.OfTenant || t.GetWaiting() > 0 {
+		if why.OfTenant || t.GetWaiting() > 0 || x.g.Paused {
 			t.Status = cmp.Or(limitStatus(x.g, t.GetName(), why, x.nowMs), t.GetStatus())
 		}
 	}
