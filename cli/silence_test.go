@@ -19,7 +19,8 @@ func TestNothingHappensIsExplained(t *testing.T) {
 			says(t, exitFailure, "now blocks this repository", "--sequence 1")
 	})
 	t.Run("a call that nobody answers", func(t *testing.T) {
-		cli(t, "question", "call", "--repo", "acme/web", "--group", "idle", "--wait", "300ms").says(t, exitFailure, "idle: no_worker", "work --group idle")
+		cli(t, "question", "send", "--repo", "acme/web", "--id", "q").says(t, exitOK) // a busy node may take longer than the call waits
+		cli(t, "question", "call", "--repo", "acme/web", "--id", "q", "--group", "idle", "--wait", "300ms").says(t, exitFailure, "idle: no_worker", "work --group idle")
 	})
 	t.Run("a dead letter that was redriven", func(t *testing.T) {
 		redrive := []string{"dead", "redrive", "--group", "block", "--repo", "acme/api", "--sequence", "1"}

@@ -28,7 +28,7 @@ func TestStateCommands(t *testing.T) {
 	line(t, "", "group seek g --to now").says(t, exitUsage, "--state keep", "--state reset")
 	line(t, "", "group seek g --to now --state keep --yes").says(t, exitOK)
 	line(t, "", "state get b --group g").says(t, exitOK, "x")
-	line(t, "", "group seek g --to now --state reset").says(t, exitUsage, "would delete 1 state", "repeat the sends", "--yes")
+	line(t, "", "group seek g --to now --state reset --repeat-effects").says(t, exitUsage, "would delete 1 state", "repeat the sends", "--yes")
 	line(t, "", "group seek g --to now --state reset --yes").says(t, exitOK)
 	line(t, "", "state list --group g").says(t, exitOK, "found no states")
 }

@@ -13,7 +13,6 @@ import (
 
 	"github.com/waystation/waystation/client"
 	"github.com/waystation/waystation/internal/command"
-	"github.com/waystation/waystation/internal/enum"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
@@ -131,7 +130,9 @@ func cancelAllTimers(ctx context.Context, cmd *command.Invocation, repo string, 
 	for i := 0; i < len(timers) && ctx.Err() == nil; i++ {
 		calls.Go(func() error {
 			resp, err := cmd.Node.CancelTimer(ctx, &waystationv1.CancelTimerRequest{RepoId: timers[i].GetRepoId(), Name: timers[i].GetName()})
-			cancelled.Add(enum.Bit[uint64](resp.GetCancelled()))
+			if resp.GetCancelled() {
+				cancelled.Add(1)
+			}
 			return err
 		})
 	}

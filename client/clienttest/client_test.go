@@ -89,7 +89,8 @@ func TestKeySurvivesRetriesAndRedrives(t *testing.T) {
 				testkit.Equal(t, "redrive", c.RedriveDeadLetter(ctx, "g", d.RepoID, d.Sequence), nil)
 			}
 		}
-		testkit.Equal(t, "keys", keys, slices.Repeat([]string{"r#1"}, 9))
+		testkit.Equal(t, "keys", keys, slices.Repeat(keys[:1], 9))
+		testkit.Equal(t, "the form of the key", strings.HasPrefix(keys[0], "r#1@"), true)
 		testkit.Equal(t, "outcomes", outcomes, slices.Repeat([]client.WorkOutcome{client.WorkRetry, client.WorkDead}, 3))
 	}, client.WithObserver(client.Observer{OnWorked: func(e client.WorkEvent) { outcomes = append(outcomes, e.Outcome) }}))
 }

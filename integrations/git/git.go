@@ -69,8 +69,8 @@ func gitInstallFlags(cmd *command.Invocation) (apply func(context.Context, *gits
 	cmd.String("url", "", "`URL` from which workers can fetch, without its password or token (default: the repository's path)")
 	cmd.String("refs", defaults.Refs, "comma-separated `LIST` of the refs, or folders of refs, to send")
 	cmd.Var(&maxBytes, "max-bytes", "leave out content above this `SIZE`, and mark its packet as too large")
-	omit := cmd.StringSlice("omit", nil, "in a working copy, withhold this `FILE` or folder, besides .env, *.pem and the like: a name or a path, which may have *; repeatable")
-	allow := cmd.StringSlice("allow", nil, "send this `FILE` or folder even if it has a private name or a credential; written like --omit, which overrides it; repeatable")
+	omit := cmd.StringArray("omit", nil, "in a working copy, withhold this `FILE` or folder, besides .env, *.pem and the like: a name or a path, which may have *; repeatable")
+	allow := cmd.StringArray("allow", nil, "send this `FILE` or folder even if it has a private name or a credential; written like --omit, which overrides it; repeatable")
 	cmd.String("outbox", "", "`DIR` in which packets wait for a node (default: waystation/outbox in the Git folder)")
 	return func(ctx context.Context, repo *gitsend.Repository, s *gitsend.Settings) (err error) {
 		if cmd.Changed("team") {

@@ -81,12 +81,15 @@ func (r *testRun) inspector() *client.Client { return cmp.Or(r.adminClient, r.pu
 // createGroup creates the load's consumer group. Its workers have no filter, so they do not create it, and a scenario may
 // publish before they start. On a --target, other groups would finish the first packets, which deletes them.
 func (r *testRun) createGroup(ctx context.Context) error {
-	var settings *waystationv1.GroupSettings
+	settings := &waystationv1.GroupSettings{}
 	if r.o.Scenario.Durable.Stateful {
 		settings = &waystationv1.GroupSettings{Stateful: new(true)}
 	}
 	if r.o.Scenario.Name == options.Isolation { // the failing repository must drain soon after the load ends
 		settings = &waystationv1.GroupSettings{MaxAttempts: new(uint32(5)), OrderPolicy: new("skip")}
+	}
+	if r.adminClient != nil { // the workers' key reaches only these
+		settings.Repos = []string{r.names.prefix + "*"}
 	}
 	err := r.admin.createGroup(ctx, r.namespace, r.names.group, settings)
 	if status.Code(err) == codes.PermissionDenied {

@@ -38,8 +38,8 @@ var table = map[string][]string{
 	"node/program":              {"node", "cli", "integrations", "actors/idfill", "storage", "internal/certs", "internal/command", "internal/host"},
 	"node/embedded":             {"node", "integrations/webhook", "cluster/gossip", "storage/memfs"},
 	"node/plug":                 {"messages"},
-	"cli":                       {"cli", "integrations", "node", "actors", "docs", "client", "messages", "internal/protocol", "internal/atomicfile", "internal/cadence", "internal/certs", "internal/check", "internal/command", "internal/days", "internal/errorgroup", "internal/freeport", "internal/host", "internal/lazy", "internal/login", "internal/owner", "internal/pemfile", "internal/plaintext", "internal/yamltext"},                                                     // narrowed in rooms_test.go
-	"integrations":              {"integrations", "node", "client", "messages", "internal/protocol", "internal/atomicfile", "internal/cadence", "internal/check", "internal/command", "internal/credential", "internal/days", "internal/decode", "internal/excerpt", "internal/filelock", "internal/host", "internal/lazy", "internal/metric", "internal/nearby", "internal/owner", "internal/parallel", "internal/plaintext", "internal/shell", "internal/size", "internal/workerid"}, // narrowed in rooms_test.go
+	"cli":                       {"cli", "integrations", "node", "actors", "docs", "client", "messages", "internal/protocol", "internal/atomicfile", "internal/cadence", "internal/certs", "internal/check", "internal/command", "internal/days", "internal/errorgroup", "internal/freeport", "internal/host", "internal/lazy", "internal/login", "internal/owner", "internal/pemfile", "internal/plaintext", "internal/yamltext"},                                                                              // narrowed in rooms_test.go
+	"integrations":              {"integrations", "node", "client", "messages", "internal/protocol", "internal/secretfilter", "internal/atomicfile", "internal/cadence", "internal/check", "internal/command", "internal/credential", "internal/days", "internal/decode", "internal/excerpt", "internal/filelock", "internal/host", "internal/lazy", "internal/metric", "internal/nearby", "internal/owner", "internal/parallel", "internal/plaintext", "internal/shell", "internal/size", "internal/workerid"}, // narrowed in rooms_test.go
 	"loadtest":                  {"loadtest", "client", "messages", "internal/protocol", "internal/alarm", "internal/cadence", "internal/check", "internal/clientenv", "internal/cpulabel", "internal/enum", "internal/freeport", "internal/host", "internal/parallel", "internal/prefetch", "internal/tokenbucket", "internal/credential", "internal/shell"},
 	"systemtest/sim":            {"systemtest/sim", "actors", "cluster", "storage", "messages", "internal/protocol", "internal/invariant", "internal/distance"},
 	"internal/command":          {"client", "messages", "internal/protocol", "internal/cadence", "internal/credential", "internal/excerpt", "internal/host", "internal/lazy", "internal/local", "internal/login", "internal/nearby", "internal/option", "internal/otlp", "internal/parallel", "internal/shell", "internal/size"},
@@ -58,6 +58,7 @@ var table = map[string][]string{
 	"internal/nearby":           {"internal/protocol/clusterid"},
 	"internal/noreplay":         {},
 	"internal/pemfile":          {},
+	"internal/secretfilter":     {"internal/lazy"},
 	"internal/yamltext":         {},
 	"internal/plaintext":        {},
 	"internal/shell":            {},

@@ -312,8 +312,8 @@ var bugs = []bug{
 	},
 	{
 		name: "a cancelled timer's packet is delivered", promise: "next",
-		file: "actors/repository/timer.go",
-		old:  "return m.withdrawFired(r, old.Fired, asking)", new: "return r != nil, nil",
+		file: "actors/repository/timer_cancel.go",
+		old:  "all, awaited, err := m.withdrawFired(r, seq, asking)", new: "all, awaited, err := seq != 0, false, error(nil)",
 		pkg: "actors/repository", test: "TestEffectsAgainstModel",
 	},
 	{

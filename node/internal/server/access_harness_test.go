@@ -59,6 +59,14 @@ func startKeyed(t testing.TB, change ...func(*config.Config)) keyHolder {
 	return root
 }
 
+// admitting lets a new node join with the cluster's first key.
+func (h keyHolder) admitting(name string) func(*config.Config) {
+	return func(c *config.Config) {
+		joining(h.n, name)(c)
+		c.Security.AdminKeyFile = keyFile(h.t, h.key)
+	}
+}
+
 func (h keyHolder) context(ctx context.Context) context.Context {
 	if h.key != "" {
 		ctx = metadata.AppendToOutgoingContext(ctx, "authorization", "Bearer "+h.key)

@@ -191,7 +191,7 @@ func TestAuditHasEveryChange(t *testing.T) {
 		operator.wantRecorded(changesOfAnOperator(), name == "http", "all=true", byOperator)
 	}
 
-	spare := start(t, dataDir(t), joining(operator.n, "spare"), func(c *config.Config) { c.Zone = "a" })
+	spare := start(t, dataDir(t), operator.admitting("spare"), func(c *config.Config) { c.Zone = "a" })
 	operator.wantRecorded(changesOfNodes(), false, "all=true", byOperator)
 	says(t, spare.end(), "removed")
 
@@ -278,7 +278,7 @@ func TestAuditIsInTheFileAfterARestartAndOnOtherNodes(t *testing.T) {
 
 	operator.n.stop()
 	operator.n = start(t, operator.n.dir, settings)
-	second := operator.at(start(t, dataDir(t), joining(operator.n, "second")))
+	second := operator.at(start(t, dataDir(t), operator.admitting("second")))
 	for _, h := range []keyHolder{operator, second} {
 		if got := h.awaitRecord("all=true", "group create", "early"); got != early {
 			t.Errorf("got %+v, want %+v", got, early)

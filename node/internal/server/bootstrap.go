@@ -125,11 +125,11 @@ func (bs *bootstrapper) joinOrCreateCluster(ctx context.Context, m *member.Membe
 	return m.JoinOrCreate(ctx, d.GossipAddresses(), d.Choice == discovery.Bootstrap)
 }
 
-// self describes this node to discovery. It must not be called before joinOrCreateCluster.
+// self describes this node to discovery.
 func (bs *bootstrapper) self(node identity.NodeID) discovery.Self {
 	self := discovery.Self{Node: node, DataDir: bs.cfg.DataDir}
-	if b := bs.member.Load().Membership(); b != nil {
-		self.Cluster = b.Cluster
+	if m := bs.member.Load(); m != nil && m.Membership() != nil {
+		self.Cluster = m.Membership().Cluster
 	}
 	return self
 }

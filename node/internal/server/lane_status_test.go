@@ -60,7 +60,7 @@ func statusAnywhere(t *testing.T, group string, at, asked *node) {
 			t.Fatalf("dead letters: %v", out.Dead)
 		}
 		x := out.Dead[0]
-		if got := fmt.Sprintln(x["sequence"], x["first_sequence"], x["worker"], x["worker_version"], x["last_error"]); got != fmt.Sprintln(seq, "1 ci-4 7 bad", fails+"#1") {
+		if got := fmt.Sprintln(x["sequence"], x["first_sequence"], x["worker"], x["worker_version"], x["last_error"]); got != fmt.Sprintln(seq, "1 ci-4 7 bad", fmt.Sprint(fails, "#1@", x["key_scope"])) {
 			t.Errorf("dead letter: %s", got)
 		}
 		await(t, "the redrive", func() bool { return asked.http("POST", "/v1/groups/"+group+"/dead/redrive", "{}", nil) == 200 })

@@ -206,12 +206,14 @@ func TestNextStepAcrossAKilledLeader(t *testing.T) {
 func TestNextStepNeedsTheRightToPublish(t *testing.T) {
 	t.Parallel()
 	root := startKeyed(t).team("shop")
+	root.must("DeleteGroup", `{"name":"ci"}`, nil)
+	root.must("CreateGroup", `{"name":"ci","settings":{"repos":["acme/*"]}}`, nil)
 	root.must("Publish", packetFor("acme/api"), nil)
 	d := root.pullOne("ci")
 	worker := root.create("worker", grantWork)
-	elsewhere := root.create("elsewhere", `"grant":{"allow":["work","publish"],"groups":["ci"],"repos":["other/*"]}`)
+	narrow := root.create("narrow", `"grant":{"allow":["work","publish"],"groups":["ci"],"repos":["acme/*"]}`)
 	testkit.Equal(t, "without publish", worker.settleWith("ci", d, doneWithNext).GetError().GetCode(), "PERMISSION_DENIED")
-	testkit.Equal(t, "another repository", elsewhere.settleWith("ci", d, doneWithNext).GetError().GetCode(), "PERMISSION_DENIED")
+	testkit.Equal(t, "another repository", narrow.settleWith("ci", d, `"outcome":"DONE","next":[{"repo_id":"other/a"}]`).GetError().GetCode(), "PERMISSION_DENIED")
 
 	var both waystationv1.SettleResponse
 	worker.must("Settle", `{"group":"ci","settlements":[`+settlementOf(d, doneWithNext)+`,{"repo_id":"x"}]}`, &both)

@@ -296,7 +296,7 @@ func TestLiveOutputNeedsItsLevel(t *testing.T) {
 func TestLiveOutputWithKeys(t *testing.T) {
 	t.Parallel()
 	root := startKeyed(t)
-	second := start(t, dataDir(t), joining(root.n, "second"))
+	second := start(t, dataDir(t), root.admitting("second"))
 	acme := root.team("acme")
 	root.team("other")
 	worker := acme.newKey(`"name":"w","allow":["work"],"groups":["ci"]`).at(second)

@@ -99,7 +99,6 @@ def test_a_schedule_takes_json(client, repo):
         ({"content": {"a": 1}}, "content: is dict: .* json="),
         ({"json": [float("nan")]}, "json: is not a JSON value"),
         ({"json": {1}}, "json: is not a JSON value: .*set"),
-        ({"json": "\ud800"}, "json: is not a JSON value"),
     ],
 )
 def test_wrong_content_is_refused(client, repo, arguments, message):

@@ -56,7 +56,8 @@ def test_packet_has_the_fields_of_its_sender(queue):
     queue.start(seen.append, name="w1", version="2", metadata={"zone": "a"})
     (p,) = queue.until(lambda: seen)
     assert (p.text, p.id, p.kind, p.metadata, p.priority, p.cost) == ("text ✓", *fields.values())
-    assert (p.base_repo, p.key, p.attempt, p.depth, p.suspect) == ("acme/é", f"{p.repo}#1", 1, 0, False)
+    assert (p.base_repo, p.attempt, p.depth, p.suspect) == ("acme/é", 1, 0, False)
+    assert p.key.removeprefix(f"{p.repo}#1@").isdigit()
     assert p.repo != p.base_repo
     assert abs(p.accepted_at.timestamp() - time.time()) < 120
     (worker,) = queue.workers()
@@ -81,7 +82,7 @@ def test_exceptions_settle_the_packet(queue):
 
     def handler(packet):
         calls.setdefault(packet.repo, []).append((packet.sequence, packet.attempt, time.monotonic()))
-        if packet.key == "bug#1":
+        if packet.key.startswith("bug#1@"):
             raise KeyError("\udc80" + "é" * 9000)
         if packet.repo == "exit":
             raise SystemExit(3)

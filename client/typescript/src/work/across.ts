@@ -1,5 +1,6 @@
 import { afterRenewals, type Call } from "./call.js";
 import type { Delivery } from "./delivery.js";
+import { nameOf } from "./name.js";
 import type { WorkConfig } from "./options.js";
 import { isHold, isRetry, TimeLimitExceeded } from "./outcomes.js";
 import type { AcrossHandler } from "./packet.js";
@@ -97,7 +98,7 @@ export class Batcher {
   private singleOut(packet: Delivery, reason: Error): void {
     if (this.singledOut.size >= MAX_SINGLED_OUT) this.singledOut.clear();
     this.singledOut.add(packet.key);
-    this.onWarning(`packet ${packet.key} runs again alone`, reason);
+    this.onWarning(`packet ${nameOf(packet)} runs again alone`, reason);
   }
 
   private call(members: Member[]): Promise<void> {

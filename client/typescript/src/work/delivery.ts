@@ -7,6 +7,7 @@ import { type Content, type ContentEncoding, type Priority, readPacket, type Wir
 import { decodeText, malformed, parseJson, Reader } from "../wire/reader.js";
 import { Effects } from "./effects.js";
 import { lateWarning } from "./late.js";
+import { nameOf } from "./name.js";
 import type { WorkConfig } from "./options.js";
 import { Retry } from "./outcomes.js";
 import { AWAITS_RENEWAL, type BatchPacket, type CallState, type DeliveredPacket, EXTEND_LEASE, type Extendable, type Limited, type NextOptions, type Output, RESTART_LIMIT, TRACE, type Traced } from "./packet.js";
@@ -281,7 +282,7 @@ export class Delivery implements BatchPacket, Extendable, Limited, DeliveredPack
       return this.#context.compression.decompress(content, encoding);
     } catch (error) {
       if (!(error instanceof WaystationError) || error.code !== "UNIMPLEMENTED") throw error;
-      this.#context.config.onWarning(`packet ${this.key} cannot be read`, error);
+      this.#context.config.onWarning(`packet ${nameOf(this)} cannot be read`, error);
       throw new Retry({ message: error.message, afterMs: NO_CODEC_RETRY_MS, uncharged: true });
     }
   }
@@ -303,7 +304,7 @@ export class Delivery implements BatchPacket, Extendable, Limited, DeliveredPack
     const { effects } = this;
     if (!effects?.usesTimers || !this.finished || this.stateful) return undefined; // a cluster with state knows timers
     return this.#context.requireTimers()?.catch((error: unknown) => {
-      this.#context.config.onWarning(`packet ${this.key} cannot use timers`, error);
+      this.#context.config.onWarning(`packet ${nameOf(this)} cannot use timers`, error);
       effects.unsupported = new Retry({ message: messageOf(error), uncharged: true });
     });
   }

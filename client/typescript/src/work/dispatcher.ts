@@ -3,6 +3,7 @@ import { Call } from "./call.js";
 import type { Delivery } from "./delivery.js";
 import type { Lane, Ledger } from "./ledger.js";
 import { type LeaseRef, Outcome, type Settlement } from "./messages.js";
+import { nameOf } from "./name.js";
 import type { WorkConfig } from "./options.js";
 import { isDead, isHold, isRetry, isTenantHold, LeaseLost, TimeLimitExceeded } from "./outcomes.js";
 import { ReadAhead } from "./readahead.js";
@@ -194,7 +195,7 @@ export class Dispatcher {
       const settlement = fails ? failedSettlement(packet, error, holdTenantMs) : doneSettlement(packet);
       list.push(settlement);
       settled++;
-      if (fails && !isDead(error) && !isRetry(error)) this.config.onWarning(`packet ${packet.key} has failed`, error);
+      if (fails && !isDead(error) && !isRetry(error)) this.config.onWarning(`packet ${nameOf(packet)} has failed`, error);
       if (!(succeeded = settlement.outcome === Outcome.Done)) break;
     }
     if (call.state === undefined) {
@@ -243,7 +244,7 @@ export class Dispatcher {
       if (now - call.limitFrom >= timeLimitMs) {
         this.abandon(lane, new TimeLimitExceeded(timeLimitMs));
       } else if (call.reason !== undefined && now - call.revokedAt >= Math.max(lane.leaseMs, drainTimeoutMs)) {
-        this.config.onWarning(`packet ${call.packets[0].key} was cancelled, but its handler does not return`, call.reason);
+        this.config.onWarning(`packet ${nameOf(call.packets[0])} was cancelled, but its handler does not return`, call.reason);
         this.abandon(lane, call.reason);
       }
     }

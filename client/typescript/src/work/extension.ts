@@ -2,6 +2,7 @@ import { checkInteger } from "../check.js";
 import { StaleLeaseError, WaystationError } from "../errors.js";
 import type { Delivery } from "./delivery.js";
 import type { Lane, Ledger } from "./ledger.js";
+import { nameOf } from "./name.js";
 import { MAX_LEASE_MS, type WorkContext } from "./options.js";
 import { EXTEND_LEASE, type Extendable, type Packet } from "./packet.js";
 
@@ -24,7 +25,7 @@ export function queueExtension(context: WorkContext, ledger: Ledger, packet: Del
   lane.extending = Promise.resolve(lane.extending)
     .then(() => extend(context, lane, packet, length, until))
     .catch((error: unknown) => {
-      if (!(error instanceof StaleLeaseError)) context.config.onWarning(`the lease of ${packet.key} was not extended`, error);
+      if (!(error instanceof StaleLeaseError)) context.config.onWarning(`the lease of ${nameOf(packet)} was not extended`, error);
     });
 }
 

@@ -2,6 +2,7 @@ import { WaystationError } from "../errors.js";
 import { onAbort, watchdog } from "../timing.js";
 import { concat, toBase64, toBytes } from "../wire/bytes.js";
 import { checkContent, type Content } from "../wire/packet.js";
+import { nameOf } from "./name.js";
 import type { WorkContext } from "./options.js";
 import { LeaseLost } from "./outcomes.js";
 import type { CallState, Output, PacketData } from "./packet.js";
@@ -53,7 +54,7 @@ export class OutputWriter implements Output {
       this.givenUp.abort();
       this.unsent = [];
       const leaseEnded = error instanceof LeaseLost || (error instanceof WaystationError && error.code === "STALE_LEASE");
-      if (!leaseEnded) this.context.config.onWarning(`live output of ${this.packet.key} was lost`, error);
+      if (!leaseEnded) this.context.config.onWarning(`live output of ${nameOf(this.packet)} was lost`, error);
     } finally {
       unlisten();
       this.sending = undefined;

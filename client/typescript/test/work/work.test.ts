@@ -51,8 +51,8 @@ describe("work", () => {
     const packet = packets.get(g.repo("ä ?"))!;
     const { text, id, kind, priority, cost, metadata, key, attempt } = packet;
     assert.deepEqual(
-      { text, id, kind, priority, cost, metadata, key, attempt },
-      { text: "größer", id: "p", kind: "diff", priority: "high", cost: 7, metadata: { a: "b" }, key: `${g.repo("ä ?")}#1`, attempt: 1 },
+      { text, id, kind, priority, cost, metadata, key: key.replace(/@\d+$/, "@SCOPE"), attempt },
+      { text: "größer", id: "p", kind: "diff", priority: "high", cost: 7, metadata: { a: "b" }, key: `${g.repo("ä ?")}#1@SCOPE`, attempt: 1 },
     );
     assert.ok(Math.abs(Date.now() - packet.acceptedAt.getTime()) < LIMIT.timeout);
     assert.match(packets.get(g.repo("u"))!.repo, /~unordered-/);
