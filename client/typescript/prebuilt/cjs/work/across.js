@@ -2,6 +2,7 @@
 Object.defineProperty(exports, "__esModule", { value: true });
 exports.Batcher = void 0;
 const call_js_1 = require("./call.js");
+const name_js_1 = require("./name.js");
 const outcomes_js_1 = require("./outcomes.js");
 const MAX_SINGLED_OUT = 1 << 16;
 /**
@@ -93,7 +94,7 @@ class Batcher {
         if (this.singledOut.size >= MAX_SINGLED_OUT)
             this.singledOut.clear();
         this.singledOut.add(packet.key);
-        this.onWarning(`packet ${packet.key} runs again alone`, reason);
+        this.onWarning(`packet ${(0, name_js_1.nameOf)(packet)} runs again alone`, reason);
     }
     call(members) {
         return (0, call_js_1.afterRenewals)(() => members.some(({ call }) => call.awaitsRenewal), () => this.callNow(members));

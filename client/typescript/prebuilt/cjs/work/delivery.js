@@ -9,6 +9,7 @@ const packet_js_1 = require("../wire/packet.js");
 const reader_js_1 = require("../wire/reader.js");
 const effects_js_1 = require("./effects.js");
 const late_js_1 = require("./late.js");
+const name_js_1 = require("./name.js");
 const outcomes_js_1 = require("./outcomes.js");
 const packet_js_2 = require("./packet.js");
 const state_js_1 = require("./state.js");
@@ -295,7 +296,7 @@ class Delivery {
         catch (error) {
             if (!(error instanceof errors_js_1.WaystationError) || error.code !== "UNIMPLEMENTED")
                 throw error;
-            this.#context.config.onWarning(`packet ${this.key} cannot be read`, error);
+            this.#context.config.onWarning(`packet ${(0, name_js_1.nameOf)(this)} cannot be read`, error);
             throw new outcomes_js_1.Retry({ message: error.message, afterMs: NO_CODEC_RETRY_MS, uncharged: true });
         }
     }
@@ -316,7 +317,7 @@ class Delivery {
         if (!effects?.usesTimers || !this.finished || this.stateful)
             return undefined; // a cluster with state knows timers
         return this.#context.requireTimers()?.catch((error) => {
-            this.#context.config.onWarning(`packet ${this.key} cannot use timers`, error);
+            this.#context.config.onWarning(`packet ${(0, name_js_1.nameOf)(this)} cannot use timers`, error);
             effects.unsupported = new outcomes_js_1.Retry({ message: (0, errors_js_1.messageOf)(error), uncharged: true });
         });
     }

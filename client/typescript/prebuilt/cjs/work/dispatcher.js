@@ -4,6 +4,7 @@ exports.Dispatcher = void 0;
 const breaker_js_1 = require("./breaker.js");
 const call_js_1 = require("./call.js");
 const messages_js_1 = require("./messages.js");
+const name_js_1 = require("./name.js");
 const outcomes_js_1 = require("./outcomes.js");
 const readahead_js_1 = require("./readahead.js");
 const settlement_js_1 = require("./settlement.js");
@@ -203,7 +204,7 @@ class Dispatcher {
             list.push(settlement);
             settled++;
             if (fails && !(0, outcomes_js_1.isDead)(error) && !(0, outcomes_js_1.isRetry)(error))
-                this.config.onWarning(`packet ${packet.key} has failed`, error);
+                this.config.onWarning(`packet ${(0, name_js_1.nameOf)(packet)} has failed`, error);
             if (!(succeeded = settlement.outcome === messages_js_1.Outcome.Done))
                 break;
         }
@@ -261,7 +262,7 @@ class Dispatcher {
                 this.abandon(lane, new outcomes_js_1.TimeLimitExceeded(timeLimitMs));
             }
             else if (call.reason !== undefined && now - call.revokedAt >= Math.max(lane.leaseMs, drainTimeoutMs)) {
-                this.config.onWarning(`packet ${call.packets[0].key} was cancelled, but its handler does not return`, call.reason);
+                this.config.onWarning(`packet ${(0, name_js_1.nameOf)(call.packets[0])} was cancelled, but its handler does not return`, call.reason);
                 this.abandon(lane, call.reason);
             }
         }

@@ -4,6 +4,7 @@ exports.extendLease = extendLease;
 exports.queueExtension = queueExtension;
 const check_js_1 = require("../check.js");
 const errors_js_1 = require("../errors.js");
+const name_js_1 = require("./name.js");
 const options_js_1 = require("./options.js");
 const packet_js_1 = require("./packet.js");
 /**
@@ -26,7 +27,7 @@ function queueExtension(context, ledger, packet, ms) {
         .then(() => extend(context, lane, packet, length, until))
         .catch((error) => {
         if (!(error instanceof errors_js_1.StaleLeaseError))
-            context.config.onWarning(`the lease of ${packet.key} was not extended`, error);
+            context.config.onWarning(`the lease of ${(0, name_js_1.nameOf)(packet)} was not extended`, error);
     });
 }
 async function extend({ connection, config }, lane, packet, length, until) {

@@ -5,6 +5,7 @@ const errors_js_1 = require("../errors.js");
 const timing_js_1 = require("../timing.js");
 const bytes_js_1 = require("../wire/bytes.js");
 const packet_js_1 = require("../wire/packet.js");
+const name_js_1 = require("./name.js");
 const outcomes_js_1 = require("./outcomes.js");
 /** One byte more than the node's limit, so that the node marks longer output as truncated. */
 const MAX_BYTES = (1 << 20) + 1;
@@ -61,7 +62,7 @@ class OutputWriter {
             this.unsent = [];
             const leaseEnded = error instanceof outcomes_js_1.LeaseLost || (error instanceof errors_js_1.WaystationError && error.code === "STALE_LEASE");
             if (!leaseEnded)
-                this.context.config.onWarning(`live output of ${this.packet.key} was lost`, error);
+                this.context.config.onWarning(`live output of ${(0, name_js_1.nameOf)(this.packet)} was lost`, error);
         }
         finally {
             unlisten();

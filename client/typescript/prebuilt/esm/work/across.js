@@ -1,4 +1,5 @@
 import { afterRenewals } from "./call.js";
+import { nameOf } from "./name.js";
 import { isHold, isRetry, TimeLimitExceeded } from "./outcomes.js";
 const MAX_SINGLED_OUT = 1 << 16;
 /**
@@ -90,7 +91,7 @@ export class Batcher {
         if (this.singledOut.size >= MAX_SINGLED_OUT)
             this.singledOut.clear();
         this.singledOut.add(packet.key);
-        this.onWarning(`packet ${packet.key} runs again alone`, reason);
+        this.onWarning(`packet ${nameOf(packet)} runs again alone`, reason);
     }
     call(members) {
         return afterRenewals(() => members.some(({ call }) => call.awaitsRenewal), () => this.callNow(members));

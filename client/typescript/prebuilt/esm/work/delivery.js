@@ -6,6 +6,7 @@ import { readPacket } from "../wire/packet.js";
 import { decodeText, malformed, parseJson, Reader } from "../wire/reader.js";
 import { Effects } from "./effects.js";
 import { lateWarning } from "./late.js";
+import { nameOf } from "./name.js";
 import { Retry } from "./outcomes.js";
 import { AWAITS_RENEWAL, EXTEND_LEASE, RESTART_LIMIT, TRACE } from "./packet.js";
 import { encodeCheckpoint, parseState, readState, writeState } from "./state.js";
@@ -292,7 +293,7 @@ export class Delivery {
         catch (error) {
             if (!(error instanceof WaystationError) || error.code !== "UNIMPLEMENTED")
                 throw error;
-            this.#context.config.onWarning(`packet ${this.key} cannot be read`, error);
+            this.#context.config.onWarning(`packet ${nameOf(this)} cannot be read`, error);
             throw new Retry({ message: error.message, afterMs: NO_CODEC_RETRY_MS, uncharged: true });
         }
     }
@@ -313,7 +314,7 @@ export class Delivery {
         if (!effects?.usesTimers || !this.finished || this.stateful)
             return undefined; // a cluster with state knows timers
         return this.#context.requireTimers()?.catch((error) => {
-            this.#context.config.onWarning(`packet ${this.key} cannot use timers`, error);
+            this.#context.config.onWarning(`packet ${nameOf(this)} cannot use timers`, error);
             effects.unsupported = new Retry({ message: messageOf(error), uncharged: true });
         });
     }

@@ -1,6 +1,7 @@
 import { Breaker } from "./breaker.js";
 import { Call } from "./call.js";
 import { Outcome } from "./messages.js";
+import { nameOf } from "./name.js";
 import { isDead, isHold, isRetry, isTenantHold, LeaseLost, TimeLimitExceeded } from "./outcomes.js";
 import { ReadAhead } from "./readahead.js";
 import { doneSettlement, failedSettlement, releaseSettlement } from "./settlement.js";
@@ -200,7 +201,7 @@ export class Dispatcher {
             list.push(settlement);
             settled++;
             if (fails && !isDead(error) && !isRetry(error))
-                this.config.onWarning(`packet ${packet.key} has failed`, error);
+                this.config.onWarning(`packet ${nameOf(packet)} has failed`, error);
             if (!(succeeded = settlement.outcome === Outcome.Done))
                 break;
         }
@@ -258,7 +259,7 @@ export class Dispatcher {
                 this.abandon(lane, new TimeLimitExceeded(timeLimitMs));
             }
             else if (call.reason !== undefined && now - call.revokedAt >= Math.max(lane.leaseMs, drainTimeoutMs)) {
-                this.config.onWarning(`packet ${call.packets[0].key} was cancelled, but its handler does not return`, call.reason);
+                this.config.onWarning(`packet ${nameOf(call.packets[0])} was cancelled, but its handler does not return`, call.reason);
                 this.abandon(lane, call.reason);
             }
         }

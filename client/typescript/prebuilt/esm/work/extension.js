@@ -1,5 +1,6 @@
 import { checkInteger } from "../check.js";
 import { StaleLeaseError, WaystationError } from "../errors.js";
+import { nameOf } from "./name.js";
 import { MAX_LEASE_MS } from "./options.js";
 import { EXTEND_LEASE } from "./packet.js";
 /**
@@ -22,7 +23,7 @@ export function queueExtension(context, ledger, packet, ms) {
         .then(() => extend(context, lane, packet, length, until))
         .catch((error) => {
         if (!(error instanceof StaleLeaseError))
-            context.config.onWarning(`the lease of ${packet.key} was not extended`, error);
+            context.config.onWarning(`the lease of ${nameOf(packet)} was not extended`, error);
     });
 }
 async function extend({ connection, config }, lane, packet, length, until) {

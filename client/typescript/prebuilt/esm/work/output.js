@@ -2,6 +2,7 @@ import { WaystationError } from "../errors.js";
 import { onAbort, watchdog } from "../timing.js";
 import { concat, toBase64, toBytes } from "../wire/bytes.js";
 import { checkContent } from "../wire/packet.js";
+import { nameOf } from "./name.js";
 import { LeaseLost } from "./outcomes.js";
 /** One byte more than the node's limit, so that the node marks longer output as truncated. */
 const MAX_BYTES = (1 << 20) + 1;
@@ -58,7 +59,7 @@ export class OutputWriter {
             this.unsent = [];
             const leaseEnded = error instanceof LeaseLost || (error instanceof WaystationError && error.code === "STALE_LEASE");
             if (!leaseEnded)
-                this.context.config.onWarning(`live output of ${this.packet.key} was lost`, error);
+                this.context.config.onWarning(`live output of ${nameOf(this.packet)} was lost`, error);
         }
         finally {
             unlisten();
