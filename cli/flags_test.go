@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/waystation/waystation/internal/command"
+	"github.com/waystation/waystation/internal/testkit"
 	"github.com/waystation/waystation/internal/testkit/fakenode"
 	"github.com/waystation/waystation/node/config"
 )
@@ -105,13 +106,21 @@ func describeFlag(f *pflag.Flag, released string) string {
 	return strings.TrimSpace(fmt.Sprintf("%s %s %s", name, f.Value.Type(), f.DefValue))
 }
 
+// changedDefaults lists the released flags whose default was changed on purpose. Each needs its step in the changelog.
+var changedDefaults = map[string]struct{ now, step string }{
+	"node --max-attempts int 5":   {"--max-attempts int 25", "create it with `--max-attempts 5"},
+	"work --max-result int 65536": {"--max-result int 1048576", "give `--max-result 0`"},
+	"work --timeout duration 30s": {"--timeout duration 1h0m0s", "give `--timeout 30s`"},
+}
+
 // Every command and flag in an earlier version of docs/reference/commands.md must still exist, so that old scripts keep
-// working. Each flag must keep its short form, type and default.
+// working. Each flag must keep its short form and type, and its default unless changedDefaults has it.
 func TestReleasedFlagsStillExist(t *testing.T) {
 	released, err := os.ReadFile("testdata/released_flags.txt")
 	if err != nil {
 		t.Fatal(err)
 	}
+	changelog := string(testkit.Must(os.ReadFile("../CHANGELOG.md")))
 	sets, command, checked := flagSets(t), "", 0
 	for line := range strings.Lines(string(released)) {
 		switch line = strings.TrimSpace(line); {
@@ -123,6 +132,9 @@ func TestReleasedFlagsStillExist(t *testing.T) {
 		case sets[command] != nil:
 			checked++
 			f := sets[command].Lookup(strings.Fields(line)[0][2:])
+			if change, ok := changedDefaults[command+" "+line]; ok && strings.Contains(changelog, change.step) {
+				line = change.now
+			}
 			if f == nil {
 				t.Errorf("%s: %q is gone", command, line)
 			} else if now := describeFlag(f, line); now != line {
