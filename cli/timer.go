@@ -125,11 +125,12 @@ func cancelAllTimers(ctx context.Context, cmd *command.Invocation, repo string, 
 		}
 	}
 	var cancelled atomic.Uint64
+	node := cmd.Node.SharedClient()
 	calls, ctx := errgroup.WithContext(ctx)
 	calls.SetLimit(256)
 	for i := 0; i < len(timers) && ctx.Err() == nil; i++ {
 		calls.Go(func() error {
-			resp, err := cmd.Node.CancelTimer(ctx, &waystationv1.CancelTimerRequest{RepoId: timers[i].GetRepoId(), Name: timers[i].GetName()})
+			resp, err := node.CancelTimer(ctx, &waystationv1.CancelTimerRequest{RepoId: timers[i].GetRepoId(), Name: timers[i].GetName()})
 			if resp.GetCancelled() {
 				cancelled.Add(1)
 			}

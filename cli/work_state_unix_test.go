@@ -75,3 +75,11 @@ func TestServiceChangesALargeStateInTheBody(t *testing.T) {
 		line(t, x[0], "call --repo r --group g").says(t, exitOK, x[1])
 	}
 }
+
+func TestMisspeltStateInTheBodyFailsTheAttempt(t *testing.T) {
+	startNode(t)
+	line(t, "", "group create g --stateful --max-attempts 1").says(t, exitOK)
+	url := serveForward(t, func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, `{"new_state":"eA=="}`) })
+	defer startCommand(t, strings.Fields("work --group g --state-in-body --forward "+url)...).stop()
+	line(t, "x", "call --repo r --group g").says(t, exitFailure, `unknown field "new_state"`)
+}

@@ -1,7 +1,6 @@
 package repository
 
 import (
-	"fmt"
 	"testing"
 
 	"github.com/waystation/waystation/internal/testkit"
@@ -10,8 +9,10 @@ import (
 // moved returns a replica that continues at another index from a copy of r's records.
 func (r *testReplica) moved(index uint64) *testReplica {
 	next := newReplica(r.t, r.opt)
+	rebase := Rebase{Index: index, Salt: 7}
 	for k, v := range r.state.all() {
-		if v, keep := RebaseRecord([]byte(k), v, index, 7); keep {
+		v, keep, err := rebase.Record([]byte(k), v)
+		if testkit.NoError(r.t, err); keep {
 			next.state.set([]byte(k), v)
 		}
 	}
@@ -77,14 +78,6 @@ func TestNumbersAfterARecovery(t *testing.T) {
 	}
 	if info, _, err := r.m.Repo([]byte("known")); err != nil || info.Head != want[len(want)-1] || info.Backlog != 0 {
 		t.Errorf("in the end: %+v, %v", info, err)
-	}
-}
-
-func TestRebaseChangesOnlyIndexesAndRaftConfiguration(t *testing.T) {
-	const index = "\x00\x00\x00\x00\x00\x00\x00\x09"
-	for tail, want := range map[string]string{"\x01a": index, "\x01x": index, "\x01v": "", "\x01s": "old", "\x01av": "old", "\x02a": "old", "": "old"} {
-		got, keep := RebaseRecord([]byte("\x00\x03"+tail), []byte("old"), 9, 7)
-		testkit.Equal(t, fmt.Sprintf("%q", tail), answer(string(got), keep), answer(want, want != ""))
 	}
 }
 

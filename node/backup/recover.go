@@ -156,12 +156,16 @@ func (r *recovery) reposition(x groupSource) error {
 	if x.empty {
 		return r.createEmpty(g, at)
 	}
-	old, failed, salt := newOverdueCounter(r.retention), error(nil), rand.Uint64()
-	change := func(k, v []byte) ([]byte, bool) {
+	old, failed := newOverdueCounter(r.retention), error(nil)
+	rebase := repository.Rebase{Index: at.Index, Salt: rand.Uint64(), NowMs: old.NowMs}
+	change := func(k, v []byte) (_ []byte, keep bool) {
 		if failed == nil {
 			v, failed = old.CountRecord(k, v)
 		}
-		return repository.RebaseRecord(k, v, at.Index, salt)
+		if failed == nil {
+			v, keep, failed = rebase.Record(k, v)
+		}
+		return v, keep
 	}
 	return r.stageRecords(g, r.state, change, func(stage *storage.Stage) error {
 		if failed != nil {

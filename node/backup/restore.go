@@ -258,11 +258,12 @@ func (t *restoreTarget) restorePartition(ctx context.Context, f File, old *repos
 	if err != nil {
 		return nil, err
 	}
-	salt := mathrand.Uint64()
+	rebase := repository.Rebase{Salt: mathrand.Uint64(), NowMs: old.NowMs}
 	head, err := t.forEachRecord(ctx, f, func(head *waystationv1.GroupHead, k, v []byte) error {
-		v, keep := repository.RebaseRecord(k, v, t.restoredPosition(head).Index, salt)
-		if !keep {
-			return nil
+		rebase.Index = t.restoredPosition(head).Index
+		v, keep, err := rebase.Record(k, v)
+		if !keep || err != nil {
+			return err
 		}
 		if v, err = old.CountRecord(k, v); err != nil {
 			return err

@@ -1,6 +1,7 @@
 package forward
 
 import (
+	"bytes"
 	"encoding/base64"
 	"encoding/json"
 	"errors"
@@ -59,7 +60,9 @@ func openEnvelope(body []byte, d *client.Delivery) (result []byte, err error) {
 	case len(body) == 0:
 		return nil, nil
 	}
-	if err := json.Unmarshal(body, &x); err != nil {
+	decoder := json.NewDecoder(bytes.NewReader(body))
+	decoder.DisallowUnknownFields() // a misspelt field would keep the old state
+	if err := decoder.Decode(&x); err != nil {
 		return nil, fmt.Errorf(`--state-in-body wants a response such as {"state": BASE64, "result": BASE64}: %w`, err)
 	}
 	switch {

@@ -30,8 +30,8 @@ const (
 	slowWrites        = 3 // the number of slow writes that causes a finding
 )
 
-// largestNamespace returns the namespace that takes the most space on this node, and what it stores here.
-func (n *node) largestNamespace() (name string, u repository.NamespaceUsage) {
+// largestNamespace returns the namespace that takes the most space on this node, what it stores here, and the bytes of all namespaces.
+func (n *node) largestNamespace() (name string, u repository.NamespaceUsage, total int64) {
 	sums, largest := map[namespace.ID]repository.NamespaceUsage{}, namespace.Default
 	for _, p := range n.relay.Partitions() {
 		p.Read(func(m *repository.View) {
@@ -42,11 +42,12 @@ func (n *node) largestNamespace() (name string, u repository.NamespaceUsage) {
 		})
 	}
 	for id, u := range sums {
+		total += int64(u.Stored)
 		if u.Stored > sums[largest].Stored {
 			largest = id
 		}
 	}
-	return n.namespaceName(largest), sums[largest]
+	return n.namespaceName(largest), sums[largest], total
 }
 
 // diskFinding reports a disk that is nearly full. Its remedy depends on what fills the disk.
@@ -62,9 +63,9 @@ func (n *node) diskFinding(free, reserve int64) *waystationv1.Finding {
 	if free < space.Floor(space.Purge, reserve) {
 		reason += ". Purges, seeks and erases wait too: stop the senders, and delete the file BALLAST in the data folder. If that is not enough, enlarge the disk"
 	}
-	ns, u := n.largestNamespace()
+	ns, u, total := n.largestNamespace()
 	f := overview.NewFinding(kind, reason, shell.InNamespace("group list", namespace.Flag(ns)))
-	switch own := max(int64(u.Stored), n.stores.state.DiskBytes()); {
+	switch own := max(total, n.stores.state.DiskBytes()); {
 	case own < reserve/8:
 		f.Command, f.Remedy = "", fmt.Sprintf("Delete other files from this disk, or enlarge it. The node stores only about %d MiB, so a purge would free too little.", own/mib)
 	case u.Held > u.Stored/2:

@@ -180,15 +180,10 @@ func TestSnapshotSlowsPublishing(t *testing.T) {
 	}
 }
 
-// The disk is only slightly larger than the data sent to it. Packets are refused before it is full,
-// and accepted again once workers have settled theirs, because the log is truncated even though it
-// no longer grows.
-func TestFullDiskIsWorkedFree(t *testing.T) {
-	t.Parallel()
-	const reserve, size = 12 << 20, 40 << 20
-	dir := dataDir(t)
-	left := func() int64 {
-		free := int64(size)
+// freeOnDiskOf measures the free space of a disk of the given size that holds only the folder.
+func freeOnDiskOf(dir string, size int64) func() int64 {
+	return func() int64 {
+		free := size
 		_ = filepath.WalkDir(dir, func(_ string, d os.DirEntry, err error) error {
 			if err == nil && !d.IsDir() {
 				if info, err := d.Info(); err == nil { // else it has just gone
@@ -199,6 +194,16 @@ func TestFullDiskIsWorkedFree(t *testing.T) {
 		})
 		return max(free, 0) // to the node, a negative number means unknown
 	}
+}
+
+// The disk is only slightly larger than the data sent to it. Packets are refused before it is full,
+// and accepted again once workers have settled theirs, because the log is truncated even though it
+// no longer grows.
+func TestFullDiskIsWorkedFree(t *testing.T) {
+	t.Parallel()
+	const reserve, size = 12 << 20, 40 << 20
+	dir := dataDir(t)
+	left := freeOnDiskOf(dir, size)
 	n := startWith(t, dir, server.Hooks{DiskFree: left}, uncompressed, func(c *config.Config) { c.Limits.DiskReserve = reserve })
 	content, sent := strings.Repeat("x", 2<<20), 0
 	await(t, "a refusal", func() bool {

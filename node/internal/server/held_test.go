@@ -108,27 +108,65 @@ func TestRebuildChangesOnlyStates(t *testing.T) {
 	}
 }
 
-// The payment that cancels one timeout is newer than the backup, and is sent again.
-func TestRestoredTimersWaitForTheirRelease(t *testing.T) {
+// The payment that cancels one timeout is newer than the copy, and is sent again.
+func TestRestoredAndRecoveredTimersWaitForTheirRelease(t *testing.T) {
+	for _, recovers := range []bool{false, true} {
+		withTimedFixture(t, func(t *testing.T, f *fixture) {
+			c, dir, data := team{fixture: f}, t.TempDir(), f.run.cfg.DataDir
+			c.do("POST /v1/groups", `{"name":"g","stateful":true}`, nil)
+			for _, repo := range []string{"paid", "unpaid"} {
+				c.do("POST /v1/repos/"+repo+"/packets", "timeout of "+repo, nil, "Waystation-Timer", "timeout", "Waystation-Timer-In", "60s")
+			}
+			testkit.Must(backup.Write(f.ctx, dir, f.admin.Export, func(backup.File) {}))
+			f.shutDown()
+			advance(time.Hour)
+			if recovers {
+				testkit.Equal(t, "timers", testkit.Must(backup.Recover([]string{data}, nil, 0, noLog())).Timers, 2)
+			} else {
+				folder, restored, err := restoreWith(t, dir, 0)
+				testkit.Equal(t, "timers, error", []any{restored.Timers, err}, []any{2, nil})
+				data = folder
+			}
+			c = team{fixture: startFixture(t, useMemoryNetwork, onRealDisk, func(in *instance) { in.cfg.DataDir = data })}
+			c.awaitFindings("timers_held")
+			c.send("paid", 1)
+			c.attempt("g", `"outcome":"done","cancel_timers":["timeout"]`)
+			testkit.Equal(t, "before the release", len(c.handleAll("g", true)), 0)
+			testkit.Equal(t, "released", testkit.Must(c.admin.ReleaseTimers(c.ctx, nil)).GetReleased(), true)
+			testkit.Equal(t, "after the release", c.handleAll("g", true), []string{"timeout of unpaid"})
+			c.awaitFindings()
+		}, onRealDisk)
+	}
+}
+
+func TestIDsDoNotAgeBeforeARestore(t *testing.T) {
 	withTimedFixture(t, func(t *testing.T, f *fixture) {
-		c, dir := team{fixture: f}, t.TempDir()
-		c.do("POST /v1/groups", `{"name":"g","stateful":true}`, nil)
-		for _, repo := range []string{"paid", "unpaid"} {
-			c.do("POST /v1/repos/"+repo+"/packets", "timeout of "+repo, nil, "Waystation-Timer", "timeout", "Waystation-Timer-In", "60s")
+		dir := t.TempDir()
+		team{fixture: f}.do("POST /v1/namespaces", `{"name":"other"}`, nil)
+		duplicates := func(f *fixture) (n int) {
+			for _, space := range []string{"default", "other"} {
+				for _, unordered := range []string{"false", "true"} {
+					var got struct{ Duplicate bool }
+					team{fixture: f}.do("POST /v1/repos/r/packets", "x", &got, "Waystation-Namespace", space, "Waystation-Packet-Id", "id-"+unordered, "Waystation-Unordered", unordered)
+					if got.Duplicate {
+						n++
+					}
+				}
+			}
+			return n
 		}
+		for _, space := range []string{"default", "other"} {
+			team{fixture: f}.do("POST /v1/groups", `{"name":"g","start":"latest","kinds":["none"]}`, nil, "Waystation-Namespace", space)
+		}
+		testkit.Equal(t, "at first", duplicates(f), 0)
 		testkit.Must(backup.Write(f.ctx, dir, f.admin.Export, func(backup.File) {}))
 		f.shutDown()
-		advance(time.Hour)
-		data, restored, err := restoreWith(t, dir, 0)
-		testkit.Equal(t, "timers, error", []any{restored.Timers, err}, []any{2, nil})
-		c = team{fixture: startFixture(t, useMemoryNetwork, onRealDisk, func(in *instance) { in.cfg.DataDir = data })}
-		c.awaitFindings("timers_held")
-		c.send("paid", 1)
-		c.attempt("g", `"outcome":"done","cancel_timers":["timeout"]`)
-		testkit.Equal(t, "before the release", len(c.handleAll("g", true)), 0)
-		testkit.Equal(t, "released", testkit.Must(c.admin.ReleaseTimers(c.ctx, nil)).GetReleased(), true)
-		testkit.Equal(t, "after the release", c.handleAll("g", true), []string{"timeout of unpaid"})
-		c.awaitFindings()
+		advance(24 * time.Hour)
+		data, _, err := restoreWith(t, dir, 0)
+		testkit.NoError(t, err)
+		f = startFixture(t, useMemoryNetwork, onRealDisk, func(in *instance) { in.cfg.DataDir = data })
+		advance(time.Minute)
+		testkit.Equal(t, "after the restore", duplicates(f), 4)
 	})
 }
 
@@ -170,6 +208,7 @@ func TestTakeoverFromABackupKeepsTheSum(t *testing.T) {
 		testkit.Must(backup.Write(f.ctx, dir, f.admin.Export, func(backup.File) { another() }))
 		another()
 		f.shutDown()
+		advance(24 * time.Hour)
 
 		data, _, err := restoreWith(t, dir, 0)
 		testkit.NoError(t, err)
