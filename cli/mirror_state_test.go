@@ -25,5 +25,6 @@ func TestMirrorLeavesNoStateOrTimerBehindSilently(t *testing.T) {
 	line(t, "", mirror+" --packets-only").says(t, 1, "forwarded: 1", "timers wait in the source")
 	line(t, "", "timer cancel accounts/a --all"+source).says(t, 2, "cancel 3 timers", "--yes")
 	line(t, "", "timer cancel accounts/a --all --yes"+source).says(t, exitOK, "cancelled 3 timers")
+	line(t, "", "timer cancel accounts/* --all --yes"+source).says(t, exitFailure, "cancelled 0 timers")
 	line(t, "", mirror+" --packets-only").says(t, exitOK)
 }

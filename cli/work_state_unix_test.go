@@ -76,10 +76,22 @@ func TestServiceChangesALargeStateInTheBody(t *testing.T) {
 	}
 }
 
-func TestMisspeltStateInTheBodyFailsTheAttempt(t *testing.T) {
+func TestOnlyAnExactEnvelopeIsASuccess(t *testing.T) {
 	startNode(t)
 	line(t, "", "group create g --stateful --max-attempts 1").says(t, exitOK)
-	url := serveForward(t, func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, `{"new_state":"eA=="}`) })
-	defer startCommand(t, strings.Fields("work --group g --state-in-body --forward "+url)...).stop()
-	line(t, "x", "call --repo r --group g").says(t, exitFailure, `unknown field "new_state"`)
+	answers := []string{`{"new_state":"eA=="}`, ``, `null`, `{}{}`, `{}`}
+	url := serveForward(t, func(w http.ResponseWriter, r *http.Request) {
+		var in struct{ Content []byte }
+		testkit.NoError(t, json.NewDecoder(r.Body).Decode(&in))
+		fmt.Fprint(w, answers[in.Content[0]-'0'])
+	})
+	defer startCommand(t, strings.Fields("work --group g --state-in-body --breaker 0 --forward "+url)...).stop()
+	for i, answer := range answers {
+		got := line(t, fmt.Sprint(i), fmt.Sprint("call --group g --repo r", i))
+		if answer == `{}` {
+			got.says(t, exitOK)
+		} else {
+			got.says(t, exitFailure, "--state-in-body wants")
+		}
+	}
 }

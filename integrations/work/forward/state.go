@@ -2,6 +2,7 @@ package forward
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/base64"
 	"encoding/json"
 	"errors"
@@ -53,17 +54,16 @@ func (c *Config) setStateHeaders(h http.Header, d *client.Delivery) {
 
 // openEnvelope sets the state from a successful response's body, and returns the result.
 func openEnvelope(body []byte, d *client.Delivery) (result []byte, err error) {
-	var x stateEnvelope
-	switch {
-	case len(body) > command.MaxResultBytes:
+	if len(body) > command.MaxResultBytes {
 		return nil, client.Dead(fmt.Errorf("%w: the service has processed the packet, but its answer has more than %d bytes", client.ErrResultTooLarge, command.MaxResultBytes))
-	case len(body) == 0:
-		return nil, nil
 	}
+	// Only an exact envelope counts as success. A stub, a wrong route or a misspelt field would otherwise keep the old state.
+	var x *stateEnvelope
 	decoder := json.NewDecoder(bytes.NewReader(body))
-	decoder.DisallowUnknownFields() // a misspelt field would keep the old state
-	if err := decoder.Decode(&x); err != nil {
-		return nil, fmt.Errorf(`--state-in-body wants a response such as {"state": BASE64, "result": BASE64}: %w`, err)
+	decoder.DisallowUnknownFields()
+	if err := decoder.Decode(&x); err != nil || x == nil || !json.Valid(body) {
+		return nil, fmt.Errorf(`--state-in-body wants a response such as {"state": BASE64, "result": BASE64}, or {} to keep the state: %w`,
+			cmp.Or(err, errors.New("the body is not one JSON object")))
 	}
 	switch {
 	case x.State == nil:
