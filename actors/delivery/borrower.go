@@ -164,7 +164,7 @@ func (pl *partitionLeader) await(ctx context.Context, add func(*repository.Entry
 // send begins a call to the group's home. The channel gets the answer, or nil after an error.
 func (b *borrower) send(q *fair.ShareRequest) (answer <-chan *fair.ShareAnswer, abandon func()) {
 	pl, d := b.pl, b.pl.service
-	request := encodeRequest(q, d.mono())
+	request := encodeRequest(q)
 	pl.mu.Lock()
 	pl.requests++
 	request.Group, request.Partition, request.Term, request.Number = uint32(b.group), uint32(pl.id), pl.term, pl.requests

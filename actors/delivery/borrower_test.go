@@ -125,7 +125,7 @@ func TestLimitIsExactAndUsed(t *testing.T) {
 
 func TestBlockedAndIdleGroupsWriteNothing(t *testing.T) {
 	withLimits(t, time.Millisecond, func(c *repository.GroupConfig) {
-		c.RateLimit, c.RatePeriodMs, c.MaxInFlight = 5, 3_600_000, 2
+		c.RateLimit, c.RatePeriodMs, c.MaxInFlight = 3, 3_600_000, 2
 	}, func(t *testing.T, d *deliveryHarness) {
 		w := d.open(SessionConfig{Credit: 10})
 		quiet := func(what string) {
@@ -137,11 +137,11 @@ func TestBlockedAndIdleGroupsWriteNothing(t *testing.T) {
 		w.workFor(2 * time.Second)
 		quiet("idle")
 		d.fill(20, 2)
-		testkit.Equal(t, "packets", len(w.workFor(15*time.Second)), 5)
+		testkit.Equal(t, "packets", len(w.workFor(15*time.Second)), 3)
 		quiet("blocked")
 		testkit.Equal(t, "reason", d.limitedBy(numbered(1)[0]), "rate_limit")
 		d.update(func(c *repository.GroupConfig) { c.RateLimit, c.MaxInFlight = 0, 0 })
-		testkit.Equal(t, "packets without the limits", len(w.workFor(100*time.Millisecond)), 35)
+		testkit.Equal(t, "packets without the limits", len(w.workFor(100*time.Millisecond)), 37)
 	})
 }
 
@@ -268,7 +268,7 @@ func TestLoweredLimitRecallsShares(t *testing.T) {
 }
 
 func TestPullWithoutWaitGetsItsPacket(t *testing.T) {
-	for _, limits := range []func(*repository.GroupConfig){perMinute(8), func(c *repository.GroupConfig) { c.MaxInFlight = 1 }} {
+	for _, limits := range []func(*repository.GroupConfig){perMinute(16), func(c *repository.GroupConfig) { c.MaxInFlight = 1 }} {
 		withLimits(t, 10*time.Millisecond, limits, func(t *testing.T, d *deliveryHarness) {
 			for p := range repository.PartitionID(8) {
 				d.send(d.reposIn(p, 1)[0], 1)
@@ -282,10 +282,10 @@ func TestPullWithoutWaitGetsItsPacket(t *testing.T) {
 
 // One partition has borrowed the group's whole rate limit when its leader changes. The new leader must return the loan to the lender.
 func TestNewLeaderGivesBackShare(t *testing.T) {
-	withLimits(t, time.Millisecond, perMinute(10), func(t *testing.T, d *deliveryHarness) {
+	withLimits(t, time.Millisecond, perMinute(3), func(t *testing.T, d *deliveryHarness) {
 		w, first := d.open(SessionConfig{Credit: 10}), d.reposIn(3, 1)[0]
-		d.send(first, 10)
-		testkit.Equal(t, "packets", len(w.workFor(time.Second)), 10)
+		d.send(first, 3)
+		testkit.Equal(t, "packets", len(w.workFor(time.Second)), 3)
 		for _, p := range d.relay.Partitions() {
 			d.proposer.Resign(p.Group())
 			actorstest.Pass(time.Second)
@@ -293,7 +293,7 @@ func TestNewLeaderGivesBackShare(t *testing.T) {
 		}
 		d.send(d.reposIn(4, 1)[0], 20)
 		testkit.Equal(t, "packets in the same minute", len(w.workFor(50*time.Second)), 0)
-		testkit.Equal(t, "packets afterwards", len(w.workFor(10*time.Second)), 10)
+		testkit.Equal(t, "packets afterwards", len(w.workFor(10*time.Second)), 3)
 	})
 }
 

@@ -152,7 +152,7 @@ func TestLaneThatNeedsNoShareLeavesWhenItHasTheTurn(t *testing.T) {
 func TestWaitingPartitionsDoNotKeepEachOthersShare(t *testing.T) {
 	for before := range 8 {
 		withLimits(t, time.Millisecond, func(c *repository.GroupConfig) {
-			c.MaxInFlight, c.RateLimit, c.RatePeriodMs = 1, 20, 3_600_000
+			c.MaxInFlight, c.RateLimit, c.RatePeriodMs = 1, 38, 3_600_000 // a burst has 20 packets
 		}, func(t *testing.T, d *deliveryHarness) {
 			w := d.open(SessionConfig{Credit: 2})
 			d.sendPriority("n", 8+before, "1")

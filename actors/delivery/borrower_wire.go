@@ -3,7 +3,6 @@ package delivery
 import (
 	"context"
 	"fmt"
-	"time"
 
 	"google.golang.org/protobuf/proto"
 
@@ -33,7 +32,7 @@ func callLeader[Q proto.Message, A any](
 func encodeAnswer(x *fair.ShareAnswer) *peerv1.BorrowResponse {
 	return &peerv1.BorrowResponse{
 		Loan: x.Loan.Append(nil), Cap: x.Cap[:], Overdrawn: x.Overdrawn, Served: x.Served,
-		ByPriority: x.ByPriority, Tenant: []byte(x.Tenant), Queued: x.Queued, Lacks: uint32(x.Lacks), Turn: uint32(x.Turn),
+		ByPriority: x.ByPriority, Tenant: []byte(x.Tenant), Queued: x.Queued, Lacks: uint32(x.Lacks), Turn: uint32(x.Turn), Releases: x.Releases,
 	}
 }
 
@@ -44,7 +43,7 @@ func decodeAnswer(out *peerv1.BorrowResponse, err error) (*fair.ShareAnswer, err
 	}
 	x := &fair.ShareAnswer{
 		Cap: amountOf(out.GetCap()), Overdrawn: out.GetOverdrawn(), Served: out.GetServed(), ByPriority: out.GetByPriority(),
-		Queued: out.GetQueued(), Lacks: repository.Resource(out.GetLacks()), Tenant: string(out.GetTenant()),
+		Queued: out.GetQueued(), Lacks: repository.Resource(out.GetLacks()), Tenant: string(out.GetTenant()), Releases: out.GetReleases(),
 	}
 	if r := out.GetTurn(); r < repository.Priorities {
 		x.Turn = repository.Priority(r)
@@ -55,7 +54,7 @@ func decodeAnswer(out *peerv1.BorrowResponse, err error) (*fair.ShareAnswer, err
 	return x, nil
 }
 
-func encodeRequest(q *fair.ShareRequest, now time.Duration) *peerv1.BorrowRequest {
+func encodeRequest(q *fair.ShareRequest) *peerv1.BorrowRequest {
 	x := *q
 	var tenants [][]byte
 	for _, name := range x.Tenants {
@@ -66,45 +65,16 @@ func encodeRequest(q *fair.ShareRequest, now time.Duration) *peerv1.BorrowReques
 	return &peerv1.BorrowRequest{
 		SharedLimit: x.Pool.Shared, Loan: x.Loan.Append(nil), Used: x.Used[:], Need: x.Need[:], Want: x.Want[:], Cap: x.Cap[:], Overdrawn: x.Overdrawn,
 		Ticket: x.Ticket, Queued: x.Queued, Lacks: uint32(x.Lacks), Last: x.Last, Priority: uint32(x.Priority) + 1, More: x.More,
-		Tenants: tenants, Packets: x.Packets, Report: encodeReport(x.Report, now), Waits: x.Waits[:],
+		Tenants: tenants, Packets: x.Packets, Waits: x.Waits[:],
 	}
 }
 
-// encodeReport sends the age of a lease instead of its start, because the nodes' clocks differ.
-func encodeReport(r *fair.Report, now time.Duration) *peerv1.BorrowerReport {
-	if r == nil {
-		return nil
-	}
-	out := &peerv1.BorrowerReport{Used: r.Used[:]}
-	for _, x := range r.Tenants {
-		out.Tenants = append(out.Tenants, &peerv1.TenantReport{
-			Tenant: []byte(x.Tenant), Packets: x.Packets, Cost: x.Cost, Waiting: x.Waiting, Priority: uint32(x.Priority), Ready: x.Ready,
-			Leases: x.Leases, OldestLeaseMs: (now - x.Since).Milliseconds(),
-		})
-	}
-	return out
-}
-
-func decodeReport(r *peerv1.BorrowerReport, now time.Duration) *fair.Report {
-	if r == nil {
-		return nil
-	}
-	out := &fair.Report{Used: amountOf(r.GetUsed())}
-	for _, x := range r.GetTenants() {
-		out.Tenants = append(out.Tenants, fair.TenantReport{Tenant: string(x.GetTenant()), Packets: x.GetPackets(), Cost: x.GetCost(), Work: fair.Work{
-			Waiting: x.GetWaiting(), Priority: repository.Priority(x.GetPriority()), Ready: x.GetReady(),
-			Leases: x.GetLeases(), Since: now - time.Duration(x.GetOldestLeaseMs())*time.Millisecond,
-		}})
-	}
-	return out
-}
-
-func decodeRequest(q *peerv1.BorrowRequest, now time.Duration) (x fair.ShareRequest, err error) {
+func decodeRequest(q *peerv1.BorrowRequest) (x fair.ShareRequest, err error) {
 	x = fair.ShareRequest{
 		Group: repository.GroupID(q.GetGroup()), Pool: repository.Pool{Shared: q.GetSharedLimit()},
 		Used: amountOf(q.GetUsed()), Need: amountOf(q.GetNeed()), Want: amountOf(q.GetWant()), Cap: amountOf(q.GetCap()),
 		Ticket: q.GetTicket(), Queued: q.GetQueued(), Lacks: repository.Resource(q.GetLacks()), Last: q.GetLast(),
-		Priority: repository.PriorityNormal, More: q.GetMore(), Packets: q.GetPackets(), Report: decodeReport(q.GetReport(), now),
+		Priority: repository.PriorityNormal, More: q.GetMore(), Packets: q.GetPackets(),
 		Overdrawn: q.GetOverdrawn() || q.GetPriority() == 0, // older nodes send no priority and never confirm Overdrawn, but obey their cap
 	}
 	if x.Pool.Shared == 0 {

@@ -24,7 +24,7 @@ type lender struct {
 
 // Borrow implements peerv1.PeerServer.
 func (d *Service) Borrow(ctx context.Context, q *peerv1.BorrowRequest) (*peerv1.BorrowResponse, error) {
-	request, err := decodeRequest(q, d.mono())
+	request, err := decodeRequest(q)
 	if err != nil {
 		return nil, refusedLoan
 	}

@@ -100,18 +100,6 @@ func (pl *partitionLeader) Cost(ref repository.Ref) uint32 {
 	return wire.CostOf(raw)
 }
 
-// Leases implements fair.Replica.
-func (pl *partitionLeader) Leases(id repository.GroupID) (list []fair.Lease) {
-	pl.mu.Lock()
-	defer pl.mu.Unlock()
-	for key, l := range pl.leases {
-		if key.group == id {
-			list = append(list, fair.Lease{Repo: l.repo, Priority: l.priority, Since: l.createdAt})
-		}
-	}
-	return list
-}
-
 // runner runs a loop in a goroutine only while the loop has work. The loop sleeps on the channel, and returns when it has none.
 type runner struct {
 	wakeup  chan struct{}

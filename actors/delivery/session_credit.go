@@ -115,6 +115,24 @@ func (s *session) returnOpenAskNow() {
 	}
 }
 
+// passesOn returns reserved credit to the entry node if another node has a tenant with an earlier turn, and reports whether it did.
+func (s *session) passesOn(requester *Connection, reserved int) (passes bool) {
+	if s.g.cfg.Load().FairBy == "" || s.inVariant() || !s.wantsReadySignal() {
+		return false
+	}
+	s.g.schedule(func() { passes = s.g.scheduler.Passes() })
+	if !passes {
+		return false
+	}
+	s.unreserve(requester, reserved)
+	s.mu.Lock()
+	s.onDemand.returnOpen()
+	s.onDemand.readySignalled, s.onDemand.ready = true, true
+	s.mu.Unlock()
+	requester.signal()
+	return true
+}
+
 // signalReturned signals the connection if there is returned credit to report.
 func (s *session) signalReturned() {
 	s.mu.Lock()

@@ -35,6 +35,9 @@ func (s *session) requestGrants(cb *commandBatch) {
 			s.passOnWakeup()
 			return
 		}
+		if s.passesOn(requester, budget) {
+			return
+		}
 		allowed := s.limitReserved(requester, budget)
 		if allowed == 0 {
 			return

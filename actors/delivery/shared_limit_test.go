@@ -55,9 +55,9 @@ func TestEachWindowOfALimitHolds(t *testing.T) {
 			c.SetOwnLimits(rates(repository.Limit{Most: 25, Period: 600_000}, repository.Limit{Most: 10, Period: 60_000}, repository.Limit{Most: 2}))
 		})
 		d.fill(40, 3)
-		log := d.open(SessionConfig{Credit: 100}).workFor(19 * time.Minute)
-		got := []int{len(log), busiestWindow(log, 10*time.Minute), busiestWindow(log, time.Minute), busiestWindow(log, time.Second)}
-		testkit.Equal(t, "packets, and the most in ten minutes, a minute and a second", got, []int{50, 25, 10, 2})
+		log := d.open(SessionConfig{Credit: 100}).workFor(21 * time.Minute)
+		got := []int{busiestWindow(log, 10*time.Minute), busiestWindow(log, time.Minute), busiestWindow(log, time.Second)}
+		testkit.Equal(t, "the most in ten minutes, a minute and a second", got, []int{25, 10, 2})
 	})
 }
 
@@ -104,16 +104,16 @@ func TestSharedBudgetIsNotSavedUpForAGroupThatCannotUseIt(t *testing.T) {
 }
 
 func TestGroupThatLeavesASharedLimitStillCounts(t *testing.T) {
-	withSharedLimit(t, rates(repository.Limit{Most: 20, Period: 60_000}), func(t *testing.T, d *deliveryHarness, g, h *testWorker) {
+	withSharedLimit(t, rates(repository.Limit{Most: 3, Period: 60_000}), func(t *testing.T, d *deliveryHarness, g, h *testWorker) {
 		d.fill(40, 1)
 		_, _, all := workTogether(g, h, 5*time.Second)
 		d.update(func(c *repository.GroupConfig) { c.SetShared(nil) })
 		free, limited, _ := workTogether(g, h, 50*time.Second)
-		testkit.Equal(t, "packets together, then of the group that stays", []int{len(all), len(limited)}, []int{20, 0})
+		testkit.Equal(t, "packets together, then of the group that stays", []int{len(all), len(limited)}, []int{3, 0})
 		if len(free) < 20 {
 			t.Errorf("the group that left got %d packets", len(free))
 		}
-		testkit.Equal(t, "packets in the next minute", len(h.workFor(time.Minute)), 20)
+		testkit.Equal(t, "packets in the next minute", len(h.workFor(time.Minute)), 3)
 	})
 }
 
@@ -137,7 +137,7 @@ func TestBusyGroupThatLeavesASharedLimitCountsLittleMoreThanItUsed(t *testing.T)
 					g.settle(dones(got)...)
 				}
 				d.update(func(c *repository.GroupConfig) { c.SetShared(nil) })
-				if got := len(d.open(SessionConfig{Group: "h", Credit: 100}).workFor(30 * time.Second)); got < 85 || got > 100-used {
+				if got := len(d.open(SessionConfig{Group: "h", Credit: 100}).workFor(55 * time.Second)); got < 85 || got > 100-used {
 					t.Errorf("the group that stays got %d of 100 packets, and the other had used %d", got, used)
 				}
 			})

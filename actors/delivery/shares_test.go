@@ -76,43 +76,42 @@ func withThreeTenants(t *testing.T, limit func(*repository.GroupConfig), f func(
 	})
 }
 
-func TestTenantsShareALimitThatFreesAtOnce(t *testing.T) {
+func TestTenantsShareALimitOnceTheBurstIsOver(t *testing.T) {
 	for _, c := range []crew{{1, time.Millisecond}, {4, time.Second}, {64, time.Millisecond}, {64, 2 * time.Second}} {
 		t.Run(fmt.Sprint(c), func(t *testing.T) {
 			withThreeTenants(t, perMinute(50), func(t *testing.T, d *deliveryHarness) {
 				w := d.hire("g", c)
-				first := w.runFor(time.Minute)
-				had := byLetter(first, "fto")
-				wantWithinATenth(t, "first minute", had, 50.0/3, 50.0/3, 50.0/3)
-				later := w.runFor(62 * time.Second) // a charge counts for 62 s
-				// The next window makes up for what a tenant got above or below its share.
-				due := func(tenant int) float64 { return 100.0/3 - float64(had[tenant]) }
-				wantWithinATenth(t, "next window", byLetter(later, "fto"), due(0), due(1), due(2))
-				testkit.Equal(t, "the most in a minute", busiestWindow(append(first, later...), time.Minute), 50)
+				burst := w.runFor(10 * time.Second)
+				rest := w.runFor(52 * time.Second) // a charge counts for 62 s
+				had := byLetter(rest, "fto")
+				testkit.Equal(t, fmt.Sprint("the rest of the first window is shared: ", had), slices.Min(had) >= 6 && slices.Max(had) <= 10, true)
+				later := w.runFor(124 * time.Second)
+				wantWithinATenth(t, "the next two", byLetter(later, "fto"), 32, 32, 32)
+				testkit.Equal(t, "the most in a minute", busiestWindow(slices.Concat(burst, rest, later), time.Minute) <= 50, true)
 			})
 		})
 	}
 }
 
-func TestTenantsShareADailyLimitByWeight(t *testing.T) {
-	rate := func(c *repository.GroupConfig) { c.RateLimit, c.RatePeriodMs = 120, uint64(aDay) }
+func TestTenantsShareALongLimitByWeight(t *testing.T) {
+	const period = 10 * time.Minute
+	rate := func(c *repository.GroupConfig) { c.RateLimit, c.RatePeriodMs = 120, 600_000 }
 	for name, c := range map[string]struct {
 		limit func(*repository.GroupConfig)
 		crew
-		run time.Duration
 	}{
-		"few handlers":  {rate, crew{2, time.Second}, 70 * time.Second},
-		"slow handlers": {rate, crew{64, 3 * time.Second}, 100 * time.Second},
-		"budget":        {func(c *repository.GroupConfig) { c.Budget, c.BudgetPeriodMs = 1200, uint64(aDay) }, crew{64, time.Millisecond}, 5 * time.Second},
+		"few handlers":  {rate, crew{2, time.Second}},
+		"slow handlers": {rate, crew{64, 3 * time.Second}},
+		"budget":        {func(c *repository.GroupConfig) { c.Budget, c.BudgetPeriodMs = 1200, 600_000 }, crew{64, time.Millisecond}},
 		"two windows": {func(c *repository.GroupConfig) {
-			c.SetOwnLimits(rates(repository.Limit{Most: 120, Period: 86_400_000}, repository.Limit{Most: 50, Period: 60_000}))
-		}, crew{64, 5 * time.Second}, 3 * time.Minute},
+			c.SetOwnLimits(rates(repository.Limit{Most: 120, Period: 600_000}, repository.Limit{Most: 50, Period: 60_000}))
+		}, crew{64, 5 * time.Second}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			withThreeTenants(t, func(g *repository.GroupConfig) { c.limit(g); g.SetWeight("three", 2) }, func(t *testing.T, d *deliveryHarness) {
-				log := d.hire("g", c.crew).runFor(c.run)
-				wantWithinATenth(t, "packets", byLetter(log, "fto"), 30, 60, 30)
-				testkit.Equal(t, "all packets", len(log), 120)
+				w := d.hire("g", c.crew)
+				w.runFor(period)
+				wantWithinATenth(t, "packets in the next two periods", byLetter(w.runFor(2*period), "fto"), 60, 120, 60)
 			})
 		})
 	}
@@ -129,56 +128,52 @@ func TestSlowTenantsLeaveTheRestOfTheirShares(t *testing.T) {
 	})
 }
 
-func TestTenantThatWaitsAloneGetsTheRestAtOnce(t *testing.T) {
-	withLimits(t, 5*time.Millisecond, func(c *repository.GroupConfig) { byOwner(c); c.RateLimit, c.RatePeriodMs = 100, uint64(aDay) }, func(t *testing.T, d *deliveryHarness) {
-		d.sendEach(200, 1, wire.PacketFields{RepoID: "flood/"})
-		d.send("small/api", 3)
-		d.send("last/api", 1)
-		w := d.hire("g", crew{200, 10 * time.Second})
-		testkit.Equal(t, "packets in two seconds", byLetter(w.runFor(2*time.Second), "fsl"), []int{96, 1, 1})
-		testkit.Equal(t, "later packets", byLetter(w.runFor(30*time.Second), "fsl"), []int{0, 2, 0})
-	})
-}
-
-func TestTenantThatArrivesLateSharesTheNextWindow(t *testing.T) {
-	withLimits(t, 5*time.Millisecond, func(c *repository.GroupConfig) { byOwner(c); perMinute(50)(c) }, func(t *testing.T, d *deliveryHarness) {
-		d.sendEach(200, 1, wire.PacketFields{RepoID: "flood/"})
-		w := d.hire("g", crew{64, time.Second})
-		testkit.Equal(t, "packets while alone", len(w.runFor(time.Second)), 50)
-		d.send("late/api", 100)
-		testkit.Equal(t, "packets in the rest of the window", len(w.runFor(time.Minute)), 0)
-		wantWithinATenth(t, "next window", byLetter(w.runFor(time.Minute), "fl"), 25, 25)
-	})
-}
-
-func TestTenantKeepsItsShareWhileItsFirstGrantIsInFlight(t *testing.T) {
-	for _, grantTime := range []time.Duration{30 * time.Millisecond, 600 * time.Millisecond} {
-		withLimits(t, 5*time.Millisecond, func(c *repository.GroupConfig) { byOwner(c); perMinute(50)(c) }, func(t *testing.T, d *deliveryHarness) {
-			d.sendEach(200, 1, wire.PacketFields{RepoID: "flood/"})
-			d.send("one/api", 100)
-			slow := d.taps[d.partition("one/api").ID()]
-			slow.mu.Lock()
-			slow.grantTime = grantTime
-			slow.mu.Unlock()
-			got := byLetter(d.hire("g", crew{64, time.Second}).runFor(time.Minute), "fo")
-			wantWithinATenth(t, fmt.Sprint("a grant takes ", grantTime), got, 25, 25)
+func TestFloodCannotSpendTheWholeWindowAtOnce(t *testing.T) {
+	const high, low = 1, 2
+	for name, x := range map[string]struct {
+		fairBy        string
+		flood, others uint8
+	}{
+		"quiet tenants":                  {"owner", low, low},
+		"urgent tenants":                 {"owner", low, high},
+		"urgent packets":                 {"", low, high},
+		"quiet tenants, an urgent flood": {"owner", high, high},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withLimits(t, 5*time.Millisecond, func(c *repository.GroupConfig) { c.FairBy = x.fairBy; perMinute(120)(c) }, func(t *testing.T, d *deliveryHarness) {
+				d.sendEach(200, 3, wire.PacketFields{RepoID: "flood/", Priority: x.flood})
+				w := d.hire("g", crew{64, 100 * time.Millisecond})
+				log := w.runFor(time.Second)
+				if len(log) < 60 {
+					t.Errorf("the burst has %d packets", len(log))
+				}
+				for i := range 89 {
+					d.sendEach(1, 1, wire.PacketFields{RepoID: fmt.Sprint("other", i, "/"), Priority: x.others})
+					next := w.runFor(2 * time.Second)
+					testkit.Equal(t, fmt.Sprint("packet ", i, " within 2 s"), byLetter(next, "of")[0], 1)
+					log = append(log, next...)
+				}
+				if len(log) < 3*120*9/10 || busiestWindow(log, time.Minute) > 120 {
+					t.Errorf("%d packets in three minutes, and %d in one", len(log), busiestWindow(log, time.Minute))
+				}
+			})
 		})
 	}
 }
 
-// The partition borrows for one tenant at a time. Meanwhile the flood borrows in seven other partitions.
-func TestTenantsKeepTheirSharesWhileTheyWaitForTheirFirstTurns(t *testing.T) {
-	withLimits(t, 5*time.Millisecond, func(c *repository.GroupConfig) { byOwner(c); perMinute(50)(c) }, func(t *testing.T, d *deliveryHarness) {
-		d.sendEach(200, 1, wire.PacketFields{RepoID: "flood/"})
-		for _, tenant := range "abcd" {
-			repo := string(tenant) + "/"
-			for d.partition(repo).ID() != 3 {
-				repo += "x"
-			}
-			d.send(repo, 100)
+func TestFloodLeavesAPartOfADailyLimit(t *testing.T) {
+	withLimits(t, 5*time.Millisecond, func(c *repository.GroupConfig) {
+		byOwner(c)
+		c.SetOwnLimits(rates(repository.Limit{Most: 20}, repository.Limit{Most: 200, Period: aDay}))
+	}, func(t *testing.T, d *deliveryHarness) {
+		d.sendEach(200, 3, wire.PacketFields{RepoID: "flood/"})
+		w := d.hire("g", crew{64, 100 * time.Millisecond})
+		testkit.Equal(t, "the burst", len(w.runFor(time.Minute)), 101)
+		d.sendEach(10, 1, wire.PacketFields{RepoID: "urgent/", Priority: 1})
+		for i := range 10 {
+			d.send(fmt.Sprint("quiet", i, "/api"), 1)
 		}
-		got := byLetter(d.hire("g", crew{64, time.Second}).runFor(time.Minute), "fabcd")
-		wantWithinATenth(t, "packets", got, 10, 10, 10, 10, 10)
+		testkit.Equal(t, "the others, within 2 s", byLetter(w.runFor(2*time.Second), "uqf")[:2], []int{10, 10})
 	})
 }
 
@@ -220,31 +215,25 @@ func runBoth(g, h *slowWorker, d time.Duration) []int {
 	return counts
 }
 
-func TestGroupsThatStartTogetherShareALimit(t *testing.T) {
-	fast, slow := crew{64, time.Millisecond}, crew{1, 3 * time.Second}
+func TestGroupsShareALimitOnceTheBurstIsOver(t *testing.T) {
+	fast, slow, minute := crew{64, time.Millisecond}, crew{1, 3 * time.Second}, repository.Limit{Most: 20, Period: 60_000}
 	for name, c := range map[string]struct {
 		limit repository.Limit
 		g, h  crew
-		delay time.Duration // of h's worker
 		run   time.Duration
 		each  float64
 	}{
-		"fast":       {repository.Limit{Most: 20, Period: 60_000}, fast, fast, 0, time.Minute, 10},
-		"100 ms":     {repository.Limit{Most: 20, Period: 60_000}, fast, fast, 100 * time.Millisecond, time.Minute, 10},
-		"h slow":     {repository.Limit{Most: 20, Period: 60_000}, fast, slow, 0, time.Minute, 10},
-		"g slow":     {repository.Limit{Most: 20, Period: 60_000}, slow, fast, 0, time.Minute, 10},
-		"windows":    {repository.Limit{Most: 20, Period: 60_000}, fast, fast, 0, 3 * time.Minute, 30},
-		"one by one": {repository.Limit{Most: 1}, fast, fast, 0, 62 * time.Second, 30},
-		"a second":   {repository.Limit{Most: 40}, fast, fast, 0, 10 * time.Second, 200},
-		"a day":      {repository.Limit{Most: 60, Period: 86_400_000}, fast, slow, 0, 100 * time.Second, 30},
+		"fast":       {minute, fast, fast, 186 * time.Second, 30},
+		"h slow":     {minute, fast, slow, 186 * time.Second, 30},
+		"g slow":     {minute, slow, fast, 186 * time.Second, 30},
+		"one by one": {repository.Limit{Most: 1}, fast, fast, 62 * time.Second, 30},
+		"a second":   {repository.Limit{Most: 40}, fast, fast, 10 * time.Second, 200},
 	} {
 		t.Run(name, func(t *testing.T) {
 			withUnevenGroups(t, rates(c.limit), func(t *testing.T, d *deliveryHarness) {
-				g := d.hire("g", c.g)
-				early := len(g.runFor(c.delay))
-				got := runBoth(g, d.hire("h", c.h), c.run)
-				got[0] += early
-				wantWithinATenth(t, "packets", got, c.each, c.each)
+				g, h := d.hire("g", c.g), d.hire("h", c.h)
+				runBoth(g, h, time.Duration(c.limit.Period.KeptMs())*time.Millisecond)
+				wantWithinATenth(t, "packets", runBoth(g, h, c.run), c.each, c.each)
 			})
 		})
 	}
@@ -264,7 +253,8 @@ func TestGroupsShareSlots(t *testing.T) {
 }
 
 func TestGroupWithoutWorkersLeavesASharedLimitToTheOther(t *testing.T) {
-	withUnevenGroups(t, rates(repository.Limit{Most: 100, Period: 86_400_000}), func(t *testing.T, d *deliveryHarness) {
+	// A burst has 100 packets.
+	withUnevenGroups(t, rates(repository.Limit{Most: 198, Period: 86_400_000}), func(t *testing.T, d *deliveryHarness) {
 		start := time.Now()
 		for range 100 {
 			got := testkit.Must(d.service.Pull(t.Context(), PullConfig{Group: "g", Max: 1}))
@@ -273,7 +263,7 @@ func TestGroupWithoutWorkersLeavesASharedLimitToTheOther(t *testing.T) {
 		}
 		testkit.Equal(t, "within five seconds", time.Since(start) < 5*time.Second, true)
 	})
-	withUnevenGroups(t, rates(repository.Limit{Most: 100, Period: 86_400_000}), func(t *testing.T, d *deliveryHarness) {
+	withUnevenGroups(t, rates(repository.Limit{Most: 198, Period: 86_400_000}), func(t *testing.T, d *deliveryHarness) {
 		testkit.Equal(t, "packets in 1.5 s", len(d.hire("g", crew{64, time.Millisecond}).runFor(1500*time.Millisecond)), 100)
 	})
 }
@@ -281,14 +271,15 @@ func TestGroupWithoutWorkersLeavesASharedLimitToTheOther(t *testing.T) {
 func TestTenantsShareTheirGroupsPartOfASharedLimit(t *testing.T) {
 	withThreeTenants(t, func(*repository.GroupConfig) {}, func(t *testing.T, d *deliveryHarness) {
 		d.group("h", nil)
-		d.shareLimit(rates(repository.Limit{Most: 180, Period: 86_400_000}))
+		d.shareLimit(rates(repository.Limit{Most: 180, Period: 600_000}))
 		d.sendEach(100, 1, wire.PacketFields{RepoID: "flood/more"})
 		actorstest.Pass(time.Second)
 		g, h := d.hire("g", crew{64, 2 * time.Second}), d.hire("h", crew{64, time.Millisecond})
+		runBoth(g, h, 10*time.Minute)
 		var other sync.WaitGroup
 		var second int
-		other.Go(func() { second = len(h.runFor(70 * time.Second)) })
-		got := byLetter(g.runFor(70*time.Second), "fto")
+		other.Go(func() { second = len(h.runFor(10 * time.Minute)) })
+		got := byLetter(g.runFor(10*time.Minute), "fto")
 		other.Wait()
 		wantWithinATenth(t, "packets of the tenants, and of the other group", append(got, second), 30, 30, 30, 90)
 	})

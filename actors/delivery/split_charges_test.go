@@ -17,13 +17,13 @@ import (
 
 const aDay = 24 * anHour
 
-// withTenPacketsADay runs f once for each kind of limit. Each limit allows ten packets of the cost 10 a day.
+// withTenPacketsADay runs f once for each kind of limit. Each limit allows a burst of ten packets of the cost 10 a day.
 func withTenPacketsADay(t *testing.T, f func(t *testing.T, d *deliveryHarness, exhausted diagnosis.Reason)) {
 	for name, limit := range map[string]func(*repository.GroupConfig){
-		"budget":     func(c *repository.GroupConfig) { c.Budget, c.BudgetPeriodMs = 100, uint64(aDay) },
-		"rate limit": func(c *repository.GroupConfig) { c.RateLimit, c.RatePeriodMs = 10, uint64(aDay) },
+		"budget":     func(c *repository.GroupConfig) { c.Budget, c.BudgetPeriodMs = 180, uint64(aDay) },
+		"rate limit": func(c *repository.GroupConfig) { c.RateLimit, c.RatePeriodMs = 18, uint64(aDay) },
 		"shared rate limit": func(c *repository.GroupConfig) {
-			c.SetShared(&repository.SharedLimit{ID: 77, Name: "provider", Limits: rates(repository.Limit{Most: 10, Period: aDay})})
+			c.SetShared(&repository.SharedLimit{ID: 77, Name: "provider", Limits: rates(repository.Limit{Most: 18, Period: aDay})})
 		},
 		"tenant's budget": tenantLimit("*", repository.ResourceCost, 100, aDay),
 	} {
@@ -92,7 +92,7 @@ func TestChargesMoveWithTheirLeases(t *testing.T) {
 func TestHomeAsksForAReportThatALeaderHasLost(t *testing.T) {
 	withDelivery(t, nil, func(t *testing.T, d *deliveryHarness) {
 		d.configure(func(c *repository.Config) { c.FeatureLevel = feature.SplitCharges })
-		d.update(func(c *repository.GroupConfig) { c.RateLimit, c.RatePeriodMs = 10, uint64(aDay) })
+		d.update(func(c *repository.GroupConfig) { c.RateLimit, c.RatePeriodMs = 18, uint64(aDay) })
 		c, _ := d.groups.Group("g")
 		home := c.Pool().HomeIn(d.relay.Layout())
 		testkit.NoError(t, d.service.leaders.Get(home).await(t.Context(), func(e *repository.EntryBuilder) {

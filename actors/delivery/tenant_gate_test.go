@@ -115,9 +115,9 @@ func TestGroupDoesNotSaveUpForAStoppedTenant(t *testing.T) {
 				d.changeTenant(&repository.TenantChange{Tenant: "costly", Action: action, Hold: hold})
 			}
 			w := d.open(SessionConfig{Credit: 8})
-			d.sendCost("cheap/first", 60, 1)
+			d.sendCost("cheap/first", 40, 1)
 			testkit.Equal(t, "the first packet", len(w.workFor(time.Second)), 1)
-			d.sendCost("costly/1", 60, 1)
+			d.sendCost("costly/1", 70, 1)
 			w.workFor(time.Second)
 			d.sendEach(8, 1, wire.PacketFields{RepoID: "cheap/", Cost: 1})
 			testkit.Equal(t, "packets while the group saves up", len(w.workFor(20*time.Second)), 0)
@@ -135,9 +135,9 @@ func TestGroupDoesNotSaveUpForATenantAtItsOwnLimit(t *testing.T) {
 		d.update(func(c *repository.GroupConfig) { c.Budget, c.BudgetPeriodMs = 100, 120_000 })
 		w := d.open(SessionConfig{Credit: 8})
 		d.sendCost("costly/1", 1, 1)
-		d.sendCost("cheap/first", 60, 1)
+		d.sendCost("cheap/first", 40, 1)
 		testkit.Equal(t, "the first packets", len(w.workFor(5*time.Second)), 2)
-		d.sendCost("costly/2", 60, 1)
+		d.sendCost("costly/2", 70, 1)
 		w.workFor(100 * time.Millisecond)
 		d.sendEach(8, 1, wire.PacketFields{RepoID: "cheap/", Cost: 1})
 		testkit.Equal(t, "the other tenant's packets", len(w.workFor(5*time.Second)), 8)
@@ -158,32 +158,6 @@ func TestCostlyPacketBlocksNoHigherPriorityWhileItsTenantHasALease(t *testing.T)
 		d.sendEach(16, 1, wire.PacketFields{RepoID: "acme/high", Cost: 1, Priority: highEnum})
 		testkit.Equal(t, "packets of high priority", len(w.workFor(5*time.Second)), 16)
 	})
-}
-
-func TestOpenLeaseKeepsNoShareForATenantThatCannotBeServed(t *testing.T) {
-	for name, stop := range map[string]func(*deliveryHarness){
-		"paused":       func(d *deliveryHarness) { d.pauseTenant("slow", true) },
-		"at its limit": func(*deliveryHarness) {},
-	} {
-		withTenants(t, byOwner, func(t *testing.T, d *deliveryHarness) {
-			d.update(func(c *repository.GroupConfig) {
-				c.Budget, c.BudgetPeriodMs, c.LeaseMs = 100, uint64(anHour), uint64(anHour)
-			})
-			if name != "paused" {
-				d.update(tenantLimit("slow", repository.ResourcePackets, 1, anHour))
-			}
-			busy := d.open(SessionConfig{Credit: 1})
-			d.sendCost("slow/running", 1, 1)
-			actorstest.Pass(time.Second)
-			defer busy.Close()
-			stop(d)
-			w := d.open(SessionConfig{Credit: 8})
-			d.sendEach(50, 1, wire.PacketFields{RepoID: "slow/", Cost: 1})
-			w.workFor(time.Second)
-			d.sendEach(99, 1, wire.PacketFields{RepoID: "other/", Cost: 1})
-			testkit.Equal(t, name+": the other tenant's packets", len(w.workFor(30*time.Second)), 99)
-		})
-	}
 }
 
 func TestTenantLimitOutlastsAChangeOfLeader(t *testing.T) {

@@ -103,7 +103,7 @@ func (d *Service) askLeader(ctx context.Context, p uint32, partitions []uint32, 
 	if d.cfg.CallLeader == nil {
 		return nil
 	}
-	q = &peerv1.TenantUseRequest{Group: q.GetGroup(), Partitions: partitions, Tenants: q.GetTenants(), HeldUntilMs: q.GetHeldUntilMs(), Changed: q.GetChanged()}
+	q = &peerv1.TenantUseRequest{Group: q.GetGroup(), Partitions: partitions, Tenants: q.GetTenants(), HeldUntilMs: q.GetHeldUntilMs(), Changed: q.GetChanged(), Notice: q.GetNotice()}
 	out := &peerv1.TenantUseResponse{}
 	if _, err := d.cfg.CallLeader(ctx, repository.PartitionID(p), peerv1.Peer_TenantUse_FullMethodName, q, out); err != nil {
 		return nil

@@ -170,13 +170,13 @@ func TestSmallTenantsAndPromotedLanesStartFirst(t *testing.T) {
 	}
 }
 
-func TestOneLeaseInFourStartsFirst(t *testing.T) {
+func TestEveryOtherLeaseStartsFirst(t *testing.T) {
 	withTenants(t, byOwner, func(t *testing.T, d *deliveryHarness) {
 		for i := range 40 {
 			d.send(fmt.Sprint("small", i, "/api"), 1)
 		}
 		w := d.open(SessionConfig{Credit: 1})
-		testkit.Equal(t, "leases", w.marks(20), "SSSSSSSSsssSsssSsssS")
+		testkit.Equal(t, "leases", w.marks(20), "SSSSSSSSsSsSsSsSsSsS")
 		d.send("promoted/api", 1)
 		d.promote("promoted/api")
 		if got := w.marks(2); !strings.Contains(got, "P") {

@@ -79,7 +79,7 @@ func TestUrgentPacketsPassWhileAGroupSavesUp(t *testing.T) {
 			withMixedCosts(t, func(t *testing.T, d mixedCosts) {
 				d.send("normal", 600, 1+expensive) // the first fits
 				waits := d.work(expensive+3, func(second int) {
-					if second%15 == 1 {
+					if second%15 == 1 && second < 10*expensive {
 						d.send("high", 10, 20)
 					}
 				})

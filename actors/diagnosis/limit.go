@@ -20,6 +20,8 @@ type Limit struct {
 	UntilMs int64
 	// Cost is that of the first packet that waits for the limit. It is 0 if unknown.
 	Cost uint64
+	// Releases is true if a part of the limit is free, but is not released yet.
+	Releases bool
 	// Unanswered is true if the partition that manages the group's limits does not answer.
 	Unanswered bool
 	// Paused is true if an operator has paused the tenant. As in a hold, Resource is ResourceTrials.
@@ -126,6 +128,9 @@ func (f *Facts) exhaustedStatus(x *Limit) Status {
 	default:
 		s.Reason, s.Text = RateLimited, fmt.Sprintf("%s rate limit of %s is used up", o.possessive, present)
 		s.Remedy = o.command("rate-limit", strings.TrimSuffix(doubled, "/s"))
+	}
+	if x.Releases {
+		s.Text = fmt.Sprintf("%s limit of %s has no burst left, and the rest of it is released evenly", o.possessive, present)
 	}
 	return s
 }

@@ -40,6 +40,9 @@ func (s *Scheduler) BeginAnswer(q *peerv1.TenantUseRequest, partitions []uint32,
 	for i := 0; s != nil && !own && i < len(q.GetChanged()); i++ {
 		s.gate.recheckTenant(string(q.GetChanged()[i]), now)
 	}
+	if s != nil {
+		s.takeNotice(q.GetNotice())
+	}
 	return a
 }
 

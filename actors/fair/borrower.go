@@ -44,10 +44,6 @@ type Borrower struct {
 
 	call     homeCall
 	mustCall bool // the home may not know the loan's current state
-
-	reporter              Reporter
-	granting              map[string]Lease // by repository, the grants that have reserved share and have not ended
-	reportedAt, changedAt time.Duration    // when the last report was made, and when a report last differed from its predecessor
 }
 
 // waitingLane identifies one lane's wait for share.
@@ -56,11 +52,10 @@ type waitingLane struct {
 	repo   string
 }
 
-// borrowerRead receives the results of Step.Read: either the waiting lane's packet, or the work for a report.
+// borrowerRead receives the result of Step.Read, which is the waiting lane's packet.
 type borrowerRead struct {
 	lane waitingLane
 	head Head
-	work []TenantReport
 }
 
 // homeCall is the latest call to the home.
@@ -88,13 +83,13 @@ const (
 	// recheckHead is how often the waiting lane's first packet is read again, because it may have been cancelled.
 	recheckHead = time.Second
 	// placeKept is how long a group without a worker keeps its place in a shared limit's queue. It covers a restart, and the time between
-	// two pulls. A tenant at its own rate or budget keeps its part of the group's limits for the same time.
+	// two pulls.
 	placeKept = 15 * time.Second
 )
 
 // NewBorrower returns the Borrower of a group in a partition. Attach it to the partition's Window whenever there is one.
 func NewBorrower(id repository.GroupID, replica Replica, now Time) *Borrower {
-	return &Borrower{group: id, replica: replica, book: newLedger(now.Mono), granting: map[string]Lease{}}
+	return &Borrower{group: id, replica: replica, book: newLedger(now.Mono)}
 }
 
 // Workers describes a group's workers on this node.
@@ -133,16 +128,17 @@ func (b *Borrower) Next(st *State, workers Workers, now Time) (step Step) {
 		return Step{Wait: b.pausedUntil - now.Mono}
 	}
 	read := b.reading
-	if b.reading = nil; read == nil {
+	b.reading = nil
+	if read == nil {
 		b.choose(&st.Allowance, workers, now)
-	} else if read.lane.repo != "" {
+	} else {
 		b.takeHead(read, now)
 		if c := b.book.waiting; c.Repo != "" && uint64(c.Cost) != b.book.costs[c.Priority] { // the turn depends on the cost
 			b.choose(&st.Allowance, workers, now)
 		}
 	}
 	if step.Read = b.checkWaiting(now); step.Read == nil {
-		step = b.plan(st, workers, read, now)
+		step = b.plan(st, now)
 	}
 	if b.window != nil {
 		b.window.followBorrower(now)
@@ -223,7 +219,7 @@ func (b *Borrower) takeHead(x *borrowerRead, now Time) {
 	b.chosen, b.checked, b.checkedAt, b.head = false, x.lane, now.Mono, x.head
 }
 
-func (b *Borrower) plan(st *State, workers Workers, read *borrowerRead, now Time) (step Step) {
+func (b *Borrower) plan(st *State, now Time) (step Step) {
 	a := &st.Allowance
 	if x := b.call.answer; x != nil {
 		b.call.answer = nil
@@ -238,12 +234,8 @@ func (b *Borrower) plan(st *State, workers Workers, read *borrowerRead, now Time
 	if q.Ticket != 0 && b.needsRound(a.Loan.Hold, now) {
 		return Step{Wait: keepIdle}
 	}
-	cfg, exists := st.view.GroupByID(b.group)
-	if step.Wait = b.book.NextCheck(a, now.Ms); sharesWindows(&cfg) {
-		if b.addReport(&q, &step, st, workers, read, now); step.Read != nil {
-			return step
-		}
-	}
+	_, exists := st.view.GroupByID(b.group)
+	step.Wait = b.book.NextCheck(a, now.Ms)
 	b.mustCall = exists && (b.mustCall || !q.Last)
 	c := &b.call
 	switch acknowledged := c.answered && c.sent.Last && c.sent.Loan == q.Loan; {

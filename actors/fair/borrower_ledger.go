@@ -34,13 +34,13 @@ type ledger struct {
 	overdrawn bool              // copied from the home's last answer
 	unused    int               // the loans since the last grant
 
-	waiting, served Claim
-	servedAmong     nextCosts // the priorities that were ready when the lane was served
-	picked          bool      // true once a session has picked the served lane
-	ticket          uint64
-	demand          repository.Amount // the recent use of share, measured when the current ticket was created
-	queued          bool
-	lacks           repository.Resource
+	waiting, served  Claim
+	servedAmong      nextCosts // the priorities that were ready when the lane was served
+	picked           bool      // true once a session has picked the served lane
+	ticket           uint64
+	demand           repository.Amount // the recent use of share, measured when the current ticket was created
+	queued, releases bool
+	lacks            repository.Resource
 
 	fronts     Fronts                        // the argument of the last call of Choose
 	turns      priorityTurns                 // counts the grants of served lanes
@@ -209,7 +209,7 @@ func (b *ledger) Answered(a *repository.Allowance, q *ShareRequest, x *ShareAnsw
 	if b.waiting.Repo == "" || q.Ticket != b.ticket {
 		return
 	}
-	b.queued, b.lacks, b.turnOf = x.Queued, x.Lacks, x.Turn
+	b.queued, b.lacks, b.releases, b.turnOf = x.Queued, x.Lacks, x.Releases, x.Turn
 	if x.Served {
 		for r := range b.turn {
 			// The turn is what the home has meant: charges that have expired since the request do not enlarge it.

@@ -67,7 +67,7 @@ func (g *Grant) Admit(st *State, packets, later int, now Time) int {
 		c.Tenant = l.Tenant
 	}
 	if packets, g.charge = b.book.Reserve(&st.Allowance, c, now.Mono); packets > 0 {
-		g.borrower, b.granting[l.Repo] = b, Lease{Repo: l.Repo, Priority: l.Priority, Since: now.Mono}
+		g.borrower = b
 	} else if !g.continues {
 		if b.book.Wait(c) {
 			b.waitSince = now.Mono
@@ -89,22 +89,14 @@ func (g *Grant) End(res *repository.GrantResult, cost uint32, now Time) {
 	case res.Code == repository.NotReady:
 		g.delay(max(res.ReadyMs, now.Ms+clockSlackMs))
 	case res.Code == repository.OK:
-		g.count(uint64(len(res.Packets)), max(uint64(cost), uint64(len(res.Packets))), now)
+		if g.Window.HasTenants() && g.Lane.Tenant != "" { // a lease counts by its cost if the group has a budget, and otherwise by its packets
+			counted := max(uint64(cost), uint64(len(res.Packets)))
+			g.Window.s.tenants.Charge(g.Lane, counted)
+			g.Window.s.noteServed(g.Lane, counted)
+		}
 		fallthrough
 	default:
 		g.Drop()
-	}
-}
-
-// count counts a lease against its tenant's share: by its cost if the group has a budget, and otherwise by its packets.
-func (g *Grant) count(packets, cost uint64, now Time) {
-	tenant := ""
-	if g.Window.HasTenants() && g.Lane.Tenant != "" {
-		tenant = g.Lane.Tenant
-		g.Window.s.tenants.Charge(g.Lane, cost)
-	}
-	if g.borrower != nil {
-		g.borrower.reporter.Count(tenant, packets, cost, now.Mono)
 	}
 }
 
@@ -112,7 +104,6 @@ func (g *Grant) count(packets, cost uint64, now Time) {
 func (g *Grant) release() {
 	if g.borrower != nil {
 		g.borrower.book.Release(g.charge)
-		delete(g.borrower.granting, g.Lane.Repo)
 		g.Window.touch().Step = true
 	}
 	if g.claim != nil {

@@ -136,6 +136,28 @@ func (q *laneQueue) makeFront(t *tenantQueue, l *ReadyLane) {
 	}
 }
 
+// postpone moves the turn of a tenant's front ahead. It reports whether the tenant has one.
+func (q *laneQueue) postpone(tenant string, step float64) bool {
+	t := q.tenants[tenant]
+	if t == nil || t.front == nil || q.turns == nil {
+		return false
+	}
+	t.front.Turn += step
+	if !t.parked {
+		q.enqueue(t.front, false)
+	}
+	return true
+}
+
+// refundTurns returns the turns that the fronts have drawn. Otherwise each change of leader would cost their tenants a round.
+func (q *laneQueue) refundTurns() {
+	for _, t := range q.tenants {
+		if t.front != nil && q.turns != nil {
+			q.turns.Refund(t.name, q.priority)
+		}
+	}
+}
+
 // enqueue inserts a lane into the order, before or after the lanes with the same turn.
 func (q *laneQueue) enqueue(l *ReadyLane, before bool) {
 	items := q.order.Items()

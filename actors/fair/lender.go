@@ -103,9 +103,7 @@ func (l *Lender) Next(m *repository.View, layout partition.Layout, now Time) (st
 		homes[i] = newHome(m, &stored[i])
 	}
 	lends, replies := l.queue.Plan(now.Mono, homes...)
-	if step.Replies = l.dueReplies(replies, now); l.queue.holds { // a reserve may end without a new request
-		step.Wait = min(step.Wait, linger)
-	}
+	step.Replies, step.Wait = l.dueReplies(replies, now), min(step.Wait, l.queue.retryIn)
 	if len(l.retiredLoans) > 0 {
 		lends, step.Wait = append(lends, l.clearRetiredLoans(stored, layout)...), min(step.Wait, auditHeirsEvery)
 	}

@@ -42,7 +42,7 @@ func (l *loanQueue) serveByPriority(accounts []account) {
 		x := queues[priority][0]
 		queues[priority] = queues[priority][1:]
 		n := x.nextPart()
-		if x.packets == 0 && x.asks() && !x.chooseTenant() || !x.take(n) {
+		if !x.take(n) {
 			continue
 		}
 		if turns.take(priority, n*costs[priority], &costs); x.asks() && !x.isForWrongTenant() { // chargeTurns holds such a loan back
@@ -89,9 +89,6 @@ func (x *account) nextPart() uint64 {
 		if need > 0 {
 			n = min(n, minus(x.lastWant[r]/need, x.packets), 1+x.stock.supplies[r].offered/need/planSteps)
 		}
-		if need > 0 && x.isContested(r) {
-			n = min(n, x.spare(r)/need)
-		}
 	}
 	return n
 }
@@ -113,11 +110,10 @@ func (x *account) take(n uint64) bool {
 			break
 		}
 		supply := x.stock.supplies[r]
-		fits, target[r], supply.free = fits && amount <= supply.free, target[r]+amount, minus(supply.free, amount)
+		fits, target[r], supply.free = fits && (amount <= supply.released(false) || x.packets == 0 && supply.allows(amount, x.isPreferred())), target[r]+amount, minus(supply.free, amount)
 	}
 	if x.packets += n; fits && x.asks() {
 		x.target = target
-		x.countLoan(x.next, &amounts)
 	}
 	return fits
 }

@@ -1,6 +1,7 @@
 package fair
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -16,8 +17,10 @@ import (
 //
 // The groups that share a limit have one Lender, and so one queue. Each partition of each group is a separate borrower.
 //
+// lender_release.go spreads rate limits and budgets over their periods.
+//
 // These rules apply while all partitions have the same priority. See lender_priorities.go and lender_savers.go for mixed priorities, and
-// lender_turns.go, lender_reserves.go and lender_overdue.go for the shares of tenants and groups.
+// lender_turns.go and lender_overdue.go for the shares of tenants and groups.
 type loanQueue struct {
 	askers []asker
 	turns  priorityTurns
@@ -26,44 +29,30 @@ type loanQueue struct {
 	countsFrom int
 	orders     map[contest]*turnOrder
 	plannedAt  time.Duration
-
-	groupRivals  rivalry
-	tenantRivals map[repository.GroupID]*rivalry
-	holds        bool // the last Plan has left a part of a limit free for a reserve
+	supplies   map[limitKey]*supply // the rate limits and budgets of the last Plan
+	retryIn    time.Duration        // when the next Plan is due, even without a new request
 }
 
 type asker struct {
 	partition repository.PartitionID
 	ShareRequest
-	lastNeed, lastWant repository.Amount // Need and Want of the partition's latest ticket
-	lentFor            string            // the tenant of the latest loan before this request
-	bids               []string          // the listed tenants, in the order of their turns
-	next               string            // the listed tenant whose turn it is
-	overdue            bool              // the first of bids, or the group, is overdue
-	redirected         bool              // a reply has named another tenant, so the waiting lane is being replaced
-	charged            bool              // the ticket has used the turns of its tenant and its group
-	counted            *Report           // the latest report whose grants are counted
-}
-
-// loanTenant returns the tenant of the latest ticket that got a loan. The next ticket may ask for another tenant while the grant that
-// uses this loan is still in flight.
-func (x *asker) loanTenant() string {
-	if x.charged {
-		return x.Tenants[0]
-	}
-	return x.lentFor
+	lastNeed, lastWant repository.Amount     // Need and Want of the partition's latest ticket
+	lastTenants        [ListedTenants]string // likewise
+	bids               []string              // the listed tenants, in the order of their turns
+	next               string                // the listed tenant whose turn it is
+	behind             bool                  // the first of bids, or the group, is new or has been passed by others
+	overdue            bool                  // the first of bids, or the group, is overdue
+	redirected         bool                  // a reply has named another tenant, so the waiting lane is being replaced
+	charged            bool                  // the ticket has used the turns of its tenant and its group
 }
 
 // Put records a partition's latest request for a group. A request for a new wait (a new q.Ticket) goes to the end of the queue,
 // unless it resumes an interrupted saving.
 func (l *loanQueue) Put(p repository.PartitionID, q *ShareRequest) {
-	x := asker{partition: p, ShareRequest: *q, lastNeed: q.Need, lastWant: q.Want}
+	x := asker{partition: p, ShareRequest: *q, lastNeed: q.Need, lastWant: q.Want, lastTenants: q.Tenants}
 	i := slices.IndexFunc(l.askers, func(x asker) bool { return x.partition == p && x.Group == q.Group })
-	if i >= 0 {
-		x.counted, x.lentFor = l.askers[i].counted, l.askers[i].loanTenant()
-	}
 	if i >= 0 && q.Ticket == 0 {
-		x.lastNeed, x.lastWant = l.askers[i].lastNeed, l.askers[i].lastWant
+		x.lastNeed, x.lastWant, x.lastTenants = l.askers[i].lastNeed, l.askers[i].lastWant, l.askers[i].lastTenants
 	}
 	l.endSavings(&x)
 	if s := &l.savers[q.Priority]; i >= 0 && s.isPassed(&l.askers[i], q.Priority) && !s.isPassed(&x, q.Priority) {
@@ -76,7 +65,7 @@ func (l *loanQueue) Put(p repository.PartitionID, q *ShareRequest) {
 		return
 	}
 	if i >= 0 {
-		l.chargeReusedSlot(&l.askers[i])
+		l.chargeReusedShare(&l.askers[i])
 	}
 	l.Remove(q.Group, p)
 	l.askers = append(l.askers, x)
@@ -123,10 +112,11 @@ func (l *loanQueue) Plan(now time.Duration, homes ...*Home) (lends []repository.
 	if l.countsFrom = 0; len(homes) > 1 {
 		l.countsFrom = repository.SetResources
 	}
+	elapsed := now - l.plannedAt
 	l.countWaits(now)
 	l.orderByTurns(homes)
 	accounts := l.openAccounts(homes)
-	l.readReports(homes, accounts, now)
+	l.withhold(accounts, elapsed)
 	byPriority := l.hasMixedPriorities(accounts)
 	if byPriority {
 		l.serveByPriority(accounts)
@@ -135,8 +125,8 @@ func (l *loanQueue) Plan(now time.Duration, homes ...*Home) (lends []repository.
 	}
 	l.chargeTurns(accounts)
 	l.noteSavers(accounts)
-	l.holds = slices.ContainsFunc(accounts, func(x account) bool { return x.held })
-	settled := setCaps(accounts, byPriority) && (!l.holds || !l.groupRivals.awaitsGroups()) // a pull then waits for the end of the opening
+	settled := setCaps(accounts, byPriority)
+	l.retryIn = nextRelease(accounts)
 	var raises []repository.Lend
 	for i := range accounts {
 		x := &accounts[i]
@@ -150,6 +140,9 @@ func (l *loanQueue) Plan(now time.Duration, homes ...*Home) (lends []repository.
 				l.turns.restart(x.Priority)
 			}
 			raises = append(raises, lend)
+			for r, s := range x.stock.supplies {
+				s.noteLoan(minus(x.target[r], x.share[r]))
+			}
 		case x.changed:
 			lends = append(lends, lend)
 		default:
@@ -171,13 +164,11 @@ type account struct {
 	lack    repository.Amount // the additional share that the ticket needs
 	short   [repository.Resources]bool
 	packets uint64 // the number of packets for which serveByPriority has taken share
-	held    bool   // enough is free for the request, but that amount is reserved
-
-	groups, tenants *rivalry   // nil if nothing is reserved
-	order           *turnOrder // of the tenants in the request's group and priority
 }
 
 func (x *account) asks() bool { return x.lack != repository.Amount{} }
+
+func (x *account) isPreferred() bool { return x.behind || x.Priority == repository.PriorityHigh }
 
 func (x *account) waits() bool { return x.short != [repository.Resources]bool{} }
 
@@ -221,6 +212,7 @@ func openAccount(q *asker, s *stock) account {
 		}
 		if x.Need[r] > 0 {
 			x.lack[r] = minus(x.Used[r]+x.Need[r], x.share[r])
+			supply.largestLack = max(supply.largestLack, x.lack[r])
 		}
 	}
 	x.target = x.share
@@ -245,22 +237,17 @@ func serveInOrder(accounts []account) {
 // serve lends the amount that the partition needs, plus a part of the remaining free amount. If too little is free, serve reserves the
 // whole free amount for this partition.
 func (x *account) serve() {
-	relevant := 0
-	if x.chooseTenant() {
-		relevant = x.noteShortages(&x.lack)
-	}
-	var lent repository.Amount
+	relevant := x.noteShortages(&x.lack)
 	for r, n := range x.lack {
 		supply := x.stock.supplies[r]
 		if !x.waits() && x.Need[r] > 0 {
-			n = max(n, min(minus(x.Used[r]+x.Want[r], x.share[r]), x.spare(r)/supply.unserved))
-			x.target[r], lent[r] = x.target[r]+n, n
+			n = max(n, min(minus(x.Used[r]+x.Want[r], x.share[r]), supply.released(false)/supply.unserved))
+			x.target[r] += n
 		}
 		if supply.unserved--; r < relevant {
 			supply.free = minus(supply.free, n)
 		}
 	}
-	x.countLoan(x.next, &lent)
 }
 
 // noteShortages records of which limits less than the amount is free. It returns the number of resources that the request may reserve.
@@ -270,7 +257,12 @@ func (x *account) noteShortages(amount *repository.Amount) (relevant int) {
 		if r == repository.SetResources && x.waits() {
 			return r
 		}
-		x.short[r] = n > x.stock.supplies[r].free
+		s := x.stock.supplies[r]
+		x.short[r] = !s.allows(n, x.isPreferred())
+		if x.short[r] {
+			x.answer.Releases = x.answer.Releases || s.withheld >= 1
+			s.retryIn = cmp.Or(s.retryIn, s.untilReleased(n, x.isPreferred()))
+		}
 	}
 	return repository.Resources
 }
@@ -284,18 +276,21 @@ func setCaps(accounts []account, byPriority bool) (settled bool) {
 			if x.short[r] {
 				supply.waiters, supply.largest = supply.waiters+1, max(supply.largest, x.Need[r])
 			}
-			// Equal caps would give each partition an equal part of a window, regardless of who waits there. Slots keep their caps,
-			// because they would stand idle during each new loan, and a tenant with few repositories needs only few.
-			supply.contested = supply.contested || x.isContested(r)
 		}
+	}
+	var first *account
+	if i := slices.IndexFunc(accounts, func(x account) bool { return x.waits() }); i >= 0 {
+		first = &accounts[i]
 	}
 	settled = true
 	for i := range accounts {
 		x := &accounts[i]
 		x.answer.Cap, x.answer.ByPriority, x.answer.Overdrawn = noCaps(), byPriority, x.stock.overdrawn
 		for r, supply := range x.stock.supplies {
-			if supply.contested || byPriority && supply.waiters > 0 {
+			if byPriority && supply.waiters > 0 || supply.contested && !x.mayReuse(r, first) {
 				x.answer.Cap[r] = 0
+			} else if supply.contested {
+				x.answer.Cap[r] = x.share[r]
 			} else if x.stock.isOverdrawn(r) || supply.waiters > 1 || supply.waiters == 1 && !x.short[r] {
 				x.answer.Cap[r] = minus(x.stock.Limit[r], supply.largest) / supply.groups / x.stock.accounts
 			}
@@ -303,6 +298,19 @@ func setCaps(accounts []account, byPriority bool) (settled bool) {
 		}
 	}
 	return settled
+}
+
+// reusedPeriod is the longest period of which a new loan can take a noticeable part. A loan takes three entries in the logs.
+const reusedPeriod = 2 * time.Second
+
+// mayReuse reports whether the partition may keep its share of a contested limit. It may if it has a lane of the tenant that goes next,
+// whose request is `first`, or if no request waits. Equal caps would give each partition an equal part, regardless of who waits there.
+func (x *account) mayReuse(r int, first *account) bool {
+	s := x.stock.supplies[r]
+	if x.stock.Periods[r] > reusedPeriod || repository.Resource(r).IsShared() || s.offered < s.headroom || x.stock.isOverdrawn(r) {
+		return false
+	}
+	return first == nil || first.Group == x.Group && first.next != "" && slices.Contains(x.lastTenants[:], first.next)
 }
 
 // mustLearnCap reports whether the partition must be answered now, because it would otherwise keep too much of limit r.

@@ -55,7 +55,7 @@ func (l *loanQueue) noteSavers(accounts []account) {
 		}
 		for i := range accounts {
 			x := &accounts[i]
-			if s.period == 0 && x.Priority == r && !x.held {
+			if s.period == 0 && x.Priority == r {
 				*s = saver{Caller{x.Group, x.partition}, x.Waits[r], x.Need, x.lackedPeriod(l.countsFrom)}
 			}
 			if s.is(x.asker) && l.turns.hasTurn(r, l.costOf(&s.need)) {

@@ -1,6 +1,10 @@
 package fair
 
-import "github.com/waystation/waystation/actors/repository"
+import (
+	"time"
+
+	"github.com/waystation/waystation/actors/repository"
+)
 
 // supply is the state of one limit during loanQueue.Plan.
 type supply struct {
@@ -11,7 +15,11 @@ type supply struct {
 	unserved  uint64 // the partitions that ask for more and are still to be served
 	waiters   uint64 // those for which too little is free
 	largest   uint64 // the largest need of such a partition
-	contested bool   // several tenants or groups have work, so a partition may keep nothing, and must queue for each loan
+	contested bool   // several tenants or groups have work, so a partition keeps its share only if mayReuse says so
+
+	largestLack uint64        // of any request
+	retryIn     time.Duration // when the release covers the first request that waits, or 0
+	release
 }
 
 // stock is what a Lender can lend to one group. The groups of a pool have the same supplies for their shared limit.

@@ -2,7 +2,6 @@ package fair
 
 import (
 	"testing"
-	"time"
 
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/internal/testkit"
@@ -60,28 +59,6 @@ func TestLenderRecordsADebt(t *testing.T) {
 	testkit.Equal(t, "commands", lends, []repository.Lend{{Loan: q.Loan, Used: cost(130)}})
 }
 
-// One tenant has used 50 of a budget of 100. Another has used nothing, and has packets waiting behind its lease.
-func TestLenderReservesOnlyIfAllPartitionsReport(t *testing.T) {
-	for _, olderNode := range []bool{false, true} {
-		var l loanQueue
-		home := budgetHome(50, 0, 0)
-		home.Periods[repository.ResourceCost] = time.Hour
-		busy := ShareRequest{Cap: noCaps(), Report: &Report{Tenants: []TenantReport{{Tenant: "busy", Work: Work{Waiting: 100, Leases: 1}}}}}
-		l.Put(0, &ShareRequest{Cap: noCaps(), Report: &Report{Used: cost(50)}})
-		l.Put(1, &busy)
-		l.Plan(0, home)
-		l.Put(0, &ShareRequest{
-			Ticket: 1, Used: cost(50), Need: cost(10), Want: cost(10), Cap: noCaps(), Tenants: [ListedTenants]string{"flood"},
-			Report: &Report{Used: cost(50), Tenants: []TenantReport{{Tenant: "flood", Packets: 5, Cost: 50, Work: Work{Waiting: 100, Ready: true}}}},
-		})
-		if olderNode {
-			l.Put(2, &ShareRequest{Cap: noCaps()})
-		}
-		lends, _ := l.Plan(time.Millisecond, home)
-		testkit.Equal(t, "the flood gets a loan", len(lends) > 0, olderNode)
-	}
-}
-
 // The Lender plans again for each request of any partition. If a loan that it holds back used a turn each time, the
 // priorities would keep changing places, and each change would cause further answers and requests.
 func TestLoanThatIsHeldBackUsesNoTurnOfItsPriority(t *testing.T) {
@@ -102,29 +79,6 @@ func TestLoanThatIsHeldBackUsesNoTurnOfItsPriority(t *testing.T) {
 	ask(0, 2, repository.PriorityHigh, [ListedTenants]string{"next", "served"})
 	lends, _ := l.Plan(0, budgetHome(0, 0))
 	testkit.Equal(t, "commands", lends, []repository.Lend{{Want: cost(100)}})
-}
-
-// Two packets of the budget are left. The flood has borrowed for one of them, and its grant is not in a report yet.
-func TestLoanCountsForItsTenantWhileTheNextTicketAsksForAnother(t *testing.T) {
-	var l loanQueue
-	ask := func(p repository.PartitionID, ticket uint64, tenant string, used uint64) {
-		l.Put(p, &ShareRequest{
-			Loan: repository.Loan{Lent: cost(used)}, Used: cost(used), Ticket: ticket, Tenants: [ListedTenants]string{tenant},
-			Packets: 1, Need: cost(1), Want: cost(1), Cap: noCaps(),
-			Report: &Report{Tenants: []TenantReport{{Tenant: tenant, Work: Work{Waiting: 100, Leases: 1}}}},
-		})
-	}
-	plan := func(lent uint64) []repository.Lend {
-		home := budgetHome(lent, 0, 98)
-		home.Periods[repository.ResourceCost] = time.Hour
-		lends, _ := l.Plan(0, home)
-		return lends
-	}
-	ask(0, 1, "flood", 0)
-	testkit.Equal(t, "the first loan", plan(0), []repository.Lend{{Want: cost(1)}})
-	ask(0, 2, "small", 1)
-	ask(1, 1, "flood", 0)
-	testkit.Equal(t, "the last loan", plan(1), []repository.Lend{{Loan: repository.Loan{Lent: cost(1)}, Used: cost(1), Want: cost(2)}})
 }
 
 // The partition replaces its waiting lane as soon as the reply arrives, so it would use the loan for the named tenant.

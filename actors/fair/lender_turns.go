@@ -11,7 +11,7 @@ import (
 )
 
 // In a group with tenants, the partitions must not use the limits in turn: a tenant with repositories in one partition would get only a
-// part of that partition's turns. So each request lists the tenants that wait in the partition, and the Lender has a TenantClock of its own.
+// part of that partition's turns. So each request lists the tenants that wait in the partition, and the Lender keeps their turns.
 //
 // The tenant with the earliest turn gets the first place in the queue, in one of the partitions that list it. If the lane that waits
 // there belongs to another tenant, the answer names the tenant, and the partition asks again for that tenant's lane. Requests exchange
@@ -51,8 +51,14 @@ func groupName(id repository.GroupID) string { return strconv.Itoa(int(id)) }
 
 // turnOrder holds the turns of a contest.
 type turnOrder struct {
-	clock TenantClock
-	turns map[string]float64 // the next turn of each tenant or group
+	weights repository.Fairness
+	now     float64            // the latest turn that was served
+	turns   map[string]float64 // the next turn of each tenant or group
+
+	unserved map[string]bool // those that have had no loan yet
+	lastName string          // of the latest bid
+	mixedAt  time.Duration   // when two different names last followed each other
+	behindAt time.Duration   // when a loan last went to a name whose turn others had passed
 
 	// These fields are for lender_overdue.go.
 	first  string             // the first tenant or group that waited in the last Plan
@@ -63,7 +69,7 @@ type turnOrder struct {
 // orderByTurns moves the requests of the groups and tenants with the earliest turns to the front.
 func (l *loanQueue) orderByTurns(homes []*Home) {
 	for i := range l.askers {
-		l.askers[i].overdue = false
+		l.askers[i].overdue, l.askers[i].behind = false, false
 	}
 	for r := range repository.Priority(repository.Priorities) {
 		if len(homes) > 1 {
@@ -87,7 +93,10 @@ type bid struct {
 	turn  float64
 }
 
-// overdueTurn precedes all turns of a TenantClock.
+// A tenant's first turn precedes the next turns of busy tenants, unless newcomersPerRound new tenants have passed them one after the other.
+const newcomersPerRound = 8
+
+// overdueTurn precedes all other turns.
 const overdueTurn = -1
 
 // rearrange sorts a contest's requests by their earliest bids.
@@ -107,14 +116,19 @@ func (l *loanQueue) rearrange(c contest, weights repository.Fairness) {
 		l.orders = map[contest]*turnOrder{}
 	}
 	if l.orders[c] == nil {
-		l.orders[c] = &turnOrder{turns: map[string]float64{}, waited: map[string]float64{}}
+		l.orders[c] = &turnOrder{turns: map[string]float64{}, unserved: map[string]bool{}, waited: map[string]float64{}}
 	}
-	l.orders[c].clock.Fairness = weights
+	l.orders[c].weights = weights
 	var order []int
 	for _, b := range l.orders[c].collectBids(c, l.askers, places) {
-		x := &l.askers[b.place]
+		x, o := &l.askers[b.place], l.orders[c]
+		if o.lastName != "" && o.lastName != b.name {
+			o.mixedAt = l.plannedAt
+		}
+		o.lastName = b.name
 		if x.bids = append(x.bids, b.name); len(x.bids) == 1 {
 			x.next, x.overdue, order = b.name, x.overdue || b.turn == overdueTurn, append(order, b.place)
+			x.behind = x.behind || b.turn < o.now || o.unserved[b.name]
 		}
 	}
 	sorted := make([]asker, len(order))
@@ -135,10 +149,10 @@ func (o *turnOrder) collectBids(c contest, askers []asker, places []int) (bids [
 		names, from := c.entry(x)
 		for _, name := range names {
 			if _, drawn := o.turns[name]; !drawn {
-				o.turns[name] = o.clock.Draw(name, 0)
+				o.turns[name], o.unserved[name] = o.now+o.step(name, 1)/newcomersPerRound, true
 			}
 			b := bid{at, name, max(o.turns[name], next[name])}
-			following := b.turn + float64(slices.Max(x.Need[from:]))/float64(o.clock.Weight(name))
+			following := b.turn + o.step(name, slices.Max(x.Need[from:]))
 			if next[name] == 0 && o.isOverdue(name) {
 				b.turn = overdueTurn
 			}
@@ -149,19 +163,29 @@ func (o *turnOrder) collectBids(c contest, askers []asker, places []int) (bids [
 		isAbsent := func(name string, _ float64) bool { return next[name] == 0 }
 		maps.DeleteFunc(o.turns, isAbsent)
 		maps.DeleteFunc(o.waited, isAbsent)
+		maps.DeleteFunc(o.unserved, func(name string, _ bool) bool { return next[name] == 0 })
 	}
 	slices.SortStableFunc(bids, func(a, b bid) int { return cmp.Compare(a.turn, b.turn) })
 	return bids
 }
 
-// precedes reports whether a has a turn, and that turn is earlier than the turn of b.
-func (o *turnOrder) precedes(a, b string) bool {
-	turn, drawn := o.turns[a]
-	return drawn && turn < o.turns[b]
+// step returns how far a cost moves the turn of a tenant or group.
+func (o *turnOrder) step(name string, cost uint64) float64 {
+	return float64(cost) / float64(o.weights.WeightOf(name))
 }
 
-func (o *turnOrder) charge(name string, cost uint64) {
-	o.turns[name] = o.clock.following(name, o.turns[name], cost)
+// keptRounds is how many rounds a tenant can make up for. Loans are not served strictly in turn, because a partition is missing from the
+// queue during each grant, and a tenant during the leases of its repositories.
+const keptRounds = 2
+
+// charge counts a loan, and sets the next turn.
+func (o *turnOrder) charge(name string, cost uint64, at time.Duration) {
+	if o.turns[name] < o.now {
+		o.behindAt = at
+	}
+	delete(o.unserved, name)
+	o.now = max(o.now, o.turns[name])
+	o.turns[name] = max(o.turns[name], o.now-float64(keptRounds*cost)) + o.step(name, cost)
 	if name != o.first || o.isOverdue(name) { // a cheap packet that passes the first request does not restart its wait
 		delete(o.waited, name)
 	}
@@ -185,10 +209,10 @@ func (l *loanQueue) chargeTurns(accounts []account) {
 			x.target, x.answer.Tenant = x.share, x.next
 		case !x.waits():
 			if x.charged = true; x.next != "" {
-				l.orders[key].charge(x.next, x.lentCost(0))
+				l.orders[key].charge(x.next, x.lentCost(0), l.plannedAt)
 			}
 			if o := l.orders[contest{ofGroups: true, priority: x.Priority}]; o != nil {
-				o.charge(groupName(x.Group), x.lentCost(repository.SetResources))
+				o.charge(groupName(x.Group), x.lentCost(repository.SetResources), l.plannedAt)
 			}
 		}
 		behind[key] = true
@@ -201,12 +225,12 @@ func (x *account) isForWrongTenant() bool {
 	return !x.charged && (x.redirected || x.next != x.Tenants[0])
 }
 
-// chargeReusedSlot counts a wait for a slot that has ended without a loan: the partition has reused a slot of its own. Otherwise the
+// chargeReusedShare counts a wait that has ended without a loan: the partition has reused a share of its own. Otherwise the
 // turns would stand still, and each answer would name the same tenants.
-func (l *loanQueue) chargeReusedSlot(x *asker) {
+func (l *loanQueue) chargeReusedShare(x *asker) {
 	o := l.orders[contest{group: x.Group, priority: x.Priority}]
-	if o != nil && x.Ticket != 0 && !x.charged && x.Tenants[0] != "" && x.Queued && x.Lacks.Kind() == repository.ResourceSlots {
-		o.charge(x.Tenants[0], slices.Max(x.Need[:]))
+	if o != nil && x.Ticket != 0 && !x.charged && x.Tenants[0] != "" && x.Queued {
+		o.charge(x.Tenants[0], slices.Max(x.Need[:]), l.plannedAt)
 	}
 }
 
@@ -217,4 +241,15 @@ func (x *account) lentCost(from int) (cost uint64) {
 		cost = max(cost, min(minus(x.target[r], x.Used[r]), x.Need[r]*x.Packets))
 	}
 	return max(cost, 1)
+}
+
+// contestTimes returns when several tenants or groups last asked for a limit, and when one that was behind last got a loan. The group
+// is 0 for a shared limit.
+func (l *loanQueue) contestTimes(g repository.GroupID) (mixedAt, behindAt time.Duration) {
+	for c, o := range l.orders {
+		if g == 0 || c.group == g {
+			mixedAt, behindAt = max(mixedAt, o.mixedAt), max(behindAt, o.behindAt)
+		}
+	}
+	return mixedAt, behindAt
 }

@@ -16,8 +16,8 @@ const (
 	MinRateWait = 10 * time.Millisecond
 )
 
-// PacedRate returns the group's rate limit if the limit's period is at most one second. Otherwise it returns 0. A limit
-// that has a longer period is not paced, because API providers allow such a limit to be used in one burst.
+// PacedRate returns the group's rate limit if the limit's period is at most one second. Otherwise it returns 0. Only the
+// Lender spreads a limit with a longer period, and it allows a burst.
 func PacedRate(c *repository.GroupConfig) uint64 {
 	own := c.OwnLimits()
 	if limit := own[own.Shortest(repository.ResourcePackets)]; limit.Period <= 1000 {

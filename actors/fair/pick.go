@@ -209,7 +209,7 @@ func (p Pick) returnTurn() {
 
 // Of a session's leases, one in overtakingInterval may start first in the worker, and overtakingBurst may do so in a row.
 const (
-	overtakingInterval = 4
+	overtakingInterval = 2
 	overtakingBurst    = 8
 )
 

@@ -1,6 +1,7 @@
 package fair
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -29,6 +30,7 @@ type Round struct {
 	nowMs     int64
 	cases     []roundCase
 	probes    []probe
+	notice    *peerv1.TurnNotice
 	borrowers []*Borrower // they wait for the choice of the group's trial
 	tenants   []*roundTenant
 	byName    map[string]*roundTenant
@@ -79,14 +81,15 @@ func (s *Scheduler) BeginRound(now Time) (r *Round, wait time.Duration) {
 			p.listLanes()
 		}
 	}
-	if len(r.cases)+len(r.probes)+len(r.borrowers) > 0 {
+	r.notice, wait = s.nextNotice(now)
+	if len(r.cases)+len(r.probes)+len(r.borrowers) > 0 || r.notice != nil {
 		return r, 0
 	}
 	if next, waits := t.checks.Next(); waits {
-		return nil, max(next-now.Mono, 1)
+		return nil, max(min(next-now.Mono, cmp.Or(wait, next)), 1)
 	}
 	t.missingSince, t.unanswered = nil, false
-	return nil, 0
+	return nil, wait
 }
 
 func (r *Round) addChecks(t *gate, now Time) {
@@ -127,7 +130,7 @@ func (r *Round) Read() {
 
 // Ask returns the request for the leaders. One layout serves the whole round, so that each range of hashes counts exactly once.
 func (s *Scheduler) Ask(r *Round, layout partition.Layout, now Time) *peerv1.TenantUseRequest {
-	q := &peerv1.TenantUseRequest{Group: uint32(r.cfg.ID)}
+	q := &peerv1.TenantUseRequest{Group: uint32(r.cfg.ID), Notice: r.notice}
 	r.byName = map[string]*roundTenant{}
 	for id := range layout.Live() {
 		r.Open = append(r.Open, uint32(id))

@@ -17,8 +17,6 @@ type Replica interface {
 	repository.Viewer
 	// Cost returns a packet's cost. It is 1 for an unreadable packet, which is then granted and settled like any other.
 	Cost(repository.Ref) uint32
-	// Leases returns a group's open leases.
-	Leases(repository.GroupID) []Lease
 }
 
 // State is what a partition's applied state says about a group's limits.
@@ -53,6 +51,7 @@ type Scheduler struct {
 	nextWindow     [repository.Priorities]int // where each priority's last pick has ended
 	nextForVariant int
 	gate           gate
+	shared         sharedClock
 	trials         trials
 
 	newLanes int // this field and the next are for Flush
@@ -65,7 +64,8 @@ type Scheduler struct {
 func NewScheduler(cfg *repository.GroupConfig, router Router, seed uint64) *Scheduler {
 	return &Scheduler{
 		cfg: cfg, router: router, tenants: TenantClock{Fairness: cfg.Fairness},
-		gate: gate{claims: map[string][]*claim{}, passed: refusalTimes{}, seed: seed},
+		gate:   gate{claims: map[string][]*claim{}, passed: refusalTimes{}, seed: seed},
+		shared: sharedClock{node: seed, others: map[uint64]*otherNode{}},
 	}
 }
 
@@ -95,6 +95,9 @@ type Effects struct {
 // Flush returns the effects of all calls since the last Flush. It visits the windows that have changed. The caller must wake as many
 // waiting workers as there are new lanes, and call BeginRound if round is true.
 func (s *Scheduler) Flush(visit func(*Window, Effects)) (newLanes int, round bool) {
+	if len(s.touched) > 0 {
+		s.noteChange()
+	}
 	for i, w := range s.touched {
 		visit(w, w.effects)
 		w.effects, w.touched, s.touched[i] = Effects{}, false, nil

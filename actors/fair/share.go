@@ -28,8 +28,6 @@ type ShareRequest struct {
 	// Packets is the most packets of the waiting lane's grant.
 	Tenants [ListedTenants]string
 	Packets uint64
-	// Report is set if tenants or groups share the limits.
-	Report *Report
 	// These fields repeat the lender's last answer, so that the lender can delay its reply until the answer changes.
 	Cap       repository.Amount
 	Overdrawn bool
@@ -59,6 +57,8 @@ type ShareAnswer struct {
 	// Queued is true if the lane must wait until earlier grants stop counting against a limit. Lacks then names that limit.
 	Queued bool
 	Lacks  repository.Resource
+	// Releases is true if the lane may be served before any earlier grant stops counting: see lender_release.go.
+	Releases bool
 }
 
 // noCap means that a partition may keep any amount of a limit, because no other partition waits for that limit.

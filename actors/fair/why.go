@@ -52,7 +52,10 @@ func whyGroupWaits(st *State, w *Window, b *Borrower, paced bool, now Time) (x d
 			x.Unanswered = now.Mono-b.waitSince >= verdictWait
 		}
 		if x.Waits && x.Resource.HasPeriod() {
-			x.UntilMs, x.Cost = st.view.FreesAtMs(b.group, x.Resource, now.Ms), cost
+			x.Cost, x.Releases = cost, b.book.releases && b.book.queued
+			if !x.Releases {
+				x.UntilMs = st.view.FreesAtMs(b.group, x.Resource, now.Ms)
+			}
 		}
 	}
 	if !x.Waits && paced && w != nil && (w.counted != [repository.Priorities]int{} || len(w.variant.names) > 0) {

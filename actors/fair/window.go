@@ -51,6 +51,9 @@ func (w *Window) Attach(b *Borrower) { w.borrower, b.window = b, w }
 // Close removes the window from its Scheduler. Its picks must still be ended.
 func (w *Window) Close() {
 	w.closed = true
+	for r := range w.queues {
+		w.queues[r].refundTurns()
+	}
 	w.reroute(Time{})
 	w.recount()
 	w.s.windows = slices.DeleteFunc(w.s.windows, func(x *Window) bool { return x == w })

@@ -349,14 +349,14 @@ var bugs = []bug{
 	{
 		name: "fairness: an idle tenant saves up turns", promise: "fair",
 		file: "actors/fair/tenant_clock.go",
-		old:  "v.advance(tenant, v.now, 1/float64", new: "v.advance(tenant, 0, 1/float64",
+		old:  "v.advance(tenant, from, 1/float64", new: "v.advance(tenant, 0*from, 1/float64",
 		pkg: "systemtest/sim/fairness", test: "TestAgainstTheIdeal/workers",
 	},
 	{
-		name: "fairness: nothing stays free for a busy tenant", promise: "fair",
-		file: "actors/fair/lender_reserves.go",
-		old:  "return min(all, minus(", new: "return min(all, 0, minus(",
-		pkg: "systemtest/sim/fairness", test: "TestAgainstTheIdeal/budget/narrow",
+		name: "fairness: a flood spends the whole window at once", promise: "fair",
+		file: "actors/fair/lender_release.go",
+		old:  "float64(limit)/2, free/strictPart)", new: "float64(limit)*0, free/strictPart)",
+		pkg: "actors/delivery", test: "TestFloodCannotSpendTheWholeWindowAtOnce",
 	},
 	{
 		name: "fairness: trials do not rotate over tenants", promise: "fair",

@@ -97,15 +97,6 @@ func (s *scheduler) Cost(ref repository.Ref) uint32 {
 	return wire.CostOf(data)
 }
 
-func (s *scheduler) Leases(id repository.GroupID) (list []fair.Lease) {
-	s.d.eachLease(func(l *openLease) {
-		if l.key.group == id {
-			list = append(list, fair.Lease{Repo: l.key.repo, Priority: repository.PriorityNormal, Since: l.since})
-		}
-	})
-	return list
-}
-
 func (s *scheduler) Surveyed() bool { return s.d.g.noteSurvey() }
 
 func (s *scheduler) Lend(list []repository.Lend, done func(bool)) {

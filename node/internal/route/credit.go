@@ -11,12 +11,14 @@ import (
 // a remote node passes through two nodes, and so does its settlement. The local node therefore gets
 // most of the credit, unless packets wait longer on a remote node.
 //
-// The shares become equal in two cases:
+// The shares become equal in three cases:
 //
 //   - Remote packets wait about twice as long as local ones. This happens when there are too few
 //     workers and all are connected to one node.
 //   - Packets wait longer than longWaitMs on any node. The age of old packets says nothing about
 //     new packets on that node or on another, and the new ones must not wait behind the old.
+//   - In a group with tenants, a node has just returned credit although it has packets, because a tenant
+//     on another node has the turn.
 const (
 	// localShare is the weight of the local node. A remote node's weight is 1 to localShare.
 	localShare = 16
@@ -39,7 +41,7 @@ func (s *routedSession) remoteShare() float64 {
 			longest = max(longest, x.meanWaitMs)
 		}
 	}
-	if longest > longWaitMs {
+	if longest > longWaitMs || s.hasTenants && time.Since(s.passedAt) < longWaitMs*time.Millisecond {
 		return localShare
 	}
 	ratio := min(max((longest+negligibleWaitMs)/(local.meanWaitMs+negligibleWaitMs), 1), 2)
@@ -60,7 +62,7 @@ func (s *routedSession) lendCredit() {
 	if s.draining || s.ended {
 		return
 	}
-	if free := s.usableCredit() - s.ledger.held - s.lent; free > 0 {
+	if free := s.usableCredit() - s.ledger.held - s.lent - s.keptCredit; free > 0 {
 		s.distributeCredit(free, s.assignShares())
 	}
 	s.declineOffers()
@@ -179,6 +181,9 @@ func (s *routedSession) applyCreditReport(x *subSession, returned int, ready boo
 	if ready {
 		x.mayHavePackets, x.offered = true, true
 	}
+	if ready && returned > 0 && s.hasTenants {
+		s.passedAt = time.Now()
+	}
 }
 
 // admitDelivery counts a delivery from x and reports whether to pass it to the worker. It returns
@@ -193,5 +198,6 @@ func (s *routedSession) admitDelivery(x *subSession, d *delivery.Delivery, now t
 		}
 	}
 	x.recordWait(d, now.UnixMilli())
+	s.hasTenants = d.Tenant != ""
 	return s.ledger.addDelivery(d, now)
 }

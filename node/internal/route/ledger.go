@@ -32,6 +32,7 @@ type leaseRecord struct {
 	finishedWeight int           // its part of leaseLedger.finishedWeight; 0 if it is not in that list
 	duration       time.Duration // a minute, until a delivery states the real duration
 	expiredBy      time.Time     // the lease has certainly expired by then, unless it is renewed
+	slowFrom       time.Time     // from then on the lease counts as slow; zero unless the group has tenants
 	statedEnd      time.Time     // the end that the last renewal with a length has set, on the leader's clock
 }
 
@@ -138,6 +139,9 @@ func (l *leaseLedger) addDelivery(d *delivery.Delivery, now time.Time) bool {
 	rec.packets = slices.Insert(rec.packets, at, packetRecord{seq: d.Seq, extra: d.Extra})
 	l.setHeld(rec, &rec.packets[at], true)
 	rec.duration = time.Duration(d.LeaseMs) * time.Millisecond // the record may stem from a settlement, which has no duration
+	if d.Tenant != "" && rec.slowFrom.IsZero() {
+		rec.slowFrom = now.Add(slowLease)
+	}
 	rec.extend(now)
 	return true
 }
@@ -155,6 +159,15 @@ func (l *leaseLedger) beginSettlement(k deliveryKey, now time.Time) {
 	p.settling++
 	rec.settling++
 	rec.extend(now)
+}
+
+// slowLease is long compared with the time for a settlement.
+const slowLease = 100 * time.Millisecond
+
+// endsSlowLease reports whether the worker has held a tenant's lease for a long time, and has just settled its last packet.
+func (l *leaseLedger) endsSlowLease(k leaseKey, now time.Time) bool {
+	rec := l.lookup(k)
+	return rec != nil && rec.held == 0 && !rec.slowFrom.IsZero() && now.After(rec.slowFrom)
 }
 
 // hasSettlement reports whether the worker has sent a settlement for a recorded delivery, and need not send it again.

@@ -39,6 +39,9 @@ type routedSession struct {
 	released      bool
 	credit        int
 	lent          int
+	keptCredit    int       // see pendingSettlement.keepsCredit
+	hasTenants    bool      // according to the latest delivery
+	passedAt      time.Time // when a node last passed credit on
 	ledger        leaseLedger
 	queue         []delivery.Delivery    // from remote nodes and not yet taken; counted as held
 	remotes       map[string]*subSession // by node ID

@@ -19,6 +19,9 @@ type pendingSettlement struct {
 	sentTo         *subSession // nil while it waits to be resent
 	start          time.Time
 	madeDeadLetter bool // the settlement created a dead letter
+	// keepsCredit is true while the packet's credit is not lent again. The repository's next packet is ready only after the answer.
+	// Before that the credit would go to another tenant, even if this tenant has the turn.
+	keepsCredit bool
 }
 
 // settleAnswer is a leader's answer to the pendingSettlement with that id.
@@ -68,10 +71,25 @@ func (s *routedSession) Settle(list []delivery.Settlement, done func([]delivery.
 		s.settlements[x.id] = x
 		s.ledger.beginSettlement(x.key(), now)
 		s.routeSettlement(t, x, &pending)
+		s.keepCredit(x, s.ledger.endsSlowLease(x.key().leaseKey, now))
 	}
 	s.lendCredit()
 	s.mu.Unlock()
 	s.settleLocally(pending)
+}
+
+// noticeTime is how long credit is still kept after the answer. Meanwhile the other nodes learn that the repository is ready again.
+const noticeTime = 3 * time.Millisecond
+
+// keepCredit sets x.keepsCredit. The caller holds s.mu.
+func (s *routedSession) keepCredit(x *pendingSettlement, keep bool) {
+	if x.keepsCredit {
+		s.keptCredit--
+	}
+	x.keepsCredit = keep
+	if keep {
+		s.keptCredit++
+	}
 }
 
 // routeSettlement queues a settlement for its partition's leader, or schedules a resend if that leader cannot be
@@ -112,11 +130,13 @@ func (s *routedSession) resendSettlements() {
 	var timedOut []*pendingSettlement
 	now := time.Now()
 	for _, x := range s.settlements {
+		s.keepCredit(x, false) // a partition without a leader must not stop the worker
 		if now.Sub(x.start) > settleTimeout {
 			timedOut = append(timedOut, x)
 			s.finishSettlement(x, refusedNoAnswer)
 		}
 	}
+	s.lendCredit()
 	s.mu.Unlock()
 	answerAll(timedOut, refusedNoAnswer)
 	s.settleLocally(pending)
@@ -190,6 +210,14 @@ func isUndecided(r *refuse.Refusal) bool {
 // s.mu.
 func (s *routedSession) finishSettlement(x *pendingSettlement, refusal *refuse.Refusal) {
 	delete(s.settlements, x.id)
+	if x.keepsCredit {
+		time.AfterFunc(noticeTime, func() {
+			s.mu.Lock()
+			defer s.mu.Unlock()
+			s.keepCredit(x, false)
+			s.lendCredit()
+		})
+	}
 	stale := refusal != nil && refusal.Code == refuse.CodeStaleLease
 	effectsRefused := refusal != nil && !stale && x.settlement.HasEffects()
 	if isUndecided(refusal) || effectsRefused {

@@ -141,8 +141,8 @@ func TestOnlyStartedPacketsUseALimit(t *testing.T) {
 			"failed":            {settle(`"outcome":"retry","uncharged":true`), 1},
 		} {
 			f := nodes[0]
-			f.postOK("/v1/groups", `{"name":"g","start":"latest","rate_limit":"6/h","budget":"60/h"}`)
-			advance(time.Second) // wait until all nodes know the new group, so that no worker is asked to reconnect
+			f.postOK("/v1/groups", `{"name":"g","start":"latest","rate_limit":"10/h","budget":"100/h"}`) // a burst has 6 packets
+			advance(time.Second)                                                                         // wait until all nodes know the new group, so that no worker is asked to reconnect
 			f.sendCosts(10, 1, f.spreadRepos(4)...)
 			for _, entry := range nodes {
 				x.work(entry)

@@ -37,7 +37,7 @@ func TestFailingTenantTakesNoMoreThanItsBudget(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			withTimedCluster(t, func(t *testing.T, nodes []*fixture) {
 				c := team{fixture: nodes[1]}
-				c.do("POST /v1/groups", `{"name":"g","fair_by":"owner","budget":"24/d","tenant_budget":{"*":"12/d"}}`, nil)
+				c.do("POST /v1/groups", `{"name":"g","fair_by":"owner","budget":"46/d","tenant_budget":{"*":"12/d"}}`, nil)
 				c.sendToTenants("acme")
 				c.workFor(10*time.Minute, always(holdTenant+x.reported))
 				c.sendToTenants("beta")
@@ -51,22 +51,22 @@ func TestFailingTenantTakesNoMoreThanItsBudget(t *testing.T) {
 	}
 }
 
-// Only the worker knows whether the provider has billed a failed request.
+// Only the worker knows whether the provider has billed a failed request. A burst has 12 packets.
 func TestHoldCostsItsEstimateUnlessTheWorkerReportsZero(t *testing.T) {
 	for name, x := range map[string]struct {
 		limit, failure string
 		after          int
 	}{
-		"no cost":      {`"budget":"12/d"`, holdGroup, 0},
-		"group":        {`"budget":"12/d"`, holdGroup + `,"cost":0`, 12},
-		"tenant":       {`"budget":"12/d"`, holdTenant + `,"cost":0`, 12},
+		"no cost":      {`"budget":"22/d"`, holdGroup, 0},
+		"group":        {`"budget":"22/d"`, holdGroup + `,"cost":0`, 12},
+		"tenant":       {`"budget":"22/d"`, holdTenant + `,"cost":0`, 12},
 		"shared limit": {`"limit":"p"`, holdGroup + `,"cost":0`, 12},
-		"rate limit":   {`"rate_limit":"12/d"`, holdGroup + `,"cost":0`, 0},
+		"rate limit":   {`"rate_limit":"22/d"`, holdGroup + `,"cost":0`, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
 			withTimedCluster(t, func(t *testing.T, nodes []*fixture) {
 				c := team{fixture: nodes[1]}
-				c.do("POST /v1/limits", `{"name":"p","budget":"12/d"}`, nil)
+				c.do("POST /v1/limits", `{"name":"p","budget":"22/d"}`, nil)
 				c.do("POST /v1/groups", `{"name":"g","fair_by":"owner",`+x.limit+`}`, nil)
 				c.sendToTenants("acme")
 				wantBetween(t, "trials in the outage", c.workFor(2*time.Minute, always(x.failure))["acme"], 12, 20)

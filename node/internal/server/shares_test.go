@@ -2,6 +2,7 @@ package server
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -22,6 +23,47 @@ func wantEqualShares(t *testing.T, what string, total int, got ...int) {
 	}
 }
 
+func byOwner(calls []providerCall) map[string]int {
+	counts := map[string]int{}
+	for _, call := range calls {
+		tenant, _, _ := strings.Cut(call.repo, "/")
+		counts[tenant]++
+	}
+	return counts
+}
+
+// The flood has repositories on all nodes, and the other tenant has one.
+func TestTenantWithOneRepositorySharesBusyWorkers(t *testing.T) {
+	for entry := range 3 {
+		inBubble(t, func(t *testing.T) {
+			nodes := startTimedCluster(t, 3, func(in *instance) { in.cfg.Replication = 1 }) // otherwise one idle node leads everything
+			f := nodes[0]
+			advance(30 * time.Second)
+			testkit.Equal(t, "one node leads all", slices.ContainsFunc(nodes, func(f *fixture) bool { return len(f.led()) == 3 }), false)
+			f.postOK("/v1/groups", `{"name":"g","fair_by":"owner","max_batch":1}`)
+			f.sendCosts(1, 10, f.spreadReposWithPrefix("flood/", 10)...)
+			f.sendCosts(1, 200, "one/a")
+			var p provider
+			p.serveGroup(nodes[entry], "g", 2, takes(time.Second), client.WithCredit(2))
+			advance(time.Minute)
+			got := byOwner(p.log())
+			wantEqualShares(t, fmt.Sprint("through node ", entry), 120, got["flood"], got["one"])
+		})
+	}
+}
+
+func TestFloodedGroupNamesNoTimeForItsNextRelease(t *testing.T) {
+	withTimedFixture(t, func(t *testing.T, f *fixture) {
+		f.postOK("/v1/groups", `{"name":"g","rate_limit":"200/d"}`)
+		f.sendCosts(1, 200, "r")
+		var p provider
+		p.serve(f, takes(0))
+		advance(time.Minute)
+		status := f.get("/v1/repos/r").Body.String()
+		testkit.Equal(t, status, []bool{strings.Contains(status, "200/d has no burst left"), strings.Contains(status, `"until"`)}, []bool{true, false})
+	})
+}
+
 func TestTenantsShareARateLimitOnThreeNodes(t *testing.T) {
 	withTimedCluster(t, func(t *testing.T, nodes []*fixture) {
 		f := nodes[0]
@@ -33,16 +75,12 @@ func TestTenantsShareARateLimitOnThreeNodes(t *testing.T) {
 		for _, f := range nodes {
 			p.serveWith(f, 8, takes(time.Second))
 		}
-		for _, total := range []int{50, 100} {
-			advance(time.Minute)
-			got := map[string]int{}
-			for _, call := range p.log() {
-				tenant, _, _ := strings.Cut(call.repo, "/")
-				got[tenant]++
-			}
-			wantEqualShares(t, fmt.Sprint("of ", total), total, got["flood"], got["three"], got["one"])
-		}
-		testkit.Equal(t, "the most in a minute", p.busiest(time.Minute), 50)
+		advance(time.Minute) // the burst goes to whoever is ready
+		before := len(p.log())
+		advance(124 * time.Second)
+		got := byOwner(p.log()[before:])
+		wantEqualShares(t, "two windows", 97, got["flood"], got["three"], got["one"])
+		wantBetween(t, "the most in a minute", p.busiest(time.Minute), 48, 50)
 	})
 }
 
@@ -57,10 +95,11 @@ func TestGroupsShareARateLimitOnThreeNodes(t *testing.T) {
 		var fast atomic.Int32
 		p.serveGroup(nodes[1], "g", 32, func(*client.Delivery) error { fast.Add(1); return nil })
 		p.serveGroup(nodes[2], "h", 1, takes(2*time.Second))
-		for _, total := range []int{20, 40} {
-			advance(time.Minute)
-			wantEqualShares(t, fmt.Sprint("of ", total), total, int(fast.Load()), len(p.log())-int(fast.Load()))
-		}
-		testkit.Equal(t, "the most in a minute", p.busiest(time.Minute), 20)
+		advance(time.Minute) // the burst goes to whoever is ready
+		all := len(p.log())
+		fast.Store(0)
+		advance(124 * time.Second)
+		wantEqualShares(t, "two windows", 40, int(fast.Load()), len(p.log())-all-int(fast.Load()))
+		wantBetween(t, "the most in a minute", p.busiest(time.Minute), 19, 20)
 	})
 }

@@ -142,7 +142,7 @@ func TestGroupResumeFreesAllTenantsAndRetries(t *testing.T) {
 }
 
 func TestOutageCostsNoQuotaAndIsOneFinding(t *testing.T) {
-	withTenants(t, `,"tenant_rate_limit":{"*":"12/h"},"tenant_budget":{"*":"12/d"},"rate_limit":30,"rate_period":"24h"`, func(c team, _ []*fixture) {
+	withTenants(t, `,"tenant_rate_limit":{"*":"12/h"},"tenant_budget":{"*":"12/d"},"rate_limit":58,"rate_period":"24h"`, func(c team, _ []*fixture) {
 		refused := c.workFor(2*time.Minute, always(holdGroup+`,"started":false`))
 		wantBetween(c.t, "trials in two minutes", refused["acme"]+refused["beta"], 10, 20)
 		f := c.awaitFindings("group_held default g").Findings[0]

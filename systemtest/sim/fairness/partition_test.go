@@ -6,7 +6,6 @@ import (
 
 	"google.golang.org/protobuf/encoding/protowire"
 
-	"github.com/waystation/waystation/actors/fair"
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/internal/protocol/envelope"
 	"github.com/waystation/waystation/internal/protocol/feature"
@@ -28,7 +27,7 @@ type partitionLog struct {
 	queued   []command
 	packets  []*packet
 	inFlight bool
-	leases   []openLease
+	leases   []laneKey
 }
 
 // command is proposed by the leader of a term, or by a client, which retries until it is applied. Then the term is 0.
@@ -36,11 +35,6 @@ type command struct {
 	term uint64
 	add  func(*repository.EntryBuilder)
 	done func(*repository.Results) // the argument is nil if the command was lost
-}
-
-type openLease struct {
-	laneKey
-	fair.Lease
 }
 
 func newPartitionLog(c *cluster, id repository.PartitionID) *partitionLog {
@@ -162,7 +156,7 @@ func (p *partitionLog) apply(commands []command, packets []*packet) *repository.
 }
 
 func (p *partitionLog) isLeased(key laneKey) bool {
-	return slices.ContainsFunc(p.leases, func(l openLease) bool { return l.laneKey == key })
+	return slices.Contains(p.leases, key)
 }
 
 // leader is the shell.Partition of one term.
@@ -177,15 +171,6 @@ func (l *leader) View(f func(*repository.View) error) error { return f(&l.machin
 
 func (l *leader) Cost(ref repository.Ref) uint32 {
 	return wire.CostOf(l.entries[ref.Index][ref.Offset:][:ref.Length])
-}
-
-func (l *leader) Leases(id repository.GroupID) (list []fair.Lease) {
-	for _, x := range l.leases {
-		if l.c.w.groups[x.group].ID == id {
-			list = append(list, x.Lease)
-		}
-	}
-	return list
 }
 
 func (l *leader) Surveyed() bool { return true }

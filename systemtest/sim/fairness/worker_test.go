@@ -5,13 +5,13 @@ import (
 	"slices"
 	"time"
 
-	"github.com/waystation/waystation/actors/fair"
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/systemtest/sim/shell"
 )
 
 // worker is a worker with its entry node. Like node/internal/route, it lends the credit of its idle handlers in turn to the nodes that
-// may have packets. A node returns the credit for which it has none, and says when it has some again. The worker does not read ahead.
+// may have packets. A node returns the credit for which it has none, and says when it has some again. A node may also pass the credit on.
+// A handler's credit is lent again once its settlement is answered. The worker does not read ahead.
 type worker struct {
 	c       *cluster
 	group   int
@@ -70,6 +70,13 @@ func (x *worker) tell(n *node, f func()) {
 func (x *worker) ask(n *node, credit int) {
 	id, at := x.c.w.groups[x.group].ID, slices.Index(x.c.nodes, n)
 	again := func() { x.c.after(0, func() { x.ask(n, 1) }) }
+	if n.Passes(id) {
+		x.tell(n, func() {
+			x.free += credit
+			x.lend()
+		})
+		return
+	}
 	credit -= n.Serve(id, credit, 1, func(g *shell.Grant) {
 		if g == nil {
 			again()
@@ -130,22 +137,25 @@ func (l *leader) grant(x *worker, g *shell.Grant, failed func()) {
 func (x *worker) handle(l *leader, key laneKey, token repository.Token, seq repository.Seq) {
 	c, p, packet, at := x.c, l.partitionLog, x.c.lanes[key][0], len(x.c.history)
 	c.history = append(c.history, delivery{job{x.group, packet}, c.now, c.w.end})
-	p.leases, x.idle = append(p.leases, openLease{key, fair.Lease{Repo: key.repo, Priority: packet.priority, Since: l.node.Now().Mono}}), x.idle-1
+	p.leases, x.idle = append(p.leases, key), x.idle-1
 	s := &repository.Settle{Group: c.w.groups[x.group].ID, Repo: []byte(key.repo), Token: token, Kind: repository.SettleDone, Through: seq}
 	if packet.fails {
 		s.Kind, s.Through, s.Failed, s.Uncharged, s.HoldGroup, s.HoldTenant = repository.SettleRetry, 0, seq, true, packet.holdsGroup, !packet.holdsGroup
 	}
 	c.after(packet.takes+2*c.delay(l.node == x.entry), func() {
-		x.idle, x.free = x.idle+1, x.free+1
-		x.lend()
+		x.idle++
 		p.submit(command{add: func(b *repository.EntryBuilder) { b.AddSettle(s) }, done: func(all *repository.Results) {
 			if all.Settles[0].Code != repository.OK {
 				panic(fmt.Sprintf("settle %s: code %d", key.repo, all.Settles[0].Code))
 			}
 			all.Settles, c.history[at].to = all.Settles[1:], c.now
-			if p.leases = slices.DeleteFunc(p.leases, func(l openLease) bool { return l.laneKey == key }); !packet.fails {
+			if p.leases = slices.DeleteFunc(p.leases, func(l laneKey) bool { return l == key }); !packet.fails {
 				c.lanes[key] = c.lanes[key][1:]
 			}
+			x.tell(l.node, func() {
+				x.free++
+				x.lend()
+			})
 		}})
 	})
 }

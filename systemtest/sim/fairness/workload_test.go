@@ -90,9 +90,11 @@ func newWorkload(seed uint64) *workload {
 	w.end, w.rate = compareFrom+length, packets/(compareFrom+length).Seconds()
 	w.limit(bottleneck)
 	w.addTenants(mix)
-	switch handlers := bottleneck == "workers" || bottleneck == "slots"; {
-	case handlers && (mix == "many" || mix == "narrow" && w.nodes > 1):
-		w.miss = knownMiss{"waits shares", "a tenant with few repositories misses turns while they are leased, and on the nodes that lead none"}
+	switch {
+	case bottleneck == "slots" && (mix == "many" || mix == "narrow" && w.nodes > 1):
+		w.miss = knownMiss{"waits shares", "each busy partition keeps an equal number of slots"}
+	case bottleneck == "workers" && w.crowded:
+		w.miss = knownMiss{"waits", "a round of many tenants takes longer than the bound"}
 	case w.crowded && w.partitions > 1:
 		w.miss = knownMiss{"waits", "a partition lists only 64 of its tenants to the lender"}
 	}

@@ -48,8 +48,6 @@ type BorrowRequest struct {
 	SharedLimit uint64   `protobuf:"varint,17,opt,name=shared_limit,json=sharedLimit,proto3" json:"shared_limit,omitempty"`
 	Tenants     [][]byte `protobuf:"bytes,18,rep,name=tenants,proto3" json:"tenants,omitempty"`
 	Packets     uint64   `protobuf:"varint,19,opt,name=packets,proto3" json:"packets,omitempty"`
-	// Older nodes send no report.
-	Report *BorrowerReport `protobuf:"bytes,20,opt,name=report,proto3" json:"report,omitempty"`
 	// Waits is indexed by the rank of a priority.
 	Waits         []uint64 `protobuf:"varint,21,rep,packed,name=waits,proto3" json:"waits,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -219,172 +217,11 @@ func (x *BorrowRequest) GetPackets() uint64 {
 	return 0
 }
 
-func (x *BorrowRequest) GetReport() *BorrowerReport {
-	if x != nil {
-		return x.Report
-	}
-	return nil
-}
-
 func (x *BorrowRequest) GetWaits() []uint64 {
 	if x != nil {
 		return x.Waits
 	}
 	return nil
-}
-
-// BorrowerReport is the wire form of fair.Report.
-type BorrowerReport struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Used          []uint64               `protobuf:"varint,1,rep,packed,name=used,proto3" json:"used,omitempty"`
-	Tenants       []*TenantReport        `protobuf:"bytes,2,rep,name=tenants,proto3" json:"tenants,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *BorrowerReport) Reset() {
-	*x = BorrowerReport{}
-	mi := &file_waystation_peer_v1_loan_proto_msgTypes[1]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *BorrowerReport) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*BorrowerReport) ProtoMessage() {}
-
-func (x *BorrowerReport) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_peer_v1_loan_proto_msgTypes[1]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use BorrowerReport.ProtoReflect.Descriptor instead.
-func (*BorrowerReport) Descriptor() ([]byte, []int) {
-	return file_waystation_peer_v1_loan_proto_rawDescGZIP(), []int{1}
-}
-
-func (x *BorrowerReport) GetUsed() []uint64 {
-	if x != nil {
-		return x.Used
-	}
-	return nil
-}
-
-func (x *BorrowerReport) GetTenants() []*TenantReport {
-	if x != nil {
-		return x.Tenants
-	}
-	return nil
-}
-
-// TenantReport is the wire form of fair.TenantReport.
-type TenantReport struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Tenant        []byte                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	Packets       uint64                 `protobuf:"varint,2,opt,name=packets,proto3" json:"packets,omitempty"`
-	Cost          uint64                 `protobuf:"varint,3,opt,name=cost,proto3" json:"cost,omitempty"`
-	Waiting       uint64                 `protobuf:"varint,4,opt,name=waiting,proto3" json:"waiting,omitempty"`
-	Priority      uint32                 `protobuf:"varint,5,opt,name=priority,proto3" json:"priority,omitempty"`
-	Ready         bool                   `protobuf:"varint,6,opt,name=ready,proto3" json:"ready,omitempty"`
-	Leases        uint64                 `protobuf:"varint,7,opt,name=leases,proto3" json:"leases,omitempty"`
-	OldestLeaseMs int64                  `protobuf:"varint,8,opt,name=oldest_lease_ms,json=oldestLeaseMs,proto3" json:"oldest_lease_ms,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *TenantReport) Reset() {
-	*x = TenantReport{}
-	mi := &file_waystation_peer_v1_loan_proto_msgTypes[2]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *TenantReport) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*TenantReport) ProtoMessage() {}
-
-func (x *TenantReport) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_peer_v1_loan_proto_msgTypes[2]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use TenantReport.ProtoReflect.Descriptor instead.
-func (*TenantReport) Descriptor() ([]byte, []int) {
-	return file_waystation_peer_v1_loan_proto_rawDescGZIP(), []int{2}
-}
-
-func (x *TenantReport) GetTenant() []byte {
-	if x != nil {
-		return x.Tenant
-	}
-	return nil
-}
-
-func (x *TenantReport) GetPackets() uint64 {
-	if x != nil {
-		return x.Packets
-	}
-	return 0
-}
-
-func (x *TenantReport) GetCost() uint64 {
-	if x != nil {
-		return x.Cost
-	}
-	return 0
-}
-
-func (x *TenantReport) GetWaiting() uint64 {
-	if x != nil {
-		return x.Waiting
-	}
-	return 0
-}
-
-func (x *TenantReport) GetPriority() uint32 {
-	if x != nil {
-		return x.Priority
-	}
-	return 0
-}
-
-func (x *TenantReport) GetReady() bool {
-	if x != nil {
-		return x.Ready
-	}
-	return false
-}
-
-func (x *TenantReport) GetLeases() uint64 {
-	if x != nil {
-		return x.Leases
-	}
-	return 0
-}
-
-func (x *TenantReport) GetOldestLeaseMs() int64 {
-	if x != nil {
-		return x.OldestLeaseMs
-	}
-	return 0
 }
 
 // BorrowResponse is the wire form of fair.ShareAnswer.
@@ -400,13 +237,14 @@ type BorrowResponse struct {
 	Tenant     []byte                 `protobuf:"bytes,8,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	// Turn is the rank of a priority.
 	Turn          uint32 `protobuf:"varint,9,opt,name=turn,proto3" json:"turn,omitempty"`
+	Releases      bool   `protobuf:"varint,10,opt,name=releases,proto3" json:"releases,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *BorrowResponse) Reset() {
 	*x = BorrowResponse{}
-	mi := &file_waystation_peer_v1_loan_proto_msgTypes[3]
+	mi := &file_waystation_peer_v1_loan_proto_msgTypes[1]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -418,7 +256,7 @@ func (x *BorrowResponse) String() string {
 func (*BorrowResponse) ProtoMessage() {}
 
 func (x *BorrowResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_peer_v1_loan_proto_msgTypes[3]
+	mi := &file_waystation_peer_v1_loan_proto_msgTypes[1]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -431,7 +269,7 @@ func (x *BorrowResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BorrowResponse.ProtoReflect.Descriptor instead.
 func (*BorrowResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_peer_v1_loan_proto_rawDescGZIP(), []int{3}
+	return file_waystation_peer_v1_loan_proto_rawDescGZIP(), []int{1}
 }
 
 func (x *BorrowResponse) GetLoan() []byte {
@@ -497,6 +335,13 @@ func (x *BorrowResponse) GetTurn() uint32 {
 	return 0
 }
 
+func (x *BorrowResponse) GetReleases() bool {
+	if x != nil {
+		return x.Releases
+	}
+	return false
+}
+
 type NotifyBorrowerRequest struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Group     uint32                 `protobuf:"varint,1,opt,name=group,proto3" json:"group,omitempty"`
@@ -509,7 +354,7 @@ type NotifyBorrowerRequest struct {
 
 func (x *NotifyBorrowerRequest) Reset() {
 	*x = NotifyBorrowerRequest{}
-	mi := &file_waystation_peer_v1_loan_proto_msgTypes[4]
+	mi := &file_waystation_peer_v1_loan_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -521,7 +366,7 @@ func (x *NotifyBorrowerRequest) String() string {
 func (*NotifyBorrowerRequest) ProtoMessage() {}
 
 func (x *NotifyBorrowerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_peer_v1_loan_proto_msgTypes[4]
+	mi := &file_waystation_peer_v1_loan_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -534,7 +379,7 @@ func (x *NotifyBorrowerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyBorrowerRequest.ProtoReflect.Descriptor instead.
 func (*NotifyBorrowerRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_peer_v1_loan_proto_rawDescGZIP(), []int{4}
+	return file_waystation_peer_v1_loan_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *NotifyBorrowerRequest) GetGroup() uint32 {
@@ -566,7 +411,7 @@ type NotifyBorrowerResponse struct {
 
 func (x *NotifyBorrowerResponse) Reset() {
 	*x = NotifyBorrowerResponse{}
-	mi := &file_waystation_peer_v1_loan_proto_msgTypes[5]
+	mi := &file_waystation_peer_v1_loan_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -578,7 +423,7 @@ func (x *NotifyBorrowerResponse) String() string {
 func (*NotifyBorrowerResponse) ProtoMessage() {}
 
 func (x *NotifyBorrowerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_peer_v1_loan_proto_msgTypes[5]
+	mi := &file_waystation_peer_v1_loan_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -591,7 +436,7 @@ func (x *NotifyBorrowerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyBorrowerResponse.ProtoReflect.Descriptor instead.
 func (*NotifyBorrowerResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_peer_v1_loan_proto_rawDescGZIP(), []int{5}
+	return file_waystation_peer_v1_loan_proto_rawDescGZIP(), []int{3}
 }
 
 type TenantUseRequest struct {
@@ -603,14 +448,15 @@ type TenantUseRequest struct {
 	// HeldUntilMs has, for each tenant, the end of the hold whose trial is being chosen, or 0. The tenant "" is the whole group.
 	HeldUntilMs []int64 `protobuf:"varint,4,rep,packed,name=held_until_ms,json=heldUntilMs,proto3" json:"held_until_ms,omitempty"`
 	// Changed has the tenants for which a waiting claim of the caller has changed. The callee checks their waiting claims again.
-	Changed       [][]byte `protobuf:"bytes,5,rep,name=changed,proto3" json:"changed,omitempty"`
+	Changed       [][]byte    `protobuf:"bytes,5,rep,name=changed,proto3" json:"changed,omitempty"`
+	Notice        *TurnNotice `protobuf:"bytes,6,opt,name=notice,proto3" json:"notice,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *TenantUseRequest) Reset() {
 	*x = TenantUseRequest{}
-	mi := &file_waystation_peer_v1_loan_proto_msgTypes[6]
+	mi := &file_waystation_peer_v1_loan_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -622,7 +468,7 @@ func (x *TenantUseRequest) String() string {
 func (*TenantUseRequest) ProtoMessage() {}
 
 func (x *TenantUseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_peer_v1_loan_proto_msgTypes[6]
+	mi := &file_waystation_peer_v1_loan_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -635,7 +481,7 @@ func (x *TenantUseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TenantUseRequest.ProtoReflect.Descriptor instead.
 func (*TenantUseRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_peer_v1_loan_proto_rawDescGZIP(), []int{6}
+	return file_waystation_peer_v1_loan_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *TenantUseRequest) GetGroup() uint32 {
@@ -671,6 +517,178 @@ func (x *TenantUseRequest) GetChanged() [][]byte {
 		return x.Changed
 	}
 	return nil
+}
+
+func (x *TenantUseRequest) GetNotice() *TurnNotice {
+	if x != nil {
+		return x.Notice
+	}
+	return nil
+}
+
+// TurnNotice tells the other nodes about a node's turns. actors/fair/shared_clock.go has its purpose.
+type TurnNotice struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Node identifies the sender's scheduler, and number counts its notices.
+	Node   uint64         `protobuf:"varint,1,opt,name=node,proto3" json:"node,omitempty"`
+	Number uint64         `protobuf:"varint,2,opt,name=number,proto3" json:"number,omitempty"`
+	Served []*ServedTurns `protobuf:"bytes,3,rep,name=served,proto3" json:"served,omitempty"`
+	// If a lane is ready, priority is the rank of the highest priority, and turn is that of its first lane.
+	Ready    bool    `protobuf:"varint,4,opt,name=ready,proto3" json:"ready,omitempty"`
+	Priority uint32  `protobuf:"varint,5,opt,name=priority,proto3" json:"priority,omitempty"`
+	Turn     float64 `protobuf:"fixed64,6,opt,name=turn,proto3" json:"turn,omitempty"`
+	// Now is the virtual time at that priority.
+	Now           float64 `protobuf:"fixed64,7,opt,name=now,proto3" json:"now,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TurnNotice) Reset() {
+	*x = TurnNotice{}
+	mi := &file_waystation_peer_v1_loan_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TurnNotice) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TurnNotice) ProtoMessage() {}
+
+func (x *TurnNotice) ProtoReflect() protoreflect.Message {
+	mi := &file_waystation_peer_v1_loan_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TurnNotice.ProtoReflect.Descriptor instead.
+func (*TurnNotice) Descriptor() ([]byte, []int) {
+	return file_waystation_peer_v1_loan_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *TurnNotice) GetNode() uint64 {
+	if x != nil {
+		return x.Node
+	}
+	return 0
+}
+
+func (x *TurnNotice) GetNumber() uint64 {
+	if x != nil {
+		return x.Number
+	}
+	return 0
+}
+
+func (x *TurnNotice) GetServed() []*ServedTurns {
+	if x != nil {
+		return x.Served
+	}
+	return nil
+}
+
+func (x *TurnNotice) GetReady() bool {
+	if x != nil {
+		return x.Ready
+	}
+	return false
+}
+
+func (x *TurnNotice) GetPriority() uint32 {
+	if x != nil {
+		return x.Priority
+	}
+	return 0
+}
+
+func (x *TurnNotice) GetTurn() float64 {
+	if x != nil {
+		return x.Turn
+	}
+	return 0
+}
+
+func (x *TurnNotice) GetNow() float64 {
+	if x != nil {
+		return x.Now
+	}
+	return 0
+}
+
+// ServedTurns adds up a tenant's leases of one priority since the last notice. Turn is that of the last one.
+type ServedTurns struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Tenant        []byte                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	Priority      uint32                 `protobuf:"varint,2,opt,name=priority,proto3" json:"priority,omitempty"`
+	Turn          float64                `protobuf:"fixed64,3,opt,name=turn,proto3" json:"turn,omitempty"`
+	Cost          uint64                 `protobuf:"varint,4,opt,name=cost,proto3" json:"cost,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ServedTurns) Reset() {
+	*x = ServedTurns{}
+	mi := &file_waystation_peer_v1_loan_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ServedTurns) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ServedTurns) ProtoMessage() {}
+
+func (x *ServedTurns) ProtoReflect() protoreflect.Message {
+	mi := &file_waystation_peer_v1_loan_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ServedTurns.ProtoReflect.Descriptor instead.
+func (*ServedTurns) Descriptor() ([]byte, []int) {
+	return file_waystation_peer_v1_loan_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *ServedTurns) GetTenant() []byte {
+	if x != nil {
+		return x.Tenant
+	}
+	return nil
+}
+
+func (x *ServedTurns) GetPriority() uint32 {
+	if x != nil {
+		return x.Priority
+	}
+	return 0
+}
+
+func (x *ServedTurns) GetTurn() float64 {
+	if x != nil {
+		return x.Turn
+	}
+	return 0
+}
+
+func (x *ServedTurns) GetCost() uint64 {
+	if x != nil {
+		return x.Cost
+	}
+	return 0
 }
 
 type TenantUseResponse struct {
@@ -879,7 +897,7 @@ var File_waystation_peer_v1_loan_proto protoreflect.FileDescriptor
 
 const file_waystation_peer_v1_loan_proto_rawDesc = "" +
 	"\n" +
-	"\x1dwaystation/peer/v1/loan.proto\x12\x12waystation.peer.v1\"\xa2\x04\n" +
+	"\x1dwaystation/peer/v1/loan.proto\x12\x12waystation.peer.v1\"\xec\x03\n" +
 	"\rBorrowRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\rR\x05group\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\rR\tpartition\x12\x12\n" +
@@ -900,21 +918,8 @@ const file_waystation_peer_v1_loan_proto_rawDesc = "" +
 	"\toverdrawn\x18\x10 \x01(\bR\toverdrawn\x12!\n" +
 	"\fshared_limit\x18\x11 \x01(\x04R\vsharedLimit\x12\x18\n" +
 	"\atenants\x18\x12 \x03(\fR\atenants\x12\x18\n" +
-	"\apackets\x18\x13 \x01(\x04R\apackets\x12:\n" +
-	"\x06report\x18\x14 \x01(\v2\".waystation.peer.v1.BorrowerReportR\x06report\x12\x14\n" +
-	"\x05waits\x18\x15 \x03(\x04R\x05waits\"`\n" +
-	"\x0eBorrowerReport\x12\x12\n" +
-	"\x04used\x18\x01 \x03(\x04R\x04used\x12:\n" +
-	"\atenants\x18\x02 \x03(\v2 .waystation.peer.v1.TenantReportR\atenants\"\xe0\x01\n" +
-	"\fTenantReport\x12\x16\n" +
-	"\x06tenant\x18\x01 \x01(\fR\x06tenant\x12\x18\n" +
-	"\apackets\x18\x02 \x01(\x04R\apackets\x12\x12\n" +
-	"\x04cost\x18\x03 \x01(\x04R\x04cost\x12\x18\n" +
-	"\awaiting\x18\x04 \x01(\x04R\awaiting\x12\x1a\n" +
-	"\bpriority\x18\x05 \x01(\rR\bpriority\x12\x14\n" +
-	"\x05ready\x18\x06 \x01(\bR\x05ready\x12\x16\n" +
-	"\x06leases\x18\a \x01(\x04R\x06leases\x12&\n" +
-	"\x0foldest_lease_ms\x18\b \x01(\x03R\roldestLeaseMs\"\xe7\x01\n" +
+	"\apackets\x18\x13 \x01(\x04R\apackets\x12\x14\n" +
+	"\x05waits\x18\x15 \x03(\x04R\x05waitsJ\x04\b\x14\x10\x15\"\x83\x02\n" +
 	"\x0eBorrowResponse\x12\x12\n" +
 	"\x04loan\x18\x01 \x01(\fR\x04loan\x12\x10\n" +
 	"\x03cap\x18\x02 \x03(\x04R\x03cap\x12\x16\n" +
@@ -925,12 +930,14 @@ const file_waystation_peer_v1_loan_proto_rawDesc = "" +
 	"byPriority\x12\x1c\n" +
 	"\toverdrawn\x18\a \x01(\bR\toverdrawn\x12\x16\n" +
 	"\x06tenant\x18\b \x01(\fR\x06tenant\x12\x12\n" +
-	"\x04turn\x18\t \x01(\rR\x04turn\"_\n" +
+	"\x04turn\x18\t \x01(\rR\x04turn\x12\x1a\n" +
+	"\breleases\x18\n" +
+	" \x01(\bR\breleases\"_\n" +
 	"\x15NotifyBorrowerRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\rR\x05group\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\rR\tpartition\x12\x12\n" +
 	"\x04loan\x18\x03 \x01(\fR\x04loan\"\x18\n" +
-	"\x16NotifyBorrowerResponse\"\xa0\x01\n" +
+	"\x16NotifyBorrowerResponse\"\xd8\x01\n" +
 	"\x10TenantUseRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\rR\x05group\x12\x1e\n" +
 	"\n" +
@@ -938,7 +945,22 @@ const file_waystation_peer_v1_loan_proto_rawDesc = "" +
 	"partitions\x12\x18\n" +
 	"\atenants\x18\x03 \x03(\fR\atenants\x12\"\n" +
 	"\rheld_until_ms\x18\x04 \x03(\x03R\vheldUntilMs\x12\x18\n" +
-	"\achanged\x18\x05 \x03(\fR\achanged\"l\n" +
+	"\achanged\x18\x05 \x03(\fR\achanged\x126\n" +
+	"\x06notice\x18\x06 \x01(\v2\x1e.waystation.peer.v1.TurnNoticeR\x06notice\"\xc9\x01\n" +
+	"\n" +
+	"TurnNotice\x12\x12\n" +
+	"\x04node\x18\x01 \x01(\x04R\x04node\x12\x16\n" +
+	"\x06number\x18\x02 \x01(\x04R\x06number\x127\n" +
+	"\x06served\x18\x03 \x03(\v2\x1f.waystation.peer.v1.ServedTurnsR\x06served\x12\x14\n" +
+	"\x05ready\x18\x04 \x01(\bR\x05ready\x12\x1a\n" +
+	"\bpriority\x18\x05 \x01(\rR\bpriority\x12\x12\n" +
+	"\x04turn\x18\x06 \x01(\x01R\x04turn\x12\x10\n" +
+	"\x03now\x18\a \x01(\x01R\x03now\"i\n" +
+	"\vServedTurns\x12\x16\n" +
+	"\x06tenant\x18\x01 \x01(\fR\x06tenant\x12\x1a\n" +
+	"\bpriority\x18\x02 \x01(\rR\bpriority\x12\x12\n" +
+	"\x04turn\x18\x03 \x01(\x01R\x04turn\x12\x12\n" +
+	"\x04cost\x18\x04 \x01(\x04R\x04cost\"l\n" +
 	"\x11TenantUseResponse\x12\x1e\n" +
 	"\n" +
 	"partitions\x18\x01 \x03(\rR\n" +
@@ -972,19 +994,19 @@ func file_waystation_peer_v1_loan_proto_rawDescGZIP() []byte {
 var file_waystation_peer_v1_loan_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
 var file_waystation_peer_v1_loan_proto_goTypes = []any{
 	(*BorrowRequest)(nil),          // 0: waystation.peer.v1.BorrowRequest
-	(*BorrowerReport)(nil),         // 1: waystation.peer.v1.BorrowerReport
-	(*TenantReport)(nil),           // 2: waystation.peer.v1.TenantReport
-	(*BorrowResponse)(nil),         // 3: waystation.peer.v1.BorrowResponse
-	(*NotifyBorrowerRequest)(nil),  // 4: waystation.peer.v1.NotifyBorrowerRequest
-	(*NotifyBorrowerResponse)(nil), // 5: waystation.peer.v1.NotifyBorrowerResponse
-	(*TenantUseRequest)(nil),       // 6: waystation.peer.v1.TenantUseRequest
+	(*BorrowResponse)(nil),         // 1: waystation.peer.v1.BorrowResponse
+	(*NotifyBorrowerRequest)(nil),  // 2: waystation.peer.v1.NotifyBorrowerRequest
+	(*NotifyBorrowerResponse)(nil), // 3: waystation.peer.v1.NotifyBorrowerResponse
+	(*TenantUseRequest)(nil),       // 4: waystation.peer.v1.TenantUseRequest
+	(*TurnNotice)(nil),             // 5: waystation.peer.v1.TurnNotice
+	(*ServedTurns)(nil),            // 6: waystation.peer.v1.ServedTurns
 	(*TenantUseResponse)(nil),      // 7: waystation.peer.v1.TenantUseResponse
 	(*TenantUse)(nil),              // 8: waystation.peer.v1.TenantUse
 	(*TenantClaim)(nil),            // 9: waystation.peer.v1.TenantClaim
 }
 var file_waystation_peer_v1_loan_proto_depIdxs = []int32{
-	1, // 0: waystation.peer.v1.BorrowRequest.report:type_name -> waystation.peer.v1.BorrowerReport
-	2, // 1: waystation.peer.v1.BorrowerReport.tenants:type_name -> waystation.peer.v1.TenantReport
+	5, // 0: waystation.peer.v1.TenantUseRequest.notice:type_name -> waystation.peer.v1.TurnNotice
+	6, // 1: waystation.peer.v1.TurnNotice.served:type_name -> waystation.peer.v1.ServedTurns
 	8, // 2: waystation.peer.v1.TenantUseResponse.tenants:type_name -> waystation.peer.v1.TenantUse
 	9, // 3: waystation.peer.v1.TenantUse.claims:type_name -> waystation.peer.v1.TenantClaim
 	4, // [4:4] is the sub-list for method output_type
