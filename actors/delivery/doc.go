@@ -28,6 +28,19 @@
 //	lender.go         the same for the partition that lends
 //	variant*.go       routing repositories to a group's variant
 //
+// # An example: a worker settles packets 3 and 5 of five
+//
+// A lease has the packets 1 to 5 of a repository, and the lane's cursor is 0. The worker reports 3 and 5 as done, in one request.
+//
+//  1. settle.go passes both settlements to the lease's lease.Batch. Packet 1 is still open, so the cursor cannot move.
+//  2. The Batch returns one step that lists 3 and 5 as "ahead" (settle_ahead.go). The leader proposes it as one command.
+//  3. Apply (settle_ahead.go in package repository) takes both packets from the lane. It stores their results, and notes them in the
+//     lane's DoneAhead, so that a repeated command has no second effect. The worker now gets its answers.
+//  4. If the lease expires now, only the packets 1, 2 and 4 are delivered again. If they are done instead, the cursor moves to 5.
+//
+// A stateful group is the exception, because each state builds on the one before. There the settlements of 3 and 5 wait in the
+// leader's memory until the earlier packets are done, and are lost with the lease.
+//
 // # When the leader changes
 //
 // A lease survives a change of leader. Its grant and settlements are in the log, so every replica has its token,

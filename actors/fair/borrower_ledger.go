@@ -141,8 +141,8 @@ func (b *ledger) Reserve(a *repository.Allowance, c Claim, now time.Duration) (p
 	return int(n), charge
 }
 
-// Wait makes a lane wait until the partition has borrowed enough for it. It returns false if another lane is already waiting.
-func (b *ledger) Wait(c Claim) bool {
+// MarkWaiting makes a lane wait until the partition has borrowed enough for it. It returns false if another lane is already waiting.
+func (b *ledger) MarkWaiting(c Claim) bool {
 	if b.waiting.Repo != "" {
 		return false
 	}

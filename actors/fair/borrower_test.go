@@ -11,8 +11,8 @@ func TestBorrowerSetsShareAsideForTheLaneThatWaited(t *testing.T) {
 	b, a := newLedger(0), &repository.Allowance{Limit: cost(100), Share: cost(20), OnePerLease: true}
 	expensive, cheap := Claim{Repo: "expensive", Cost: 90, Packets: 5}, Claim{Repo: "cheap", Cost: 10, Packets: 5}
 	reserve := func(c Claim) int { n, _ := b.Reserve(a, c, 0); return n }
-	testkit.Equal(t, "fits, waits", []any{reserve(expensive), b.Wait(expensive)}, []any{0, true})
-	testkit.Equal(t, "behind it: fits, waits", []any{reserve(cheap), b.Wait(cheap)}, []any{0, false})
+	testkit.Equal(t, "fits, waits", []any{reserve(expensive), b.MarkWaiting(expensive)}, []any{0, true})
+	testkit.Equal(t, "behind it: fits, waits", []any{reserve(cheap), b.MarkWaiting(cheap)}, []any{0, false})
 	testkit.Equal(t, "need", b.Request(a).Need, cost(90))
 	a.Share = cost(100)
 	b.Serve(a, 0)
@@ -38,13 +38,13 @@ func TestTurnFromTheHomeReplacesNoLessUrgentLane(t *testing.T) {
 	normal := Claim{Repo: "normal", Priority: repository.PriorityNormal, Cost: 1, Packets: 1}
 	fronts := Fronts{Repos: [repository.Priorities]string{repository.PriorityNormal: "normal", repository.PriorityLow: "low"}}
 	for served := range uint64(4) {
-		b.Wait(normal)
+		b.MarkWaiting(normal)
 		b.Choose(a, fronts, 0)
 		a.Share = cost(served + 1)
 		b.Serve(a, 0)
 		b.Reserve(a, normal, 0)
 	}
-	b.Wait(normal)
+	b.MarkWaiting(normal)
 	testkit.Equal(t, "the low lane gets its turn", b.Choose(a, fronts, 0), true)
 	q := b.Request(a)
 	b.Answered(a, &q, &ShareAnswer{Cap: noCaps(), Turn: repository.PriorityNormal})

@@ -55,7 +55,7 @@ func (b *ledger) Choose(a *repository.Allowance, f Fronts, now time.Duration) (c
 	case b.waiting.trial, b.waiting.Repo == "" && !b.more:
 		return false
 	case b.waiting.Repo == "":
-		changed = b.served.Repo == "" && b.fitting(a, &c) == 0 && b.Wait(c)
+		changed = b.served.Repo == "" && b.fitting(a, &c) == 0 && b.MarkWaiting(c)
 	case b.waiting.Priority != priority || b.waiting.Repo != c.Repo:
 		c.Packets = b.waiting.Packets
 		b.waiting, changed = c, true

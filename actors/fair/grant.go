@@ -69,7 +69,7 @@ func (g *Grant) Admit(st *State, packets, later int, now Time) int {
 	if packets, g.charge = b.book.Reserve(&st.Allowance, c, now.Mono); packets > 0 {
 		g.borrower = b
 	} else if !g.continues {
-		if b.book.Wait(c) {
+		if b.book.MarkWaiting(c) {
 			b.waitSince = now.Mono
 		}
 		w.s.priorities.KeepTurn(l.Priority)

@@ -54,8 +54,8 @@ func (p queuedLane) isReady() bool {
 	return p.lane.generation == p.generation && p.lane.state == laneReady
 }
 
-// newPlace marks the lane as ready, and makes all its earlier places stale.
-func (l *ReadyLane) newPlace() queuedLane {
+// renewPlace marks the lane as ready, and makes all its earlier places stale.
+func (l *ReadyLane) renewPlace() queuedLane {
 	l.state = laneReady
 	l.generation++
 	return queuedLane{l, l.generation, l.Turn}
@@ -78,7 +78,7 @@ func (q *laneQueue) push(l *ReadyLane) {
 	case t.front == nil:
 		q.makeFront(t, l)
 	default:
-		t.rest.Push(l.newPlace())
+		t.rest.Push(l.renewPlace())
 	}
 }
 
@@ -88,14 +88,15 @@ func (q *laneQueue) pushFront(l *ReadyLane) {
 	if t != nil {
 		if next := t.front; next != nil {
 			next.Turn = 0
-			t.rest.PushFront(next.newPlace())
+			t.rest.PushFront(next.renewPlace())
 			if q.turns != nil {
 				q.turns.Refund(t.name, q.priority)
 			}
 		}
 		t.front = l
 	}
-	if l.newPlace(); t == nil || !t.parked {
+	l.renewPlace()
+	if t == nil || !t.parked {
 		q.enqueue(l, true)
 	}
 }
@@ -131,7 +132,8 @@ func (q *laneQueue) makeFront(t *tenantQueue, l *ReadyLane) {
 	if t.front = l; q.turns != nil {
 		l.Turn = q.turns.Draw(t.name, q.priority)
 	}
-	if l.newPlace(); !t.parked {
+	l.renewPlace()
+	if !t.parked {
 		q.enqueue(l, false)
 	}
 }
@@ -163,10 +165,10 @@ func (q *laneQueue) enqueue(l *ReadyLane, before bool) {
 	items := q.order.Items()
 	follows := func(i int) bool { return items[i].turn > l.Turn || before && items[i].turn == l.Turn }
 	if len(items) == 0 || !follows(len(items)-1) {
-		q.order.Push(l.newPlace())
+		q.order.Push(l.renewPlace())
 		return
 	}
-	q.order.Insert(sort.Search(len(items), follows), l.newPlace())
+	q.order.Insert(sort.Search(len(items), follows), l.renewPlace())
 }
 
 // remove marks a ready lane as taken.

@@ -86,7 +86,7 @@ func (l *Lender) Next(m *repository.View, layout partition.Layout, now Time) (st
 		}
 		return gone
 	})
-	stored, err := l.homes(m, now)
+	stored, err := l.readHomes(m, now)
 	if err != nil || len(l.calls) == 0 {
 		l.auditAt = 0
 		return LendStep{Rest: err == nil, Wait: retryDelay}, err
@@ -120,8 +120,8 @@ func (l *Lender) Proposed(applied bool, now Time) {
 	}
 }
 
-// homes returns the loans of all groups of the pool.
-func (l *Lender) homes(m *repository.View, now Time) ([]repository.Home, error) {
+// readHomes returns the Home of each group of the pool.
+func (l *Lender) readHomes(m *repository.View, now Time) ([]repository.Home, error) {
 	var groups []repository.GroupID
 	for key := range l.calls {
 		groups = append(groups, key.Group)

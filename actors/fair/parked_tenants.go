@@ -110,7 +110,7 @@ func (w *ReadyWindow) setParked(tenant string, parked bool) {
 		case parked:
 			t.parked, q.ready, q.parkedTenants = true, q.ready-t.lanes, q.parkedTenants+1
 			if t.front != nil {
-				t.front.newPlace() // makes its place in the order stale
+				t.front.renewPlace() // makes its place in the order stale
 			}
 		default:
 			t.parked, q.ready, q.parkedTenants = false, q.ready+t.lanes, q.parkedTenants-1

@@ -117,7 +117,7 @@ func (s *Scheduler) startGroupTrial(borrowers []*Borrower, group *roundTenant, n
 		}
 		if b.window.touch().Step = true; b.window == l.w {
 			b.chosen, b.book.waiting = true, Claim{}
-			b.book.Wait(Claim{Repo: l.Repo, Priority: repository.PriorityHigh, Cost: max(b.book.lastCost, 1), Packets: 1, trial: true})
+			b.book.MarkWaiting(Claim{Repo: l.Repo, Priority: repository.PriorityHigh, Cost: max(b.book.lastCost, 1), Packets: 1, trial: true})
 		} else if rank != 0 {
 			b.pausedUntil = now.Mono + groupHeadStart
 		}

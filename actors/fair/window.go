@@ -101,7 +101,7 @@ func (w *Window) Add(e repository.LaneEvent, now Time) {
 		priority = repository.PriorityHigh
 	}
 	e.Tenant = w.fairness.TenantOf(e.Repo, e.Tenant)
-	if (e.ReadyMs > now.Ms || !w.diverts(&e, priority, now)) && w.ReadyWindow.Add(&e, now.Ms) {
+	if (e.ReadyMs > now.Ms || !w.divertToVariant(&e, priority, now)) && w.ReadyWindow.Add(&e, now.Ms) {
 		w.noteArrival(e.Tenant)
 	}
 	x := w.recount()
@@ -116,7 +116,7 @@ func (w *Window) AddPage(lanes []repository.LaneEvent, now Time) (added []reposi
 		e := &lanes[i]
 		if e.Skipped {
 			w.Skip(e)
-		} else if e.Tenant = w.fairness.TenantOf(e.Repo, e.Tenant); !w.diverts(e, e.Priority, now) && w.Fill(e) {
+		} else if e.Tenant = w.fairness.TenantOf(e.Repo, e.Tenant); !w.divertToVariant(e, e.Priority, now) && w.Fill(e) {
 			added = append(added, *e)
 			w.noteArrival(e.Tenant)
 		}
@@ -125,9 +125,9 @@ func (w *Window) AddPage(lanes []repository.LaneEvent, now Time) (added []reposi
 	return added
 }
 
-// diverts queues a ready lane for the variant's workers if it belongs to them. In the window, stable workers would keep dropping it.
+// divertToVariant queues a ready lane for the variant's workers if it belongs to them, and reports whether it did. In the window, stable workers would keep dropping it.
 // A parked tenant's lane always waits in the window, and the tenant's claim gets its priority.
-func (w *Window) diverts(e *repository.LaneEvent, priority repository.Priority, now Time) bool {
+func (w *Window) divertToVariant(e *repository.LaneEvent, priority repository.Priority, now Time) bool {
 	if w.IsParked(e.Tenant) {
 		w.s.gate.raisePriority(e.Tenant, w, e.Priority, now)
 		return false

@@ -28,7 +28,7 @@ func (m *Machine) Apply(index, term uint64, data []byte, eff *Effects) error {
 	m.index, m.term, m.manifest, m.removedGroups = index, term, m.manifest[:0], m.removedGroups[:0]
 	m.ageNames, m.ageRecords, m.removedNamespaces = m.ageNames[:0], 0, m.removedNamespaces[:0]
 	m.filteredTakers, m.examinedForEviction, m.rewrittenPackets = 0, 0, 0
-	m.state.Applying, m.settled, m.dueNumber = true, settledRange{}, 0
+	m.state.Applying, m.dueNumber = true, 0
 	defer func() { m.writeTo(nil); m.state.Applying, m.state.ScratchOwner = false, state.RunOwner{} }()
 	if invariant.Broken(invariant.DedupApart) || invariant.Broken(invariant.ScheduleApart) {
 		m.makeDelayedWrites()
@@ -78,21 +78,26 @@ func (m *Machine) applyEntry(term uint64, data []byte) error {
 	if err := m.compareDue(); err != nil {
 		return err
 	}
-	return eachCommand(data, m.applyCommand)
+	var latest settledPackets
+	return eachCommand(data, func(kind byte, body []byte, off int) (err error) {
+		switch kind {
+		case cmdSettle, cmdSettleCosted, cmdSettleAhead:
+			latest, err = m.applySettle(kind, body)
+			return err
+		case cmdNext, cmdNewState, cmdCancelTimers, cmdSend:
+			return m.applyEffect(&latest, kind, body, off)
+		}
+		latest = settledPackets{} // only the commands directly after a settlement belong to it
+		return m.applyCommand(kind, body, off)
+	})
 }
 
 func (m *Machine) applyCommand(kind byte, body []byte, off int) error {
-	if kind == cmdNext || kind == cmdNewState || kind == cmdCancelTimers || kind == cmdSend {
-		return m.applyEffect(kind, body, off)
-	}
-	m.settled = settledRange{} // only the commands directly after a settlement belong to it
 	switch kind {
 	case cmdPublish:
-		return m.applyPublish(body, off, bySender)
+		return m.applyPublish(body, off, bySender, nil)
 	case cmdGrant, cmdGrantInTurn, cmdGrantCosted, cmdGrantAhead:
 		return m.applyGrant(kind, body)
-	case cmdSettle, cmdSettleCosted, cmdSettleAhead:
-		return m.applySettle(kind, body)
 	case cmdSetState:
 		return m.applySetState(body)
 	case cmdCheckpoint:

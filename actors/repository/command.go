@@ -155,6 +155,8 @@ type Settle struct {
 	// If Late is true and the group has LateDone, the packet in Ahead is done even though the lease has ended. The
 	// settlement must name no other packet.
 	Late bool
+
+	settled settledPackets // filled by Apply
 }
 
 // Flags of cmdSettleCosted.

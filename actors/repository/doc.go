@@ -28,7 +28,7 @@
 //
 // # Where each command is applied
 //
-// Machine.applyCommand in apply.go dispatches to these functions:
+// Machine.applyEntry and Machine.applyCommand in apply.go dispatch to these functions:
 //
 //	command                    file             function
 //	publish packets            publish.go       applyPublish, applyPacket

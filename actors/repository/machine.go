@@ -74,9 +74,6 @@ type Machine struct {
 	touchedNamespaces []*state.Namespace
 	removedNamespaces []namespace.ID // like removedGroups
 	publishGroups     publishGroups
-	settled           settledRange
-	settledIn         *state.Group // the group and the repository of settled
-	settledRepo       []byte
 	dueNumber         uint32         // how many timers and queues this entry has added to the indexes by time
 	resetGroups       []*state.Group // for resetValues
 	heldTenant        *TenantChange  // the change of a hold that the current settlement has made

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
+	"github.com/waystation/waystation/actors/repository/internal/state"
 	"github.com/waystation/waystation/internal/decode"
 	"github.com/waystation/waystation/internal/protocol/feature"
 )
@@ -16,15 +17,17 @@ import (
 // A new state (value.go), cancelled timers (timer.go) and sends (send.go) are such commands too. So all effects of a
 // handler are in the entry of its settlement, and share one condition.
 
-// settledRange holds the packets that the latest settle command has settled as done.
-type settledRange struct {
+// settledPackets holds the packets that a settle command has settled as done.
+type settledPackets struct {
+	group          *state.Group
+	repo           []byte
 	after, through Seq   // the packets in (after, through]
 	except         []Seq // without these, which an earlier command has settled ahead; sorted
 	ahead          []Seq // and with these
 	rebuiltThrough Seq   // the packets up to here change only the state
 }
 
-func (x *settledRange) has(seq Seq) bool {
+func (x *settledPackets) has(seq Seq) bool {
 	if seq <= x.after || seq > x.through {
 		return slices.Contains(x.ahead, seq)
 	}
@@ -58,24 +61,24 @@ func (e *EntryBuilder) addEffects(s *Settle) {
 }
 
 // applyEffect applies a command that follows a settle command, if that has settled the command's packet.
-func (m *Machine) applyEffect(kind byte, body []byte, off int) error {
+func (m *Machine) applyEffect(settled *settledPackets, kind byte, body []byte, off int) error {
 	d := decode.New(body)
 	seq := Seq(d.Uvarint())
 	switch {
 	case d.Err() != nil:
 		return fmt.Errorf("decode command %d: %w", kind, d.Err())
-	case !m.settled.has(seq) || !m.state.Has(feature.NextPackets), seq <= m.settled.rebuiltThrough && kind != cmdNewState:
+	case !settled.has(seq) || !m.state.Has(feature.NextPackets), seq <= settled.rebuiltThrough && kind != cmdNewState:
 		return nil
 	case kind == cmdNext:
-		return m.applyNext(d.Rest(), off+d.Offset())
+		return m.applyNext(settled.group, d.Rest(), off+d.Offset())
 	case !m.state.Has(feature.State):
 		return nil
 	case kind == cmdCancelTimers:
-		return m.applyCancelTimers(&d)
+		return m.applyCancelTimers(settled, &d)
 	case kind == cmdSend:
-		return m.applySends(&d)
+		return m.applySends(settled, &d)
 	}
-	return m.applyNewState(d.Rest())
+	return m.applyNewState(settled, d.Rest())
 }
 
 func (e *EntryBuilder) addNext(repo []byte, x *SettleResult) {
@@ -89,10 +92,10 @@ func (e *EntryBuilder) addNext(repo []byte, x *SettleResult) {
 	e.endCommand()
 }
 
-func (m *Machine) applyNext(body []byte, off int) error {
+func (m *Machine) applyNext(g *state.Group, body []byte, off int) error {
 	results := &m.eff.Results
 	n := len(results.Publish)
-	err := m.applyPublish(body, off, byNext)
+	err := m.applyPublish(body, off, byNext, g)
 	results.Publish = results.Publish[:n] // drop the next packets' results, because the partition loop matches results to sent packets by index
 	return err
 }

@@ -80,8 +80,8 @@ const (
 )
 
 // applyPublish accepts or refuses the packets of a publish command. The second argument is the offset of the command's
-// body in the entry.
-func (m *Machine) applyPublish(body []byte, off int, by publisher) error {
+// body in the entry. The last is the group whose handler publishes the packets, or nil.
+func (m *Machine) applyPublish(body []byte, off int, by publisher, asking *state.Group) error {
 	d := decode.New(body)
 	prefetcher := m.newRepoPrefetcher(body)
 	m.publishGroups.ns = nil
@@ -104,10 +104,6 @@ func (m *Machine) applyPublish(body []byte, off int, by publisher) error {
 			return err
 		}
 		for i := range p.replaced {
-			var asking *state.Group
-			if by == byNext {
-				asking = m.settledIn
-			}
 			if _, err := m.withdrawPacketsOf(r, &p.replaced[i], asking); err != nil {
 				return err
 			}

@@ -52,11 +52,12 @@ type Renewal struct {
 // AddRenewal adds a renewal. Its outcome is in Results.Renewals.
 func (e *EntryBuilder) AddRenewal(x *Renewal) {
 	e.beginCommand(cmdRenew)
-	leaseMs, next := x.LeaseMs, uint64(x.Received)
+	e.b = record.AppendUvarints(e.b, uint64(x.Group), uint64(x.Token))
 	if x.LeftMs != 0 {
-		leaseMs, next = timeLeft, uint64(x.LeftMs)
+		e.b = record.AppendUvarints(e.b, timeLeft, uint64(x.LeftMs), uint64(x.Unstarted))
+	} else {
+		e.b = record.AppendUvarints(e.b, uint64(x.LeaseMs), uint64(x.Received), uint64(x.Unstarted))
 	}
-	e.b = record.AppendUvarints(e.b, uint64(x.Group), uint64(x.Token), uint64(leaseMs), next, uint64(x.Unstarted))
 	e.b = record.AppendBytes(e.b, x.Repo)
 	if x.Hidden != 0 || len(x.Times) > 0 {
 		e.b = record.AppendUvarints(e.b, x.Hidden)
@@ -69,13 +70,13 @@ func (e *EntryBuilder) AddRenewal(x *Renewal) {
 
 func (m *Machine) applyRenewal(body []byte) error {
 	d := decode.New(body)
-	x := Renewal{
-		Group: GroupID(d.Uvarint()), Token: Token(d.Uvarint()), LeaseMs: uint32(d.Uvarint()),
-		Received: Seq(d.Uvarint()), Unstarted: uint32(d.Uvarint()), Repo: d.Bytes(),
-	}
+	x := Renewal{Group: GroupID(d.Uvarint()), Token: Token(d.Uvarint()), LeaseMs: uint32(d.Uvarint())}
 	if x.LeaseMs == timeLeft && m.state.Has(feature.TimeLeft) {
-		x.LeftMs = uint32(x.Received)
+		x.LeftMs = uint32(d.Uvarint())
+	} else {
+		x.Received = Seq(d.Uvarint())
 	}
+	x.Unstarted, x.Repo = uint32(d.Uvarint()), d.Bytes()
 	if d.More() && m.state.Has(feature.SeparateReturns) {
 		for x.Hidden = Seq(d.Uvarint()); d.More() && d.Err() == nil; {
 			x.Times = append(x.Times, PacketLength{Seq(d.Uvarint()), uint32(d.Uvarint())})

@@ -111,5 +111,5 @@ func (m *Machine) settleHidden(g *state.Group, r *state.Repo, l *state.Lane, s *
 		return Stale, err
 	}
 	m.moveTime(g, r, l, record.PacketTime{Seq: p.Info.Seq})
-	return OK, m.takeDone(g, r, l, priority, []record.Packet{p}, s.Results)
+	return OK, m.takeDone(g, r, l, priority, []record.Packet{p}, s)
 }

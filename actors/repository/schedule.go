@@ -108,7 +108,7 @@ func (m *Machine) storeScheduleTime(id uint64, at ScheduleTime) {
 func (m *Machine) publishOne(body []byte, off int, by publisher) (PublishResult, error) {
 	results := &m.eff.Results
 	n := len(results.Publish)
-	if err := m.applyPublish(body, off, by); err != nil {
+	if err := m.applyPublish(body, off, by, nil); err != nil {
 		return PublishResult{}, err
 	}
 	if len(results.Publish) != n+1 {

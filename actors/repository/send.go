@@ -49,8 +49,8 @@ func (e *EntryBuilder) addSends(x *SettleResult) {
 	e.endCommand()
 }
 
-func (m *Machine) applySends(d *decode.Decoder) error {
-	ns, source := m.settledIn.Namespace, string(m.settledRepo)
+func (m *Machine) applySends(settled *settledPackets, d *decode.Decoder) error {
+	ns, source := settled.group.Namespace, string(settled.repo)
 	var added record.SendTotals
 	m.markUsesSends()
 	for d.More() {

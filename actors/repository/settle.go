@@ -18,7 +18,7 @@ import (
 const maxRetryAfterMs = 24 * 60 * minute
 
 // applySettle settles all or part of a lease.
-func (m *Machine) applySettle(kind byte, body []byte) error {
+func (m *Machine) applySettle(kind byte, body []byte) (settledPackets, error) {
 	d := decode.New(body)
 	var flags, cost uint64
 	var ahead []Seq
@@ -43,7 +43,7 @@ func (m *Machine) applySettle(kind byte, body []byte) error {
 		d.Fail()
 	}
 	if d.Err() != nil {
-		return fmt.Errorf("decode settlement: %w", d.Err())
+		return settledPackets{}, fmt.Errorf("decode settlement: %w", d.Err())
 	}
 	if flags&settleHasCost != 0 {
 		s.Cost = new(uint32(cost))
@@ -57,14 +57,14 @@ func (m *Machine) applySettle(kind byte, body []byte) error {
 		s.Unstarted = uint32(flags >> settleUnstartedShift)
 	}
 	s.Ahead, s.Late = ahead, flags&settleIsLate != 0 && len(ahead) == 1
-	m.settledIn, m.settledRepo, m.heldTenant = m.state.Group(s.Group), s.Repo, nil
+	s.settled, m.heldTenant = settledPackets{group: m.state.Group(s.Group), repo: s.Repo}, nil
 	out, err := m.settleLane(&s)
 	if err != nil {
-		return err
+		return settledPackets{}, err
 	}
 	out.TenantHold = m.heldTenant
 	m.eff.Results.Settles = append(m.eff.Results.Settles, out)
-	return nil
+	return s.settled, nil
 }
 
 func (m *Machine) settleLane(s *Settle) (SettleOutcome, error) {
@@ -141,15 +141,15 @@ func (m *Machine) settleDone(g *state.Group, r *state.Repo, l *state.Lane, s *Se
 			return err
 		}
 	}
-	m.settled = settledRange{after: cursor, through: through, except: l.DoneAhead.Of(l.Token)}
+	s.settled.after, s.settled.through, s.settled.except = cursor, through, l.DoneAhead.Of(l.Token)
 	if l.RebuiltThrough != nil {
-		m.settled.rebuiltThrough = l.RebuiltThrough[priority]
+		s.settled.rebuiltThrough = l.RebuiltThrough[priority]
 	}
 	if g.Cfg.Stateful && through > cursor {
 		m.noteStateInUse(g, r, l)
 	}
 	for i := range s.Results {
-		if m.settled.has(s.Results[i].Seq) && len(s.Results[i].Result) > 0 {
+		if s.settled.has(s.Results[i].Seq) && len(s.Results[i].Result) > 0 {
 			if err := m.storeResult(g, r, priority, l, &s.Results[i]); err != nil {
 				return err
 			}

@@ -30,10 +30,10 @@ func (m *Machine) settleAhead(g *state.Group, r *state.Repo, l *state.Lane, s *S
 		}
 	}
 	if len(list) > 0 {
-		if err := m.takeDone(g, r, l, priority, list, s.Results); err != nil {
+		if err := m.takeDone(g, r, l, priority, list, s); err != nil {
 			return err
 		}
-		l.DoneAhead = l.DoneAhead.With(l.Token, m.settled.ahead)
+		l.DoneAhead = l.DoneAhead.With(l.Token, s.settled.ahead)
 	}
 	if l.DoneAhead.Of(l.Token) == nil {
 		return nil
@@ -74,14 +74,14 @@ func (m *Machine) releaseIfWithdrawn(g *state.Group, r *state.Repo, l *state.Lan
 }
 
 // takeDone stores the results of waiting packets, and takes the packets from their lane. The list must be sorted, and not empty.
-func (m *Machine) takeDone(g *state.Group, r *state.Repo, l *state.Lane, priority Priority, list []record.Packet, results []SettleResult) error {
+func (m *Machine) takeDone(g *state.Group, r *state.Repo, l *state.Lane, priority Priority, list []record.Packet, s *Settle) error {
 	l.HandedOut[priority], l.Dirty = max(l.HandedOut[priority], list[len(list)-1].Info.Seq), true
 	m.touchLane(g, r, l)
 	for i := range list {
 		p := &list[i]
-		m.settled.ahead = append(m.settled.ahead, p.Info.Seq)
+		s.settled.ahead = append(s.settled.ahead, p.Info.Seq)
 		m.wakeCallers(g, r, p.Info.Seq)
-		if err := m.storeOutcome(g, r, l, priority, p, results); err != nil {
+		if err := m.storeOutcome(g, r, l, priority, p, s.Results); err != nil {
 			return err
 		}
 		if err := m.noteDone(g, r, l, p.Seqs()); err != nil {
@@ -179,7 +179,7 @@ func (m *Machine) settleLate(g *state.Group, r *state.Repo, l *state.Lane, s *Se
 			return Stale, err
 		}
 	}
-	if err := m.takeDone(g, r, l, priority, []record.Packet{p}, s.Results); err != nil {
+	if err := m.takeDone(g, r, l, priority, []record.Packet{p}, s); err != nil {
 		return Stale, err
 	}
 	return OK, m.supersedeRevoked(r, m.eff.Results.Revoked[revoked:])

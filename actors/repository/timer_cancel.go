@@ -20,13 +20,13 @@ func (e *EntryBuilder) addCancelTimers(x *SettleResult) {
 	e.endCommand()
 }
 
-func (m *Machine) applyCancelTimers(d *decode.Decoder) error {
+func (m *Machine) applyCancelTimers(settled *settledPackets, d *decode.Decoder) error {
 	for d.More() {
 		name := d.Bytes()
 		if d.Err() != nil {
 			return fmt.Errorf("decode cancelled timers: %w", d.Err())
 		}
-		if _, err := m.cancelTimer(m.settledIn.Namespace, m.settledRepo, name, m.settledIn); err != nil {
+		if _, err := m.cancelTimer(settled.group.Namespace, settled.repo, name, settled.group); err != nil {
 			return err
 		}
 	}

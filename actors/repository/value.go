@@ -51,11 +51,11 @@ func (m *Machine) setValue(g *state.Group, repo string, seq Seq, data []byte) er
 	return nil
 }
 
-func (m *Machine) applyNewState(data []byte) error {
-	if !m.settledIn.Cfg.Stateful {
+func (m *Machine) applyNewState(settled *settledPackets, data []byte) error {
+	if !settled.group.Cfg.Stateful {
 		return nil
 	}
-	return m.setValue(m.settledIn, string(m.settledRepo), 0, data)
+	return m.setValue(settled.group, string(settled.repo), 0, data)
 }
 
 // StateChange is an operator's change of a repository's state.

@@ -301,13 +301,13 @@ var bugs = []bug{
 	{
 		name: "a repeated settlement publishes its next packets again", promise: "next",
 		file: "actors/repository/apply.go",
-		old:  "m.settled = settledRange{} // only the commands directly after a settlement belong to it", new: "_ = m.settled",
+		old:  "latest = settledPackets{} // only the commands directly after a settlement belong to it", new: "_ = latest",
 		pkg: "actors/repository", test: "TestNextPacketsArePublishedOnce",
 	},
 	{
 		name: "a settlement cannot delete the state", promise: "next",
 		file: "actors/repository/value.go",
-		old:  "if !m.settledIn.Cfg.Stateful {", new: "if !m.settledIn.Cfg.Stateful || len(data) == 0 {",
+		old:  "if !settled.group.Cfg.Stateful {", new: "if !settled.group.Cfg.Stateful || len(data) == 0 {",
 		pkg: "actors/repository", test: "TestEffectsAgainstModel",
 	},
 	{

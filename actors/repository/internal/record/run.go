@@ -25,6 +25,9 @@ const (
 	PacketIsCopy = 1 << 7
 )
 
+// This does not compile if the last priority reaches PacketIsTimer.
+const _ = uint(PacketIsTimer - Priorities)
+
 // Run describes the packets that one publish command added to one repository and priority. It holds
 // references into the log, never the payloads.
 type Run struct {
