@@ -19,6 +19,7 @@ import (
 	"github.com/waystation/waystation/internal/command"
 	"github.com/waystation/waystation/internal/host"
 	"github.com/waystation/waystation/internal/login"
+	"github.com/waystation/waystation/internal/option"
 	"github.com/waystation/waystation/internal/protocol/apikey"
 	"github.com/waystation/waystation/node/config"
 )
@@ -182,7 +183,7 @@ func (p Program) dispatch(ctx context.Context, s command.Streams, args []string)
 	case "serve", "server", "start", "run":
 		return command.Usagef("to run a node, give no subcommand: leave out %q", name)
 	}
-	if near := cmp.Or(otherQueuesCommands[name], config.Nearest(name, append(command.NamesOf(p.commands()), "help"))); near != "" {
+	if near := cmp.Or(otherQueuesCommands[name], option.Nearest(name, append(command.NamesOf(p.commands()), "help"))); near != "" {
 		return command.Usagef("unknown command %q: did you mean %s?", name, near)
 	}
 	return command.Usagef("unknown command %q: see `waystation help commands`", name)

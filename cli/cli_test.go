@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/waystation/waystation/internal/testkit"
-	"github.com/waystation/waystation/node/config"
+	"github.com/waystation/waystation/internal/version"
 )
 
 func TestSend(t *testing.T) {
@@ -235,9 +235,9 @@ func TestUsageAndReach(t *testing.T) {
 		"help of a command":  {[]string{"send", "--help"}, 0, "--repo"},
 		"help of work":       {[]string{"work", "-h"}, 0, "-- CMD"},
 		"help of dead":       {[]string{"dead", "--help"}, 0, "--group"},
-		"version":            {[]string{"version"}, 0, config.Version()},
-		"version as a flag":  {[]string{"--version"}, 0, config.Version()},
-		"version as JSON":    {[]string{"version", "--output", "json"}, 0, `"version":"` + config.Version()},
+		"version":            {[]string{"version"}, 0, version.String()},
+		"version as a flag":  {[]string{"--version"}, 0, version.String()},
+		"version as JSON":    {[]string{"version", "--output", "json"}, 0, `"version":"` + version.String()},
 		"unknown command":    {[]string{"serv"}, 2, "serv"},
 		"misspelt command":   {[]string{"statsu"}, 2, "did you mean status?"},
 		"serve":              {[]string{"serve"}, 2, "give no subcommand"},

@@ -12,6 +12,7 @@ import (
 	"github.com/waystation/waystation/client"
 	"github.com/waystation/waystation/internal/certs"
 	"github.com/waystation/waystation/internal/command"
+	"github.com/waystation/waystation/internal/option"
 	"github.com/waystation/waystation/internal/protocol/apikey"
 	"github.com/waystation/waystation/internal/testkit"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
@@ -25,7 +26,7 @@ func startTeamNode(t *testing.T, f certFolder, proxies string) *tlsNode {
 	key := cli(t, "", "key", "generate").out
 	n := startTLSNode(t, f, func(s *config.Security) {
 		s.RequireKeys, s.AdminKeyFile, s.TrustedProxies = true, file(t, "admin.key", key), proxies
-	}).with(config.KeyVariable, key)
+	}).with(option.KeyVariable, key)
 	n.run("", "namespace", "create", "acme").says(t, exitOK)
 	return n
 }
@@ -37,10 +38,10 @@ func (n *tlsNode) withNewKey(name string, flags ...string) *tlsNode {
 	if err := apikey.Check(strings.TrimSuffix(r.out, "\n")); err != nil || apikey.Contains(r.err) {
 		n.t.Fatalf("standard output must have the key alone: %v: %+v", err, r)
 	}
-	return n.with(config.KeyVariable, strings.TrimSpace(r.out))
+	return n.with(option.KeyVariable, strings.TrimSpace(r.out))
 }
 
-func (n *tlsNode) key() string { return strings.TrimSpace(n.env[config.KeyVariable]) }
+func (n *tlsNode) key() string { return strings.TrimSpace(n.env[option.KeyVariable]) }
 
 func TestKeyIsNeverAnArgumentAndNeverEchoed(t *testing.T) {
 	key, addr := apikey.New(), "--addr="+unusedAddr(t)
@@ -55,12 +56,12 @@ func TestKeyIsNeverAnArgumentAndNeverEchoed(t *testing.T) {
 		{nil, []string{"key", "revoke", addr, key[:30]}, "an argument contains a key"},
 		{nil, []string{"--partitions=0", "--admin-key-file", key}, "an argument contains a key"},
 		{nil, []string{"status", addr, "--key-file", file(t, "env", "WAYSTATION_KEY="+key)}, "this is not a key"},
-		{map[string]string{config.KeyFileVariable: key}, []string{"status", addr}, "a key instead of a file's name"},
-		{map[string]string{config.KeyVariable: key[:40]}, []string{"status", addr}, "WAYSTATION_KEY: the key is cut off"},
-		{map[string]string{config.KeyVariable: `"` + key + `"`}, []string{"status", addr}, "without quotes"},
-		{map[string]string{config.KeyVariable: key, config.KeyFileVariable: "x"}, []string{"status", addr}, "unset one"},
-		{map[string]string{config.AddrVariable: key}, []string{"status"}, "want HOST:PORT"},
-		{map[string]string{config.NamespaceVariable: key}, []string{"status", addr}, config.NamespaceVariable},
+		{map[string]string{option.KeyFileVariable: key}, []string{"status", addr}, "a key instead of a file's name"},
+		{map[string]string{option.KeyVariable: key[:40]}, []string{"status", addr}, "WAYSTATION_KEY: the key is cut off"},
+		{map[string]string{option.KeyVariable: `"` + key + `"`}, []string{"status", addr}, "without quotes"},
+		{map[string]string{option.KeyVariable: key, option.KeyFileVariable: "x"}, []string{"status", addr}, "unset one"},
+		{map[string]string{option.AddrVariable: key}, []string{"status"}, "want HOST:PORT"},
+		{map[string]string{option.NamespaceVariable: key}, []string{"status", addr}, option.NamespaceVariable},
 	} {
 		r := cliEnv(t, "", x.env, x.args...)
 		if r.says(t, exitUsage, x.want); strings.Contains(r.out+r.err, key[4:12]) {
@@ -73,7 +74,7 @@ func TestKeyCommands(t *testing.T) {
 	t.Parallel()
 	f := newCertFolder(t)
 	root := startTeamNode(t, f, "")
-	root.with(config.KeyVariable, "").run("", "status").says(t, exitFailure, "requires a key", "--key-file")
+	root.with(option.KeyVariable, "").run("", "status").says(t, exitFailure, "requires a key", "--key-file")
 	root.run("", "status").says(t, exitOK, "keys  ", "required", "node test: local programs need no key on the peer port")
 	root.run("", "key", "list").says(t, exitOK, "the namespace default has no keys")
 	until(t, "the first key", func() bool { return strings.Contains(root.run("", "key", "list", "--cluster").out, "admin-key-file") })
@@ -134,7 +135,7 @@ func TestKeyChoosesTheNamespaceAndStaysWithItsCommand(t *testing.T) {
 	worker := root.withNewKey("worker", "--allow", "work", "--groups", "ci")
 	seen, letters := filepath.Join(t.TempDir(), "seen"), filepath.Join(t.TempDir(), "dead.jsonl")
 	secrets := []string{
-		config.KeyVariable, config.KeyFileVariable, config.TLSClientKeyVariable, config.TargetVariable(config.KeyVariable), "WAYSTATION_ADMIN_KEY_FILE",
+		option.KeyVariable, option.KeyFileVariable, option.TLSClientKeyVariable, option.TargetVariable(option.KeyVariable), "WAYSTATION_ADMIN_KEY_FILE",
 	}
 	for _, name := range secrets {
 		t.Setenv(name, worker.key())
@@ -148,7 +149,7 @@ func TestKeyChoosesTheNamespaceAndStaysWithItsCommand(t *testing.T) {
 
 	data, _ := os.ReadFile(seen)
 	var input commandInput
-	if err := json.NewDecoder(strings.NewReader(string(data))).Decode(&input); err != nil || input.Env[config.NamespaceVariable] != "acme" || apikey.Contains(string(data)) {
+	if err := json.NewDecoder(strings.NewReader(string(data))).Decode(&input); err != nil || input.Env[option.NamespaceVariable] != "acme" || apikey.Contains(string(data)) {
 		t.Errorf("the command got %s: %v", data, err)
 	}
 	admin.run("", "dead", "export", "--group", "ci", letters).says(t, exitOK)
@@ -170,9 +171,9 @@ func TestMirrorKeepsTheKeysOfItsTwoSidesApart(t *testing.T) {
 	source.run("", mirror...).says(t, exitFailure, "--to: ", "requires TLS", "--to-tls-ca")
 	mirror = append(mirror, "--to-tls-ca", f.pem(certs.NodeCA))
 	source.run("", mirror...).says(t, exitFailure, "--to: ", "requires a key", "WAYSTATION_TO_KEY", "--to-key-file")
-	source.with(config.KeyVariable, "").run("", append(mirror, "--key-file", file(t, "key", source.key()))...).says(t, exitFailure, "--to: ", "requires a key")
+	source.with(option.KeyVariable, "").run("", append(mirror, "--key-file", file(t, "key", source.key()))...).says(t, exitFailure, "--to: ", "requires a key")
 
-	worker := root.withNewKey("worker", "--allow", "work", "--groups", "*").with(config.TargetVariable(config.KeyVariable), to)
+	worker := root.withNewKey("worker", "--allow", "work", "--groups", "*").with(option.TargetVariable(option.KeyVariable), to)
 	r := worker.run("", mirror...)
 	if r.says(t, exitFailure, "needs the permission admin", "`group create mirror-"); t.Failed() {
 		return
@@ -188,7 +189,7 @@ func TestMirrorWithAKeyOfTheWholeClusterKeepsTheNamespace(t *testing.T) {
 	source, target := startTeamNode(t, "", "").withNewKey("admin", "--allow", "admin"), startTeamNode(t, "", "")
 	for name, key := range map[string]string{"acme": target.key(), "default": target.withNewKey("to", "--allow", "publish", "--namespace", "default").key()} {
 		source.run("for "+name, "send", "--repo", "a").says(t, exitOK)
-		source.with(config.TargetVariable(config.KeyVariable), key).run("", "mirror", "--exit-when-empty", "--to", target.GRPC).says(t, exitOK, "forwarded: 1")
+		source.with(option.TargetVariable(option.KeyVariable), key).run("", "mirror", "--exit-when-empty", "--to", target.GRPC).says(t, exitOK, "forwarded: 1")
 		target.run("", "tail", "a", "--namespace", name).says(t, exitOK, "for "+name)
 	}
 }

@@ -7,8 +7,8 @@ import (
 	"testing"
 
 	"github.com/waystation/waystation/internal/command"
+	"github.com/waystation/waystation/internal/option"
 	"github.com/waystation/waystation/internal/testkit/fakenode"
-	"github.com/waystation/waystation/node/config"
 )
 
 // The current folder must not decide which of two clusters a command reaches.
@@ -39,7 +39,7 @@ func TestAddressFlagOverridesItsVariable(t *testing.T) {
 	var notes strings.Builder
 	s := command.Streams{
 		Err:     &notes,
-		Getenv:  func(name string) (string, bool) { return variable, name == config.AddrVariable },
+		Getenv:  func(name string) (string, bool) { return variable, name == option.AddrVariable },
 		Environ: func() []string { return []string{"WAYSTATION_ADDRESS=unused"} },
 	}
 	for given, want := range map[string]string{flag: flag, "": variable} {

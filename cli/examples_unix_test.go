@@ -18,8 +18,8 @@ import (
 	"time"
 
 	"github.com/waystation/waystation/cli"
+	"github.com/waystation/waystation/internal/local"
 	"github.com/waystation/waystation/internal/testkit"
-	"github.com/waystation/waystation/node/config"
 	"github.com/waystation/waystation/systemtest/production"
 )
 
@@ -186,12 +186,12 @@ func (s *shell) run(line string) string {
 	return p.out.String()
 }
 
-func (s *shell) startNode(line, dataDir string, env ...string) config.Addresses {
+func (s *shell) startNode(line, dataDir string, env ...string) local.Addresses {
 	s.t.Helper()
 	s.start("exec "+line, env...).await(banner)
-	var e *config.Endpoints
+	var e *local.Endpoints
 	until(s.t, "the node's addresses", func() bool {
-		e, _ = config.ReadEndpoints(filepath.Join(s.dir, dataDir))
+		e, _ = local.ReadEndpoints(filepath.Join(s.dir, dataDir))
 		return e != nil
 	})
 	return e.Addresses

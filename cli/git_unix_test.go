@@ -16,6 +16,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/waystation/waystation/internal/command"
+	"github.com/waystation/waystation/internal/option"
 	"github.com/waystation/waystation/internal/testkit"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 	"github.com/waystation/waystation/node/config"
@@ -87,7 +88,7 @@ func TestGitInstallAgainRedirectsAndReordersNothing(t *testing.T) {
 	}
 	install(dir, "--addr", addr, "--namespace", "acme").says(t, exitOK)
 	install(dir, "--tls=false").says(t, exitOK, addr+", namespace acme")
-	elsewhere := map[string]string{config.AddrVariable: unusedAddr(t)}
+	elsewhere := map[string]string{option.AddrVariable: unusedAddr(t)}
 	cliEnv(t, "", elsewhere, "git", "install", "-C", dir).says(t, exitOK, addr+", namespace acme", "only flags change")
 	install(dir, "--outbox", first).says(t, exitOK, addr+", namespace acme")
 	install(other, "--outbox", first, "--namespace", "other").says(t, exitFailure, "another namespace")
@@ -134,7 +135,7 @@ func TestGitBackfillSurvivesAnOutage(t *testing.T) {
 
 func TestGitMistakesGetAdvice(t *testing.T) {
 	t.Parallel()
-	dir, addr := gitHistory(t, "git config core.hooksPath /dev/null"), map[string]string{config.AddrVariable: unusedAddr(t)}
+	dir, addr := gitHistory(t, "git config core.hooksPath /dev/null"), map[string]string{option.AddrVariable: unusedAddr(t)}
 	for line, want := range map[string]string{
 		"install":                           "--repo is required",
 		"install --repo r --team r":         "replaces --repo",

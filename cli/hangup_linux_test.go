@@ -14,7 +14,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/waystation/waystation/node/config"
+	"github.com/waystation/waystation/internal/local"
+	"github.com/waystation/waystation/internal/version"
 )
 
 func loneNodeFlags(dir string) []string {
@@ -40,12 +41,12 @@ func readUntil(t *testing.T, out *bufio.Reader, want string) {
 func TestSIGHUPEndsNeitherANodeNorACommand(t *testing.T) {
 	f, dir := newCertFolder(t), filepath.Join(t.TempDir(), "data")
 	node, log := process(t, append(loneNodeFlags(dir), "--tls-cert", f.pem("n1"), "--tls-key", f.pem("n1-key"), "--tls-optional")...)
-	readUntil(t, log, config.Version())
+	readUntil(t, log, version.String())
 	cli(t, "", "cert", "node", "n1", "--replace", "--dir", string(f)).says(t, exitOK)
 	_ = node.Process.Signal(syscall.SIGHUP)
 	readUntil(t, log, "SIGHUP")
 
-	e, err := config.ReadEndpoints(dir)
+	e, err := local.ReadEndpoints(dir)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -89,7 +90,7 @@ func TestNodeStopsGracefullyWhenItsTerminalCloses(t *testing.T) {
 	}
 	defer time.AfterFunc(time.Minute, func() { _, _ = cmd.Process.Kill(), terminal.Close() }).Stop()
 	out := bufio.NewReader(master)
-	readUntil(t, out, config.Version())
+	readUntil(t, out, version.String())
 	_ = cmd.Process.Signal(syscall.SIGHUP)
 	readUntil(t, out, "SIGHUP")
 	master.Close()

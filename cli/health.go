@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/waystation/waystation/internal/command"
+	"github.com/waystation/waystation/internal/local"
 	"github.com/waystation/waystation/node/config"
 )
 
@@ -62,7 +63,7 @@ func healthAddress(s command.Streams, given string) (string, error) {
 	if given == "" {
 		defaults := config.Default()
 		addr = cmp.Or(s.Variable("WAYSTATION_HTTP"), defaults.HTTP) // a starting node has no endpoints file yet
-		if e, err := config.ReadEndpoints(cmp.Or(s.Variable("WAYSTATION_DATA_DIR"), defaults.DataDir)); err == nil {
+		if e, err := local.ReadEndpoints(cmp.Or(s.Variable("WAYSTATION_DATA_DIR"), defaults.DataDir)); err == nil {
 			addr = e.Addresses.HTTP
 		}
 	}

@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"github.com/waystation/waystation/internal/certs"
+	"github.com/waystation/waystation/internal/local"
+	"github.com/waystation/waystation/internal/option"
 	"github.com/waystation/waystation/node/config"
 )
 
@@ -53,11 +55,11 @@ func TestHealthFindsItsOwnNode(t *testing.T) {
 	_, port, _ := net.SplitHostPort(healthServer(t, http.StatusServiceUnavailable, `{"status":"unavailable","reason":"starting"}`))
 	ready := healthServer(t, http.StatusOK, `{"status":"ok"}`)
 	dir := t.TempDir()
-	env := map[string]string{"WAYSTATION_DATA_DIR": dir, "WAYSTATION_HTTP": "0.0.0.0:" + port, config.AddrVariable: ready}
+	env := map[string]string{"WAYSTATION_DATA_DIR": dir, "WAYSTATION_HTTP": "0.0.0.0:" + port, option.AddrVariable: ready}
 	checkHealth(t, env, "", exitFailure, "starting")
 
 	// A flag has overridden the variable, and only the endpoints file shows that.
-	if err := config.WriteEndpoints(&config.Endpoints{DataDir: dir, Addresses: config.Addresses{HTTP: ready}}); err != nil {
+	if err := local.WriteEndpoints(&local.Endpoints{DataDir: dir, Addresses: local.Addresses{HTTP: ready}}); err != nil {
 		t.Fatal(err)
 	}
 	checkHealth(t, env, "", exitOK, "ok")

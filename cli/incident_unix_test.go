@@ -14,13 +14,13 @@ import (
 	"testing"
 
 	"github.com/waystation/waystation/internal/command"
+	"github.com/waystation/waystation/internal/local"
 	"github.com/waystation/waystation/internal/testkit"
-	"github.com/waystation/waystation/node/config"
 )
 
 // nodeProgram is a node that the command line runs in this process.
 type nodeProgram struct {
-	*config.Endpoints
+	*local.Endpoints
 	log    testkit.Buffer
 	exit   chan int
 	signal context.CancelFunc
@@ -44,7 +44,7 @@ func runNodeProgram(t *testing.T, dir string, stderr io.Writer, flags ...string)
 	}()
 	t.Cleanup(func() { cancel(); <-ended })
 	until(t, "the node's start", func() bool {
-		n.Endpoints, _ = config.ReadEndpoints(dir)
+		n.Endpoints, _ = local.ReadEndpoints(dir)
 		return n.Endpoints != nil || len(n.exit) > 0
 	})
 	return n

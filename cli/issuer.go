@@ -9,10 +9,10 @@ import (
 	"strings"
 
 	"github.com/waystation/waystation/internal/command"
+	"github.com/waystation/waystation/internal/option"
 	"github.com/waystation/waystation/internal/pemfile"
 	"github.com/waystation/waystation/internal/plaintext"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
-	"github.com/waystation/waystation/node/config"
 )
 
 func issuerCommands() []command.Command {
@@ -66,7 +66,7 @@ func readFileFlag(cmd *command.Invocation, flag string, into *string) error {
 	}
 	data, err := os.ReadFile(path)
 	if err != nil {
-		return command.Usagef("%s: --%s %v", cmd.Name(), flag, config.WithoutPath(err))
+		return command.Usagef("%s: --%s %v", cmd.Name(), flag, option.WithoutPath(err))
 	}
 	text := string(plaintext.Joined(data))
 	switch flag {

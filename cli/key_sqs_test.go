@@ -13,6 +13,7 @@ import (
 	"github.com/aws/smithy-go/aws-http-auth/sigv4"
 
 	"github.com/waystation/waystation/internal/certs"
+	"github.com/waystation/waystation/internal/option"
 	"github.com/waystation/waystation/internal/protocol/apikey"
 	"github.com/waystation/waystation/internal/testkit"
 	"github.com/waystation/waystation/node/config"
@@ -46,7 +47,7 @@ func TestKeyForSQS(t *testing.T) {
 	admin.run("", "key", "create", "x", "--sqs", "--webhook", "github", "--repos", "a").says(t, exitUsage, "create two keys")
 	first := printedPair(t, admin.run("", "key", "create", "app", "--sqs", "--allow", "admin"))
 	admin.run("", "key", "list").says(t, exitOK, "admin (for SQS)")
-	root.with(config.KeyVariable, first.SecretAccessKey).run("", "group", "list").says(t, exitOK)
+	root.with(option.KeyVariable, first.SecretAccessKey).run("", "group", "list").says(t, exitOK)
 	wantListQueues(t, endpoint, secure, first, "<ListQueuesResult/>")
 	wantListQueues(t, "http://"+root.HTTP, nil, first, "<Code>InvalidSecurity<")
 	wantListQueues(t, endpoint, secure, credentials.Credentials{AccessKeyID: first.AccessKeyID}, "<Code>SignatureDoesNotMatch<")
@@ -90,7 +91,7 @@ func TestQueueURLHasTheSchemeOfTheProxy(t *testing.T) {
 func TestOpenClusterVerifiesOnlyItsOwnAccessKeyIDs(t *testing.T) {
 	t.Parallel()
 	key := cli(t, "", "key", "generate").out
-	n := startTLSNode(t, "", func(s *config.Security) { s.AdminKeyFile = file(t, "admin.key", key) }).with(config.KeyVariable, key)
+	n := startTLSNode(t, "", func(s *config.Security) { s.AdminKeyFile = file(t, "admin.key", key) }).with(option.KeyVariable, key)
 	pair := printedPair(t, n.run("", "key", "create", "app", "--sqs", "--allow", "admin"))
 	wantListQueues(t, "http://"+n.HTTP, nil, credentials.Credentials{AccessKeyID: "test", SecretAccessKey: "test"}, "<ListQueuesResult/>")
 	wantListQueues(t, "http://"+n.HTTP, nil, pair, "<ListQueuesResult/>")

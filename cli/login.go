@@ -15,9 +15,9 @@ import (
 
 	"github.com/waystation/waystation/internal/command"
 	"github.com/waystation/waystation/internal/login"
+	"github.com/waystation/waystation/internal/option"
 	"github.com/waystation/waystation/internal/protocol/openid"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
-	"github.com/waystation/waystation/node/config"
 )
 
 // loginTimeout is how long a person has to sign in.
@@ -172,7 +172,7 @@ func keepLogin(ctx context.Context, cmd *command.Invocation, store login.Store, 
 	if err != nil {
 		return fmt.Errorf("login: save the token: %w", err)
 	}
-	for _, variable := range []string{config.KeyVariable, config.KeyFileVariable, config.TokenCommandVariable} {
+	for _, variable := range []string{option.KeyVariable, option.KeyFileVariable, option.TokenCommandVariable} {
 		if cmd.Variable(variable) != "" {
 			cmd.Warn(variable + " is set, and commands prefer it to this login: unset it")
 		}

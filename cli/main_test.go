@@ -19,6 +19,8 @@ import (
 	"github.com/waystation/waystation/integrations"
 	"github.com/waystation/waystation/internal/command"
 	"github.com/waystation/waystation/internal/freeport"
+	"github.com/waystation/waystation/internal/local"
+	"github.com/waystation/waystation/internal/option"
 	"github.com/waystation/waystation/internal/testkit"
 	"github.com/waystation/waystation/node/config"
 	"github.com/waystation/waystation/node/nodetest"
@@ -133,7 +135,7 @@ var nodeOfTest sync.Map
 
 // startNode makes the test parallel, and runs a node. The commands of the test and of its subtests get the
 // node's address in WAYSTATION_ADDR.
-func startNode(t *testing.T, changes ...func(*config.Config)) *config.Endpoints {
+func startNode(t *testing.T, changes ...func(*config.Config)) *local.Endpoints {
 	t.Helper()
 	t.Parallel()
 	cfg := quickConfig(t)
@@ -148,7 +150,7 @@ func startNode(t *testing.T, changes ...func(*config.Config)) *config.Endpoints 
 
 // startLocalNode runs a node for a test that changes process-wide state, and so cannot be parallel. It changes to a
 // temporary working directory and uses the default data folder, so that commands find the node without an address.
-func startLocalNode(t *testing.T) *config.Endpoints {
+func startLocalNode(t *testing.T) *local.Endpoints {
 	t.Helper()
 	isolate(t)
 	t.Chdir(t.TempDir())
@@ -159,7 +161,7 @@ func startLocalNode(t *testing.T) *config.Endpoints {
 }
 
 // serveFolder runs a node on an existing data folder.
-func serveFolder(t *testing.T, dir, name string) *config.Endpoints {
+func serveFolder(t *testing.T, dir, name string) *local.Endpoints {
 	t.Helper()
 	cfg := testConfig(t)
 	cfg.DataDir, cfg.Name = dir, name
@@ -179,7 +181,7 @@ func isolate(t *testing.T) {
 }
 
 // serve runs a node until the test ends, or stop is called.
-func serve(t *testing.T, cfg config.Config) (e *config.Endpoints, stop func()) {
+func serve(t *testing.T, cfg config.Config) (e *local.Endpoints, stop func()) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan error, 1)
@@ -194,7 +196,7 @@ func serve(t *testing.T, cfg config.Config) (e *config.Endpoints, stop func()) {
 	})
 	t.Cleanup(stop)
 	until(t, "the node's start", func() bool {
-		e, _ = config.ReadEndpoints(cfg.DataDir)
+		e, _ = local.ReadEndpoints(cfg.DataDir)
 		return e != nil || len(ended) > 0
 	})
 	if e == nil {
@@ -239,7 +241,7 @@ func variables(t *testing.T, env map[string]string) func(string) (string, bool) 
 	return func(name string) (string, bool) {
 		value, ok := env[name]
 		test, _, _ := strings.Cut(t.Name(), "/")
-		if addr, started := nodeOfTest.Load(test); started && !ok && name == config.AddrVariable {
+		if addr, started := nodeOfTest.Load(test); started && !ok && name == option.AddrVariable {
 			return addr.(string), true
 		}
 		return value, ok

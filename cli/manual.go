@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/waystation/waystation/internal/command"
+	"github.com/waystation/waystation/internal/version"
 	"github.com/waystation/waystation/node/config"
 )
 
@@ -69,7 +70,7 @@ func (p Program) runManual(ctx context.Context, cmd *command.Invocation) error {
 type manual struct{ strings.Builder }
 
 func (m *manual) write(ctx context.Context, commands []command.Command) error {
-	fmt.Fprintf(m, ".TH WAYSTATION 1 %q \"Waystation %s\"\n.nh\n.ad l\n%s", commitDate(), config.Version(), manualStart)
+	fmt.Fprintf(m, ".TH WAYSTATION 1 %q \"Waystation %s\"\n.nh\n.ad l\n%s", commitDate(), version.String(), manualStart)
 	m.WriteString(".SH EXAMPLES\nEach command has more examples below.\n")
 	m.writeExamples(strings.Split(strings.TrimSpace(firstExamples), "\n"))
 	m.WriteString(manualNode)

@@ -12,13 +12,14 @@ import (
 	"testing"
 	"time"
 
+	"github.com/waystation/waystation/internal/local"
 	"github.com/waystation/waystation/internal/testkit"
 	"github.com/waystation/waystation/internal/testkit/fakenode"
 	"github.com/waystation/waystation/node/config"
 )
 
 // startTarget runs the node of a second cluster. It can be restarted at the same address.
-func startTarget(t *testing.T, change func(*config.Config)) (cfg config.Config, e *config.Endpoints, stop func()) {
+func startTarget(t *testing.T, change func(*config.Config)) (cfg config.Config, e *local.Endpoints, stop func()) {
 	t.Helper()
 	cfg = testConfig(t)
 	cfg.Name, cfg.ClusterName, cfg.Listen = "target", "other", unusedAddr(t)

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/waystation/waystation/node/config"
+	"github.com/waystation/waystation/internal/option"
 )
 
 func TestCommandsActInTheirNamespace(t *testing.T) {
@@ -14,7 +14,7 @@ func TestCommandsActInTheirNamespace(t *testing.T) {
 	// run runs a command line with the variable's value, and returns its output, which must contain want.
 	run := func(variable, stdin, line string, code int, want string, more ...string) string {
 		t.Helper()
-		r := cliEnv(t, stdin, map[string]string{config.NamespaceVariable: variable}, append(strings.Fields(line), more...)...)
+		r := cliEnv(t, stdin, map[string]string{option.NamespaceVariable: variable}, append(strings.Fields(line), more...)...)
 		if r.code != code || !strings.Contains(r.out+r.err, want) {
 			t.Fatalf("%s: %+v, want the code %d and %q", line, r, code, want)
 		}

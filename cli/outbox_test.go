@@ -11,8 +11,8 @@ import (
 
 	"github.com/waystation/waystation/client"
 	"github.com/waystation/waystation/integrations/outbox"
+	"github.com/waystation/waystation/internal/option"
 	"github.com/waystation/waystation/internal/testkit"
-	"github.com/waystation/waystation/node/config"
 )
 
 func outboxStatus(t *testing.T, dir string) (s outbox.Status) {
@@ -104,12 +104,12 @@ func TestOutboxWaitsUntilItsSettingsAreRight(t *testing.T) {
 	t.Parallel()
 	root, dir := startTeamNode(t, newCertFolder(t), ""), t.TempDir()
 	first := root.withNewKey("first", "--allow", "publish", "--repos", "api/*")
-	wrong := first.with(config.AddrVariable, unusedAddr(t), config.TLSCAVariable, "", config.TLSVariable, "true")
+	wrong := first.with(option.AddrVariable, unusedAddr(t), option.TLSCAVariable, "", option.TLSVariable, "true")
 	wrong.run("0", "send", "--outbox", dir, "--repo", "api/a").says(t, exitOK)
 	flushFailsWith(t, dir, exitUnreachable, "could not reach")
 	first.run("x", "send", "--outbox", dir, "--repo", "api/a").says(t, exitFailure, "another address", "nothing was stored")
 
-	first.run("", "outbox", "set", dir, "--max-packets", "9").says(t, exitOK, wrong.env[config.AddrVariable], "9 packets") // the address stays unchanged
+	first.run("", "outbox", "set", dir, "--max-packets", "9").says(t, exitOK, wrong.env[option.AddrVariable], "9 packets") // the address stays unchanged
 	mustRun(t, "", "outbox", "set", dir, "--addr", root.GRPC)
 	flushFailsWith(t, dir, exitFailure, "--tls-ca")
 	first.run("", "outbox", "set", dir, "--replace").says(t, exitOK, "9 packets")

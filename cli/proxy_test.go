@@ -12,7 +12,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/waystation/waystation/node/config"
+	"github.com/waystation/waystation/internal/option"
 )
 
 // connectProxy is an HTTP proxy that answers CONNECT with status, and connects to node if that is
@@ -71,7 +71,7 @@ func TestCommandsFollowTheProxy(t *testing.T) {
 	const far = "node.invalid:7400" // only the proxy knows it
 	run := func(proxy string, args ...string) string {
 		t.Setenv("HTTPS_PROXY", "http://user:secret@"+proxy)
-		for _, name := range []string{"NO_PROXY", "no_proxy", "https_proxy", config.AddrVariable} {
+		for _, name := range []string{"NO_PROXY", "no_proxy", "https_proxy", option.AddrVariable} {
 			t.Setenv(name, "")
 		}
 		_, out := process(t, args...)

@@ -9,8 +9,8 @@ import (
 	"testing"
 
 	"github.com/waystation/waystation/integrations"
+	"github.com/waystation/waystation/internal/option"
 	"github.com/waystation/waystation/node/backup"
-	"github.com/waystation/waystation/node/config"
 	"github.com/waystation/waystation/node/nodetest"
 )
 
@@ -83,7 +83,7 @@ func TestRecoverListsTheKeys(t *testing.T) {
 		cfg.DataDir = dir
 		cfg.Security.AdminKeyFile = file(t, "admin.key", key)
 		e, _ := serve(t, cfg)
-		root := &tlsNode{e.Addresses, t, map[string]string{config.AddrVariable: e.Addresses.GRPC, config.KeyVariable: key}}
+		root := &tlsNode{e.Addresses, t, map[string]string{option.AddrVariable: e.Addresses.GRPC, option.KeyVariable: key}}
 		until(t, "the first key", func() bool { return strings.Contains(root.run("", "key", "list", "--cluster").out, "admin-key-file") })
 	})
 	cli(t, "", "recover", "--data-dir", dir, "--accept-loss").says(t, exitOK, "The keys below are valid", "admin-key-file")

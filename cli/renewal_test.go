@@ -15,6 +15,7 @@ import (
 	"github.com/waystation/waystation/client"
 	"github.com/waystation/waystation/internal/certs"
 	"github.com/waystation/waystation/internal/command"
+	"github.com/waystation/waystation/internal/option"
 	"github.com/waystation/waystation/internal/pemfile"
 	"github.com/waystation/waystation/internal/testkit"
 	"github.com/waystation/waystation/node/config"
@@ -62,9 +63,9 @@ func TestLongCommandsOutliveTheirFirstCertificate(t *testing.T) {
 	t.Parallel()
 	f := newCertFolder(t)
 	n := startTLSNode(t, f, func(s *config.Security) { s.TLSClientCA = f.pem(certs.ClientCA) }).
-		with(config.TLSClientCertVariable, f.pem("ci"), config.TLSClientKeyVariable, f.pem("ci-key"))
-	for _, name := range []string{config.TLSCAVariable, config.TLSClientCertVariable, config.TLSClientKeyVariable} {
-		n = n.with(config.TargetVariable(name), n.env[name])
+		with(option.TLSClientCertVariable, f.pem("ci"), option.TLSClientKeyVariable, f.pem("ci-key"))
+	for _, name := range []string{option.TLSCAVariable, option.TLSClientCertVariable, option.TLSClientKeyVariable} {
+		n = n.with(option.TargetVariable(name), n.env[name])
 	}
 	n.run("", "namespace", "create", "copy").says(t, exitOK)
 	// Retry with a longer lifetime, because on a slow machine the certificate can expire before the commands start.

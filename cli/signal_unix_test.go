@@ -20,7 +20,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/waystation/waystation/node/config"
+	"github.com/waystation/waystation/internal/local"
+	"github.com/waystation/waystation/internal/version"
 )
 
 // process runs the test binary as the command line, and returns it with what it
@@ -57,7 +58,7 @@ func TestNodeEndsWithSIGTERM(t *testing.T) {
 		cmd, out := process(t, "--data-dir", dir, "--listen", "127.0.0.1:0", "--http", "127.0.0.1:0",
 			"--gossip", "127.0.0.1:0", "--peer", "127.0.0.1:0", "--join", "none", "--partitions", "2")
 		banner, err := out.ReadString('\n')
-		if err != nil || !strings.Contains(banner, config.Version()) {
+		if err != nil || !strings.Contains(banner, version.String()) {
 			t.Fatalf("banner: %q, %v", banner, err)
 		}
 		if err := cmd.Process.Signal(s); err != nil {
@@ -66,7 +67,7 @@ func TestNodeEndsWithSIGTERM(t *testing.T) {
 		if err := cmd.Wait(); err != nil {
 			t.Errorf("%v: %v", s, err)
 		}
-		if _, err := os.Stat(filepath.Join(dir, config.EndpointsFile)); !os.IsNotExist(err) {
+		if _, err := os.Stat(filepath.Join(dir, local.EndpointsFile)); !os.IsNotExist(err) {
 			t.Errorf("%v: endpoints file: %v", s, err)
 		}
 	}
@@ -199,7 +200,7 @@ func TestNodeStartsWithAMisspeltVariable(t *testing.T) {
 	cmd, out := process(t, "--data-dir", filepath.Join(t.TempDir(), "data"), "--listen", "127.0.0.1:0", "--http", "127.0.0.1:0",
 		"--gossip", "127.0.0.1:0", "--peer", "127.0.0.1:0", "--join", "none", "--partitions", "2")
 	var text strings.Builder
-	for !strings.Contains(text.String(), "Waystation "+config.Version()) {
+	for !strings.Contains(text.String(), "Waystation "+version.String()) {
 		line, err := out.ReadString('\n')
 		text.WriteString(line)
 		if err != nil {
@@ -268,7 +269,7 @@ func TestInterruptedCommandLeavesNothingBehind(t *testing.T) {
 }
 
 // attemptOf pulls a packet for a group, and returns which attempt of it this is.
-func attemptOf(t *testing.T, e *config.Endpoints, group string) int {
+func attemptOf(t *testing.T, e *local.Endpoints, group string) int {
 	t.Helper()
 	resp, err := http.Post("http://"+e.Addresses.HTTP+"/v1/groups/"+group+"/pull", "application/json", strings.NewReader(`{"wait_ms":500}`))
 	if err != nil {

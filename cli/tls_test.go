@@ -22,6 +22,8 @@ import (
 
 	"github.com/waystation/waystation/client"
 	"github.com/waystation/waystation/internal/certs"
+	"github.com/waystation/waystation/internal/local"
+	"github.com/waystation/waystation/internal/option"
 	"github.com/waystation/waystation/node/config"
 )
 
@@ -41,7 +43,7 @@ func (f certFolder) pem(name string) string { return filepath.Join(string(f), na
 
 // tlsNode is a running node with the variables with which a command reaches it.
 type tlsNode struct {
-	config.Addresses
+	local.Addresses
 	t   *testing.T
 	env map[string]string
 }
@@ -53,13 +55,13 @@ func startTLSNode(t *testing.T, f certFolder, change func(*config.Security)) *tl
 	cfg.Partitions = 1
 	env := map[string]string{}
 	if f != "" {
-		cfg.Security.TLSCert, cfg.Security.TLSKey, env[config.TLSCAVariable] = f.pem("n1"), f.pem("n1-key"), f.pem(certs.NodeCA)
+		cfg.Security.TLSCert, cfg.Security.TLSKey, env[option.TLSCAVariable] = f.pem("n1"), f.pem("n1-key"), f.pem(certs.NodeCA)
 	}
 	if change != nil {
 		change(&cfg.Security)
 	}
 	e, _ := serve(t, cfg)
-	env[config.AddrVariable] = e.Addresses.GRPC
+	env[option.AddrVariable] = e.Addresses.GRPC
 	return &tlsNode{e.Addresses, t, env}
 }
 
@@ -149,7 +151,7 @@ func TestTLSOnBothPorts(t *testing.T) {
 	if status, body := tlsGet(t, "https://"+n.HTTP+"/v1/repos/large/packets?limit=1", trusting, nil); status != http.StatusOK || len(body) < len(large) {
 		t.Errorf("status %d: %d bytes: %.200s", status, len(body), body)
 	}
-	n.with(config.AddrVariable, "").run("", "tail", "a").says(t, exitOK, "over TLS") // it finds the node on this machine
+	n.with(option.AddrVariable, "").run("", "tail", "a").says(t, exitOK, "over TLS") // it finds the node on this machine
 	goClientSays(t, n.GRPC, []client.Option{client.WithTLS(trusting)})
 	goClientSays(t, n.HTTP, []client.Option{client.WithTLS(trusting)}, "its gRPC port")
 }
@@ -160,10 +162,10 @@ func TestTLSMismatchNamesTheCause(t *testing.T) {
 	secure, plain := startTLSNode(t, f, nil), startTLSNode(t, "", nil)
 	for _, command := range [][]string{{"status"}, {"send", "--repo", "a"}} {
 		for _, addr := range []string{secure.GRPC, secure.HTTP} {
-			plain.with(config.AddrVariable, addr).run("x", command...).says(t, exitFailure, "this port requires TLS", "--tls-ca")
+			plain.with(option.AddrVariable, addr).run("x", command...).says(t, exitFailure, "this port requires TLS", "--tls-ca")
 		}
 		for _, addr := range []string{plain.GRPC, plain.HTTP} {
-			secure.with(config.AddrVariable, addr).run("x", command...).says(t, exitFailure, addr, "this port has no TLS", "--tls=false")
+			secure.with(option.AddrVariable, addr).run("x", command...).says(t, exitFailure, addr, "this port has no TLS", "--tls=false")
 		}
 	}
 	plain.run("", "status", "--addr", "https://"+plain.HTTP).says(t, exitFailure, "this port has no TLS")
@@ -218,7 +220,7 @@ func TestBadNodeCertificateNamesTheCause(t *testing.T) {
 		"a name that it lists": func(c *x509.Certificate) { c.IPAddresses, c.DNSNames = nil, []string{"node1.example"} },
 	} {
 		addr := serveCertificate(t, f, want == "is self-signed", change)
-		n := tlsNode{t: t, env: map[string]string{config.AddrVariable: addr}}
+		n := tlsNode{t: t, env: map[string]string{option.AddrVariable: addr}}
 		n.run("", "status", "--tls-ca", f.pem(certs.NodeCA)).says(t, exitFailure, addr, "the node's certificate", want)
 		goClientSays(t, addr, []client.Option{client.WithTLS(mustLoadTLS(t, f.pem(certs.NodeCA), "", ""))}, "the node's certificate", want)
 	}
@@ -244,7 +246,7 @@ func TestBadClientCertificateNamesTheCause(t *testing.T) {
 	} {
 		key := strings.Replace(x.cert, ".pem", "-key.pem", 1)
 		for _, addr := range []string{n.GRPC, n.HTTP} {
-			n.with(config.TLSClientCertVariable, x.cert, config.TLSClientKeyVariable, key).run("", "status", "--addr", addr).says(t, len(x.want)*exitFailure, x.want...)
+			n.with(option.TLSClientCertVariable, x.cert, option.TLSClientKeyVariable, key).run("", "status", "--addr", addr).says(t, len(x.want)*exitFailure, x.want...)
 		}
 		goClientSays(t, n.GRPC, []client.Option{client.WithTLS(mustLoadTLS(t, f.pem(certs.NodeCA), x.cert, key))}, x.want...)
 	}

@@ -7,11 +7,12 @@ import (
 	"testing"
 
 	"github.com/waystation/waystation/client"
+	"github.com/waystation/waystation/internal/local"
 	"github.com/waystation/waystation/internal/testkit"
 	"github.com/waystation/waystation/node/config"
 )
 
-func idOfCluster(t *testing.T, e *config.Endpoints) string {
+func idOfCluster(t *testing.T, e *local.Endpoints) string {
 	t.Helper()
 	return testkit.Must(dialed(t, e.Addresses.GRPC).Cluster(t.Context())).ClusterID
 }

@@ -8,8 +8,8 @@ import (
 	"strings"
 
 	"github.com/waystation/waystation/internal/command"
+	"github.com/waystation/waystation/internal/version"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
-	"github.com/waystation/waystation/node/config"
 )
 
 // runUpgrade raises the cluster's feature level to the newest.
@@ -53,6 +53,6 @@ func otherReleases(r *waystationv1.DescribeClusterResponse) string {
 
 // runsThisRelease compares the first two numbers of the versions, because a correction adds no feature level.
 func runsThisRelease(n *waystationv1.Node) bool {
-	own := strings.SplitAfterN(config.Version(), ".", 3)
+	own := strings.SplitAfterN(version.String(), ".", 3)
 	return strings.HasPrefix(n.GetVersion(), own[0]+own[1])
 }

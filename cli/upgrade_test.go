@@ -6,11 +6,11 @@ import (
 	"testing"
 
 	"github.com/waystation/waystation/internal/testkit/fakenode"
-	"github.com/waystation/waystation/node/config"
+	"github.com/waystation/waystation/internal/version"
 )
 
 func TestCommandsThroughAnOldNodeNameItAndChangeNothing(t *testing.T) {
-	cluster := fmt.Sprintf(`DescribeCluster supported_feature_level:12 nodes{name:"new" version:%q} nodes{name:"old" version:"0.1.0+5adbfce2"}`, config.Version())
+	cluster := fmt.Sprintf(`DescribeCluster supported_feature_level:12 nodes{name:"new" version:%q} nodes{name:"old" version:"0.1.0+5adbfce2"}`, version.String())
 	for _, line := range []string{"upgrade --yes", "group create g --newest-by meta:ref --fair-by owner", "group create g --rate-limit 50/m,1000/d"} {
 		n := fakenode.Start(t)
 		n.Script(0, cluster)

@@ -8,6 +8,8 @@ import (
 	"strings"
 
 	"github.com/waystation/waystation/internal/command"
+	"github.com/waystation/waystation/internal/option"
+	"github.com/waystation/waystation/internal/version"
 	"github.com/waystation/waystation/node/config"
 )
 
@@ -92,7 +94,7 @@ func (p Program) runHelp(ctx context.Context, s command.Streams, args []string) 
 		names = append(names, t.name)
 	}
 	commands := command.NamesOf(p.commands())
-	if near := config.Nearest(args[0], append(names, commands...)); slices.Contains(names, near) {
+	if near := option.Nearest(args[0], append(names, commands...)); slices.Contains(names, near) {
 		return command.Usagef("help: unknown topic %q: did you mean %s?", args[0], near)
 	}
 	return p.dispatch(ctx, s, append(args, "--help"))
@@ -138,5 +140,5 @@ func runVersion(_ context.Context, cmd *command.Invocation) error {
 	if err := cmd.ParseFlags(""); err != nil {
 		return err
 	}
-	return cmd.Printf(map[string]string{"version": config.Version(), "go": runtime.Version()}, "waystation %s (%s %s/%s)\n", config.Version(), runtime.Version(), runtime.GOOS, runtime.GOARCH)
+	return cmd.Printf(map[string]string{"version": version.String(), "go": runtime.Version()}, "waystation %s (%s %s/%s)\n", version.String(), runtime.Version(), runtime.GOOS, runtime.GOARCH)
 }

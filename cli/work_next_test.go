@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/waystation/waystation/internal/option"
 	"github.com/waystation/waystation/internal/testkit"
 	"github.com/waystation/waystation/node/config"
 )
@@ -79,7 +80,7 @@ func TestThenKindStopsWhenItsKeyFileGetsANarrowerKey(t *testing.T) {
 		}
 	}))
 	defer s.Close()
-	admin.with(config.KeyVariable, "", config.KeyFileVariable, path).run("", workThen(s.URL)...).says(t, exitFailure, "has only work")
+	admin.with(option.KeyVariable, "", option.KeyFileVariable, path).run("", workThen(s.URL)...).says(t, exitFailure, "has only work")
 	testkit.Equal(t, "requests", requests.Load(), 1)
 }
 

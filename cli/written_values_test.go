@@ -4,12 +4,12 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/waystation/waystation/node/config"
+	"github.com/waystation/waystation/internal/option"
 )
 
 func TestPatternsInAnotherSyntaxAreRefusedOrNoted(t *testing.T) {
 	t.Parallel()
-	root := startTeamNode(t, newCertFolder(t), "").with(config.NamespaceVariable, "acme")
+	root := startTeamNode(t, newCertFolder(t), "").with(option.NamespaceVariable, "acme")
 	const group = "namespaces:\n  acme:\n    groups:\n      g:\n        "
 	for pattern, want := range map[string]string{
 		"acme/{a,b}": `"acme/{a,b}" has braces`, "x,!acme/{a, b}/*": "braces", "v{1..3}": "braces", "[a, b]": "brackets", "'a,b'": "quotes", "x,“a”": "quotes",

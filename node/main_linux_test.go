@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/waystation/waystation/node/config"
+	"github.com/waystation/waystation/internal/version"
 )
 
 // asProgram is the variable that makes the test binary run main.
@@ -34,7 +34,7 @@ func TestOnlyANodeStartsTwice(t *testing.T) {
 	for _, x := range []struct {
 		arg, says    string
 		starts, code int
-	}{{"version", "waystation " + config.Version(), 1, 0}, {"--partitions=many", "want a whole number", 2, 2}} {
+	}{{"version", "waystation " + version.String(), 1, 0}, {"--partitions=many", "want a whole number", 2, 2}} {
 		cmd := exec.CommandContext(t.Context(), os.Args[0], x.arg)
 		cmd.Env = []string{asProgram + "=1"}
 		out, err := cmd.CombinedOutput()

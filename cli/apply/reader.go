@@ -9,8 +9,8 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/waystation/waystation/internal/lazy"
+	"github.com/waystation/waystation/internal/option"
 	"github.com/waystation/waystation/internal/plaintext"
-	"github.com/waystation/waystation/node/config"
 )
 
 const (
@@ -45,7 +45,7 @@ func (r *reader) failValue(p pair, want string) {
 func (r *reader) failUnknownKey(key *yaml.Node, what string, known []string) {
 	remedy := "want one of " + strings.Join(known, ", ")
 	if len(key.Value) < 100 {
-		if near := config.Nearest(key.Value, known); near != "" {
+		if near := option.Nearest(key.Value, known); near != "" {
 			remedy = "did you mean " + near + "?"
 		}
 	}

@@ -20,8 +20,8 @@ import (
 	"github.com/waystation/waystation/integrations/outbox/outboxcmd"
 	"github.com/waystation/waystation/internal/command"
 	"github.com/waystation/waystation/internal/lazy"
+	"github.com/waystation/waystation/internal/option"
 	"github.com/waystation/waystation/internal/shell"
-	"github.com/waystation/waystation/node/config"
 )
 
 // Commands returns the subcommands of `agent`.
@@ -75,7 +75,7 @@ func installationFlags(cmd *command.Invocation) (dir *string, user *bool) {
 
 // existingFolder returns a folder's absolute path, in which symbolic links are resolved.
 func existingFolder(dir string) (string, error) {
-	dir, err := config.ExpandPath(dir)
+	dir, err := option.ExpandPath(dir)
 	if err != nil {
 		return "", err
 	}

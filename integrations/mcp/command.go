@@ -9,7 +9,7 @@ import (
 
 	"github.com/waystation/waystation/integrations/mcp/mcptools"
 	"github.com/waystation/waystation/internal/command"
-	"github.com/waystation/waystation/node/config"
+	"github.com/waystation/waystation/internal/version"
 )
 
 // Run is the command `mcp`.
@@ -28,7 +28,7 @@ func Run(ctx context.Context, cmd *command.Invocation) error {
 		defer restore()
 		signal.Ignore(syscall.SIGPIPE) // otherwise a write to an agent that has exited would kill the process
 	}
-	if err := mcptools.Serve(ctx, cmd.Node.SharedClient(), config.Version(), *lease, cmd.In, cmd.Out); err != nil {
+	if err := mcptools.Serve(ctx, cmd.Node.SharedClient(), version.String(), *lease, cmd.In, cmd.Out); err != nil {
 		return fmt.Errorf("mcp: %w: standard input and output are for an agent's MCP client", err)
 	}
 	return nil

@@ -23,8 +23,8 @@ import (
 	"github.com/waystation/waystation/integrations/mcp/mcptools"
 	"github.com/waystation/waystation/internal/protocol/apijson"
 	"github.com/waystation/waystation/internal/protocol/apikey"
+	"github.com/waystation/waystation/internal/version"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
-	"github.com/waystation/waystation/node/config"
 	"github.com/waystation/waystation/node/plug"
 )
 
@@ -59,7 +59,7 @@ func NewRoute(node plug.Node) plug.Route {
 
 func (h *route) newServer() http.Handler {
 	calls := toolCalls{h.node.API(func(string) error { return errToolDraining }), h.node.Logger}
-	server := mcptools.NewServer(waystationv1.NewWaystationClient(calls), config.Version())
+	server := mcptools.NewServer(waystationv1.NewWaystationClient(calls), version.String())
 	server.AddReceivingMiddleware(h.superviseMCP)
 	return sdk.NewStreamableHTTPHandler(func(*http.Request) *sdk.Server { return server }, &sdk.StreamableHTTPOptions{
 		Stateless: true, JSONResponse: true, StreamKeepAlive: -1,

@@ -15,9 +15,9 @@ import (
 	"github.com/waystation/waystation/client"
 	"github.com/waystation/waystation/integrations/work"
 	"github.com/waystation/waystation/internal/command"
+	"github.com/waystation/waystation/internal/option"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
-	"github.com/waystation/waystation/node/config"
 )
 
 type options struct {
@@ -160,7 +160,7 @@ func (o *options) dialTarget(ctx context.Context, cmd *command.Invocation, from 
 // they are replaced.
 func targetError(err error) error {
 	forTarget := strings.NewReplacer(
-		config.KeyVariable, config.TargetVariable(config.KeyVariable), "--key-file", "--to-key-file", "--tls-ca", "--to-tls-ca", "(or --tls,", "(or --to-tls,",
+		option.KeyVariable, option.TargetVariable(option.KeyVariable), "--key-file", "--to-key-file", "--tls-ca", "--to-tls-ca", "(or --tls,", "(or --to-tls,",
 		"--tls-client-cert", "--to-tls-client-cert", "--tls-client-key", "--to-tls-client-key",
 	)
 	return &command.HintedError{Cause: err, Text: "--to: " + forTarget.Replace(err.Error())}

@@ -13,6 +13,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/waystation/waystation/client"
+	"github.com/waystation/waystation/internal/local"
 	"github.com/waystation/waystation/internal/testkit"
 	"github.com/waystation/waystation/node/config"
 	"github.com/waystation/waystation/node/embedded"
@@ -43,7 +44,7 @@ func serve(t *testing.T, dir string, hooks nodetest.Hooks) (c *client.Client, ad
 	})
 	t.Cleanup(stop)
 	testkit.Until(t, time.Minute, 5*time.Millisecond, "the node", func() bool {
-		e, err := config.ReadEndpoints(dir)
+		e, err := local.ReadEndpoints(dir)
 		if err == nil {
 			addr = e.Addresses.GRPC
 		}

@@ -24,6 +24,7 @@ import (
 	"github.com/waystation/waystation/internal/cadence"
 	"github.com/waystation/waystation/internal/command"
 	"github.com/waystation/waystation/internal/host"
+	"github.com/waystation/waystation/internal/local"
 	"github.com/waystation/waystation/internal/protocol/externalscaler"
 	"github.com/waystation/waystation/internal/testkit"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
@@ -55,7 +56,7 @@ func startOnLoopback(tb testing.TB, memory config.Bytes) *loopbackNode {
 		}
 	})
 	for len(ended) == 0 && cadence.Sleep(ctx, 10*time.Millisecond) {
-		if e, _ := config.ReadEndpoints(cfg.DataDir); e != nil {
+		if e, _ := local.ReadEndpoints(cfg.DataDir); e != nil {
 			n.grpc, n.http = e.Addresses.GRPC, "http://"+e.Addresses.HTTP
 			return n
 		}

@@ -11,7 +11,7 @@ import (
 
 	"github.com/waystation/waystation/client"
 	"github.com/waystation/waystation/internal/command"
-	"github.com/waystation/waystation/node/config"
+	"github.com/waystation/waystation/internal/option"
 )
 
 // environment returns this process's environment plus the packet's variables. The publisher chooses
@@ -50,7 +50,7 @@ func (r *commandRunner) environment(d *client.Delivery) ([]string, error) {
 		"WAYSTATION_SUPERSEDED_METADATA_JSON="+metadataJSON(d.SupersededMetadata),
 		fmt.Sprintf("WAYSTATION_COST=%d", max(d.Cost, 1)),
 		fmt.Sprintf("WAYSTATION_DEPTH=%d", d.Depth),
-		config.NamespaceVariable+"="+r.namespace,
+		option.NamespaceVariable+"="+r.namespace,
 		"WAYSTATION_GROUP="+r.group,
 		"WAYSTATION_KIND="+strings.ReplaceAll(d.Kind, "\x00", ""),
 		"WAYSTATION_PRIORITY="+d.Priority.String(),

@@ -21,7 +21,7 @@ import (
 	"github.com/waystation/waystation/internal/protocol/apijson"
 	"github.com/waystation/waystation/internal/protocol/setting"
 	"github.com/waystation/waystation/internal/protocol/wire"
-	"github.com/waystation/waystation/node/config"
+	"github.com/waystation/waystation/internal/version"
 )
 
 const (
@@ -99,7 +99,7 @@ func addFlags(fs *pflag.FlagSet) *options {
 
 func (o *options) clientOptions() []client.WorkOption {
 	opts := []client.WorkOption{client.WithConcurrency(o.concurrency), client.WithMaxPackets(o.max), client.WithLease(o.lease), client.WithCredit(o.credit), client.WithDrainTimeout(o.drainTimeout)}
-	opts = append(opts, client.WithWorkerVersion(cmp.Or(o.version, config.Version())), client.WithWorkerWeight(o.weight), client.WithWorkerMetadata(o.meta), client.WithVariant(o.variant))
+	opts = append(opts, client.WithWorkerVersion(cmp.Or(o.version, version.String())), client.WithWorkerWeight(o.weight), client.WithWorkerMetadata(o.meta), client.WithVariant(o.variant))
 	opts = append(opts, client.WithWorkerName(o.name), client.WithMaxBatch(o.maxBatch))
 	opts = append(opts, client.WithPacketTimeout(0)) // the handlers apply --timeout themselves
 	opts = append(opts, client.WithRepos(setting.SplitPatterns(o.repos)...), client.WithKinds(setting.SplitPatterns(o.kinds)...))

@@ -18,7 +18,9 @@ import (
 	"github.com/waystation/waystation/client"
 	"github.com/waystation/waystation/cluster/identity"
 	"github.com/waystation/waystation/cluster/meta"
+	"github.com/waystation/waystation/internal/local"
 	"github.com/waystation/waystation/internal/testkit"
+	"github.com/waystation/waystation/internal/version"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 	"github.com/waystation/waystation/node/backup"
 	"github.com/waystation/waystation/node/config"
@@ -47,7 +49,7 @@ func serve(t *testing.T, dir string) (c *client.Client, addr string, stop func()
 	})
 	t.Cleanup(stop)
 	testkit.Until(t, time.Minute, 5*time.Millisecond, "the node", func() bool {
-		e, err := config.ReadEndpoints(dir)
+		e, err := local.ReadEndpoints(dir)
 		if err == nil {
 			addr = e.Addresses.GRPC
 		}
@@ -129,7 +131,7 @@ func (f folderContents) continues(t *testing.T, old folderContents, name string,
 		Cluster: f.view.Cluster.ID, Name: "backup-test", Partitions: 2, HashSeed: old.of.HashSeed, Replica: f.replicas[0].Replica, Node: name, Founder: true,
 	})
 	n, _ := f.view.Node(f.id.Node)
-	testkit.Equal(t, "node", []any{n.Name, n.Boot, n.Life, n.Features, n.Version, n.ChangedMs > 0}, []any{name, f.id.Boot, f.id.Life, meta.Supported(), config.Version(), true})
+	testkit.Equal(t, "node", []any{n.Name, n.Boot, n.Life, n.Features, n.Version, n.ChangedMs > 0}, []any{name, f.id.Boot, f.id.Life, meta.Supported(), version.String(), true})
 }
 
 func clone(t *testing.T, dir string) string {

@@ -21,8 +21,8 @@ import (
 	"github.com/waystation/waystation/cluster/meta"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	"github.com/waystation/waystation/internal/protocol/partition"
+	"github.com/waystation/waystation/internal/version"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
-	"github.com/waystation/waystation/node/config"
 	"github.com/waystation/waystation/node/internal/admin/keys"
 	"github.com/waystation/waystation/node/internal/member"
 	"github.com/waystation/waystation/storage"
@@ -303,7 +303,7 @@ func (r *recovery) rewriteMeta(x groupSource) (meta.RebootstrapResult, error) {
 	}
 	node, known := store.View().Node(r.first.id.Node)
 	if !known {
-		node = meta.Node{ID: r.first.id.Node, Name: r.first.membership.Node, Version: config.Version()}
+		node = meta.Node{ID: r.first.id.Node, Name: r.first.membership.Node, Version: version.String()}
 	}
 	node.Features = meta.Supported()
 	node.Boot, node.Life = r.first.id.Boot, r.first.id.Life

@@ -22,8 +22,8 @@ import (
 	"github.com/waystation/waystation/cluster/meta"
 	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/partition"
+	"github.com/waystation/waystation/internal/version"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
-	"github.com/waystation/waystation/node/config"
 	"github.com/waystation/waystation/node/internal/admin/keys"
 	"github.com/waystation/waystation/node/internal/member"
 	"github.com/waystation/waystation/storage"
@@ -89,7 +89,7 @@ func restore(ctx context.Context, from location, m *Manifest, temp string, o Res
 		return c, err
 	}
 	t := &restoreTarget{dataStores: to, from: from, options: o}
-	c, err = t.build(ctx, m, meta.Node{ID: id.Node, Name: o.Node, Boot: id.Boot, Life: id.Life, Version: config.Version(), Features: meta.Supported()})
+	c, err = t.build(ctx, m, meta.Node{ID: id.Node, Name: o.Node, Boot: id.Boot, Life: id.Life, Version: version.String(), Features: meta.Supported()})
 	if err != nil {
 		return c, err
 	}

@@ -139,7 +139,7 @@ func (c *Config) JoinAddresses() []string {
 	var out []string
 	for part := range strings.SplitSeq(c.Join, ",") {
 		if part = strings.TrimSpace(part); part != "" {
-			out = append(out, StripLoopbackZone(part))
+			out = append(out, local.StripLoopbackZone(part))
 		}
 	}
 	return out

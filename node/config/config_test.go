@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/waystation/waystation/internal/host"
+	"github.com/waystation/waystation/internal/local"
 )
 
 // env answers like os.LookupEnv, from pairs.
@@ -318,26 +319,26 @@ func TestEndpoints(t *testing.T) {
 	if err := os.Mkdir(dir, 0o755); err != nil {
 		t.Fatal(err)
 	}
-	e := &Endpoints{PID: 42, DataDir: dir, Version: "1", Addresses: Addresses{GRPC: "127.0.0.1:1", HTTP: "127.0.0.1:2"}}
-	if err := WriteEndpoints(e); err != nil {
+	e := &local.Endpoints{PID: 42, DataDir: dir, Version: "1", Addresses: local.Addresses{GRPC: "127.0.0.1:1", HTTP: "127.0.0.1:2"}}
+	if err := local.WriteEndpoints(e); err != nil {
 		t.Fatal(err)
 	}
-	found := FindEndpoints(near)
+	found := local.FindEndpoints(near)
 	if len(found) != 1 || !reflect.DeepEqual(found[0], e) {
 		t.Fatalf("found %+v", found)
 	}
-	if len(FindEndpoints(dir)) != 1 {
+	if len(local.FindEndpoints(dir)) != 1 {
 		t.Error("not found in the data folder itself")
 	}
 	for _, pid := range []int{41, 43} {
-		if err := RemoveEndpoints(dir, pid); err != nil || len(FindEndpoints(near)) != 1 {
+		if err := local.RemoveEndpoints(dir, pid); err != nil || len(local.FindEndpoints(near)) != 1 {
 			t.Errorf("another process removed it: %v", err)
 		}
 	}
-	if err := RemoveEndpoints(dir, 42); err != nil || len(FindEndpoints(near)) != 0 {
+	if err := local.RemoveEndpoints(dir, 42); err != nil || len(local.FindEndpoints(near)) != 0 {
 		t.Errorf("not removed: %v", err)
 	}
-	if err := RemoveEndpoints(dir, 42); err != nil {
+	if err := local.RemoveEndpoints(dir, 42); err != nil {
 		t.Errorf("a second time: %v", err)
 	}
 }

@@ -4,6 +4,8 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	"github.com/waystation/waystation/internal/local"
 )
 
 func TestEndpointsReportFilesTheyCannotWrite(t *testing.T) {
@@ -12,10 +14,10 @@ func TestEndpointsReportFilesTheyCannotWrite(t *testing.T) {
 		if err := os.MkdirAll(filepath.Join(dir, name, "x"), 0o750); err != nil {
 			t.Fatal(err)
 		}
-		if err := WriteEndpoints(&Endpoints{PID: 1, DataDir: dir}); (err == nil) != writes {
+		if err := local.WriteEndpoints(&local.Endpoints{PID: 1, DataDir: dir}); (err == nil) != writes {
 			t.Errorf("%s is a folder: %v", name, err)
 		}
-		if writes && RemoveEndpoints(dir, 1) == nil {
+		if writes && local.RemoveEndpoints(dir, 1) == nil {
 			t.Errorf("%s is a folder: removal succeeded", name)
 		}
 	}

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/spf13/pflag"
+
+	"github.com/waystation/waystation/internal/option"
 )
 
 func TestFlagValue(t *testing.T) {
@@ -39,7 +41,7 @@ func TestFlagValue(t *testing.T) {
 		{"time", "90s", "1m30s"},
 		{"time", "soon", "soon"},
 	} {
-		if got := NormalizeFlagValue(fs.Lookup(x.flag), x.value); got != x.want {
+		if got := option.NormalizeFlagValue(fs.Lookup(x.flag), x.value); got != x.want {
 			t.Errorf("--%s %s is %q, want %q", x.flag, x.value, got, x.want)
 		}
 	}

@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/waystation/waystation/internal/local"
 )
 
 // Any settings file is either read, or each error names the file.
@@ -29,10 +31,10 @@ func FuzzFile(f *testing.F) {
 // and reading again.
 func FuzzEndpoints(f *testing.F) {
 	dir := f.TempDir()
-	file := filepath.Join(dir, EndpointsFile)
-	if err := WriteEndpoints(&Endpoints{
+	file := filepath.Join(dir, local.EndpointsFile)
+	if err := local.WriteEndpoints(&local.Endpoints{
 		PID: 7, Name: "n", Cluster: "c", NodeID: "0a", Version: "v1", DataDir: dir, StartedAt: time.Unix(1e9, 5).UTC(),
-		Addresses: Addresses{GRPC: "127.0.0.1:1", HTTP: "[::1]:2", Gossip: "h:3", Peer: ":4"},
+		Addresses: local.Addresses{GRPC: "127.0.0.1:1", HTTP: "[::1]:2", Gossip: "h:3", Peer: ":4"},
 	}); err != nil {
 		f.Fatal(err)
 	}
@@ -47,7 +49,7 @@ func FuzzEndpoints(f *testing.F) {
 		if err := os.WriteFile(file, data, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		e, err := ReadEndpoints(dir)
+		e, err := local.ReadEndpoints(dir)
 		if err != nil {
 			if !strings.Contains(err.Error(), file) {
 				t.Fatalf("%q: %v", data, err)
@@ -55,10 +57,10 @@ func FuzzEndpoints(f *testing.F) {
 			return
 		}
 		e.DataDir = dir // it says where the file is written
-		if err := WriteEndpoints(e); err != nil {
+		if err := local.WriteEndpoints(e); err != nil {
 			t.Fatal(err)
 		}
-		again, err := ReadEndpoints(dir)
+		again, err := local.ReadEndpoints(dir)
 		if err != nil || !again.StartedAt.Equal(e.StartedAt) {
 			t.Fatalf("%+v came back as %+v: %v", e, again, err)
 		}

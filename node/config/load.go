@@ -8,6 +8,9 @@ import (
 	"strings"
 
 	"github.com/spf13/pflag"
+
+	"github.com/waystation/waystation/internal/local"
+	"github.com/waystation/waystation/internal/option"
 )
 
 // Load reads the settings from args, the environment and the settings file, on top of Default. It
@@ -33,7 +36,7 @@ func Load(args []string, getenv func(string) (string, bool)) (Config, error) {
 	c.LogLevel, c.LogFormat = strings.ToLower(c.LogLevel), strings.ToLower(c.LogFormat) // accept INFO too
 	c.Compression = strings.ToLower(c.Compression)
 	for _, addr := range []*string{&c.Listen, &c.HTTP, &c.Gossip, &c.Peer} {
-		*addr = StripLoopbackZone(*addr)
+		*addr = local.StripLoopbackZone(*addr)
 	}
 	c.sources = l.sources
 	if c.Name == "" {
@@ -57,7 +60,7 @@ type loader struct {
 // unclear.
 func (l *loader) readArguments(args []string) error {
 	err := l.flags.ParseAll(args, func(f *pflag.Flag, value string) error {
-		if err := CheckMissingValue(l.flags, args, f, value); err != nil {
+		if err := option.CheckMissingValue(l.flags, args, f, value); err != nil {
 			return err
 		}
 		if before := f.Value.String(); l.isSet(f.Name) && continuesList(f.Name, before, value) {
@@ -70,7 +73,7 @@ func (l *loader) readArguments(args []string) error {
 		return &SettingError{Flag: empty.GetFlag().Name, Err: fmt.Errorf("has no value: %s", valueHint(empty.GetFlag()))}
 	}
 	if err != nil {
-		return FlagError(l.flags, args, err)
+		return option.FlagError(l.flags, args, err)
 	}
 	if rest := l.flags.Args(); len(rest) > 0 {
 		return fmt.Errorf("%q: a node takes only flags; give a switch its value with =, as in --insecure=false", rest[0])
@@ -103,7 +106,7 @@ func (l *loader) isSet(flag string) bool {
 
 func (l *loader) set(f *pflag.Flag, value, from string) {
 	l.sources[f.Name] = from
-	if err := f.Value.Set(NormalizeFlagValue(f, value)); err != nil {
+	if err := f.Value.Set(option.NormalizeFlagValue(f, value)); err != nil {
 		l.errs = append(l.errs, &SettingError{Flag: f.Name, Source: from, Err: fmt.Errorf("%q: %s", value, valueHint(f))})
 		_ = f.Value.Set(f.DefValue) // restore the valid default, so that Validate adds no second error
 	}
@@ -156,7 +159,7 @@ func (l *loader) expandPaths(flags ...string) (ok bool) {
 		if path == "" {
 			continue
 		}
-		full, err := ExpandPath(path)
+		full, err := option.ExpandPath(path)
 		if err == nil {
 			err = f.Value.Set(full)
 		}

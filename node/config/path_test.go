@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/waystation/waystation/internal/option"
 )
 
 // No shell replaces ~ in a settings file, in a variable, or behind an equals sign.
@@ -31,7 +33,7 @@ func TestHomeInPaths(t *testing.T) {
 		}
 	}
 	for _, path := range []string{"./~/ws", "a~b", "cash$", "100%"} {
-		if got, err := ExpandPath(path); err != nil || got != path {
+		if got, err := option.ExpandPath(path); err != nil || got != path {
 			t.Errorf("%s: %s, %v", path, got, err)
 		}
 	}
@@ -46,16 +48,16 @@ func TestFolderThatIsCalledHome(t *testing.T) {
 	if err := os.MkdirAll("~/ws", 0o700); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := ExpandPath("~/ws"); err == nil || !strings.Contains(err.Error(), "./~/ws") {
+	if _, err := option.ExpandPath("~/ws"); err == nil || !strings.Contains(err.Error(), "./~/ws") {
 		t.Errorf("old data: %v", err)
 	}
-	if got, err := ExpandPath("./~/ws"); err != nil || got != "./~/ws" {
+	if got, err := option.ExpandPath("./~/ws"); err != nil || got != "./~/ws" {
 		t.Errorf("where it is: %s, %v", got, err)
 	}
 	if err := os.Mkdir(filepath.Join(home, "ws"), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	if got, err := ExpandPath("~/ws"); err != nil || got != filepath.Join(home, "ws") {
+	if got, err := option.ExpandPath("~/ws"); err != nil || got != filepath.Join(home, "ws") {
 		t.Errorf("once it was moved: %s, %v", got, err)
 	}
 }
@@ -79,7 +81,7 @@ func TestExistingPathIsTakenAsWritten(t *testing.T) {
 		if err := os.Mkdir(path, 0o700); err != nil {
 			t.Fatal(err)
 		}
-		if got, err := ExpandPath(path); err != nil || got != path {
+		if got, err := option.ExpandPath(path); err != nil || got != path {
 			t.Errorf("%s: %q, %v", path, got, err)
 		}
 	}
@@ -88,7 +90,7 @@ func TestExistingPathIsTakenAsWritten(t *testing.T) {
 func TestUnknownHomeIsAnError(t *testing.T) {
 	t.Setenv("HOME", "")
 	t.Setenv("USERPROFILE", "")
-	if got, err := ExpandPath("~/ws"); !strings.Contains(fmt.Sprint(err), "~ is not known here") {
+	if got, err := option.ExpandPath("~/ws"); !strings.Contains(fmt.Sprint(err), "~ is not known here") {
 		t.Errorf("%q, %v", got, err)
 	}
 }

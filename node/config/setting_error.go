@@ -5,6 +5,7 @@ import (
 	"os"
 	"strings"
 
+	"github.com/waystation/waystation/internal/option"
 	"github.com/waystation/waystation/internal/plaintext"
 )
 
@@ -43,5 +44,5 @@ func (c *Config) SettingError(flag, value string, err error) error {
 // which the caller's SettingError adds.
 func ReadFile(path string) ([]byte, error) {
 	data, err := os.ReadFile(path)
-	return plaintext.Joined(data), WithoutPath(err)
+	return plaintext.Joined(data), option.WithoutPath(err)
 }

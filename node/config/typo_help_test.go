@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"github.com/spf13/pflag"
+
+	"github.com/waystation/waystation/internal/option"
 )
 
 func TestSpellingsOfHelp(t *testing.T) {
@@ -17,7 +19,7 @@ func TestSpellingsOfHelp(t *testing.T) {
 		flags := pflag.NewFlagSet("test", pflag.ContinueOnError)
 		flags.Usage = func() {}
 		args := strings.Fields(line)
-		if err := FlagError(flags, args, flags.Parse(args)); err == nil || errors.Is(err, pflag.ErrHelp) != help {
+		if err := option.FlagError(flags, args, flags.Parse(args)); err == nil || errors.Is(err, pflag.ErrHelp) != help {
 			t.Errorf("%s: got %v, want usage: %v", line, err, help)
 		}
 	}

@@ -12,7 +12,7 @@ import (
 // A variable that resembles a setting's is reported; other variables that begin with WAYSTATION_
 // are not.
 func TestMisspeltVariables(t *testing.T) {
-	got := Misspelt([]string{
+	got := option.Misspelt([]string{
 		"WAYSTATION_DATADIR=/x", "WAYSTATION_RETENTON=1h", "WAYSTATION_JION=none", "WAYSTATION_DATA=/x",
 		"WAYSTATION_HTTP_ADDRESS=127.0.0.1:1", "WAYSTATION_PEER_PORT=7403", "WAYSTATION_LEASES=1m",
 		"WAYSTATION_DATA_DIR=/x", "WAYSTATION_LEASSE=", "DATA_DIR=/x", "WAYSTATION_IMAGE=x", "WAYSTATION_VERSION=1",
@@ -24,7 +24,7 @@ func TestMisspeltVariables(t *testing.T) {
 		"WAYSTATION_SERVICE_PORT_HTTP=7401", "WAYSTATION_PORT_7400_TCP_ADDR=x", "WAYSTATION_PORT_7400_TCP_PROTO=tcp",
 		"WAYSTATION_HTTP_PORT=tcp://10.0.0.1:7401", "WAYSTATION_PEER_SERVICE_PORT=7403", "WAYSTATION_GOSSIP_PORT_7402_UDP_PORT=7402",
 	}, Variables())
-	want := []Typo{
+	want := []option.Typo{
 		{Name: "WAYSTATION_DATADIR", Meant: "WAYSTATION_DATA_DIR"},
 		{Name: "WAYSTATION_RETENTON", Meant: "WAYSTATION_RETENTION"},
 		{Name: "WAYSTATION_JION", Meant: "WAYSTATION_JOIN"},
@@ -39,8 +39,8 @@ func TestMisspeltVariables(t *testing.T) {
 }
 
 func TestMisspeltAddress(t *testing.T) {
-	got := Misspelt([]string{"WAYSTATION_ADDRESS=a:1", "WAYSTATION_ADR=a:1", "WAYSTATION_DATADIR=x", "WAYSTATION_PORT=tcp://10.0.0.1:7400"}, []string{AddrVariable})
-	if !slices.Equal(got, []Typo{{Name: "WAYSTATION_ADDRESS", Meant: AddrVariable}, {Name: "WAYSTATION_ADR", Meant: AddrVariable}}) {
+	got := option.Misspelt([]string{"WAYSTATION_ADDRESS=a:1", "WAYSTATION_ADR=a:1", "WAYSTATION_DATADIR=x", "WAYSTATION_PORT=tcp://10.0.0.1:7400"}, []string{option.AddrVariable})
+	if !slices.Equal(got, []option.Typo{{Name: "WAYSTATION_ADDRESS", Meant: option.AddrVariable}, {Name: "WAYSTATION_ADR", Meant: option.AddrVariable}}) {
 		t.Errorf("got %q", got)
 	}
 }
@@ -51,7 +51,7 @@ func TestNearest(t *testing.T) {
 		"datadir": "data-dir", "data_dirr": "data-dir", "htp": "http", "HTTP": "http", "max-bach": "max-batch", "nope": "", "x": "", "": "", "batch": "",
 		"jion": "join", "deliver": "deliver-after", "de": "", "max": "max-batch",
 	} {
-		if got := Nearest(name, names); got != want {
+		if got := option.Nearest(name, names); got != want {
 			t.Errorf("%q: got %q, want %q", name, got, want)
 		}
 	}
@@ -77,14 +77,14 @@ func TestVariableWithASuffixMeansItsSetting(t *testing.T) {
 	variables := []string{"WAYSTATION_PEER", "WAYSTATION_PEER_CA", "WAYSTATION_PEER_CERT", "WAYSTATION_ADDR"}
 	for name, want := range map[string]string{"PEER_CRT": "PEER_CERT", "PEER_ID": "PEER", "PEER_ADDRESS": "PEER", "PEERLESS": ""} {
 		got := ""
-		for _, typo := range Misspelt([]string{"WAYSTATION_" + name + "=x"}, variables) {
+		for _, typo := range option.Misspelt([]string{"WAYSTATION_" + name + "=x"}, variables) {
 			got += strings.TrimPrefix(typo.Meant, "WAYSTATION_")
 		}
 		if got != want {
 			t.Errorf("%s: got %q, want %q", name, got, want)
 		}
 	}
-	if got := Misspelt([]string{"PEERS=x", "WAYSTATION_ADDR=x"}, []string{"WAYSTATION_PEER", "WAYSTATION_ADDS"}); got != nil {
+	if got := option.Misspelt([]string{"PEERS=x", "WAYSTATION_ADDR=x"}, []string{"WAYSTATION_PEER", "WAYSTATION_ADDS"}); got != nil {
 		t.Errorf("another program's variable, and that of the commands: %v", got)
 	}
 }

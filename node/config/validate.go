@@ -11,6 +11,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/waystation/waystation/internal/option"
 	"github.com/waystation/waystation/internal/plaintext"
 	"github.com/waystation/waystation/internal/protocol/partition"
 )
@@ -116,7 +117,7 @@ func (v *validator) node(c *Config) {
 	if c.LogFormat != "text" && c.LogFormat != "json" {
 		v.fail("log-format", "%q: want text or json", c.LogFormat)
 	}
-	if _, err := ParseOTLPEndpoint(c.OTLPEndpoint); c.OTLPEndpoint != "" && err != nil {
+	if _, err := option.ParseOTLPEndpoint(c.OTLPEndpoint); c.OTLPEndpoint != "" && err != nil {
 		v.fail("otlp-endpoint", "%v", err)
 	}
 	if err := checkTraceURL(c.TraceURL); c.TraceURL != "" && err != nil {

@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/waystation/waystation/internal/local"
 )
 
 // accepted says whether a node starts with these flags.
@@ -104,7 +106,7 @@ func TestClientPortsMayBeOnOneInterface(t *testing.T) {
 		}
 	}
 	for _, addr := range []string{"[fe80::1%eth0]:1", "[::ffff:127.0.0.1]:1", "::1%lo", "localhost:1"} {
-		if got := StripLoopbackZone(addr); got != addr {
+		if got := local.StripLoopbackZone(addr); got != addr {
 			t.Errorf("%s becomes %s", addr, got)
 		}
 	}

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/waystation/waystation/internal/option"
 )
 
 // UnknownZones returns a message that names the unknown zones and suggests corrections, or "" if all zones are known. The
@@ -17,7 +19,7 @@ func UnknownZones(zones, known []string) string {
 		text := fmt.Sprintf("%.70q", zone)
 		if first, _, isList := strings.Cut(zone, ","); isList && slices.Contains(known, first) {
 			text += " (name the zones one by one, without commas)"
-		} else if near := Nearest(zone, known); near != "" {
+		} else if near := option.Nearest(zone, known); near != "" {
 			text += fmt.Sprintf(" (did you mean %q?)", near)
 		}
 		unknown = append(unknown, text)

@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/waystation/waystation/internal/local"
 	"github.com/waystation/waystation/internal/testkit"
-	"github.com/waystation/waystation/node/config"
 	"github.com/waystation/waystation/node/program"
 )
 
@@ -59,7 +59,7 @@ func startNode(t *testing.T, dir string, flags ...string) *node {
 		if len(ended) > 0 {
 			t.Fatalf("the node ended: %s", n.log.String())
 		}
-		e, err := config.ReadEndpoints(dir)
+		e, err := local.ReadEndpoints(dir)
 		if err != nil {
 			return false
 		}

@@ -8,7 +8,7 @@ import (
 
 	"github.com/waystation/waystation/cluster/meta"
 	"github.com/waystation/waystation/internal/protocol/feature"
-	"github.com/waystation/waystation/node/config"
+	"github.com/waystation/waystation/internal/version"
 )
 
 const versionsPage = "docs/reference/versions.md"
@@ -31,7 +31,7 @@ func TestPagesNameReleasesByNumber(t *testing.T) {
 }
 
 func TestOneVersionEverywhere(t *testing.T) {
-	release, _, _ := strings.Cut(config.Version(), "+")
+	release, _, _ := strings.Cut(version.String(), "+")
 	for file, pattern := range map[string]string{
 		versionsPage:                     `(?m)^\| (\d\S+) \|`,
 		"CHANGELOG.md":                   `(?m)^## (\S+)`,

@@ -13,6 +13,7 @@ import (
 	"github.com/waystation/waystation/integrations/git/gitsend"
 	"github.com/waystation/waystation/integrations/outbox"
 	"github.com/waystation/waystation/internal/command"
+	"github.com/waystation/waystation/internal/option"
 	"github.com/waystation/waystation/internal/parallel"
 	"github.com/waystation/waystation/node/config"
 )
@@ -62,7 +63,7 @@ func openNamedOutbox(cmd *command.Invocation, dir string, alone bool) (*outbox.O
 	if !errors.Is(err, outbox.ErrNoOutbox) {
 		return o, err
 	}
-	if near := config.Nearest(dir, command.NamesOf(Commands())); near != "" && near != dir {
+	if near := option.Nearest(dir, command.NamesOf(Commands())); near != "" && near != dir {
 		return nil, fmt.Errorf("%w: did you mean `outbox %s`?", err, near)
 	}
 	return nil, fmt.Errorf("%w: `outbox` lists yours, and `send --outbox DIR` creates one", err)

@@ -15,7 +15,7 @@ import (
 	"github.com/waystation/waystation/internal/command"
 	"github.com/waystation/waystation/internal/credential"
 	"github.com/waystation/waystation/internal/nearby"
-	"github.com/waystation/waystation/node/config"
+	"github.com/waystation/waystation/internal/option"
 )
 
 // destinationOf returns the connection settings from the arguments and the environment, in a form that stays valid
@@ -49,7 +49,7 @@ func readDestination(s command.Streams, addr string, args []string, ignoreBadFil
 		return d, err
 	}
 	if c.Tokens() != nil && c.TokenCommand(s) != "" {
-		return d, command.Usagef("an outbox does not keep %s, and would send without a token: use --key-file, or `waystation login`", config.TokenCommandVariable)
+		return d, command.Usagef("an outbox does not keep %s, and would send without a token: use --key-file, or `waystation login`", option.TokenCommandVariable)
 	}
 	if on, given, _ := c.TLSSwitch(s); given || https { // load has checked it
 		d.TLS = strconv.FormatBool(on || https)
@@ -64,10 +64,10 @@ func describeFiles(c *command.Credentials, s command.Streams, d *outbox.Destinat
 		flag, variable string
 		field          *string
 	}{
-		{"key-file", config.KeyFileVariable, &d.KeyFile},
-		{"tls-ca", config.TLSCAVariable, &d.TLSCA},
-		{"tls-client-cert", config.TLSClientCertVariable, &d.TLSClientCert},
-		{"tls-client-key", config.TLSClientKeyVariable, &d.TLSClientKey},
+		{"key-file", option.KeyFileVariable, &d.KeyFile},
+		{"tls-ca", option.TLSCAVariable, &d.TLSCA},
+		{"tls-client-cert", option.TLSClientCertVariable, &d.TLSClientCert},
+		{"tls-client-key", option.TLSClientKeyVariable, &d.TLSClientKey},
 	} {
 		path, source, err := c.Path(s, f.flag, f.variable)
 		switch {
@@ -106,8 +106,8 @@ type outboxDialer struct {
 // dial implements outbox.Dial. It connects like any command, but reads its settings from the destination instead of the environment.
 func (o *outboxDialer) dial(ctx context.Context, d outbox.Destination) (*grpc.ClientConn, error) {
 	variables := map[string]string{
-		config.KeyVariable: d.Key, config.KeyFileVariable: d.KeyFile, config.TLSVariable: d.TLS,
-		config.TLSCAVariable: d.TLSCA, config.TLSClientCertVariable: d.TLSClientCert, config.TLSClientKeyVariable: d.TLSClientKey,
+		option.KeyVariable: d.Key, option.KeyFileVariable: d.KeyFile, option.TLSVariable: d.TLS,
+		option.TLSCAVariable: d.TLSCA, option.TLSClientCertVariable: d.TLSClientCert, option.TLSClientKeyVariable: d.TLSClientKey,
 	}
 	s := command.Streams{Err: o.streams.Err, OfProcess: o.streams.OfProcess, Getenv: func(name string) (string, bool) { return variables[name], variables[name] != "" }}
 	ctx = command.WithNamespace(command.WithCredentials(ctx, nil, ""), d.NamespaceToSend())

@@ -12,7 +12,7 @@ import (
 	"github.com/waystation/waystation/client"
 	"github.com/waystation/waystation/integrations/outbox"
 	"github.com/waystation/waystation/internal/command"
-	"github.com/waystation/waystation/node/config"
+	"github.com/waystation/waystation/internal/option"
 )
 
 // RecordOutbox creates an outbox for a hook, or changes its destination as `outbox set` does. It returns the outbox's
@@ -129,7 +129,7 @@ func expandOutboxPath(dir string) (string, error) {
 	if dir == "" {
 		return "", command.Usagef("the outbox's folder has no name: give one")
 	}
-	dir, err := config.ExpandPath(dir)
+	dir, err := option.ExpandPath(dir)
 	if err != nil {
 		return "", command.Usagef("the outbox's folder: %v", err)
 	}
@@ -156,7 +156,7 @@ func startSending(cmd *command.Invocation, o *outbox.Outbox) {
 // concernsOnlyTheCaller reports whether a NAME=value variable must be hidden from the sending process, which uses the outbox's own settings.
 func concernsOnlyTheCaller(entry string) bool {
 	name, _, _ := strings.Cut(entry, "=")
-	return strings.HasPrefix(name, "GIT_") || command.IsSecretVariable(entry) || name == config.AddrVariable || name == config.NamespaceVariable
+	return strings.HasPrefix(name, "GIT_") || command.IsSecretVariable(entry) || name == option.AddrVariable || name == option.NamespaceVariable
 }
 
 // SendToOutbox implements `send --outbox`.

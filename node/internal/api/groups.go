@@ -9,8 +9,8 @@ import (
 
 	"github.com/waystation/waystation/actors/delivery"
 	"github.com/waystation/waystation/actors/refuse"
+	"github.com/waystation/waystation/internal/option"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
-	"github.com/waystation/waystation/node/config"
 	"github.com/waystation/waystation/node/internal/access"
 )
 
@@ -18,7 +18,7 @@ import (
 func UnknownGroup(name string, groups []string) *refuse.Refusal {
 	remedy := "see `group list`"
 	if delivery.CheckGroup(name) == nil { // a valid name is short, so comparing it is cheap
-		if near := config.Nearest(name, groups); near != "" {
+		if near := option.Nearest(name, groups); near != "" {
 			remedy = fmt.Sprintf("did you mean %q? See `group list`", near)
 		}
 	}

@@ -6,10 +6,10 @@ import (
 	"slices"
 
 	"github.com/waystation/waystation/actors/refuse"
+	"github.com/waystation/waystation/internal/option"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	"github.com/waystation/waystation/internal/protocol/nsmeta"
 	"github.com/waystation/waystation/internal/shell"
-	"github.com/waystation/waystation/node/config"
 )
 
 // NamespaceResolver finds the namespaces other than the default one. It is safe for concurrent use.
@@ -44,7 +44,7 @@ func (OnlyDefault) Deleted(namespace.ID) <-chan struct{} { return nil }
 // similar name from names.
 func UnknownNamespace(name string, names []string) *refuse.Refusal {
 	remedy := fmt.Sprintf("create it with `namespace create %s`, or see `namespace list`", name)
-	if near := config.Nearest(name, append(slices.Clip(names), namespace.DefaultName)); near != "" {
+	if near := option.Nearest(name, append(slices.Clip(names), namespace.DefaultName)); near != "" {
 		remedy = fmt.Sprintf("did you mean %q? Otherwise %s", near, remedy)
 	}
 	return &refuse.Refusal{Code: refuse.CodeNotFound, Field: nsmeta.Field, Message: fmt.Sprintf("there is no namespace %q: %s", name, remedy)}

@@ -12,7 +12,7 @@ import (
 
 	"github.com/waystation/waystation/actors/delivery"
 	"github.com/waystation/waystation/actors/refuse"
-	"github.com/waystation/waystation/node/config"
+	"github.com/waystation/waystation/internal/option"
 )
 
 // The names in a trigger's metadata.
@@ -107,7 +107,7 @@ func (t trigger) checkNames() error {
 		if len(name) > maxTypoBytes || slices.Contains(known, name) {
 			continue
 		}
-		if near := config.Nearest(name, known); near != "" {
+		if near := option.Nearest(name, known); near != "" {
 			return refuse.Invalid(name, fmt.Sprintf("is not a setting of the trigger: did you mean %s?", near))
 		}
 	}

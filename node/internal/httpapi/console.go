@@ -13,7 +13,7 @@ import (
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/internal/protocol/apispec"
 	"github.com/waystation/waystation/internal/protocol/openid"
-	"github.com/waystation/waystation/node/config"
+	"github.com/waystation/waystation/internal/version"
 	"github.com/waystation/waystation/node/internal/access"
 	"github.com/waystation/waystation/node/internal/access/edge"
 	"github.com/waystation/waystation/node/internal/console"
@@ -134,7 +134,7 @@ func (h *Handler) consoleSession(w http.ResponseWriter, r *http.Request, _ reque
 	caller := access.FromContext(r.Context())
 	out := caller.Rights()
 	out.KeysRequired, out.Cluster, out.Node = h.cfg.Gate.Required(), h.cfg.Cluster, h.cfg.Node
-	out.Version, out.Now, out.TraceUrl = config.Version(), timestamppb.Now(), h.cfg.TraceURL
+	out.Version, out.Now, out.TraceUrl = version.String(), timestamppb.Now(), h.cfg.TraceURL
 	if end := caller.SessionEnd(); !end.IsZero() {
 		out.ExpiresAt = timestamppb.New(end.Truncate(time.Second))
 	}

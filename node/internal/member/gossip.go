@@ -9,6 +9,7 @@ import (
 	"github.com/waystation/waystation/cluster/gossip"
 	"github.com/waystation/waystation/cluster/identity"
 	"github.com/waystation/waystation/internal/distance"
+	"github.com/waystation/waystation/internal/version"
 	"github.com/waystation/waystation/node/config"
 )
 
@@ -95,7 +96,7 @@ func (m *Member) gossipMeta() gossip.Meta {
 	s := m.cfg.Settings
 	g := gossip.Meta{
 		Node: m.cfg.Identity.Node, Boot: m.cfg.Identity.Boot, State: gossip.State(m.state.Load()), Level: featureLevel,
-		Name: s.Name, Zone: s.Zone, Version: config.Version(),
+		Name: s.Name, Zone: s.Zone, Version: version.String(),
 		GRPC: m.cfg.Addresses.GRPC, HTTP: m.cfg.Addresses.HTTP, Peer: m.cfg.Addresses.Peer,
 	}
 	if b := m.membership.Load(); b != nil {

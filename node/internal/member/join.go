@@ -17,7 +17,7 @@ import (
 	"github.com/waystation/waystation/cluster/meta"
 	"github.com/waystation/waystation/internal/cadence"
 	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
-	"github.com/waystation/waystation/node/config"
+	"github.com/waystation/waystation/internal/version"
 	"github.com/waystation/waystation/storage"
 )
 
@@ -188,7 +188,7 @@ func (m *Member) Self() meta.Node {
 	s := m.cfg.Settings
 	return meta.Node{
 		ID: m.cfg.Identity.Node, Name: s.Name, Boot: m.cfg.Identity.Boot, Life: m.cfg.Identity.Life,
-		Addresses: m.cfg.Addresses, Zone: s.Zone, Version: config.Version(), Features: meta.Supported(),
+		Addresses: m.cfg.Addresses, Zone: s.Zone, Version: version.String(), Features: meta.Supported(),
 	}
 }
 

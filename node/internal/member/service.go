@@ -13,7 +13,7 @@ import (
 	"github.com/waystation/waystation/cluster/meta"
 	"github.com/waystation/waystation/internal/cadence"
 	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
-	"github.com/waystation/waystation/node/config"
+	"github.com/waystation/waystation/internal/version"
 	"github.com/waystation/waystation/node/internal/member/peers"
 	"github.com/waystation/waystation/storage"
 )
@@ -43,7 +43,7 @@ func (s *Service) attachedComponents() (*Components, error) {
 func (s *Service) Info(context.Context, *peerv1.InfoRequest) (*peerv1.InfoResponse, error) {
 	id := s.m.cfg.Identity.Node
 	out := &peerv1.InfoResponse{
-		NodeId: id[:], NodeName: s.m.cfg.Settings.Name, Version: config.Version(), Format: s.m.cfg.Format,
+		NodeId: id[:], NodeName: s.m.cfg.Settings.Name, Version: version.String(), Format: s.m.cfg.Format,
 		ClusterName: s.m.cfg.Settings.ClusterName,
 	}
 	if b := s.m.Membership(); b != nil {

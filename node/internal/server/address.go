@@ -5,6 +5,7 @@ import (
 
 	"github.com/waystation/waystation/cluster/gossip"
 	"github.com/waystation/waystation/cluster/meta"
+	"github.com/waystation/waystation/internal/local"
 	"github.com/waystation/waystation/node/config"
 )
 
@@ -35,9 +36,9 @@ func advertisedAddresses(cfg *config.Config, open *ports) (at meta.Addresses, er
 
 // localAddresses returns the addresses at which tools on this machine reach the node. It ignores
 // --advertise, which may lead through another machine.
-func localAddresses(cfg *config.Config, open *ports, gossip int) config.Addresses {
+func localAddresses(cfg *config.Config, open *ports, gossip int) local.Addresses {
 	const here = "127.0.0.1"
-	return config.Addresses{
+	return local.Addresses{
 		GRPC: reachableAddress(cfg.Listen, open.grpc.Addr(), here, ""), HTTP: reachableAddress(cfg.HTTP, open.http.Addr(), here, ""),
 		Peer: reachableAddress(cfg.Peer, open.peer.Addr(), here, ""), Gossip: reachableAddress(cfg.Gossip, &net.TCPAddr{Port: gossip}, here, ""),
 	}

@@ -18,6 +18,7 @@ import (
 	"github.com/waystation/waystation/cluster/meta"
 	"github.com/waystation/waystation/internal/local"
 	"github.com/waystation/waystation/internal/testkit"
+	"github.com/waystation/waystation/internal/version"
 	"github.com/waystation/waystation/node/config"
 	"github.com/waystation/waystation/storage"
 )
@@ -90,7 +91,7 @@ func TestSecondNodeReturnsToItsLastPortsUnlessTheyAreNamed(t *testing.T) {
 	testkit.NoError(t, err)
 	defer claim.Close()
 	dir := t.TempDir()
-	testkit.NoError(t, config.WriteEndpoints(&config.Endpoints{DataDir: dir, Addresses: config.Addresses{GRPC: "127.0.0.1:1", HTTP: "127.0.0.1:2", Peer: "127.0.0.1:4"}}))
+	testkit.NoError(t, local.WriteEndpoints(&local.Endpoints{DataDir: dir, Addresses: local.Addresses{GRPC: "127.0.0.1:1", HTTP: "127.0.0.1:2", Peer: "127.0.0.1:4"}}))
 
 	for flag, want := range map[string][]string{
 		"--zone=a": {"127.0.0.1:1", "127.0.0.1:2", "127.0.0.1:4"}, "--listen=" + defaults.Listen: nil,
@@ -126,12 +127,12 @@ func TestRunningNodeIsListedForTools(t *testing.T) {
 	defer cancel()
 	w.onBanner = func() error {
 		defer cancel()
-		e, err := config.ReadEndpoints(w.cfg.DataDir)
+		e, err := local.ReadEndpoints(w.cfg.DataDir)
 		testkit.NoError(t, err)
 		at, id := w.node.member.Addresses(), w.node.stores.id.Node.String()
-		testkit.Equal(t, "endpoints", *e, config.Endpoints{
-			PID: os.Getpid(), Name: "self", Cluster: "fixture", NodeID: id, Version: config.Version(), DataDir: w.cfg.DataDir, StartedAt: e.StartedAt,
-			Addresses: config.Addresses{GRPC: at.GRPC, HTTP: at.HTTP, Gossip: at.Gossip, Peer: at.Peer},
+		testkit.Equal(t, "endpoints", *e, local.Endpoints{
+			PID: os.Getpid(), Name: "self", Cluster: "fixture", NodeID: id, Version: version.String(), DataDir: w.cfg.DataDir, StartedAt: e.StartedAt,
+			Addresses: local.Addresses{GRPC: at.GRPC, HTTP: at.HTTP, Gossip: at.Gossip, Peer: at.Peer},
 		})
 		testkit.Equal(t, "has a start time", e.StartedAt.IsZero(), false)
 		host, _ := os.Hostname()

@@ -9,8 +9,8 @@ import (
 
 	"github.com/waystation/waystation/cluster/meta"
 	"github.com/waystation/waystation/internal/testkit"
+	"github.com/waystation/waystation/internal/version"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
-	"github.com/waystation/waystation/node/config"
 )
 
 func TestClusterListsItsMembers(t *testing.T) {
@@ -23,7 +23,7 @@ func TestClusterListsItsMembers(t *testing.T) {
 		self := d.GetNodes()[1]
 		self.Disk, self.ClockOffsetMs = nil, nil // TestConsoleInACluster checks these fields
 		testkit.Equal(t, "node", self, &waystationv1.Node{
-			Id: f.stores.id.Node.String(), Name: "self", Zone: "rack", State: "up", Version: config.Version(), Replicas: 2, Leaders: 2,
+			Id: f.stores.id.Node.String(), Name: "self", Zone: "rack", State: "up", Version: version.String(), Replicas: 2, Leaders: 2,
 			Addresses: &waystationv1.Addresses{Grpc: "127.0.0.1:1", Http: "127.0.0.1:2", Gossip: "127.0.0.1:3", Peer: "127.0.0.1:4"},
 		})
 		wantText(t, d.GetOperations()[0].GetText(), "cluster fixture made by node self")

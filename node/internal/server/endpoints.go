@@ -6,7 +6,6 @@ import (
 
 	"github.com/waystation/waystation/cluster/discovery"
 	"github.com/waystation/waystation/internal/local"
-	"github.com/waystation/waystation/node/config"
 )
 
 // publishEndpoints records the node's addresses for tools on this machine: in the data folder, and
@@ -22,7 +21,7 @@ func (in *instance) publishEndpoints() error {
 			})
 		})
 	}
-	return config.WriteEndpoints(&in.endpoints)
+	return local.WriteEndpoints(&in.endpoints)
 }
 
 // removeEndpoints undoes publishEndpoints.
@@ -30,7 +29,7 @@ func (in *instance) removeEndpoints() error {
 	if in.hooks.Network == nil && in.endpoints.NodeID != "" {
 		in.updateNodeList(func(h *discovery.Home) error { return h.RemoveRunning(in.endpoints.NodeID) })
 	}
-	return config.RemoveEndpoints(in.cfg.DataDir, os.Getpid())
+	return local.RemoveEndpoints(in.cfg.DataDir, os.Getpid())
 }
 
 // updateNodeList changes the user's list of running nodes. A failure is only logged, because the

@@ -17,9 +17,9 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/waystation/waystation/cluster"
+	"github.com/waystation/waystation/internal/local"
 	"github.com/waystation/waystation/internal/testkit"
 	"github.com/waystation/waystation/node/backup"
-	"github.com/waystation/waystation/node/config"
 )
 
 // finish runs the node to its end, and checks that its ports and stores are closed.
@@ -113,7 +113,7 @@ func TestFailureEndsTheNodeWithItsFirstCause(t *testing.T) {
 		w.onBanner = func() error { return fail(w) }
 		wantText(t, refusedField(w.finish(t.Context(), t)), want)
 		if !strings.HasPrefix(want, "write banner") {
-			testkit.Equal(t, "state, endpoints removed", []any{w.health.State(), testkit.ErrorOf(config.ReadEndpoints(w.cfg.DataDir)) != nil}, []any{"down", true})
+			testkit.Equal(t, "state, endpoints removed", []any{w.health.State(), testkit.ErrorOf(local.ReadEndpoints(w.cfg.DataDir)) != nil}, []any{"down", true})
 		}
 	}
 }
@@ -161,7 +161,7 @@ func TestDamagedRecordsFailTheStartAndCloseTheStores(t *testing.T) {
 func TestUnwritableEndpointsEndTheNode(t *testing.T) {
 	t.Parallel()
 	w := newWatchedRun(t)
-	testkit.NoError(t, os.Mkdir(filepath.Join(w.cfg.DataDir, config.EndpointsFile+".tmp"), 0o700))
+	testkit.NoError(t, os.Mkdir(filepath.Join(w.cfg.DataDir, local.EndpointsFile+".tmp"), 0o700))
 	text := refusedField(w.finish(t.Context(), t))
 	testkit.Equal(t, text, strings.HasPrefix(text, "write endpoints: "), true)
 }

@@ -16,7 +16,7 @@ import (
 	"github.com/waystation/waystation/internal/host"
 	"github.com/waystation/waystation/internal/metric"
 	"github.com/waystation/waystation/internal/protocol/namespace"
-	"github.com/waystation/waystation/node/config"
+	"github.com/waystation/waystation/internal/version"
 	"github.com/waystation/waystation/node/internal/server/scrape"
 	"github.com/waystation/waystation/node/internal/server/usage"
 	"github.com/waystation/waystation/node/plug"
@@ -32,7 +32,7 @@ type metricsRegistry interface {
 func (n *node) registerMetrics(reg prometheus.Registerer, plan resourcePlan) error {
 	var s metric.Set
 	s.GaugeFunc("waystation_build_info", "Always 1. The labels describe the build; feature_level is the highest that it supports.", func() float64 { return 1 },
-		"version", config.Version(), "commit", config.Commit(), "go_version", runtime.Version(), "feature_level", strconv.Itoa(int(meta.Supported().Max)))
+		"version", version.String(), "commit", version.Commit(), "go_version", runtime.Version(), "feature_level", strconv.Itoa(int(meta.Supported().Max)))
 	s.GaugeFunc("waystation_cluster_feature_level", "The cluster's feature level.",
 		func() float64 { return float64(n.meta.View().Cluster.FeatureLevel) })
 	s.GaugeFunc("waystation_cluster_clock_offset_seconds", "How far this node's clock is ahead of the voters' median; negative if it is behind.",

@@ -17,8 +17,8 @@ import (
 	"github.com/waystation/waystation/cluster/meta"
 	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/testkit"
+	"github.com/waystation/waystation/internal/version"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
-	"github.com/waystation/waystation/node/config"
 )
 
 func TestMonitoringPageListsWhatANodeHas(t *testing.T) {
@@ -84,7 +84,7 @@ func TestNodeReportsItsBuildAndResources(t *testing.T) {
 	t.Parallel()
 	f := startFixture(t, func(in *instance) { in.hooks.FeatureLevel = feature.Keys - 1 })
 	f.wantMetrics(fmt.Sprintf(`waystation_build_info{commit=%q,feature_level="%d",go_version=%q,version=%q} 1`,
-		config.Commit(), meta.Supported().Max, runtime.Version(), config.Version()))
+		version.Commit(), meta.Supported().Max, runtime.Version(), version.String()))
 	testkit.Equal(t, "budget", f.series("waystation_server_memory_budget_bytes"), 256*mib)
 	testkit.Equal(t, "feature level", f.series("waystation_cluster_feature_level"), feature.Keys-1)
 	work := f.engine.Work()

@@ -22,6 +22,7 @@ import (
 
 	"github.com/waystation/waystation/integrations"
 	"github.com/waystation/waystation/internal/freeport"
+	"github.com/waystation/waystation/internal/local"
 	"github.com/waystation/waystation/internal/testkit"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 	"github.com/waystation/waystation/node/config"
@@ -77,7 +78,7 @@ func testConfig(dir string) config.Config {
 
 // node is a node in this process, from one start to its stop.
 type node struct {
-	config.Endpoints
+	local.Endpoints
 	t      testing.TB
 	dir    string
 	conn   *grpc.ClientConn
@@ -138,7 +139,7 @@ func (n *node) serves() (refused error) {
 		if refused = n.ran(); refused != nil {
 			return true
 		}
-		e, err := config.ReadEndpoints(n.dir)
+		e, err := local.ReadEndpoints(n.dir)
 		if err == nil {
 			n.Endpoints = *e
 			n.connect()

@@ -11,6 +11,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/internal/local"
 	"github.com/waystation/waystation/internal/metric"
 	"github.com/waystation/waystation/node/config"
 )
@@ -38,7 +39,7 @@ func openPorts(ctx context.Context, cfg *config.Config, s resourcePlan, f *boots
 			p.close()
 		}
 	}()
-	last := config.LastAddresses(cfg.DataDir)
+	last := local.LastAddresses(cfg.DataDir)
 	for _, x := range []struct {
 		flag, addr, last string
 		limit, more      int // connections
@@ -115,7 +116,7 @@ func portError(cfg *config.Config, flag, addr string, err error) error {
 // portOwner names the node that listens on addr, if its data folder is the current folder or
 // directly below it.
 func portOwner(addr string) string {
-	for _, e := range config.FindEndpoints(".") {
+	for _, e := range local.FindEndpoints(".") {
 		a := e.Addresses
 		if a.GRPC == addr || a.HTTP == addr || a.Peer == addr || a.Gossip == addr {
 			return fmt.Sprintf(" by the node with PID %d on %s, unless that node was killed", e.PID, e.DataDir)

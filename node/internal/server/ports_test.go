@@ -12,6 +12,7 @@ import (
 
 	"github.com/waystation/waystation/cluster/discovery"
 	"github.com/waystation/waystation/internal/freeport"
+	"github.com/waystation/waystation/internal/local"
 	"github.com/waystation/waystation/internal/testkit"
 	"github.com/waystation/waystation/node/config"
 )
@@ -68,7 +69,7 @@ func TestGossipNeedsBoth(t *testing.T) {
 func TestPortErrorSaysWhatToDo(t *testing.T) {
 	dir := t.TempDir()
 	t.Chdir(dir)
-	testkit.NoError(t, config.WriteEndpoints(&config.Endpoints{PID: 77, DataDir: dir, Addresses: config.Addresses{GRPC: "a:1", HTTP: "a:2", Gossip: "a:3", Peer: "a:4"}}))
+	testkit.NoError(t, local.WriteEndpoints(&local.Endpoints{PID: 77, DataDir: dir, Addresses: local.Addresses{GRPC: "a:1", HTTP: "a:2", Gossip: "a:3", Peer: "a:4"}}))
 	cfg := config.Default()
 	check := func(addr string, cause error, want string) {
 		t.Helper()

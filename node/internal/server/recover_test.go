@@ -12,6 +12,7 @@ import (
 	"strconv"
 	"testing"
 
+	"github.com/waystation/waystation/internal/local"
 	"github.com/waystation/waystation/internal/testkit"
 	"github.com/waystation/waystation/node/backup"
 	"github.com/waystation/waystation/node/config"
@@ -67,7 +68,7 @@ func TestRecoverAfterTheMajority(t *testing.T) {
 	if _, err := os.Stat(filepath.Join(plan.Before, "log")); err != nil {
 		t.Errorf("the old databases: %v", err)
 	}
-	if err := os.Remove(filepath.Join(dir, config.EndpointsFile)); err != nil { // left by the killed process
+	if err := os.Remove(filepath.Join(dir, local.EndpointsFile)); err != nil { // left by the killed process
 		t.Fatal(err)
 	}
 	first := start(t, dir)

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/waystation/waystation/client"
+	"github.com/waystation/waystation/internal/local"
 	"github.com/waystation/waystation/internal/testkit"
 	"github.com/waystation/waystation/node/config"
 	"github.com/waystation/waystation/node/internal/server"
@@ -66,7 +67,7 @@ func (m *localMachine) kill() {
 // nodes are those that run now and serve.
 func (m *localMachine) nodes() (out []*node) {
 	for _, suffix := range []string{"", "-2", "-3"} {
-		e, err := config.ReadEndpoints(m.dir + suffix)
+		e, err := local.ReadEndpoints(m.dir + suffix)
 		if err != nil {
 			continue
 		}

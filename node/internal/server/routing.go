@@ -4,7 +4,7 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/cluster/meta"
 	"github.com/waystation/waystation/internal/protocol/partition"
-	"github.com/waystation/waystation/node/config"
+	"github.com/waystation/waystation/internal/version"
 	"github.com/waystation/waystation/node/internal/route"
 )
 
@@ -50,7 +50,7 @@ func (r routingView) Nodes() (others []route.Node) {
 // protobufAddress returns the HTTP address to which clients may publish protobuf directly. It returns "" if the node runs another version,
 // because that version may not accept protobuf over HTTP.
 func protobufAddress(n meta.Node) string {
-	if n.Version != config.Version() {
+	if n.Version != version.String() {
 		return ""
 	}
 	return n.Addresses.HTTP

@@ -19,7 +19,9 @@ import (
 
 	"github.com/waystation/waystation/cluster/gossip"
 	"github.com/waystation/waystation/internal/host"
+	"github.com/waystation/waystation/internal/local"
 	"github.com/waystation/waystation/internal/otlp"
+	"github.com/waystation/waystation/internal/version"
 	"github.com/waystation/waystation/node/backup"
 	"github.com/waystation/waystation/node/config"
 	"github.com/waystation/waystation/node/internal/api"
@@ -110,7 +112,7 @@ type instance struct {
 	node       *node
 	ports      *ports
 	setAside   string // the folder to which --replace has moved the old stores, or ""
-	endpoints  config.Endpoints
+	endpoints  local.Endpoints
 	gcBallast  [][]byte // see resourcePlan.gcHeadroom
 	hugePages  *host.Pages
 }
@@ -328,8 +330,8 @@ func (in *instance) memberConfig() (member.Config, error) {
 
 // recordEndpoints fills in the description of this node that local tools read.
 func (in *instance) recordEndpoints() {
-	in.endpoints = config.Endpoints{
-		PID: os.Getpid(), Name: in.cfg.Name, Cluster: in.node.member.Membership().Name, NodeID: in.node.stores.id.Node.String(), Version: config.Version(),
+	in.endpoints = local.Endpoints{
+		PID: os.Getpid(), Name: in.cfg.Name, Cluster: in.node.member.Membership().Name, NodeID: in.node.stores.id.Node.String(), Version: version.String(),
 		DataDir: in.cfg.DataDir, StartedAt: time.Now().UTC().Truncate(time.Millisecond),
 		Addresses: localAddresses(&in.cfg, in.ports, in.node.member.GossipPort()),
 	}

@@ -15,6 +15,7 @@ import (
 	reflectionv1 "google.golang.org/grpc/reflection/grpc_reflection_v1"
 	"google.golang.org/grpc/status"
 
+	"github.com/waystation/waystation/internal/local"
 	"github.com/waystation/waystation/internal/testkit"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 	"github.com/waystation/waystation/node/config"
@@ -105,7 +106,7 @@ func TestBannerAndEndpoints(t *testing.T) {
 			t.Errorf("%q is not in the banner:\n%s", want, n.banner.String())
 		}
 	}
-	if _, err := os.Stat(filepath.Join(n.dir, config.EndpointsFile)); !os.IsNotExist(err) {
+	if _, err := os.Stat(filepath.Join(n.dir, local.EndpointsFile)); !os.IsNotExist(err) {
 		t.Errorf("endpoints file after a clean stop: %v", err)
 	}
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
 	"github.com/waystation/waystation/cluster"
+	"github.com/waystation/waystation/internal/local"
 	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/testkit"
 	"github.com/waystation/waystation/node/config"
@@ -107,7 +108,7 @@ func TestRelativeDataFolderIsRecordedAsAbsolute(t *testing.T) {
 	w := newWatchedRun(t)
 	w.cfg.DataDir = "data"
 	w.onBanner = func() error {
-		e, err := config.ReadEndpoints(want)
+		e, err := local.ReadEndpoints(want)
 		testkit.NoError(t, err)
 		testkit.Equal(t, "folder", e.DataDir, want)
 		return errInjected

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/waystation/waystation/internal/option"
 	"github.com/waystation/waystation/internal/pemfile"
 	"github.com/waystation/waystation/node/config"
 )
@@ -111,7 +112,7 @@ func (p *peerTLS) config() *tls.Config {
 func readAuthorities(cfg *config.Config, flag, path string) ([]*x509.Certificate, error) {
 	list, err := pemfile.Certificates(path)
 	if wrong, ok := errors.AsType[*pemfile.Error](err); ok {
-		return nil, cfg.SettingError(flag, path, config.WithoutPath(wrong.Err))
+		return nil, cfg.SettingError(flag, path, option.WithoutPath(wrong.Err))
 	}
 	return list, err
 }
@@ -124,7 +125,7 @@ func readKeyPair(cfg *config.Config, certFlag, certPath, keyFlag, keyPath string
 		if wrong.Path != certPath {
 			flag = keyFlag
 		}
-		return tls.Certificate{}, cfg.SettingError(flag, wrong.Path, config.WithoutPath(wrong.Err))
+		return tls.Certificate{}, cfg.SettingError(flag, wrong.Path, option.WithoutPath(wrong.Err))
 	}
 	return *cert, nil
 }

@@ -10,11 +10,11 @@ import (
 
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/cluster/meta"
+	"github.com/waystation/waystation/internal/option"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
 	"github.com/waystation/waystation/internal/protocol/wire"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
-	"github.com/waystation/waystation/node/config"
 	"github.com/waystation/waystation/node/internal/access"
 )
 
@@ -124,7 +124,7 @@ func (s *Service) notFound(ctx context.Context, q keyName) error {
 	if q.GetCluster() {
 		where, remedy = "the cluster", "see `key list --cluster`"
 	}
-	if near := config.Nearest(q.GetName(), names); near != "" {
+	if near := option.Nearest(q.GetName(), names); near != "" {
 		remedy = fmt.Sprintf("did you mean %s?", near)
 	}
 	return &refuse.Refusal{Code: refuse.CodeNotFound, Field: "name", Message: fmt.Sprintf("%s has no key %s: %s", where, q.GetName(), remedy)}

@@ -12,10 +12,10 @@ import (
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/cluster/meta"
+	"github.com/waystation/waystation/internal/option"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	"github.com/waystation/waystation/internal/protocol/wire"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
-	"github.com/waystation/waystation/node/config"
 )
 
 // Cluster is what a Service needs from its node.
@@ -188,7 +188,7 @@ func (s *Service) find(ctx context.Context, name string, patient bool) (*meta.Sc
 	}
 	list := "`schedule list" + namespace.Flag(namespace.FromContext(ctx).Name) + "`"
 	remedy := "see " + list
-	if near := config.Nearest(name, names); near != "" {
+	if near := option.Nearest(name, names); near != "" {
 		remedy = fmt.Sprintf("did you mean %q? See %s", near, list)
 	}
 	return nil, nil, &refuse.Refusal{Code: refuse.CodeNotFound, Field: "name", Message: "there is no such schedule in namespace " + namespace.FromContext(ctx).Name + ": " + remedy}
