@@ -89,6 +89,9 @@ func (x *account) nextPart() uint64 {
 		if need > 0 {
 			n = min(n, minus(x.lastWant[r]/need, x.packets), 1+x.stock.supplies[r].offered/need/planSteps)
 		}
+		if need > 0 && x.stock.supplies[r].contested {
+			n = min(n, x.spare(r)/need)
+		}
 	}
 	return n
 }

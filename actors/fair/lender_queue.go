@@ -241,13 +241,23 @@ func (x *account) serve() {
 	for r, n := range x.lack {
 		supply := x.stock.supplies[r]
 		if !x.waits() && x.Need[r] > 0 {
-			n = max(n, min(minus(x.Used[r]+x.Want[r], x.share[r]), supply.released(false)/supply.unserved))
+			n = max(n, min(minus(x.Used[r]+x.Want[r], x.share[r]), x.spare(r)/supply.unserved))
 			x.target[r] += n
 		}
 		if supply.unserved--; r < relevant {
 			supply.free = minus(supply.free, n)
 		}
 	}
+}
+
+// spare returns how much of resource r the partition may borrow for further lanes. Those bypass the Lender's turns, so a contested
+// limit offers none of the few packets that become free at a time.
+func (x *account) spare(r int) uint64 {
+	s := x.stock.supplies[r]
+	if s.contested {
+		return minus(s.released(false), 2*x.lastNeed[r])
+	}
+	return s.released(false)
 }
 
 // noteShortages records of which limits less than the amount is free. It returns the number of resources that the request may reserve.

@@ -52,8 +52,8 @@ func groupName(id repository.GroupID) string { return strconv.Itoa(int(id)) }
 // turnOrder holds the turns of a contest.
 type turnOrder struct {
 	weights repository.Fairness
-	now     float64            // the latest turn that was served
-	turns   map[string]float64 // the next turn of each tenant or group
+	servedTurns
+	turns map[string]float64 // the next turn of each tenant or group
 
 	unserved map[string]bool // those that have had no loan yet
 	lastName string          // of the latest bid
@@ -93,8 +93,9 @@ type bid struct {
 	turn  float64
 }
 
-// A tenant's first turn precedes the next turns of busy tenants, unless newcomersPerRound new tenants have passed them one after the other.
-const newcomersPerRound = 8
+// A tenant's first turn is half a round away, so it precedes the next turn of a tenant that was just served. First turns move the
+// virtual time more slowly: it takes newcomersPerRound of them to move it by a round.
+const newcomersPerRound = 3
 
 // overdueTurn precedes all other turns.
 const overdueTurn = -1
@@ -149,7 +150,7 @@ func (o *turnOrder) collectBids(c contest, askers []asker, places []int) (bids [
 		names, from := c.entry(x)
 		for _, name := range names {
 			if _, drawn := o.turns[name]; !drawn {
-				o.turns[name], o.unserved[name] = o.now+o.step(name, 1)/newcomersPerRound, true
+				o.turns[name], o.unserved[name] = o.now+o.step(name, 1)/2, true
 			}
 			b := bid{at, name, max(o.turns[name], next[name])}
 			following := b.turn + o.step(name, slices.Max(x.Need[from:]))
@@ -174,18 +175,26 @@ func (o *turnOrder) step(name string, cost uint64) float64 {
 	return float64(cost) / float64(o.weights.WeightOf(name))
 }
 
-// keptRounds is how many rounds a tenant can make up for. Loans are not served strictly in turn, because a partition is missing from the
-// queue during each grant, and a tenant during the leases of its repositories.
 const keptRounds = 2
 
-// charge counts a loan, and sets the next turn.
+// charge counts a loan, and sets the next turn. Loans are not served strictly in turn, because a partition is missing from the queue
+// during each grant, and a tenant during the leases of its repositories. So a tenant keeps its place if it is one round behind.
+// Beyond that it makes up for the last keptLeases loans, but for no more than keptRounds rounds.
 func (o *turnOrder) charge(name string, cost uint64, at time.Duration) {
 	if o.turns[name] < o.now {
 		o.behindAt = at
 	}
+	turn := o.turns[name]
+	if o.unserved[name] {
+		o.serve(min(turn, o.now+o.step(name, 1)/newcomersPerRound))
+	} else {
+		o.serve(turn)
+	}
 	delete(o.unserved, name)
-	o.now = max(o.now, o.turns[name])
-	o.turns[name] = max(o.turns[name], o.now-float64(keptRounds*cost)) + o.step(name, cost)
+	if o.now-turn > float64(cost) {
+		turn = max(turn, o.earliest(), o.now-float64(keptRounds*cost))
+	}
+	o.turns[name] = turn + o.step(name, cost)
 	if name != o.first || o.isOverdue(name) { // a cheap packet that passes the first request does not restart its wait
 		delete(o.waited, name)
 	}

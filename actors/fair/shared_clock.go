@@ -12,7 +12,7 @@ import (
 // three nodes three times the share of a tenant with one repository. So while lanes wait, each node sends the others a notice in a Round:
 //
 //   - It lists the turns that the node has served. The others count them on their own clocks, which therefore run together.
-//   - It has the turn of the node's first lane. A node whose first lane has a later turn passes a worker on to the other nodes.
+//   - It has the turn of the node's first lane. A node whose first lane is another tenant's, and has a later turn, passes a worker on.
 //
 // Notices only improve the order. A node passes few workers for each notice, so a lost or outdated one costs a few round trips.
 
@@ -32,6 +32,7 @@ type front struct {
 	ready    bool
 	priority repository.Priority
 	turn     float64
+	tenant   string
 }
 
 // sharedClock holds what a Scheduler has to tell the other nodes, and what they have told it.
@@ -60,7 +61,8 @@ type otherNode struct {
 func (s *Scheduler) front() front {
 	for r := range repository.Priority(repository.Priorities) {
 		if s.ready[r] > 0 && s.cfg.FairBy != "" && !s.cfg.Paused && !s.cfg.HasLimits() && s.cfg.Strategy != repository.Sticky {
-			return front{true, r, s.earliestTurn(r, false).queues[r].first().Turn}
+			l := s.earliestTurn(r, false).queues[r].first()
+			return front{true, r, l.Turn, l.Tenant}
 		}
 	}
 	return front{}
@@ -72,7 +74,7 @@ func (s *Scheduler) Passes() (passes bool) {
 	for _, x := range s.shared.others {
 		// A node whose clock is far behind has missed notices. The next lease here corrects its clock.
 		inStep := x.now >= s.tenants.priorities[own.priority].earliest()
-		if own.ready && x.ready && x.priority == own.priority && x.turn < own.turn && inStep {
+		if own.ready && x.ready && x.priority == own.priority && x.turn < own.turn && x.tenant != own.tenant && inStep {
 			x.passes, passes = x.passes+1, true
 			x.ready = x.passes < passesPerNotice
 		}
@@ -122,7 +124,7 @@ func (s *Scheduler) nextNotice(now Time) (x *peerv1.TurnNotice, wait time.Durati
 	if len(c.served) > 0 || own != c.front {
 		c.number++
 		x = &peerv1.TurnNotice{Node: c.node, Number: c.number, Served: c.served, Ready: own.ready, Priority: uint32(own.priority), Turn: own.turn}
-		x.Now = s.tenants.priorities[own.priority].now
+		x.Tenant, x.Now = []byte(own.tenant), s.tenants.priorities[own.priority].now
 	}
 	c.delay = min(time.Duration(max(c.leases-4, 0))*noticeDelay, maxNoticeDelay)
 	c.pending, c.front, c.served, c.leases = false, own, nil, 0
@@ -138,7 +140,7 @@ func (s *Scheduler) takeNotice(x *peerv1.TurnNotice) {
 	if len(c.others) >= maxOtherNodes {
 		clear(c.others)
 	}
-	c.others[x.GetNode()] = &otherNode{front: front{x.GetReady(), repository.Priority(x.GetPriority()), x.GetTurn()}, now: x.GetNow(), number: x.GetNumber()}
+	c.others[x.GetNode()] = &otherNode{front: front{x.GetReady(), repository.Priority(x.GetPriority()), x.GetTurn(), string(x.GetTenant())}, now: x.GetNow(), number: x.GetNumber()}
 	for _, t := range x.GetServed() {
 		tenant, r := string(t.GetTenant()), repository.Priority(t.GetPriority()%repository.Priorities)
 		step := s.tenants.chargeElsewhere(tenant, r, t.GetTurn(), t.GetCost())

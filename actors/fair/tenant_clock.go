@@ -19,11 +19,9 @@ type TenantClock struct {
 }
 
 type virtualTime struct {
-	now     float64            // the latest turn that was served
+	servedTurns
 	last    map[string]float64 // each tenant's latest turn, plus what it still owes; entries up to earliest() have no effect
 	sweepAt int
-	recent  [keptLeases]float64 // the values of `now` before the latest leases
-	leases  uint64
 }
 
 const (
@@ -97,11 +95,18 @@ func (v *virtualTime) sweep() {
 	v.sweepAt = max(2*len(v.last), minSweep)
 }
 
+// servedTurns is a virtual time with its recent past.
+type servedTurns struct {
+	now    float64             // the latest turn that was served
+	recent [keptLeases]float64 // the values of `now` before the latest leases
+	leases uint64
+}
+
 // serve records that a turn was served.
-func (v *virtualTime) serve(turn float64) {
+func (v *servedTurns) serve(turn float64) {
 	v.recent[v.leases%keptLeases] = v.now
 	v.now, v.leases = max(v.now, turn), v.leases+1
 }
 
 // earliest returns the virtual time of keptLeases leases ago.
-func (v *virtualTime) earliest() float64 { return v.recent[v.leases%keptLeases] }
+func (v *servedTurns) earliest() float64 { return v.recent[v.leases%keptLeases] }

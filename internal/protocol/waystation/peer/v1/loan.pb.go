@@ -533,12 +533,13 @@ type TurnNotice struct {
 	Node   uint64         `protobuf:"varint,1,opt,name=node,proto3" json:"node,omitempty"`
 	Number uint64         `protobuf:"varint,2,opt,name=number,proto3" json:"number,omitempty"`
 	Served []*ServedTurns `protobuf:"bytes,3,rep,name=served,proto3" json:"served,omitempty"`
-	// If a lane is ready, priority is the rank of the highest priority, and turn is that of its first lane.
+	// If a lane is ready, priority is the rank of the highest priority, and turn and tenant are those of its first lane.
 	Ready    bool    `protobuf:"varint,4,opt,name=ready,proto3" json:"ready,omitempty"`
 	Priority uint32  `protobuf:"varint,5,opt,name=priority,proto3" json:"priority,omitempty"`
 	Turn     float64 `protobuf:"fixed64,6,opt,name=turn,proto3" json:"turn,omitempty"`
 	// Now is the virtual time at that priority.
 	Now           float64 `protobuf:"fixed64,7,opt,name=now,proto3" json:"now,omitempty"`
+	Tenant        []byte  `protobuf:"bytes,8,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -620,6 +621,13 @@ func (x *TurnNotice) GetNow() float64 {
 		return x.Now
 	}
 	return 0
+}
+
+func (x *TurnNotice) GetTenant() []byte {
+	if x != nil {
+		return x.Tenant
+	}
+	return nil
 }
 
 // ServedTurns adds up a tenant's leases of one priority since the last notice. Turn is that of the last one.
@@ -946,7 +954,7 @@ const file_waystation_peer_v1_loan_proto_rawDesc = "" +
 	"\atenants\x18\x03 \x03(\fR\atenants\x12\"\n" +
 	"\rheld_until_ms\x18\x04 \x03(\x03R\vheldUntilMs\x12\x18\n" +
 	"\achanged\x18\x05 \x03(\fR\achanged\x126\n" +
-	"\x06notice\x18\x06 \x01(\v2\x1e.waystation.peer.v1.TurnNoticeR\x06notice\"\xc9\x01\n" +
+	"\x06notice\x18\x06 \x01(\v2\x1e.waystation.peer.v1.TurnNoticeR\x06notice\"\xe1\x01\n" +
 	"\n" +
 	"TurnNotice\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\x04R\x04node\x12\x16\n" +
@@ -955,7 +963,8 @@ const file_waystation_peer_v1_loan_proto_rawDesc = "" +
 	"\x05ready\x18\x04 \x01(\bR\x05ready\x12\x1a\n" +
 	"\bpriority\x18\x05 \x01(\rR\bpriority\x12\x12\n" +
 	"\x04turn\x18\x06 \x01(\x01R\x04turn\x12\x10\n" +
-	"\x03now\x18\a \x01(\x01R\x03now\"i\n" +
+	"\x03now\x18\a \x01(\x01R\x03now\x12\x16\n" +
+	"\x06tenant\x18\b \x01(\fR\x06tenant\"i\n" +
 	"\vServedTurns\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\fR\x06tenant\x12\x1a\n" +
 	"\bpriority\x18\x02 \x01(\rR\bpriority\x12\x12\n" +
