@@ -52,12 +52,12 @@ func workTogether(g, h *testWorker, d time.Duration) (first, second, all []timed
 func TestEachWindowOfALimitHolds(t *testing.T) {
 	withLimits(t, 5*time.Millisecond, func(*repository.GroupConfig) {}, func(t *testing.T, d *deliveryHarness) {
 		d.update(func(c *repository.GroupConfig) {
-			c.SetOwnLimits(rates(repository.Limit{Most: 25, Period: 600_000}, repository.Limit{Most: 10, Period: 60_000}, repository.Limit{Most: 2}))
+			c.SetOwnLimits(rates(repository.Limit{Most: 25, Period: 600_000}, repository.Limit{Most: 6, Period: 60_000}, repository.Limit{Most: 2}))
 		})
 		d.fill(40, 3)
 		log := d.open(SessionConfig{Credit: 100}).workFor(21 * time.Minute)
 		got := []int{busiestWindow(log, 10*time.Minute), busiestWindow(log, time.Minute), busiestWindow(log, time.Second)}
-		testkit.Equal(t, "the most in ten minutes, a minute and a second", got, []int{25, 10, 2})
+		testkit.Equal(t, "the most in ten minutes, a minute and a second", got, []int{25, 6, 2})
 	})
 }
 

@@ -288,16 +288,12 @@ func setCaps(accounts []account, byPriority bool) (settled bool) {
 			}
 		}
 	}
-	var first *account
-	if i := slices.IndexFunc(accounts, func(x account) bool { return x.waits() }); i >= 0 {
-		first = &accounts[i]
-	}
 	settled = true
 	for i := range accounts {
 		x := &accounts[i]
 		x.answer.Cap, x.answer.ByPriority, x.answer.Overdrawn = noCaps(), byPriority, x.stock.overdrawn
 		for r, supply := range x.stock.supplies {
-			if byPriority && supply.waiters > 0 || supply.contested && !x.mayReuse(r, first) {
+			if byPriority && supply.waiters > 0 || supply.contested && !x.mayReuse(r, accounts) {
 				x.answer.Cap[r] = 0
 			} else if supply.contested {
 				x.answer.Cap[r] = x.share[r]
@@ -313,14 +309,19 @@ func setCaps(accounts []account, byPriority bool) (settled bool) {
 // reusedPeriod is the longest period of which a new loan can take a noticeable part. A loan takes three entries in the logs.
 const reusedPeriod = 2 * time.Second
 
-// mayReuse reports whether the partition may keep its share of a contested limit. It may if it has a lane of the tenant that goes next,
-// whose request is `first`, or if no request waits. Equal caps would give each partition an equal part, regardless of who waits there.
-func (x *account) mayReuse(r int, first *account) bool {
+// mayReuse reports whether the partition may keep its share of a contested limit. It may if it has lanes of all tenants that go next
+// in any partition. Equal caps would give each partition an equal part, regardless of who waits there.
+func (x *account) mayReuse(r int, accounts []account) bool {
 	s := x.stock.supplies[r]
 	if x.stock.Periods[r] > reusedPeriod || repository.Resource(r).IsShared() || s.offered < s.headroom || x.stock.isOverdrawn(r) {
 		return false
 	}
-	return first == nil || first.Group == x.Group && first.next != "" && slices.Contains(x.lastTenants[:], first.next)
+	for i := range accounts {
+		if y := &accounts[i]; y.waits() && (y.Group != x.Group || y.next == "" || !slices.Contains(x.lastTenants[:], y.next)) {
+			return false
+		}
+	}
+	return true
 }
 
 // mustLearnCap reports whether the partition must be answered now, because it would otherwise keep too much of limit r.
