@@ -22,19 +22,23 @@ var auditedLimits = []string{
 // ampleRoom is more than a shift uses of any limit.
 const ampleRoom = 10_000
 
+// limitWithBurst returns a group's or a shared limit that lets n packets of the cost 1 pass at once.
+func limitWithBurst(n int) int { return max(2*(n-1), 1) }
+
 // limitRequests returns the settings of the group and of its shared limit that leave the given room in each limit.
 func (s *shift) limitRequests(room map[string]int) (group, shared map[string]any) {
 	group, shared = map[string]any{}, map[string]any{}
 	for limit, n := range room {
 		var value any = n
-		used := s.charged
+		used, allowing := s.charged, limitWithBurst
 		if strings.HasPrefix(limit, "tenant_") {
 			used.packets -= s.waived
+			allowing = func(n int) int { return n }
 		}
 		if strings.HasSuffix(limit, "rate_limit") {
-			value = fmt.Sprint(used.packets+n, "/d")
+			value = fmt.Sprint(allowing(used.packets+n), "/d")
 		} else if strings.HasSuffix(limit, "budget") {
-			value = fmt.Sprint(used.cost+n, "/d")
+			value = fmt.Sprint(allowing(used.cost+n), "/d")
 		}
 		if field, ok := strings.CutPrefix(limit, "shared "); ok {
 			shared[field] = value

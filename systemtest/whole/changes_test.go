@@ -53,7 +53,7 @@ func changeLease(e *script) {
 func leaveLimit(e *script) {
 	const budget = 40
 	began := time.Now()
-	e.post("/v1/limits", map[string]any{"name": sharedLimit, "budget": fmt.Sprint(budget, "/d")})
+	e.post("/v1/limits", map[string]any{"name": sharedLimit, "budget": fmt.Sprint(limitWithBurst(budget), "/d")})
 	for _, g := range []string{"g", "h"} {
 		e.post("/v1/groups", map[string]any{"name": g, "repos": []string{g + "/*"}, "limit": sharedLimit})
 		for i := range budget {

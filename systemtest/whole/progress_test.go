@@ -23,7 +23,8 @@ const recheckTime = time.Minute + progressTime
 // spender models the budget of one group, or the budget that two groups share. No window ends during an episode.
 type spender struct {
 	*script
-	budget  int
+	budget  int // what is left
+	half    int // of the whole budget
 	groups  []*spendingGroup
 	waiting []*costlyPacket
 }
@@ -54,6 +55,7 @@ var priorityNames = []string{"low", "normal", "high"}
 // spendBudget sends cheap and costly packets, and stops or frees whatever a waiting packet depends on.
 func spendBudget(e *script) {
 	s := &spender{script: e, budget: pick(e.w.rng, 100, 170)}
+	s.half = s.budget / 2
 	s.createGroups()
 	for step := 0; step < 30 && !e.ended && e.w.u.ctx.Err() == nil; step++ {
 		t := pick(e.w.rng, pick(e.w.rng, s.groups...).tenants...)
@@ -183,9 +185,9 @@ func (p *costlyPacket) canBeServed() bool {
 	return !t.group.paused && !t.group.absent && !t.stopped && t.room.packets > 0 && t.room.cost >= p.cost
 }
 
-// isDue reports whether a packet must be delivered: it fits, and neither the group nor its tenant may save up for another packet.
+// isDue reports whether a packet must be delivered: the burst is not over, the packet fits, and neither the group nor its tenant may save up for another packet.
 func (s *spender) isDue(p *costlyPacket) bool {
-	return p.canBeServed() && !slices.ContainsFunc(s.waiting, func(q *costlyPacket) bool {
+	return s.budget >= s.half && p.canBeServed() && !slices.ContainsFunc(s.waiting, func(q *costlyPacket) bool {
 		return q.canBeServed() && q.cost > s.budget || q.tenant == p.tenant && q.cost > q.tenant.room.cost && q.priority >= p.priority
 	})
 }
