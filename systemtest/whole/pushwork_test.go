@@ -16,6 +16,9 @@ type allowance struct{ limit, used int }
 
 func (a *allowance) lacks(n int) bool { return a.limit > 0 && a.used+n > a.limit }
 
+// mayDelay reports whether n does not fit, or the burst is over.
+func (a *allowance) mayDelay(n int) bool { return a.lacks(n) || a.limit > 0 && 2*a.used > a.limit }
+
 func (e *pushEpisode) limitSettings() map[string]any {
 	return map[string]any{"rate_limit": fmt.Sprint(e.rate.limit, "/h"), "budget": fmt.Sprint(e.budget.limit, " per hour")}
 }
@@ -47,22 +50,22 @@ func (e *pushEpisode) work() {
 // reports whether the next pull must return a packet.
 func (e *pushEpisode) makeRoom() bool {
 	cost := e.highestCost()
-	if !e.held && !e.rate.lacks(1) && !e.budget.lacks(cost) || cost == 0 {
+	if !e.held && !e.rate.mayDelay(1) && !e.budget.mayDelay(cost) || cost == 0 {
 		return cost > 0
 	}
 	if e.held {
 		e.w.u.awaitCalm()
 	}
 	if e.pull(300 * time.Millisecond); e.lease != nil {
-		return false // the pull has returned a cheaper packet, which still fitted into the budget
+		return false // the pull has returned a packet that still fitted
 	}
 	e.count(e.held, "stopped by a hold")
 	e.count(!e.held, "stopped by a limit")
-	if e.rate.lacks(1) {
-		e.rate.limit = e.rate.used + 1 + e.w.rng.IntN(4)
+	if e.rate.mayDelay(1) {
+		e.rate.limit = 2*e.rate.used + 1 + e.w.rng.IntN(6)
 	}
-	if e.budget.lacks(cost) {
-		e.budget.limit = e.budget.used + cost + e.w.rng.IntN(10)
+	if e.budget.mayDelay(cost) {
+		e.budget.limit = e.budget.used + max(e.budget.used, cost) + e.w.rng.IntN(10)
 	}
 	settings := e.limitSettings()
 	if e.held {
