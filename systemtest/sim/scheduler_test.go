@@ -47,7 +47,12 @@ func (s *scheduler) serve(id repository.GroupID, q asker) {
 	}
 }
 
+// tick fires the timers that are due. A round without faults lasts far longer than the jitter that separates two leaders whose claims have
+// refused each other. So the timers are sometimes a round late instead.
 func (s *scheduler) tick() {
+	if w := s.d.g.w; w.healing && newRand(w.hash).IntN(4) == 0 {
+		return
+	}
 	var due []schedulerTimer
 	s.timers = slices.DeleteFunc(s.timers, func(t schedulerTimer) bool {
 		if t.at <= s.d.g.w.now {
