@@ -5,17 +5,13 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"slices"
 	"sync/atomic"
 	"time"
 
 	"github.com/spf13/pflag"
 	"golang.org/x/sync/errgroup"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 
 	"github.com/waystation/waystation/client"
-	"github.com/waystation/waystation/internal/cadence"
 	"github.com/waystation/waystation/internal/command"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
@@ -129,16 +125,12 @@ func cancelAllTimers(ctx context.Context, cmd *command.Invocation, repo string, 
 		}
 	}
 	var cancelled atomic.Uint64
-	node := cmd.Node.SharedClient()
+	node := cmd.Node.RepeatingClient()
 	calls, ctx := errgroup.WithContext(ctx)
 	calls.SetLimit(256)
 	for i := 0; i < len(timers) && ctx.Err() == nil; i++ {
 		calls.Go(func() error {
-			q := &waystationv1.CancelTimerRequest{RepoId: timers[i].GetRepoId(), Name: timers[i].GetName()}
-			resp, err := node.CancelTimer(ctx, q)
-			for end := time.Now().Add(command.CallTimeout); mayPassSoon(err) && time.Now().Before(end) && cadence.Sleep(ctx, 500*time.Millisecond); {
-				resp, err = node.CancelTimer(ctx, q)
-			}
+			resp, err := node.CancelTimer(ctx, &waystationv1.CancelTimerRequest{RepoId: timers[i].GetRepoId(), Name: timers[i].GetName()})
 			if resp.GetCancelled() {
 				cancelled.Add(1)
 			}
@@ -152,11 +144,6 @@ func cancelAllTimers(ctx context.Context, cmd *command.Invocation, repo string, 
 		return command.ErrReported
 	}
 	return err
-}
-
-// mayPassSoon reports whether a call has failed because a node has stopped or a leader has changed.
-func mayPassSoon(err error) bool {
-	return slices.Contains([]codes.Code{codes.Unavailable, codes.DeadlineExceeded, codes.Canceled, codes.Unknown}, status.Code(err))
 }
 
 func runTimerRelease(ctx context.Context, cmd *command.Invocation) error {

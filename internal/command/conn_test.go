@@ -78,6 +78,15 @@ func TestFailoverPassesOverAnotherStoppedNode(t *testing.T) {
 	testkit.NoError(t, err)
 }
 
+func TestRepeatingClientOutlastsAnElectionButNotARefusal(t *testing.T) {
+	node := fakenode.Start(t)
+	node.Script(0, "CancelTimer !UNAVAILABLE away", "CancelTimer !UNKNOWN the leader has changed", "CancelTimer cancelled:true", "CancelTimer !PERMISSION_DENIED no")
+	c := connectTo(t, node.Addr).RepeatingClient()
+	testkit.Equal(t, "cancelled", testkit.Must(c.CancelTimer(t.Context(), &waystationv1.CancelTimerRequest{})).GetCancelled(), true)
+	_, err := c.CancelTimer(t.Context(), &waystationv1.CancelTimerRequest{})
+	testkit.Equal(t, "code", status.Code(err), codes.PermissionDenied)
+}
+
 // Calls are retried only after a node has answered once. If the node itself reports that it is unavailable, retries end after a minute.
 func TestFailoverGivesUp(t *testing.T) {
 	away := status.New(codes.Unavailable, "no leader")

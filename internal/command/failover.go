@@ -116,8 +116,27 @@ func (n *Conn) moveOn(ctx context.Context) bool {
 // SharedClient returns a client for concurrent unary calls. The client does not retry calls, and returns raw gRPC errors.
 // Each call repeats node discovery until a cluster is found. If a node cannot serve a call, later calls use another node.
 func (n *Conn) SharedClient() waystationv1.WaystationClient {
-	n.watched, n.shared = true, true
+	return waystationv1.NewWaystationClient(n.sharedInvoker())
+}
+
+// RepeatingClient is a SharedClient for calls that are safe to repeat. For up to CallTimeout, it repeats a call that has failed because a
+// node has stopped or a leader has changed.
+func (n *Conn) RepeatingClient() waystationv1.WaystationClient {
+	invoke := n.sharedInvoker()
 	return waystationv1.NewWaystationClient(invoker(func(ctx context.Context, method string, req, resp any, opts []grpc.CallOption) error {
+		for end := time.Now().Add(CallTimeout); ; {
+			err := invoke(ctx, method, req, resp, opts)
+			undecided := status.Code(err) == codes.Unknown || status.Code(err) == codes.Canceled // see abandon
+			if !isOutage(err) && !undecided || time.Now().After(end) || !cadence.Sleep(ctx, reconnectInterval) {
+				return err
+			}
+		}
+	}))
+}
+
+func (n *Conn) sharedInvoker() invoker {
+	n.watched, n.shared = true, true
+	return func(ctx context.Context, method string, req, resp any, opts []grpc.CallOption) error {
 		conn, err := n.Connect(ctx)
 		if status.Code(err) == codes.Unknown && ctx.Err() == nil && !errors.As(err, new(*UnreachableError)) {
 			return status.Error(codes.FailedPrecondition, err.Error()) // a setting is wrong, such as the key's file
@@ -134,7 +153,7 @@ func (n *Conn) SharedClient() waystationv1.WaystationClient {
 			n.abandon(ctx, conn)
 		}
 		return err
-	}))
+	}
 }
 
 // learnAddrs adds the advertised addresses of all nodes to the monitor. It returns the status code of its call.

@@ -61,7 +61,7 @@ func openEnvelope(body []byte, d *client.Delivery) (result []byte, err error) {
 	var x *stateEnvelope
 	decoder := json.NewDecoder(bytes.NewReader(body))
 	decoder.DisallowUnknownFields()
-	if err := decoder.Decode(&x); err != nil || x == nil || !json.Valid(body) {
+	if err := decoder.Decode(&x); err != nil || x == nil || len(bytes.TrimSpace(body[decoder.InputOffset():])) > 0 {
 		return nil, fmt.Errorf(`--state-in-body wants a response such as {"state": BASE64, "result": BASE64}, or {} to keep the state: %w`,
 			cmp.Or(err, errors.New("the body is not one JSON object")))
 	}
