@@ -32,8 +32,9 @@ func (p waitingPacket) mayGo(all []waitingPacket) bool {
 }
 
 // Limits are easily kept by delivering nothing. So this test checks progress: a packet that fits into all limits may only
-// wait while the group saves up for a packet whose tenant could take it, or once the burst is used up.
+// wait while the group saves up for a packet whose tenant could take it, or until the release covers the next packet.
 func TestPacketsWaitOnlyForTenantsThatCanBeServed(t *testing.T) {
+	releases := 0
 	for seed := range uint64(12) {
 		withTenants(t, byOwner, func(t *testing.T, d *deliveryHarness) {
 			rng, budget := rand.New(rand.NewPCG(seed, 0)), 150
@@ -41,8 +42,19 @@ func TestPacketsWaitOnlyForTenantsThatCanBeServed(t *testing.T) {
 			d.update(func(c *repository.GroupConfig) { c.Budget, c.BudgetPeriodMs = uint64(budget), uint64(anHour) })
 			d.update(tenantLimit("c", repository.ResourcePackets, uint64(tenants[2].packets), anHour))
 			d.update(tenantLimit("d", repository.ResourceCost, 70, anHour))
-			w := d.open(SessionConfig{Credit: 8})
+			w, start := d.open(SessionConfig{Credit: 8}), time.Now()
 			var waiting []waitingPacket
+			work := func(duration time.Duration) (delivered int) {
+				for _, x := range w.workFor(duration) {
+					at := slices.IndexFunc(waiting, func(p waitingPacket) bool { return p.repo == x.Repo })
+					p := waiting[at]
+					budget, p.tenant.cost, p.tenant.packets, delivered = budget-p.cost, p.tenant.cost-p.cost, p.tenant.packets-1, delivered+1
+					if waiting = slices.Delete(waiting, at, at+1); p.tenant.paused || min(budget, p.tenant.cost, p.tenant.packets) < 0 {
+						t.Fatalf("seed %d: %s exceeds a limit, or is paused", seed, p.repo)
+					}
+				}
+				return delivered
+			}
 			for step := range 30 {
 				if tenant := tenants[rng.IntN(len(tenants))]; rng.IntN(4) == 0 {
 					tenant.paused = !tenant.paused
@@ -52,24 +64,29 @@ func TestPacketsWaitOnlyForTenantsThatCanBeServed(t *testing.T) {
 					d.publish(actorstest.Packet(wire.PacketFields{RepoID: p.repo, Cost: uint32(p.cost)}))
 					waiting = append(waiting, p)
 				}
-				for _, x := range w.workFor(20 * time.Second) {
-					at := slices.IndexFunc(waiting, func(p waitingPacket) bool { return p.repo == x.Repo })
-					p := waiting[at]
-					budget, p.tenant.cost, p.tenant.packets = budget-p.cost, p.tenant.cost-p.cost, p.tenant.packets-1
-					if waiting = slices.Delete(waiting, at, at+1); p.tenant.paused || min(budget, p.tenant.cost, p.tenant.packets) < 0 {
-						t.Fatalf("seed %d, step %d: %s exceeds a limit, or is paused", seed, step, p.repo)
+				work(20 * time.Second)
+				next := 0 // the highest cost that may have the turn
+				for _, p := range waiting {
+					if !p.tenant.paused && p.tenant.packets > 0 && p.cost <= p.tenant.cost {
+						next = max(next, p.cost)
 					}
 				}
-				savesUp := slices.ContainsFunc(waiting, func(p waitingPacket) bool {
-					return p.cost > budget && !p.tenant.paused && p.tenant.packets > 0 && p.cost <= p.tenant.cost
-				})
-				for _, p := range waiting {
-					if !savesUp && budget >= 150/2 && p.cost <= budget && p.mayGo(waiting) {
-						t.Fatalf("seed %d, step %d: %s waits, with %d left of the budget", seed, step, p.repo, budget)
+				due := slices.IndexFunc(waiting, func(p waitingPacket) bool { return p.cost <= budget && p.mayGo(waiting) })
+				release := time.Duration(next) * time.Hour / (150 / 2)
+				switch {
+				case due < 0 || next > budget:
+				case budget >= 150/2:
+					t.Fatalf("seed %d, step %d: %s waits, with %d left of the budget", seed, step, waiting[due].repo, budget)
+				case time.Since(start)+release < 45*time.Minute: // no window may end in the remaining steps
+					if releases++; work(release+5*time.Second) == 0 {
+						t.Fatalf("seed %d, step %d: %s still waits after %v, with %d left of the budget", seed, step, waiting[due].repo, release, budget)
 					}
 				}
 			}
 		})
+	}
+	if releases < 5 {
+		t.Errorf("only %d packets have waited for a release", releases)
 	}
 }
 

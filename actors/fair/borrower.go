@@ -1,6 +1,7 @@
 package fair
 
 import (
+	"math"
 	"time"
 
 	"github.com/waystation/waystation/actors/repository"
@@ -161,6 +162,7 @@ func (b *Borrower) choose(a *repository.Allowance, workers Workers, now Time) {
 	case a.Pool.Shared != 0 && (workers.AbsentFor > placeKept || w != nil && w.s.cfg.Paused):
 		hasWorker = func(string) bool { return false }
 	case w != nil && !w.s.cfg.Paused:
+		b.book.turns.lead = math.Mod(float64(w.partition)*math.Phi, 1) // the golden ratio spreads any number of partitions evenly
 		fronts.Split, hasWorker = w.s.splits(), w.s.hasWorkerFor(workers)
 		for r := range repository.Priority(repository.Priorities) {
 			if fronts.Repos[r], fronts.Lanes[r] = w.First(r, hasWorker), w.Ready(r); w.HasTenants() {

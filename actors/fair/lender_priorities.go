@@ -113,7 +113,12 @@ func (x *account) take(n uint64) bool {
 			break
 		}
 		supply := x.stock.supplies[r]
-		fits, target[r], supply.free = fits && (amount <= supply.released(false) || x.packets == 0 && supply.allows(amount, x.isPreferred())), target[r]+amount, minus(supply.free, amount)
+		if x.packets == 0 {
+			fits = fits && supply.allows(amount, x.isPreferred())
+		} else {
+			fits = fits && amount <= supply.released(false) // further packets get no part of a burst's remainder, and no preference
+		}
+		target[r], supply.free = target[r]+amount, minus(supply.free, amount)
 	}
 	if x.packets += n; fits && x.asks() {
 		x.target = target

@@ -309,8 +309,8 @@ func setCaps(accounts []account, byPriority bool) (settled bool) {
 // reusedPeriod is the longest period of which a new loan can take a noticeable part. A loan takes three entries in the logs.
 const reusedPeriod = 2 * time.Second
 
-// mayReuse reports whether the partition may keep its share of a contested limit. It may if it has lanes of all tenants that go next
-// in any partition. Equal caps would give each partition an equal part, regardless of who waits there.
+// mayReuse reports whether the partition may use its share of a contested limit again without a new loan. That is fair only if it has
+// lanes of every tenant that another partition would serve next.
 func (x *account) mayReuse(r int, accounts []account) bool {
 	s := x.stock.supplies[r]
 	if x.stock.Periods[r] > reusedPeriod || repository.Resource(r).IsShared() || s.offered < s.headroom || x.stock.isOverdrawn(r) {

@@ -252,8 +252,8 @@ func (x *account) lentCost(from int) (cost uint64) {
 	return max(cost, 1)
 }
 
-// contestTimes returns when several tenants or groups last asked for a limit, and when one that was behind last got a loan. The group
-// is 0 for a shared limit.
+// contestTimes returns two times for a group's limits, or with 0 for a shared limit: when different tenants or groups last competed, and
+// when a loan last went to one that had missed its turn.
 func (l *loanQueue) contestTimes(g repository.GroupID) (mixedAt, behindAt time.Duration) {
 	for c, o := range l.orders {
 		if g == 0 || c.group == g {

@@ -23,8 +23,8 @@ const recheckTime = time.Minute + progressTime
 // spender models the budget of one group, or the budget that two groups share. No window ends during an episode.
 type spender struct {
 	*script
-	budget  int // what is left
-	half    int // of the whole budget
+	left    int // of the budget
+	burst   int // half of the budget
 	groups  []*spendingGroup
 	waiting []*costlyPacket
 }
@@ -54,8 +54,8 @@ var priorityNames = []string{"low", "normal", "high"}
 
 // spendBudget sends cheap and costly packets, and stops or frees whatever a waiting packet depends on.
 func spendBudget(e *script) {
-	s := &spender{script: e, budget: pick(e.w.rng, 100, 170)}
-	s.half = s.budget / 2
+	s := &spender{script: e, left: pick(e.w.rng, 100, 170)}
+	s.burst = s.left / 2
 	s.createGroups()
 	for step := 0; step < 30 && !e.ended && e.w.u.ctx.Err() == nil; step++ {
 		t := pick(e.w.rng, pick(e.w.rng, s.groups...).tenants...)
@@ -72,7 +72,7 @@ func spendBudget(e *script) {
 }
 
 func (s *spender) createGroups() {
-	names, budget := pick(s.w.rng, []string{"g"}, []string{"g", "h"}), fmt.Sprint(s.budget, "/d")
+	names, budget := pick(s.w.rng, []string{"g"}, []string{"g", "h"}), fmt.Sprint(s.left, "/d")
 	s.post("/v1/limits", map[string]any{"name": sharedLimit, "budget": budget})
 	for _, name := range names {
 		g, rate := &spendingGroup{name: name}, 1+s.w.rng.IntN(2)
@@ -140,7 +140,7 @@ func (s *spender) work() {
 		if repo := s.waiting[at].repo; time.Since(since) > recheckTime {
 			var lane struct{ Groups any }
 			s.do("GET", "/v1/repos/"+repo, nil, &lane)
-			s.requireIfCalm(since, false, "no progress: %s waits, with %d left of the budget. The nodes show %v", repo, s.budget, lane.Groups)
+			s.requireIfCalm(since, false, "no progress: %s waits, with %d left of the budget. The nodes show %v", repo, s.left, lane.Groups)
 		}
 	}
 }
@@ -154,8 +154,8 @@ func (s *spender) indexOf(d *jsonDelivery) int {
 
 func (s *spender) charge(d *jsonDelivery) {
 	if at := s.indexOf(d); !s.ended {
-		s.budget -= s.waiting[at].cost
-		s.require(s.budget >= 0, "%s exceeds the budget", d.RepoID)
+		s.left -= s.waiting[at].cost
+		s.require(s.left >= 0, "%s exceeds the budget", d.RepoID)
 	}
 }
 
@@ -170,7 +170,7 @@ func (s *spender) take(d *jsonDelivery) {
 	if s.note("%s: %s", p.repo, how); how == "held" {
 		s.settleAs(t.group.name, d, jsonSettlement{Outcome: "retry", HoldTenant: true, Uncharged: true, RetryAfterMs: longLease.Milliseconds()})
 		t.stopped = true
-		s.budget += p.cost // in a group with a tenant budget, an uncharged retry costs only what the worker reports
+		s.left += p.cost // in a group with a tenant budget, an uncharged retry costs only what the worker reports
 		return
 	}
 	if how == "done" {
@@ -187,8 +187,8 @@ func (p *costlyPacket) canBeServed() bool {
 
 // isDue reports whether a packet must be delivered: the burst is not over, the packet fits, and neither the group nor its tenant may save up for another packet.
 func (s *spender) isDue(p *costlyPacket) bool {
-	return s.budget >= s.half && p.canBeServed() && !slices.ContainsFunc(s.waiting, func(q *costlyPacket) bool {
-		return q.canBeServed() && q.cost > s.budget || q.tenant == p.tenant && q.cost > q.tenant.room.cost && q.priority >= p.priority
+	return s.left >= s.burst && p.canBeServed() && !slices.ContainsFunc(s.waiting, func(q *costlyPacket) bool {
+		return q.canBeServed() && q.cost > s.left || q.tenant == p.tenant && q.cost > q.tenant.room.cost && q.priority >= p.priority
 	})
 }
 

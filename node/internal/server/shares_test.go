@@ -75,7 +75,7 @@ func TestTenantsShareARateLimitOnThreeNodes(t *testing.T) {
 		for _, f := range nodes {
 			p.serveWith(f, 8, takes(time.Second))
 		}
-		advance(time.Minute) // the burst goes to whoever is ready
+		advance(time.Minute) // shares hold only after the burst
 		before := len(p.log())
 		advance(124 * time.Second)
 		got := byOwner(p.log()[before:])
@@ -95,7 +95,7 @@ func TestGroupsShareARateLimitOnThreeNodes(t *testing.T) {
 		var fast atomic.Int32
 		p.serveGroup(nodes[1], "g", 32, func(*client.Delivery) error { fast.Add(1); return nil })
 		p.serveGroup(nodes[2], "h", 1, takes(2*time.Second))
-		advance(time.Minute) // the burst goes to whoever is ready
+		advance(time.Minute) // shares hold only after the burst
 		all := len(p.log())
 		fast.Store(0)
 		advance(124 * time.Second)

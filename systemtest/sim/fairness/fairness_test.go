@@ -29,6 +29,8 @@ func TestAgainstTheIdeal(t *testing.T) {
 
 func TestHeavyTenantKeepsItsTurnsAmongManyOthers(t *testing.T) { compareWithIdeal(t, 214) }
 
+func TestLowPriorityDoesNotWaitForAllPartitionsAtOnce(t *testing.T) { compareWithIdeal(t, 308) }
+
 func TestFailingTenantStaysWithinItsRateLimit(t *testing.T) { compareWithIdeal(t, 485) }
 
 func compareWithIdeal(t *testing.T, seed uint64) {
