@@ -242,7 +242,7 @@ trace-test: build ## Read one trace from Python through three nodes to Go back f
 	bash systemtest/traces/run.sh bin/waystation
 
 .PHONY: update
-update: ## Upgrade three nodes from the released build to this one and back under load, and restore the old backup; RELEASED=<release or commit>; SECURE=1 turns on keys and TLS instead of going back
+update: ## Update three nodes from the previous release and back under load, or from an older one after a kill, and restore the old backup; RELEASED=<release or commit>; SECURE=1 turns on keys and TLS instead of going back
 	bash systemtest/docs/update.sh
 
 .PHONY: new-seeds

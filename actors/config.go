@@ -102,6 +102,8 @@ type Config struct {
 	// letter. It may be called at any time and must not block. Nil means that there are no other
 	// replicas.
 	Damaged func(g storage.RaftGroupID, err error) bool
+	// NeedsSettings is called when this node starts to lead a partition that waits for Partition.Configure. It must not block, and may be nil.
+	NeedsSettings func()
 	// OnSeal is called when this node has applied a partition's seal, or has received it in a snapshot. It is not called
 	// for a seal from before the start. It must not block, and may be nil.
 	OnSeal func(partition.ID)

@@ -10,6 +10,8 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/internal/prefetch"
 	"github.com/waystation/waystation/internal/protocol/envelope"
+	"github.com/waystation/waystation/internal/protocol/namespace"
+	"github.com/waystation/waystation/internal/protocol/reponame"
 	"github.com/waystation/waystation/internal/protocol/wire"
 )
 
@@ -112,7 +114,7 @@ func resultBytes(s *repository.Settle) (n int) {
 
 func (e *entry) addRepo(b *repository.EntryBuilder, g *repoSpan) {
 	b.BeginRepo(g.repo.name)
-	existing, tracer := e.partition.mustExist(g.repo.name), e.partition.relay.cfg.Tracer
+	existing, tracer := !reponame.IsCanonical(namespace.Plain(g.repo.name)), e.partition.relay.cfg.Tracer
 	for i := g.from; i < g.to; i++ {
 		e.prefetchPackets(i)
 		q := &e.queued[i]

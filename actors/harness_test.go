@@ -52,6 +52,13 @@ func newHarness(t testing.TB, change func(*Config)) *relayHarness {
 // listener.
 func startHarness(t testing.TB, state *storage.State, change func(*Config), listen func(h *relayHarness) PartitionListener) *relayHarness {
 	t.Helper()
+	h := startUnconfigured(t, state, change, listen)
+	h.configureNew()
+	return h
+}
+
+func startUnconfigured(t testing.TB, state *storage.State, change func(*Config), listen func(h *relayHarness) PartitionListener) *relayHarness {
+	t.Helper()
 	cfg := testConfig()
 	if change != nil {
 		change(&cfg)
@@ -77,7 +84,6 @@ func startHarness(t testing.TB, state *storage.State, change func(*Config), list
 	h.awaitLeading()
 	t.Cleanup(h.close)
 	actorstest.AddAudit(t, h.audit)
-	h.configureNew()
 	return h
 }
 
@@ -111,7 +117,7 @@ func (h *relayHarness) configureNew() {
 	h.t.Helper()
 	for _, p := range h.relay.Partitions() {
 		if c := repository.DefaultConfig(); repository.Read(p, (*repository.View).Config).Version == 0 {
-			h.command(p, func(e *repository.EntryBuilder) { e.AddConfigure(&c) })
+			h.await(func(done func(*repository.Results, error)) { p.Configure(&c, done) })
 		}
 	}
 }
@@ -126,15 +132,20 @@ func (h *relayHarness) configure(change func(c *repository.Config)) {
 			return nil
 		})
 		change(&c)
-		h.command(p, func(e *repository.EntryBuilder) { e.AddConfigure(&c) })
+		h.await(func(done func(*repository.Results, error)) { p.Configure(&c, done) })
 	}
 }
 
 // command proposes commands to a partition and waits until they are applied.
 func (h *relayHarness) command(p *Partition, add func(*repository.EntryBuilder)) {
 	h.t.Helper()
+	h.await(func(done func(*repository.Results, error)) { p.Command(add, done) })
+}
+
+func (h *relayHarness) await(queue func(done func(*repository.Results, error))) {
+	h.t.Helper()
 	done := make(chan error, 1)
-	p.Command(add, func(_ *repository.Results, err error) { done <- err })
+	queue(func(_ *repository.Results, err error) { done <- err })
 	select {
 	case err := <-done:
 		if err != nil {

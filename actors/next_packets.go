@@ -153,9 +153,6 @@ func (p *Partition) validateNext(ns namespace.ID, view *wire.Packet) error {
 	if err := view.Validate(&p.relay.cfg.Limits); err != nil {
 		return err
 	}
-	if view.IDWindowMs != 0 && !repository.Read(p, (*repository.View).AllowsIDWindows) {
-		return refuse.Invalid("id_window", "needs a higher feature level: update all nodes, and run `waystation upgrade`")
-	}
 	if limit, _ := p.PacketBytes(ns); limit > 0 && uint64(len(view.Content)) > limit {
 		return tooLargeForNamespace(view, limit)
 	}

@@ -3,8 +3,6 @@ package actors
 import (
 	"sync"
 
-	"github.com/waystation/waystation/actors/repository"
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/wire"
 )
 
@@ -12,7 +10,6 @@ import (
 // the log, the followers, the spill, snapshots and backups carry the packed bytes.
 type packer struct {
 	partition *Partition
-	allowed   bool // true if the partition has reached feature.Packed and Config.NeverPack is not set
 	// owed is how many more bytes must be compressed to reach the configured fraction. Packets are compressed while it is positive.
 	owed float64
 
@@ -33,7 +30,7 @@ func (k *packer) pack(p *wire.Packet) []byte {
 	if k.buf == nil {
 		k.buf, k.share = packBuffers.Get().(*[]byte), k.currentShare()
 	}
-	if p.Packed != nil && k.allowed {
+	if p.Packed != nil && !k.partition.relay.cfg.NeverPack {
 		k.saved += len(p.Raw) - len(p.Packed)
 		return p.Packed
 	}
@@ -51,11 +48,8 @@ func (k *packer) pack(p *wire.Packet) []byte {
 }
 
 func (k *packer) currentShare() float64 {
-	if !k.allowed && !k.partition.relay.cfg.NeverPack { // a true result is cached, because the feature level never decreases
-		k.partition.Read(func(m *repository.View) { k.allowed = m.Config().FeatureLevel >= feature.Packed })
-	}
 	switch share := k.partition.relay.cfg.PackShare; {
-	case !k.allowed:
+	case k.partition.relay.cfg.NeverPack:
 		return 0
 	case share == nil:
 		return 1

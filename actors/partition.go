@@ -78,6 +78,7 @@ type Partition struct {
 	checksDiskLimitUntil atomic.Int64                       // on the relay's clock; see checkDiskLimit
 
 	term         atomic.Uint64 // the term in which intake is open, or 0; written under mu
+	hasLevel     atomic.Bool   // see reachedLevel
 	waitingBytes atomic.Int64  // of the queued packets when the last entry was filled
 
 	mu                sync.Mutex // guards the fields up to draining
@@ -157,8 +158,6 @@ type pendingGrant struct {
 type pendingCommand struct {
 	add  func(*repository.EntryBuilder)
 	done func(*repository.Results, error)
-	// dropsGroups marks a command of DropCommand.
-	dropsGroups bool
 }
 
 // Settle queues a settlement for the next entry. done is called once, with the outcome or a
@@ -182,20 +181,22 @@ func (p *Partition) Grant(g *repository.Grant, done func(*repository.GrantResult
 // loop calls add to append them. done is called as in Settle, with the results of the whole entry,
 // which are valid only during that call.
 func (p *Partition) Command(add func(*repository.EntryBuilder), done func(*repository.Results, error)) {
-	p.queueCommand(pendingCommand{add: add, done: done})
-}
-
-// DropCommand is Command for the deletion of groups, which add must append by ascending id. An entry gets
-// only one such command. Below level 8, a replica removes the groups of an entry in the entry's order, but
-// by id after a restart, so the two orders must be the same.
-func (p *Partition) DropCommand(add func(*repository.EntryBuilder), done func(*repository.Results, error)) {
-	p.queueCommand(pendingCommand{add: add, done: done, dropsGroups: true})
-}
-
-func (p *Partition) queueCommand(c pendingCommand) {
-	if refusal := enqueue(p, &p.commands, c, true); refusal != nil {
-		c.done(nil, refusal)
+	if refusal := enqueue(p, &p.commands, pendingCommand{add, done}, true); refusal != nil {
+		done(nil, refusal)
 	}
+}
+
+// Configure is Command for the partition's settings. A partition accepts nothing else until these have reached feature.Oldest, because a
+// replica that runs an earlier release would apply other entries differently, or not at all.
+func (p *Partition) Configure(c *repository.Config, done func(*repository.Results, error)) {
+	p.mu.Lock()
+	if refusal := p.closedRefusalLocked(); refusal != nil && refusal != refusedLevel {
+		p.mu.Unlock()
+		done(nil, refusal)
+		return
+	}
+	p.commands.Push(pendingCommand{add: func(b *repository.EntryBuilder) { b.AddConfigure(c) }, done: done})
+	p.notifyLocked(true)
 }
 
 func enqueue[T any](p *Partition, q *fifo.Queue[T], v T, urgent bool) *refuse.Refusal {
@@ -298,6 +299,8 @@ func (p *Partition) closedRefusalLocked() *refuse.Refusal {
 		return refuse.Stopping
 	case p.term.Load() == 0:
 		return refuse.NotLeader
+	case !p.hasLevel.Load():
+		return refusedLevel
 	}
 	return nil
 }

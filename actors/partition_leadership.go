@@ -4,6 +4,7 @@ import (
 	"github.com/waystation/waystation/actors/intake"
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/internal/protocol/feature"
 )
 
 // leadershipChange is a queued call of LeaderStart or LeaderStop.
@@ -76,11 +77,34 @@ func (p *Partition) beginTerm(term uint64) {
 		return
 	}
 	p.registry.openAll()
+	serves := p.reachedLevel()
 	p.mu.Lock()
 	if len(p.leadershipChanges) == 0 {
 		p.setTerm(term)
 	}
 	p.mu.Unlock()
+	if serves {
+		p.startServing(term)
+	} else if notify := p.relay.cfg.NeedsSettings; notify != nil {
+		notify()
+	}
+}
+
+var refusedLevel = &refuse.Refusal{
+	Code: refuse.CodeUnavailable, RetryAfter: refuse.RetrySoon,
+	Message: "the partition waits for its settings, or for the feature level of this release; send again",
+}
+
+// reachedLevel reports whether the partition has applied feature.Oldest. A new partition has not, and neither has one of an old folder.
+func (p *Partition) reachedLevel() bool {
+	if !p.hasLevel.Load() && repository.Read(p, (*repository.View).Config).FeatureLevel >= feature.Oldest {
+		p.hasLevel.Store(true)
+	}
+	return p.hasLevel.Load()
+}
+
+// startServing tells the listener about the term.
+func (p *Partition) startServing(term uint64) {
 	p.loop.ledTerm = term
 	p.Read(func(m *repository.View) { p.loop.activeGroups, p.loop.groups = m.ActiveGroups(), m.GroupCount() })
 	if l := p.relay.listener(); l != nil {

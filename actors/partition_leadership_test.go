@@ -1,6 +1,7 @@
 package actors
 
 import (
+	"log/slog"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -8,7 +9,11 @@ import (
 	"github.com/waystation/waystation/actors/internal/actorstest"
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/internal/cadence"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/testkit"
+	"github.com/waystation/waystation/storage"
+	"github.com/waystation/waystation/storage/memstore"
 )
 
 // A command that waits behind another one is answered when the leadership ends: a redrive would hang otherwise.
@@ -95,5 +100,24 @@ func TestTermThatHasEndedAlreadyIsNotBegun(t *testing.T) {
 		_, leads := p.Leading()
 		testkit.Equal(t, "leads", leads, false)
 		testkit.Equal(t, "unpark", actorstest.CodeOf(testkit.ErrorOf(h.relay.Unpark(t.Context(), "r"))), refuse.CodeUnavailable)
+	})
+}
+
+func TestPartitionBelowTheOldestLevelAcceptsOnlyItsSettings(t *testing.T) {
+	actorstest.Bubble(t, func(t *testing.T) {
+		h := startUnconfigured(t, storage.NewState(memstore.New(), slog.New(slog.DiscardHandler)), nil, nil)
+		for _, level := range []uint64{feature.Oldest - 1, feature.Oldest} {
+			testkit.Equal(t, "packet", h.publish(actorstest.PlainPacket("r", "x"))[0].refusal, refusedLevel)
+			for _, call := range []func(done func(error)){
+				h.partition("r").Barrier,
+				func(done func(error)) {
+					h.partition("r").Command(expire, func(_ *repository.Results, err error) { done(err) })
+				},
+			} {
+				testkit.IsError(t, "read or command", cadence.Await(t.Context(), call), refusedLevel)
+			}
+			h.configure(func(c *repository.Config) { c.FeatureLevel = level })
+		}
+		testkit.Equal(t, "sequence", h.publish(actorstest.PlainPacket("r", "x"))[0].seq, 1)
 	})
 }

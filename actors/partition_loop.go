@@ -212,12 +212,8 @@ func (p *Partition) takeCommands(e *entry, limit int) (used int) {
 		e.grants = append(e.grants, g)
 	}
 	for p.settles.Len() == 0 && p.grants.Len() == 0 && p.commands.Len() > 0 && used < limit {
-		c := p.commands.Pop()
-		e.commands = append(e.commands, c)
+		e.commands = append(e.commands, p.commands.Pop())
 		used += commandSize
-		if c.dropsGroups { // see DropCommand
-			break
-		}
 	}
 	p.settles.Shrink(maxIdleCapacity)
 	p.grants.Shrink(maxIdleCapacity)
@@ -272,6 +268,9 @@ func (p *Partition) finishEntry(e *entry) {
 	if e.applied == nil {
 		e.answerCommands(err)
 		return
+	}
+	if p.loop.ledTerm == 0 && p.term.Load() == e.term && p.reachedLevel() {
+		p.startServing(e.term)
 	}
 	res, l := &e.applied.Effects.Results, p.relay.listener()
 	listens := l != nil && p.loop.ledTerm == e.term

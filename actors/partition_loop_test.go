@@ -14,22 +14,6 @@ import (
 	"github.com/waystation/waystation/internal/testkit"
 )
 
-func TestEntryGetsOneDropCommand(t *testing.T) {
-	withRelay(t, nil, func(t *testing.T, h *relayHarness) {
-		p := h.partition("r")
-		h.proposer.Hold(p.Group(), true)
-		p.Command(expire, ignoreResults)
-		actorstest.Pass(0)
-		before := h.proposer.Proposals()
-		p.Command(expire, ignoreResults)
-		p.DropCommand(expire, ignoreResults)
-		p.DropCommand(expire, ignoreResults)
-		h.proposer.Hold(p.Group(), false)
-		actorstest.Pass(0)
-		testkit.Equal(t, "entries", h.proposer.Proposals()-before, 2)
-	})
-}
-
 func expire(e *repository.EntryBuilder) { e.AddExpire(1) }
 
 func ignoreResults(*repository.Results, error) {}

@@ -2,7 +2,6 @@ package actors
 
 import (
 	"context"
-	"errors"
 	"fmt"
 
 	"github.com/waystation/waystation/actors/refuse"
@@ -19,8 +18,6 @@ import (
 //     committed. A barrier that begins later either finds no majority, or waits until its replica has applied the seal.
 //     So a successful read or renewal has arrived before the children started, and they give each lease its full length or its stored end.
 
-var errSealLevel = errors.New("its feature level is too low")
-
 // Seal ends the partition, and returns once this node has applied the seal. This node must lead the partition, unless
 // it is sealed already. After a *refuse.Refusal or the end of ctx, the seal may still take effect.
 func (p *Partition) Seal(ctx context.Context) error {
@@ -33,8 +30,8 @@ func (p *Partition) Seal(ctx context.Context) error {
 	if _, sealed := p.Sealed(); sealed {
 		return nil
 	}
-	if err == nil {
-		err = errSealLevel
+	if err == nil { // the entry was applied in another term
+		err = refuse.NotLeader
 	}
 	return fmt.Errorf("seal partition %d: %w", p.id, err)
 }
@@ -60,6 +57,8 @@ func (p *Partition) barrierRefusal(err error) error {
 		return refuse.NotLeader
 	case err != nil:
 		return p.relay.proposerRefusal(err)
+	case !p.reachedLevel():
+		return refusedLevel
 	}
 	return nil
 }

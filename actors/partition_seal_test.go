@@ -12,7 +12,6 @@ import (
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/internal/cadence"
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/partition"
 	"github.com/waystation/waystation/internal/testkit"
 	"github.com/waystation/waystation/internal/testkit/fakeraft"
@@ -131,15 +130,6 @@ func TestBarrierThatSpansTheSealFails(t *testing.T) {
 		testkit.NoError(t, h.p.Seal(t.Context()))
 		(<-late.open)(1, nil)
 		testkit.Equal(t, "barrier", <-answer, error(refuse.NotLeader))
-	})
-}
-
-func TestSealFailsBelowItsLevel(t *testing.T) {
-	actorstest.Bubble(t, func(t *testing.T) {
-		h := newHarness(t, nil)
-		h.configure(func(c *repository.Config) { c.FeatureLevel = feature.Tenants })
-		testkit.Equal(t, "fails", h.partition("r").Seal(t.Context()) != nil, true)
-		testkit.Equal(t, "sequence", h.publish(actorstest.PlainPacket("r", "x"))[0].seq, 1)
 	})
 }
 

@@ -11,8 +11,8 @@ import (
 	"github.com/waystation/waystation/actors/internal/actorstest"
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
+	"github.com/waystation/waystation/internal/protocol/wire"
 	"github.com/waystation/waystation/internal/testkit"
 	"github.com/waystation/waystation/internal/testkit/fakeraft"
 )
@@ -60,10 +60,13 @@ func TestHoldRefusesOnlyNewPackets(t *testing.T) {
 func TestOnlyOldRepositoriesKeepOddNames(t *testing.T) {
 	withRelay(t, nil, func(t *testing.T, h *relayHarness) {
 		const old, late = "e\u0301", "a\u0301"
-		h.configure(func(c *repository.Config) { c.FeatureLevel = feature.NameRules - 1 })
-		testkit.Equal(t, "old name", h.publish(actorstest.PlainPacket(old, "x"))[0].code(), "OK")
-		testkit.Equal(t, "before the level", testkit.Must(h.relay.Spelling(late)), repository.SpellingOpen)
-		h.configure(func(*repository.Config) {})
+		h.command(h.partition(old), func(b *repository.EntryBuilder) { // as release 0.1.0 has stored it
+			b.BeginPublish()
+			b.BeginRepo([]byte(old))
+			b.AddPacket(&repository.PublishPacket{Raw: []byte("x"), RawCRC: wire.ContentCRC([]byte("x"))})
+			b.EndRepo()
+			b.EndPublish()
+		})
 		testkit.Equal(t, "old name", h.publish(actorstest.PlainPacket(old, "x"))[0].code(), "OK")
 		testkit.Equal(t, "new name", h.publish(actorstest.PlainPacket(late, "x"))[0].refusal, refusedSpelling)
 		testkit.Equal(t, "old name", testkit.Must(h.relay.Spelling(old)), repository.SpellingTaken)

@@ -3,8 +3,6 @@ package actors
 import (
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
-	"github.com/waystation/waystation/internal/protocol/namespace"
-	"github.com/waystation/waystation/internal/protocol/reponame"
 	"github.com/waystation/waystation/internal/protocol/wire"
 )
 
@@ -16,16 +14,6 @@ func (r *Relay) Spelling(repo string) (spelling repository.Spelling, err error) 
 		return err
 	})
 	return spelling, refuse.OrInternal(err)
-}
-
-// mustExist reports whether a repository name is not in canonical form, and so is allowed only for an existing repository. This rule
-// depends on the applied feature level, so it may miss a packet that arrives while the level is being raised.
-func (p *Partition) mustExist(repo []byte) (must bool) {
-	if reponame.IsCanonical(namespace.Plain(repo)) {
-		return false
-	}
-	p.Read(func(m *repository.View) { must = m.RestrictsNames() })
-	return must
 }
 
 // producerOf returns the producer name for a packet's position. Each spelling of a repository's

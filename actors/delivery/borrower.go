@@ -60,7 +60,6 @@ func (pl *partitionLeader) reviewLimits(groups []repository.GroupConfig) {
 		id, needed := groups[i].ID, false
 		_ = pl.partition.View(func(m *repository.View) error { // ignore the error, because the first grant also starts the borrower
 			a, inForce := m.Allowance(id, now)
-			pl.hasCharged.CompareAndSwap(false, inForce)
 			needed = inForce || a.Share != repository.Amount{}
 			return nil
 		})

@@ -75,7 +75,7 @@ func decodeRequest(q *peerv1.BorrowRequest) (x fair.ShareRequest, err error) {
 		Used: amountOf(q.GetUsed()), Need: amountOf(q.GetNeed()), Want: amountOf(q.GetWant()), Cap: amountOf(q.GetCap()),
 		Ticket: q.GetTicket(), Queued: q.GetQueued(), Lacks: repository.Resource(q.GetLacks()), Last: q.GetLast(),
 		Priority: repository.PriorityNormal, More: q.GetMore(), Packets: q.GetPackets(),
-		Overdrawn: q.GetOverdrawn() || q.GetPriority() == 0, // older nodes send no priority and never confirm Overdrawn, but obey their cap
+		Overdrawn: q.GetOverdrawn(),
 	}
 	if x.Pool.Shared == 0 {
 		x.Pool.Group = x.Group

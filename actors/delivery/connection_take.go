@@ -208,7 +208,7 @@ func (s *session) settleUnreadable(x *handout, err error) {
 	}
 	d.log.Error("deliver packet", "partition", l.leader.partition.ID(), "repository", l.repo, "sequence", uint64(x.item.Seq),
 		"group", s.g.cfg.Load().Name, "dead", outcome == lease.Dead, "error", err)
-	why := lease.FailureDetail{Text: []byte(err.Error()), Uncharged: outcome == lease.Retry && l.leader.supportsUncharged(), Unstarted: !x.redelivered}
+	why := lease.FailureDetail{Text: []byte(err.Error()), Uncharged: outcome == lease.Retry, Unstarted: !x.redelivered}
 	cb := s.g.service.newBatch()
 	l.mu.Lock()
 	unseen := l.batch.QueuedCredit()

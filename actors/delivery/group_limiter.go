@@ -11,13 +11,11 @@ import (
 )
 
 // groupLimiter is a token bucket that paces a group's deliveries on this node. A session takes one token per packet before it picks lanes,
-// and refunds unused tokens. A session that gets no token sleeps until tokens are available. From feature level 11, the partitions enforce
-// the rate limit across the cluster, so each node's bucket fills at the full rate. Below that level, a node's rate is proportional to the
-// number of partitions that it leads.
+// and refunds unused tokens. A session that gets no token sleeps until tokens are available. The partitions enforce the rate limit across
+// the cluster, so each node's bucket fills at the full rate.
 type groupLimiter struct {
 	g     *consumerGroup
 	limit atomic.Uint64 // packets per second in the whole cluster; 0: no limit
-	exact atomic.Bool   // true if the borrowers enforce the limit across the cluster
 
 	mu        sync.Mutex // may be taken under the service's lock; no session or group lock is taken under it
 	bucket    fair.Pace
@@ -32,13 +30,6 @@ type throttledSession struct {
 	since time.Time // zero if no lane was ready, so that the wait is not measured
 }
 
-// setExact records whether the partitions enforce the cluster-wide limit. If they do, this node may use the full rate.
-func (p *groupLimiter) setExact(exact bool) {
-	if p.exact.Load() != exact {
-		p.exact.Store(exact)
-	}
-}
-
 // setLimit changes the limit, and rechecks the throttled sessions.
 func (p *groupLimiter) setLimit(limit uint64) {
 	if p.limit.Swap(limit) != limit {
@@ -46,7 +37,7 @@ func (p *groupLimiter) setLimit(limit uint64) {
 	}
 }
 
-// recheck fires the timer at once, because the limit or this node's share has changed.
+// recheck fires the timer at once, because the limit has changed.
 func (p *groupLimiter) recheck() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -111,16 +102,12 @@ func (p *groupLimiter) remove(s *session) {
 	}
 }
 
-// tokens returns the available tokens of this node's share. The caller holds p.mu.
+// tokens returns the available tokens. The caller holds p.mu.
 func (p *groupLimiter) tokens(now time.Time) int {
 	if p.waitTimes == nil {
 		p.waitTimes = p.g.service.metrics.rateLimitWait.With(p.g.cfg.Load().Name)
 	}
-	rate := float64(p.limit.Load())
-	if !p.exact.Load() {
-		rate *= p.g.service.ledFraction()
-	}
-	return p.bucket.Available(now, rate)
+	return p.bucket.Available(now, float64(p.limit.Load()))
 }
 
 // throttle appends s to the throttled sessions. The caller holds p.mu.

@@ -8,7 +8,6 @@ import (
 	"github.com/waystation/waystation/actors/fair"
 	"github.com/waystation/waystation/actors/internal/actorstest"
 	"github.com/waystation/waystation/actors/repository"
-	"github.com/waystation/waystation/internal/protocol/feature"
 )
 
 // limited returns a harness whose group has a rate limit, with n packets in each of repos
@@ -140,29 +139,6 @@ func TestRateLimitWorkerLeaves(t *testing.T) {
 		first.Close()
 		if got := work([]*testWorker{second}, 20*time.Second); got < 9 {
 			t.Fatalf("got %d packets, want the others", got)
-		}
-	})
-}
-
-// The limit follows the number of led partitions, also for sessions that are already throttled.
-func TestRateLimitFollowsLeadership(t *testing.T) {
-	actorstest.Bubble(t, func(t *testing.T) {
-		d := newDeliveryHarness(t, nil)
-		d.useLevelBefore(feature.ExactLimits) // from that level on, partitions borrow their shares
-		d.group("g", func(c *repository.GroupConfig) { c.RateLimit = 100 })
-		d.fill(100, 40)
-		other := d.relay.Partitions()[1].Group()
-		d.proposer.Resign(other)
-		actorstest.Pass(time.Second)
-		list := []*testWorker{d.open(SessionConfig{Worker: "w", Credit: 100})}
-		if n := work(list, 10*time.Second); n < 480 || n > 520 {
-			t.Fatalf("got %d packets in ten seconds from half of the partitions, want about 500", n)
-		}
-		d.proposer.Lead(other)
-		actorstest.Pass(time.Second)
-		work(list, time.Second)
-		if n := work(list, 10*time.Second); n < 960 || n > 1030 {
-			t.Fatalf("got %d packets in ten seconds from all partitions, want about 1000", n)
 		}
 	})
 }

@@ -20,10 +20,6 @@ import (
 // leases (leader_leases.go) and renewals (renew.go). It exists for every partition, and runs one
 // goroutine during each term in which this node leads.
 type partitionLeader struct {
-	hasCharged atomic.Bool // true once a group has had an active limit, which proves that the feature level is at least feature.ExactLimits
-
-	hasLevelQueues atomic.Bool // see storesLeaseEnds
-
 	service   *Service
 	partition Partition
 	id        repository.PartitionID

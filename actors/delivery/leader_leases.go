@@ -7,7 +7,6 @@ import (
 	"github.com/waystation/waystation/actors/internal/nocopy"
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
-	"github.com/waystation/waystation/internal/protocol/feature"
 )
 
 // laneKey names a lane of a partition.
@@ -23,7 +22,6 @@ func (pl *partitionLeader) loadLeases(term uint64, stop <-chan struct{}) bool {
 	var open []repository.Lease
 	byID := map[repository.GroupID]repository.GroupConfig{}
 	var times map[laneKey]*repository.PacketTimes
-	var logsTimeLeft bool
 	for {
 		open = open[:0]
 		clear(byID)
@@ -37,7 +35,7 @@ func (pl *partitionLeader) loadLeases(term uint64, stop <-chan struct{}) bool {
 					byID[c.ID] = c
 				}
 			}
-			if logsTimeLeft = m.Config().FeatureLevel >= feature.TimeLeft; err == nil {
+			if err == nil {
 				times, err = storedTimes(m, open)
 			}
 			return err
@@ -76,9 +74,7 @@ func (pl *partitionLeader) loadLeases(term uint64, stop <-chan struct{}) bool {
 		l.markResumed(now)
 		pl.startDeadlineLocked(l, now+l.inheritedTime())
 		pl.inheritTimesLocked(l, times[l.key()], now)
-		if logsTimeLeft {
-			pl.watchInheritedLocked(l, now)
-		}
+		pl.watchInheritedLocked(l, now)
 		l.mu.Lock()
 		l.promisedMs = min(l.promisedMs, l.wallEndMs())
 		l.mu.Unlock()

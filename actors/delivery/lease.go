@@ -27,7 +27,6 @@ type openLease struct {
 	startsFirst        bool   // see Delivery.StartsFirst
 	tenant             string // see Delivery.Tenant
 	isLong             bool   // its renewals are logged, even without a stored end
-	anyOrder           bool   // settlements may go ahead: see settle_ahead.go
 	hasCheckpoints     bool   // its lane had checkpoints at the grant
 
 	priority    repository.Priority
@@ -71,7 +70,7 @@ type openLease struct {
 func newLease(s *session, pl *partitionLeader, repo string, leaseMs uint32, res *repository.GrantResult) *openLease {
 	l := &openLease{
 		s: s, leader: pl, repo: repo, token: res.Token, attempt: res.Attempt, leaseMs: leaseMs, laneHasMore: res.More, hasOtherPriorities: res.OtherPriorities, suspect: res.Suspect,
-		isLong: res.RenewedMs != 0, anyOrder: res.AnyOrder, priority: res.Priority, expired: res.Expired, storedEndMs: res.EndMs, renewedMs: res.RenewedMs, leftMs: res.LeftMs, tenant: res.Tenant,
+		isLong: res.RenewedMs != 0, priority: res.Priority, expired: res.Expired, storedEndMs: res.EndMs, renewedMs: res.RenewedMs, leftMs: res.LeftMs, tenant: res.Tenant,
 		hasCheckpoints: res.Checkpoints,
 	}
 	l.deadline.Value, l.createdAt = l, pl.service.mono()
@@ -126,7 +125,7 @@ func (l *openLease) advance(cb *commandBatch) {
 	op.l, op.s, op.leader, op.step = l, l.s, l.leader, step.ID
 	op.cmd, op.arrivals = step.Settle, l.timing.arrivals.take()
 	op.cmd.Group, op.cmd.Repo, op.cmd.Token = l.s.g.id, nocopy.Bytes(l.repo), l.token
-	op.cmd.Unstarted = l.refundable(step.Unstarted)
+	op.cmd.Unstarted = step.Unstarted
 	l.s.refs.Add(1)
 	cb.settles = append(cb.settles, op)
 }
@@ -191,22 +190,13 @@ func (l *openLease) resume(first repository.Seq, outlet uint32, holds *leaseHold
 	s.mu.Unlock()
 }
 
-// refundable returns how many unstarted packets a settlement may refund to the group's limits. Refunds need a certain feature level. A
-// lease that allows any order proves that level, and so does a limit that this leader has seen in force.
-func (l *openLease) refundable(unstarted uint32) uint32 {
-	if unstarted > 0 && (l.anyOrder || l.leader.hasCharged.Load()) {
-		return unstarted
-	}
-	return 0
-}
-
 // expiry returns the command that ends an expired lease. The command counts an attempt only if the worker has
 // received at least one of the unsettled packets, and the cluster is not to blame. The caller holds the leader's lock.
 func (l *openLease) expiry() repository.Settle {
 	excused := l.times == nil && l.wasLostInOutage() // a stored end does not depend on the worker's connection
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	s := repository.Settle{Group: l.s.g.id, Repo: nocopy.Bytes(l.repo), Token: l.token, Kind: repository.SettleExpire, Unstarted: l.refundable(l.batch.Unstarted())}
+	s := repository.Settle{Group: l.s.g.id, Repo: nocopy.Bytes(l.repo), Token: l.token, Kind: repository.SettleExpire, Unstarted: l.batch.Unstarted()}
 	if excused || l.confirmation.isMissing() || !l.redelivered && l.batch.NoneDelivered() {
 		s.Kind = repository.SettleRelease
 	} else if l.times != nil {

@@ -12,7 +12,6 @@ import (
 	"github.com/waystation/waystation/actors/query"
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/wire"
 	"github.com/waystation/waystation/internal/testkit"
 	"github.com/waystation/waystation/storage"
@@ -46,18 +45,15 @@ func TestDeliveryFields(t *testing.T) {
 	})
 }
 
-func TestUnchargedRetryNeedsItsLevel(t *testing.T) {
-	for level, attempt := range map[uint64]uint32{feature.Uncharged: 1, feature.StoredLevel: 2} {
-		withDelivery(t, nil, func(t *testing.T, d *deliveryHarness) {
-			d.configure(func(c *repository.Config) { c.FeatureLevel = level })
-			d.send("r", 1)
-			w := d.open(SessionConfig{})
-			x := retry(&w.take(1)[0], "busy")
-			x.Uncharged = true
-			w.settle(x).want("OK")
-			testkit.Equal(t, "attempt", w.take(1)[0].Attempt, attempt)
-		})
-	}
+func TestUnchargedRetryCountsNoAttempt(t *testing.T) {
+	withDelivery(t, nil, func(t *testing.T, d *deliveryHarness) {
+		d.send("r", 1)
+		w := d.open(SessionConfig{})
+		x := retry(&w.take(1)[0], "busy")
+		x.Uncharged = true
+		w.settle(x).want("OK")
+		testkit.Equal(t, "attempt", w.take(1)[0].Attempt, 1)
+	})
 }
 
 func TestSettlementAfterItsLeaseIsRecognised(t *testing.T) {
@@ -304,7 +300,6 @@ func TestShortGrantsCostNoTokens(t *testing.T) {
 	for _, rates := range [][2]uint64{{100, 200}, {200, 100}} {
 		for _, dropped := range []int{0, 1} {
 			withDelivery(t, func(s *harnessSettings) { s.delivery.GrantBytes = 1 }, func(t *testing.T, d *deliveryHarness) {
-				d.useLevelBefore(feature.ExactLimits) // from that level on, a group has no bucket of tokens
 				d.update(func(c *repository.GroupConfig) {
 					c.RateLimit, c.WorkerRate, c.WorkerRateMin = rates[0], rates[1], rates[1]
 				})

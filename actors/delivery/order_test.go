@@ -9,7 +9,6 @@ import (
 	"github.com/waystation/waystation/actors/query"
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/wire"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
@@ -71,16 +70,15 @@ func TestFailureInMidBatchKeepsTheOrder(t *testing.T) {
 	})
 }
 
-// A packet that is settled out of order takes effect, and is answered, together with the packets
+// A packet that is settled out of order with a cost takes effect, and is answered, together with the packets
 // before it.
 func TestDoneOutOfOrder(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
 		d := newDeliveryHarness(t, nil)
-		d.useLevelBefore(feature.Queues)
 		d.send("r", 4)
 		w := d.open(SessionConfig{Credit: 100})
 		b := w.want(4, "[1 2 3 4]")
-		third, fourth := w.settle(done(&b[2])), w.settle(done(&b[3]))
+		third, fourth := w.settle(doneAtCost(&b[2])), w.settle(doneAtCost(&b[3]))
 		actorstest.Pass(time.Second)
 		third.want("open")
 		w.settle(done(&b[0])).want("OK")
@@ -95,12 +93,13 @@ func TestDoneOutOfOrder(t *testing.T) {
 func TestDoneBehindAFailureGoesBack(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
 		d := newDeliveryHarness(t, nil)
-		d.useLevelBefore(feature.Queues)
 		d.send("r", 3)
 		w := d.open(SessionConfig{Credit: 100})
 		b := w.want(3, "[1 2 3]")
-		third := w.settle(done(&b[2]))
-		second := w.settle(retry(&b[1], "no"))
+		third := w.settle(doneAtCost(&b[2]))
+		failure := retry(&b[1], "no")
+		failure.Cost = new(uint32(1))
+		second := w.settle(failure)
 		third.want(refuse.CodeStaleLease) // at once: it can't take effect any more
 		second.want("open")               // an earlier packet may still fail
 		w.settle(done(&b[0])).want("OK")

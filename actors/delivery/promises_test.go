@@ -11,7 +11,6 @@ import (
 	"github.com/waystation/waystation/actors/internal/actorstest"
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/wire"
 )
 
@@ -40,7 +39,6 @@ type promiseChecker struct {
 	workers []*checkedWorker
 	holding bool // a partition commits nothing
 
-	noOutcomes bool // below feature.KnownOutcomes, a finished packet may read as unknown
 }
 
 // checkedWorker is a worker with its unsettled deliveries.
@@ -52,15 +50,7 @@ type checkedWorker struct {
 
 func TestPromisesToWorkers(t *testing.T) {
 	for seed := range uint64(sized(4, 12)) {
-		t.Run(fmt.Sprint("in order, seed ", seed), func(t *testing.T) {
-			actorstest.Bubble(t, func(t *testing.T) {
-				c := newPromiseChecker(t, seed)
-				c.useLevelBefore(feature.Queues)
-				c.noOutcomes = true
-				c.run(700)
-			})
-		})
-		t.Run(fmt.Sprint("any order, seed ", seed), func(t *testing.T) {
+		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			actorstest.Bubble(t, func(t *testing.T) {
 				c := newPromiseChecker(t, seed)
 				c.update(func(g *repository.GroupConfig) { g.LateDone = seed%2 == 1 })
@@ -286,7 +276,7 @@ func (c *promiseChecker) finish() {
 			}
 			info := c.lookup(repo, repository.Seq(i+1))
 			s := info.Groups[0].State
-			finished := s == "done" || s == "unknown" && c.noOutcomes
+			finished := s == "done"
 			if s != "dead" && (!finished || !l.maybe) {
 				c.t.Errorf("%s %d is %s at the end: %+v", repo, i+1, s, l)
 			}

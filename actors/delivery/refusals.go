@@ -50,10 +50,6 @@ var (
 		Code: refuse.CodeInvalidArgument, Field: "sequence",
 		Message: "the packet is already settled, or the lease does not hold it",
 	}
-	refusedLengthLevel = &refuse.Refusal{
-		Code: refuse.CodeUnavailable, Field: "lease_ms", RetryAfter: time.Second,
-		Message: "a renewal with a length needs feature level 17, which the partition has not reached yet; send again",
-	}
 	refusedConflict = &refuse.Refusal{
 		Code: refuse.CodeInvalidArgument, Field: "outcome",
 		Message: "the packet was already settled with another outcome",

@@ -106,7 +106,7 @@ func (h *relayHarness) configureNew() {
 	h.t.Helper()
 	for _, p := range h.relay.Partitions() {
 		if c := repository.DefaultConfig(); repository.Read(p, (*repository.View).Config).Version == 0 {
-			h.command(p, func(e *repository.EntryBuilder) { e.AddConfigure(&c) })
+			h.await(func(done func(*repository.Results, error)) { p.Configure(&c, done) })
 		}
 	}
 }
@@ -121,21 +121,20 @@ func (h *relayHarness) configure(change func(c *repository.Config)) {
 			return nil
 		})
 		change(&c)
-		h.command(p, func(e *repository.EntryBuilder) { e.AddConfigure(&c) })
+		h.await(func(done func(*repository.Results, error)) { p.Configure(&c, done) })
 	}
-}
-
-// useLevelBefore lowers the feature level, for a test of the rules that the given level has replaced.
-func (h *relayHarness) useLevelBefore(level uint64) {
-	h.t.Helper()
-	h.configure(func(c *repository.Config) { c.FeatureLevel = level - 1 })
 }
 
 // command proposes commands to a partition and waits until they are applied.
 func (h *relayHarness) command(p *actors.Partition, add func(*repository.EntryBuilder)) {
 	h.t.Helper()
+	h.await(func(done func(*repository.Results, error)) { p.Command(add, done) })
+}
+
+func (h *relayHarness) await(queue func(done func(*repository.Results, error))) {
+	h.t.Helper()
 	done := make(chan error, 1)
-	p.Command(add, func(_ *repository.Results, err error) { done <- err })
+	queue(func(_ *repository.Results, err error) { done <- err })
 	select {
 	case err := <-done:
 		if err != nil {

@@ -69,11 +69,8 @@ func (pl *partitionLeader) queueRenewal(g repository.GroupID, x *LeaseRef, r ren
 		return refusal
 	}
 	if x.LeaseMs != nil {
-		if !pl.storesLeaseEnds() {
-			return refusedLengthLevel
-		}
 		r.hasLength, r.length, r.seq = true, time.Duration(*x.LeaseMs)*time.Millisecond, x.Seq
-		r.separate = x.Seq != 0 && pl.returnsSeparately(x.Repo)
+		r.separate = x.Seq != 0 && isInFIFOQueue(x.Repo)
 	}
 	r.lane, r.token = laneKey{g, x.Repo}, x.Token
 	pl.mu.Lock()

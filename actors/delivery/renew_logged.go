@@ -8,7 +8,6 @@ import (
 	"github.com/waystation/waystation/actors/lease"
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
-	"github.com/waystation/waystation/internal/protocol/feature"
 )
 
 // A lease may have a stored end (repository.Renewal). Settlements do not extend such a lease, all its renewals are
@@ -25,17 +24,6 @@ type loggedRenewal struct {
 	cmd    repository.Renewal
 	expiry *settleOp // not nil if the command ends the lease
 	out    repository.SettleOutcome
-}
-
-// storesLeaseEnds reports whether the partition's feature level allows renewals with a length.
-func (pl *partitionLeader) storesLeaseEnds() bool {
-	if !pl.hasLevelQueues.Load() {
-		_ = pl.partition.View(func(m *repository.View) error { // after an error the worker is told to send the renewal again
-			pl.hasLevelQueues.Store(m.Config().FeatureLevel >= feature.Queues)
-			return nil
-		})
-	}
-	return pl.hasLevelQueues.Load()
 }
 
 // moveEndsLocked applies the renewals of leases that have or get a stored end, and returns the commands to log. These include

@@ -9,11 +9,10 @@ import (
 	"github.com/waystation/waystation/actors/internal/actorstest"
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/testkit"
 )
 
-// withPulledLease runs f with one partition at feature.Queues. An anonymous worker has just pulled the three packets of "r" for a minute.
+// withPulledLease runs f with one partition. An anonymous worker has just pulled the three packets of "r" for a minute.
 func withPulledLease(t *testing.T, maxAttempts uint64, f func(t *testing.T, d *deliveryHarness, held []Delivery)) {
 	t.Helper()
 	withDelivery(t, func(s *harnessSettings) { s.relay.Partitions = 1 }, func(t *testing.T, d *deliveryHarness) {
@@ -234,11 +233,6 @@ func TestRenewalsWithALengthThatAreRefused(t *testing.T) {
 			testkit.Equal(t, "refusal", refusalOf(d, c.ref), c.want)
 		}
 		d.wantEndIn(time.Minute)
-	})
-	withDelivery(t, nil, func(t *testing.T, d *deliveryHarness) {
-		d.useLevelBefore(feature.Queues)
-		d.send("r", 1)
-		testkit.Equal(t, "below the level", refusalOf(d, leaseFor(&d.pull(PullConfig{})[0], 0)), "UNAVAILABLE lease_ms")
 	})
 }
 

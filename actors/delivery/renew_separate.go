@@ -7,7 +7,6 @@ import (
 	"github.com/waystation/waystation/actors/lease"
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/fifoqueue"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 )
@@ -17,11 +16,6 @@ import (
 // left (repository/renew_packet.go). Their renewals and settlements go straight to Apply.
 
 func isInFIFOQueue(repo string) bool { return fifoqueue.Has(namespace.Plain(repo)) }
-
-func (pl *partitionLeader) returnsSeparately(repo string) bool {
-	return isInFIFOQueue(repo) &&
-		repository.Read(pl.partition, func(m *repository.View) bool { return m.Config().FeatureLevel >= feature.SeparateReturns })
-}
 
 // expireInRoundLocked leaves the expiry of a lease to the next round. That round's command has the packets' times, and
 // cannot overtake an earlier renewal. The caller holds pl.mu.

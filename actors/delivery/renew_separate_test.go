@@ -7,17 +7,15 @@ import (
 	"github.com/waystation/waystation/actors/internal/actorstest"
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/testkit"
 )
 
 const messageGroup = "sqs/q.fifo/abcdefgh/g"
 
 // withReceivedMessages runs f after a pull has leased three packets of a FIFO queue for an hour.
-func withReceivedMessages(t *testing.T, level uint64, f func(t *testing.T, d *deliveryHarness, held []Delivery)) {
+func withReceivedMessages(t *testing.T, f func(t *testing.T, d *deliveryHarness, held []Delivery)) {
 	t.Helper()
 	withDelivery(t, func(s *harnessSettings) { s.relay.Partitions = 1 }, func(t *testing.T, d *deliveryHarness) {
-		d.configure(func(c *repository.Config) { c.FeatureLevel = level })
 		d.update(func(c *repository.GroupConfig) { c.MaxAttempts, c.BackoffBaseMs, c.BackoffMaxMs = 0, 1, 1 })
 		d.send(messageGroup, 3)
 		f(t, d, d.wantPulled("[1 2 3]"))
@@ -37,7 +35,7 @@ func throughLeaderChanges(t *testing.T, f func(t *testing.T, d *deliveryHarness,
 		"calm": func(*deliveryHarness) {}, "election": func(d *deliveryHarness) { d.reelect(messageGroup) }, "split": (*deliveryHarness).split,
 	} {
 		t.Run(name, func(t *testing.T) {
-			withReceivedMessages(t, feature.SeparateReturns, func(t *testing.T, d *deliveryHarness, held []Delivery) {
+			withReceivedMessages(t, func(t *testing.T, d *deliveryHarness, held []Delivery) {
 				f(t, d, held, func() { change(d) })
 			})
 		})
@@ -88,7 +86,7 @@ func TestEarlierPacketsReturnBeforeAnExtendedOne(t *testing.T) {
 }
 
 func TestTokenOfAReturnedPacketIsStale(t *testing.T) {
-	withReceivedMessages(t, feature.SeparateReturns, func(t *testing.T, d *deliveryHarness, held []Delivery) {
+	withReceivedMessages(t, func(t *testing.T, d *deliveryHarness, held []Delivery) {
 		d.mustRenew(packetFor(&held[0], 0), packetFor(&held[1], time.Second))
 		actorstest.Pass(2 * time.Second) // a stored time has a margin of one second
 		foreign := held[2]
@@ -103,7 +101,7 @@ func TestTokenOfAReturnedPacketIsStale(t *testing.T) {
 }
 
 func TestRequestsThatMeetTheEndOfTheirLeaseStillApply(t *testing.T) {
-	withReceivedMessages(t, feature.SeparateReturns, func(t *testing.T, d *deliveryHarness, held []Delivery) {
+	withReceivedMessages(t, func(t *testing.T, d *deliveryHarness, held []Delivery) {
 		w, release := d.open(SessionConfig{Credit: 1}), d.taps[0].holdCommands()
 		w.Drain()
 		w.renew(packetFor(&held[0], 0))
@@ -114,14 +112,5 @@ func TestRequestsThatMeetTheEndOfTheirLeaseStillApply(t *testing.T) {
 		x, answered := renewal.answer(0)
 		testkit.Prints(t, "renewal", "true <nil>", answered, x.Refusal)
 		d.wantPulled("[1 3]")
-	})
-}
-
-func TestPacketsReturnTogetherBelowTheLevel(t *testing.T) {
-	withReceivedMessages(t, feature.Queues, func(_ *testing.T, d *deliveryHarness, held []Delivery) {
-		d.mustRenew(packetFor(&held[0], 0))
-		d.wantPulled("[]")
-		actorstest.Pass(time.Hour + time.Second)
-		d.wantPulled("[1 2 3]")
 	})
 }

@@ -124,12 +124,8 @@ func (s *session) reserveGrowth(l *openLease) (n grantSize, after repository.Seq
 // pickAhead returns l's lane, for a grant that adds packets to l. It returns false if the partition or the group does not allow that now. The
 // lane is built here, because a leased lane is not among the ready lanes.
 func (s *session) pickAhead(l *openLease) (p fair.Pick, ok bool) {
-	pl, allowed := l.leader, false
-	err := pl.partition.View(func(m *repository.View) error {
-		allowed = m.AllowsGrowth()
-		return nil
-	})
-	if err != nil || !allowed || s.g.isPaused() || s.laneChangedVariant(l) {
+	pl := l.leader
+	if s.g.isPaused() || s.laneChangedVariant(l) {
 		return p, false
 	}
 	pl.mu.Lock()

@@ -7,7 +7,6 @@ import (
 
 	"github.com/waystation/waystation/actors/internal/actorstest"
 	"github.com/waystation/waystation/actors/repository"
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/testkit"
 )
 
@@ -106,9 +105,6 @@ func TestWhichLeasesExceedTheGroupsBatch(t *testing.T) {
 		}},
 		"a worker rate": {change: func(d *deliveryHarness, _ *SessionConfig) {
 			d.update(func(c *repository.GroupConfig) { c.WorkerRate, c.WorkerRateMin = 100_000, 100_000 })
-		}},
-		"an older level": {change: func(d *deliveryHarness, _ *SessionConfig) {
-			d.configure(func(c *repository.Config) { c.FeatureLevel = feature.ExactLimits })
 		}},
 	} {
 		t.Run(name, func(t *testing.T) {

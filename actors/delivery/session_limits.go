@@ -22,8 +22,6 @@ func (s *session) grantLimited(cb *commandBatch, grant *fair.Grant, requester *C
 		w.leader.borrowerFor(s.g.id)
 	}
 	_ = w.leader.withState(s.g.id, "", func(st *fair.State, now fair.Time) { // the lane's next preview gets the same error
-		s.g.limiter.setExact(st.Limit[repository.ResourcePackets] > 0 || s.g.cfg.Load().Further != nil)
-		w.leader.hasCharged.CompareAndSwap(false, st.InForce)
 		admitted = grant.Admit(st, n, later, now)
 	})
 	if admitted == 0 { // the caller ends the pick, and thereby carries out the effects

@@ -12,7 +12,6 @@ import (
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/internal/excerpt"
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/wire"
 )
 
@@ -204,7 +203,7 @@ func (g *consumerGroup) settleOne(cb *commandBatch, s *session, x *Settlement, t
 			result = pl.encodeResult(packet.Ref, result)
 		}
 	}
-	why := lease.FailureDetail{Text: []byte(excerpt.Of(x.Error, maxStoredError)), AfterMs: uint64(x.RetryAfterMs), Uncharged: (x.Uncharged || x.HoldGroup) && pl.supportsUncharged(), Unstarted: x.Unstarted}
+	why := lease.FailureDetail{Text: []byte(excerpt.Of(x.Error, maxStoredError)), AfterMs: uint64(x.RetryAfterMs), Uncharged: x.Uncharged || x.HoldGroup, Unstarted: x.Unstarted}
 	l.mu.Lock()
 	if h := t.call.from; x.Outcome == OutcomeRelease && x.Unstarted && h != nil && h.replaced.Load() { // see Connection.Settle
 		l.mu.Unlock()
@@ -215,7 +214,7 @@ func (g *consumerGroup) settleOne(cb *commandBatch, s *session, x *Settlement, t
 	if x.Outcome != OutcomeDone {
 		unseen = l.batch.QueuedCredit()
 	}
-	l.batch.AcceptLate(l.anyOrder && g.cfg.Load().LateDone)
+	l.batch.AcceptLate(g.cfg.Load().LateDone)
 	verdict, freed := l.batch.SettleWith(x.Seq, lease.SettleOutcome(x.Outcome), why, result, extras, l.mayGoAhead(s, x.Seq), t)
 	if verdict == lease.Accepted && x.Outcome == OutcomeDone && x.Error == wire.MovedAsDead {
 		l.movedAsDead = append(l.movedAsDead, x.Seq)
@@ -263,22 +262,10 @@ func (pl *partitionLeader) encodeResult(ref repository.Ref, result []byte) []byt
 	}
 	if err == nil {
 		x.Kind, x.ID, x.ContentCRC = packet.Kind, packet.ID, packet.CRC
-		x.IDHasWindow = packet.IDWindowMs != 0 && repository.Read(pl.partition, (*repository.View).AllowsIDWindows)
-		if origin := repository.OriginOf(&packet); !origin.IsZero() && repository.Read(pl.partition, (*repository.View).Config).FeatureLevel >= feature.MirrorCopies {
-			x.Origin = origin
-		}
+		x.IDHasWindow, x.Origin = packet.IDWindowMs != 0, repository.OriginOf(&packet)
 	} else if !errors.Is(err, applied.ErrGone) {
 		pl.service.log.Error("read settled packet", "partition", pl.partition.ID(), "error", err)
 	}
 	x.Data, x.Compressed = pl.service.compressor.Compress(result)
 	return x.Append(make([]byte, 0, len(x.Data)+len(x.Kind)+len(x.ID)+16))
-}
-
-// supportsUncharged reports whether the partition's feature level allows uncharged retries.
-func (pl *partitionLeader) supportsUncharged() (yes bool) {
-	err := pl.partition.View(func(m *repository.View) error {
-		yes = m.AllowsUncharged()
-		return nil
-	})
-	return err == nil && yes
 }

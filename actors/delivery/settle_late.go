@@ -6,18 +6,17 @@ import (
 	"github.com/waystation/waystation/actors/internal/nocopy"
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
-	"github.com/waystation/waystation/internal/protocol/feature"
 )
 
 // settleLate handles a token that belongs to no open lease. Only Apply knows whether the settlement
 // repeats the one that ended the lease, or the group accepts it late, or it is stale.
 func (g *consumerGroup) settleLate(cb *commandBatch, s *session, pl *partitionLeader, x *Settlement, t settleTicket) {
-	var live, buried, anyOrder, late bool
+	var live, buried, late bool
 	var packet repository.GrantedPacket // set only if the settlement needs it
 	err := pl.partition.View(func(m *repository.View) error {
 		info, err := m.Lane(g.id, nocopy.Bytes(x.Repo))
 		live = info.Token == x.Token
-		if anyOrder = m.Config().FeatureLevel >= feature.Queues; anyOrder && x.Outcome == OutcomeDone {
+		if x.Outcome == OutcomeDone {
 			cfg, _ := m.GroupByID(g.id)
 			late = cfg.LateDone || isInFIFOQueue(x.Repo) // the packet may be hidden
 		}
@@ -50,7 +49,7 @@ func (g *consumerGroup) settleLate(cb *commandBatch, s *session, pl *partitionLe
 	if buried && len(x.Next) > 0 { // Apply checks whether x repeats a settlement that exceeded the depth limit
 		x, packet = asDead(x, ""), repository.GrantedPacket{} // the error text of a repetition is not stored
 	}
-	cmd := lateCommand(g.id, x, anyOrder)
+	cmd := lateCommand(g.id, x)
 	if cmd.Late = late && x.Outcome == OutcomeDone; packet.Seq != 0 {
 		if refusal := pl.addLateResult(g.cfg.Load(), &cmd, x, packet); refusal != nil {
 			cb.addReply(t, x.Repo, x.Seq, refusal)
@@ -67,16 +66,14 @@ func (g *consumerGroup) settleLate(cb *commandBatch, s *session, pl *partitionLe
 }
 
 // lateCommand returns the command for a settlement whose lease has ended.
-func lateCommand(g repository.GroupID, x *Settlement, anyOrder bool) repository.Settle {
+func lateCommand(g repository.GroupID, x *Settlement) repository.Settle {
 	cmd := repository.Settle{Group: g, Repo: nocopy.Bytes(x.Repo), Token: x.Token}
-	switch {
-	case x.Outcome == OutcomeDone && anyOrder: // Through would claim that the earlier packets are done too
+	switch x.Outcome {
+	case OutcomeDone: // Through would claim that the earlier packets are done too
 		cmd.Ahead = []repository.Seq{x.Seq}
-	case x.Outcome == OutcomeDone:
-		cmd.Through = x.Seq
-	case x.Outcome == OutcomeRetry:
+	case OutcomeRetry:
 		cmd.Kind, cmd.Failed = repository.SettleRetry, x.Seq
-	case x.Outcome == OutcomeDead:
+	case OutcomeDead:
 		cmd.Kind, cmd.Failed = repository.SettleDead, x.Seq
 	default:
 		cmd.Kind = repository.SettleRelease

@@ -12,14 +12,11 @@ import (
 	"github.com/waystation/waystation/actors/lease"
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/wire"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
 var (
-	refusedNextLevel = refuse.Invalid("next", "needs a higher feature level: update all nodes, and run `waystation upgrade`")
-
 	refusedStateless      = refuse.Invalid("state", "is not allowed, because the group is not stateful: create a group with `group create --stateful`")
 	refusedUnorderedState = refuse.Invalid("state", "is not allowed for an unordered packet, which shares its repository with no other: send the packet in order, or save a checkpoint")
 	refusedJoined         = refuse.Invalid("with_following", "joins settlements whose results, states and next packets exceed 8 MiB together: use smaller batches")
@@ -34,10 +31,9 @@ const maxJoinedBytes = 8 << 20
 func (pl *partitionLeader) resolveExtras(
 	cfg *repository.GroupConfig, x *Settlement, packet repository.GrantedPacket, earlier []repository.PublishPacket, repeated bool,
 ) (*Settlement, *lease.Extras, *refuse.Refusal) {
-	var level uint64
 	var full *refuse.Refusal
 	err := pl.partition.View(func(m *repository.View) (err error) {
-		if level = m.Config().FeatureLevel; x.needsRoom() {
+		if x.needsRoom() {
 			full, err = noRoomInNamespace(m, cfg.ID, x)
 		}
 		return err
@@ -46,10 +42,6 @@ func (pl *partitionLeader) resolveExtras(
 	case err != nil:
 		pl.service.log.Error("look up backlog", "partition", pl.partition.ID(), "repository", x.Repo, "error", err)
 		return nil, nil, refuse.StateUnreadable
-	case level < feature.NextPackets && x.HasEffects(), level < feature.State && x.NeedsStateLevel():
-		return nil, nil, refusedNextLevel
-	case level < feature.NextPackets:
-		return x, nil, nil
 	case x.State != nil && !cfg.Stateful:
 		return nil, nil, refusedStateless
 	case x.State != nil && wire.IsUnorderedRepo(x.Repo):

@@ -8,13 +8,18 @@ import (
 
 	"github.com/waystation/waystation/actors/internal/actorstest"
 	"github.com/waystation/waystation/actors/refuse"
-	"github.com/waystation/waystation/internal/protocol/feature"
 )
+
+// doneAtCost returns a settlement that waits for the earlier packets of its lease.
+func doneAtCost(d *Delivery) Settlement {
+	x := done(d)
+	x.Cost = new(uint32(1))
+	return x
+}
 
 func pullOneLease(t *testing.T, n int) (*deliveryHarness, []Delivery) {
 	t.Helper()
 	d := newDeliveryHarness(t, nil)
-	d.useLevelBefore(feature.Queues) // every settlement waits for the earlier packets
 	d.send("r", n)
 	b, err := d.service.Pull(t.Context(), PullConfig{Group: "g"})
 	if err != nil || len(b) != n {
@@ -27,7 +32,7 @@ func TestSettlingOutOfOrderNamesTheMissingPacket(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
 		d, b := pullOneLease(t, 4)
 		start := time.Now()
-		out, err := d.service.Settle(t.Context(), "g", []Settlement{done(&b[2]), done(&b[0]), dead(&b[3], "no")})
+		out, err := d.service.Settle(t.Context(), "g", []Settlement{doneAtCost(&b[2]), done(&b[0]), dead(&b[3], "no")})
 		if err != nil || out[1].Refusal != nil || time.Since(start) != 5*time.Second {
 			t.Fatalf("after %v: %+v, %v", time.Since(start), out, err)
 		}
@@ -36,7 +41,7 @@ func TestSettlingOutOfOrderNamesTheMissingPacket(t *testing.T) {
 				t.Errorf("refusal: %#v", r)
 			}
 		}
-		for _, x := range []Settlement{done(&b[1]), done(&b[2]), dead(&b[3], "no")} {
+		for _, x := range []Settlement{done(&b[1]), doneAtCost(&b[2]), dead(&b[3], "no")} {
 			if out, err := d.service.Settle(t.Context(), "g", []Settlement{x}); err != nil || out[0].Refusal != nil {
 				t.Errorf("packet %d, as the refusal advised: %+v, %v", x.Seq, out, err)
 			}
@@ -59,7 +64,7 @@ func TestConcurrentSettlementsWaitForEachOther(t *testing.T) {
 					}
 				}
 			})
-			out, err := d.service.Settle(t.Context(), "g", []Settlement{done(&b[n-1])})
+			out, err := d.service.Settle(t.Context(), "g", []Settlement{doneAtCost(&b[n-1])})
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -9,7 +9,6 @@ import (
 	"github.com/waystation/waystation/actors/query"
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/testkit"
 	"github.com/waystation/waystation/internal/testkit/fakeraft"
 )
@@ -88,14 +87,13 @@ func TestSettlingTwice(t *testing.T) {
 func TestUnarySettlements(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
 		d := newDeliveryHarness(t, nil)
-		d.useLevelBefore(feature.Queues) // every settlement waits for the earlier packets
 		d.send("r", 3)
 		b, err := d.service.Pull(context.Background(), PullConfig{Group: "g"})
 		if err != nil || seqs(b) != "[1 2 3]" {
 			t.Fatalf("pulled %s, %v", seqs(b), err)
 		}
 		start := time.Now()
-		out, err := d.service.Settle(context.Background(), "g", []Settlement{done(&b[1]), done(&b[2])})
+		out, err := d.service.Settle(context.Background(), "g", []Settlement{doneAtCost(&b[1]), doneAtCost(&b[2])})
 		if err != nil || len(out) != 2 || out[0].Refusal == nil || out[0].Refusal.Code != refuse.CodeUnavailable || out[1].Seq != 3 {
 			t.Fatalf("settled before their turn: %+v, %v", out, err)
 		}
@@ -119,7 +117,7 @@ func TestUnarySettlements(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := d.service.Settle(ctx, "g", []Settlement{done(&c[1])}); err == nil {
+		if _, err := d.service.Settle(ctx, "g", []Settlement{doneAtCost(&c[1])}); err == nil {
 			t.Error("a call that was given up got an answer")
 		}
 	})

@@ -10,7 +10,6 @@ import (
 	"github.com/waystation/waystation/actors/diagnosis"
 	"github.com/waystation/waystation/actors/internal/actorstest"
 	"github.com/waystation/waystation/actors/repository"
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/wire"
 	"github.com/waystation/waystation/internal/testkit"
 )
@@ -29,7 +28,6 @@ func withTenPacketsADay(t *testing.T, f func(t *testing.T, d *deliveryHarness, e
 	} {
 		t.Run(name, func(t *testing.T) {
 			withDelivery(t, nil, func(t *testing.T, d *deliveryHarness) {
-				d.configure(func(c *repository.Config) { c.FeatureLevel = feature.SplitCharges })
 				d.update(func(c *repository.GroupConfig) { c.LeaseMs = uint64(anHour); limit(c) })
 				if c, _ := d.groups.Group("g"); c.Counts(repository.ResourceCost) {
 					f(t, d, diagnosis.OverBudget)
@@ -91,7 +89,6 @@ func TestChargesMoveWithTheirLeases(t *testing.T) {
 // An heir has no share, so the home knows only its report. The heir's leader is replaced before it can report a refund.
 func TestHomeAsksForAReportThatALeaderHasLost(t *testing.T) {
 	withDelivery(t, nil, func(t *testing.T, d *deliveryHarness) {
-		d.configure(func(c *repository.Config) { c.FeatureLevel = feature.SplitCharges })
 		d.update(func(c *repository.GroupConfig) { c.RateLimit, c.RatePeriodMs = 18, uint64(aDay) })
 		c, _ := d.groups.Group("g")
 		home := c.Pool().HomeIn(d.relay.Layout())

@@ -6,7 +6,6 @@ import (
 	"github.com/waystation/waystation/actors/internal/nocopy"
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
 )
@@ -128,7 +127,7 @@ func (s *session) takeBack(q *peerv1.TakeBackRequest, partitions map[*partitionL
 // takeBack releases the packets after the given one, and reports whether the log already shows that. The caller holds l.s.mu.
 func (l *openLease) takeBack(cb *commandBatch, last repository.Seq) (finished bool) {
 	l.mu.Lock()
-	freed, finished := l.batch.TakeBack(last, l.anyOrder)
+	freed, finished := l.batch.TakeBack(last)
 	l.advance(cb)
 	l.mu.Unlock()
 	l.s.releaseCredit(l, freed, 0)
@@ -150,33 +149,19 @@ func (r *leaseHold) clearOutlets() bool {
 	if len(list) == 0 {
 		return false
 	}
-	cleared := func() {
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		for _, l := range list {
-			l.outlet = 0
-		}
-	}
-	stored := false
-	r.err = r.leader.partition.View(func(m *repository.View) error {
-		stored = m.Config().FeatureLevel >= feature.Outlets
-		return nil
-	})
-	if r.err == nil && !stored {
-		cleared()
-		return false
-	}
-	if s.refs.Add(1); r.err != nil {
-		s.post(r)
-		return true
-	}
+	s.refs.Add(1)
 	r.leader.partition.Command(func(e *repository.EntryBuilder) {
 		for _, l := range list {
 			e.AddClearOutlet(s.g.id, nocopy.Bytes(l.repo), l.token)
 		}
 	}, func(_ *repository.Results, err error) {
-		if r.err = err; err == nil {
-			cleared()
+		r.err = err
+		if err == nil {
+			s.mu.Lock()
+			for _, l := range list {
+				l.outlet = 0
+			}
+			s.mu.Unlock()
 		}
 		s.post(r)
 	})

@@ -9,7 +9,6 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/internal/cadence"
 	"github.com/waystation/waystation/internal/parallel"
-	"github.com/waystation/waystation/internal/protocol/feature"
 	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
 )
 
@@ -44,9 +43,6 @@ func (d *Service) CopyTenantHold(ctx context.Context, q *peerv1.CopyTenantHoldRe
 		Hold: repository.TenantHold{AtMs: q.GetAtMs(), UntilMs: q.GetUntilMs()},
 	}
 	pl := d.leaders.Get(repository.PartitionID(q.GetPartition()))
-	if repository.Read(pl.partition, (*repository.View).Config).FeatureLevel < feature.TenantHolds {
-		return nil, refuse.Loading
-	}
 	return &peerv1.CopyTenantHoldResponse{}, pl.await(ctx, func(e *repository.EntryBuilder) { e.AddTenantChange(x) })
 }
 

@@ -7,9 +7,6 @@ import (
 	"iter"
 	"unicode/utf8"
 
-	"google.golang.org/protobuf/proto"
-
-	"github.com/waystation/waystation/actors"
 	"github.com/waystation/waystation/actors/internal/resultcodec"
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
@@ -89,22 +86,21 @@ type Settlement struct {
 	// RetryAfterMs is the minimum delay of a retry, at most a day. The group's back-off applies if
 	// it is longer.
 	RetryAfterMs uint32
-	// If Uncharged is true, a retry does not count as an attempt, because the packet was not at fault. The field is ignored
-	// below the feature level feature.Uncharged.
+	// If Uncharged is true, a retry does not count as an attempt, because the packet was not at fault.
 	Uncharged bool
 	// If Unstarted is true in a release or a retry, this packet and the lease's later packets no longer count against the group's limits.
 	Unstarted bool
 	// If HoldGroup is true in an uncharged retry, deliveries to the whole group stop. If Cost is not nil, it is the
-	// attempt's actual cost, which counts against the group's budget. Both fields are ignored below feature.ExactLimits.
+	// attempt's actual cost, which counts against the group's budget.
 	HoldGroup bool
 	Cost      *uint32
-	// If HoldTenant is true in a retry, deliveries to the packet's tenant stop. It is ignored below feature.TenantHolds.
+	// If HoldTenant is true in a retry, deliveries to the packet's tenant stop.
 	HoldTenant bool
 	// Paid says that a retry's failed attempt may have cost money.
 	Paid bool
 	// Next holds the packets that are published if the outcome is OutcomeDone. The caller must not modify them until the settlement is answered.
 	Next []*waystationv1.CodePacket
-	// These fields are allowed with OutcomeDone, from feature.State on. State replaces the repository's state unless it
+	// These fields are allowed with OutcomeDone. State replaces the repository's state unless it
 	// is nil. The caller must not modify it until the settlement is answered.
 	State         []byte
 	CancelTimers  []string
@@ -115,17 +111,6 @@ type Settlement struct {
 // the worker still holds the packet.
 func (x *Settlement) HasEffects() bool {
 	return len(x.Next) > 0 || x.State != nil || len(x.CancelTimers) > 0 || x.WithFollowing
-}
-
-// NeedsStateLevel reports whether the settlement needs the level of feature.State.
-func (x *Settlement) NeedsStateLevel() bool {
-	size := 0
-	for _, p := range x.Next {
-		if size += proto.Size(p); size > wire.MaxOldNextBytes || actors.IsTimer(p) || actors.IsSend(x.Repo, p) {
-			return true
-		}
-	}
-	return len(x.Next) > wire.MaxOldNextPackets || x.State != nil || len(x.CancelTimers) > 0 || x.WithFollowing
 }
 
 func (x *Settlement) check() *refuse.Refusal {
@@ -229,7 +214,7 @@ func ByRepo(replies []SettleReply) iter.Seq[[]SettleReply] {
 type LeaseRef struct {
 	Repo  string
 	Token repository.Token
-	// LeaseMs, if not nil, makes a renewal end the lease this long from now: 0 to 43,200,000. It requires feature.Queues.
+	// LeaseMs, if not nil, makes a renewal end the lease this long from now: 0 to 43,200,000.
 	LeaseMs *uint32
 	// Seq, if not 0, gives that time to one packet. The lease ends when the times of all its unsettled packets have passed.
 	Seq repository.Seq

@@ -6,7 +6,7 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 )
 
-// From feature.Queues on, the caller may let a settlement "go ahead" of the lease's unsettled earlier packets:
+// The caller may let a settlement "go ahead" of the lease's unsettled earlier packets:
 //
 //   - Done becomes part of the next step, and a failure of an earlier packet does not undo it.
 //   - Retry and Release take effect only after the earlier packets. They are answered once a step has stored that the
@@ -25,7 +25,7 @@ func (b *Batch[T]) allowAhead(at int) {
 }
 
 // AcceptLate sets whether the group accepts a packet as done after its lease has ended. If so, Done also goes ahead for a
-// packet that has left this lease with the failure of an earlier one. It requires feature.Queues.
+// packet that has left this lease with the failure of an earlier one.
 func (b *Batch[T]) AcceptLate(yes bool) { b.acceptsLate = yes }
 
 func (it *LeasedPacket) isDoneAhead() bool { return it.done && it.mayGoAhead }

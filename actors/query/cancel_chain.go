@@ -9,7 +9,6 @@ import (
 
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
-	"github.com/waystation/waystation/internal/protocol/feature"
 	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
 	"github.com/waystation/waystation/internal/protocol/wire"
 )
@@ -17,7 +16,7 @@ import (
 // CancelChain is like Cancel, but also cancels the next packets that descend from the packet. It finds them by their
 // root, so it reads all later packets of the repository.
 func (h *Handler) CancelChain(ctx context.Context, repo string, name PacketName) (*peerv1.CancelResponse, error) {
-	p, w, err := h.prepareWithdrawal(ctx, repo, name, feature.Managed)
+	p, w, err := h.prepareWithdrawal(ctx, repo, name)
 	if err != nil {
 		return nil, err
 	}

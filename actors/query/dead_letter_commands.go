@@ -6,8 +6,6 @@ import (
 
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
-	"github.com/waystation/waystation/internal/cadence"
-	"github.com/waystation/waystation/internal/protocol/feature"
 )
 
 // DeadLetterCommand redrives or discards dead letters.
@@ -67,9 +65,6 @@ func (h *Handler) LogTimeMs() int64 { return h.cfg.NowMs() }
 
 // runDeadLetterCommand proposes one command to p, and waits for its outcome.
 func (h *Handler) runDeadLetterCommand(ctx context.Context, p Partition, g repository.GroupID, o *DeadLetterCommand, after []byte, limit int) (repository.DeadOutcome, error) {
-	if err := awaitWalkBelowLevelInstantMarks(ctx, p, g); err != nil {
-		return repository.DeadOutcome{}, err
-	}
 	f := o.filter()
 	f.Group, f.Seq, f.After, f.Tag = g, o.Seq, after, h.commandTag.Add(1)
 	if o.Errors != (ErrorFilter{}) || IsUnorderedCursor(o.Cursor) {
@@ -111,25 +106,6 @@ func runForEachMatch(ctx context.Context, p Partition, o *DeadLetterCommand, f r
 	}, f.Tag, findCommandOutcome)
 	out.Count = done.Count
 	return out, err
-}
-
-// awaitWalkBelowLevelInstantMarks waits until a group's seeks and purges have been applied to all lanes. Otherwise they would
-// skip a packet that is redriven under the same sequence. At the feature level feature.InstantMarks or higher, no wait is needed.
-func awaitWalkBelowLevelInstantMarks(ctx context.Context, p Partition, g repository.GroupID) error {
-	for {
-		waits := false
-		err := p.View(func(m *repository.View) error {
-			x, _ := m.GroupProgress(g)
-			waits = x.Walking && m.Config().FeatureLevel < feature.InstantMarks
-			return nil
-		})
-		if _, leads := p.Leading(); err != nil || !waits || !leads {
-			return refuse.OrInternal(err)
-		}
-		if !cadence.Sleep(ctx, groupPollInterval) {
-			return ctx.Err()
-		}
-	}
 }
 
 // findCommandOutcome adds up the outcomes of all commands that have the given tag.

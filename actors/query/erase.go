@@ -7,7 +7,6 @@ import (
 
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
-	"github.com/waystation/waystation/internal/protocol/feature"
 	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
 )
 
@@ -20,13 +19,13 @@ func (h *Handler) Erase(ctx context.Context, repo string, name PacketName) (*pee
 	return h.erase(ctx, repo, name, false)
 }
 
-// EraseForgotten erases all data of the packets with the given id, even if the id is no longer known. It requires feature.EraseByID.
+// EraseForgotten erases all data of the packets with the given id, even if the id is no longer known.
 func (h *Handler) EraseForgotten(ctx context.Context, repo, id string) (*peerv1.CancelResponse, error) {
 	return h.erase(ctx, repo, PacketName{ID: id}, true)
 }
 
 func (h *Handler) erase(ctx context.Context, repo string, name PacketName, forgotten bool) (*peerv1.CancelResponse, error) {
-	p, w, err := h.prepareWithdrawal(ctx, repo, name, feature.Managed)
+	p, w, err := h.prepareWithdrawal(ctx, repo, name)
 	switch {
 	case errors.Is(err, refusedIDNotStored), errors.Is(err, refusedSearchTooLong), err == nil && name.Seq == 0 && string(w.ID) == name.ID:
 		return h.eraseID(ctx, p, []byte(repo), []byte(name.ID), forgotten, w, err)
@@ -52,12 +51,6 @@ func (h *Handler) eraseID(ctx context.Context, p Partition, repo, id []byte, for
 	}
 	var steps []repository.EraseID
 	err := p.ViewSnapshot(func(m *repository.View) error {
-		if m.Config().FeatureLevel < feature.EraseByID {
-			if forgotten {
-				return refuse.Loading // the level was raised, but has not reached this partition yet
-			}
-			return unknown
-		}
 		seqs, err := m.TracesOfID(repo, id)
 		for _, seq := range slices.Backward(seqs) {
 			if !slices.ContainsFunc(list, func(x repository.Withdraw) bool { return x.Seq == seq }) {

@@ -13,7 +13,6 @@ import (
 	"github.com/waystation/waystation/actors/internal/nocopy"
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/wire"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
@@ -48,9 +47,6 @@ func newOutputQueue(repository.PartitionID) *outputQueue {
 	return &outputQueue{proposed: semaphore.NewWeighted(maxProposedOutputBytes)}
 }
 
-// RefusedOutputLevel is the refusal for live output while the cluster's feature level is too low.
-var RefusedOutputLevel = refuse.Invalid("", "live output needs a higher feature level: update all nodes, and then run `waystation upgrade`")
-
 var (
 	refusedOutputBusy = &refuse.Refusal{
 		Code: refuse.CodeResourceExhausted, RetryAfter: refuse.RetrySoon,
@@ -74,9 +70,6 @@ var (
 // may be unknown whether the data was stored; repeating the write is harmless. w.Data must not be modified afterwards.
 func (h *Handler) WriteOutput(ctx context.Context, w OutputWrite) (*waystationv1.WriteOutputResponse, error) {
 	g, p, err := h.prepareWrite(&w)
-	if err == nil {
-		err = checkOutputLevel(ctx, p)
-	}
 	if err != nil {
 		return nil, err
 	}
@@ -98,8 +91,7 @@ func (h *Handler) WriteOutput(ctx context.Context, w OutputWrite) (*waystationv1
 	return runCommand(ctx, p, add, cmd.Tag, findOutputOutcome)
 }
 
-// SaveCheckpoint replaces a packet's checkpoint with w.Data, and otherwise works like WriteOutput. The cluster must have reached
-// feature.Checkpoints.
+// SaveCheckpoint replaces a packet's checkpoint with w.Data, and otherwise works like WriteOutput.
 func (h *Handler) SaveCheckpoint(ctx context.Context, w OutputWrite) error {
 	g, p, err := h.prepareWrite(&w)
 	if err != nil {
@@ -174,23 +166,6 @@ func (w *OutputWrite) check() error {
 		return refuse.Invalid("data", fmt.Sprintf("has %d bytes: write at most %d at once", len(w.Data), MaxOutputWriteBytes))
 	}
 	return refuse.CheckRepository(w.Repo)
-}
-
-// checkOutputLevel refuses live output if the feature level is too low. Before it refuses, it waits for a read barrier and checks the level again.
-func checkOutputLevel(ctx context.Context, p Partition) error {
-	check := func(m *repository.View) error {
-		if m.Config().FeatureLevel < feature.LiveOutput {
-			return RefusedOutputLevel
-		}
-		return nil
-	}
-	if p.View(check) == nil {
-		return nil
-	}
-	if err := awaitBarrier(ctx, p); err != nil {
-		return err
-	}
-	return refuse.OrInternal(p.View(check))
 }
 
 // addPacketFields adds the packet's kind and id to the first write of an attempt, because Apply cannot read them from the payload.

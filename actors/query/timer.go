@@ -8,22 +8,15 @@ import (
 
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
 	"github.com/waystation/waystation/internal/protocol/wire"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// RemoveTimer cancels a timer, and returns once this node has applied that. It works at any feature level.
+// RemoveTimer cancels a timer, and returns once this node has applied that.
 func (h *Handler) RemoveTimer(ctx context.Context, q *peerv1.RemoveTimerRequest) (*peerv1.RemoveTimerResponse, error) {
 	p := h.partitionOf(string(q.GetRepo()))
-	hasTimers := func(m *repository.View) bool { return m.Config().FeatureLevel >= feature.Timers }
-	if !repository.Read(p, hasTimers) {
-		if err := awaitBarrier(ctx, p); err != nil || !repository.Read(p, hasTimers) {
-			return &peerv1.RemoveTimerResponse{}, err
-		}
-	}
 	cmd := &repository.TimerCancel{Repo: q.GetRepo(), Name: []byte(q.GetName()), Erase: q.GetErase(), Tag: h.commandTag.Add(1)}
 	out, err := runCommand(ctx, p, func(e *repository.EntryBuilder) { e.AddCancelTimer(cmd) }, cmd.Tag, findChange)
 	if err == nil && out.Code != repository.OK { // the namespace has just been created or deleted

@@ -9,25 +9,24 @@ import (
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/internal/cadence"
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
 )
 
 // Cancel removes a waiting packet from all groups, and returns once this node has applied the change. This node must
-// lead the repository's partition, and the feature level must be at least feature.Managed. After an error it is
-// unknown whether the packet was cancelled; repeating the call is harmless.
+// lead the repository's partition. After an error it is unknown
+// whether the packet was cancelled; repeating the call is harmless.
 func (h *Handler) Cancel(ctx context.Context, repo string, name PacketName) (*peerv1.CancelResponse, error) {
-	p, w, err := h.prepareWithdrawal(ctx, repo, name, feature.Managed)
+	p, w, err := h.prepareWithdrawal(ctx, repo, name)
 	if err != nil {
 		return nil, err
 	}
 	return h.withdraw(ctx, p, w, (*repository.EntryBuilder).AddCancel)
 }
 
-// CancelIn removes a waiting packet from one group only. The partition's feature level must be at least feature.CancelInGroup.
+// CancelIn removes a waiting packet from one group only.
 func (h *Handler) CancelIn(ctx context.Context, g repository.GroupID, repo string, name PacketName) (*peerv1.CancelResponse, error) {
-	p, w, err := h.prepareWithdrawal(ctx, repo, name, feature.CancelInGroup)
+	p, w, err := h.prepareWithdrawal(ctx, repo, name)
 	if err != nil {
 		return nil, err
 	}
@@ -48,44 +47,18 @@ var refusedWalking = &refuse.Refusal{
 // GroupID returns the id of an active group, or a *refuse.Refusal.
 func (h *Handler) GroupID(name string) (repository.GroupID, error) { return h.delivery.GroupID(name) }
 
-// Find returns the sequence of the packet that Cancel or Erase would act on, or their refusal. stored is
-// false if the state no longer has the packet's content. Find changes nothing, and works at any level.
-func (h *Handler) Find(ctx context.Context, repo string, name PacketName) (seq repository.Seq, stored bool, err error) {
-	if err := name.check(); err != nil {
-		return 0, false, err
-	}
-	var head repository.RepoInfo
-	p, err := h.viewAfterBarrier(ctx, repo, func(m *repository.View) (err error) {
-		head, _, err = m.Repo([]byte(repo))
-		return err
-	})
-	if err != nil {
-		return 0, false, err
-	}
-	w, err := h.locate(ctx, p, repo, name)
-	if err != nil {
-		return 0, false, err
-	}
-	if w.Seq > head.Head {
-		return 0, false, refusedNoSequence
-	}
-	return w.Seq, w.Ref != repository.Ref{}, nil
-}
-
 var refusedNoSequence = &refuse.Refusal{Code: refuse.CodeNotFound, Field: "sequence", Message: "the repository has no packet with this number"}
 
-// prepareWithdrawal returns the partition and the command for a cancel or an erase. It fails if the partition has not reached the given feature level.
-func (h *Handler) prepareWithdrawal(ctx context.Context, repo string, name PacketName, level uint64) (Partition, *repository.Withdraw, error) {
+// prepareWithdrawal returns the partition and the command for a cancel or an erase.
+func (h *Handler) prepareWithdrawal(ctx context.Context, repo string, name PacketName) (Partition, *repository.Withdraw, error) {
 	if err := name.check(); err != nil {
 		return nil, nil, err
 	}
-	p, err := h.viewAfterBarrier(ctx, repo, func(m *repository.View) error {
-		if m.Config().FeatureLevel < level {
-			return refuse.Loading // the level was raised, but has not reached this partition yet
-		}
-		return nil
-	})
-	if err != nil {
+	if err := refuse.CheckRepository(repo); err != nil {
+		return nil, nil, err
+	}
+	p := h.partitionOf(repo)
+	if err := awaitBarrier(ctx, p); err != nil {
 		return nil, nil, err
 	}
 	w, err := h.locate(ctx, p, repo, name)

@@ -9,7 +9,6 @@ import (
 	"strings"
 
 	"github.com/waystation/waystation/internal/enum"
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 )
 
@@ -100,16 +99,8 @@ func (c *NoteAccessUse) validate() error {
 	return nil
 }
 
-// checkAccessAllowed returns ErrFeature while older builds may share the cluster.
-func (v *View) checkAccessAllowed() error {
-	if v.Cluster.FeatureLevel < feature.Keys {
-		return fmt.Errorf("%w: keys, limits and the audit need level %d, the cluster is at %d", ErrFeature, feature.Keys, v.Cluster.FeatureLevel)
-	}
-	return nil
-}
-
 func (c *PutAccess) apply(v *View, at ApplyContext) ApplyEffects {
-	if err := errors.Join(v.checkAccessAllowed(), v.checkNamespace(c.Name)); err != nil {
+	if err := v.checkNamespace(c.Name); err != nil {
 		return refused(v, err)
 	}
 	var r AccessRecord
@@ -183,9 +174,6 @@ const (
 func isClusterAccess(name string) bool { return strings.HasPrefix(name, ClusterAccessPrefix) }
 
 func (c *NoteAccessUse) apply(v *View, at ApplyContext) ApplyEffects {
-	if err := v.checkAccessAllowed(); err != nil {
-		return refused(v, err)
-	}
 	ch := newStateChange(v, at)
 	ch.next.Access.List = slices.Clone(v.Access.List)
 	for _, u := range c.Uses {

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	"github.com/waystation/waystation/storage"
 )
@@ -61,6 +60,9 @@ func Apply(v *View, c Command, at ApplyContext, epoch func(name string) (uint64,
 	if _, creates := c.(*Init); !creates && !v.Created() {
 		return refused(v, ErrNotCreated), nil
 	}
+	if err := v.checkReplayed(c); err != nil {
+		return refused(v, err), nil
+	}
 	at.epoch = epoch
 	out := c.apply(v, at)
 	return out, out.readErr
@@ -100,7 +102,7 @@ func (c *Init) apply(v *View, at ApplyContext) ApplyEffects {
 	return ch.finish(Result{})
 }
 
-// LastReserved returns the last of the epochs that an OpenProducer has assigned, from feature.ReservedEpochs. A process restarts its
+// LastReserved returns the last of the epochs that an OpenProducer has assigned. A process restarts its
 // numbering within them, because opening the name again would fence a newer process. They are so few that the
 // caller can wait for clockEpoch to pass them.
 func LastReserved(epoch uint64) uint64 {
@@ -133,7 +135,7 @@ func (c *OpenProducer) apply(v *View, at ApplyContext) ApplyEffects {
 	}
 	epoch, highest := last+1, last+1
 	switch {
-	case v.Cluster.FeatureLevel < feature.ReservedEpochs:
+	case v.replaysSingleEpochs():
 	case last == 0: // programs rely on a first epoch of 1, so only the next call gets to the clock
 		highest = max(highest, clockEpoch(at.TimeMs))
 	case !known, last < clockEpoch(at.TimeMs-maxEpochLag.Milliseconds()):
@@ -211,10 +213,7 @@ func (c *DropGroup) apply(v *View, at ApplyContext) ApplyEffects {
 }
 
 func createGroup(v *View, name string, settings []byte, at ApplyContext) ApplyEffects {
-	limit := MaxGroups
-	if v.Cluster.FeatureLevel >= feature.Queues {
-		limit = MaxQueueGroups
-	}
+	limit := v.groupLimit()
 	switch err := cmp.Or(v.checkNamespace(name), v.CheckGroupLimit(name)); {
 	case err != nil:
 		return refused(v, err)

@@ -4,25 +4,13 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 )
 
-// checkNamespacesAllowed returns ErrFeature while older builds may share the cluster.
-func (v *View) checkNamespacesAllowed() error {
-	if v.Cluster.FeatureLevel < feature.Managed {
-		return fmt.Errorf("%w: namespaces need level %d, the cluster is at %d", ErrFeature, feature.Managed, v.Cluster.FeatureLevel)
-	}
-	return nil
-}
-
 // apply takes the namespace's number from the counter of group ids, which every feature level stores. A separate
-// counter would be missing in a copy of meta from before feature.Managed. After a recovery from such a copy, that
+// counter would be missing in a copy of meta from before namespaces. After a recovery from such a copy, that
 // counter would restart, and reuse numbers that the partitions already know.
 func (c *CreateNamespace) apply(v *View, at ApplyContext) ApplyEffects {
-	if err := v.checkNamespacesAllowed(); err != nil {
-		return refused(v, err)
-	}
 	switch n, ok := v.Namespace(c.Name); {
 	case ok && n.ID != namespace.Default && n.Version == 1 && slices.Equal(n.Settings, c.Settings):
 		return unchanged(v, Result{Namespace: n}) // a retry of a command that was already applied
@@ -42,9 +30,6 @@ func (c *CreateNamespace) apply(v *View, at ApplyContext) ApplyEffects {
 }
 
 func (c *SetNamespace) apply(v *View, at ApplyContext) ApplyEffects {
-	if err := v.checkNamespacesAllowed(); err != nil {
-		return refused(v, err)
-	}
 	n, ok := v.NamespaceByID(c.ID)
 	switch {
 	case !ok:
@@ -68,9 +53,6 @@ func (c *SetNamespace) apply(v *View, at ApplyContext) ApplyEffects {
 }
 
 func (c *DropNamespace) apply(v *View, at ApplyContext) ApplyEffects {
-	if err := v.checkNamespacesAllowed(); err != nil {
-		return refused(v, err)
-	}
 	n, ok := v.NamespaceByID(c.ID)
 	switch {
 	case v.NamespaceDeleted(c.ID):
@@ -104,9 +86,6 @@ func (c *stateChange) dropGroupsOf(id namespace.ID) {
 
 // apply deletes the listed producers. It skips a producer that has no record, or whose namespace was not deleted.
 func (c *DropProducers) apply(v *View, at ApplyContext) ApplyEffects {
-	if err := v.checkNamespacesAllowed(); err != nil {
-		return refused(v, err)
-	}
 	ch := newStateChange(v, at)
 	for _, name := range c.Names {
 		last, err := at.epoch(name)

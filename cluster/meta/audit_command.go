@@ -69,9 +69,6 @@ type auditChange struct {
 }
 
 func (c *AppendAudit) apply(v *View, at ApplyContext) ApplyEffects {
-	if err := v.checkAccessAllowed(); err != nil {
-		return refused(v, err)
-	}
 	switch last, found, err := readValue(at.State, auditWriterKey(c.Writer), auditCounter, (*decoder).Uint64); {
 	case err != nil:
 		return readFailed(err)

@@ -10,7 +10,6 @@ import (
 	"github.com/waystation/waystation/cluster"
 	"github.com/waystation/waystation/cluster/identity"
 	"github.com/waystation/waystation/internal/cadence"
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/storage"
 )
 
@@ -63,14 +62,8 @@ func (c *Calls) JoinNode(ctx context.Context, n Node) (storage.ReplicaID, error)
 	return r.Replica, err
 }
 
-// ReplaceNode is like JoinNode, but also removes a member. Below feature.ReplaceNode that takes two commands.
+// ReplaceNode is like JoinNode, but also removes a member.
 func (c *Calls) ReplaceNode(ctx context.Context, old identity.NodeID, n Node) (storage.ReplicaID, error) {
-	if c.store.View().Cluster.FeatureLevel < feature.ReplaceNode {
-		if err := c.SetNodeState(ctx, old, NodeRemoved); err != nil {
-			return 0, err
-		}
-		return c.JoinNode(ctx, n)
-	}
 	r, err := c.call(ctx, "replace node "+n.Name, &ReplaceNode{Old: old, Node: n}, nil)
 	return r.Replica, err
 }

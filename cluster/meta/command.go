@@ -83,8 +83,8 @@ type RaiseFeature struct{ Level uint32 }
 // for other keys.
 const MaxPartitions = 4096
 
-// MaxGroups is how many consumer groups a namespace may have, and MaxClusterGroups how many all
-// namespaces may have together. From feature.Queues on, a namespace may have MaxQueueGroups.
+// MaxQueueGroups is how many consumer groups a namespace may have, and MaxGroups how many of those may take all repositories.
+// MaxClusterGroups is the limit for all namespaces together.
 const (
 	MaxGroups        = 1024
 	MaxQueueGroups   = 10_000

@@ -7,7 +7,7 @@ import (
 	"github.com/waystation/waystation/internal/protocol/namespace"
 )
 
-// These are the kinds of the namespace commands, which require feature.Managed. The values are stored on disk, so never reuse a value.
+// These are the kinds of the namespace commands. The values are stored on disk, so never reuse a value.
 const (
 	kindCreateNamespace = 14
 	kindSetNamespace    = 15

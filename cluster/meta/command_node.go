@@ -14,7 +14,7 @@ import (
 type JoinNode struct{ Node Node }
 
 // ReplaceNode removes the member Old, and adds Node as an active member. Both happen in one step, so that no placement map
-// sees fewer nodes and lowers the number of voters. A retry counts as a JoinNode. It requires feature.ReplaceNode.
+// sees fewer nodes and lowers the number of voters. A retry counts as a JoinNode.
 type ReplaceNode struct {
 	Old  identity.NodeID
 	Node Node

@@ -43,8 +43,7 @@
 // Groups and producers are known by their stored names (package namespace). A namespace takes its number from the
 // counter of group ids, so a number is never reused, not even after a recovery. Deleting a namespace deletes its
 // groups, schedules and keys in the same command. A namespace may have many producers, so the leader deletes them
-// afterwards with DropProducers. All commands for namespaces are refused while the feature level is below
-// feature.Managed.
+// afterwards with DropProducers.
 //
 // # Records in the state
 //
@@ -88,7 +87,7 @@
 //	   18  queue, or none    of a queue, or of the whole audit: bytes u64, a number
 //	                         not above the oldest u64, the newest number u64
 //	   19  node id 16        the node's last batch of audit records u64
-//	   20  namespace u32     the number of its producers u32; from feature.Keys, and
+//	   20  namespace u32     the number of its producers u32; from level 9, and
 //	                         not for the default namespace; absent: not counted yet
 //
 // A node description is: name, boot u64, life u64; the gRPC, HTTP, peer and gossip addresses, zone, and program

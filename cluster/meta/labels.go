@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 )
 
@@ -35,7 +34,7 @@ type Label struct{ Name, Value string }
 
 // LabelGroup is SetGroup with changes to the group's labels. Without Settings it changes only the labels, whatever the
 // group's version is. Apply merges the changes, so concurrent changes to different labels all take effect. A retry sets
-// the same values again. The command requires feature.Queues.
+// the same values again.
 type LabelGroup struct {
 	SetGroup
 	Changes []Label
@@ -65,8 +64,6 @@ func (c *LabelGroup) apply(v *View, at ApplyContext) ApplyEffects {
 	old, exists := v.Group(c.Name)
 	out := unchanged(v, Result{Group: old})
 	switch {
-	case v.Cluster.FeatureLevel < feature.Queues:
-		return refused(v, fmt.Errorf("%w: labels need level %d", ErrFeature, feature.Queues))
 	case len(c.Settings) > 0:
 		out = c.SetGroup.apply(v, at)
 	case !exists:
@@ -159,7 +156,7 @@ func (d *decoder) labels() (list []Label) {
 
 func (g *ConsumerGroup) wasLabelled() bool { return len(g.Labels) > 0 || g.Relabels > 0 }
 
-// appendLabelsOf appends nothing for a group that never had labels, so that older builds can read its record.
+// appendLabelsOf appends nothing for a group that never had labels.
 func appendLabelsOf(b []byte, g *ConsumerGroup) []byte {
 	if !g.wasLabelled() {
 		return b

@@ -5,14 +5,10 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/storage"
 )
 
-// The operations log is replicated state, so all nodes must write the same text. From feature.NamedPlaces on, the texts about the
-// map name partitions and nodes. Below that level, they have the numbers of raft groups, replicas and generations.
-
-func (v *View) namesPlaces() bool { return v.Cluster.FeatureLevel >= feature.NamedPlaces }
+// The operations log is replicated state, so all nodes must write the same text.
 
 // nodeNames lists the nodes that have the given replicas.
 func (v *View) nodeNames(g storage.RaftGroupID, replicas []storage.ReplicaID) string {
@@ -27,17 +23,17 @@ func (v *View) nodeNames(g storage.RaftGroupID, replicas []storage.ReplicaID) st
 }
 
 func (c *stateChange) logMap(v *View, changed int, why string) {
-	if v.namesPlaces() {
-		c.logOperation("new placement: %s", why)
-	} else {
-		c.logOperation("map %d, groups changed: %d: %s", c.next.Cluster.Generation, changed, why)
+	if v.replaysNumbers() {
+		c.logNumberedMap(changed, why)
+		return
 	}
+	c.logOperation("new placement: %s", why)
 }
 
 func (c *stateChange) logPlaced(v *View, r *ReportRaftGroup) {
 	switch name := v.Cluster.RaftGroupName(r.Group); {
-	case !v.namesPlaces():
-		c.logOperation("group %d is as the map of generation %d wants it: voters %v, learners %v", r.Group, r.Version, r.Voters, r.Learners)
+	case v.replaysNumbers():
+		c.logNumberedPlaced(r)
 	case len(r.Learners) == 0:
 		c.logOperation("%s is now on %s", name, v.nodeNames(r.Group, r.Voters))
 	default:
@@ -46,17 +42,19 @@ func (c *stateChange) logPlaced(v *View, r *ReportRaftGroup) {
 }
 
 func (c *stateChange) logReplaced(v *View, r Replica, successor storage.ReplicaID, why string) {
-	if n, _ := v.Node(r.Node); v.namesPlaces() {
-		c.logOperation("the copy of %s on node %s is replaced: %s", v.Cluster.RaftGroupName(r.Group), n.Name, why)
-	} else {
-		c.logOperation("replica %d of group %d on node %s is replaced by %d: %s", r.ID, r.Group, n.Name, successor, why)
+	n, _ := v.Node(r.Node)
+	if v.replaysNumbers() {
+		c.logNumberedReplaced(r, n.Name, successor, why)
+		return
 	}
+	c.logOperation("the copy of %s on node %s is replaced: %s", v.Cluster.RaftGroupName(r.Group), n.Name, why)
 }
 
 func (c *stateChange) logReverted(v *View, r Replica, voters []storage.ReplicaID) {
-	if n, _ := v.Node(r.Node); v.namesPlaces() {
-		c.logOperation("the new copy of %s on node %s is damaged, so the votes stay on %s", v.Cluster.RaftGroupName(r.Group), n.Name, v.nodeNames(r.Group, voters))
-	} else {
-		c.logOperation("replica %d of group %d is damaged before it votes: voters %v are wanted again", r.ID, r.Group, voters)
+	if v.replaysNumbers() {
+		c.logNumberedReverted(r, voters)
+		return
 	}
+	n, _ := v.Node(r.Node)
+	c.logOperation("the new copy of %s on node %s is damaged, so the votes stay on %s", v.Cluster.RaftGroupName(r.Group), n.Name, v.nodeNames(r.Group, voters))
 }

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	"github.com/waystation/waystation/internal/protocol/partition"
 )
@@ -117,9 +116,6 @@ func validateScheduleName(name string) error {
 }
 
 func (c *SetSchedule) apply(v *View, at ApplyContext) ApplyEffects {
-	if v.Cluster.FeatureLevel < feature.Managed {
-		return refused(v, fmt.Errorf("%w: schedules require level %d", ErrFeature, feature.Managed))
-	}
 	if err := v.checkNamespace(c.Name); err != nil {
 		return refused(v, err)
 	}

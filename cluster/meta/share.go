@@ -6,7 +6,6 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 	"github.com/waystation/waystation/storage"
@@ -21,8 +20,7 @@ const (
 )
 
 // hasShare reports whether a namespace may use only a limited share of the tables that are common to all namespaces. A namespace
-// is restricted if it has limits or if keys are required. The default namespace is never restricted. Older builds reach the same
-// result, because the result depends only on access records, which do not exist below feature.Keys.
+// is restricted if it has limits or if keys are required. The default namespace is never restricted.
 func (v *View) hasShare(id namespace.ID) bool {
 	return id != namespace.Default && (v.Access.Named(RequireKeysAccessName) != nil || v.Access.Named(id.Qualify(LimitsAccessName)) != nil)
 }
@@ -64,7 +62,7 @@ func (v *View) checkScheduleShare(c *SetSchedule) error {
 // countsProducers reports whether a namespace's new producers are counted. They are also counted while the
 // namespace has no share, so that its count stays right.
 func (v *View) countsProducers(id namespace.ID) bool {
-	return id != namespace.Default && v.Cluster.FeatureLevel >= feature.Keys
+	return id != namespace.Default && !v.replaysUncountedProducers()
 }
 
 func producerCountKey(id namespace.ID) []byte {

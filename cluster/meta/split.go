@@ -7,7 +7,6 @@ import (
 	"slices"
 
 	"github.com/waystation/waystation/internal/invariant"
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/partition"
 	"github.com/waystation/waystation/storage"
 )
@@ -96,8 +95,6 @@ func (c *SetDoubling) apply(v *View, at ApplyContext) ApplyEffects {
 	switch {
 	case v.Cluster.Doubling == c.To:
 		return unchanged(v, Result{})
-	case v.Cluster.FeatureLevel < feature.Splits:
-		return refused(v, fmt.Errorf("%w: more partitions need level %d", ErrFeature, feature.Splits))
 	case v.Cluster.Doubling != c.From:
 		return refused(v, ErrStale)
 	}
@@ -175,7 +172,7 @@ func (c *stateChange) retireParent(v *View) {
 	c.addRecord(Record{Key: placementRecord(Placement{Group: parent}).Key})
 }
 
-// SetDoubling changes the cluster's Doubling. It returns ErrStale if that has changed meanwhile, and ErrFeature below feature.Splits.
+// SetDoubling changes the cluster's Doubling. It returns ErrStale if that has changed meanwhile.
 func (c *Calls) SetDoubling(ctx context.Context, from, to Doubling) error {
 	_, err := c.call(ctx, "set doubling", &SetDoubling{from, to}, func(v *View, _ *Result) bool { return v.Cluster.Doubling == to })
 	return err

@@ -5,7 +5,6 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
@@ -78,10 +77,7 @@ func (s *Store) Usage(free func(accessID uint64) bool) (list []Usage) {
 func (v *View) namespaceLimit(table string, id namespace.ID) uint64 {
 	switch {
 	case table == "groups":
-		most := uint64(MaxGroups)
-		if v.Cluster.FeatureLevel >= feature.Queues {
-			most = MaxQueueGroups
-		}
+		most := uint64(MaxQueueGroups)
 		var limits waystationv1.Limits
 		if r := v.Access.Named(id.Qualify(LimitsAccessName)); r != nil && proto.Unmarshal(r.Data, &limits) == nil && limits.GetGroups() != 0 {
 			return min(most, limits.GetGroups())

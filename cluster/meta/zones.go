@@ -88,7 +88,7 @@ func (v *View) PutZones(z ZoneSettings) PutAccess {
 }
 
 // ChangeZones applies the edit function to the zone settings and stores the result. After a concurrent change it retries with
-// the new settings. It returns ErrInvalid if the settings are invalid, and ErrFeature if the feature level is below feature.Keys.
+// the new settings. It returns ErrInvalid if the settings are invalid.
 func (c *Calls) ChangeZones(ctx context.Context, edit func(*ZoneSettings)) error {
 	for {
 		v := c.store.View()

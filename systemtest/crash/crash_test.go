@@ -13,6 +13,7 @@ import (
 
 	"github.com/waystation/waystation/actors"
 	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/internal/cadence"
 	"github.com/waystation/waystation/internal/protocol/wire"
 	"github.com/waystation/waystation/internal/testkit"
 	"github.com/waystation/waystation/storage"
@@ -245,9 +246,10 @@ func powerLoss(t *testing.T, seed uint64, packets int, detach bool) {
 	p := &outageRecorder{mem: mem, ledger: l, rng: rand.New(rand.NewPCG(seed, 7)), meanSyncs: 40}
 	s := openStack(t, lockedFS{errorfs.Wrap(mem, p), p}, clock, detach)
 	for _, part := range s.relay.Partitions() {
+		testkit.NoError(t, cadence.Await(t.Context(), func(done func(error)) {
+			part.Configure(new(repository.DefaultConfig()), func(_ *repository.Results, err error) { done(err) })
+		}))
 		s.command(part, func(b *repository.EntryBuilder) {
-			c := repository.DefaultConfig()
-			b.AddConfigure(&c)
 			g := repository.DefaultGroupConfig("g")
 			g.ID = 1
 			b.AddSetGroup(&g)

@@ -71,7 +71,6 @@ update_and_secure() {
 	echo "-- the clients change to a key and TLS, and the nodes to TLS among themselves"
 	export WAYSTATION_TLS_CA=$certs/node-ca.pem WAYSTATION_KEY_FILE=$work/admin.key
 	"$new" key create load --allow admin > "$work/load.key" 2> "$work/key.txt" || fail "no key was created: $(cat "$work/key.txt")"
-	! "$new" status | grep -q '^feature level *[0-8] of' || fail "the first key did not raise the feature level"
 	keyless=("${!running[@]}") loader=load_with_key load_started=-$load_seconds
 	roll_in --tls-optional --peer-tls connect
 	finish_loads "${keyless[@]}"

@@ -1,15 +1,16 @@
 #!/usr/bin/env bash
-# Tests a rolling update from the released build to this one, as docs/operate/upgrades.md describes it.
-# Three nodes of the released build get packets, dead letters, a result and a backup. They are then
-# replaced one at a time, changed back, and replaced again, under load from a client of that build.
-# Afterwards all data must be in the default namespace, the replicas must agree, the first namespace
+# Tests an update from a released build to this one, as docs/operate/upgrades.md describes it.
+# Three nodes of the released build get packets, dead letters, a result and a backup. From the previous release, they are then
+# replaced one at a time, changed back, and replaced again, under load from a client of that build. From an older one,
+# a single new node must refuse to start, and then all nodes are killed and replaced together.
+# Afterwards all data must be in the default namespace, the replicas must agree, only the upgrade
 # must close the way back, a backlog must survive outside the log, and the backup must restore.
 # With SECURE=1 the nodes do not go back, but get keys and TLS: see update-secure.sh.
 # Needs the git history; uses free loopback ports.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 
-released=${RELEASED:-0.1.0}
+released=${RELEASED:-0.6.0}
 commit=$(bash systemtest/docs/commit.sh "$released")
 work=$(mktemp -d)
 declare -A nodes
@@ -160,8 +161,28 @@ update_and_go_back() {
 	finish_load
 }
 
+kill_and_update() {
+	echo "-- one node of this build refuses to start, and its folder still serves $released"
+	end 2
+	start "$new" 2
+	for _ in $(seq 600); do kill -0 "${nodes[2]}" 2> /dev/null || break; sleep 0.1; done
+	! kill -0 "${nodes[2]}" 2> /dev/null && grep -q 'stop all nodes' "$work/node-2.log" || fail "a node of this build has started beside $released"
+	start "$old" 2
+	"$old" status --wait 90s --copies 3 > /dev/null || fail "the refused start has changed the cluster"
+	echo "-- all nodes are killed after a load, and start with this build"
+	"$work/load" --target "$addresses" --workload synthetic --rate 500 --duration 5s --warmup 1s > "$work/load.txt" 2>&1 || fail "$(cat "$work/load.txt")"
+	"$old" send --repo update/between --id once "$work/packet-aa" > /dev/null
+	kill -KILL "${nodes[@]}"
+	wait "${nodes[@]}" 2> /dev/null || true
+	for n in 0 1 2; do start "$new" "$n"; done
+	"$new" status --wait 90s --copies 3 > /dev/null || fail "the cluster did not start with this build"
+	"$new" send --repo update/between --id once "$work/packet-aa" | grep -q duplicate || fail "the last packet before the kill is gone"
+}
+
 loads=0
-if [ -n "${SECURE:-}" ]; then
+if [ "${released_format:-0}" -lt $(($(newest_format docs) - 1)) ]; then
+	kill_and_update
+elif [ -n "${SECURE:-}" ]; then
 	source systemtest/docs/update-secure.sh
 	update_and_secure
 else
@@ -172,8 +193,8 @@ echo "-- everything is there"
 agree "$new" "after the update"
 [ "$("$new" result update/answer question --group answers)" = "the answer" ] || fail "the result is gone"
 [ "$(dead "$new")" = 40 ] || fail "dead letters are gone"
-"$new" namespace create acme > /dev/null || fail "the first new feature was refused"
-! "$new" status | grep -q '^feature level *[0-7] of' || fail "a namespace did not raise the feature level"
+"$new" namespace create acme > /dev/null || fail "a namespace was refused"
+way_back open
 "$new" upgrade --yes > /dev/null || fail "the upgrade was refused"
 way_back closed
 [ "$("$new" group list --namespace acme | wc -l)" = 1 ] || fail "groups are in another namespace than default"

@@ -9,10 +9,6 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// releasedLevels are the feature levels of the releases (docs/reference/versions.md). From an older level, the first use of
-// each feature raises the cluster step by step, until the queues of SQS need level 17.
-var releasedLevels = []uint32{4, 9, 12, 17, 18}
-
 // level returns the cluster's feature level.
 func (u *randomUser) level() (level uint32) {
 	u.callAsRoot("describe the cluster", func(ctx context.Context, api waystationv1.WaystationClient) error {

@@ -142,10 +142,6 @@ func (e *pushEpisode) settle(how string) {
 		status := e.do("POST", "/v1/groups/"+e.group+"/settle", map[string]any{"settlements": []jsonSettlement{s}}, &struct{}{}, http.StatusConflict)
 		e.require((status == http.StatusOK) == l.leased || how == "release", "the settlement has the status %d", status)
 	}
-	u, leasedAt := e.w.u, e.lease.LeaseExpiresAt.Add(-episodeTime)
-	if e.rate.limit+e.budget.limit > 0 && u.oldRules.overlaps(leasedAt, time.Now()) && u.splits.overlaps(leasedAt, time.Now()) {
-		e.ended = true // below feature level 18, a split may lose the lease's refund
-	}
 	if e.lease = nil; !l.leased || e.ended {
 		return
 	}

@@ -62,7 +62,7 @@ func (u *randomUser) checkTenants(g *groupLedger, x applied[tenants]) {
 		// partition has no leader for a long time.
 		u.checkLimits(g.name+", "+owner, ofTenant, l, slices.DeleteFunc(g.callsWithin(x.span), func(r countedCall) bool {
 			from := r.leasedFrom.Add(-recoveryTime)
-			return !strings.HasPrefix(r.d.RepoID, owner+"/") || r.hold > 0 && u.oldRules.overlaps(from, r.begun) || u.outages.overlaps(from, r.begun)
+			return !strings.HasPrefix(r.d.RepoID, owner+"/") || u.outages.overlaps(from, r.begun)
 		}))
 	}
 }

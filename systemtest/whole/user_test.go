@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/waystation/waystation/client"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/loadtest/bank"
 	"github.com/waystation/waystation/node/config"
 )
@@ -75,7 +76,7 @@ func runRandomUser(t *testing.T, seed uint64, unrest time.Duration, logger *slog
 	}
 	var level uint32
 	if seed%5 == 3 {
-		level = releasedLevels[seed/5%uint64(len(releasedLevels))]
+		level = feature.Oldest
 	}
 	if seed%5 == 2 {
 		u.cluster = newCluster(t, pick(rng, 1, 1, 3), rng, logger, settings)

@@ -4,8 +4,12 @@
 // request's field. So the code checks the level for each behaviour, and keeps the old rule too.
 package feature
 
-// Newest is the level of a new cluster. A release adds at most one level.
-const Newest = 20
+const (
+	// Oldest is the lowest level at which a node serves. It is the newest level of the previous release.
+	Oldest = 19
+	// Newest is the level of a new cluster. A release adds at most one level.
+	Newest = 20
+)
 
 // The behaviours. A cluster's level is stored on disk: never change the number of a behaviour that was released.
 const (

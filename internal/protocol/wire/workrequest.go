@@ -5,20 +5,18 @@ import "google.golang.org/protobuf/encoding/protowire"
 // The functions of this file each append one field of a WorkRequest. Any sequence of such fields is
 // a valid request.
 
-// Limits of a settlement. Below feature.Sends, it may publish only MaxOldNextPackets and MaxOldNextBytes.
+// Limits of a settlement.
 const (
 	// MaxNextPackets is the maximum number of packets that one settlement may publish, and of timers that it may cancel.
-	MaxNextPackets    = 1000
-	MaxOldNextPackets = 16
+	MaxNextPackets = 1000
 	// MaxNextBytes limits the total encoded size of the packets that one settlement publishes.
-	MaxNextBytes    = 4 << 20
-	MaxOldNextBytes = 1 << 20
+	MaxNextBytes = 4 << 20
 	// MaxStateBytes limits a repository's state, and a checkpoint.
 	MaxStateBytes = 256 << 10
 )
 
 // MovedAsDead is the error text of a settlement with the outcome DONE whose packet has failed for good, and was copied to a dead-letter
-// queue. It changes only the metrics, so it needs no feature level: older nodes ignore the text of such a settlement.
+// queue. It changes only the metrics.
 const MovedAsDead = "moved to a dead-letter queue"
 
 // SettlementFields are the fields of a Settlement to encode. Strings must be UTF-8.

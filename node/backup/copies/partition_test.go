@@ -40,8 +40,9 @@ func withPartitions(t *testing.T, kv storage.KV) *Copies {
 
 	settings, raw, done := repository.DefaultConfig(), make([]byte, 1<<20), make(chan error)
 	settings.Version = 1
+	relay.Partition(1).Configure(&settings, func(*repository.Results, error) {})
+	time.Sleep(time.Second)
 	relay.Partition(1).Command(func(b *repository.EntryBuilder) {
-		b.AddConfigure(&settings)
 		b.BeginPublish()
 		b.BeginRepo([]byte("r"))
 		for range 2 {
@@ -102,7 +103,7 @@ func TestBackupAsksAgainWhileAPartitionStaysSealed(t *testing.T) {
 			return map[identity.NodeID]*peerv1.ReportResponse{c.cfg.Self: {Groups: []*peerv1.GroupReport{{Group: 2, Term: 1}}}}
 		}}
 		settings := repository.DefaultConfig()
-		settings.Version, settings.FeatureLevel = 2, feature.Splits
+		settings.Version, settings.FeatureLevel = 2, feature.Newest
 		c.cfg.Partition(1).Command(func(b *repository.EntryBuilder) { b.AddConfigure(&settings); b.AddSeal() }, func(*repository.Results, error) {})
 		time.Sleep(time.Second)
 		err := c.Export(t.Context(), 2, func(*waystationv1.ExportGroupResponse) error { return nil })

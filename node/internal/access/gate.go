@@ -32,7 +32,7 @@ type Cluster interface {
 	// Confirm waits until View includes all changes that were made before the call. If that takes more than a few
 	// seconds, it returns a *refuse.Refusal. Concurrent calls share one request to meta's leader.
 	Confirm(ctx context.Context) error
-	// PutAccess raises the feature level if necessary, and is otherwise as in meta.Calls.
+	// PutAccess is as in meta.Calls.
 	PutAccess(ctx context.Context, p meta.PutAccess) (revision uint64, err error)
 	// NoteAccessUse is as in meta.Calls.
 	NoteAccessUse(ctx context.Context, uses []meta.AccessUse) error

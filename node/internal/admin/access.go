@@ -10,7 +10,6 @@ import (
 
 	"github.com/waystation/waystation/cluster/meta"
 	"github.com/waystation/waystation/internal/protocol/apikey"
-	"github.com/waystation/waystation/internal/protocol/feature"
 	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 	"github.com/waystation/waystation/node/internal/access"
@@ -31,20 +30,7 @@ func (x *Access) Confirm(ctx context.Context) error {
 
 // PutAccess implements access.Cluster.
 func (x *Access) PutAccess(ctx context.Context, p meta.PutAccess) (revision uint64, err error) {
-	if err := x.admin.raiseClusterLevel(ctx, feature.Keys, "a key or a limit"); err != nil { // the partitions need not wait for the level
-		return 0, err
-	}
 	return x.admin.Calls.PutAccess(ctx, p)
-}
-
-// AllowSigners implements keys.Cluster.
-func (x *Access) AllowSigners(ctx context.Context) error {
-	return x.admin.raiseClusterLevel(ctx, feature.Queues, "a key for SQS")
-}
-
-// AllowDeclarations implements keys.Cluster.
-func (x *Access) AllowDeclarations(ctx context.Context) error {
-	return x.admin.raiseClusterLevel(ctx, feature.Declarations, "an issuer, a rule or a declared key")
 }
 
 // SecretTaken implements keys.Cluster.

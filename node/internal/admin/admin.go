@@ -17,6 +17,7 @@ import (
 	"github.com/waystation/waystation/cluster/identity"
 	"github.com/waystation/waystation/cluster/logclock"
 	"github.com/waystation/waystation/cluster/meta"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	"github.com/waystation/waystation/internal/protocol/partition"
 	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
@@ -123,9 +124,8 @@ type Admin struct {
 	groupControl *groupcontrol.Control
 	lastBackup   *lastBackup
 
-	timedOutPoll    atomic.Pointer[timedOutPoll]   // the latest call of PollWorkers that timed out
-	unusedSoon      atomic.Pointer[[]census.Usage] // the result of the latest check for unused groups
-	levelEverywhere atomic.Uint32                  // meta and all partitions are known to have this feature level
+	timedOutPoll atomic.Pointer[timedOutPoll]   // the latest call of PollWorkers that timed out
+	unusedSoon   atomic.Pointer[[]census.Usage] // the result of the latest check for unused groups
 
 	// Only Reconcile uses the fields below.
 	lastUnusedCheck time.Time
@@ -234,13 +234,19 @@ func (a *Admin) Reconcile(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, reconcileTimeout)
 	defer cancel()
 	v := a.Meta.View()
-	err := configurePartitions(ctx, a.Relay, a.Founder && v.Created(), &a.Settings.Seed, v.Cluster.FeatureLevel)
+	if v.Cluster.FeatureLevel < feature.Oldest {
+		return nil // the cluster does not exist yet, or waits for RaiseToOldestLevel
+	}
+	err := configurePartitions(ctx, a.Relay, a.Founder, &a.Settings.Seed, v.Cluster.FeatureLevel)
+	if err == nil {
+		err = a.followFeatureLevel(ctx, feature.Oldest) // until then, a partition refuses the groups
+	}
 	a.flagsCompared = a.flagsCompared || a.logIgnoredFlags()
 	if err == nil {
 		err = a.ConsumerGroups.reconcile(ctx)
 	}
 	if err == nil {
-		err = a.followFeatureLevel(ctx) // last, so that a stalled partition does not delay the groups
+		err = a.followFeatureLevel(ctx, v.Cluster.FeatureLevel) // last, so that a stalled partition does not delay the groups
 	}
 	a.deleteUnusedGroups(ctx)
 	return err

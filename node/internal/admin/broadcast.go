@@ -13,7 +13,6 @@ import (
 	"github.com/waystation/waystation/actors"
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/cluster/identity"
-	"github.com/waystation/waystation/cluster/meta"
 	"github.com/waystation/waystation/internal/cadence"
 	"github.com/waystation/waystation/internal/parallel"
 	"github.com/waystation/waystation/internal/protocol/namespace"
@@ -129,19 +128,12 @@ func (b *partitionBroadcaster) proposeInLed(ctx context.Context, q *peerv1.Sprea
 	if err != nil {
 		return nil, err
 	}
-	apply := applyCommand
-	if q.GetDroppedGroup() != 0 {
-		apply = applyDropCommand
-	}
 	led := slices.DeleteFunc(slices.Clone(b.admin.Relay.Partitions()), func(p *actors.Partition) bool { _, leads := p.Leading(); return !leads })
-	errs := parallel.Each(led, func(p *actors.Partition) (err error) {
-		if len(q.GetCatalog().GetNamespaces()) > 0 {
-			err = b.admin.prepareForNamespaces(ctx, p)
+	errs := parallel.Each(led, func(p *actors.Partition) error {
+		if has(p) {
+			return nil
 		}
-		if err == nil && !has(p) {
-			err = apply(ctx, p, add)
-		}
-		return err
+		return applyCommand(ctx, p, add)
 	})
 	for i, p := range led {
 		if errs[i] == nil {
@@ -161,11 +153,7 @@ func (s *PeerService) Spread(ctx context.Context, q *peerv1.SpreadRequest) (*pee
 	if len(out.GetDone()) == 0 {
 		return out, nil
 	}
-	groups := q.GetCatalog().GetGroups()
-	if q.GetGroup() != nil {
-		groups = []*peerv1.Group{q.GetGroup()}
-	}
-	for _, g := range groups {
+	for _, g := range catalogOf(q).GetGroups() {
 		if cfg, err := decodePeerGroup(g); err == nil { // applyLocal has decoded it too
 			s.admin.delivery.UpdateGroup(cfg)
 		}
@@ -183,16 +171,8 @@ func (b *partitionBroadcaster) commandFor(q *peerv1.SpreadRequest) (has func(*ac
 	case *peerv1.SpreadRequest_Fence:
 		never := func(*actors.Partition) bool { return false }
 		return never, func(b *repository.EntryBuilder) { b.AddFence(x.Fence.GetProducer(), x.Fence.GetEpoch()) }, nil
-	case *peerv1.SpreadRequest_Group:
-		c, err := decodePeerGroup(x.Group)
-		if err != nil {
-			return nil, nil, err
-		}
-		gone := b.admin.Meta.View().GroupDeleted(x.Group.GetId()) // the sender has not seen the deletion yet
-		one := &catalog{groups: []repository.GroupConfig{c}}
-		return func(p *actors.Partition) bool { return gone || one.isIn(p) }, one.add, nil
-	case *peerv1.SpreadRequest_Catalog:
-		c, err := decodeCatalog(x.Catalog, b.admin.Meta.View())
+	case *peerv1.SpreadRequest_Catalog, *peerv1.SpreadRequest_Group:
+		c, err := decodeCatalog(catalogOf(q), b.admin.Meta.View())
 		if err != nil {
 			return nil, nil, err
 		}
@@ -210,12 +190,6 @@ func (b *partitionBroadcaster) commandFor(q *peerv1.SpreadRequest) (has func(*ac
 // servesGroup reports whether a partition has a consumer group and has not dropped it.
 func servesGroup(p *actors.Partition, id repository.GroupID) bool {
 	return repository.Read(p, func(m *repository.View) bool { _, ok := m.GroupVersion(id); return ok })
-}
-
-func groupRequest(g meta.ConsumerGroup) *peerv1.SpreadRequest {
-	return &peerv1.SpreadRequest{What: &peerv1.SpreadRequest_Group{
-		Group: &peerv1.Group{Id: g.ID, Name: []byte(g.Name), Version: uint64(g.Version), Settings: g.Settings},
-	}}
 }
 
 func dropRequest(id uint32) *peerv1.SpreadRequest {

@@ -7,7 +7,6 @@ import (
 	"github.com/waystation/waystation/actors/query"
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
@@ -48,17 +47,6 @@ type withdrawal struct {
 	group     string // if set, the packet is cancelled only in the group with this stored name
 }
 
-// The method feature returns the feature level that this kind of cancel or erase needs, and the operation's name for error messages.
-func (w withdrawal) feature() (level uint32, what string) {
-	switch {
-	case w.erase:
-		return feature.Managed, "erasing a packet"
-	case w.group != "":
-		return feature.CancelInGroup, "cancelling a packet in one group"
-	}
-	return feature.Managed, "cancelling a packet"
-}
-
 // withdraw cancels or erases a packet at its partition's leader. repo is any spelling of a plain name.
 func (a *Admin) withdraw(ctx context.Context, repo string, name query.PacketName, w withdrawal) (_ *peerv1.CancelResponse, resolvedRepo string, _ error) {
 	if err := checkWithdrawal(repo, name); err != nil {
@@ -66,13 +54,6 @@ func (a *Admin) withdraw(ctx context.Context, repo string, name query.PacketName
 	}
 	repo, err := a.spellings.Resolve(ctx, repo)
 	if err != nil {
-		return nil, "", err
-	}
-	level, what := w.feature()
-	if w.chain { // all nodes must know the field, but the cluster's level need not rise
-		level, what = feature.Tenants, "cancelling a chain"
-	}
-	if err := checkSupport(a.Meta.View(), level, what); err != nil { // a leader with an older version lacks the call, or ignores the group
 		return nil, "", err
 	}
 	q := &peerv1.CancelRequest{
@@ -101,8 +82,7 @@ func checkWithdrawal(repo string, name query.PacketName) error {
 	return refuse.CheckRepository(repo)
 }
 
-// withdrawLocally cancels or erases a packet of a partition that this node leads. A mistyped name, or a
-// cancel that comes too late, does not raise the feature level.
+// withdrawLocally cancels or erases a packet of a partition that this node leads.
 func (a *Admin) withdrawLocally(ctx context.Context, q *peerv1.CancelRequest) (*peerv1.CancelResponse, error) {
 	repo, name := string(q.GetRepo()), query.PacketName{Seq: repository.Seq(q.GetSequence()), ID: q.GetPacketId(), OrSequence: q.GetOrSequence()}
 	w := withdrawal{erase: q.GetErase(), group: string(q.GetGroup())}
@@ -110,18 +90,6 @@ func (a *Admin) withdrawLocally(ctx context.Context, q *peerv1.CancelRequest) (*
 	if w.group != "" {
 		var err error
 		if group, err = a.queries.GroupID(w.group); err != nil {
-			return nil, err
-		}
-	}
-	if level, what := w.feature(); levelOf(a.Relay.Partition(a.Relay.PartitionOf(q.GetRepo()))) < level {
-		seq, stored, err := a.queries.Find(ctx, repo, name)
-		if err != nil {
-			return nil, err
-		}
-		if !stored && !w.erase {
-			return &peerv1.CancelResponse{Sequence: uint64(seq)}, nil
-		}
-		if err := a.requireLevel(ctx, level, what); err != nil {
 			return nil, err
 		}
 	}

@@ -1,20 +1,17 @@
 package admin
 
 import (
-	"context"
-	"fmt"
 	"slices"
 
 	"github.com/waystation/waystation/actors"
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/cluster/meta"
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
 )
 
 // A catalog is a set of namespaces and consumer groups that a partition applies in one entry. The namespaces are
-// applied first. Nodes send catalogs to each other only at feature level feature.Managed or higher.
+// applied first.
 
 // The limits of a catalog. It exceeds maxCatalogBytes by at most one group's settings.
 const (
@@ -28,17 +25,14 @@ func catalogRequest(namespaces []meta.Namespace, groups []meta.ConsumerGroup) *p
 		c.Namespaces = append(c.Namespaces, &peerv1.Namespace{Id: uint32(n.ID), Name: n.Name, Version: n.Version, Settings: n.Settings})
 	}
 	for _, g := range groups {
-		c.Groups = append(c.Groups, groupRequest(g).GetGroup())
+		c.Groups = append(c.Groups, &peerv1.Group{Id: g.ID, Name: []byte(g.Name), Version: uint64(g.Version), Settings: g.Settings})
 	}
 	return &peerv1.SpreadRequest{What: &peerv1.SpreadRequest_Catalog{Catalog: c}}
 }
 
 // groupsRequest builds the request that tells the partitions about the groups and their namespaces. It omits a group whose namespace is not
-// in v. If the feature level is below feature.Managed, pass exactly one group, because older nodes accept only one per request.
+// in v.
 func groupsRequest(v *meta.View, groups []meta.ConsumerGroup) *peerv1.SpreadRequest {
-	if len(groups) == 1 && !namespace.IsQualified(groups[0].Name) {
-		return groupRequest(groups[0])
-	}
 	var namespaces []meta.Namespace
 	var kept []meta.ConsumerGroup
 	for _, g := range groups {
@@ -52,6 +46,14 @@ func groupsRequest(v *meta.View, groups []meta.ConsumerGroup) *peerv1.SpreadRequ
 		}
 	}
 	return catalogRequest(namespaces, kept)
+}
+
+// catalogOf returns a request's catalog, or nil. A node of 0.6.0 sends a single group of the default namespace without one.
+func catalogOf(q *peerv1.SpreadRequest) *peerv1.Catalog {
+	if g := q.GetGroup(); g != nil {
+		return &peerv1.Catalog{Groups: []*peerv1.Group{g}}
+	}
+	return q.GetCatalog()
 }
 
 func dropNamespaceRequest(id namespace.ID) *peerv1.SpreadRequest {
@@ -120,25 +122,4 @@ func (c *catalog) add(b *repository.EntryBuilder) {
 
 func servesNamespace(p *actors.Partition, id namespace.ID) bool {
 	return repository.Read(p, func(m *repository.View) bool { _, _, ok := m.Namespace(id); return ok })
-}
-
-// prepareForNamespaces makes sure that a partition that this node leads has the cluster's settings and
-// meta's feature level. After a restore or a recovery it may lack both.
-func (a *Admin) prepareForNamespaces(ctx context.Context, p *actors.Partition) error {
-	ready := func() bool { return levelOf(p) >= feature.Managed }
-	if ready() {
-		return nil
-	}
-	if level := a.Meta.View().Cluster.FeatureLevel; level >= feature.Managed {
-		if err := a.MarkFolder(level); err != nil {
-			return err
-		}
-		if err := configurePartitions(ctx, a.Relay, a.Founder, &a.Settings.Seed, level); err != nil {
-			return err
-		}
-		if err := raisePartitionLevels(ctx, []*actors.Partition{p}, uint64(level)); err != nil || ready() {
-			return err
-		}
-	}
-	return fmt.Errorf("partition %d is not at feature level %d yet", a.Relay.Layout().Number(p.ID()), feature.Managed)
 }

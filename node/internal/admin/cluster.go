@@ -13,10 +13,10 @@ import (
 	"github.com/waystation/waystation/cluster/identity"
 	"github.com/waystation/waystation/cluster/meta"
 	"github.com/waystation/waystation/internal/cadence"
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
+	"github.com/waystation/waystation/node/backup"
 	"github.com/waystation/waystation/node/internal/access"
 	"github.com/waystation/waystation/node/internal/api"
 	"github.com/waystation/waystation/storage"
@@ -32,7 +32,6 @@ func (a *Admin) OpenProducer(ctx context.Context, q *waystationv1.OpenProducerRe
 		return nil, &refuse.Refusal{Code: refuse.CodeInvalidArgument, Field: "producer", Message: "must be 1 to 128 bytes of UTF-8"}
 	}
 	producer = namespace.FromContext(ctx).ID.Qualify(producer)
-	reserves := a.Meta.View().Cluster.FeatureLevel >= feature.ReservedEpochs // read first, because the level may rise during the call
 	epoch, err := a.Calls.OpenProducer(ctx, producer)
 	if errors.Is(err, meta.ErrNoNamespace) {
 		return nil, refuse.NamespaceDeleted
@@ -44,12 +43,9 @@ func (a *Admin) OpenProducer(ctx context.Context, q *waystationv1.OpenProducerRe
 		return nil, err
 	}
 	fence := &peerv1.SpreadRequest{What: &peerv1.SpreadRequest_Fence{Fence: &peerv1.Fence{Producer: []byte(producer), Epoch: epoch}}}
-	out := &waystationv1.OpenProducerResponse{Producer: q.GetProducer(), Epoch: epoch}
-	if reserves {
-		out.LastEpoch = meta.LastReserved(epoch)
-		// Epochs count microseconds. If they ran ahead of the clock, a cluster that has lost the name's record would assign them again.
-		cadence.Sleep(ctx, time.Duration(out.LastEpoch-epoch+1)*time.Microsecond)
-	}
+	out := &waystationv1.OpenProducerResponse{Producer: q.GetProducer(), Epoch: epoch, LastEpoch: meta.LastReserved(epoch)}
+	// Epochs count microseconds. If they ran ahead of the clock, a cluster that has lost the name's record would assign them again.
+	cadence.Sleep(ctx, time.Duration(out.GetLastEpoch()-epoch+1)*time.Microsecond)
 	return out, a.broadcaster.broadcast(ctx, fence)
 }
 
@@ -66,10 +62,18 @@ func (a *Admin) Verify(ctx context.Context, limit time.Duration) (*waystationv1.
 	return out, names.Wrap(err)
 }
 
-// Export implements api.Cluster.
+var refusedWithoutCut = refuse.Invalid("group", "uses sends, so all partitions must be exported at one cut: update the program that runs `backup`")
+
+// Export implements api.Cluster. A single partition that uses sends gets only its head, which tells the caller to ask for a cut.
 func (a *Admin) Export(ctx context.Context, group uint32, send func(*waystationv1.ExportGroupResponse) error) error {
 	ctx = api.Forwarding(ctx, namespace.Default, access.FromContext(ctx).KeyID())
-	return a.Names.Wrap(a.Copies.Export(ctx, storage.RaftGroupID(group), send))
+	return a.Names.Wrap(a.Copies.Export(ctx, storage.RaftGroupID(group), func(r *waystationv1.ExportGroupResponse) error {
+		err := send(r)
+		if err == nil && r.GetHead().GetUsesSends() && group != backup.AllPartitions {
+			return refusedWithoutCut
+		}
+		return err
+	}))
 }
 
 // DrainNode implements api.Cluster.

@@ -19,21 +19,18 @@ var errVoided = errors.New("proposed in another term")
 // applyCommand proposes the command that add builds, and waits until the partition has applied it.
 // It retries until ctx ends or the partition is sealed, so the command must be idempotent.
 func applyCommand(ctx context.Context, p *actors.Partition, add func(*repository.EntryBuilder)) error {
-	return applyThrough(ctx, p, p.Command, add)
+	return applyThrough(ctx, p, func(done func(*repository.Results, error)) { p.Command(add, done) })
 }
 
-// applyDropCommand is applyCommand for [actors.Partition.DropCommand].
-func applyDropCommand(ctx context.Context, p *actors.Partition, add func(*repository.EntryBuilder)) error {
-	return applyThrough(ctx, p, p.DropCommand, add)
+// applySettings is applyCommand for [actors.Partition.Configure].
+func applySettings(ctx context.Context, p *actors.Partition, c *repository.Config) error {
+	return applyThrough(ctx, p, func(done func(*repository.Results, error)) { p.Configure(c, done) })
 }
 
-// commandQueue is a partition's Command or DropCommand.
-type commandQueue func(add func(*repository.EntryBuilder), done func(*repository.Results, error))
-
-func applyThrough(ctx context.Context, p *actors.Partition, queue commandQueue, add func(*repository.EntryBuilder)) error {
+func applyThrough(ctx context.Context, p *actors.Partition, queue func(done func(*repository.Results, error))) error {
 	for {
 		err := cadence.Await(ctx, func(done func(error)) {
-			queue(add, func(r *repository.Results, err error) {
+			queue(func(r *repository.Results, err error) {
 				if err == nil && r.Void {
 					err = errVoided
 				}

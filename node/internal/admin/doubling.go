@@ -1,22 +1,17 @@
 package admin
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/cluster/meta"
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/partition"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
 // This file has the operator's calls for more partitions. They only record the request in meta. Package split carries it out.
-
-// doublingFeature names the feature in refusals and in the log.
-const doublingFeature = "a doubling of the partitions"
 
 // DoublePartitions starts a doubling, or continues one that was stopped.
 func (a *Admin) DoublePartitions(ctx context.Context, q *waystationv1.DoublePartitionsRequest) (out *waystationv1.DoublePartitionsResponse, err error) {
@@ -26,15 +21,10 @@ func (a *Admin) DoublePartitions(ctx context.Context, q *waystationv1.DoublePart
 			return err
 		}
 		wanted = int(out.GetTarget()) // a concurrent request may complete this doubling before the next attempt
-		if q.GetDryRun() {
-			if v.Cluster.FeatureLevel < feature.Splits {
-				raises := fmt.Sprintf("the doubling raises the feature level to %d: older versions can then no longer run in this cluster", feature.Splits)
-				out.Warning = joinWarnings(raises, out.GetWarning())
-			}
-			return nil
+		if !q.GetDryRun() {
+			d.Target = uint16(wanted)
 		}
-		d.Target = uint16(wanted)
-		return a.requireLevel(ctx, feature.Splits, doublingFeature)
+		return nil
 	})
 	return out, err
 }
@@ -63,7 +53,7 @@ func (a *Admin) planDoubling(ctx context.Context, v *meta.View, wanted int) (*wa
 	if err != nil {
 		return nil, err
 	}
-	out.Started, out.Warning = true, warnOfLevel(v, needs)
+	out.Started = true
 	out.Disks, err = checkDisks(v, needs)
 	return out, err
 }
@@ -102,19 +92,15 @@ func (a *Admin) SetAutoDoubling(ctx context.Context, q *waystationv1.SetAutoDoub
 		if limit == 0 {
 			return nil
 		}
-		l, tooLow := v.Cluster.Layout(), ""
+		l := v.Cluster.Layout()
 		if next := l.Doubled().Count(); next > limit {
-			tooLow = fmt.Sprintf("the limit allows no further doubling: the cluster has %d partitions, and the next doubling leads to %d", l.Count(), next)
+			out.Warning = fmt.Sprintf("the limit allows no further doubling: the cluster has %d partitions, and the next doubling leads to %d", l.Count(), next)
 		}
 		for l.Doubled().Count() <= limit {
 			l = l.Doubled()
 		}
-		needs, err := a.measureSplits(ctx, v, l.Count())
-		if err != nil {
-			return err
-		}
-		out.Warning = cmp.Or(tooLow, warnOfLevel(v, needs))
-		return a.requireLevel(ctx, feature.Splits, doublingFeature)
+		_, err := a.measureSplits(ctx, v, l.Count())
+		return err
 	})
 }
 

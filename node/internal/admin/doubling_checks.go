@@ -11,7 +11,6 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/cluster/identity"
 	"github.com/waystation/waystation/cluster/meta"
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
@@ -25,19 +24,16 @@ const measureTimeout = 3 * time.Second
 
 type splitNeeds = map[identity.NodeID]*peerv1.MeasureSplitResponse
 
-// measureSplits asks all members what a doubling needs. It refuses if a member is too old or does not answer, or if the cluster's
+// measureSplits asks all members what a doubling needs. It refuses if a member does not answer, or if the cluster's
 // settings do not allow the given number of partitions.
 func (a *Admin) measureSplits(ctx context.Context, v *meta.View, partitions int) (splitNeeds, error) {
-	if err := checkSupport(v, feature.Splits, doublingFeature); err != nil {
-		return nil, err
-	}
 	ctx, cancel := context.WithTimeout(ctx, a.Member.Allow(measureTimeout))
 	defer cancel()
 	needs, _ := peers.Ask(ctx, a.Member.All(), peerv1.PeerClient.MeasureSplit, a.Peer.MeasureSplit, &peerv1.MeasureSplitRequest{})
 	if silent := membersWhere(v, func(x *meta.Node) bool { return needs[x.ID] == nil }); silent != "" {
 		return nil, &refuse.Refusal{
 			Code: refuse.CodeUnavailable, RetryAfter: time.Second,
-			Message: fmt.Sprintf("%s needs an answer from all nodes for its checks: start or remove %s", doublingFeature, silent),
+			Message: fmt.Sprintf("a doubling of the partitions needs an answer from all nodes for its checks: start or remove %s", silent),
 		}
 	}
 	return needs, checkRetention(needs, partitions)
@@ -104,24 +100,4 @@ func (s *PeerService) MeasureSplit(context.Context, *peerv1.MeasureSplitRequest)
 func storedBytes(m *repository.View) (bytes int64) {
 	m.EachNamespace(func(id namespace.ID, _ uint64) { bytes += int64(m.NamespaceStoredBytes(id)) })
 	return bytes
-}
-
-// warnOfLevel returns what the operator must know before a cluster at an older feature level doubles, or "".
-func warnOfLevel(v *meta.View, needs splitNeeds) string {
-	if v.Cluster.FeatureLevel >= feature.SplitCharges {
-		return ""
-	}
-	harm := "can charge an open lease twice to its group's limits"
-	for _, x := range needs {
-		if x.GetRetentionBytes() != 0 {
-			harm = "makes dead letters of the packets above a new partition's share of --retention-bytes, and " + harm
-			break
-		}
-	}
-	return fmt.Sprintf("below feature level %d, a doubling %s: run `waystation upgrade --yes` first", feature.SplitCharges, harm)
-}
-
-// joinWarnings omits the empty ones.
-func joinWarnings(list ...string) string {
-	return strings.Join(slices.DeleteFunc(list, func(s string) bool { return s == "" }), "; ")
 }

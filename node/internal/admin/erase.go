@@ -12,7 +12,6 @@ import (
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/cluster/meta"
 	"github.com/waystation/waystation/internal/cadence"
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	"github.com/waystation/waystation/internal/protocol/partition"
 	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
@@ -106,7 +105,7 @@ func (a *Admin) eraseEverywhere(ctx context.Context, q *waystationv1.ErasePacket
 		return erasedIn{x, repo, resolved}, err
 	}
 	var first erasedIn
-	mayForget, maxID := a.Meta.View().Cluster.FeatureLevel >= feature.EraseByID, wire.DefaultLimits().PacketID
+	maxID := wire.DefaultLimits().PacketID
 	switch {
 	case !q.GetForgotten():
 		first, err = api.FindPacket(ctx, a.listings, q, erase)
@@ -114,8 +113,6 @@ func (a *Admin) eraseEverywhere(ctx context.Context, q *waystationv1.ErasePacket
 		err = refuse.Invalid("forgotten", "is only for an id: leave it out")
 	case len(q.GetPacketId()) > maxID:
 		err = refuse.Invalid("packet_id", fmt.Sprintf("has more than %d bytes, so no packet had it: give the id from the receipt", maxID))
-	case !mayForget:
-		err = refuse.Invalid("forgotten", "needs a higher feature level: update all nodes, and then run `waystation upgrade`")
 	default:
 		var imported string
 		if imported, err = api.ImportedRepoOf(ctx, a.listings, q); err == nil {
@@ -132,7 +129,7 @@ func (a *Admin) eraseEverywhere(ctx context.Context, q *waystationv1.ErasePacket
 	if first.repo == other {
 		other = q.GetRepoId()
 	}
-	w.forgotten = mayForget
+	w.forgotten = true
 	second, err := erase(other, id)
 	if api.IsNoUnordered(err) {
 		return []erasedIn{first}, nil

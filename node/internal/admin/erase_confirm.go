@@ -134,11 +134,8 @@ func (c *confirmer) ask(ctx context.Context, n identity.NodeID, q *peerv1.Confir
 }
 
 func failureReason(err error) string {
-	switch status.Code(err) {
-	case codes.Unavailable, codes.DeadlineExceeded:
+	if code := status.Code(err); code == codes.Unavailable || code == codes.DeadlineExceeded {
 		return "it does not answer: start it, or remove it from the cluster and wipe its disk"
-	case codes.Unimplemented:
-		return "its version cannot erase: update it"
 	}
 	return fmt.Sprintf("it could not be asked: %s", status.Convert(err).Message())
 }

@@ -15,9 +15,8 @@ func (a *Admin) newGroupControl() *groupcontrol.Control {
 		Cluster: a.Member.Membership().Cluster.String(), CallLeader: a.router.CallLeader, Group: a.GroupID, NowMs: a.Clock.NowMs,
 		Layout: a.Relay.Layout, Partition: func(id repository.PartitionID) groupcontrol.Partition { return a.Relay.Partition(id) },
 		FeatureLevel: func() uint32 { return a.Meta.View().Cluster.FeatureLevel },
-		RequireLevel: a.requireLevel, Repository: a.locateRepository, Unordered: a.listings,
-		CheckSupport: func(level uint32, what string) error { return checkSupport(a.Meta.View(), level, what) },
-		Settings:     a.groupSettings, WhyWaiting: a.delivery.WhyWaiting, RecheckTenants: a.delivery.RecheckTenants,
+		SpreadLevel:  a.spreadLevel, Repository: a.locateRepository, Unordered: a.listings,
+		Settings: a.groupSettings, WhyWaiting: a.delivery.WhyWaiting, RecheckTenants: a.delivery.RecheckTenants,
 		DoneRate: func(id repository.GroupID) float64 {
 			r, _ := a.flows.Rates(id)
 			return r.Stable.Done + r.Variant.Done

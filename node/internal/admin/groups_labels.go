@@ -8,7 +8,6 @@ import (
 
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/cluster/meta"
-	"github.com/waystation/waystation/internal/protocol/feature"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
@@ -29,7 +28,7 @@ func labelChanges(have []meta.Label, s *waystationv1.GroupSettings) (changes []m
 	switch merged, fits := meta.MergeLabels(have, changes); {
 	case !fits:
 		return nil, refusalLabelLimit
-	case len(have)+len(merged) == 0: // there is nothing to remove, so the request must not raise the feature level
+	case len(have)+len(merged) == 0: // there is nothing to remove
 		return nil, nil
 	}
 	return changes, nil
@@ -39,7 +38,7 @@ func labelChanges(have []meta.Label, s *waystationv1.GroupSettings) (changes []m
 func (g *Groups) setInMeta(ctx context.Context, name string, version uint32, settings []byte, labels []meta.Label) (record meta.ConsumerGroup, err error) {
 	if len(labels) == 0 {
 		record, err = g.Calls.SetGroup(ctx, name, version, settings)
-	} else if err = g.admin.requireLevel(ctx, feature.Queues, "a group with labels"); err == nil {
+	} else {
 		record, err = g.Calls.LabelGroup(ctx, name, version, settings, labels)
 	}
 	return record, groupRefusal(err)

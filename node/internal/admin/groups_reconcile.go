@@ -12,7 +12,6 @@ import (
 	"github.com/waystation/waystation/actors"
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/cluster/meta"
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 )
 
@@ -107,7 +106,7 @@ func (g *Groups) activateAll(ctx context.Context, b *partitionBroadcaster, v *me
 	}
 	var errs []error
 	for len(pending) > 0 {
-		n := groupsInNextCatalog(v, pending)
+		n := groupsInNextCatalog(pending)
 		errs, pending = append(errs, g.activateBatch(ctx, b, v, pending[:n], level)), pending[n:]
 		if ctx.Err() != nil {
 			return errors.Join(append(errs, ctx.Err())...)
@@ -116,10 +115,7 @@ func (g *Groups) activateAll(ctx context.Context, b *partitionBroadcaster, v *me
 	return errors.Join(errs...)
 }
 
-func groupsInNextCatalog(v *meta.View, groups []meta.ConsumerGroup) (n int) {
-	if v.Cluster.FeatureLevel < feature.Managed {
-		return 1
-	}
+func groupsInNextCatalog(groups []meta.ConsumerGroup) (n int) {
 	for size := 0; n < min(len(groups), maxCatalogItems) && size < maxCatalogBytes; n++ {
 		size += len(groups[n].Settings)
 	}
@@ -189,7 +185,7 @@ func (g *Groups) dropDeleted(ctx context.Context, v *meta.View, p *actors.Partit
 		}
 	}
 	for batch := range slices.Chunk(groups, maxCatalogItems) {
-		err := applyDropCommand(ctx, p, func(b *repository.EntryBuilder) {
+		err := applyCommand(ctx, p, func(b *repository.EntryBuilder) {
 			for _, id := range batch {
 				b.AddDropGroup(id)
 			}

@@ -17,8 +17,6 @@ import (
 	"github.com/waystation/waystation/internal/cadence"
 	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
-	"github.com/waystation/waystation/internal/protocol/setting"
-	"github.com/waystation/waystation/internal/protocol/wire"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 	"github.com/waystation/waystation/node/internal/admin/groupcontrol"
 	"github.com/waystation/waystation/node/internal/api"
@@ -49,13 +47,7 @@ func (a *Admin) CreateGroup(ctx context.Context, q *waystationv1.CreateGroupRequ
 	if err := a.useSharedLimit(ctx, &cfg, s); err != nil {
 		return nil, err
 	}
-	// A group from before the level cannot have such settings, so this is no repetition.
-	if v := g.Meta.View(); v.Cluster.FeatureLevel < feature.Managed && (cfg.Paused || !cfg.Filter.IsZero()) {
-		if _, exists := v.Group(name); exists { // refused here, so that the request does not raise the level
-			return nil, refusalGroupExists
-		}
-	}
-	if err := g.requireFeatureLevel(ctx, &cfg, labels); err != nil {
+	if err := a.checkOrderPolicy(ctx, &cfg); err != nil {
 		return nil, err
 	}
 	created, err := g.save(ctx, name, 0, &cfg, labels...)
@@ -85,10 +77,7 @@ func (a *Admin) UpdateGroup(ctx context.Context, q *waystationv1.UpdateGroupRequ
 		if err != nil {
 			return nil, err
 		}
-		resumed, err := a.prepareResume(ctx, &cfg, q.GetSettings())
-		if err != nil {
-			return nil, err
-		}
+		resumed := a.prepareResume(ctx, &cfg, q.GetSettings())
 		if err := applyGroupSettings(&cfg, q.GetSettings(), false); err != nil {
 			return nil, err
 		}
@@ -100,7 +89,7 @@ func (a *Admin) UpdateGroup(ctx context.Context, q *waystationv1.UpdateGroupRequ
 				return nil, err
 			}
 		}
-		if err := g.requireFeatureLevel(ctx, &cfg, labels); err != nil {
+		if err := a.checkOrderPolicy(ctx, &cfg); err != nil {
 			return nil, err
 		}
 		out, err := g.save(ctx, name, record.Version, &cfg, labels...)
@@ -232,46 +221,6 @@ func msToProto(ms uint64) *durationpb.Duration {
 	return durationpb.New(time.Duration(ms) * time.Millisecond)
 }
 
-// requireFeatureLevel raises the cluster's feature level to the one that the settings need. This
-// keeps out nodes of older builds, whose partitions would stop at such settings.
-func (g *Groups) requireFeatureLevel(ctx context.Context, c *repository.GroupConfig, labels []meta.Label) error {
-	if err := g.admin.checkOrderPolicy(ctx, c); err != nil {
-		return err
-	}
-	// Ask only for the highest level. Otherwise a request could raise the level for one setting, and then be refused for another.
-	highest, what := uint32(0), ""
-	if c.MaxAttempts == 0 {
-		highest, what = feature.Queues, "a group with unlimited attempts"
-	} else if len(labels) > 0 {
-		highest, what = feature.Queues, "a group with labels"
-	}
-	values := groupSettingsOf(c)
-	for _, s := range setting.Listed(values) {
-		if s.GetFeatureLevel() > highest && !s.IsZero(values) {
-			highest, what = s.GetFeatureLevel(), s.GetFeature()
-		}
-	}
-	if err := g.admin.requireLevel(ctx, highest, what); err != nil {
-		return err
-	}
-	level, field := uint32(feature.First), ""
-	if c.Start == repository.StartTime {
-		level, field = feature.StartTime, "start"
-	}
-	if c.WorkerRate != 0 {
-		level, field = feature.WorkerRate, "worker_rate"
-	}
-	if g.Meta.View().Cluster.FeatureLevel >= level {
-		return nil
-	}
-	err := g.Calls.RaiseFeature(ctx, level)
-	if errors.Is(err, meta.ErrFeature) {
-		what := map[string]string{"start": "a time", "worker_rate": "a rate for each worker"}[field]
-		return refuse.Invalid(field, what+" can be set only once all nodes run a build that supports it: update the older node: "+err.Error())
-	}
-	return err
-}
-
 func variantToProto(v *repository.Variant, s *waystationv1.GroupSettings) {
 	if v.Name == "" {
 		return
@@ -305,19 +254,11 @@ func (g *Groups) StopVariant(ctx context.Context, name string, run uint64, why s
 }
 
 // prepareResume handles `group resume`, and returns what the request ends (nil for other requests). It changes cfg to also end a hold,
-// which is a pause that a worker asked for. If the feature level is too low for that, the hold stays: raising the level could not be undone.
-func (a *Admin) prepareResume(ctx context.Context, cfg *repository.GroupConfig, s *waystationv1.GroupSettings) (*waystationv1.Resumed, error) {
+// which is a pause that a worker asked for.
+func (a *Admin) prepareResume(ctx context.Context, cfg *repository.GroupConfig, s *waystationv1.GroupSettings) *waystationv1.Resumed {
 	if s == nil || s.Paused == nil || s.GetPaused() {
-		return nil, nil
+		return nil
 	}
-	held, untilMs := a.groupControl.Hold(ctx, cfg.ID)
-	if a.Meta.View().Cluster.FeatureLevel >= feature.ResumeEndsHold {
-		cfg.Resumes++ // count the resume even if no hold was found, because a partition may not have answered
-		return &waystationv1.Resumed{PauseEnded: cfg.Paused, HoldEnded: held}, a.requireLevel(ctx, feature.ResumeEndsHold, "ending a hold")
-	}
-	if untilMs != 0 && !cfg.Paused && proto.Equal(s, &waystationv1.GroupSettings{Paused: s.Paused}) { // the request only asks to end the hold
-		return nil, refuse.Invalid("", "the group stays held until "+time.UnixMilli(untilMs).UTC().Format(time.RFC3339)+
-			", because ending a hold needs feature level 13: update all nodes, run `waystation upgrade --yes`, and resume it again")
-	}
-	return &waystationv1.Resumed{PauseEnded: cfg.Paused, HeldUntil: wire.TimestampOf(untilMs)}, nil
+	cfg.Resumes++ // count the resume even if no hold is found, because a partition may not answer
+	return &waystationv1.Resumed{PauseEnded: cfg.Paused, HoldEnded: a.groupControl.IsHeld(ctx, cfg.ID)}
 }

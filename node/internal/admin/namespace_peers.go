@@ -48,9 +48,6 @@ func (r *Namespaces) lastOperation(ctx context.Context) (uint64, error) {
 		return 0, err
 	}
 	resp, err := peer.LastOperation(ctx, &peerv1.LastOperationRequest{})
-	if status.Code(err) == codes.Unimplemented {
-		return 0, nil // there are no namespaces while an older build runs
-	}
 	return resp.GetNumber(), err
 }
 

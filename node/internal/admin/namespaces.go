@@ -11,7 +11,6 @@ import (
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/cluster/meta"
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 	"github.com/waystation/waystation/node/internal/access/quota"
@@ -41,13 +40,10 @@ func (r *Namespaces) CreateNamespace(ctx context.Context, q *waystationv1.Create
 	if err := r.applySettings(&c.Limits, q.GetSettings()); err != nil {
 		return nil, err
 	}
-	if err := r.checkLimits(quota.Limits{}, q.GetSettings()); err != nil {
+	if err := checkLimits(quota.Limits{}, q.GetSettings()); err != nil {
 		return nil, err
 	}
 	if err := r.checkRepeatedCreate(ctx, q); err != nil {
-		return nil, err
-	}
-	if err := r.admin.requireLevel(ctx, feature.Managed, "a namespace"); err != nil {
 		return nil, err
 	}
 	record, err := r.admin.Calls.CreateNamespace(ctx, q.GetName(), c.Append(nil))
@@ -89,12 +85,9 @@ func (r *Namespaces) checkRepeatedCreate(ctx context.Context, q *waystationv1.Cr
 }
 
 // checkLimits refuses limits that spread could not store, before anything else is stored.
-func (r *Namespaces) checkLimits(have quota.Limits, s *waystationv1.NamespaceSettings) error {
-	next, err := have.Changed(s.GetLimits(), false)
-	if err != nil || next == have {
-		return err
-	}
-	return checkSupport(r.admin.Meta.View(), feature.Keys, "a limit")
+func checkLimits(have quota.Limits, s *waystationv1.NamespaceSettings) error {
+	_, err := have.Changed(s.GetLimits(), false)
+	return err
 }
 
 // spread stores the limits in s, and returns the namespace once every partition has applied its settings.
@@ -134,8 +127,7 @@ func (r *Namespaces) UpdateNamespace(ctx context.Context, q *waystationv1.Update
 	return &waystationv1.UpdateNamespaceResponse{Namespace: out}, nil
 }
 
-// tryUpdate writes nothing if the namespace has the settings already, so that such a call does not
-// raise the feature level.
+// tryUpdate writes nothing if the namespace has the settings already.
 func (r *Namespaces) tryUpdate(ctx context.Context, q *waystationv1.UpdateNamespaceRequest) (meta.Namespace, error) {
 	record, err := r.findCurrent(ctx, q.GetName())
 	if err != nil {
@@ -145,7 +137,7 @@ func (r *Namespaces) tryUpdate(ctx context.Context, q *waystationv1.UpdateNamesp
 	if err != nil {
 		return record, err
 	}
-	if err := r.checkLimits(r.admin.Gate.NamespaceLimits(record.ID), q.GetSettings()); err != nil {
+	if err := checkLimits(r.admin.Gate.NamespaceLimits(record.ID), q.GetSettings()); err != nil {
 		return record, err
 	}
 	c := repository.NamespaceConfig{Limits: old.Limits}
@@ -156,9 +148,6 @@ func (r *Namespaces) tryUpdate(ctx context.Context, q *waystationv1.UpdateNamesp
 		if err := groupcontrol.RequireNoLoss(r.lossOf(ctx, record.ID, old.Limits, c.Limits)); err != nil {
 			return record, err
 		}
-	}
-	if err := r.admin.requireLevel(ctx, feature.Managed, "a namespace's settings"); err != nil {
-		return record, err
 	}
 	return r.admin.Calls.SetNamespace(ctx, record.ID, record.Version, c.Append(nil))
 }

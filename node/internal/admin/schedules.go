@@ -8,7 +8,6 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/cluster/meta"
 	"github.com/waystation/waystation/internal/cadence"
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
 	"github.com/waystation/waystation/internal/protocol/wire"
@@ -29,11 +28,6 @@ func (a *Admin) newScheduleRunner() (*scheduler.Runner, error) {
 
 // scheduleHost implements scheduler.Cluster.
 type scheduleHost struct{ admin *Admin }
-
-// RequireLevel implements scheduler.Cluster.
-func (h scheduleHost) RequireLevel(ctx context.Context) error {
-	return h.admin.requireLevel(ctx, feature.Managed, "a schedule")
-}
 
 // CurrentView implements scheduler.Cluster.
 func (h scheduleHost) CurrentView(ctx context.Context, patient bool) (*meta.View, error) {

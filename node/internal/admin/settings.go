@@ -38,7 +38,7 @@ func configurePartitions(ctx context.Context, relay *actors.Relay, founder bool,
 	errs := parallel.Each(unconfigured, func(p *actors.Partition) error {
 		own := settings
 		own.RetentionBytes /= uint64(layout.Divisor(p.ID()))
-		return applyCommand(ctx, p, func(b *repository.EntryBuilder) { b.AddConfigure(&own) })
+		return applySettings(ctx, p, &own)
 	})
 	if err := errors.Join(errs...); err != nil {
 		return fmt.Errorf("set up partitions: %w", err)

@@ -13,7 +13,6 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/cluster/meta"
 	"github.com/waystation/waystation/internal/cadence"
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	"github.com/waystation/waystation/internal/protocol/setting"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
@@ -46,9 +45,6 @@ func (a *Admin) CreateSharedLimit(ctx context.Context, q *waystationv1.CreateSha
 	}
 	if len(sharedLimitsIn(v, ns)) >= maxSharedLimits {
 		return nil, refuse.Invalid("name", fmt.Sprintf("a namespace may have %d shared limits: delete one first", maxSharedLimits))
-	}
-	if err := a.requireLevel(ctx, feature.Tenants, "a shared limit"); err != nil {
-		return nil, err
 	}
 	out, err := a.saveSharedLimit(ctx, x)
 	if errors.Is(err, meta.ErrAccessChanged) {

@@ -7,7 +7,6 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/cluster/meta"
 	"github.com/waystation/waystation/internal/cadence"
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
@@ -61,7 +60,7 @@ func (g *Groups) refreshLimitCopy(ctx context.Context, record meta.ConsumerGroup
 // reconcileLimitCopies repairs the copies that a failed or concurrent request has left outdated. It runs only on meta's leader.
 func (g *Groups) reconcileLimitCopies(ctx context.Context, v *meta.View) error {
 	last := g.progress.limitCopies
-	if term, _ := g.Meta.Leading(); term == 0 || v.Cluster.FeatureLevel < feature.Tenants {
+	if term, _ := g.Meta.Leading(); term == 0 {
 		return nil
 	}
 	if last != nil && last.Access.Revision != v.Access.Revision { // a limit may have changed

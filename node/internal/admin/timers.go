@@ -3,7 +3,6 @@ package admin
 import (
 	"context"
 
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
 	"github.com/waystation/waystation/internal/protocol/wire"
@@ -24,9 +23,6 @@ func (a *Admin) ListTimers(ctx context.Context, q *waystationv1.ListTimersReques
 			return nil, err
 		}
 		req.Repo = namespace.Plain(repo)
-	}
-	if err := checkSupport(a.Meta.View(), feature.Timers, "listing timers"); err != nil {
-		return nil, err
 	}
 	list, cursor, err := listHeld(ctx, a, q, req,
 		(*peerv1.ListHeldResponse).GetTimers, func(x *waystationv1.TimerInfo) heldPosition { return heldPosition{x.GetRepoId(), x.GetName()} })
@@ -73,7 +69,7 @@ func (a *Admin) checkTimerCancel(ctx context.Context, q *waystationv1.CancelTime
 	if err := wire.CheckTimerName("name", q.GetName()); err != nil {
 		return api.ErrorOf(err)
 	}
-	return checkSupport(a.Meta.View(), feature.Timers, "cancelling a timer")
+	return nil
 }
 
 // RemoveTimer implements peerv1.PeerServer.

@@ -15,18 +15,16 @@ import (
 
 	"github.com/waystation/waystation/actors"
 	"github.com/waystation/waystation/actors/refuse"
-	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/cluster/meta"
 	"github.com/waystation/waystation/internal/parallel"
 	"github.com/waystation/waystation/internal/protocol/feature"
 	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
-	"github.com/waystation/waystation/node/internal/api"
 	"github.com/waystation/waystation/node/internal/member/peers"
 )
 
-// An update of the binaries leaves the feature level and the data folders' format alone, so that the
-// operator can go back. The level rises when a feature needs it, or on request, in three steps:
+// An update of the binaries leaves the feature level and the data folders' format alone, so that the operator can go back. The level
+// rises on request, or before a node serves from folders below feature.Oldest, in three steps:
 //
 //  1. Every node marks its data folder. From then on an older build refuses the folder.
 //  2. meta raises the level. From then on an older build cannot join.
@@ -40,35 +38,28 @@ const markFoldersTimeout = 3 * time.Second
 
 // UpgradeCluster turns on all features of the running version. Older versions can then no longer join the cluster.
 func (a *Admin) UpgradeCluster(ctx context.Context, _ *waystationv1.UpgradeClusterRequest) (*waystationv1.UpgradeClusterResponse, error) {
-	if err := a.requireLevel(ctx, a.TargetLevel, "the upgrade"); err != nil {
+	if err := a.raiseClusterLevel(ctx, a.TargetLevel, "the upgrade"); err != nil {
+		return nil, err
+	}
+	if err := a.spreadLevel(ctx, a.TargetLevel); err != nil {
 		return nil, err
 	}
 	return &waystationv1.UpgradeClusterResponse{FeatureLevel: max(a.TargetLevel, a.Meta.View().Cluster.FeatureLevel)}, nil
 }
 
-// requireLevel returns once meta and every partition are at the feature level, and raises it if
-// necessary. what names the feature that needs the level, for refusals and the log.
-func (a *Admin) requireLevel(ctx context.Context, level uint32, what string) error {
-	if a.levelEverywhere.Load() >= level {
-		return nil
-	}
-	if err := a.raiseClusterLevel(ctx, level, what); err != nil {
-		return err
-	}
-	if slices.ContainsFunc(a.Relay.Partitions(), func(p *actors.Partition) bool { return levelOf(p) < level }) {
-		q := &peerv1.SpreadRequest{What: &peerv1.SpreadRequest_FeatureLevel{FeatureLevel: level}}
-		if err := a.broadcaster.broadcast(ctx, q); err != nil {
-			return fmt.Errorf("raise the feature level: %w", err)
-		}
-	}
-	a.levelEverywhere.Store(level)
-	return nil
+// RaiseToOldestLevel brings the cluster to the lowest level at which a node serves. It changes nothing unless all members run and support it.
+func (a *Admin) RaiseToOldestLevel(ctx context.Context) error {
+	return a.raiseClusterLevel(ctx, feature.Oldest, "the start of this release")
 }
 
-// checkSupport refuses a feature while a member runs a build without its level. It changes nothing.
-func checkSupport(v *meta.View, level uint32, what string) error {
-	if older := membersWhere(v, func(x *meta.Node) bool { return !x.Features.Has(level) }); older != "" {
-		return refuse.Invalid("", fmt.Sprintf("%s needs this version on all nodes: first update %s", what, older))
+// spreadLevel returns once every partition has a level that meta has reached.
+func (a *Admin) spreadLevel(ctx context.Context, level uint32) error {
+	if !slices.ContainsFunc(a.Relay.Partitions(), func(p *actors.Partition) bool { return levelOf(p) < level }) {
+		return nil
+	}
+	q := &peerv1.SpreadRequest{What: &peerv1.SpreadRequest_FeatureLevel{FeatureLevel: level}}
+	if err := a.broadcaster.broadcast(ctx, q); err != nil {
+		return fmt.Errorf("raise the feature level: %w", err)
 	}
 	return nil
 }
@@ -79,8 +70,8 @@ func (a *Admin) raiseClusterLevel(ctx context.Context, level uint32, what string
 	if v.Cluster.FeatureLevel >= level {
 		return nil
 	}
-	if err := checkSupport(v, level, what); err != nil {
-		return err
+	if older := membersWhere(v, func(x *meta.Node) bool { return !x.Features.Has(level) }); older != "" {
+		return refuse.Invalid("", fmt.Sprintf("%s needs this version on all nodes: first update %s", what, older))
 	}
 	if missing := a.markAllFolders(ctx, v, level); missing != "" {
 		return &refuse.Refusal{
@@ -108,7 +99,7 @@ func (a *Admin) raiseClusterLevel(ctx context.Context, level uint32, what string
 func (a *Admin) markAllFolders(ctx context.Context, v *meta.View, level uint32) (missing string) {
 	ctx, cancel := context.WithTimeout(ctx, markFoldersTimeout)
 	defer cancel()
-	for _, step := range []uint32{feature.First, level} { // the first level needs no mark
+	for _, step := range []uint32{feature.First, level} { // the first level needs no mark, so it only asks who is up
 		q := &peerv1.MarkFolderRequest{Level: step}
 		marked, _ := peers.Ask(ctx, a.Member.All(), peerv1.PeerClient.MarkFolder, a.Peer.MarkFolder, q, grpc.WaitForReady(true))
 		if missing = membersWhere(v, func(x *meta.Node) bool { return marked[x.ID] == nil }); missing != "" {
@@ -153,13 +144,8 @@ func supportedLevel(v *meta.View) uint32 {
 // levelOf returns the feature level that this node's replica of a partition has applied.
 func levelOf(p *actors.Partition) uint32 { return uint32(settingsIn(p).FeatureLevel) }
 
-// followFeatureLevel applies the cluster's feature level to the data folder, and then to the partitions that this node
-// leads. It never raises the cluster's level.
-func (a *Admin) followFeatureLevel(ctx context.Context) error {
-	level := a.Meta.View().Cluster.FeatureLevel
-	if level < feature.StoredLevel {
-		return nil
-	}
+// followFeatureLevel applies a level that meta has reached to the data folder, and then to the partitions that this node leads.
+func (a *Admin) followFeatureLevel(ctx context.Context, level uint32) error {
 	if err := a.MarkFolder(level); err != nil {
 		return err
 	}
@@ -181,27 +167,10 @@ func raisePartitionLevels(ctx context.Context, partitions []*actors.Partition, l
 		}
 		c.Version++
 		c.FeatureLevel = level
-		return applyCommand(ctx, p, func(b *repository.EntryBuilder) { b.AddConfigure(&c) })
+		return applySettings(ctx, p, &c)
 	})
 	if err := errors.Join(errs...); err != nil {
 		return fmt.Errorf("raise the partitions' feature level: %w", err)
 	}
 	return nil
-}
-
-var _ api.Levels = (*Admin)(nil)
-
-// EnableLevel implements api.Levels.
-func (a *Admin) EnableLevel(ctx context.Context, level uint32, what string) error {
-	return a.requireLevel(ctx, level, what)
-}
-
-// CheckNextSupport fails if a node is too old to publish the follow-up packets of a settlement. It does not require the feature level,
-// because this node may not have seen an upgrade yet. It checks the nodes' versions instead. The partition's leader checks the level.
-func (a *Admin) CheckNextSupport() error {
-	v := a.Meta.View()
-	if v.Cluster.FeatureLevel >= feature.NextPackets {
-		return nil
-	}
-	return checkSupport(v, feature.NextPackets, "a settlement with next packets")
 }

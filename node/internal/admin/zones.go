@@ -12,7 +12,6 @@ import (
 	"github.com/waystation/waystation/cluster/meta"
 	"github.com/waystation/waystation/internal/enum"
 	"github.com/waystation/waystation/internal/metric"
-	"github.com/waystation/waystation/internal/protocol/feature"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 	"github.com/waystation/waystation/node/config"
 	"github.com/waystation/waystation/node/internal/admin/zones"
@@ -56,7 +55,7 @@ func (a *Admin) DrainZone(ctx context.Context, q *waystationv1.DrainZoneRequest)
 }
 
 // changeZones calls the callback to edit the zone settings, and stores the result. The callback runs several times. If it fails, it must
-// change nothing. The first call is a dry run, so that a refused or needless request does not raise the feature level.
+// change nothing. The first call is a dry run, so that a refused or needless request writes nothing.
 func (a *Admin) changeZones(ctx context.Context, field string, edit func(*meta.ZoneSettings) error) error {
 	v, err := a.views.current(ctx)
 	if err != nil {
@@ -71,9 +70,6 @@ func (a *Admin) changeZones(ctx context.Context, field string, edit func(*meta.Z
 	}
 	if now := v.Zones(); slices.Equal(now.Preferred, trial.Preferred) && slices.Equal(now.Drained, trial.Drained) {
 		return nil
-	}
-	if err := a.raiseClusterLevel(ctx, feature.Keys, "a preferred or drained zone"); err != nil {
-		return err
 	}
 	var refused error
 	if err := a.Calls.ChangeZones(ctx, func(z *meta.ZoneSettings) { refused = edit(z) }); err != nil {

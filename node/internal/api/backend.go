@@ -73,8 +73,6 @@ type Session interface {
 	Renew(list []delivery.LeaseRef, done func([]delivery.RenewReply))
 	// Return returns leases on which the worker has not started. No attempt is counted. The return may be lost in an election.
 	Return(list []delivery.LeaseRef)
-	// Returnable reports whether all nodes support Return.
-	Returnable() bool
 	Drain()
 	Release()
 	Close()

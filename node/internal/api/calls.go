@@ -167,9 +167,6 @@ func (c *Calls) Renew(ctx context.Context, q *waystationv1.RenewRequest) (*wayst
 	for i := range list {
 		list[i].Received = received
 	}
-	if err := c.enableLengths(ctx, list); err != nil {
-		return nil, err
-	}
 	outcomes, err := c.delivery.Renew(ctx, q.GetGroup(), list)
 	if err != nil {
 		return nil, err

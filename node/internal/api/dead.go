@@ -148,7 +148,7 @@ func (c *Calls) redriveOrDiscard(ctx context.Context, o query.DeadLetterCommand,
 			return done, err
 		}
 		if o.Seq != 0 {
-			return done, nil // a single letter has no next page, even if an older leader returns a cursor
+			return done, nil // a single letter has no next page
 		}
 		page.Next = c.nextDeadCursor(ctx, &o.DeadLetterQuery, page.Next)
 		done.Next, o.Cursor = page.Next, page.Next

@@ -115,8 +115,6 @@ func (s *fakeSession) GroupLeaseMs() uint32 { return cmp.Or(s.groupLeaseMs.Load(
 
 func (s *fakeSession) GroupMaxAttempts() uint32 { return 2 }
 
-func (s *fakeSession) Returnable() bool { return true }
-
 func (s *fakeSession) Release() {}
 
 func (s *fakeSession) Drain() {

@@ -83,7 +83,7 @@ func (g *lastAttemptGuard) admit(d *delivery.Delivery) bool {
 	if limit == 2 {
 		x.until = time.Now().Add(secondAttemptAlone)
 	}
-	return g.suspects.add(g.process, x, d.Redelivered || !g.Returnable())
+	return g.suspects.add(g.process, x, d.Redelivered)
 }
 
 // Close implements Session.

@@ -5,7 +5,6 @@ import (
 
 	"github.com/waystation/waystation/actors/query"
 	"github.com/waystation/waystation/actors/repository"
-	"github.com/waystation/waystation/internal/protocol/feature"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 	"github.com/waystation/waystation/node/internal/access"
 )
@@ -31,9 +30,6 @@ func (c *Calls) SaveCheckpoint(ctx context.Context, q *waystationv1.SaveCheckpoi
 		return nil, err
 	}
 	repo, err := c.resolve(ctx, q.GetRepoId())
-	if err == nil {
-		err = c.enableLevel(ctx, feature.Checkpoints, "a checkpoint")
-	}
 	if err != nil {
 		return nil, err
 	}

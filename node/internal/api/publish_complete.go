@@ -4,32 +4,21 @@ import (
 	"context"
 	"crypto/rand"
 	"fmt"
-	"sync"
 
 	"github.com/waystation/waystation/actors"
 	"github.com/waystation/waystation/actors/refuse"
-	"github.com/waystation/waystation/internal/protocol/feature"
-	"github.com/waystation/waystation/internal/protocol/fifoqueue"
 	"github.com/waystation/waystation/internal/protocol/reponame"
 	"github.com/waystation/waystation/internal/protocol/wire"
 	"github.com/waystation/waystation/node/internal/access"
 )
 
-// Levels is an optional interface of a Cluster. It handles the features that nodes with an older version lack.
-type Levels interface {
-	// EnableLevel returns once the cluster is at the feature level. A refusal names the feature that needs the level.
-	EnableLevel(ctx context.Context, level uint32, what string) error
-	// CheckNextSupport fails while a node runs a version that would ignore the follow-up packets in a settlement. It does not block.
-	CheckNextSupport() error
-}
-
 // completeFrame sets the derived fields of each packet: the id, and the repository name of an unordered packet. It must
 // run before routing, because the name decides the partition. It also clears a depth that the sender has set, and
-// from_worker if the key may not work. It raises the feature level if a packet needs that.
+// from_worker if the key may not work.
 // Like checkFrame, it answers and removes refused packets, and returns false if no packet remains.
 func (c *Calls) completeFrame(ctx context.Context, f *actors.Frame, sink actors.Sink) bool {
 	for i := range f.Packets {
-		if p := &f.Packets[i]; needsCompletion(p) || needsForgetting(p) || isInWideQueue(p) || p.FromWorker || p.HasTimer || wire.IsSendProducer(p.Producer) {
+		if p := &f.Packets[i]; needsCompletion(p) || p.FromWorker || wire.IsSendProducer(p.Producer) {
 			return c.completePackets(ctx, f, sink)
 		}
 	}
@@ -43,49 +32,13 @@ func needsCompletion(p *wire.Packet) bool {
 	return (p.Unordered || p.IDByContent || p.Depth != 0) && p.Bad == nil && len(p.Repo) > 0
 }
 
-// needsForgetting reports whether p has a valid id_window, or forget_idle. An invalid window is refused later.
-func needsForgetting(p *wire.Packet) bool { return p.ForgetIdle || wire.IsIDWindow(p.IDWindowMs) }
-
-func isInWideQueue(p *wire.Packet) bool { return len(fifoqueue.WidePrefix(p.Repo)) > 0 }
-
-// enableLevel is Levels.EnableLevel, with an error that a client can be sent.
-func (c *Calls) enableLevel(ctx context.Context, level uint32, what string) error {
-	if levels, ok := c.cluster.(Levels); ok {
-		if err := levels.EnableLevel(ctx, level, what); err != nil {
-			return refuse.OrUnavailable(err)
-		}
-	}
-	return nil
-}
-
 func (c *Calls) completePackets(ctx context.Context, f *actors.Frame, sink actors.Sink) bool {
-	enable := sync.OnceValue(func() error { return c.enableLevel(ctx, feature.Unordered, "an unordered packet") })
-	enableForgetting := sync.OnceValue(func() error { return c.enableLevel(ctx, feature.Queues, "a packet with id_window or forget_idle") })
-	enableWide := sync.OnceValue(func() error {
-		return c.enableLevel(ctx, feature.QueueIDs, "a message of a FIFO queue with DeduplicationScope=queue")
-	})
-	enableTimers := sync.OnceValue(func() error { return c.enableLevel(ctx, feature.Timers, "a timer") })
 	return FilterFrame(f, sink, func(p *wire.Packet) *refuse.Refusal {
 		if wire.IsSendProducer(p.Producer) {
 			if c.forPeers {
 				return nil // its source has completed it
 			}
 			return refusedSendProducer
-		}
-		if p.HasTimer {
-			if err := enableTimers(); err != nil {
-				return ErrorOf(err)
-			}
-		}
-		if isInWideQueue(p) {
-			if err := enableWide(); err != nil {
-				return ErrorOf(err)
-			}
-		}
-		if needsForgetting(p) { // also for a forwarded packet, because an old node forwards these fields without knowing them
-			if err := enableForgetting(); err != nil {
-				return ErrorOf(err)
-			}
 		}
 		if p.FromWorker && p.Bad == nil && !c.forPeers && !access.FromContext(ctx).Has(access.Work) {
 			p.FromWorker = false
@@ -100,9 +53,7 @@ func (c *Calls) completePackets(ctx context.Context, f *actors.Frame, sink actor
 		}
 		err := p.DeriveID()
 		if err == nil && p.Unordered {
-			if err = c.nameUnordered(p); err == nil {
-				err = enable()
-			}
+			err = c.nameUnordered(p)
 		}
 		if err != nil {
 			return ErrorOf(err)

@@ -87,7 +87,7 @@ func (c *Calls) lookupIn(ctx context.Context, spelling string, name query.Packet
 const (
 	// A read may wait for a new packet. Each of its requests to the leader waits at most for the time leaderWait, as the leader may change.
 	leaderWait = 2 * time.Second
-	// minLeaderWait is the minimum time between two such requests. A leader with an older version answers at once, which would cause a busy loop.
+	// minLeaderWait is the minimum time between two such requests. It prevents a busy loop if a leader answers at once.
 	minLeaderWait = 50 * time.Millisecond
 )
 
@@ -128,7 +128,7 @@ func (c *Calls) readPackets(ctx context.Context, q *waystationv1.ReadPacketsRequ
 		return nil, err
 	}
 	q = &waystationv1.ReadPacketsRequest{RepoId: repo, From: q.GetFrom(), Limit: q.GetLimit()}
-	rest := &waystationv1.ReadPacketsResponse{NamespaceId: uint32(namespace.FromContext(ctx).ID)} // set here, because older leaders omit the field
+	rest := &waystationv1.ReadPacketsResponse{NamespaceId: uint32(namespace.FromContext(ctx).ID)}
 	switch raw, local, err := c.readAtLeader(ctx, repo, waystationv1.Waystation_ReadPackets_FullMethodName, q, &waystationv1.ReadPacketsResponse{}); {
 	case err != nil:
 		return nil, err

@@ -9,7 +9,6 @@ import (
 
 	"github.com/waystation/waystation/actors"
 	"github.com/waystation/waystation/actors/delivery"
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/node/internal/access"
 )
 
@@ -44,16 +43,6 @@ func (c *Calls) admitNext(ctx context.Context, x *delivery.Settlement, deadline 
 	caller := access.FromContext(ctx)
 	if err := checkTargets(caller, x); err != nil {
 		return err
-	}
-	if x.NeedsStateLevel() {
-		if err := c.enableLevel(ctx, feature.Sends, "a settlement with timers, sends or more than 16 next packets"); err != nil {
-			return err
-		}
-	}
-	if levels, ok := c.cluster.(Levels); ok {
-		if err := levels.CheckNextSupport(); err != nil {
-			return err
-		}
 	}
 	if !caller.Share().Rated() {
 		return nil

@@ -1,15 +1,12 @@
 package api
 
 import (
-	"context"
-	"slices"
 	"time"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/waystation/waystation/actors/delivery"
 	"github.com/waystation/waystation/actors/repository"
-	"github.com/waystation/waystation/internal/protocol/feature"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
@@ -24,9 +21,6 @@ func SettlementOf(s *waystationv1.Settlement) delivery.Settlement {
 	if s != nil {
 		x.Cost = s.Cost
 		x.Unstarted = !s.GetStarted() && (s.Started != nil || x.Outcome == delivery.OutcomeRelease)
-	}
-	if x.HoldGroup && x.Outcome == delivery.OutcomeRetry {
-		x.Uncharged = true // an older leader ignores HoldGroup, and would otherwise count a failed attempt
 	}
 	return x
 }
@@ -67,28 +61,6 @@ func renewalsOf(list []*waystationv1.LeaseRef) []delivery.LeaseRef {
 }
 
 func hasLength(x delivery.LeaseRef) bool { return x.LeaseMs != nil }
-
-// enableLengths raises the feature level if a renewal has a length. A leader with an older version would ignore the length.
-func (c *Calls) enableLengths(ctx context.Context, list []delivery.LeaseRef) error {
-	if c.forPeers || !slices.ContainsFunc(list, hasLength) {
-		return nil
-	}
-	return c.enableLevel(ctx, feature.Queues, "a renewal with a length")
-}
-
-// admitRenewals refuses the renewals with a length if the cluster cannot support them, and returns the others.
-func (w *workStream) admitRenewals(list []delivery.LeaseRef) []delivery.LeaseRef {
-	err := w.calls.enableLengths(w.stream.Context(), list)
-	if err == nil {
-		return list
-	}
-	for _, x := range list {
-		if hasLength(x) {
-			w.onRenewed([]delivery.RenewReply{{Repo: x.Repo, Token: x.Token, Refusal: ErrorOf(err)}})
-		}
-	}
-	return slices.DeleteFunc(list, hasLength)
-}
 
 func fillSettlement(r *waystationv1.SettlementResult, o *delivery.SettleReply) {
 	r.RepoId, r.Sequence, r.Dead, r.Error = o.Repo, uint64(o.Seq), o.Dead, ErrorProto(o.Refusal)

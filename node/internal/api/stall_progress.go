@@ -31,7 +31,7 @@ func keyOfLease(x delivery.LeaseRef) leaseKey {
 func (w *workStream) onPulse(progress *waystationv1.WorkProgress) {
 	w.guard.notePulse()
 	unstarted := w.guard.noteProgress(progress)
-	if len(unstarted) == 0 || !w.session.Returnable() {
+	if len(unstarted) == 0 {
 		return
 	}
 	for _, x := range unstarted {

@@ -19,7 +19,7 @@ import (
 
 // Each unordered packet has a repository of its own, in any partition. A call that gets the sender's name first serves the
 // repository of that name. The node that the client has called then adds the unordered packets. A leader never does
-// that for a forwarded request, so each packet is covered once, and a node with an older version gets the answer that it expects.
+// that for a forwarded request, so each packet is covered once.
 
 // UnorderedIndex finds the unordered packets that were sent under a name, in the namespace of the context. It asks all leaders, and checks no permission.
 type UnorderedIndex interface {

@@ -29,7 +29,6 @@ type loggedSession struct {
 	cfg   delivery.SessionConfig
 	calls []string
 	err   error
-	old   bool // a node does not support Return
 }
 
 // oneSession is a Delivery that opens the same session for every worker.
@@ -57,7 +56,6 @@ func (s sessionCalls) note(call ...any) {
 }
 
 func (s sessionCalls) Err() error         { return s.log.err }
-func (s sessionCalls) Returnable() bool   { return !s.log.old }
 func (s sessionCalls) SetCredit(n uint32) { s.note("credit ", n) }
 func (s sessionCalls) Drain()             { s.note("drain") }
 func (s sessionCalls) Release()           { s.note("release") }
@@ -245,18 +243,17 @@ func TestDeliveriesAreSplitIntoMessagesThatClientsReceive(t *testing.T) {
 	for name, x := range map[string]struct {
 		waiting []delivery.Delivery
 		request string
-		old     bool
 		want    []string
 	}{
-		"two halves":            {[]delivery.Delivery{half, half, aDelivery()}, `{"renewals":[{}]}`, false, []string{"deliveries=1 renewals=1 returnable=true", "deliveries=2 returnable=true"}},
-		"large with a renewal":  {[]delivery.Delivery{large}, `{"renewals":[{}]}`, true, []string{"renewals=1", "deliveries=1"}},
-		"large with an outcome": {[]delivery.Delivery{large}, `{"settlements":[{}]}`, true, []string{"settlements=1", "deliveries=1"}},
-		"large with a return":   {[]delivery.Delivery{large}, `{"returns":[{}]}`, true, []string{"deliveries=1 returned=1"}},
-		"more than one take":    {slices.Repeat([]delivery.Delivery{aDelivery()}, 1025), `{"renewals":[{}]}`, true, []string{"deliveries=1024 renewals=1", "deliveries=1"}},
+		"two halves":            {[]delivery.Delivery{half, half, aDelivery()}, `{"renewals":[{}]}`, []string{"deliveries=1 renewals=1 returnable=true", "deliveries=2 returnable=true"}},
+		"large with a renewal":  {[]delivery.Delivery{large}, `{"renewals":[{}]}`, []string{"renewals=1", "deliveries=1 returnable=true"}},
+		"large with an outcome": {[]delivery.Delivery{large}, `{"settlements":[{}]}`, []string{"settlements=1", "deliveries=1 returnable=true"}},
+		"large with a return":   {[]delivery.Delivery{large}, `{"returns":[{}]}`, []string{"deliveries=1 returnable=true returned=1"}},
+		"more than one take":    {slices.Repeat([]delivery.Delivery{aDelivery()}, 1025), `{"renewals":[{}]}`, []string{"deliveries=1024 renewals=1 returnable=true", "deliveries=1 returnable=true"}},
 	} {
 		testkit.Bubble(t, func(t *testing.T) {
 			w := newPipedWorker(t, largeOpen)
-			w.waiting, w.old = x.waiting, x.old // without a signal, so that they leave with the answer
+			w.waiting = x.waiting // without a signal, so that they leave with the answer
 			w.request(x.request)
 			w.callsDuring(returnCheckDelay)
 			testkit.Equal(t, name, w.responses(), x.want)

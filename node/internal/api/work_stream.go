@@ -277,7 +277,7 @@ func (w *workStream) sendPending() (bool, error) {
 	if len(taken) == 0 && n == 0 {
 		return false, nil
 	}
-	returnable, ranges := len(taken) > 0 && w.session.Returnable(), len(taken) > 0 && w.ranges
+	returnable, ranges := len(taken) > 0, len(taken) > 0 && w.ranges
 	answers.Returnable, answers.Ranges = returnable, ranges
 	for list := taken; ; {
 		fit := delivery.CountFitting(list, maxMessageBytes)
@@ -379,7 +379,7 @@ func (w *workStream) handleRequest(req *waystationv1.WorkRequest) error {
 			w.onSettled(replies)
 		})
 	}
-	if list := w.admitRenewals(renewalsOf(req.GetRenewals())); len(list) > 0 {
+	if list := renewalsOf(req.GetRenewals()); len(list) > 0 {
 		w.session.Renew(list, w.onRenewed)
 	}
 	if credit := req.GetCredit(); req.GetOpen() == nil && (credit > 0 || isHeartbeat(req)) {

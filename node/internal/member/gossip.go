@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"slices"
 
 	"github.com/waystation/waystation/cluster/gossip"
 	"github.com/waystation/waystation/cluster/identity"
@@ -113,6 +114,11 @@ func (m *Member) SetState(s gossip.State) {
 	if err := m.gossip.UpdateMeta(m.gossipMeta()); err != nil {
 		m.log.Warn("the others may not know this node's state", "state", s, "err", err)
 	}
+}
+
+// IsRunning reports whether gossip shows a node in the start with the given number.
+func (m *Member) IsRunning(n identity.NodeID, boot uint64) bool {
+	return slices.ContainsFunc(m.gossip.Members(), func(x gossip.Member) bool { return x.Node == n && x.Boot == boot })
 }
 
 // GossipPort returns the port on which gossip listens.

@@ -16,6 +16,7 @@ import (
 	"github.com/waystation/waystation/cluster/identity"
 	"github.com/waystation/waystation/cluster/meta"
 	"github.com/waystation/waystation/internal/cadence"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
 	"github.com/waystation/waystation/internal/version"
 	"github.com/waystation/waystation/storage"
@@ -144,8 +145,10 @@ func (m *Member) requestJoin(ctx context.Context, member gossip.Member) (Members
 	}
 	ctx, cancel := context.WithTimeout(ctx, joinTimeout)
 	defer cancel()
+	self := m.nodeProto()
+	self.FeatureMin = feature.Oldest // a cluster below it refuses the node, instead of gaining a member that cannot serve
 	response, err := peer.Join(ctx, &peerv1.JoinRequest{
-		Node: m.nodeProto(), ClusterName: m.cfg.Settings.ClusterName, Replace: m.cfg.Settings.Replace, AdminKeyProof: m.adminKeyProof(),
+		Node: self, ClusterName: m.cfg.Settings.ClusterName, Replace: m.cfg.Settings.Replace, AdminKeyProof: m.adminKeyProof(),
 	})
 	if err != nil {
 		switch status.Code(err) {

@@ -7,9 +7,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
-
 	"github.com/waystation/waystation/cluster"
 	"github.com/waystation/waystation/cluster/identity"
 	"github.com/waystation/waystation/cluster/meta"
@@ -25,12 +22,8 @@ import (
 // have to notice the silence first, and would learn of the election late.
 
 const (
-	// leaderQueryInterval is how often a node of an older version is asked for its report. It is also the longest delay before a
-	// broken stream is opened again. firstWatchRetry is the shortest.
-	leaderQueryInterval = 300 * time.Millisecond
-	firstWatchRetry     = 10 * time.Millisecond
-	// queriesPerWatch is the number of reports after which an older node is asked for a stream again. It may have been updated between two reports.
-	queriesPerWatch = 100
+	// A broken stream is opened again after a delay that grows from firstWatchRetry to maxWatchRetry.
+	firstWatchRetry, maxWatchRetry = 10 * time.Millisecond, 300 * time.Millisecond
 	// silenceCheckInterval is how often a node whose report is ignored is checked for a sign of life.
 	silenceCheckInterval = 50 * time.Millisecond
 )
@@ -142,14 +135,14 @@ func (m *Member) startWatch(n nodeAddresses) *leaderWatch {
 
 // run does not log errors, because watchOutages logs unreachable nodes.
 func (w *leaderWatch) run(ctx context.Context) {
-	retry := cadence.Backoff{Min: firstWatchRetry, Max: leaderQueryInterval}
+	retry := cadence.Backoff{Min: firstWatchRetry, Max: maxWatchRetry}
 	for {
 		began := time.Now()
-		if peer, err := w.m.Client(w.node); err == nil && status.Code(w.receive(ctx, peer)) == codes.Unimplemented && w.poll(ctx, peer) {
-			continue
+		if peer, err := w.m.Client(w.node); err == nil {
+			w.receive(ctx, peer)
 		}
 		w.store(nil)
-		if time.Since(began) > leaderQueryInterval {
+		if time.Since(began) > maxWatchRetry {
 			retry.Reset()
 		}
 		if !cadence.Sleep(ctx, retry.Next()) {
@@ -159,7 +152,7 @@ func (w *leaderWatch) run(ctx context.Context) {
 }
 
 // receive stores the node's messages until the stream fails.
-func (w *leaderWatch) receive(ctx context.Context, peer peerv1.PeerClient) error {
+func (w *leaderWatch) receive(ctx context.Context, peer peerv1.PeerClient) {
 	stream, err := peer.WatchLeaders(ctx, &peerv1.WatchLeadersRequest{})
 	for err == nil {
 		var r *peerv1.WatchLeadersResponse
@@ -167,22 +160,6 @@ func (w *leaderWatch) receive(ctx context.Context, peer peerv1.PeerClient) error
 			w.store(r.GetGroups())
 		}
 	}
-	return err
-}
-
-// poll stores the reports of a node whose version has no WatchLeaders. It returns false if a call fails.
-func (w *leaderWatch) poll(ctx context.Context, peer peerv1.PeerClient) bool {
-	for range queriesPerWatch {
-		call, cancel := w.m.WithReportTimeout(ctx)
-		r, err := peer.Report(call, &peerv1.ReportRequest{})
-		cancel()
-		if err != nil {
-			return false
-		}
-		w.store(r.GetGroups())
-		cadence.Sleep(ctx, leaderQueryInterval)
-	}
-	return true
 }
 
 func (w *leaderWatch) store(groups []*peerv1.GroupReport) {

@@ -19,7 +19,6 @@ type reporter struct {
 	peerv1.UnimplementedPeerServer
 	Member
 	addr     string
-	old      atomic.Bool // its version has no WatchLeaders
 	messages atomic.Int64
 	server   *grpc.Server
 }
@@ -45,9 +44,6 @@ func (r *reporter) Report(context.Context, *peerv1.ReportRequest) (*peerv1.Repor
 }
 
 func (r *reporter) WatchLeaders(q *peerv1.WatchLeadersRequest, s grpc.ServerStreamingServer[peerv1.WatchLeadersResponse]) error {
-	if r.old.Load() {
-		return r.UnimplementedPeerServer.WatchLeaders(q, s)
-	}
 	return r.Service().WatchLeaders(q, countedStream{s, &r.messages})
 }
 
@@ -96,28 +92,6 @@ func TestLeaderQueriesDoNotGrowWithTheCluster(t *testing.T) {
 			testkit.Equal(t, "messages: one from each node with a replica", messages, 3)
 		})
 	}
-}
-
-func TestOlderNodeIsAskedUntilItIsUpdated(t *testing.T) {
-	inMemory(t, func(t *testing.T, n *memoryNetwork) {
-		r := n.reporter()
-		r.old.Store(true)
-		f := n.watcherOf(r)
-		f.tasks.Go(f.leaderTableLoop)
-		for term := range uint64(3) {
-			r.says(term + 1)
-			pass(leaderQueryInterval)
-			wantLeader(t, "from an older node", f, 0, 1, term+1)
-		}
-		r.old.Store(false)
-		pass(queriesPerWatch * leaderQueryInterval)
-		r.messages.Store(0)
-		r.says(9)
-		pass(0)
-		wantLeader(t, "after the update", f, 0, 1, 9)
-		pass(5 * time.Second)
-		testkit.Equal(t, "messages after the update", r.messages.Load(), 1)
-	})
 }
 
 func TestWatchFollowsItsNode(t *testing.T) {

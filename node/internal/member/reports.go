@@ -30,7 +30,6 @@ func (m *Member) Reports(ctx context.Context) map[identity.NodeID]*peerv1.Report
 }
 
 // ReportsWithEvents returns the replica status of all nodes that answer in time, with each node's latest events and its round-trip times.
-// Older versions send neither of these.
 func (m *Member) ReportsWithEvents(ctx context.Context) map[identity.NodeID]*peerv1.ReportResponse {
 	return m.reports(ctx, &peerv1.ReportRequest{Events: true})
 }

@@ -15,8 +15,6 @@ type Cluster interface {
 	// OnlyCopyDamaged reports whether the only replica of a partition is on this node and is damaged. Such a
 	// partition has no leader until an operator intervenes.
 	OnlyCopyDamaged(p repository.PartitionID) bool
-	// FeatureLevel returns the cluster's feature level, which is at most that of its oldest node.
-	FeatureLevel() uint32
 	// Self returns this node. Its PeerAddr may be empty.
 	Self() Node
 	// Nodes returns the other nodes that are serving.

@@ -97,7 +97,7 @@ func (r *Router) forEachDeadPage(ctx context.Context, q *query.DeadLetterQuery, 
 	for {
 		n, cursor, err := page(at)
 		if err != nil {
-			return "", orOlderLeader(q, err)
+			return "", err
 		}
 		q.Limit -= min(uint32(n), q.Limit)
 		if cursor == "" || !allPartitions || q.Limit == 0 {
@@ -109,14 +109,6 @@ func (r *Router) forEachDeadPage(ctx context.Context, q *query.DeadLetterQuery, 
 		}
 		at, q.Cursor = to, cursor
 	}
-}
-
-// orOlderLeader explains why a leader has refused a cursor that this node has accepted.
-func orOlderLeader(q *query.DeadLetterQuery, err error) error {
-	if refusal, ok := errors.AsType[*refuse.Refusal](err); ok && refusal.Field == "cursor" && q.Repo != "" && q.SpansPartitions() {
-		return refusedOlderLeader
-	}
-	return err
 }
 
 // firstCursor is the start of the first range of hashes. It stays valid when partition 0 is split.
@@ -151,8 +143,7 @@ func (r *Router) deadLettersAt(ctx context.Context, p repository.PartitionID, q 
 	if local {
 		return r.delivery.DeadLetters(ctx, q)
 	}
-	selects := q.Errors.Matcher() // filter again here, because a leader with an older version ignores the filter
-	return slices.DeleteFunc(resp.GetDead(), func(x *waystationv1.DeadLetter) bool { return !selects(x.GetReason(), x.GetLastError()) }), resp.GetCursor(), err
+	return resp.GetDead(), resp.GetCursor(), err
 }
 
 func (r *Router) endDeadAt(ctx context.Context, p repository.PartitionID, o query.DeadLetterCommand) (done query.DeadLetterProgress, err error) {
@@ -163,18 +154,7 @@ func (r *Router) endDeadAt(ctx context.Context, p repository.PartitionID, o quer
 	if to.addr == "" {
 		return r.delivery.RedriveOrDiscard(ctx, o)
 	}
-	if o.Errors == (query.ErrorFilter{}) {
-		return r.forwardDeadCommand(ctx, to, o)
-	}
-	if err := o.Check(); err != nil {
-		return done, err
-	}
-	o.Reason = wire.NewFilterMark + o.Reason
-	done, err = r.forwardDeadCommand(ctx, to, o)
-	if refusal, ok := errors.AsType[*refuse.Refusal](err); ok && refusal.Field == "reason" {
-		err = refusedOlderLeader
-	}
-	return done, err
+	return r.forwardDeadCommand(ctx, to, o)
 }
 
 func (r *Router) forwardDeadCommand(ctx context.Context, to leaderAddr, o query.DeadLetterCommand) (done query.DeadLetterProgress, err error) {
@@ -213,7 +193,7 @@ func (r *Router) CountDead(ctx context.Context, q query.DeadLetterQuery) (*wayst
 			return nil, err
 		}
 		step, err := r.countDeadAt(ctx, at, q)
-		if refusal, ok := errors.AsType[*refuse.Refusal](orOlderLeader(&q, err)); ok && refusal.Retriable() && q.SpansPartitions() {
+		if refusal, ok := errors.AsType[*refuse.Refusal](err); ok && refusal.Retriable() && q.SpansPartitions() {
 			l := r.table.Load().layout
 			if l.IsRetired(at) {
 				continue // with its heirs

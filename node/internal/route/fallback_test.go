@@ -3,20 +3,14 @@ package route
 import (
 	"bytes"
 	"context"
-	"net"
 	"testing"
 	"time"
-
-	"google.golang.org/grpc"
-	"google.golang.org/grpc/test/bufconn"
 
 	"github.com/waystation/waystation/actors/delivery"
 	"github.com/waystation/waystation/actors/query"
 	"github.com/waystation/waystation/actors/refuse"
-	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/internal/protocol/codec"
 	"github.com/waystation/waystation/internal/testkit"
-	"github.com/waystation/waystation/node/internal/member/peers"
 )
 
 func TestFrameKeepsItsPacketsWhenItGrows(t *testing.T) {
@@ -54,16 +48,4 @@ func TestStopEndsTheWaitForAResult(t *testing.T) {
 		_, err := c.r.Result(t.Context(), query.ResultQuery{Repo: c.repos[2], WaitMs: 60_000})
 		testkit.Equal(t, "failed, after", []any{err != nil, time.Since(begin)}, []any{true, time.Second})
 	})
-}
-
-func TestOlderLeaderAcceptsAnySpelling(t *testing.T) {
-	l, older := bufconn.Listen(1<<16), grpc.NewServer()
-	go older.Serve(l)
-	defer older.Stop()
-	r := &Router{cfg: DefaultConfig(), callOption: grpc.EmptyCallOption{}}
-	r.cfg.CallTimeout = time.Minute
-	r.conns = peers.NewPool(nil, func(ctx context.Context, _, _ string) (net.Conn, error) { return l.DialContext(ctx) })
-	defer r.conns.Close()
-	got, err := r.spellingAt(t.Context(), leaderAddr{node: "b", addr: "b:1"}, "Name")
-	testkit.Equal(t, "spelling", []any{got, err}, []any{repository.SpellingOpen, nil})
 }

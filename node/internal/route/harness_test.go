@@ -105,7 +105,7 @@ func newThreeNodes(t testing.TB, change func(*testConfig)) *threeNodes {
 	c.settled()
 	state := repository.DefaultConfig()
 	for p := range repository.PartitionID(testPartitions) {
-		testkit.NoError(t, c.w.command(t.Context(), p, func(b *repository.EntryBuilder) { b.AddConfigure(&state) }))
+		testkit.NoError(t, c.w.onLeader(t.Context(), p, func(x *actors.Partition, done func(*repository.Results, error)) { x.Configure(&state, done) }))
 	}
 	return c
 }
@@ -283,11 +283,15 @@ func (g *groupRegistry) Missing(name string) *refuse.Refusal {
 
 // command applies a command on a partition's current leader.
 func (w *replication) command(ctx context.Context, p repository.PartitionID, add func(*repository.EntryBuilder)) error {
+	return w.onLeader(ctx, p, func(x *actors.Partition, done func(*repository.Results, error)) { x.Command(add, done) })
+}
+
+func (w *replication) onLeader(ctx context.Context, p repository.PartitionID, queue func(*actors.Partition, func(*repository.Results, error))) error {
 	for {
 		err := fakeraft.ErrDropped
 		if at, _, ok := w.Leader(raftGroup(p)); ok {
 			done := make(chan error, 1)
-			w.nodes[at].relay.Partition(p).Command(add, func(_ *repository.Results, err error) { done <- err })
+			queue(w.nodes[at].relay.Partition(p), func(_ *repository.Results, err error) { done <- err })
 			err = <-done
 		}
 		if err == nil {

@@ -106,7 +106,7 @@ func (l *forwardLink) sendLoop(s grpc.ClientStream, broken <-chan struct{}) {
 			continue
 		}
 		holding, waited = false, false
-		if err := frames.Send(f.buf, l.r.peersAcceptPacked()); err != nil {
+		if err := frames.Send(f.buf, true); err != nil {
 			return // receiveLoop gets the error
 		}
 	}

@@ -2,7 +2,6 @@ package route
 
 import (
 	"context"
-	"errors"
 	"time"
 
 	"github.com/waystation/waystation/actors/query"
@@ -19,7 +18,7 @@ func (r *Router) WriteOutput(ctx context.Context, w query.OutputWrite) (*waystat
 	if local {
 		return r.delivery.WriteOutput(ctx, w)
 	}
-	return resp, orOutputLevel(err)
+	return resp, err
 }
 
 // SaveCheckpoint implements api.Queries.
@@ -57,13 +56,5 @@ func (r *Router) outputAt(ctx context.Context, q query.OutputQuery) (*waystation
 	if local {
 		return r.delivery.ReadOutput(ctx, q)
 	}
-	return resp, orOutputLevel(err)
-}
-
-// orOutputLevel makes the error permanent if the leader is too old for live output. Otherwise the client would retry until the leader is updated.
-func orOutputLevel(err error) error {
-	if errors.Is(err, refusedOlderLeader) {
-		return query.RefusedOutputLevel
-	}
-	return err
+	return resp, err
 }

@@ -6,7 +6,6 @@ import (
 	"github.com/waystation/waystation/actors"
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	"github.com/waystation/waystation/internal/protocol/wire"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
@@ -68,7 +67,7 @@ func (r *Router) routeFrame(t *leaderTable, f *actors.Frame, sink actors.Sink) {
 			remote = r.packetLists.get()
 		}
 		raw := p.Raw
-		if p.Packed != nil && r.peersAcceptPacked() {
+		if p.Packed != nil {
 			raw = p.Packed
 		}
 		remote.add(link, routedPacket{raw: raw, repo: p.Repo, id: p.ID, origin: origin, partition: partition, index: index})
@@ -83,10 +82,6 @@ func (r *Router) routeFrame(t *leaderTable, f *actors.Frame, sink actors.Sink) {
 	}
 	r.finishFrame(f, sink, kept, indexes, refused)
 }
-
-// peersAcceptPacked reports whether every node accepts compressed packets. It uses the cluster's feature level instead of asking the
-// receiving node, because frames are built before the stream to that node is open.
-func (r *Router) peersAcceptPacked() bool { return r.cluster.FeatureLevel() >= feature.Packed }
 
 // routePacket returns either the link to forward a packet over, or a refusal. Both are nil if the
 // packet is for the local relay.

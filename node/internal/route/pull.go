@@ -57,7 +57,7 @@ func (r *Router) Pull(ctx context.Context, cfg delivery.PullConfig) ([]delivery.
 	out, surplus := fitAnswer(out, p.maxPackets)
 	if surplus = append(surplus, s.takeQueued()...); len(surplus) > 0 {
 		cfg.Handouts.Doubt()
-		s.Settle(delivery.ReleaseSettlements(surplus), func([]delivery.SettleReply) {}) // sooner than the take-back, and older leaders know it
+		s.Settle(delivery.ReleaseSettlements(surplus), func([]delivery.SettleReply) {}) // sooner than the take-back
 	}
 	out = r.renewLate(ctx, &cfg, out, s.delay())
 	s.owner.handOut(ctx, out, s.endPull)

@@ -122,18 +122,6 @@ func TestInvalidUTF8IsNotTakenForAnAbsentLeader(t *testing.T) {
 	})
 }
 
-func TestAnOlderLeaderCannotWidenAFilterByError(t *testing.T) {
-	withStubs(t, func(t *testing.T, c *stubCluster) {
-		q := query.DeadLetterQuery{Group: "g", Repo: c.repos[1], Errors: query.ErrorFilter{Text: "why"}}
-		c.b.replies.add(deadPage{[]*waystationv1.DeadLetter{{LastError: "other"}, {LastError: "Why not"}}, ""}, refuse.Invalid("reason", "must be attempts"))
-		dead, _, err := c.r.DeadLetters(t.Context(), q)
-		testkit.Prints(t, "the list", "1 <nil>", len(dead), err)
-		_, err = c.r.RedriveOrDiscard(t.Context(), query.DeadLetterCommand{Action: repository.DeadDiscard, DeadLetterQuery: q})
-		testkit.Equal(t, "the discard", err, error(refusedOlderLeader))
-		testkit.Equal(t, "the reason that makes it refuse", (*c.b.received.Load()).(*waystationv1.DiscardDeadLettersRequest).GetReason(), "+")
-	})
-}
-
 func TestRedriveKeepsItsCountWhenALaterPartitionFails(t *testing.T) {
 	withStubs(t, func(t *testing.T, c *stubCluster) {
 		c.lead("a", "a", "c")

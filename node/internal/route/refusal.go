@@ -45,7 +45,7 @@ var (
 		Code: refuse.CodeUnavailable, RetryAfter: 100 * time.Millisecond,
 		Message: "the partition's leader did not answer; send again",
 	}
-	refusedChangeInDoubt = &refuse.Refusal{ // not UNKNOWN, because the commands of release 0.4.0 would not repeat the call
+	refusedChangeInDoubt = &refuse.Refusal{
 		Code: refuse.CodeUnavailable, RetryAfter: 100 * time.Millisecond,
 		Message: "the partition's leader did not answer, but the change may still take effect; send again",
 	}

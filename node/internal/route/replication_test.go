@@ -7,7 +7,6 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/waystation/waystation/actors/repository"
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/partition"
 	"github.com/waystation/waystation/internal/testkit/fakeraft"
 	"github.com/waystation/waystation/storage"
@@ -106,7 +105,6 @@ func (s *clusterView) Changed() <-chan struct{} {
 func (s *clusterView) OnlyCopyDamaged(repository.PartitionID) bool { return false }
 
 // FeatureLevel implements Cluster.
-func (s *clusterView) FeatureLevel() uint32 { return feature.Newest }
 
 func nodeName(at int) string { return string(rune('a' + at)) }
 

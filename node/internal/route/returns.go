@@ -2,14 +2,7 @@ package route
 
 import (
 	"github.com/waystation/waystation/actors/delivery"
-	"github.com/waystation/waystation/internal/protocol/feature"
 )
-
-// Returnable implements api.Session. Below feature level 6, a partition's leader may run an older
-// build that ignores returns.
-func (s *routedSession) Returnable() bool {
-	return s.r.cluster.FeatureLevel() >= feature.Uncharged
-}
 
 // Return implements api.Session. It skips a lease whose leader cannot be reached.
 func (s *routedSession) Return(list []delivery.LeaseRef) {

@@ -1,7 +1,6 @@
 package route
 
 import (
-	"math"
 	"sync/atomic"
 
 	"github.com/waystation/waystation/actors/delivery"
@@ -17,11 +16,8 @@ import (
 // deliveryRoom is the leader's count of the room on one stream. The last response may overdraw it.
 type deliveryRoom struct{ bytes atomic.Int64 }
 
-// open sets the room that the entry node has announced. A node of an earlier version announces none, and returns none.
+// open sets the room that the entry node has announced.
 func (r *deliveryRoom) open(bytes uint64) {
-	if bytes == 0 {
-		bytes = math.MaxInt64
-	}
 	r.bytes.Store(int64(bytes))
 }
 

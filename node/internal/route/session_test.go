@@ -9,7 +9,6 @@ import (
 	"github.com/waystation/waystation/actors/delivery"
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/wire"
 	"github.com/waystation/waystation/internal/testkit"
 	"github.com/waystation/waystation/node/internal/api"
@@ -119,10 +118,6 @@ func TestSessionConfigReachesEveryNode(t *testing.T) {
 			subs[1].answer(0, true)
 			subs[1].asks.expect(t, "default credit", credit)
 			s.Close()
-		}
-		for level, want := range map[uint32]bool{feature.Uncharged - 1: false, feature.Uncharged: true} {
-			c.level = level
-			testkit.Equal(t, "returnable", s.Returnable(), want)
 		}
 	})
 }

@@ -46,8 +46,6 @@ func (r *Router) spellingAt(ctx context.Context, leader leaderAddr, repo string)
 	defer cancel()
 	resp, err := peerv1.NewPeerClient(conn).Spelling(callCtx, &peerv1.SpellingRequest{RepoId: repo}, r.callOption)
 	switch {
-	case status.Code(err) == codes.Unimplemented: // an older build, which accepts any name
-		return repository.SpellingOpen, nil
 	case err != nil:
 		return repository.SpellingOpen, callError(ctx, err)
 	case resp.GetTaken():

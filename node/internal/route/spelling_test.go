@@ -7,7 +7,6 @@ import (
 	"github.com/waystation/waystation/actors"
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/wire"
 	"github.com/waystation/waystation/internal/testkit"
 	resolver "github.com/waystation/waystation/node/internal/route/naming"
@@ -17,16 +16,6 @@ const (
 	composed   = "gr\u00f6\u00dfe"
 	decomposed = "gro\u0308\u00dfe"
 )
-
-// level sets the feature level of all partitions. The first call passes the version 1.
-func (c *threeNodes) level(version, level uint64) {
-	c.t.Helper()
-	cfg := repository.DefaultConfig()
-	cfg.Version, cfg.FeatureLevel = cfg.Version+version, level
-	for i := range testPartitions {
-		testkit.NoError(c.t, c.w.command(c.t.Context(), repository.PartitionID(i), func(b *repository.EntryBuilder) { b.AddConfigure(&cfg) }))
-	}
-}
 
 // spell publishes a packet through a node as its clients do.
 func (n *testNode) spell(t *testing.T, names *resolver.Names, repo, producer string, position uint64) publishAnswer {
@@ -44,7 +33,6 @@ func (n *testNode) spell(t *testing.T, names *resolver.Names, repo, producer str
 // sent.
 func TestTwoSpellingsLoseNothing(t *testing.T) {
 	c := newThreeNodes(t, nil)
-	c.level(1, feature.NameRules)
 	seen := map[repository.Seq]string{}
 	for round := range 3 {
 		for i := range uint64(6) {
@@ -75,21 +63,21 @@ func TestTwoSpellingsLoseNothing(t *testing.T) {
 // there is no such repository, the composed name is used from then on.
 func TestSpellingsThroughAnUpdate(t *testing.T) {
 	c := newThreeNodes(t, nil)
-	c.level(1, feature.NameRules-1)
 	var names []*resolver.Names
 	for _, n := range c.nodes {
 		names = append(names, resolver.New(n.router.Spelling, 512))
 	}
 	const other = "cafe\u0301"
-	for i, repo := range []string{decomposed, "acme/api\n", " acme/api "} {
-		if a := c.nodes[i].spell(t, names[i], repo, "p", 1); a.code() != "OK" || a.seq != 1 || a.repo != repo {
-			t.Fatalf("before: %+v", a)
-		}
+	for _, repo := range []string{decomposed, "acme/api\n", " acme/api "} {
+		crc := wire.ContentCRC([]byte(repo + " 1"))
+		testkit.NoError(t, c.w.command(t.Context(), c.nodes[0].relay.PartitionOf([]byte(repo)), func(b *repository.EntryBuilder) { // as release 0.1.0 has stored it
+			b.BeginPublish()
+			b.BeginRepo([]byte(repo))
+			b.AddPacket(&repository.PublishPacket{Raw: []byte(repo + " 1"), RawCRC: crc, ContentCRC: crc, Producer: []byte("p"), Epoch: 1, Sequence: 1})
+			b.EndRepo()
+			b.EndPublish()
+		}))
 	}
-	if spelling, err := c.nodes[0].router.Spelling(t.Context(), other); spelling != repository.SpellingOpen || err != nil {
-		t.Errorf("before: %d, %v", spelling, err)
-	}
-	c.level(2, feature.NameRules)
 	for at, n := range c.nodes {
 		for _, repo := range []string{decomposed, "acme/api\n", " acme/api "} {
 			if a := n.spell(t, names[at], repo, "p", 1); a.code() != "OK" || a.seq != 1 || !a.duplicate || a.repo != repo {
@@ -111,11 +99,9 @@ func TestSpellingsThroughAnUpdate(t *testing.T) {
 	}
 }
 
-// A packet that bypasses the resolver, from a node that does not know the new level yet, creates no
-// repository.
+// A packet that bypasses the resolver creates no repository.
 func TestNobodyMakesASpelling(t *testing.T) {
 	c := newThreeNodes(t, nil)
-	c.level(1, feature.NameRules)
 	for _, n := range c.nodes {
 		a := n.publish(t, wire.PacketFields{RepoID: decomposed, Producer: "p", Epoch: 1, Sequence: 1})[0]
 		if a.code() != refuse.CodeUnavailable || !a.refusal.Retriable() {

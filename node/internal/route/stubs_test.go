@@ -51,7 +51,6 @@ type stubCluster struct {
 	splits  int
 	others  []Node
 	lost    bool
-	level   uint32
 }
 
 // withStubs runs a test in a synctest bubble.
@@ -153,7 +152,6 @@ func (c *stubCluster) Leader(p repository.PartitionID) (Leader, bool) {
 }
 
 func (c *stubCluster) OnlyCopyDamaged(repository.PartitionID) bool { return c.lost }
-func (c *stubCluster) FeatureLevel() uint32                        { return c.level }
 func (c *stubCluster) Self() Node                                  { return Node{ID: "a", GRPCAddr: "a:2"} }
 func (c *stubCluster) Nodes() []Node                               { return c.others }
 func (c *stubCluster) Changed() <-chan struct{}                    { return nil }
@@ -392,7 +390,6 @@ func (s *stubSession) Done() <-chan struct{}                  { return s.done }
 func (s *stubSession) Err() error                             { return s.err }
 func (s *stubSession) Held() int                              { return 0 }
 func (s *stubSession) Pending() bool                          { return false }
-func (s *stubSession) Returnable() bool                       { return true }
 func (s *stubSession) PullWait(d time.Duration) time.Duration { return d }
 
 func (s *stubSession) Limited() bool                   { return false }

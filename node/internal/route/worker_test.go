@@ -8,7 +8,6 @@ import (
 
 	"github.com/waystation/waystation/actors/delivery"
 	"github.com/waystation/waystation/actors/repository"
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/wire"
 	"github.com/waystation/waystation/internal/testkit"
 )
@@ -259,7 +258,6 @@ func TestRetryAndDeadEndTheirLease(t *testing.T) {
 func TestRetryAfterOnAnyNode(t *testing.T) {
 	const hourMs = 60 * 60 * 1000
 	c := newThreeNodes(t, nil)
-	c.level(1, feature.Uncharged)
 	total := c.send(1, 1)
 	w := c.worker(0, "w", total)
 	w.fill(total)

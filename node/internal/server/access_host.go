@@ -38,11 +38,10 @@ type auditStore struct{ host *accessHost }
 
 func (s auditStore) self() identity.NodeID { return s.host.node().stores.id.Node }
 
-// Enabled implements audit.Store. The audit never raises the feature level: that would close the way back
-// after any change.
+// Enabled implements audit.Store.
 func (s auditStore) Enabled() bool {
 	v := s.host.View()
-	return v != nil && v.Cluster.FeatureLevel >= feature.Keys
+	return v != nil && v.Cluster.FeatureLevel >= feature.Oldest
 }
 
 // Append implements audit.Store.

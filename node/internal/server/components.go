@@ -44,8 +44,8 @@ func (n *node) startEngine(b *member.Membership, in *instance) (err error) {
 	c.IsUrgent = func(g storage.RaftGroupID) bool { return g == meta.MetaGroup }
 	c.OnTimedCheck = n.reclaimInBackground
 	c.Transport, c.Logger, c.Registerer = n.member.Transport(), n.logger, in.registry
-	// Below this level, the node must be able to return to a version that does not know detached entries.
-	c.MayDetach = func() bool { return n.meta.View().Cluster.FeatureLevel >= feature.DetachedEntries }
+	// Until the level is raised, the node must be able to return to a release that does not know detached entries.
+	c.MayDetach = func() bool { return n.meta.View().Cluster.FeatureLevel >= feature.Oldest }
 	c.Zone, c.ReplicaDiskFull = n.member.ZoneOfReplica, n.member.ReplicaDiskFull
 	c.PartitionNumber = func(g storage.RaftGroupID) int { return n.meta.View().Cluster.PartitionNumber(g) }
 	in.resources.configureEngine(&c, int(b.Partitions)+int(n.meta.View().Cluster.Splits)+1)
@@ -111,6 +111,7 @@ func (n *node) packShare() func() float64 {
 func (n *node) startActors(b *member.Membership, in *instance) (err error) {
 	c := actors.DefaultConfig()
 	c.Partitions, c.Splits, c.HashSeed = int(b.Partitions), int(n.meta.View().Cluster.Splits), b.HashSeed
+	c.NeedsSettings = func() { cadence.Wake(n.changed) }
 	c.OnSeal = func(repository.PartitionID) { n.splitter.Notify() }
 	c.NotProposed, c.Damaged, c.HasNoFollowers, c.NowMs = notProposed, n.stores.quarantineIfReplaceable, n.engine.HasNoOtherReplica, n.clock.NowMs
 	c.CachedEntry = n.engine.CachedEntry

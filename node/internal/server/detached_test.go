@@ -10,11 +10,9 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"google.golang.org/grpc"
 
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/testkit"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 	"github.com/waystation/waystation/node/backup"
@@ -241,23 +239,6 @@ func TestBacklogSurvivesAFormatFileThatSaysTwo(t *testing.T) {
 		advance(collectorPasses)
 		f.settleAll(b)
 	})
-}
-
-func TestNothingIsDetachedBeforeTheUpgrade(t *testing.T) {
-	withTimedFixture(t, func(t *testing.T, f *fixture) {
-		b := f.newBacklog("bulk", 8)
-		f.fill(3*smallLogBytes, b)
-		f.shutDown()
-		f = f.startAgain(withSmallLog)
-		f.fill(3*smallLogBytes, b)
-		f.awaitFreedLog()
-		testkit.Equal(t, "format before the upgrade", f.folder().logFormat(), "waystation log 2")
-		testkit.Must(f.rpc.UpgradeCluster(f.ctx, &waystationv1.UpgradeClusterRequest{}))
-		advance(time.Second)
-		f.fill(3*smallLogBytes, b)
-		testkit.Equal(t, "format after the upgrade", f.folder().logFormat(), "waystation log 3")
-		f.settleAll(b)
-	}, withSmallLog, func(in *instance) { in.hooks.FeatureLevel = feature.DetachedEntries - 1 })
 }
 
 // A compaction cannot free dead letters, and is not repeated for a while. That must not delay it after they are discarded.

@@ -13,7 +13,6 @@ import (
 
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/cluster/meta"
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/testkit"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 	"github.com/waystation/waystation/node/config"
@@ -63,13 +62,6 @@ func TestDoublingKeepsWhatWasWithinTheRetentionBytes(t *testing.T) {
 		f.sendKiB(f.repoIn(relatives[0]), 8, 30)
 		wantDead("after a relative has used its own share", 6, 32-8)
 	}, withRetentionBytes)
-}
-
-func TestDryRunWarnsOfADoublingAtAReleasedLevel(t *testing.T) {
-	withTimedFixture(t, func(t *testing.T, f *fixture) {
-		wantParts(t, fmt.Sprint(f.postOK(doublePath, `{"dry_run":true}`)["warning"]), "dead letters", "--retention-bytes", "upgrade --yes")
-		wantParts(t, fmt.Sprint(f.postOK("/v1/partitions/auto", `{"max":4}`)["warning"]), "dead letters", "upgrade --yes")
-	}, withRetentionBytes, func(in *instance) { in.hooks.FeatureLevel = feature.Queues })
 }
 
 // linklessDisk refuses hard links, as Linux does on exFAT and many network file systems.

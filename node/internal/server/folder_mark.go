@@ -19,7 +19,7 @@ type folderMark struct {
 func (n *node) markDataFolder(level uint32) error {
 	n.folderMark.Lock()
 	defer n.folderMark.Unlock()
-	if level < feature.StoredLevel || level <= n.folderMark.level {
+	if level < feature.Oldest || level <= n.folderMark.level {
 		return nil
 	}
 	if err := n.stores.markFormat(storage.StateFormatOf(level)); err != nil {

@@ -5,9 +5,7 @@ import (
 
 	"google.golang.org/grpc/codes"
 
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/testkit"
-	"github.com/waystation/waystation/node/internal/server"
 )
 
 func TestIDWindowAndForgetIdleThroughEachNode(t *testing.T) {
@@ -32,19 +30,4 @@ func TestIDWindowAndForgetIdleThroughEachNode(t *testing.T) {
 			h.want("CreateSchedule", `{"name":"s","definition":{"cron":"0 0 * * *","packet":{"repo_id":"q",`+field+`}}}`, codes.InvalidArgument, "not allowed in a schedule")
 		}
 	})
-}
-
-func TestIDWindowAndForgetIdleRaiseTheFeatureLevel(t *testing.T) {
-	t.Parallel()
-	for _, fields := range []string{`"packet_id":"id","id_window":"5s"`, `"forget_idle":true`} {
-		dir := dataDir(t)
-		startWith(t, dir, server.Hooks{FeatureLevel: feature.Splits}).stop()
-		h := keyHolder{t: t, n: start(t, dir)}
-		h.must("CreateGroup", `{"name":"ci"}`, nil)
-		h.publishFields(`"repo_id":"r"`)
-		refusal := h.settleWith("ci", h.pullOne("ci"), `"outcome":"DONE","next":[{"packet_id":"id","id_window":"5s"}]`).GetError()
-		testkit.Prints(t, "a next packet", "next[0].id_window 16", refusal.GetField(), h.n.describe().GetFeatureLevel())
-		h.publishFields(`"repo_id":"r",` + fields)
-		testkit.Equal(t, "level", h.n.describe().GetFeatureLevel(), uint32(feature.Queues))
-	}
 }

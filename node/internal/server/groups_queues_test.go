@@ -7,10 +7,8 @@ import (
 
 	"google.golang.org/grpc/codes"
 
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/testkit"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
-	"github.com/waystation/waystation/node/internal/server"
 )
 
 func (h keyHolder) resolve(name string) *waystationv1.Group {
@@ -62,19 +60,6 @@ func TestResolveGroupFollowsTheKeysPatterns(t *testing.T) {
 		{`"allow":["work"],"groups":["mail"]`, codes.PermissionDenied},
 	} {
 		acme.create(fmt.Sprint("k", i), `"grant":{`+x.grant+`}`).want("ResolveGroup", `{"name":"orders"}`, x.want)
-	}
-}
-
-func TestOnlyTheSettingsOfQueuesRaiseTheLevel(t *testing.T) {
-	t.Parallel()
-	for _, settings := range []string{`"max_attempts":0`, `"on_expiry":"delete"`, `"labels":{"a":"b"}`} {
-		dir := dataDir(t)
-		startWith(t, dir, server.Hooks{FeatureLevel: feature.Splits}).stop()
-		h := keyHolder{t: t, n: start(t, dir)}
-		h.must("CreateGroup", `{"name":"g","settings":{"on_expiry":"dead","late_done":false,"labels":{"a":""}}}`, nil)
-		testkit.Equal(t, "the level before "+settings, h.n.describe().GetFeatureLevel(), uint32(feature.Splits))
-		h.must("UpdateGroup", `{"name":"g","settings":{`+settings+`}}`, nil)
-		testkit.Equal(t, "the level after "+settings, h.n.describe().GetFeatureLevel(), uint32(feature.Queues))
 	}
 }
 

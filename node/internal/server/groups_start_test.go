@@ -7,11 +7,9 @@ import (
 
 	"github.com/waystation/waystation/cluster/identity"
 	"github.com/waystation/waystation/cluster/meta"
-	"github.com/waystation/waystation/internal/protocol/feature"
 	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
 	"github.com/waystation/waystation/internal/testkit"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
-	"github.com/waystation/waystation/node/internal/server"
 )
 
 // startAt creates a group with the given start, and returns the start that the node reports.
@@ -77,32 +75,6 @@ func TestGroupStartsAtATime(t *testing.T) {
 		if _, err := n.startAt("bad", bad); refusedField(err) != "start" || !strings.Contains(err.Error(), "2026-12-01T08:00:00Z") {
 			t.Errorf("start %s: %v", bad, err)
 		}
-	}
-}
-
-// An older node would crash on a group with a start time or a worker rate. So these settings are refused while an older node is a member,
-// and an older node cannot join once a group uses them.
-func TestNewSettingsWaitForOlderNodes(t *testing.T) {
-	t.Parallel()
-	for field, settings := range map[string]*waystationv1.GroupSettings{
-		"start": {Start: new("2026-12-01T08:00:00Z")}, "worker_rate": {WorkerRate: new(uint32(100))},
-	} {
-		n := startWith(t, dataDir(t), server.Hooks{FeatureLevel: feature.First})
-		join := olderNodes(t, n)
-		testkit.NoError(t, join(1, "older"))
-		testkit.NoError(t, testkit.ErrorOf(n.startAt("g", "latest")))
-		create := &waystationv1.CreateGroupRequest{Name: "h", Settings: settings}
-		refusals := []error{testkit.ErrorOf(n.rpc.CreateGroup(t.Context(), create))}
-		if field != "start" { // a group's start cannot be updated
-			refusals = append(refusals, testkit.ErrorOf(n.rpc.UpdateGroup(t.Context(), &waystationv1.UpdateGroupRequest{Name: "g", Settings: settings})))
-		}
-		for _, err := range refusals {
-			testkit.Equal(t, "the refused field", refusedField(err), field)
-			says(t, err, "node older", "update")
-		}
-		n.removeOlder()
-		testkit.NoError(t, testkit.ErrorOf(n.rpc.CreateGroup(t.Context(), create)))
-		says(t, join(2, "late"), "update")
 	}
 }
 

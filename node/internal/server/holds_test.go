@@ -5,13 +5,11 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"net/http"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/waystation/waystation/client"
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/testkit"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
@@ -47,26 +45,6 @@ func TestResumeEndsAHoldEverywhere(t *testing.T) {
 		testkit.Equal(t, "packets, with those that held the group", f.leaseAll(), 6)
 		testkit.Equal(t, "answer to a repetition", f.resume(), "map[hold_ended:false pause_ended:false]")
 	})
-}
-
-func TestHoldOfAnEarlierLevelEndsAfterTheUpgrade(t *testing.T) {
-	withTimedFixture(t, func(t *testing.T, f *fixture) {
-		f.postOK("/v1/groups", `{"name":"g"}`)
-		f.sendCosts(1, 1, "a", "b", "c")
-		team{fixture: f}.attempt("g", holdForADay)
-		f.shutDown()
-		f = f.startAgain(func(in *instance) { in.hooks.FeatureLevel = 0 })
-		f.postRefused("/v1/groups/g/resume", "", http.StatusBadRequest, "upgrade --yes")
-		f.postOK("/v1/groups/g/pause", "")
-		if got := f.resume(); !strings.Contains(got, "held_until:") || !strings.Contains(got, "hold_ended:false pause_ended:true") {
-			t.Fatalf("below the level: %s", got)
-		}
-		testkit.Must(f.rpc.UpgradeCluster(f.ctx, &waystationv1.UpgradeClusterRequest{}))
-		testkit.Equal(t, "packets after the upgrade", f.leaseAll(), 0)
-		testkit.Equal(t, "answer", f.resume(), "map[hold_ended:true pause_ended:false]")
-		f.shutDown()
-		testkit.Equal(t, "packets after a restart", f.startAgain().leaseAll(), 3)
-	}, func(in *instance) { in.hooks.FeatureLevel = feature.Packed })
 }
 
 func TestFindingKeepsNamingTheHoldOrLimit(t *testing.T) {

@@ -82,11 +82,11 @@ func TestEveryNamespaceHasTheSeriesOfDefault(t *testing.T) {
 
 func TestNodeReportsItsBuildAndResources(t *testing.T) {
 	t.Parallel()
-	f := startFixture(t, func(in *instance) { in.hooks.FeatureLevel = feature.Keys - 1 })
+	f := startFixture(t, func(in *instance) { in.hooks.FeatureLevel = feature.Oldest })
 	f.wantMetrics(fmt.Sprintf(`waystation_build_info{commit=%q,feature_level="%d",go_version=%q,version=%q} 1`,
 		version.Commit(), meta.Supported().Max, runtime.Version(), version.String()))
 	testkit.Equal(t, "budget", f.series("waystation_server_memory_budget_bytes"), 256*mib)
-	testkit.Equal(t, "feature level", f.series("waystation_cluster_feature_level"), feature.Keys-1)
+	testkit.Equal(t, "feature level", f.series("waystation_cluster_feature_level"), feature.Oldest)
 	work := f.engine.Work()
 	testkit.Equal(t, "the engine has counted its start", work.LogWrites > 0 && work.LogBytes > 0, true)
 	if runtime.GOOS != "linux" {

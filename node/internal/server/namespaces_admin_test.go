@@ -15,7 +15,6 @@ import (
 	"github.com/waystation/waystation/actors/delivery"
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/cluster/meta"
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	"github.com/waystation/waystation/internal/testkit"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
@@ -115,35 +114,6 @@ func TestPartitionsFollowTheNamespacesInMeta(t *testing.T) {
 		advance(3 * time.Second)
 		f.eachPartition("after a late command", fmt.Sprint(count-1, count-1), catalogSize)
 	})
-}
-
-func TestNamespaceRaisesTheLevelOnlyWhenItIsStored(t *testing.T) {
-	withTimedFixture(t, func(t *testing.T, f *fixture) {
-		testkit.NoError(t, f.setNamespace("default", `"retention":"0s"`))
-		for fields, field := range map[string]string{
-			`"retention":"59s"`: "retention", `"retention":"-60s"`: "retention", `"dedup_window":"604801s"`: "dedup_window", `"keep":"0.5s"`: "keep",
-			`"keep":"604801s"`: "keep", `"keep":"61s","retention":"60s"`: "keep", `"max_packet_bytes":8388609`: "max_packet_bytes",
-			`"backlog_packets":1099511627777`: "backlog_packets", `"backlog_bytes":1023`: "backlog_bytes", `"disk_bytes":1125899906842625`: "disk_bytes",
-		} {
-			wantStatus(t, f.setNamespace("default", fields), codes.InvalidArgument, field)
-		}
-		testkit.Equal(t, "listing", f.get("/v1/namespaces").Body.String(), `{"namespaces":[{"name":"default","version":1}],"cursor":""}`+"\n")
-		testkit.Equal(t, "level", f.meta.View().Cluster.FeatureLevel, feature.WorkerRecords)
-		testkit.NoError(t, f.setNamespace("default", `"keep":"60s"`))
-		f.eachPartition("level and keep", "8 60000", func(m *repository.View) string {
-			_, l, _ := m.Namespace(namespace.Default)
-			return fmt.Sprint(m.Config().FeatureLevel, l.KeepMs)
-		})
-	}, func(in *instance) { in.hooks.FeatureLevel = feature.WorkerRecords })
-}
-
-func TestPartitionReachesTheLevelBeforeItGetsANamespace(t *testing.T) {
-	withTimedFixture(t, func(t *testing.T, f *fixture) {
-		testkit.NoError(t, f.calls.RaiseFeature(f.ctx, feature.Managed))
-		f.recordNamespace("a")
-		advance(time.Second)
-		f.eachPartition("level, namespaces and groups", "8 1 1", func(m *repository.View) string { return fmt.Sprint(m.Config().FeatureLevel, " ", catalogSize(m)) })
-	}, func(in *instance) { in.hooks.FeatureLevel = feature.WorkerRecords })
 }
 
 func TestNamespacesOverHTTP(t *testing.T) {

@@ -2,17 +2,14 @@ package server_test
 
 import (
 	"fmt"
-	"net/http"
 	"strings"
 	"testing"
 
 	"google.golang.org/grpc/codes"
 
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/wire"
 	"github.com/waystation/waystation/internal/testkit"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
-	"github.com/waystation/waystation/node/internal/server"
 )
 
 // pullOne waits for one packet of a group, and leases it for an hour.
@@ -230,21 +227,4 @@ func TestNextStepNeedsTheRightToPublish(t *testing.T) {
 	testkit.Equal(t, "with the right", slow.settleWith("ci", d, sixteen).GetError().GetMessage(), "")
 	d = root.pullOne("ci")
 	await(t, "the key's rate to refuse", func() bool { return slow.settleWith("ci", d, sixteen).GetError().GetCode() == "RESOURCE_EXHAUSTED" })
-}
-
-func TestSettlementsBelowTheFeatureLevel(t *testing.T) {
-	t.Parallel()
-	h := keyHolder{t: t, n: startWith(t, dataDir(t), server.Hooks{FeatureLevel: feature.NextPackets - 1})}
-	h.n.ensureGroup("ci")
-	h.n.publish("r", "push")
-	d := h.pullOne("ci")
-	if e := h.settleWith("ci", d, doneWithNext).GetError(); !strings.Contains(e.GetMessage(), "waystation upgrade") {
-		t.Errorf("next packets: %v", e)
-	}
-	h.settleWith("ci", d, `"outcome":"RETRY","hold_group":true,"cost":5`)
-	testkit.Equal(t, "attempt after a hold", h.pullOne("ci").GetAttempt(), 1)
-	testkit.Equal(t, "level", h.n.describe().GetFeatureLevel(), feature.NextPackets-1)
-
-	status := h.n.resend("POST", "/v1/repos/q/packets", "x", nil, "Waystation-Unordered", "true")
-	testkit.Prints(t, "an unordered packet raises the level", fmt.Sprint(http.StatusOK, feature.NextPackets), status, h.n.describe().GetFeatureLevel())
 }

@@ -10,10 +10,8 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/wire"
 	"github.com/waystation/waystation/internal/testkit"
-	"github.com/waystation/waystation/node/internal/server"
 )
 
 const settleDone, settleWithResult = `"outcome":"done"`, `"outcome":"done","result_text":"verdict"`
@@ -276,20 +274,6 @@ func TestLiveOutputContinuesAfterADrain(t *testing.T) {
 	testkit.Equal(t, "code", r.want("interrupted").Code, "UNAVAILABLE")
 	c.w.write("after")
 	c.nodes[0].follow(c.path, "Last-Event-ID", r.lastID).wantOutput(len("before"), "after")
-}
-
-// The cluster's feature level is too low for live output. Writing output does not raise the level; a successful cancel in one group does.
-func TestLiveOutputNeedsItsLevel(t *testing.T) {
-	t.Parallel()
-	dir := dataDir(t)
-	startWith(t, dir, server.Hooks{FeatureLevel: feature.LiveOutput - 1}).stop()
-	n := start(t, dir)
-	c := newOutputCase(t, [3]*node{n, n, n}, "ci", "")
-	n.publish("ci", "second")
-	testkit.Equal(t, "an unknown group", n.resend("DELETE", "/v1/repos/ci/packets/2?group=typo", "", nil), http.StatusNotFound)
-	says(t, testkit.ErrorOf(c.w.try(0, "x")), "waystation upgrade")
-	n.must("DELETE /v1/repos/ci/packets/2?group=ci", "", nil)
-	c.begin("x")
 }
 
 // The second node hosts no voter, so it forwards each call together with the caller's key and namespace.

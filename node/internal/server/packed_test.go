@@ -22,7 +22,6 @@ import (
 	"github.com/waystation/waystation/node/backup"
 	"github.com/waystation/waystation/node/config"
 	"github.com/waystation/waystation/node/internal/server"
-	"github.com/waystation/waystation/storage"
 )
 
 // sourceFile returns about 12 KB of source code. Each n yields different content.
@@ -170,17 +169,12 @@ func TestPacketsThatASenderPackedAreRenamedAndErased(t *testing.T) {
 	testkit.Equal(t, "files with the secret", len(filesWith(n.dir, secret)), 0)
 }
 
-// Packets must stay uncompressed until the upgrade, because earlier versions cannot read compressed packets.
-func TestNothingIsCompressedBeforeTheUpgradeOrIfTurnedOff(t *testing.T) {
+func TestNothingIsCompressedIfTurnedOff(t *testing.T) {
 	t.Parallel()
 	dir := dataDir(t)
-	startWith(t, dir, server.Hooks{FeatureLevel: feature.Packed - 1}).stop()
 	n := start(t, dir)
-	n.publishSource("acme/api", 1)
-	testkit.Equal(t, "saved before the upgrade", n.number(savedBytes), 0)
-	testkit.Must(n.rpc.UpgradeCluster(t.Context(), &waystationv1.UpgradeClusterRequest{}))
-	n.publish("acme/api", sourceFile(1))
-	testkit.Equal(t, "compressed after the upgrade", n.number(savedBytes) > 0, true)
+	n.publishSource("acme/api", 2)
+	testkit.Equal(t, "compressed by default", n.number(savedBytes) > 0, true)
 	n.stop()
 
 	n = start(t, dir, func(c *config.Config) { c.Compression = "never" })
@@ -193,7 +187,7 @@ func TestNothingIsCompressedBeforeTheUpgradeOrIfTurnedOff(t *testing.T) {
 func TestEarlierVersionsCanRestoreOnlyBackupsFromBeforeTheUpgrade(t *testing.T) {
 	t.Parallel()
 	dir := dataDir(t)
-	startWith(t, dir, server.Hooks{FeatureLevel: feature.Packed - 1}).stop()
+	startWith(t, dir, server.Hooks{FeatureLevel: feature.Oldest}).stop()
 	n := start(t, dir)
 	formats := func() (list []uint32) {
 		for group := range uint32(2) { // raft group 0 is meta, and raft group 1 is a partition
@@ -206,7 +200,7 @@ func TestEarlierVersionsCanRestoreOnlyBackupsFromBeforeTheUpgrade(t *testing.T) 
 		}
 		return list
 	}
-	testkit.Equal(t, "before", formats(), []uint32{storage.StateFormat, storage.StateFormat})
+	testkit.Equal(t, "before", formats(), []uint32{21, 21})
 	testkit.Must(n.rpc.UpgradeCluster(t.Context(), &waystationv1.UpgradeClusterRequest{}))
 	testkit.Equal(t, "after", formats(), []uint32{22, 22})
 }

@@ -105,16 +105,13 @@ func TestVerifyAndBackupDuringADoubling(t *testing.T) {
 }
 
 func TestRestoreWithMorePartitions(t *testing.T) {
-	for _, level := range []uint32{feature.First, feature.ExactLimits, feature.Splits} {
-		withTimedFixture(t, func(t *testing.T, f *fixture) {
-			b := f.smallBacklog()
-			dir, r, err := restoreWith(t, f.backUp(func() {}), 8)
-			testkit.NoError(t, err)
-			format := string(dataFolder{t, storage.RealDisk(), dir}.read(filepath.Join("state", "FORMAT")))
-			testkit.Equal(t, "level and format", fmt.Sprint(r.FeatureLevel, " ", format), "16 waystation state 18\n")
-			wantContinued(t, dir, "self", 8, b)
-		}, func(in *instance) { in.hooks.FeatureLevel = level })
-	}
+	withTimedFixture(t, func(t *testing.T, f *fixture) {
+		b := f.smallBacklog()
+		dir, r, err := restoreWith(t, f.backUp(func() {}), 8)
+		testkit.NoError(t, err)
+		testkit.Equal(t, "level", r.FeatureLevel, feature.Oldest)
+		wantContinued(t, dir, "self", 8, b)
+	}, func(in *instance) { in.hooks.FeatureLevel = feature.Oldest })
 }
 
 func recoverFrom(t *testing.T, survivors ...*fixture) *backup.Plan {

@@ -12,6 +12,7 @@ import (
 	"github.com/waystation/waystation/cluster"
 	"github.com/waystation/waystation/cluster/meta"
 	"github.com/waystation/waystation/internal/cadence"
+	"github.com/waystation/waystation/internal/protocol/feature"
 )
 
 // awaitReady waits until every partition has a leader, the partitions that this node leads have
@@ -21,7 +22,13 @@ import (
 func (n *node) awaitReady(ctx context.Context) error {
 	begin, lastLogged := time.Now(), time.Now()
 	for {
-		why := n.notReady()
+		why := n.reachOldestLevel(ctx)
+		if errors.Is(why, errOldRelease) {
+			return why
+		}
+		if why == nil {
+			why = n.notReady()
+		}
 		if why == nil {
 			why = n.catchUpPending(time.Since(begin))
 		}
@@ -74,8 +81,8 @@ func (n *node) notReady() error {
 		if _, ok := p.Leading(); !ok {
 			return fmt.Errorf("partition %d is not led yet", number)
 		}
-		if repository.Read(p, (*repository.View).Config).Version == 0 {
-			return fmt.Errorf("partition %d has no settings yet", number)
+		if repository.Read(p, (*repository.View).Config).FeatureLevel < feature.Oldest {
+			return fmt.Errorf("partition %d has no settings of this release yet", number)
 		}
 	}
 	if quarantined || outage {

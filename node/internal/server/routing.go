@@ -28,9 +28,6 @@ func (r routingView) OnlyCopyDamaged(p repository.PartitionID) bool {
 	return r.unrecoverable(r.relay.Partition(p))
 }
 
-// FeatureLevel implements route.Cluster.
-func (r routingView) FeatureLevel() uint32 { return r.meta.View().Cluster.FeatureLevel }
-
 // Self implements route.Cluster.
 func (r routingView) Self() route.Node {
 	self, _ := r.meta.View().Node(r.stores.id.Node)

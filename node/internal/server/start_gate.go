@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/waystation/waystation/internal/protocol/feature"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 	"github.com/waystation/waystation/node/internal/api"
 )
@@ -73,6 +74,8 @@ func (g *startGate) progress() string {
 	switch n := g.opened.Load(); {
 	case n != nil && !n.meta.View().Created():
 		return "it waits for its first copy of the cluster's state; `status` at another node shows the progress"
+	case n != nil && n.meta.View().Cluster.FeatureLevel < feature.Oldest:
+		return "its cluster is from before release 0.6.0: " + oldClusterSteps
 	case n != nil && len(n.member.Contact().Leaderless) > 0:
 		return "it waits for a majority of its cluster; `status` names the missing nodes"
 	case n != nil:

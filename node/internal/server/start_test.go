@@ -41,7 +41,7 @@ func TestLockedFolderIsSkippedOnlyByANodeThatJoinsAutomatically(t *testing.T) {
 	testkit.Equal(t, "locked, names the flag", []any{errors.Is(err, storage.ErrLocked), ok && e.Flag == "data-dir"}, []any{true, true})
 }
 
-func TestDataFolderIsMarkedAtTheStartFromTheCorrectedLevelOn(t *testing.T) {
+func TestDataFolderIsMarkedAtTheStart(t *testing.T) {
 	formatAtStart := func(level uint32, full bool) (text []byte) {
 		withWatchedRun(t, func(t *testing.T, w *watchedInstance, log *testkit.Buffer, run func() error, stop func()) {
 			disk, path := w.FS, filepath.Join(w.cfg.DataDir, "state", "FORMAT")
@@ -65,9 +65,9 @@ func TestDataFolderIsMarkedAtTheStartFromTheCorrectedLevelOn(t *testing.T) {
 		})
 		return text
 	}
-	old := formatAtStart(feature.StoredLevel-1, false)
-	testkit.Equal(t, "unmarked: at the corrected level, on a full disk",
-		[]bool{bytes.Equal(formatAtStart(feature.StoredLevel, false), old), bytes.Equal(formatAtStart(feature.StoredLevel, true), old)}, []bool{false, true})
+	old := formatAtStart(feature.Oldest-1, false)
+	testkit.Equal(t, "unmarked: at a level that serves, on a full disk",
+		[]bool{bytes.Equal(formatAtStart(feature.Oldest, false), old), bytes.Equal(formatAtStart(feature.Oldest, true), old)}, []bool{false, true})
 }
 
 func TestStartingNodeAnswersProbesOnly(t *testing.T) {

@@ -8,7 +8,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/testkit"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
@@ -98,17 +97,16 @@ func TestRunningWorkersGetNothingFromTheMiddleOfATenantsPurge(t *testing.T) {
 	})
 }
 
-func TestTenantsPurgeKeepsTheLevelOfTheLastRelease(t *testing.T) {
+func TestTenantsPurgeSparesLaterPackets(t *testing.T) {
 	withTimedCluster(t, func(t *testing.T, nodes []*fixture) {
 		c := team{fixture: nodes[1]}
 		c.do("POST /v1/groups", `{"name":"g","fair_by":"owner"}`, nil)
 		c.sendToTenants("acme", "beta")
-		c.sendBacklog([]string{"acme/r0"}, 1100) // more than one entry purges
+		c.sendBacklog([]string{"acme/r0"}, 1100)
 		q := &waystationv1.PurgeTenantRequest{Group: "g", Tenant: "acme"}
 		q.Mark = testkit.Must(c.rpc.PurgeTenant(c.ctx, q)).GetMark()
 		c.send("acme/r0", 1)
 		testkit.Must(c.rpc.PurgeTenant(c.ctx, q))
 		testkit.Equal(t, "served", c.workFor(5*time.Second, always(succeed)), map[string]int{"acme": 1, "beta": 12})
-		testkit.Equal(t, "level", c.describe().GetFeatureLevel(), feature.TenantHolds)
-	}, func(in *instance) { in.hooks.FeatureLevel = feature.TenantHolds })
+	})
 }

@@ -7,7 +7,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/testkit"
 )
 
@@ -49,7 +48,6 @@ func TestZonesArePreferredAndDrained(t *testing.T) {
 		f.postOK("/v1/zones/prefer", `{}`)
 		f.postRefused("/v1/zones/prefer", `{"zones":["z1","z1"]}`, http.StatusBadRequest, "name each zone once")
 		f.postRefused("/v1/zones/Z2/drain", `{}`, http.StatusNotFound, "did you mean")
-		testkit.Equal(t, "level after no change", f.describe().GetFeatureLevel(), feature.Keys-1)
 
 		wantParts(t, fmt.Sprint(f.postOK("/v1/zones/prefer", `{"zones":["later","z3","z2"]}`)), `no node is in zone "later": the cluster's zones are z1, z2, z3`)
 		testkit.Equal(t, "preferred", f.describe().GetPreferredZones(), []string{"later", "z3", "z2"})
@@ -64,5 +62,5 @@ func TestZonesArePreferredAndDrained(t *testing.T) {
 		ledIn(3)
 		zones := f.describe().GetZones()
 		testkit.Prints(t, "drained", "false true false", zones[0].GetDrained(), zones[1].GetDrained(), zones[2].GetDrained())
-	}, inOwnZone, func(in *instance) { in.hooks.FeatureLevel = feature.Keys - 1 })
+	}, inOwnZone)
 }

@@ -29,9 +29,6 @@ const (
 // ListAudit returns a page of the audit records of the namespace in ctx. If q asks for all namespaces, the page
 // covers all of them, and the caller must already have checked the permission for that.
 func (r *Recorder) ListAudit(ctx context.Context, q *waystationv1.ListAuditRequest) (*waystationv1.ListAuditResponse, error) {
-	if !r.cfg.Store.Enabled() {
-		return nil, refuse.Invalid("", "the cluster keeps an audit once its update is finished: update all nodes, then run `upgrade --yes`")
-	}
 	p := page{query: q, ns: namespace.FromContext(ctx).ID, out: &waystationv1.ListAuditResponse{}}
 	selected, err := rangeOf(q, p.ns)
 	if err != nil {

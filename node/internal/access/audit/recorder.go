@@ -45,7 +45,7 @@ const (
 
 // Store is the cluster's audit.
 type Store interface {
-	// Enabled reports whether the cluster's feature level allows an audit. It does not block.
+	// Enabled reports whether the cluster can store records yet. It does not block.
 	Enabled() bool
 	// Append stores records. It blocks until that is done or ctx ends. batch identifies a retry.
 	Append(ctx context.Context, batch uint64, records []meta.AuditRecord) error

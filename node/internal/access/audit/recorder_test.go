@@ -276,13 +276,12 @@ func TestIdleNodeWritesToMetaOnlyToExpireRecords(t *testing.T) {
 	})
 }
 
-func TestOlderClusterGetsNoRecords(t *testing.T) {
+func TestClusterThatCannotStoreYetGetsNoRecords(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		f, begin := start(t, &fakeStore{disabled: true}, ""), time.Now()
 		f.change(1, "ci", "")
 		f.Count(refusal("a"))
-		_, err := f.ListAudit(t.Context(), &waystationv1.ListAuditRequest{})
 		f.stop()
-		testkit.Prints(t, "appends, delay, remedy", "0 0s true", f.store.appended(), time.Since(begin), strings.Contains(fmt.Sprint(err), "upgrade"))
+		testkit.Prints(t, "appends, delay", "0 0s", f.store.appended(), time.Since(begin))
 	})
 }

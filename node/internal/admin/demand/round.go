@@ -4,9 +4,6 @@ import (
 	"context"
 	"time"
 
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
-
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/internal/cadence"
 	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
@@ -63,12 +60,9 @@ func (m *Meter) count(ctx context.Context, queries []*peerv1.DemandQuery, retry 
 
 func (m *Meter) askLeaders(ctx context.Context, request *peerv1.CountDemandRequest) *tally {
 	t := newTally(m.layout(), len(request.GetQueries()))
-	answers, failures := peers.Ask(ctx, m.cluster.Leaders(), peerv1.PeerClient.CountDemand, m.CountDemand, request)
+	answers, _ := peers.Ask(ctx, m.cluster.Leaders(), peerv1.PeerClient.CountDemand, m.CountDemand, request)
 	for _, response := range answers {
 		t.add(response)
-	}
-	for _, err := range failures {
-		t.olderLeader = t.olderLeader || status.Code(err) == codes.Unimplemented
 	}
 	return t
 }

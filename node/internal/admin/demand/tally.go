@@ -14,11 +14,10 @@ import (
 // tally sums the answers of the leaders to one round. While a leadership moves, two nodes may count the same
 // partition. The sums are then too high for a moment, which is the safe direction.
 type tally struct {
-	layout      partition.Layout
-	answered    *partition.Coverage
-	missingIDs  []partition.ID       // kept up to date, because each query needs it
-	sums        []peerv1.GroupDemand // by query
-	olderLeader bool                 // a leader's version lacks the call
+	layout     partition.Layout
+	answered   *partition.Coverage
+	missingIDs []partition.ID       // kept up to date, because each query needs it
+	sums       []peerv1.GroupDemand // by query
 }
 
 func newTally(l partition.Layout, queries int) *tally {
@@ -61,12 +60,8 @@ func (t *tally) estimate(query int) (*peerv1.GroupDemand, error) {
 }
 
 func (t *tally) refusal() *refuse.Refusal {
-	cause := "have no leader that answers: see `waystation status`"
-	if t.olderLeader {
-		cause = "did not answer, and a leader runs an older version without the scaler: finish the update of all nodes"
-	}
 	return &refuse.Refusal{
 		Code: refuse.CodeUnavailable, RetryAfter: time.Second,
-		Message: fmt.Sprintf("the group's demand is unknown, because %d of %d partitions %s", t.missing(), t.layout.Count(), cause),
+		Message: fmt.Sprintf("the group's demand is unknown, because %d of %d partitions have no leader that answers: see `waystation status`", t.missing(), t.layout.Count()),
 	}
 }

@@ -74,7 +74,7 @@ func newTestNode(t *testing.T, limit uint64) *testNode {
 			t.Fatal(err)
 		}
 		p, c := &testPartition{t: t, m: m, led: i < 2}, repository.DefaultConfig()
-		c.FeatureLevel = feature.Managed
+		c.FeatureLevel = feature.Oldest
 		p.apply(func(e *repository.EntryBuilder) {
 			e.AddConfigure(&c)
 			e.AddSetNamespace(&repository.NamespaceConfig{ID: limited, Version: 1, Limits: repository.Limits{DiskBytes: limit}})

@@ -4,7 +4,6 @@ import (
 	"context"
 
 	"github.com/waystation/waystation/actors/repository"
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/partition"
 )
 
@@ -12,7 +11,7 @@ import (
 // shares its retention with no other.
 func (x *Exchange) retentionShare(p int) uint64 {
 	c := repository.Read(x.partitions[p], (*repository.View).Config)
-	if _, isChild := x.layout().Parent(partition.ID(x.idAt(p))); !isChild || c.FeatureLevel < feature.SplitRetention {
+	if _, isChild := x.layout().Parent(partition.ID(x.idAt(p))); !isChild {
 		return 0
 	}
 	return c.RetentionBytes

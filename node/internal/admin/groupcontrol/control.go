@@ -53,10 +53,8 @@ type Config struct {
 	Repository func(ctx context.Context, name string) (stored string, p repository.PartitionID, err error)
 	// Unordered finds the unordered packets of a name. If it is nil, a name selects only its own repository.
 	Unordered api.UnorderedIndex
-	// RequireLevel returns once all partitions have a feature level. CheckSupport only checks that all nodes know the
-	// level. what names the request for a refusal.
-	RequireLevel func(ctx context.Context, level uint32, what string) error
-	CheckSupport func(level uint32, what string) error
+	// SpreadLevel returns once all partitions have a feature level that the cluster has reached.
+	SpreadLevel func(ctx context.Context, level uint32) error
 	// FeatureLevel returns the cluster's current level.
 	FeatureLevel func() uint32
 	// DoneRate returns the packets per second that a group has finished recently, or 0.
@@ -118,12 +116,6 @@ func (c *Control) purge(ctx context.Context, id repository.GroupID, mark string)
 		return nil, err
 	}
 	resp := &waystationv1.PurgeGroupResponse{Packets: then.packets, Counting: then.counting, Mark: mark, Purged: true}
-	if then.packets == 0 && !then.counting && c.cfg.FeatureLevel() < feature.Managed {
-		return resp, nil // nothing to remove, so the way back to an older version stays open
-	}
-	if err := c.cfg.RequireLevel(ctx, feature.Managed, "purging a group"); err != nil {
-		return nil, err
-	}
 	remedy := "the purge may take effect in some partitions: repeat the purge with the same mark"
 	if err := c.mark(ctx, repository.Mark{Group: id, Kind: repository.MarkPurge}, then, remedy); err != nil {
 		return nil, err
@@ -147,15 +139,12 @@ func (c *Control) SeekGroup(ctx context.Context, q *waystationv1.SeekGroupReques
 			return nil, err
 		}
 	}
-	if err := c.cfg.RequireLevel(ctx, feature.Managed, "seeking a group"); err != nil {
-		return nil, err
-	}
 	rebuilds := x.resets && !q.GetRepeatEffects()
 	if rebuilds && c.cfg.FeatureLevel() < feature.Rebuilds {
 		return nil, refuse.Invalid("state", "reset would repeat sends and timers at this feature level: run `waystation upgrade`, or ask for that with repeat_effects")
 	}
 	if rebuilds { // wait until all partitions have the level too
-		if err := c.cfg.RequireLevel(ctx, feature.Rebuilds, "rebuilding states"); err != nil {
+		if err := c.cfg.SpreadLevel(ctx, feature.Rebuilds); err != nil {
 			return nil, err
 		}
 	}
@@ -295,9 +284,6 @@ func (c *Control) count(ctx context.Context, id repository.GroupID) (*count, err
 // askLeaders returns the group's count in each partition. After an error, some counts are empty or nil.
 func (c *Control) askLeaders(ctx context.Context, id repository.GroupID) ([]answer[*peerv1.CountGroupResponse], error) {
 	remedy := "nothing has changed: see `status`, and try again"
-	if c.cfg.FeatureLevel() < feature.Managed {
-		remedy += " once all nodes are updated, because older versions do not answer"
-	}
 	return inAllPartitions(ctx, c, "did not answer", remedy, func(ctx context.Context, p repository.PartitionID) (*peerv1.CountGroupResponse, error) {
 		req := &peerv1.CountGroupRequest{Partition: uint32(p), Group: uint32(id), Namespace: uint32(namespace.FromContext(ctx).ID)}
 		return callLeader(ctx, c, req, peerv1.Peer_CountGroup_FullMethodName, c.leader.count)

@@ -36,8 +36,6 @@ type leaders struct {
 	layout   partition.Layout
 	splitAt  string // the call that finds its partition split
 	marks    [9][]*peerv1.MarkGroupRequest
-	levelErr error
-	raised   bool
 }
 
 func withLeaders(t *testing.T, test func(t *testing.T, l *leaders)) {
@@ -47,8 +45,7 @@ func withLeaders(t *testing.T, test func(t *testing.T, l *leaders)) {
 		l.Control = New(Config{
 			Cluster: "c", Layout: l.currentLayout, CallLeader: l.call, NowMs: func() int64 { return nowMs },
 			Group:        func(context.Context, string) (repository.GroupID, error) { return l.group, nil },
-			RequireLevel: func(context.Context, uint32, string) error { l.raised = true; return l.levelErr },
-			FeatureLevel: func() uint32 { return feature.Managed },
+			FeatureLevel: func() uint32 { return feature.Oldest },
 			Settings:     func(repository.GroupID) repository.GroupConfig { return repository.GroupConfig{} },
 		})
 		test(t, l)
@@ -97,8 +94,8 @@ func wantError(t *testing.T, err error, words ...string) {
 
 func (l *leaders) wantUnchanged(t *testing.T) {
 	t.Helper()
-	if l.raised || len(l.marks[0])+len(l.marks[1])+len(l.marks[2]) > 0 {
-		t.Errorf("the level was raised (%v), or there are marks: %v", l.raised, l.marks)
+	if len(l.marks[0])+len(l.marks[1])+len(l.marks[2]) > 0 {
+		t.Errorf("there are marks: %v", l.marks)
 	}
 }
 
@@ -159,19 +156,6 @@ func TestFailureHalfWayNamesTheRemedy(t *testing.T) {
 		if len(l.marks[0]) != 2 || l.marks[0][0].GetRequest() == l.marks[0][1].GetRequest() {
 			t.Errorf("want one mark for each request: %v", l.marks[0])
 		}
-	})
-}
-
-func TestNoMarkBelowTheFeatureLevel(t *testing.T) {
-	withLeaders(t, func(t *testing.T, l *leaders) {
-		l.levelErr = refuse.Invalid("", "update n2")
-		counted, _ := l.purgeWith(t, "") // a missing mark fails below
-		_, err := l.purgeWith(t, counted.GetMark())
-		wantError(t, err, "update n2")
-		_, err = l.SeekGroup(t.Context(), &waystationv1.SeekGroupRequest{Ago: durationpb.New(0)})
-		wantError(t, err, "update n2")
-		l.raised = false
-		l.wantUnchanged(t)
 	})
 }
 

@@ -9,7 +9,6 @@ import (
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/internal/cadence"
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
 	"github.com/waystation/waystation/internal/protocol/wire"
@@ -80,7 +79,7 @@ func (c *Control) expediteRepo(ctx context.Context, group, repo string, req *pee
 	if err != nil {
 		return nil, err
 	}
-	id, err := c.groupToExpedite(ctx, group)
+	id, err := c.cfg.Group(ctx, group)
 	if err != nil {
 		return nil, err
 	}
@@ -88,21 +87,11 @@ func (c *Control) expediteRepo(ctx context.Context, group, repo string, req *pee
 	return c.callExpedite(ctx, req)
 }
 
-func (c *Control) groupToExpedite(ctx context.Context, name string) (repository.GroupID, error) {
-	id, err := c.cfg.Group(ctx, name)
-	if err != nil {
-		return 0, err
-	}
-	return id, c.cfg.CheckSupport(feature.Tenants, expediting)
-}
-
-const expediting = "retrying or promoting a repository"
-
 // retryAll ends the group's waits in rounds. In each round, every partition that is not finished handles its next lanes.
 // With a stored name, it ends only the waits of that name's unordered packets.
 func (c *Control) retryAll(ctx context.Context, group string, action uint32, name []byte) (*waystationv1.RetryNowResponse, error) {
 	sum := &waystationv1.RetryNowResponse{}
-	id, err := c.groupToExpedite(ctx, group)
+	id, err := c.cfg.Group(ctx, group)
 	if err != nil {
 		return sum, err
 	}
@@ -124,7 +113,7 @@ func (c *Control) Expedite(ctx context.Context, q *peerv1.ExpediteRequest) (*pee
 	return resp, api.GRPCError(err)
 }
 
-// expediteLocally acts on a partition that this node leads. If no packet waits, it does not raise the feature level.
+// expediteLocally acts on a partition that this node leads.
 func (c *Control) expediteLocally(ctx context.Context, q *peerv1.ExpediteRequest) (*peerv1.ExpediteResponse, error) {
 	if action := q.GetAction(); action < uint32(repository.EndWait) || action > uint32(repository.Promote) {
 		return nil, refuse.Invalid("action", "is unknown")
@@ -147,9 +136,6 @@ func (c *Control) expediteLocally(ctx context.Context, q *peerv1.ExpediteRequest
 	}
 	if err != nil || len(repos) == 0 {
 		return resp, err
-	}
-	if err := c.cfg.RequireLevel(ctx, feature.Tenants, expediting); err != nil {
-		return nil, err
 	}
 	x := repository.Expedite{
 		Group: repository.GroupID(q.GetGroup()), Action: repository.ExpediteAction(q.GetAction()),

@@ -7,7 +7,6 @@ import (
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/internal/cadence"
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	"github.com/waystation/waystation/internal/protocol/partition"
 	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
@@ -46,7 +45,6 @@ var (
 	refusedKind    = refuse.Invalid("kind", "is neither a seek nor a purge")
 	refusedNoGroup = &refuse.Refusal{Code: refuse.CodeUnavailable, RetryAfter: time.Second, Message: "the group is being created or deleted"}
 	refusedPending = &refuse.Refusal{Code: refuse.CodeUnavailable, RetryAfter: time.Second, Message: "earlier seeks and purges of the group have not ended yet"}
-	refusedLevel   = &refuse.Refusal{Code: refuse.CodeUnavailable, RetryAfter: time.Second, Message: "the partition has not reached the cluster's feature level"}
 )
 
 // live returns a partition that another node has named. That node may know another layout, so the refusal is retriable.
@@ -99,15 +97,6 @@ func (s *leaderService) mark(ctx context.Context, q *peerv1.MarkGroupRequest) er
 		return refusedKind
 	}
 	p, err := s.live(q.GetPartition())
-	if err != nil {
-		return err
-	}
-	err = p.View(func(m *repository.View) error {
-		if m.Config().FeatureLevel < feature.Managed {
-			return refusedLevel
-		}
-		return nil
-	})
 	if err != nil {
 		return err
 	}

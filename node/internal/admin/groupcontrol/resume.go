@@ -8,20 +8,14 @@ import (
 	"strings"
 
 	"github.com/waystation/waystation/actors/repository"
-	"github.com/waystation/waystation/internal/protocol/feature"
 	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
 	"github.com/waystation/waystation/internal/protocol/wire"
 	"github.com/waystation/waystation/node/internal/api"
 )
 
 // FreeDelayed ends the holds of a group's tenants, and the back-offs after failures that counted no attempt. If tenant is not empty, it
-// does so only for that tenant. It reports whether anything has ended. It does nothing until all nodes have been updated.
-//
-// It uses only commands that release 0.5.0 has, so it does not raise the feature level.
+// does so only for that tenant. It reports whether anything has ended.
 func (c *Control) FreeDelayed(ctx context.Context, id repository.GroupID, tenant string) (ended bool, err error) {
-	if c.cfg.FeatureLevel() < feature.TenantHolds || c.cfg.CheckSupport(feature.ResumeEndsDelays, "") != nil {
-		return false, nil //nolint:nilerr // a resume must still end the pause and the hold
-	}
 	err = inRounds(ctx, c, "the resume has taken effect, but packets may still wait there: repeat it", (*peerv1.EndOutageResponse).GetDone,
 		func(ctx context.Context, p repository.PartitionID, last *peerv1.EndOutageResponse) (*peerv1.EndOutageResponse, error) {
 			q := &peerv1.EndOutageRequest{Partition: uint32(p), Group: uint32(id), Tenant: tenant, Last: last}

@@ -36,7 +36,6 @@ func TestPurgeSpansSplits(t *testing.T) {
 func TestRetryAllContinuesInBothChildren(t *testing.T) {
 	withLeaders(t, func(t *testing.T, l *leaders) {
 		var calls []string
-		l.cfg.CheckSupport = func(uint32, string) error { return nil }
 		l.cfg.CallLeader = func(_ context.Context, p repository.PartitionID, _ string, req proto.Message, resp any) (bool, error) {
 			l.mu.Lock()
 			defer l.mu.Unlock()

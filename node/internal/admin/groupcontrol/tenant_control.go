@@ -8,7 +8,6 @@ import (
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/internal/cadence"
-	"github.com/waystation/waystation/internal/protocol/feature"
 	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
 	"github.com/waystation/waystation/internal/protocol/wire"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
@@ -40,9 +39,6 @@ const recheckOnly repository.TenantAction = 0
 
 func (c *Control) changeTenant(ctx context.Context, group, tenant string, action repository.TenantAction) error {
 	id, err := c.groupOfTenant(ctx, group, tenant)
-	if err == nil {
-		err = c.cfg.RequireLevel(ctx, feature.TenantHolds, managingTenants)
-	}
 	if err == nil {
 		err = c.changeTenantEverywhere(ctx, id, tenant, action)
 	}
@@ -119,9 +115,6 @@ func (s *leaderService) withTenants(ctx context.Context, partition uint32, id re
 		if g, _ := m.GroupByID(id); g.FairBy == "" {
 			return refusedNoGroup
 		}
-		if m.Config().FeatureLevel < feature.TenantHolds {
-			return refusedLevel
-		}
 		return nil
 	})
 }
@@ -167,17 +160,13 @@ func (c *Control) PurgeTenant(ctx context.Context, q *waystationv1.PurgeTenantRe
 }
 
 func (c *Control) purgeLanes(ctx context.Context, tenant string, counted *count) error {
-	// A purge does not raise the cluster to feature.TenantPurgeMarks, because release 0.5.0 has the command, and the way back must stay open.
-	level := min(max(c.cfg.FeatureLevel(), feature.TenantHolds), feature.TenantPurgeMarks)
-	if err := c.cfg.RequireLevel(ctx, level, managingTenants); err != nil {
-		return err
-	}
-	return inRounds(ctx, c, "some packets may be gone: repeat the purge with the same mark", (*peerv1.PurgeLanesResponse).GetDone,
-		func(ctx context.Context, p repository.PartitionID, last *peerv1.PurgeLanesResponse) (*peerv1.PurgeLanesResponse, error) {
-			at := counted.positionOf(p, c.cfg.Layout().Initial)
-			q := &peerv1.PurgeLanesRequest{Partition: uint32(p), Group: uint32(counted.group), Tenant: tenant, Index: at.index, AtMs: at.timeMs, After: last.GetAfter()}
-			return callLeader(ctx, c, q, peerv1.Peer_PurgeLanes_FullMethodName, c.leader.purgeLanes)
-		}, func(*peerv1.PurgeLanesResponse) {})
+	remedy := "some packets may be gone: repeat the purge with the same mark"
+	_, err := inAllPartitions(ctx, c, "did not confirm", remedy, func(ctx context.Context, p repository.PartitionID) (*peerv1.PurgeLanesResponse, error) {
+		at := counted.positionOf(p, c.cfg.Layout().Initial)
+		q := &peerv1.PurgeLanesRequest{Partition: uint32(p), Group: uint32(counted.group), Tenant: tenant, Index: at.index, AtMs: at.timeMs}
+		return callLeader(ctx, c, q, peerv1.Peer_PurgeLanes_FullMethodName, c.leader.purgeLanes)
+	})
+	return err
 }
 
 // PurgeLanes implements peerv1.PeerServer.
@@ -186,9 +175,6 @@ func (c *Control) PurgeLanes(ctx context.Context, q *peerv1.PurgeLanesRequest) (
 	return resp, api.GRPCError(err)
 }
 
-// packetsPerEntry is about how many packets one entry purges.
-const packetsPerEntry = 1024
-
 // purgeLanes stores the mark of a tenant's purge. Each attempt stores its own, which then finds nothing left to remove.
 func (s *leaderService) purgeLanes(ctx context.Context, q *peerv1.PurgeLanesRequest) (*peerv1.PurgeLanesResponse, error) {
 	mark := &repository.Mark{Group: repository.GroupID(q.GetGroup()), Kind: repository.MarkPurge, Index: q.GetIndex(), AtMs: q.GetAtMs()}
@@ -196,40 +182,9 @@ func (s *leaderService) purgeLanes(ctx context.Context, q *peerv1.PurgeLanesRequ
 	if err != nil {
 		return nil, err
 	}
-	if repository.Read(p, (*repository.View).Config).FeatureLevel < feature.TenantPurgeMarks {
-		return purgeNextPage(ctx, p, mark, q)
-	}
 	if q.GetTenant() == "" {
 		return nil, refuse.Invalid("tenant", "is missing") // the mark would purge the whole group
 	}
 	mark.Request, mark.Scope.Tenant = rand.Uint64(), q.GetTenant()
 	return &peerv1.PurgeLanesResponse{Done: true}, storeMark(ctx, p, mark)
-}
-
-// purgeNextPage purges a part of the next page of repositories, below feature.TenantPurgeMarks. It moves on only when it finds nothing left to
-// purge in that page.
-func purgeNextPage(ctx context.Context, p Partition, mark *repository.Mark, q *peerv1.PurgeLanesRequest) (*peerv1.PurgeLanesResponse, error) {
-	var repos []string
-	var next string
-	err := p.View(func(m *repository.View) (err error) {
-		if progress, _ := m.GroupProgress(mark.Group); progress.Walking {
-			return refusedWalking
-		}
-		repos, next, err = m.TenantLanes(mark.Group, q.GetTenant(), q.GetAfter(), reposPerView)
-		repos = slices.DeleteFunc(repos, func(repo string) (done bool) {
-			if err == nil {
-				done, err = m.IsPurged(mark, repo)
-			}
-			return done
-		})
-		return err
-	})
-	if err != nil || len(repos) == 0 {
-		return &peerv1.PurgeLanesResponse{After: next, Done: next == ""}, err
-	}
-	return &peerv1.PurgeLanesResponse{After: q.GetAfter()}, propose(ctx, p, func(e *repository.EntryBuilder) {
-		for _, repo := range repos {
-			e.AddPurgeLane(mark, repo, uint32(packetsPerEntry/len(repos)))
-		}
-	})
 }

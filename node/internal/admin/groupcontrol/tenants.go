@@ -14,7 +14,6 @@ import (
 	"github.com/waystation/waystation/actors/diagnosis"
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
-	"github.com/waystation/waystation/internal/protocol/feature"
 	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
 	"github.com/waystation/waystation/internal/shell"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
@@ -58,10 +57,8 @@ func (c *Control) groupWithTenants(ctx context.Context, name string) (repository
 	if g.FairBy == "" {
 		return g, refuse.Invalid("group", "has no tenants: say who they are with `group set "+shell.Quote(name)+" --fair-by owner`")
 	}
-	return g, c.cfg.CheckSupport(feature.TenantHolds, managingTenants)
+	return g, nil
 }
-
-const managingTenants = "showing or managing a tenant"
 
 // groupOfTenant returns the id of a group that can have this tenant.
 func (c *Control) groupOfTenant(ctx context.Context, group, tenant string) (repository.GroupID, error) {

@@ -40,9 +40,6 @@ func (s *Service) declare(ctx context.Context, name string, dryRun bool, edit fu
 		if p.Data, err = proto.Marshal(next); err != nil || dryRun || bytes.Equal(p.Data, old.Data) {
 			return nil, err
 		}
-		if err := s.cluster.AllowDeclarations(ctx); err != nil {
-			return nil, err
-		}
 		switch revision, err := s.cluster.PutAccess(ctx, p); {
 		case err == nil:
 			return s.confirm(ctx, revision), nil

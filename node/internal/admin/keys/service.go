@@ -30,10 +30,6 @@ type Cluster interface {
 	// Confirm and PutAccess are as in access.Cluster.
 	Confirm(ctx context.Context) error
 	PutAccess(ctx context.Context, p meta.PutAccess) (revision uint64, err error)
-	// AllowSigners raises the feature level, so that every node can check the signatures of SQS.
-	AllowSigners(ctx context.Context) error
-	// AllowDeclarations raises the feature level, so that every node knows issuers and rules, and follows a key's changed permissions.
-	AllowDeclarations(ctx context.Context) error
 	// SecretTaken is as in access.Gate.
 	SecretTaken(hash apikey.Hash, signer *peerv1.StoredSigner, own access.KeyID) bool
 	// AskNodes makes a call to all nodes, this one included, and waits briefly. It returns the answers by the
@@ -82,11 +78,6 @@ func (s *Service) CreateKey(ctx context.Context, q *waystationv1.CreateKeyReques
 		}
 		if next.Former = nil; old != nil {
 			next.Former = allSecrets(old.Stored)
-		}
-		if next.GetGrant().GetSqs() {
-			if err := s.cluster.AllowSigners(ctx); err != nil {
-				return nil, err
-			}
 		}
 		return next, s.dropRevoked(ctx, q)
 	})

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"encoding/hex"
-	"errors"
 	"testing"
 
 	"github.com/waystation/waystation/cluster/meta"
@@ -23,13 +22,11 @@ func TestMain(m *testing.M) { testkit.Main(m) }
 // oneRecord is a cluster that keeps only the latest record.
 type oneRecord struct {
 	Cluster
-	view   meta.View
-	tooOld error
+	view meta.View
 }
 
-func (c *oneRecord) View() *meta.View                   { return &c.view }
-func (c *oneRecord) Confirm(context.Context) error      { return nil }
-func (c *oneRecord) AllowSigners(context.Context) error { return c.tooOld }
+func (c *oneRecord) View() *meta.View              { return &c.view }
+func (c *oneRecord) Confirm(context.Context) error { return nil }
 
 func (c *oneRecord) PutAccess(_ context.Context, p meta.PutAccess) (uint64, error) {
 	c.view.Access.List = []*meta.AccessRecord{{Name: p.Name, Data: p.Data}}
@@ -68,14 +65,5 @@ func TestRecordHasNeitherTheAccessKeyIDNorTheKey(t *testing.T) {
 		}
 		stored := testkit.Must(access.DecodeKey(record, "")).Stored
 		testkit.Prints(t, "both keys are stored", "true true", len(stored.GetSigner().GetSealedKey()) > apikey.Len, len(stored.GetPreviousSigner().GetSealedKey()) > apikey.Len)
-	})
-}
-
-func TestOnlyAKeyForSQSNeedsItsFeatureLevel(t *testing.T) {
-	testkit.Bubble(t, func(t *testing.T) {
-		ctx, cluster := asAdmin(t), &oneRecord{tooOld: errors.New("an old node")}
-		testkit.IsError(t, "a key for SQS", testkit.ErrorOf(NewService(cluster, nil).CreateKey(ctx, keyRequest(true))), cluster.tooOld)
-		testkit.Equal(t, "records", len(cluster.view.Access.List), 0)
-		testkit.Equal(t, "another key's id", testkit.Must(NewService(cluster, nil).CreateKey(ctx, keyRequest(false))).GetAccessKeyId(), "")
 	})
 }

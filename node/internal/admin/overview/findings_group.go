@@ -83,7 +83,7 @@ func (c groupCheck) run() {
 // reportOutage adds the one finding for a service that fails for the whole group, and reports whether there is such an outage.
 func (c groupCheck) reportOutage(lanes []*peerv1.InspectedLane) bool {
 	l, kind := withCause(lanes, diagnosis.CauseService), serviceFailing
-	if l == nil { // below feature.Blame, or if the packets that failed are gone, only the hold is known
+	if l == nil { // if the packets that failed are gone, only the hold is known
 		if l = waitingFor(lanes, diagnosis.Held); l.GetLane().GetStatus().GetUntil() == nil {
 			return false
 		}

@@ -8,12 +8,10 @@ import (
 	"slices"
 	"time"
 
-	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/actors/schedule"
 	"github.com/waystation/waystation/cluster/meta"
 	"github.com/waystation/waystation/internal/cadence"
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	"github.com/waystation/waystation/internal/protocol/wire"
 )
@@ -221,9 +219,6 @@ func (p *partitionRunner) retryLater(e *entry, refusal error) {
 
 // apply proposes commands once, and returns the results of the entry's scheduled packets.
 func (p *partitionRunner) apply(ctx context.Context, add func(*repository.EntryBuilder)) ([]repository.ScheduledResult, error) {
-	if repository.Read(p.partition, (*repository.View).Config).FeatureLevel < feature.Managed {
-		return nil, refuse.Loading // recovered from an older copy than meta
-	}
 	var results []repository.ScheduledResult
 	done := make(chan error, 1)
 	p.partition.Command(add, func(r *repository.Results, err error) {

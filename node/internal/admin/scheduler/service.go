@@ -20,8 +20,6 @@ import (
 
 // Cluster is what a Service needs from its node.
 type Cluster interface {
-	// RequireLevel returns once the cluster may store schedules.
-	RequireLevel(ctx context.Context) error
 	// CurrentView returns a view of meta that includes every change that was acknowledged before the call. If patient is
 	// true and meta has no leader, CurrentView waits for a leader until ctx ends.
 	CurrentView(ctx context.Context, patient bool) (*meta.View, error)
@@ -59,9 +57,6 @@ var refusalExists = refuse.Invalid("name", "there is a schedule of this name: ch
 func (s *Service) CreateSchedule(ctx context.Context, q *waystationv1.CreateScheduleRequest) (*waystationv1.CreateScheduleResponse, error) {
 	d, set, err := s.prepare(ctx, q.GetName(), q.GetDefinition())
 	if err != nil {
-		return nil, err
-	}
-	if err := s.cluster.RequireLevel(ctx); err != nil {
 		return nil, err
 	}
 	set.SinceMs = s.cluster.NowMs()

@@ -45,8 +45,11 @@ func newBuilderRig(t *testing.T) *builderRig {
 	r := openBuilderRig(t, vfs.NewCrashableMem())
 	testkit.Until(t, time.Minute, time.Millisecond, "a leader", func() bool { _, ok := r.relay.Partition(0).Leading(); return ok })
 	settings, group := repository.DefaultConfig(), repository.DefaultGroupConfig("g")
-	settings.FeatureLevel, group.ID, group.Version = feature.Splits, 1, 1
-	r.do(func(e *repository.EntryBuilder) { e.AddConfigure(&settings); e.AddSetGroup(&group) })
+	settings.FeatureLevel, group.ID, group.Version = feature.Oldest, 1, 1
+	testkit.NoError(t, cadence.Await(t.Context(), func(done func(error)) {
+		r.relay.Partition(0).Configure(&settings, func(_ *repository.Results, err error) { done(err) })
+	}))
+	r.do(func(e *repository.EntryBuilder) { e.AddSetGroup(&group) })
 	for i := range 20 {
 		r.publish(i)
 	}
