@@ -25,6 +25,7 @@ func TestWaitingCommandsAreBounded(t *testing.T) {
 	}
 	testkit.Equal(t, "without a leader", enqueue(p, &q, 0, false), refuse.NotLeader)
 	p.term.Store(1)
+	p.hasLevel.Store(true)
 	testkit.Equal(t, "the last", enqueue(p, &q, 0, false), nil)
 	testkit.Equal(t, "one more", enqueue(p, &q, 0, false), refusedTooManyCommands)
 	testkit.Equal(t, "counted", p.relay.Overloads(), []Overload{{"commands", 1, refusedTooManyCommands.Message}})

@@ -149,6 +149,7 @@ func TestOnlyLivePartitionsAreLed(t *testing.T) {
 		testkit.NoError(t, h.relay.SetLayout(split))
 		testkit.Equal(t, "events", h.events(), []string{"leads 2", "stops 2", "retires 0"})
 		testkit.Equal(t, "the children are live", slices.Equal(h.relay.Partitions(), children), true)
+		h.configureNew()
 		testkit.Equal(t, "sequence", h.publish(actorstest.PlainPacket("r", "x"))[0].seq, 1)
 		h.proposer.Lead(h.p.Group())
 		testkit.Equal(t, "barrier", cadence.Await(t.Context(), h.p.Barrier), error(refuse.NotLeader))

@@ -303,8 +303,13 @@ func TestShortGrantsCostNoTokens(t *testing.T) {
 				d.update(func(c *repository.GroupConfig) {
 					c.RateLimit, c.WorkerRate, c.WorkerRateMin = rates[0], rates[1], rates[1]
 				})
+				c, _ := d.groups.Group("g")
+				share := repository.Loan{Lent: repository.Amount{repository.ResourcePackets: 30}}
 				d.send("r", 5)
 				a := d.asker("w")
+				d.command(d.partition("r"), func(e *repository.EntryBuilder) { // so that the next entry is the grant
+					e.AddBorrow(&repository.Borrow{Group: c.ID, Loan: share, Keep: repository.KeepAll})
+				})
 				actorstest.Pass(0)
 				d.proposer.DropNext(dropped)
 				a.ask(30)

@@ -44,6 +44,7 @@ func TestPacketsWaitOnlyForTenantsThatCanBeServed(t *testing.T) {
 			d.update(tenantLimit("d", repository.ResourceCost, 70, anHour))
 			w, start := d.open(SessionConfig{Credit: 8}), time.Now()
 			var waiting []waitingPacket
+			burstEnd := start.Add(20 * time.Second)
 			work := func(duration time.Duration) (delivered int) {
 				for _, x := range w.workFor(duration) {
 					at := slices.IndexFunc(waiting, func(p waitingPacket) bool { return p.repo == x.Repo })
@@ -72,7 +73,11 @@ func TestPacketsWaitOnlyForTenantsThatCanBeServed(t *testing.T) {
 					}
 				}
 				due := slices.IndexFunc(waiting, func(p waitingPacket) bool { return p.cost <= budget && p.mayGo(waiting) })
-				release := time.Duration(next) * time.Hour / (150 / 2)
+				const perUnit = time.Hour / (150 / 2)
+				if budget >= 150/2 {
+					burstEnd = time.Now().Add(20 * time.Second) // it ends in a later step
+				}
+				release := max(time.Duration(next)*perUnit, time.Until(burstEnd.Add(time.Duration(150/2-budget+next)*perUnit)))
 				switch {
 				case due < 0 || next > budget:
 				case budget >= 150/2:

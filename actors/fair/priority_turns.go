@@ -13,7 +13,7 @@ type priorityTurns struct {
 	// credit, so a few urgent packets could delay an expensive one for thousands of periods. So a priority also has the turn after
 	// as many periods as its stride. By then, urgent packets that used the whole budget would have earned the credit for any packet.
 	stalled [repository.Priorities]float64
-	// lead is the part of the credit that a turn may lack. It differs between partitions, or all would serve their low priorities at once.
+	// lead brings the turns forward, by less than the cost 1. It differs between partitions, or all would serve their low priorities at once.
 	lead float64
 }
 
@@ -43,7 +43,7 @@ func (t *priorityTurns) next(costs *nextCosts) (r repository.Priority, ok bool) 
 
 // hasTurn reports whether a packet of the given priority and cost goes before more urgent ones.
 func (t *priorityTurns) hasTurn(r repository.Priority, cost uint64) bool {
-	return float64(t.credit[r]) >= float64(cost*strides[r])*(1-t.lead) || t.isOverdue(r)
+	return float64(t.credit[r]) >= (float64(cost)-t.lead)*float64(strides[r]) || t.isOverdue(r)
 }
 
 func (t *priorityTurns) isOverdue(r repository.Priority) bool {

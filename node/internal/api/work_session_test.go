@@ -246,8 +246,8 @@ func TestDeliveriesAreSplitIntoMessagesThatClientsReceive(t *testing.T) {
 		want    []string
 	}{
 		"two halves":            {[]delivery.Delivery{half, half, aDelivery()}, `{"renewals":[{}]}`, []string{"deliveries=1 renewals=1 returnable=true", "deliveries=2 returnable=true"}},
-		"large with a renewal":  {[]delivery.Delivery{large}, `{"renewals":[{}]}`, []string{"renewals=1", "deliveries=1 returnable=true"}},
-		"large with an outcome": {[]delivery.Delivery{large}, `{"settlements":[{}]}`, []string{"settlements=1", "deliveries=1 returnable=true"}},
+		"large with a renewal":  {[]delivery.Delivery{large}, `{"renewals":[{}]}`, []string{"renewals=1 returnable=true", "deliveries=1 returnable=true"}},
+		"large with an outcome": {[]delivery.Delivery{large}, `{"settlements":[{}]}`, []string{"returnable=true settlements=1", "deliveries=1 returnable=true"}},
 		"large with a return":   {[]delivery.Delivery{large}, `{"returns":[{}]}`, []string{"deliveries=1 returnable=true returned=1"}},
 		"more than one take":    {slices.Repeat([]delivery.Delivery{aDelivery()}, 1025), `{"renewals":[{}]}`, []string{"deliveries=1024 renewals=1 returnable=true", "deliveries=1 returnable=true"}},
 	} {

@@ -9,7 +9,6 @@ import (
 	"github.com/waystation/waystation/cluster/identity"
 	"github.com/waystation/waystation/cluster/meta"
 	"github.com/waystation/waystation/cluster/transport"
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/testkit"
 	"github.com/waystation/waystation/storage"
 )
@@ -100,7 +99,7 @@ func TestNodeThatWasSilentIsUnsteadyWhileAZoneIsPreferred(t *testing.T) {
 		}
 		testkit.Equal(t, "without settings", len(afterASecond()), 0)
 		prefer := f.current().PutZones(meta.ZoneSettings{Preferred: []string{"a"}})
-		f.apply(&meta.RaiseFeature{Level: feature.Keys}, &prefer)
+		f.apply(&prefer)
 		testkit.Equal(t, "with a preference", afterASecond(), []identity.NodeID{{3}})
 	})
 }

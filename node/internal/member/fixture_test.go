@@ -153,7 +153,7 @@ func (f *fixture) current() *meta.View { return f.p.Meta.View() }
 func (f *fixture) in(nodes ...meta.Node) *fixture {
 	f.t.Helper()
 	b := Membership{Cluster: meta.ClusterID{9}, Name: "member-test", Partitions: 2, HashSeed: 42, Node: f.Self().Name, Founder: nodes[0].ID == f.Self().ID}
-	f.apply(&meta.Init{Cluster: b.Cluster, Name: b.Name, Partitions: 2, FeatureLevel: feature.First, Node: nodes[0]})
+	f.apply(&meta.Init{Cluster: b.Cluster, Name: b.Name, Partitions: 2, FeatureLevel: feature.Oldest, Node: nodes[0]})
 	for _, n := range nodes[1:] {
 		f.apply(&meta.JoinNode{Node: n})
 	}

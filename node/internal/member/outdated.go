@@ -206,11 +206,11 @@ func (m *Member) compareWithGroup(p *Components, g storage.RaftGroupID) error {
 	ctx, cancel := context.WithTimeout(m.ctx, peerQueryTimeout)
 	defer cancel()
 	reports, _ := peers.Ask(ctx, m.All(), peerv1.PeerClient.Report, nil, &peerv1.ReportRequest{Terms: true})
-	best := newestReport(g, reports)
+	best, silent := newestReport(g, reports)
 	if best == nil {
 		others := slices.ContainsFunc(p.Meta.View().RaftGroupReplicas(g), func(r meta.Replica) bool { return r.State.Runs() && r.Node != m.cfg.Identity.Node })
-		if !others {
-			return nil // there is no other replica
+		if silent || !others {
+			return nil // another replica has no terms to compare, or there is none
 		}
 		return m.retryComparison(p)
 	}
@@ -239,16 +239,18 @@ func (m *Member) retryComparison(p *Components) error {
 
 // newestReport returns the report on group g with the highest term, and within that term the
 // highest commit index. The term comes first because a node that just restarted may have more
-// entries, but different ones.
-func newestReport(g storage.RaftGroupID, reports map[identity.NodeID]*peerv1.ReportResponse) (best *peerv1.GroupReport) {
+// entries, but different ones. silent is true if a replica has reported no terms.
+func newestReport(g storage.RaftGroupID, reports map[identity.NodeID]*peerv1.ReportResponse) (best *peerv1.GroupReport, silent bool) {
 	for _, report := range reports {
 		for _, r := range report.GetGroups() {
 			switch {
-			case storage.RaftGroupID(r.GetGroup()) != g || r.GetError() != "" || len(r.GetTerms()) == 0:
+			case storage.RaftGroupID(r.GetGroup()) != g || r.GetError() != "":
+			case len(r.GetTerms()) == 0:
+				silent = true
 			case best == nil || cmp.Or(cmp.Compare(r.GetTerm(), best.GetTerm()), cmp.Compare(r.GetTermsTo(), best.GetTermsTo())) > 0:
 				best = r
 			}
 		}
 	}
-	return best
+	return best, silent
 }

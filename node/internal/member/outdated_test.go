@@ -22,7 +22,7 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// The report with the highest term wins, however many entries an older one has.
+// The report with the highest term wins, however many entries an older one has. A report without terms is detected.
 func TestNewestOf(t *testing.T) {
 	t.Parallel()
 	report := func(groups ...*peerv1.GroupReport) *peerv1.ReportResponse {
@@ -36,21 +36,23 @@ func TestNewestOf(t *testing.T) {
 	other := group(8, 80, 800)
 	other.Group = 4
 	for name, x := range map[string]struct {
-		nodes []*peerv1.ReportResponse
-		best  uint64
+		nodes  []*peerv1.ReportResponse
+		best   uint64
+		silent bool
 	}{
-		"nobody":               {nil, 0},
-		"no answer":            {[]*peerv1.ReportResponse{nil}, 0},
-		"the newest term":      {[]*peerv1.ReportResponse{report(group(1, 7, 100)), report(group(2, 8, 50), other), report(group(3, 8, 49))}, 2},
-		"an earlier group":     {[]*peerv1.ReportResponse{report(&peerv1.GroupReport{Group: 2, Replica: 7, Term: 70, Terms: []byte{1}}, group(1, 7, 100))}, 1},
-		"one that has stopped": {[]*peerv1.ReportResponse{report(stopped)}, 0},
+		"nobody":               {nil, 0, false},
+		"no answer":            {[]*peerv1.ReportResponse{nil}, 0, false},
+		"the newest term":      {[]*peerv1.ReportResponse{report(group(1, 7, 100)), report(group(2, 8, 50), other), report(group(3, 8, 49))}, 2, false},
+		"an earlier group":     {[]*peerv1.ReportResponse{report(&peerv1.GroupReport{Group: 2, Replica: 7, Term: 70, Terms: []byte{1}}, group(1, 7, 100))}, 1, false},
+		"one that has stopped": {[]*peerv1.ReportResponse{report(stopped)}, 0, false},
+		"no terms":             {[]*peerv1.ReportResponse{report(&peerv1.GroupReport{Group: 3, Replica: 1, Term: 7, Commit: 9})}, 0, true},
 	} {
 		all := map[identity.NodeID]*peerv1.ReportResponse{}
 		for i, r := range x.nodes {
 			all[identity.NodeID{byte(i + 1)}] = r
 		}
-		if best := newestReport(3, all); best.GetReplica() != x.best {
-			t.Errorf("%s: replica %d", name, best.GetReplica())
+		if best, silent := newestReport(3, all); best.GetReplica() != x.best || silent != x.silent {
+			t.Errorf("%s: replica %d, silent %v", name, best.GetReplica(), silent)
 		}
 	}
 }

@@ -98,7 +98,7 @@ func (s *testStream) SendMsg(m any) (err error) {
 // testService returns a service over a stub, and a stream whose Open has arrived.
 func testService(ctx context.Context) (*Service, *stubNode, *testStream) {
 	n, st := &stubNode{}, &testStream{ctx: ctx, requests: make(chan proto.Message, 3)}
-	st.requests <- &peerv1.DeliverRequest{Open: &peerv1.DeliverOpen{}}
+	st.requests <- &peerv1.DeliverRequest{Open: &peerv1.DeliverOpen{RoomBytes: 1 << 30}}
 	r := &Router{cfg: DefaultConfig(), relay: n, delivery: n, buffers: codec.NewPool()}
 	server := grpc.NewServer()
 	defer server.Stop()

@@ -122,7 +122,6 @@ func TestMissingPartitionNeverLooksLikeNoWork(t *testing.T) {
 	for cause, fail := range map[string]func(context.Context, int64) error{
 		"1 of 3 partitions have no leader": func(context.Context, int64) error { return status.Error(codes.Unavailable, "") },
 		"no leader that answers":           func(ctx context.Context, _ int64) error { <-ctx.Done(); return ctx.Err() },
-		"finish the update":                func(context.Context, int64) error { return status.Error(codes.Unimplemented, "") },
 	} {
 		withMeter(t, fail, func(t *testing.T, m *Meter, third *leader) {
 			_, err := m.Measure(t.Context(), "0", false)
