@@ -706,14 +706,14 @@ type CodePacket struct {
 	// its ids and results have expired. The repository's sequences still grow, but need not start at 1 and may have gaps.
 	ForgetIdle bool `protobuf:"varint,23,opt,name=forget_idle,json=forgetIdle,proto3" json:"forget_idle,omitempty"`
 	// FromWorker marks a packet that a worker must send before it can take more work. Like a next packet, it is accepted up to
-	// twice the backlog and disk limits, from feature level 18. It may also use a third of the nodes' disk reserve. The field
+	// twice the backlog and disk limits. It may also use a third of the nodes' disk reserve. The field
 	// is ignored for a key without `work`.
 	FromWorker bool `protobuf:"varint,24,opt,name=from_worker,json=fromWorker,proto3" json:"from_worker,omitempty"`
 	// Timer names the packet's timer: at most 128 bytes, and not starting with ~. A later timer of that name in the same
 	// repository replaces it. It needs timer_in or timer_at.
 	Timer string `protobuf:"bytes,25,opt,name=timer,proto3" json:"timer,omitempty"`
 	// TimerIn makes the packet a timer: it enters its repository this long after its acceptance, at most 366 days. Until
-	// then it has no sequence, and delays nothing. Its content has at most 1 MiB. Timers need feature level 19.
+	// then it has no sequence, and delays nothing. Its content has at most 1 MiB.
 	TimerIn *durationpb.Duration `protobuf:"bytes,26,opt,name=timer_in,json=timerIn,proto3" json:"timer_in,omitempty"`
 	// TimerAt replaces timer_in with a time on the cluster's clock. A time in the past means at once.
 	TimerAt *timestamppb.Timestamp `protobuf:"bytes,27,opt,name=timer_at,json=timerAt,proto3" json:"timer_at,omitempty"`
@@ -1651,16 +1651,16 @@ type WorkRequest struct {
 	// pending settlements, and only if WorkResponse.returnable is set.
 	Returns []*LeaseRef `protobuf:"bytes,6,rep,name=returns,proto3" json:"returns,omitempty"`
 	// BreakerOpenMs is sent together with `drain` when the worker's circuit breaker opens. The worker will reconnect after
-	// this time. The value is used only in listings. Older nodes ignore this field.
+	// this time. The value is used only in listings.
 	BreakerOpenMs uint32 `protobuf:"varint,7,opt,name=breaker_open_ms,json=breakerOpenMs,proto3" json:"breaker_open_ms,omitempty"`
 	// Pulse shows only that the worker's process runs. Other fields, except progress, are ignored. After a stream's first
 	// pulse, stall_ms applies only while pulses arrive. Send pulses only if the stream's response has the HTTP header
 	// Waystation-Pulse-Ms, which gives their interval.
 	Pulse bool `protobuf:"varint,8,opt,name=pulse,proto3" json:"pulse,omitempty"`
-	// Progress may accompany a pulse. Older nodes ignore this field.
+	// Progress may accompany a pulse.
 	Progress *WorkProgress `protobuf:"bytes,9,opt,name=progress,proto3" json:"progress,omitempty"`
 	// BlockedMs is for how long the handlers' event loop has been blocked, if another thread sends the requests. Set it in
-	// every request meanwhile. The value is used only in listings. Older nodes ignore this field.
+	// every request meanwhile. The value is used only in listings.
 	BlockedMs     uint32 `protobuf:"varint,10,opt,name=blocked_ms,json=blockedMs,proto3" json:"blocked_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1856,31 +1856,29 @@ type WorkOpen struct {
 	// packet above 4 MiB waits until the worker has settled its other packets.
 	LargeMessages bool `protobuf:"varint,33,opt,name=large_messages,json=largeMessages,proto3" json:"large_messages,omitempty"`
 	// ExistingGroup has no effect: a stream never creates its group, and ends with NOT_FOUND if the
-	// group does not exist. Nodes before 0.7.0 create the group unless this field is set.
+	// group does not exist.
 	ExistingGroup bool `protobuf:"varint,34,opt,name=existing_group,json=existingGroup,proto3" json:"existing_group,omitempty"`
 	// LargeLeases lets a lease exceed max_batch, up to the group's setting, if more packets wait and
 	// the worker has recently settled as many within half a second. Such a lease uses only credit that
-	// other repositories do not need. Older nodes ignore this field.
+	// other repositories do not need.
 	LargeLeases bool `protobuf:"varint,35,opt,name=large_leases,json=largeLeases,proto3" json:"large_leases,omitempty"`
 	// ExtraPackets, with large_leases, also lets a lease grow without credit: see Delivery.extra.
-	// Older nodes ignore this field.
 	ExtraPackets bool `protobuf:"varint,36,opt,name=extra_packets,json=extraPackets,proto3" json:"extra_packets,omitempty"`
 	// Concurrency is how many packets the worker processes at once. A group with limits sends at most this many, even if
 	// the worker has more credit. Otherwise packets that wait in the worker would use up the limits.
 	Concurrency uint32 `protobuf:"varint,37,opt,name=concurrency,proto3" json:"concurrency,omitempty"`
 	// StallMs is for a worker whose handlers can block its whole process. While the stream is open, the node renews a
 	// silent worker's leases for at most this time. The time counts from the worker's last request or the lease's
-	// delivery. See also WorkRequest.pulse. Older nodes ignore this field.
+	// delivery. See also WorkRequest.pulse.
 	StallMs uint32 `protobuf:"varint,38,opt,name=stall_ms,json=stallMs,proto3" json:"stall_ms,omitempty"`
 	// GrowingLeases lets the node add packets to a lease that the worker already holds, even beyond the group's max_batch.
-	// The lease keeps its token. This field requires large_leases, and older nodes ignore it.
+	// The lease keeps its token. This field requires large_leases.
 	GrowingLeases bool `protobuf:"varint,45,opt,name=growing_leases,json=growingLeases,proto3" json:"growing_leases,omitempty"`
 	// ReportsStarted promises that the worker sets Settlement.started whenever it gives back a packet that it has begun to
 	// process. If the worker releases or returns any other packet, or leaves it after a drain, that packet does not count
-	// against the group's rate limit and budget. Older nodes ignore this field.
+	// against the group's rate limit and budget.
 	ReportsStarted bool `protobuf:"varint,46,opt,name=reports_started,json=reportsStarted,proto3" json:"reports_started,omitempty"`
-	// Ranges declares that the worker reads SettlementResult.count, and asks whether it may set Settlement.count. Older nodes
-	// ignore this field.
+	// Ranges declares that the worker reads SettlementResult.count, and asks whether it may set Settlement.count.
 	Ranges bool `protobuf:"varint,47,opt,name=ranges,proto3" json:"ranges,omitempty"`
 	// CarriesState promises that the worker follows Delivery.state_follows. Without it, each lease of a stateful group has
 	// one packet.
@@ -2223,7 +2221,7 @@ type Delivery struct {
 	// StartsFirst is true if the worker should start this lease before the leases that it has read ahead. It is set only on
 	// a lease's first packet. It is a hint, which a worker may ignore.
 	StartsFirst bool `protobuf:"varint,15,opt,name=starts_first,json=startsFirst,proto3" json:"starts_first,omitempty"`
-	// Tenant is empty unless the group has fair_by, and the cluster has feature level 18. It is "(none)" if the repository names no tenant.
+	// Tenant is empty unless the group has fair_by. It is "(none)" if the repository names no tenant.
 	Tenant string `protobuf:"bytes,16,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	// State is the repository's state in a stateful group, and empty if there is none yet. It is absent in other groups, for
 	// an unordered packet, and with state_follows.
@@ -2235,7 +2233,7 @@ type Delivery struct {
 	Checkpoint []byte `protobuf:"bytes,19,opt,name=checkpoint,proto3" json:"checkpoint,omitempty"`
 	// MaxDepth is the group's limit on depth. 0 and 4,294,967,295 mean no limit.
 	MaxDepth uint32 `protobuf:"varint,20,opt,name=max_depth,json=maxDepth,proto3" json:"max_depth,omitempty"`
-	// KeyScope differs between namespaces and clusters, and is 0 for a packet from before feature level 20. The packet key is repo_id,
+	// KeyScope differs between namespaces and clusters. The packet key is repo_id,
 	// "#" and first_sequence, followed by "@" and key_scope unless that is 0.
 	KeyScope      uint64 `protobuf:"varint,21,opt,name=key_scope,json=keyScope,proto3" json:"key_scope,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -2446,11 +2444,11 @@ type Settlement struct {
 	// the group's max_depth can only set timers: with other next packets, it becomes a dead letter instead.
 	Next []*CodePacket `protobuf:"bytes,11,rep,name=next,proto3" json:"next,omitempty"`
 	// Started applies to RELEASE and RETRY, and says whether work on the packet had begun. If it is false, this packet and the
-	// rest of its lease do not count against the group's rate limit and budget (from feature level 13). For RETRY, the default
+	// rest of its lease do not count against the group's rate limit and budget. For RETRY, the default
 	// is true. For RELEASE, the default is false, except on a stream that was opened without WorkOpen.reports_started.
 	Started *bool `protobuf:"varint,12,opt,name=started,proto3,oneof" json:"started,omitempty"`
 	// HoldTenant applies only to RETRY. It stops the deliveries of the packet's tenant, as hold_group does for the group. Set
-	// uncharged too, unless the attempt should count. In a group without tenants, or below feature level 18, only the packet waits.
+	// uncharged too, unless the attempt should count. In a group without tenants, only the packet waits.
 	HoldTenant bool `protobuf:"varint,13,opt,name=hold_tenant,json=holdTenant,proto3" json:"hold_tenant,omitempty"`
 	// Count settles a range: this many packets of the lease, whose sequences follow each other without a gap. 0 counts as 1.
 	// A range must be DONE, without a result, a cost or next packets. Only a work stream accepts ranges, and only after
@@ -3307,7 +3305,7 @@ type GetResultRequest struct {
 	PacketId string `protobuf:"bytes,4,opt,name=packet_id,json=packetId,proto3" json:"packet_id,omitempty"`
 	// WaitMs is how long to wait for the result: at most 60,000; 0 means no wait.
 	WaitMs uint32 `protobuf:"varint,5,opt,name=wait_ms,json=waitMs,proto3" json:"wait_ms,omitempty"`
-	// Empty has no effect. Without it, a node of version 0.6.0 answers NOT_FOUND for a packet that is done without a stored result.
+	// Empty has no effect.
 	Empty bool `protobuf:"varint,6,opt,name=empty,proto3" json:"empty,omitempty"`
 	// OrSequence is for user input: packet_id is tried first as an id and then as a sequence. A
 	// sequence is refused as ambiguous if its packet was published with a number as its id.
@@ -3461,7 +3459,7 @@ type PacketResult struct {
 	// SupersededBy is the sequence of the packet that has replaced this one, if state is superseded.
 	SupersededBy uint64 `protobuf:"varint,10,opt,name=superseded_by,json=supersededBy,proto3" json:"superseded_by,omitempty"`
 	// Numbering identifies the cluster and the namespace that have assigned the sequence. If it changes between two answers, the
-	// sequence may name another packet: ask by the packet's id, or repeat the call. Nodes before 0.5.0 leave it empty.
+	// sequence may name another packet: ask by the packet's id, or repeat the call.
 	Numbering     string `protobuf:"bytes,11,opt,name=numbering,proto3" json:"numbering,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -5442,7 +5440,7 @@ type ReadPacketsRequest struct {
 	// Limit is the page size: at most 1,000; 0 means 100.
 	Limit uint32 `protobuf:"varint,3,opt,name=limit,proto3" json:"limit,omitempty"`
 	// WaitMs is how long to wait if the repository has not reached the sequence `from` yet, or has never had a packet. It
-	// is at most 60,000. Older nodes ignore this field.
+	// is at most 60,000.
 	WaitMs        uint32 `protobuf:"varint,4,opt,name=wait_ms,json=waitMs,proto3" json:"wait_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -5512,7 +5510,7 @@ type ReadPacketsResponse struct {
 	// Head is the sequence of the repository's newest packet.
 	Head uint64 `protobuf:"varint,2,opt,name=head,proto3" json:"head,omitempty"`
 	// NamespaceID changes when the namespace is deleted and created again, and its sequences start anew. It is 0 for the
-	// default namespace. Older nodes always send 0.
+	// default namespace.
 	NamespaceId   uint32 `protobuf:"varint,3,opt,name=namespace_id,json=namespaceId,proto3" json:"namespace_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -5617,7 +5615,7 @@ type OpenProducerResponse struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Producer string                 `protobuf:"bytes,1,opt,name=producer,proto3" json:"producer,omitempty"`
 	Epoch    uint64                 `protobuf:"varint,2,opt,name=epoch,proto3" json:"epoch,omitempty"`
-	// LastEpoch is the highest epoch that is reserved for the caller, or 0 before feature level 18. To restart its numbering,
+	// LastEpoch is the highest epoch that is reserved for the caller. To restart its numbering,
 	// the caller uses these epochs. Another call would take the name back from a newer process.
 	// If it is 1, the name is new to the cluster. Call again for an epoch that no process can have kept from an earlier cluster or namespace.
 	LastEpoch     uint64 `protobuf:"varint,3,opt,name=last_epoch,json=lastEpoch,proto3" json:"last_epoch,omitempty"`
@@ -5766,7 +5764,7 @@ type GetRepositoryResponse struct {
 	PacketId string `protobuf:"bytes,10,opt,name=packet_id,json=packetId,proto3" json:"packet_id,omitempty"`
 	// Sends is set if packets wait at this repository for other repositories.
 	Sends *WaitingSends `protobuf:"bytes,11,opt,name=sends,proto3" json:"sends,omitempty"`
-	// Timers and timer_bytes count the timers that have not fired, without those that were set before feature level 20.
+	// Timers and timer_bytes count the timers that have not fired.
 	Timers        uint64 `protobuf:"varint,12,opt,name=timers,proto3" json:"timers,omitempty"`
 	TimerBytes    uint64 `protobuf:"varint,13,opt,name=timer_bytes,json=timerBytes,proto3" json:"timer_bytes,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -7135,7 +7133,7 @@ type DeadLetter struct {
 	Failures []*Failure `protobuf:"bytes,8,rep,name=failures,proto3" json:"failures,omitempty"`
 	// RedriveOf is as in Delivery.
 	RedriveOf uint64 `protobuf:"varint,9,opt,name=redrive_of,json=redriveOf,proto3" json:"redrive_of,omitempty"`
-	// Packet is set if it was requested and is still stored. Older nodes omit it.
+	// Packet is set if it was requested and is still stored.
 	Packet *CodePacket `protobuf:"bytes,10,opt,name=packet,proto3" json:"packet,omitempty"`
 	// FirstSequence is as in Delivery.
 	FirstSequence uint64 `protobuf:"varint,11,opt,name=first_sequence,json=firstSequence,proto3" json:"first_sequence,omitempty"`
@@ -7363,7 +7361,7 @@ type RedriveDeadLettersRequest struct {
 	// Sequence selects one dead letter of repo_id; 0 selects all.
 	Sequence uint64 `protobuf:"varint,3,opt,name=sequence,proto3" json:"sequence,omitempty"`
 	// If `reason` is set, only dead letters with this reason are selected. Over gRPC, put "+" before it if and only if you set
-	// error_group, error_text or `letters`. The "+" makes older nodes refuse the request instead of ignoring those fields.
+	// error_group, error_text or `letters`.
 	Reason string `protobuf:"bytes,4,opt,name=reason,proto3" json:"reason,omitempty"`
 	// Rate limits the redrives per second; 0 means no limit.
 	Rate uint32 `protobuf:"varint,5,opt,name=rate,proto3" json:"rate,omitempty"`
@@ -8469,7 +8467,7 @@ type GroupFlow struct {
 	// CatchUp is the time until no packet waits, at the present rates. It is set only if the state is catching_up.
 	CatchUp *durationpb.Duration `protobuf:"bytes,2,opt,name=catch_up,json=catchUp,proto3" json:"catch_up,omitempty"`
 	// Rates is absent for some seconds after a start. It is also absent if, for a minute, some partition's leader was
-	// missing, did not answer, or ran an older version.
+	// missing or did not answer.
 	Rates *GroupRates `protobuf:"bytes,3,opt,name=rates,proto3" json:"rates,omitempty"`
 	// RateUsed and budget_used are the packets and the cost used in the shortest window of the group's own limits. Each is 0 if its limit is not set,
 	// or if the field `rates` is absent.
@@ -9129,7 +9127,7 @@ func (x *UpdateGroupRequest) GetAcceptLoss() bool {
 type UpdateGroupResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Group *Group                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
-	// Resumed is set if the request had `paused: false`. Older nodes omit it, and do not end a group hold.
+	// Resumed is set if the request had `paused: false`.
 	Resumed       *Resumed `protobuf:"bytes,2,opt,name=resumed,proto3" json:"resumed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -9186,7 +9184,7 @@ type Resumed struct {
 	PauseEnded bool `protobuf:"varint,1,opt,name=pause_ended,json=pauseEnded,proto3" json:"pause_ended,omitempty"`
 	// HoldEnded is true if the group or a tenant was held, or a packet waited for an uncharged retry.
 	HoldEnded bool `protobuf:"varint,2,opt,name=hold_ended,json=holdEnded,proto3" json:"hold_ended,omitempty"`
-	// HeldUntil is when the group's hold expires. It is set only if the hold could not be ended. Ending a hold needs feature level 13.
+	// HeldUntil is when the group's hold expires. It is set only if the hold could not be ended.
 	HeldUntil *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=held_until,json=heldUntil,proto3" json:"held_until,omitempty"`
 	// Incomplete is true if a partition did not answer, so that tenants or retries may still wait. Repeat the request.
 	Incomplete    bool `protobuf:"varint,4,opt,name=incomplete,proto3" json:"incomplete,omitempty"`
@@ -9346,8 +9344,7 @@ type ListGroupsRequest struct {
 	Limit uint32 `protobuf:"varint,4,opt,name=limit,proto3" json:"limit,omitempty"`
 	// Offset is the number of groups to skip before the page begins.
 	Offset uint32 `protobuf:"varint,5,opt,name=offset,proto3" json:"offset,omitempty"`
-	// If `name` is set, only that group is returned and counted, or none if it does not exist. A page ignores the field. So do
-	// older nodes, so look for the name in the response.
+	// If `name` is set, only that group is returned and counted, or none if it does not exist. A page ignores the field.
 	Name          string `protobuf:"bytes,6,opt,name=name,proto3" json:"name,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -17304,7 +17301,7 @@ type DoublePartitionsResponse struct {
 	Started bool `protobuf:"varint,3,opt,name=started,proto3" json:"started,omitempty"`
 	// Disks has the result of the check for each node, sorted by name. It is empty unless started is true.
 	Disks []*SplitSpace `protobuf:"bytes,4,rep,name=disks,proto3" json:"disks,omitempty"`
-	// Warning is text for the operator. A dry run sets it if the doubling would raise the feature level.
+	// Warning is text for the operator.
 	Warning       string `protobuf:"bytes,5,opt,name=warning,proto3" json:"warning,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -18160,9 +18157,9 @@ func (x *Node) GetZoneWarning() string {
 type NodeDisk struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	FreeBytes uint64                 `protobuf:"varint,1,opt,name=free_bytes,json=freeBytes,proto3" json:"free_bytes,omitempty"`
-	// SizeBytes is 0 if the node's system or version does not report it.
+	// SizeBytes is 0 if the node's system does not report it.
 	SizeBytes uint64 `protobuf:"varint,2,opt,name=size_bytes,json=sizeBytes,proto3" json:"size_bytes,omitempty"`
-	// ReserveBytes is the node's --disk-reserve, or 0 if its version does not report it.
+	// ReserveBytes is the node's --disk-reserve.
 	ReserveBytes  uint64 `protobuf:"varint,3,opt,name=reserve_bytes,json=reserveBytes,proto3" json:"reserve_bytes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -18684,7 +18681,7 @@ func (x *VerifiedReplica) GetDamaged() bool {
 
 type ExportGroupRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Group is the raft group: 0 for the meta group, or a partition's id plus 1. From feature level 19, 4294967295
+	// Group is the raft group: 0 for the meta group, or a partition's id plus 1. The value 4294967295
 	// streams all partitions, each after its head, as they were at one cut that no send has crossed.
 	Group         uint32 `protobuf:"varint,1,opt,name=group,proto3" json:"group,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -19148,7 +19145,7 @@ type Worker struct {
 	Id string `protobuf:"bytes,15,opt,name=id,proto3" json:"id,omitempty"`
 	// State is "healthy", "busy", "draining", "breaker_open" or "unhealthy". A healthy worker takes packets: it is
 	// connected, or was a moment ago, and has missed fewer than three heartbeats. A worker is busy if a handler blocks its
-	// process. A busy worker keeps its leases. Older nodes leave this field empty.
+	// process. A busy worker keeps its leases.
 	State         string `protobuf:"bytes,16,opt,name=state,proto3" json:"state,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

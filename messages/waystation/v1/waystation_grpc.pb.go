@@ -341,7 +341,7 @@ type WaystationClient interface {
 	// DrainZone moves all leaderships out of a zone, or cancels such a drain. The zone keeps its replicas. The call returns
 	// once the request is recorded, before the leaders have moved.
 	DrainZone(ctx context.Context, in *DrainZoneRequest, opts ...grpc.CallOption) (*DrainZoneResponse, error)
-	// DoublePartitions checks the nodes' versions and disks, and starts to split each partition in two. It returns once the
+	// DoublePartitions checks the nodes and their disks, and starts to split each partition in two. It returns once the
 	// request is recorded. DescribeCluster shows the progress. During a doubling, the call changes nothing. After StopDoubling,
 	// it continues the interrupted doubling.
 	DoublePartitions(ctx context.Context, in *DoublePartitionsRequest, opts ...grpc.CallOption) (*DoublePartitionsResponse, error)
@@ -371,9 +371,9 @@ type WaystationClient interface {
 	// ListKeys lists either a namespace's keys or the cluster-wide keys. The list is sorted by name.
 	ListKeys(ctx context.Context, in *ListKeysRequest, opts ...grpc.CallOption) (*ListKeysResponse, error)
 	// PutKey makes a key match a declaration, with a secret that the caller supplies. It creates the key, changes its
-	// permissions and limits, or rotates it. It needs feature level 18.
+	// permissions and limits, or rotates it.
 	PutKey(ctx context.Context, in *PutKeyRequest, opts ...grpc.CallOption) (*PutKeyResponse, error)
-	// PutIssuer adds or replaces an OpenID Connect provider whose tokens the rules may accept. It needs feature level 18.
+	// PutIssuer adds or replaces an OpenID Connect provider whose tokens the rules may accept.
 	PutIssuer(ctx context.Context, in *PutIssuerRequest, opts ...grpc.CallOption) (*PutIssuerResponse, error)
 	// DeleteIssuer deletes an issuer that no rule names.
 	DeleteIssuer(ctx context.Context, in *DeleteIssuerRequest, opts ...grpc.CallOption) (*DeleteIssuerResponse, error)
@@ -1634,7 +1634,7 @@ type WaystationServer interface {
 	// DrainZone moves all leaderships out of a zone, or cancels such a drain. The zone keeps its replicas. The call returns
 	// once the request is recorded, before the leaders have moved.
 	DrainZone(context.Context, *DrainZoneRequest) (*DrainZoneResponse, error)
-	// DoublePartitions checks the nodes' versions and disks, and starts to split each partition in two. It returns once the
+	// DoublePartitions checks the nodes and their disks, and starts to split each partition in two. It returns once the
 	// request is recorded. DescribeCluster shows the progress. During a doubling, the call changes nothing. After StopDoubling,
 	// it continues the interrupted doubling.
 	DoublePartitions(context.Context, *DoublePartitionsRequest) (*DoublePartitionsResponse, error)
@@ -1664,9 +1664,9 @@ type WaystationServer interface {
 	// ListKeys lists either a namespace's keys or the cluster-wide keys. The list is sorted by name.
 	ListKeys(context.Context, *ListKeysRequest) (*ListKeysResponse, error)
 	// PutKey makes a key match a declaration, with a secret that the caller supplies. It creates the key, changes its
-	// permissions and limits, or rotates it. It needs feature level 18.
+	// permissions and limits, or rotates it.
 	PutKey(context.Context, *PutKeyRequest) (*PutKeyResponse, error)
-	// PutIssuer adds or replaces an OpenID Connect provider whose tokens the rules may accept. It needs feature level 18.
+	// PutIssuer adds or replaces an OpenID Connect provider whose tokens the rules may accept.
 	PutIssuer(context.Context, *PutIssuerRequest) (*PutIssuerResponse, error)
 	// DeleteIssuer deletes an issuer that no rule names.
 	DeleteIssuer(context.Context, *DeleteIssuerRequest) (*DeleteIssuerResponse, error)

@@ -67,8 +67,7 @@ class LookupPacketResponse(TypedDict):
     the same repository replaces it. It needs timer_in or timer_at."""
     timer_in: NotRequired[float]
     """TimerIn makes the packet a timer: it enters its repository this long after its acceptance, at most 366
-    days. Until then it has no sequence, and delays nothing. Its content has at most 1 MiB. Timers need
-    feature level 19."""
+    days. Until then it has no sequence, and delays nothing. Its content has at most 1 MiB."""
     timer_at: NotRequired[datetime]
     """TimerAt replaces timer_in with a time on the cluster's clock. A time in the past means at once."""
     first_wins: NotRequired[bool]
@@ -199,8 +198,7 @@ class StoredPacket(TypedDict):
     the same repository replaces it. It needs timer_in or timer_at."""
     timer_in: NotRequired[float]
     """TimerIn makes the packet a timer: it enters its repository this long after its acceptance, at most 366
-    days. Until then it has no sequence, and delays nothing. Its content has at most 1 MiB. Timers need
-    feature level 19."""
+    days. Until then it has no sequence, and delays nothing. Its content has at most 1 MiB."""
     timer_at: NotRequired[datetime]
     """TimerAt replaces timer_in with a time on the cluster's clock. A time in the past means at once."""
     first_wins: NotRequired[bool]
@@ -330,11 +328,9 @@ class GetRepositoryResponse(TypedDict):
     sends: NotRequired[WaitingSends]
     """Sends is set if packets wait at this repository for other repositories."""
     timers: NotRequired[int]
-    """Timers and timer_bytes count the timers that have not fired, without those that were set before feature
-    level 20."""
+    """Timers and timer_bytes count the timers that have not fired."""
     timer_bytes: NotRequired[int]
-    """Timers and timer_bytes count the timers that have not fired, without those that were set before feature
-    level 20."""
+    """Timers and timer_bytes count the timers that have not fired."""
 
 
 class GroupCursor(TypedDict):
@@ -706,7 +702,7 @@ class GroupFlow(TypedDict):
     catching_up."""
     rates: NotRequired[GroupRates]
     """Rates is absent for some seconds after a start. It is also absent if, for a minute, some partition's
-    leader was missing, did not answer, or ran an older version."""
+    leader was missing or did not answer."""
     rate_used: int
     """RateUsed and budget_used are the packets and the cost used in the shortest window of the group's own
     limits. Each is 0 if its limit is not set, or if the field `rates` is absent."""
@@ -891,7 +887,7 @@ class UpdateGroupResponse(TypedDict):
     flow: NotRequired[GroupFlow]
     """Flow is set by GetGroupHistory. ListGroups sets it only if a page was requested."""
     resumed: NotRequired[Resumed]
-    """Resumed is set if the request had `paused: false`. Older nodes omit it, and do not end a group hold."""
+    """Resumed is set if the request had `paused: false`."""
 
 
 class Resumed(TypedDict):
@@ -901,8 +897,7 @@ class Resumed(TypedDict):
     hold_ended: bool
     """HoldEnded is true if the group or a tenant was held, or a packet waited for an uncharged retry."""
     held_until: NotRequired[datetime]
-    """HeldUntil is when the group's hold expires. It is set only if the hold could not be ended. Ending a hold
-    needs feature level 13."""
+    """HeldUntil is when the group's hold expires. It is set only if the hold could not be ended."""
     incomplete: NotRequired[bool]
     """Incomplete is true if a partition did not answer, so that tenants or retries may still wait. Repeat the
     request."""
@@ -1869,8 +1864,7 @@ class CodePacketInput(TypedDict):
     the same repository replaces it. It needs timer_in or timer_at."""
     timer_in: NotRequired[float | timedelta | str]
     """TimerIn makes the packet a timer: it enters its repository this long after its acceptance, at most 366
-    days. Until then it has no sequence, and delays nothing. Its content has at most 1 MiB. Timers need
-    feature level 19."""
+    days. Until then it has no sequence, and delays nothing. Its content has at most 1 MiB."""
     timer_at: NotRequired[datetime | str]
     """TimerAt replaces timer_in with a time on the cluster's clock. A time in the past means at once."""
     first_wins: NotRequired[bool]
@@ -2061,7 +2055,7 @@ class Worker(TypedDict):
     state: NotRequired[str]
     """State is "healthy", "busy", "draining", "breaker_open" or "unhealthy". A healthy worker takes packets: it
     is connected, or was a moment ago, and has missed fewer than three heartbeats. A worker is busy if a
-    handler blocks its process. A busy worker keeps its leases. Older nodes leave this field empty."""
+    handler blocks its process. A busy worker keeps its leases."""
 
 
 class ListSlowPacketsResponse(TypedDict):
@@ -2279,9 +2273,9 @@ class NodeDisk(TypedDict):
     """NodeDisk describes the file system of a node's data folder."""
     free_bytes: int
     size_bytes: int
-    """SizeBytes is 0 if the node's system or version does not report it."""
+    """SizeBytes is 0 if the node's system does not report it."""
     reserve_bytes: int
-    """ReserveBytes is the node's --disk-reserve, or 0 if its version does not report it."""
+    """ReserveBytes is the node's --disk-reserve."""
 
 
 class Partition(TypedDict):
@@ -2426,7 +2420,7 @@ class DoublePartitionsResponse(TypedDict):
     disks: NotRequired[list[SplitSpace]]
     """Disks has the result of the check for each node, sorted by name. It is empty unless started is true."""
     warning: NotRequired[str]
-    """Warning is text for the operator. A dry run sets it if the doubling would raise the feature level."""
+    """Warning is text for the operator."""
 
 
 class SplitSpace(TypedDict):
@@ -2842,7 +2836,7 @@ class Admin:
         from_: From is the first sequence to return; 0 means the earliest stored packet.
         limit: Limit is the page size: at most 1,000; 0 means 100.
         wait_ms: WaitMs is how long to wait if the repository has not reached the sequence `from` yet, or
-            has never had a packet. It is at most 60,000. Older nodes ignore this field.
+            has never had a packet. It is at most 60,000.
         """
         request = Request("GET", "/v1/repos/{}/packets", (repo,), {"from": from_, "limit": limit, "wait_ms": wait_ms}, None, "ReadPacketsRequest", "ReadPacketsResponse", True, True)
         return cast(ReadPacketsResponse, self._send(request))
@@ -3026,8 +3020,7 @@ class Admin:
         repo_id: RepoId selects one repository; empty selects all.
         sequence: Sequence selects one dead letter of repo_id; 0 selects all.
         reason: If `reason` is set, only dead letters with this reason are selected. Over gRPC, put "+"
-            before it if and only if you set error_group, error_text or `letters`. The "+" makes older nodes
-            refuse the request instead of ignoring those fields.
+            before it if and only if you set error_group, error_text or `letters`.
         rate: Rate limits the redrives per second; 0 means no limit.
         limit: Limit is the most dead letters to examine; 0 means all.
         cursor: Cursor continues a previous call; empty starts at the beginning.
@@ -4182,7 +4175,7 @@ class Admin:
         dry_run: bool | None = None,
         target: int | None = None,
     ) -> DoublePartitionsResponse:
-        """DoublePartitions checks the nodes' versions and disks, and starts to split each partition in two. It
+        """DoublePartitions checks the nodes and their disks, and starts to split each partition in two. It
         returns once the request is recorded. DescribeCluster shows the progress. During a doubling, the call
         changes nothing. After StopDoubling, it continues the interrupted doubling.
 
@@ -4329,7 +4322,7 @@ class Admin:
         cluster: bool | None = None,
     ) -> PutKeyResponse:
         """PutKey makes a key match a declaration, with a secret that the caller supplies. It creates the key,
-        changes its permissions and limits, or rotates it. It needs feature level 18.
+        changes its permissions and limits, or rotates it.
 
         allow: Allow lists permissions: publish, work, read, monitor or admin. Admin includes the others.
         repos: Repos limits publish and read to these repositories, with the patterns of
@@ -4364,8 +4357,7 @@ class Admin:
         auth_params: Sequence[str] | None = None,
         dry_run: bool | None = None,
     ) -> PutIssuerResponse:
-        """PutIssuer adds or replaces an OpenID Connect provider whose tokens the rules may accept. It needs
-        feature level 18.
+        """PutIssuer adds or replaces an OpenID Connect provider whose tokens the rules may accept.
 
         url: URL is the claim iss of its tokens. It begins with https://, unless its host is a loopback
             address.
@@ -4526,7 +4518,7 @@ class AsyncAdmin:
         from_: From is the first sequence to return; 0 means the earliest stored packet.
         limit: Limit is the page size: at most 1,000; 0 means 100.
         wait_ms: WaitMs is how long to wait if the repository has not reached the sequence `from` yet, or
-            has never had a packet. It is at most 60,000. Older nodes ignore this field.
+            has never had a packet. It is at most 60,000.
         """
         request = Request("GET", "/v1/repos/{}/packets", (repo,), {"from": from_, "limit": limit, "wait_ms": wait_ms}, None, "ReadPacketsRequest", "ReadPacketsResponse", True, True)
         return cast(ReadPacketsResponse, await self._send(request))
@@ -4710,8 +4702,7 @@ class AsyncAdmin:
         repo_id: RepoId selects one repository; empty selects all.
         sequence: Sequence selects one dead letter of repo_id; 0 selects all.
         reason: If `reason` is set, only dead letters with this reason are selected. Over gRPC, put "+"
-            before it if and only if you set error_group, error_text or `letters`. The "+" makes older nodes
-            refuse the request instead of ignoring those fields.
+            before it if and only if you set error_group, error_text or `letters`.
         rate: Rate limits the redrives per second; 0 means no limit.
         limit: Limit is the most dead letters to examine; 0 means all.
         cursor: Cursor continues a previous call; empty starts at the beginning.
@@ -5866,7 +5857,7 @@ class AsyncAdmin:
         dry_run: bool | None = None,
         target: int | None = None,
     ) -> DoublePartitionsResponse:
-        """DoublePartitions checks the nodes' versions and disks, and starts to split each partition in two. It
+        """DoublePartitions checks the nodes and their disks, and starts to split each partition in two. It
         returns once the request is recorded. DescribeCluster shows the progress. During a doubling, the call
         changes nothing. After StopDoubling, it continues the interrupted doubling.
 
@@ -6013,7 +6004,7 @@ class AsyncAdmin:
         cluster: bool | None = None,
     ) -> PutKeyResponse:
         """PutKey makes a key match a declaration, with a secret that the caller supplies. It creates the key,
-        changes its permissions and limits, or rotates it. It needs feature level 18.
+        changes its permissions and limits, or rotates it.
 
         allow: Allow lists permissions: publish, work, read, monitor or admin. Admin includes the others.
         repos: Repos limits publish and read to these repositories, with the patterns of
@@ -6048,8 +6039,7 @@ class AsyncAdmin:
         auth_params: Sequence[str] | None = None,
         dry_run: bool | None = None,
     ) -> PutIssuerResponse:
-        """PutIssuer adds or replaces an OpenID Connect provider whose tokens the rules may accept. It needs
-        feature level 18.
+        """PutIssuer adds or replaces an OpenID Connect provider whose tokens the rules may accept.
 
         url: URL is the claim iss of its tokens. It begins with https://, unless its host is a loopback
             address.
