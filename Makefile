@@ -70,8 +70,8 @@ model: ## Check the replicated core against its model; SEEDS=200, FIRST=0 is the
 user: ## Test in-memory clusters with random users; SEEDS=100, FIRST=1 is the first seed
 	go test -C systemtest/whole -count=1 -run '^TestRandomUser$$' -timeout 24h -heavy -seeds $(or $(SEEDS),100) -first $(or $(FIRST),1) $(if $(V),-v)
 
-bank: ## Run transfers between 1,000 accounts on three nodes through faults, for DURATION=1h; FROM and TO name other builds of the load test
-	go run ./loadtest --scenario bank:from=$(FROM),to=$(TO) --duration $(or $(DURATION),1h)
+bank: ## Run transfers between 1,000 accounts on three nodes through faults, for DURATION=1h
+	go run ./loadtest --scenario bank --duration $(or $(DURATION),1h)
 
 vet: ## Run go vet
 	go vet ./...
@@ -129,8 +129,8 @@ sim-planted: ## Break the rules of docs/internals/replication.md and splits.md o
 planted: ## Break each promise in a copy of the tree and check that a test fails
 	go run ./systemtest/planted
 
-chaos: ## Kill, pause and cut off three nodes in turn under load, and verify every packet; HTML=FILE writes a report
-	$(COMPRESSING) go run ./loadtest --nodes 3 --duration 60s --resend 0.05 --fault kill:every=10s,pause:every=7s,partition:every=13s $(if $(HTML),--html $(HTML)) $(ARGS)
+chaos: ## Kill, pause and cut off three nodes in turn under load, and verify every packet; needs Linux and the right to create namespaces
+	$(COMPRESSING) go run ./loadtest --nodes 3 --duration 60s --resend 0.05 --fault kill:every=10s,pause:every=7s,partition:every=13s $(ARGS)
 
 powerloss: ## Cut the power of three nodes under load, and verify every packet
 	$(COMPRESSING) go run ./loadtest --nodes 3 --duration 60s --resend 0.05 --fault powerloss:every=15s $(ARGS)
@@ -141,7 +141,7 @@ performance: ## Measure the tables of docs/reference/performance.md; ROUNDS=1, D
 	@$(MAKE) --no-print-directory compare-clients ARGS="--rounds $(or $(ROUNDS),1) --count 10000000 --duration $(or $(DURATION),30s) --only 'Waystation|JetStream|Restate'"
 	@go test -pgo=$(PROFILE) ./systemtest/production -run '^$$' -bench UnorderedCost -benchtime 3000x -count $(or $(ROUNDS),1) -timeout 0
 
-compare: ## Compare Waystation with NATS JetStream at 1 KiB, 10 KiB and with source files; BASE=<release or commit> also measures that build; ARGS="--goals" runs the loads that have a goal
+compare: ## Compare Waystation with NATS JetStream on the loads of docs/reference/performance.md; BASE=<release or commit> also measures that build
 	@set -o pipefail && dir=$$(mktemp -d) && trap 'rm -rf "$$dir"' EXIT && \
 	go build -pgo=$(PROFILE) -o "$$dir/loadtest" ./loadtest && (cd loadtest/compare && go build -o "$$dir/compare" .) && \
 	$(if $(BASE),git archive --prefix=base/ "$$(bash systemtest/docs/commit.sh "$(BASE)")" | tar -x -C "$$dir" && go build -C "$$dir/base" -pgo=$(PROFILE) -o "$$dir/before" ./loadtest &&) \
@@ -163,7 +163,7 @@ $(PEERS)/typescript/node_modules/.installed: $(PEERS)/typescript/package-lock.js
 	cd $(<D) && npm ci --ignore-scripts --no-audit --no-fund
 	touch $@
 
-compare-sqs: bin/elasticmq/.installed ## Compare the messages a second over SQS with ElasticMQ's; needs Java and Maven; ARGS="--forget 1000000" measures the data folder instead
+compare-sqs: bin/elasticmq/.installed ## Compare the messages a second over SQS with ElasticMQ's; needs Java and Maven
 	@dir=$$(mktemp -d) && trap 'rm -rf "$$dir"' EXIT && \
 	$(if $(WAYSTATION_BIN),,go build -pgo=$(PROFILE) -o "$$dir/waystation" . &&) go build -C loadtest/compare/sqs -o "$$dir/sqs" . && \
 	"$$dir/sqs" --waystation "$(or $(WAYSTATION_BIN),$$dir/waystation)" --elasticmq $(<D) $(ARGS)

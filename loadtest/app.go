@@ -7,14 +7,10 @@ import (
 	"io"
 	"math/rand/v2"
 	"os"
-	"os/exec"
 	"path/filepath"
-	"runtime"
-	"strings"
 
 	"github.com/waystation/waystation/internal/host"
 	"github.com/waystation/waystation/internal/host/volume"
-	"github.com/waystation/waystation/internal/shell"
 	"github.com/waystation/waystation/loadtest/drive"
 	"github.com/waystation/waystation/loadtest/driver"
 	"github.com/waystation/waystation/loadtest/fleet"
@@ -41,14 +37,11 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	case err != nil:
 		return printError(stderr, err, "see --help", exitUsage)
 	}
-	if err := errors.Join(checkFile("--json", o.JSON), checkFile("--html", o.HTML)); err != nil {
+	if err := checkFile(o.JSON); err != nil {
 		return printError(stderr, err, "choose a file in an existing, writable folder", exitUsage)
 	}
 	if !fleet.CanPause && o.Has(options.Pause) {
 		return printError(stderr, errors.New("--fault pause: this system cannot pause a process"), "remove pause from --fault", exitUsage)
-	}
-	if err := errors.Join(checkProgram(o.Scenario.Bank.From), checkProgram(o.Scenario.Bank.To)); err != nil {
-		return printError(stderr, err, "from= and to= need a build of the load test", exitUsage)
 	}
 	// Install the client before entering a network namespace, where no package registry is reachable.
 	var program *driver.Program
@@ -57,15 +50,13 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 			return printError(stderr, err, "", exitFailed)
 		}
 	}
-	if o.NeedsNetwork() && o.Between != options.BetweenProxies && !fleet.InNamespace() {
-		if code, ran := runInNamespace(ctx, &o, args, stdout, stderr); ran {
-			return code
-		}
+	if o.NeedsNetwork() && !fleet.InNamespace() {
+		return runInNamespace(ctx, &o, args, stdout, stderr)
 	}
 	var credentials drive.Credentials
 	if o.Targets != "" {
 		if credentials, err = targetCredentials(os.Getenv); err != nil {
-			return printError(stderr, err, "see --target in --help", exitUsage)
+			return printError(stderr, err, "", exitUsage)
 		}
 	}
 	if !o.SeedGiven {
@@ -74,18 +65,17 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	}
 	stream, about, err := openStream(ctx, &o)
 	if err != nil {
-		return printError(stderr, err, "see --source in --help", exitUsage)
+		return printError(stderr, err, "choose another folder with --source", exitUsage)
 	}
 	fmt.Fprintf(stderr, "%s; seed %d\n", about, o.Seed)
-	test := runTest
-	if o.Sites.Baseline {
-		test = runWithBaseline
+	r, err := runTest(ctx, drive.Config{Options: o, Stream: stream, Credentials: credentials, Driver: program, Progress: stderr})
+	for _, note := range r.Notes {
+		fmt.Fprintln(stderr, note)
 	}
-	r, err := test(ctx, drive.Config{Options: o, Stream: stream, Credentials: credentials, Driver: program}, stderr)
 	if err != nil {
 		return printError(stderr, err, "", exitFailed)
 	}
-	if err := writeReports(&r, &o, reproduceCommand(args, &o), stdout); err != nil {
+	if err := writeReports(&r, &o, stdout); err != nil {
 		return printError(stderr, err, "", exitFailed)
 	}
 	if !r.OK() {
@@ -102,6 +92,18 @@ func printError(stderr io.Writer, err error, hint string, code int) int {
 	return code
 }
 
+// runInNamespace starts the test again in a network namespace, and returns its exit code.
+func runInNamespace(ctx context.Context, o *options.Options, args []string, stdout, stderr io.Writer) int {
+	code, err := fleet.RunInNamespace(ctx, args, o.Sites.Given(), stdout, stderr)
+	switch {
+	case errors.Is(err, fleet.ErrNoNamespace):
+		return printError(stderr, err, "--sites and --fault partition need Linux, the ip command, and root or user namespaces", exitFailed)
+	case err != nil:
+		return printError(stderr, err, "", exitFailed)
+	}
+	return code
+}
+
 // With manyRepos repositories, most memory accesses miss the cache, and TLB misses double their
 // cost. So a closed loop uses large pages. A test at a fixed rate does not, because the first
 // access to a large page stalls for milliseconds.
@@ -113,12 +115,10 @@ const (
 // openStream returns the workload and a one-line description of it.
 func openStream(ctx context.Context, o *options.Options) (workload.Stream, string, error) {
 	if o.Workload == options.Synthetic {
-		repos := o.Repos + o.ExtraRepos()
-		if repos >= manyRepos && o.Rate == 0 {
+		if o.Repos >= manyRepos && o.Rate == 0 {
 			host.LargePages(largePageHeap)
 		}
-		return workload.Together(workload.NewSynthetic(repos, o.Size, o.Skew, o.Seed), o.Together),
-			fmt.Sprintf("synthetic: %d repositories, %d bytes per packet", repos, o.Size), nil
+		return workload.NewSynthetic(o.Repos, o.Size, o.Seed), fmt.Sprintf("synthetic: %d repositories, %d bytes per packet", o.Repos, o.Size), nil
 	}
 	dir := o.SourceDir
 	if dir == "" {
@@ -136,13 +136,13 @@ func openStream(ctx context.Context, o *options.Options) (workload.Stream, strin
 }
 
 // runTest starts the nodes, unless --target is given, and runs the test.
-func runTest(ctx context.Context, cfg drive.Config, stderr io.Writer) (report.Report, error) {
-	o := cfg.Options
-	cfg.Targets, cfg.Progress, cfg.Live = o.Targets, stderr, host.CanRedraw(stderr)
+func runTest(ctx context.Context, cfg drive.Config) (report.Report, error) {
+	o, stderr := &cfg.Options, cfg.Progress
 	if o.Targets != "" {
-		return driveLoad(ctx, cfg, stderr)
+		cfg.Targets = o.Targets
+		return drive.Run(ctx, cfg)
 	}
-	if err := checkSpace(&o); err != nil {
+	if err := checkSpace(o); err != nil {
 		return report.Report{}, err
 	}
 	mesh, err := link.NewMesh(o.Sites.Links(), o.Seed)
@@ -150,169 +150,90 @@ func runTest(ctx context.Context, cfg drive.Config, stderr io.Writer) (report.Re
 		return report.Report{}, err
 	}
 	defer mesh.Close()
-	dir, err := makeFolder(&o)
+	dir, err := os.MkdirTemp("", "waystation-loadtest-")
 	if err != nil {
 		return report.Report{}, fmt.Errorf("make folder: %w", err)
 	}
-	nodes, err := startFleet(ctx, &o, fleet.Geography{Sites: o.Sites, Mesh: mesh}, dir, &cfg.Credentials, stderr)
+	nodes, err := startFleet(ctx, o, fleet.Geography{Sites: o.Sites, Mesh: mesh}, dir)
 	if err != nil {
-		removeUnless(o.Data != "", dir, stderr)
-		return report.Report{}, err
+		return report.Report{}, errors.Join(err, os.RemoveAll(dir))
 	}
+	fmt.Fprintf(stderr, "started local nodes at %s, data in %s\n", nodes.Targets(), dir)
 	cfg.Targets, cfg.Fleet = nodes.Targets(), nodes
-	r, err := driveLoad(ctx, cfg, stderr)
+	r, err := drive.Run(ctx, cfg)
 	nodes.Stop()
 	switch {
 	case err != nil || r.OK():
-		removeUnless(o.Data != "", dir, stderr)
+		return r, errors.Join(err, os.RemoveAll(dir))
 	case o.Scenario.Name == options.Weekend && r.MissedOnlyGoals():
 		// The data takes many gigabytes, and does not explain a missed goal.
-		if err := nodes.Wipe(); err != nil {
-			fmt.Fprintf(stderr, "loadtest: %v\n", err)
-		}
 		fmt.Fprintf(stderr, "the nodes' logs are kept in %s\n", dir)
-	default:
-		// The nodes' data and logs are needed to investigate the failure.
-		fmt.Fprintf(stderr, "the nodes' data and logs are kept in %s\n", dir)
+		return r, nodes.Wipe()
 	}
-	return r, err
+	fmt.Fprintf(stderr, "the nodes' data and logs are kept in %s\n", dir)
+	return r, nil
 }
 
-// checkSpace returns an error if a scenario's backlog cannot fit in the temporary folder.
+// replication is the number of replicas per partition, if there are enough nodes.
+const replication = 3
+
+// checkSpace returns an error if a scenario's backlog cannot fit in the temporary folder. Each replica has a tenth of overhead.
 func checkSpace(o *options.Options) error {
-	need := o.Scenario.DiskNeeded()
-	if free, known := volume.DiskFree(os.TempDir()); known && free < need {
+	backlog := o.Scenario.Backlog
+	need := int64(min(o.Nodes, replication)) * (backlog + backlog/10 + drive.EmptyFolderBytes)
+	if free, known := volume.DiskFree(os.TempDir()); backlog > 0 && known && free < need {
 		return fmt.Errorf("--scenario %s: the nodes need at least %.1f GB, but %s has %.1f GB free; choose a smaller backlog=, or set TMPDIR to a folder on a larger disk",
 			o.Scenario.Name, float64(need)/1e9, os.TempDir(), float64(free)/1e9)
 	}
 	return nil
 }
 
-// makeFolder creates the folder for the nodes' data.
-func makeFolder(o *options.Options) (string, error) {
-	if o.Data != "" {
-		return filepath.Clean(o.Data), os.MkdirAll(o.Data, 0o755)
-	}
-	return os.MkdirTemp("", "waystation-loadtest-")
-}
-
-// startFleet starts the local nodes, and sets admin to the credentials of their administrator.
-func startFleet(ctx context.Context, o *options.Options, g fleet.Geography, dir string, admin *drive.Credentials, stderr io.Writer) (_ *fleet.Fleet, err error) {
-	spec := fleet.Spec{Cluster: filepath.Base(dir), Replication: o.Replication, Partitions: o.Partitions, Lossy: o.Has(options.PowerLoss), Seed: o.Seed, LogBytes: o.LogLimit, MemoryLimit: o.Scenario.MemoryLimit()}
-	spec.HaltsInSplits, spec.Program = o.Scenario.Doubling.Kills, o.Scenario.Bank.From
-	if spec.Security, *admin, err = secureNodes(o.Secure, dir); err != nil {
-		return nil, err
-	}
-	network, about := fleet.Loopback(), ""
+func startFleet(ctx context.Context, o *options.Options, g fleet.Geography, dir string) (_ *fleet.Fleet, err error) {
+	network := fleet.Loopback()
 	if o.NeedsNetwork() {
-		if network, about, err = fleet.NewNetwork(dir, g); err != nil {
-			return nil, err
-		}
-		about = " (" + about + ")"
-	}
-	var nodes *fleet.Fleet
-	nodes, err = fleet.Start(ctx, fleet.Config{
-		Dir: dir, Nodes: o.Nodes, Spec: spec, Network: network, Geography: g, Admin: admin.Config,
-		RemoveNodes: func(ctx context.Context, going []*fleet.Node, stay int) error {
-			return removeNodes(ctx, admin, nodes.Targets(), going, stay)
-		},
-	})
-	if err != nil {
-		return nil, err
-	}
-	fmt.Fprintf(stderr, "started local nodes at %s%s, data in %s\n", nodes.Targets(), about, dir)
-	if g.Given() {
-		describeSites(&o.Sites, nodes, stderr)
-	}
-	if o.PrefillIDs > 0 {
-		if err := prefill(ctx, nodes, o, stderr); err != nil {
-			nodes.Stop()
-			return nil, err
+		if network, err = fleet.NewNetwork(dir, g); err != nil {
+			return nil, fmt.Errorf("make network namespaces: %w", err)
 		}
 	}
-	return nodes, nil
+	spec := fleet.Spec{
+		Cluster: filepath.Base(dir), Replication: replication, Partitions: o.Partitions, LogBytes: o.LogLimit,
+		Lossy: o.Has(options.PowerLoss), Seed: o.Seed, HaltsInSplits: o.Scenario.Name == options.Bank,
+	}
+	return fleet.Start(ctx, fleet.Config{Dir: dir, Nodes: o.Nodes, Spec: spec, Network: network, Geography: g})
 }
 
-func driveLoad(ctx context.Context, cfg drive.Config, stderr io.Writer) (report.Report, error) {
-	r, err := drive.Run(ctx, cfg)
-	for _, note := range r.Notes {
-		fmt.Fprintln(stderr, note)
-	}
-	return r, err
-}
-
-func removeUnless(kept bool, dir string, stderr io.Writer) {
-	if kept {
-		return
-	}
-	if err := os.RemoveAll(dir); err != nil {
-		fmt.Fprintf(stderr, "loadtest: remove folder: %v\n", err)
-	}
-}
-
-// writeReports writes the text report, and the JSON and HTML reports if requested.
-func writeReports(r *report.Report, o *options.Options, command string, stdout io.Writer) error {
-	if o.HTML != "" {
-		machine := fmt.Sprintf("%s/%s, %d cores", runtime.GOOS, runtime.GOARCH, runtime.NumCPU())
-		page := report.Page{Report: r, Worked: o.Work, Command: command, Machine: machine}
-		if err := writeFile(o.HTML, page.Write); err != nil {
-			return err
-		}
-	}
+// writeReports writes the text report, and the JSON report if requested.
+func writeReports(r *report.Report, o *options.Options, stdout io.Writer) error {
 	if o.JSON == "-" {
 		return r.WriteJSON(stdout)
 	}
 	if o.JSON != "" {
-		if err := writeFile(o.JSON, r.WriteJSON); err != nil {
+		f, err := os.Create(o.JSON)
+		if err != nil {
+			return fmt.Errorf("write report: %w", err)
+		}
+		if err := errors.Join(r.WriteJSON(f), f.Close()); err != nil {
 			return err
 		}
 	}
 	return r.WriteText(stdout, o.Work)
 }
 
-// checkFile checks before the test that a report file can be written.
-func checkFile(flag, name string) error {
+// checkFile checks before the test that the JSON report can be written.
+func checkFile(name string) error {
 	if name == "" || name == "-" {
 		return nil
 	}
 	if info, err := os.Stat(name); err == nil {
 		if info.IsDir() {
-			return fmt.Errorf("%s %s: is a folder", flag, name)
+			return fmt.Errorf("--json %s: is a folder", name)
 		}
 		return nil
 	}
 	// Use a temporary file, so that a failed test leaves no empty report.
 	f, err := os.CreateTemp(filepath.Dir(name), "loadtest-")
 	if err != nil {
-		return fmt.Errorf("%s %s: %w", flag, name, errors.Unwrap(err))
+		return fmt.Errorf("--json %s: %w", name, errors.Unwrap(err))
 	}
 	return errors.Join(f.Close(), os.Remove(f.Name()))
-}
-
-// checkProgram checks before the test that a program can be run. An empty name means this program.
-func checkProgram(name string) (err error) {
-	if name != "" {
-		_, err = exec.LookPath(name)
-	}
-	return err
-}
-
-func writeFile(name string, write func(io.Writer) error) error {
-	f, err := os.Create(name)
-	if err != nil {
-		return fmt.Errorf("write report: %w", err)
-	}
-	return errors.Join(write(f), f.Close())
-}
-
-// reproduceCommand returns a shell command that repeats the test: the arguments and the seed.
-func reproduceCommand(args []string, o *options.Options) string {
-	words := []string{"go run ./loadtest"}
-	for _, arg := range args {
-		words = append(words, shell.Quote(arg))
-	}
-	if !o.SeedGiven {
-		words = append(words, fmt.Sprintf("--seed %d", o.Seed))
-	}
-	return strings.Join(words, " ")
 }

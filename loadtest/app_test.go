@@ -18,7 +18,6 @@ import (
 	"github.com/waystation/waystation/internal/freeport"
 	"github.com/waystation/waystation/internal/testkit"
 	"github.com/waystation/waystation/loadtest/fleet"
-	"github.com/waystation/waystation/loadtest/options"
 	"github.com/waystation/waystation/loadtest/report"
 )
 
@@ -64,13 +63,11 @@ func TestUsage(t *testing.T) {
 	}{
 		{"--help", exitOK, "Exit codes", ""},
 		{"--nodes 10", exitUsage, "", "1 to 9"},
-		{"--burst 2x", exitUsage, "", "needs a fixed rate to multiply"},
 		{"--source /does/not/exist", exitUsage, "", "--source"},
 		{"--workload synthetic --target " + nobody, exitFailed, "", nobody},
 		{"--target http://127.0.0.1:7401", exitUsage, "", "must be a node's gRPC address"},
 		{"--workload synthetic --target " + web.Listener.Addr().String(), exitFailed, "", "use the node's gRPC address"},
 		{"--json /does/not/exist.json", exitUsage, "", "--json /does/not/exist.json: "},
-		{"--html /does/not/exist.html", exitUsage, "", "--html /does/not/exist.html: "},
 		{"--json " + t.TempDir(), exitUsage, "", "is a folder"},
 	} {
 		code, stdout, stderr := loadtest(t, tc.args)
@@ -153,17 +150,6 @@ func TestPublishAndReadBack(t *testing.T) {
 	}
 }
 
-// Prefilled ids are written only once into a data folder that two tests share.
-func TestPrefilledIDs(t *testing.T) {
-	args := short + "--duration 200ms --rate 100 --workload synthetic --repos 50 --phases publish --ids id --prefill-ids 5000 --data " + filepath.Join(t.TempDir(), "data")
-	for _, want := range []string{"5000 ids written", "0 ids written"} {
-		code, stdout, stderr := loadtest(t, args)
-		if code != exitOK || !strings.Contains(stderr, want) {
-			t.Fatalf("exit %d, want %q\n%s%s", code, want, stdout, stderr)
-		}
-	}
-}
-
 func TestKillsUnderLoad(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "tree")
 	for name, content := range map[string]string{"a/1.go": "package a", "a/b/2.go": "", "c/3.go": "package c", "go.mod": "module x"} {
@@ -171,18 +157,13 @@ func TestKillsUnderLoad(t *testing.T) {
 		testkit.NoError(t, os.MkdirAll(filepath.Dir(path), 0o755))
 		testkit.NoError(t, os.WriteFile(path, []byte(content), 0o600))
 	}
-	page := filepath.Join(t.TempDir(), "page.html")
-	stdout, stderr := passes(t, "--duration 2s --rate 500 --resend 0.2 --fault kill:every=700ms --source "+dir+" --html "+page)
+	stdout, stderr := passes(t, "--duration 2s --rate 500 --resend 0.2 --fault kill:every=700ms --source "+dir)
 	r := decode(t, stdout)
 	if r.Settled+r.Dead < r.Acked || r.Deduplicated == 0 || r.MaxGapMs == 0 {
 		t.Errorf("got %+v", r)
 	}
 	if !strings.Contains(stderr, "× kill: ") {
 		t.Errorf("nothing was killed:\n%s", stderr)
-	}
-	html, err := os.ReadFile(page)
-	if err != nil || !strings.Contains(string(html), "<tspan> kill node-1</tspan>") || !strings.Contains(string(html), "--fault kill:every=700ms --source") {
-		t.Errorf("%v: the page does not tell of the kills:\n%s", err, html)
 	}
 	if r.RSSMb == nil && fleet.CanPause && exists("/proc/self/io") {
 		t.Error("no memory figure")
@@ -205,40 +186,5 @@ func TestStagesAreFinishedUnderLoad(t *testing.T) {
 	var r report.Report
 	if err := json.Unmarshal([]byte(stdout), &r); err != nil || r.Verdict != "ok" || r.MaxGapMs < 10 {
 		t.Errorf("%v: the longest gap is %v ms: the restart was not measured\n%s%s", err, r.MaxGapMs, stdout, stderr)
-	}
-}
-
-func TestResizeIsFinishedUnderLoad(t *testing.T) {
-	t.Parallel()
-	skipClusterIfShort(t)
-	code, stdout, stderr := loadtest(t, short+"--grow 1,2,1 --workload synthetic --repos 20 --rate 50")
-	if code != exitOK || !strings.Contains(stderr, "! shrink from 2 to 1 nodes") {
-		t.Fatalf("exit %d\n%s%s", code, stdout, stderr)
-	}
-}
-
-// Real nodes behind proxies, which need no special rights, form a cluster and lose nothing when one
-// is cut off.
-func TestPartitionsThroughProxies(t *testing.T) {
-	t.Parallel()
-	skipClusterIfShort(t)
-	_, stderr := passes(t, "--duration 1500ms --nodes 3 --between proxies --workload synthetic --repos 20 --rate 20 --fault partition:every=1s,for=700ms")
-	for _, want := range []string{"with proxies between them", "! cut node-"} {
-		if !strings.Contains(stderr, want) {
-			t.Errorf("%q is not in\n%s", want, stderr)
-		}
-	}
-}
-
-// The command on the HTML page is quoted correctly for a shell.
-func TestCommand(t *testing.T) {
-	o := options.Options{Seed: 7}
-	got := reproduceCommand([]string{"--source", "my code", "--fault=kill:every=5s", "--html", "it's.html", ""}, &o)
-	if want := `go run ./loadtest --source 'my code' --fault=kill:every=5s --html 'it'\''s.html' '' --seed 7`; got != want {
-		t.Errorf("got  %s\nwant %s", got, want)
-	}
-	o.SeedGiven = true
-	if got := reproduceCommand([]string{"--seed", "7"}, &o); got != "go run ./loadtest --seed 7" {
-		t.Errorf("got %s", got)
 	}
 }

@@ -14,11 +14,11 @@ import (
 func TestPythonClient(t *testing.T)     { testClient(t, options.Python) }
 func TestTypeScriptClient(t *testing.T) { testClient(t, options.TypeScript) }
 
-// testClient checks that a client sends and handles packets although the node is killed during the test. The client uses a key and TLS.
+// testClient checks that a client sends and handles packets although the node is killed during the test.
 func testClient(t *testing.T, c options.Client) {
 	t.Parallel()
 	installDriver(t, c)
-	stdout, stderr := passes(t, "--client "+string(c)+" --secure tls --workers 2 --repos 20 --rate 200 --resend 0.2 --lease 2s --drain 2m --duration 3s --fault kill:every=2s,for=100ms")
+	stdout, stderr := passes(t, "--client "+string(c)+" --workers 2 --repos 20 --rate 200 --resend 0.2 --lease 2s --drain 2m --duration 3s --fault kill:every=2s,for=100ms")
 	if r := decode(t, stdout); r.Acked != r.Sent || r.Settled != r.Sent || r.Deduplicated == 0 || strings.Contains(stderr, "FENCED") {
 		t.Errorf("got %+v\n%s", r.Totals, stderr)
 	}

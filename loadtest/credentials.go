@@ -2,15 +2,11 @@ package main
 
 import (
 	"fmt"
-	"os"
-	"path/filepath"
 	"strconv"
 
 	"github.com/waystation/waystation/internal/credential"
 	"github.com/waystation/waystation/internal/protocol/apikey"
 	"github.com/waystation/waystation/loadtest/drive"
-	"github.com/waystation/waystation/loadtest/fleet"
-	"github.com/waystation/waystation/loadtest/options"
 )
 
 // targetCredentials reads the key and the TLS settings for --target from the variables that the
@@ -48,29 +44,4 @@ func loadTargetTLS(c *credential.Config, getenv func(string) string) (err error)
 		return fmt.Errorf("WAYSTATION_TLS_CA, WAYSTATION_TLS_CLIENT_CERT or WAYSTATION_TLS_CLIENT_KEY: %s", apikey.Redact(err.Error()))
 	}
 	return nil
-}
-
-// secureNodes writes the files that --secure needs into dir. It returns the nodes' settings, and
-// the credentials of the cluster's administrator.
-func secureNodes(level options.Security, dir string) (s fleet.Security, admin drive.Credentials, err error) {
-	if level == options.NoSecurity {
-		return s, admin, nil
-	}
-	key := apikey.New()
-	s.AdminKeyFile = filepath.Join(dir, "admin.key")
-	if err := os.WriteFile(s.AdminKeyFile, []byte(key+"\n"), 0o600); err != nil {
-		return s, admin, fmt.Errorf("--secure: %w", err)
-	}
-	admin.Config = credential.Config{Key: func() string { return key }, Plain: level != options.TLS}
-	if admin.Plain {
-		return s, admin, nil
-	}
-	if admin.CAFile, s.TLSCert, s.TLSKey, err = createCertificate(filepath.Join(dir, "certs")); err == nil {
-		admin.TLS, err = credential.LoadTLS(admin.CAFile, "", "")
-	}
-	if err != nil {
-		return s, admin, fmt.Errorf("--secure: %w", err)
-	}
-	admin.TLS.ServerName = certificateHost // nodes in network namespaces have addresses that the certificate lacks
-	return s, admin, nil
 }

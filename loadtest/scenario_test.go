@@ -2,13 +2,11 @@ package main
 
 import (
 	"encoding/json"
-	"os"
-	"path/filepath"
+	"fmt"
 	"strings"
 	"testing"
 
 	"github.com/waystation/waystation/internal/host/volume"
-	"github.com/waystation/waystation/internal/testkit"
 	"github.com/waystation/waystation/loadtest/report"
 )
 
@@ -16,8 +14,7 @@ import (
 // promises must hold.
 func scenario(t *testing.T, args string) *report.Scenario {
 	t.Helper()
-	page := filepath.Join(t.TempDir(), "page.html")
-	code, stdout, stderr := loadtest(t, short+args+" --html "+page)
+	code, stdout, stderr := loadtest(t, short+args)
 	var r report.Report
 	if err := json.Unmarshal([]byte(stdout), &r); err != nil || code == exitUsage || code == exitFailed {
 		t.Fatalf("exit %d, %v\n%s%s", code, err, stdout, stderr)
@@ -25,10 +22,6 @@ func scenario(t *testing.T, args string) *report.Scenario {
 	s := r.Scenario
 	if s == nil || r.Lost+r.Duplicated+r.Reordered+r.StaleAccepted > 0 || r.Acked == 0 || r.Verdict != "ok" && r.Verdict != strings.Join(s.Missed, ", ") {
 		t.Fatalf("exit %d\n%s%s", code, stdout, stderr)
-	}
-	html, err := os.ReadFile(page)
-	if err != nil || !strings.Contains(string(html), "<svg") {
-		t.Errorf("%v: no picture in %d bytes", err, len(html))
 	}
 	t.Log(r.Verdict, s.Figures)
 	return s
@@ -42,22 +35,6 @@ func TestWorkersDie(t *testing.T) {
 	}
 }
 
-func TestIsolation(t *testing.T) {
-	t.Parallel()
-	s := scenario(t, "--scenario isolation:every=400ms --repos 200 --rate 200 --duration 1s --drain 2m")
-	if len(s.Missed) == 0 && s.Figures["with_phases"] == 0 {
-		t.Errorf("got %v", s.Figures)
-	}
-}
-
-func TestNamespaces(t *testing.T) {
-	t.Parallel()
-	s := scenario(t, "--scenario namespaces:count=20,idle=20ms --repos 50 --rate 50 --drain 2m")
-	if s.Figures["namespaces"] != 20 || s.Figures["restart_s"] <= 0 {
-		t.Errorf("got %v", s.Figures)
-	}
-}
-
 func TestCounter(t *testing.T) {
 	t.Parallel()
 	s := scenario(t, "--scenario counter --repos 5 --rate 200 --drain 2m")
@@ -66,20 +43,19 @@ func TestCounter(t *testing.T) {
 	}
 }
 
+// The scenario timer-burst differs only in its numbers and goals.
 func TestTimers(t *testing.T) {
 	t.Parallel()
-	for _, name := range []string{"timers", "timer-burst"} {
-		s := scenario(t, "--scenario "+name+":timers=300,at=1s,within=500ms --repos 50 --rate 50 --duration 2s --drain 2m")
-		if s.Figures["timers_fired"] != 300 || s.Figures["late_p99_ms"] <= 0 {
-			t.Errorf("%s: got %v", name, s.Figures)
-		}
+	s := scenario(t, "--scenario timers:timers=300,at=1s,within=500ms --repos 50 --rate 50 --duration 2s --drain 2m")
+	if s.Figures["timers_fired"] != 300 || s.Figures["late_p99_ms"] <= 0 || s.Figures["ack_during_p99_ms"] <= 0 {
+		t.Errorf("got %v", s.Figures)
 	}
 }
 
 func TestWaiting(t *testing.T) {
 	t.Parallel()
-	s := scenario(t, "--scenario waiting:timers=500,states=100,idle=20ms --repos 50 --rate 50 --drain 2m")
-	if s.Figures["states"] != 100 || s.Figures["restart_s"] <= 0 {
+	s := scenario(t, "--scenario waiting:timers=500,states=100,namespaces=20,idle=20ms --repos 50 --rate 50 --drain 2m")
+	if s.Figures["states"] != 100 || s.Figures["namespaces"] != 20 || s.Figures["restart_s"] <= 0 {
 		t.Errorf("got %v", s.Figures)
 	}
 }
@@ -87,59 +63,19 @@ func TestWaiting(t *testing.T) {
 func TestBank(t *testing.T) {
 	t.Parallel()
 	skipClusterIfShort(t)
-	self := testkit.Must(os.Executable())
-	s := scenario(t, "--scenario bank:accounts=20,transfers=50,audits=1,to="+self+" --partitions 1 --duration 3s --fault powerloss:every=2s")
-	if len(s.Missed) > 0 || s.Figures["audits"] != 1 || s.Figures["updates"] != 1 || s.Figures["partitions"] != 2 || s.Figures["paid"] == 0 {
+	s := scenario(t, "--scenario bank:accounts=20,transfers=50,audits=1 --partitions 1 --duration 3s --fault powerloss:every=2s")
+	if len(s.Missed) > 0 || s.Figures["audits"] != 1 || s.Figures["partitions"] != 2 || s.Figures["paid"] == 0 {
 		t.Errorf("got %v, %v", s.Figures, s.Missed)
-	}
-}
-
-func TestTenants(t *testing.T) {
-	t.Parallel()
-	s := scenario(t, "--scenario tenants:every=1s,capacity=400,wrong-keys=0 --nodes 1 --repos 50 --rate 100 --duration 2s --drain 2m")
-	if s.Figures["limit_per_s"] != 100 || s.Figures["flood_groups"] < 4 {
-		t.Errorf("got %v", s.Figures)
-	}
-}
-
-func TestBacklog(t *testing.T) {
-	t.Parallel()
-	s := scenario(t, "--scenario backlog:depth=5,small=0.1 --repos 300 --drain 2m")
-	if s.Figures["large_packets"] != 1500 || s.Figures["small_packets"] != 150 || s.Figures["left"] != 0 || s.Figures["large_first_ms"] <= 0 {
-		t.Errorf("got %v", s.Figures)
-	}
-}
-
-// When a small node is overloaded, each refusal has a retry delay, and only the hot repositories
-// are refused.
-func TestOverload(t *testing.T) {
-	t.Parallel()
-	s := scenario(t, "--scenario burst:hot=8,memory=256 --repos 100 --rate 300 --duration 2s --burst 10x:at=500ms,for=700ms --drain 2m")
-	if _, told := s.Figures["hot_refused"]; !told || s.Figures["refused"] != 0 || s.Figures["hot_refused_without_delay"] != 0 || s.Figures["ack_burst_p99_ms"] <= 0 {
-		t.Errorf("got %v", s.Figures)
 	}
 }
 
 func TestWeekend(t *testing.T) {
 	t.Parallel()
-	skipClusterIfShort(t)
-	s := scenario(t, "--scenario weekend:backlog=2MB --repos 20 --rate 20 --drain 3m")
-	for _, step := range []string{"empty", "fill", "steady", "return", "lose", "replace", "work", "free"} {
-		if s.Figures[step+"_disk_mib"] <= 0 {
-			t.Errorf("step %s was not measured: %v", step, s.Missed)
+	for _, quiet := range []bool{false, true} {
+		s := scenario(t, fmt.Sprintf("--scenario weekend:backlog=1MB,quiet=%t --nodes 1 --repos 20 --rate 200 --drain 3m", quiet))
+		if s.Figures["empty_receipt_p99_ms"] <= 0 || s.Figures["work_settled_per_s"] <= 0 || quiet && s.Figures["work_receipt_p99_ms"] != 0 {
+			t.Errorf("quiet=%t: got %v", quiet, s.Figures)
 		}
-	}
-	if s.Figures["missed_bytes"] != 1e6 || s.Figures["work_settled_per_s"] <= 0 {
-		t.Errorf("got %v", s.Figures)
-	}
-}
-
-func TestWeekendWithoutNewPackets(t *testing.T) {
-	t.Parallel()
-	skipClusterIfShort(t)
-	s := scenario(t, "--scenario weekend:backlog=1MB,steps=quiet+work --repos 20 --rate 200 --drain 3m")
-	if s.Figures["work_receipt_p99_ms"] != 0 || s.Figures["work_settled_per_s"] <= 0 {
-		t.Errorf("got %v", s.Figures)
 	}
 }
 

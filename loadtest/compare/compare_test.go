@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -38,12 +37,11 @@ func TestWorkIsDone(t *testing.T) {
 		method load.Method
 		nodes  int
 		fsync  bool
-		size   packetSize
-	}{{load.Async, 1, false, kib}, {load.Atomic, 3, true, kib}, {load.Fast, 1, true, kib}, {load.Async, 1, false, mib}} {
-		t.Run(fmt.Sprint(c.method, " of ", c.size), func(t *testing.T) {
+	}{{load.Async, 1, false}, {load.Atomic, 3, true}, {load.Fast, 1, true}} {
+		t.Run(string(c.method), func(t *testing.T) {
 			dir := t.TempDir()
 			t.Setenv("TMPDIR", dir)
-			r, err := measureJetStream(t.Context(), c.nodes, c.fsync, o.work(setting{workers: true, size: c.size}, load.Settings{Method: c.method, Streams: 4}))
+			r, err := measureJetStream(t.Context(), c.nodes, c.fsync, o.work(setting{workers: true, size: 1024}, load.Settings{Method: c.method, Streams: 4}))
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -71,29 +69,24 @@ func TestSourceFilesAreWorkedOff(t *testing.T) {
 	if err := o.prepare(t.Context(), []*row{{setting: s}}); err != nil {
 		t.Fatal(err)
 	}
-	o.variants = []string{"method=fast,compress=sender,ack=4", "method=atomic,compress=stream,batch=1MiB", "method=async,compress=websocket,persist=async,pull=1MiB"}
-	for _, settings := range o.candidates(s, false) {
+	for _, settings := range []load.Settings{
+		{Method: load.Fast, Streams: 4, Compress: true, AckEvery: 4},
+		{Method: load.Atomic, Streams: 2, Compress: true},
+		{Method: load.Async, Streams: 4, AsyncPersist: true},
+	} {
 		work := o.work(s, settings)
 		work.Window = 64
 		if r, err := measureJetStream(t.Context(), s.nodes, false, work); err != nil || r.Acked == 0 {
-			t.Errorf("%v: %d acknowledged: %v", settings, r.Acked, err)
+			t.Errorf("%+v: %d acknowledged: %v", settings, r.Acked, err)
 		}
 	}
 }
 
 func TestFixedRateIsNotExceeded(t *testing.T) {
-	o, s := options{duration: 200 * time.Millisecond}, setting{nodes: 1, size: kib, rate: 500}
+	o, s := options{duration: 200 * time.Millisecond}, setting{nodes: 1, size: 1024, rate: 500}
 	r, err := measureJetStream(t.Context(), s.nodes, false, o.work(s, bestSettings(s, false)))
 	if err != nil || r.Acked == 0 || r.Acked > 110 {
 		t.Errorf("%d acknowledged, want up to about 100: %v", r.Acked, err)
-	}
-}
-
-func TestInvalidSettingsAreRefused(t *testing.T) {
-	for _, list := range []string{"", "method=slow", "compress=", "compress=nonestream", "streams=0", "ack=x", "pull=-1", "persist", "size=1"} {
-		if _, err := parse([]string{"--loadtest", "x", "--jetstream", list}, io.Discard); err == nil {
-			t.Errorf("%q was accepted", list)
-		}
 	}
 }
 
@@ -123,7 +116,7 @@ func TestReportOfTheLoadTest(t *testing.T) {
 }
 
 func TestTables(t *testing.T) {
-	o := options{loadtest: "x", build: "v1", rounds: 3, duration: time.Second, sizes: []packetSize{kib}, only: regexp.MustCompile("/1/Waystation/producer")}
+	o := options{loadtest: "x", build: "v1", rounds: 3, duration: time.Second, only: regexp.MustCompile("^source tree.*/Waystation")}
 	all := rows(&o)
 	if len(all) != 2 {
 		t.Fatalf("%d rows, want one that publishes and one that works", len(all))
@@ -138,53 +131,12 @@ func TestTables(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, line := range []string{
-		"| Waystation | producer positions | 1 | before each receipt | 98,765 | 1.0 | 2.0 | not known | not known |\n",
-		"| Waystation | producer positions | 1 | before each receipt | 98,765 | 19,753 | 3.0 | 4.0 | not known | not known |\n",
+		"| source tree, publish | Waystation | 98,765 | 19,753 | 1.0 | 2.0 | 3.0 | 4.0 | 0.0 | not known |\n",
+		"| source tree, publish and work | 19,753/s | – | – | not known |\n",
 		"a synced write of 4 KiB takes 1.00 ms",
 	} {
 		if !strings.Contains(out.String(), line) {
 			t.Errorf("missing: %s\nin:\n%s", line, out.String())
-		}
-	}
-}
-
-func TestSummaryShowsSizesSideBySide(t *testing.T) {
-	o, err := parse([]string{"--loadtest", "x", "--fastest", "--sizes", "1KiB,10KiB", "--only", "publish|work/1"}, io.Discard)
-	all := rows(&o)
-	if err != nil || len(all) != 3*2*2 {
-		t.Fatalf("%d rows, want three loads of two sizes for two systems: %v", len(all), err)
-	}
-	for _, r := range all[:len(all)-1] {
-		speed := 1e6 / float64(r.size/kib)
-		if r.system == systemNATS {
-			speed /= 2
-		}
-		r.results = []load.Result{{AckedPerS: speed, SettledPerS: speed / 10}}
-	}
-	var out strings.Builder
-	writeSummary(&out, o.sizes, all)
-	want := `| publish, 1 node | 1,000,000 | 500,000 | 2.00 | 100,000 | 50,000 | 2.00 |
-| publish, 3 nodes | 1,000,000 | 500,000 | 2.00 | 100,000 | 50,000 | 2.00 |
-| publish and work, 1 node | 100,000 | 50,000 | 2.00 | 10,000 | – | – |
-`
-	if !strings.HasSuffix(out.String(), want) {
-		t.Errorf("got:\n%s", out.String())
-	}
-}
-
-func TestWindowIsLimitedByBytes(t *testing.T) {
-	for text, want := range map[string]int{"16": 4096, "10KiB": 4096, "100KiB": 640, "1MiB": 64, "2MiB": 32} {
-		sizes, err := parseSizes(text)
-		if err != nil || sizes[0].window() != want {
-			t.Fatalf("%s: %v, %v, want a window of %d", text, sizes, err, want)
-		}
-		if work := new(options).work(setting{size: sizes[0]}, load.Settings{Method: load.Fast, Streams: 1}); work.Validate() != nil {
-			t.Errorf("%s: %v", text, work.Validate())
-		}
-	}
-	for _, text := range []string{"", "15", "-1KiB", "3MiB", "1KiB,"} {
-		if _, err := parseSizes(text); err == nil {
-			t.Errorf("%q was accepted", text)
 		}
 	}
 }

@@ -58,17 +58,8 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	return errors.Join(writeReport(stdout, &o, &measured{rows: all, speeds: speeds}), err)
 }
 
-// prepare selects the data folder, and reads the source files if a row needs them.
+// prepare reads the source files if a row needs them.
 func (o *options) prepare(ctx context.Context, all []*row) (err error) {
-	if o.data != "" {
-		if info, err := os.Stat(o.data); err != nil || !info.IsDir() {
-			return fmt.Errorf("--data %s: must be an existing folder", o.data)
-		}
-		// The load test processes inherit TMPDIR, and create their data folders there.
-		if err := os.Setenv("TMPDIR", o.data); err != nil {
-			return fmt.Errorf("--data: %w", err)
-		}
-	}
 	if slices.ContainsFunc(all, func(r *row) bool { return r.size == sourceFiles }) {
 		o.sourceDir = cmp.Or(o.sourceDir, workload.DefaultSource(ctx))
 		o.source, err = workload.OpenSource(o.sourceDir, seed)

@@ -2,7 +2,6 @@ package main
 
 import (
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/waystation/waystation/loadtest/compare/disk"
@@ -25,19 +24,14 @@ func (m *measured) disk() disk.Speed {
 	}
 }
 
-// of returns the rows that were measured for the given system and load.
-func (m *measured) of(s setting, system string) []*row {
-	return slices.DeleteFunc(slices.Clone(m.rows), func(r *row) bool { return r.setting != s || r.system != system || len(r.results) == 0 })
-}
-
-// best returns a system's fastest row under a load, or nil if none was measured.
-func (m *measured) best(s setting, system string) (best *row) {
-	for _, r := range m.of(s, system) {
-		if best == nil || r.gainOver(best) > 0 {
-			best = r
+// find returns a system's row under a load, or nil if it was not measured.
+func (m *measured) find(s setting, system string) *row {
+	for _, r := range m.rows {
+		if r.setting == s && r.system == system && len(r.results) > 0 {
+			return r
 		}
 	}
-	return best
+	return nil
 }
 
 // figure returns the row's median result. For a load with a fixed rate, this is the p50 receipt latency in ms. For
@@ -45,10 +39,13 @@ func (m *measured) best(s setting, system string) (best *row) {
 func (r *row) figure() float64 { return report.MedianOf(r.results, r.figureOf) }
 
 func (r *row) figureOf(result load.Result) float64 {
-	if r.rate > 0 {
+	switch {
+	case r.rate > 0:
 		return result.Ack.P50
+	case r.workers:
+		return result.SettledPerS
 	}
-	return r.speed(result)
+	return result.AckedPerS
 }
 
 // latest describes the row's newest result.
@@ -66,14 +63,6 @@ func (r *row) format(figure float64) string {
 		return fmt.Sprintf("%.2f ms", figure)
 	}
 	return report.Count(figure) + "/s"
-}
-
-// gainOver returns how much faster r is than the other row, as a fraction. It is negative if r is slower.
-func (r *row) gainOver(other *row) float64 {
-	if r.rate > 0 {
-		return 1 - r.figure()/other.figure()
-	}
-	return r.figure()/other.figure() - 1
 }
 
 // The CPU or the disk counts as a row's bottleneck if its utilisation reaches this fraction.

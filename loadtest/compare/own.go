@@ -54,9 +54,9 @@ const (
 )
 
 var ownLoads = []ownLoad{
-	{"backlog: without new packets", "--scenario weekend:backlog=2GB,steps=quiet+work", []ownFigure{workedOff}},
-	{"backlog: beside 500 new packets a second", "--scenario weekend:backlog=2GB,steps=work+free", besideBacklog},
-	{"backlog: the same, at ten times the log's limit", "--scenario weekend:backlog=2GB,steps=work+free --log-limit 200MB", besideBacklog},
+	{"backlog: without new packets", "--scenario weekend:quiet=true", []ownFigure{workedOff}},
+	{"backlog: beside 500 new packets a second", "--scenario weekend", besideBacklog},
+	{"backlog: the same, at ten times the log's limit", "--scenario weekend --log-limit 200MB", besideBacklog},
 	{"backlog: publishing 10 KiB", publishing + "--workload synthetic --size 10240", []ownFigure{acked, written}},
 	{"backlog: the same, beyond the log's limit", publishing + "--workload synthetic --size 10240 --log-limit 200MB", []ownFigure{acked, written}},
 	{"backlog: publishing source files beyond the log's limit", publishing + "--log-limit 200MB", []ownFigure{acked, written}},
@@ -65,7 +65,7 @@ var ownLoads = []ownLoad{
 	{"recovery: a node is paused or cut off", threeNodes + "--fault pause:every=6s,partition:every=11s", []ownFigure{slowest}},
 	{"recovery: all nodes lose power", threeNodes + "--fault powerloss:every=9s", []ownFigure{slowest}},
 	{"sites: 20 ms from the nearest other site", "--sites a,b,c --rtt 20ms,80ms,80ms --prefer a --rate 500 --duration 30s", []ownFigure{receiptP50, receiptP99}},
-	{"namespaces: 10,000 on an idle node", "--scenario namespaces --duration 1s", []ownFigure{
+	{"namespaces: 10,000 on an idle node", "--scenario waiting:namespaces=10000,timers=0,states=0 --duration 1s", []ownFigure{
 		scenarioFigure("%s MiB without them", "without_rss_mib"), scenarioFigure("%s MiB with them", "restarted_rss_mib"),
 		scenarioFigure("a restart takes %s s", "restart_s"),
 	}},

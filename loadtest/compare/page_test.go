@@ -6,26 +6,46 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/fstest"
+	"time"
 
+	"github.com/waystation/waystation/loadtest/compare/disk"
 	"github.com/waystation/waystation/loadtest/compare/load"
+	"github.com/waystation/waystation/loadtest/compare/machine"
 	loadtest "github.com/waystation/waystation/loadtest/options"
 	"github.com/waystation/waystation/loadtest/report"
 )
 
+var testDisk = []disk.Speed{{Write: 200e6, Read: 1000e6, Sync: time.Millisecond}}
+
+func TestUseOfTheMachine(t *testing.T) {
+	read := func(stat, vmstat string) machine.Counters {
+		return machine.Read(fstest.MapFS{"proc/stat": {Data: []byte(stat)}, "proc/vmstat": {Data: []byte(vmstat)}})
+	}
+	before := read("cpu  1 1 1 1 1 1 1 1 0 0\ncpu0 1 1 1 1 1 1 1 1 0 0\n", "pgpgin 10\npgpgout 10\n")
+	after := read("cpu  101 1 151 61 41 1 26 26 50 0\ncpu0 9 9 9 9 9 9 9 9 0 0\n", "pgpgin 12\npgpgout 30\n")
+	if got, want := after.Since(before, 2*time.Second), (machine.Use{Busy: 0.75, Written: 10240, Read: 1024}); got != want {
+		t.Errorf("got %+v, want %+v", got, want)
+	}
+	if unknown := machine.Read(fstest.MapFS{}); unknown.Since(unknown, time.Second) != (machine.Use{}) {
+		t.Error("a system without /proc has a use")
+	}
+}
+
 func TestPageHasJetStreamWithAndWithoutFsync(t *testing.T) {
-	o, err := parse([]string{"--loadtest", "x", "--page", "--only", "^publish/1/"}, io.Discard)
+	o, err := parse([]string{"--loadtest", "x", "--before", "y", "--only", "^(source tree, publish|8,000.*)/"}, io.Discard)
 	if err != nil {
 		t.Fatal(err)
 	}
 	all := rows(&o)
 	for _, r := range all {
-		speed := map[string]float64{systemWaystation + fsyncAlways: 4000, systemNATS + fsyncAlways: 1000, systemNATS + fsyncPeriodic: 8000}[r.system+r.fsync]
+		speed := map[string]float64{systemWaystation: 4000, systemBefore: 2000, systemSynced: 1000, systemUnsynced: 8000}[r.system]
 		r.results = []load.Result{{AckedPerS: speed, Ack: report.Quantiles{P50: 4000 / speed}}}
 	}
 	var out strings.Builder
-	writePage(&out, &measured{rows: all, speeds: testDisk})
-	want := `| source tree, publish | 4,000/s | 1,000/s (4.00 ×) | 8,000/s (0.50 ×) | not known |
-| 8,000/s, receipt p50 | 1.00 ms | 4.00 ms (4.00 ×) | 0.50 ms (0.50 ×) | not known |
+	writeSummary(&out, &measured{rows: all, speeds: testDisk})
+	want := `| source tree, publish | 4,000/s | 2,000/s (2.00 ×) | 1,000/s (4.00 ×) | 8,000/s (0.50 ×) | not known |
+| 8,000/s, receipt p50 | 1.00 ms | 2.00 ms (2.00 ×) | 4.00 ms (4.00 ×) | 0.50 ms (0.50 ×) | not known |
 `
 	if !strings.Contains(out.String(), want) {
 		t.Errorf("got:\n%s", out.String())
@@ -34,13 +54,13 @@ func TestPageHasJetStreamWithAndWithoutFsync(t *testing.T) {
 
 func TestJetStreamCanRunThePagesLoads(t *testing.T) {
 	var o options
-	for _, g := range goals {
-		if g.size == sourceFiles { // these would have to be read
+	for _, s := range settings {
+		if s.size == sourceFiles { // these would have to be read
 			continue
 		}
-		work := o.work(g.setting, bestSettings(g.setting, true))
+		work := o.work(s, bestSettings(s, true))
 		if err := work.Validate(); err != nil {
-			t.Errorf("%s: %v", g.title, err)
+			t.Errorf("%s: %v", s.title, err)
 		}
 	}
 }

@@ -2,22 +2,38 @@ package main
 
 import (
 	"context"
-	"fmt"
 	"slices"
 
+	"github.com/waystation/waystation/internal/size"
 	"github.com/waystation/waystation/loadtest/compare/load"
 	"github.com/waystation/waystation/loadtest/report"
 )
 
 // setting is a load that both systems get.
 type setting struct {
+	title   string
 	workers bool
 	nodes   int
-	size    packetSize
+	// size is the bytes of a packet's content, or sourceFiles.
+	size int
 	// oneRepo sends all packets to one repository.
 	oneRepo bool
 	// rate is in packets per second; 0 means as fast as possible.
 	rate int
+}
+
+// sourceFiles is a size that selects the files of a source tree.
+const sourceFiles = -1
+
+// settings lists the loads in the order of docs/reference/performance.md.
+var settings = []setting{
+	{title: "source tree, publish", nodes: 1, size: sourceFiles},
+	{title: "source tree, publish and work", workers: true, nodes: 1, size: sourceFiles},
+	{title: "the same, three nodes", workers: true, nodes: 3, size: sourceFiles},
+	{title: "10 KiB, publish and work", workers: true, nodes: 1, size: 10 * size.KiB},
+	{title: "1 KiB, publish and work", workers: true, nodes: 1, size: size.KiB},
+	{title: "the same, one repository", workers: true, nodes: 1, size: size.KiB, oneRepo: true},
+	{title: "8,000/s, receipt p50", nodes: 1, size: size.KiB, rate: 8000},
 }
 
 func (s setting) repos() int {
@@ -27,27 +43,19 @@ func (s setting) repos() int {
 	return repos
 }
 
-// packets describes the load's packets for the report.
-func (s setting) packets() string {
-	switch {
-	case s.oneRepo:
-		return fmt.Sprintf("%v, one repository", s.size)
-	case s.rate > 0:
-		return fmt.Sprintf("%v, %d a second", s.size, s.rate)
-	}
-	return s.size.String()
-}
+// The systems.
+const (
+	systemWaystation = "Waystation"
+	systemBefore     = "Waystation before"
+	systemSynced     = "JetStream with fsync"
+	systemUnsynced   = "JetStream without fsync"
+)
 
-// nodeCounts lists the cluster sizes.
-var nodeCounts = []int{1, 3}
-
-// row is one line of a table: one system under one load in one configuration.
+// row is one system under one load.
 type row struct {
 	setting
 
 	system  string
-	method  string
-	fsync   string
 	measure func(context.Context) (load.Result, error)
 	results []load.Result
 
@@ -61,74 +69,19 @@ func (r *row) name() string {
 	if r.own != nil {
 		return r.own.title
 	}
-	phase := "publish"
-	if r.workers {
-		phase = "work"
-	}
-	return fmt.Sprintf("%s/%d/%s/%s/%s/%v", phase, r.nodes, r.system, r.method, r.fsync, r.packets())
+	return r.title + "/" + r.system
 }
-
-const (
-	systemWaystation = "Waystation"
-	systemBefore     = "Waystation before"
-	systemNATS       = "NATS JetStream"
-	fsyncAlways      = "before each receipt"
-	fsyncPeriodic    = "every 2 min"
-)
 
 // rows returns the selected rows in table order.
-func rows(o *options) []*row {
-	all := sizeRows
-	switch {
-	case o.page:
-		all = pageRows
-	case o.goals:
-		all = goalRows
-	}
-	return slices.DeleteFunc(all(o), func(r *row) bool { return o.only != nil && !o.only.MatchString(r.name()) })
-}
-
-func sizeRows(o *options) (all []*row) {
-	for _, workers := range []bool{false, true} {
-		for _, nodes := range nodeCounts {
-			for _, size := range o.sizes {
-				s := setting{workers: workers, nodes: nodes, size: size}
-				all = slices.Concat(all, waystationRows(o, s), jetStreamRows(o, s))
-			}
+func rows(o *options) (all []*row) {
+	for _, s := range settings {
+		if o.before != "" {
+			all = append(all, waystationRow(o, s, systemBefore, o.before))
 		}
+		all = append(all, waystationRow(o, s, systemWaystation, o.loadtest), jetStreamRow(o, s, systemSynced), jetStreamRow(o, s, systemUnsynced))
 	}
-	return all
-}
-
-func goalRows(o *options) (all []*row) {
-	for _, g := range goals {
-		if all = append(all, waystationRows(o, g.setting)...); g.rival {
-			all = append(all, jetStreamRows(o, g.setting)...)
-		}
+	if o.page {
+		all = append(all, ownRows(o)...)
 	}
-	return all
-}
-
-func waystationRows(o *options, s setting) (all []*row) {
-	for _, way := range []struct{ ids, how string }{{"position", "producer positions"}, {"id", "packet ids"}} {
-		for _, build := range []struct{ system, program string }{{systemBefore, o.before}, {systemWaystation, o.loadtest}} {
-			if build.program == "" || (s.workers || o.fastest) && way.ids == "id" {
-				continue
-			}
-			all = append(all, &row{
-				setting: s, system: build.system, method: way.how, fsync: fsyncAlways,
-				measure: func(ctx context.Context) (load.Result, error) {
-					return measureWaystation(ctx, o, build.program, s, way.ids)
-				},
-			})
-		}
-	}
-	return all
-}
-
-func plural(n int, noun string) string {
-	if n == 1 {
-		return "1 " + noun
-	}
-	return fmt.Sprintf("%d %ss", n, noun)
+	return slices.DeleteFunc(all, func(r *row) bool { return o.only != nil && !o.only.MatchString(r.name()) })
 }

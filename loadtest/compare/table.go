@@ -12,30 +12,19 @@ import (
 	"time"
 
 	"github.com/waystation/waystation/loadtest/compare/broker"
-	"github.com/waystation/waystation/loadtest/compare/disk"
 	"github.com/waystation/waystation/loadtest/compare/load"
 	"github.com/waystation/waystation/loadtest/report"
 )
 
-// writeReport writes the test conditions, the tables and the notes.
+// writeReport writes the test conditions and the tables.
 func writeReport(w io.Writer, o *options, m *measured) error {
 	var b strings.Builder
 	writeConditions(&b, o, m)
-	switch {
-	case o.page:
-		writePage(&b, m)
-	case o.goals:
-		writeGoals(&b, m)
-	default:
-		writeSummary(&b, o.sizes, m.rows)
+	writeSummary(&b, m)
+	writeDetails(&b, m)
+	if o.page {
+		writeOwnLoads(&b, m)
 	}
-	for _, workers := range []bool{false, true} {
-		some := slices.DeleteFunc(slices.Clone(m.rows), func(r *row) bool { return r.workers != workers || len(r.results) == 0 || r.own != nil })
-		if len(some) > 0 {
-			writeTable(&b, some, workers, m.disk())
-		}
-	}
-	b.WriteString(notes)
 	if _, err := io.WriteString(w, b.String()); err != nil {
 		return fmt.Errorf("write tables: %w", err)
 	}
@@ -57,47 +46,71 @@ func writeConditions(b *strings.Builder, o *options, m *measured) {
 		fmt.Fprintf(b, "Source files: %s in %d repositories, %.1f KB on average. ", report.Count(float64(s.Files)), len(s.Repos()), float64(s.Bytes)/float64(s.Files)/1000)
 	}
 	fmt.Fprintf(b, "Packets of one size are incompressible, in %d repositories.\n", repos)
-	fmt.Fprintf(b, "%d connections, at most %d packets in flight, or %v of one size; load and nodes share the machine.\n", connections, maxWindow, maxWindowBytes)
-	fmt.Fprintf(b, "Medians of %s of %v, in turn, each after %v of warm-up. JetStream with file storage and a replica on each node.\n",
-		plural(o.rounds, "round"), o.duration, o.warmup)
+	fmt.Fprintf(b, "%d connections, at most %d packets in flight; load and nodes share the machine.\n", connections, window)
+	fmt.Fprintf(b, "Medians of %d rounds of %v, in turn, each after %v of warm-up. JetStream with file storage and a replica on each node.\n",
+		o.rounds, o.duration, o.warmup)
 }
 
-// notes lists the differences that the figures do not show.
-const notes = `
-Differences between the systems:
-- JetStream has no lease for a subject: a stream's packets keep their order only with one worker per stream, as here, and a packet
-  that fails is redelivered after later packets of its repository. Waystation's workers share all repositories.
-- A JetStream worker is not told whether its acknowledgement arrived, and one acknowledgement may cover many messages.
-  Waystation's settlements are replicated and answered.
-- JetStream keeps consumed messages and remembers their ids for 2 minutes; Waystation deletes them and remembers ids for an hour.
-- Without fsync, JetStream writes to the page cache. A short run can end before its data reaches the disk.
-- With async persist, JetStream acknowledges before it writes to its file, so a crash of the server alone can lose messages.
-- Sender compression is not part of JetStream: the application compresses each packet, and every worker must know of it.
-- An atomic batch is refused entirely if one of its messages was sent before.
-- Waystation's load test also verifies each packet, on the same cores.
-`
-
-func writeTable(b *strings.Builder, rows []*row, workers bool, d disk.Speed) {
-	if workers {
-		b.WriteString("\nPublish and work:\n\n| size | system | published | nodes | fsync | acked/s | settled/s | published to delivered p50, ms | p99, ms | node CPU, µs per packet | bounded by |\n|---|---|---|---|---|---|---|---|---|---|---|\n")
-	} else {
-		b.WriteString("\nPublish:\n\n| size | system | published | nodes | fsync | acked/s | ack p50, ms | p99, ms | node CPU, µs per packet | bounded by |\n|---|---|---|---|---|---|---|---|---|---|\n")
+// writeSummary writes the first table of docs/reference/performance.md, with a column for an earlier build if there is one.
+func writeSummary(b *strings.Builder, m *measured) {
+	others := []string{systemSynced, systemUnsynced}
+	if slices.ContainsFunc(m.rows, func(r *row) bool { return r.system == systemBefore }) {
+		others = slices.Insert(others, 0, systemBefore)
 	}
-	for _, r := range rows {
-		of := func(figure func(load.Result) float64) float64 { return report.MedianOf(r.results, figure) }
-		fmt.Fprintf(b, "| %v | %s | %s | %d | %s | %s ", r.packets(), r.system, r.method, r.nodes, r.fsync, report.Count(of(func(r load.Result) float64 { return r.AckedPerS })))
-		latency := func(r load.Result) report.Quantiles { return r.Ack }
-		if workers {
-			fmt.Fprintf(b, "| %s ", report.Count(of(func(r load.Result) float64 { return r.SettledPerS })))
-			latency = func(r load.Result) report.Quantiles { return r.Delivery }
+	fmt.Fprintf(b, "\n| one node, unless stated | Waystation | %s | what bounds Waystation |\n|%s\n", strings.Join(others, " | "), strings.Repeat("---|", len(others)+3))
+	for _, s := range settings {
+		ours := m.find(s, systemWaystation)
+		if ours == nil {
+			continue
 		}
-		fmt.Fprintf(b, "| %.1f | %.1f | ", of(func(r load.Result) float64 { return latency(r).P50 }), of(func(r load.Result) float64 { return latency(r).P99 }))
-		if cpu := of(func(r load.Result) float64 { return r.CPUMicros }); cpu > 0 {
-			fmt.Fprintf(b, "%.1f |", cpu)
-		} else {
-			b.WriteString("not known |")
+		fmt.Fprintf(b, "| %s | %s ", s.title, ours.figureText())
+		for _, system := range others {
+			fmt.Fprintf(b, "| %s ", beside(ours, m.find(s, system)))
 		}
-		fmt.Fprintf(b, " %s |\n", r.bound(d))
+		fmt.Fprintf(b, "| %s |\n", ours.bound(m.disk()))
+	}
+}
+
+// beside returns another system's figure, and how many times as fast Waystation is.
+func beside(ours, theirs *row) string {
+	if theirs == nil {
+		return "–"
+	}
+	ratio := ours.figure() / theirs.figure()
+	if ours.rate > 0 { // the figures are latencies
+		ratio = 1 / ratio
+	}
+	return fmt.Sprintf("%s (%.2f ×)", theirs.figureText(), ratio)
+}
+
+// writeDetails writes the medians of each row. A figure that is not known is 0.
+func writeDetails(b *strings.Builder, m *measured) {
+	b.WriteString("\n| load | system | acked/s | settled/s | receipt p50, ms | p99 | delivery p50, ms | p99 | node CPU, µs per packet | bounded by |\n|---|---|---|---|---|---|---|---|---|---|\n")
+	for _, r := range m.rows {
+		if r.own != nil || len(r.results) == 0 {
+			continue
+		}
+		fmt.Fprintf(b, "| %s | %s ", r.title, r.system)
+		for _, figure := range []func(load.Result) float64{
+			func(x load.Result) float64 { return x.AckedPerS },
+			func(x load.Result) float64 { return x.SettledPerS },
+			func(x load.Result) float64 { return x.Ack.P50 },
+			func(x load.Result) float64 { return x.Ack.P99 },
+			func(x load.Result) float64 { return x.Delivery.P50 },
+			func(x load.Result) float64 { return x.Delivery.P99 },
+		} {
+			fmt.Fprintf(b, "| %s ", report.Millis(report.MedianOf(r.results, figure)))
+		}
+		fmt.Fprintf(b, "| %.1f | %s |\n", report.MedianOf(r.results, func(x load.Result) float64 { return x.CPUMicros }), r.bound(m.disk()))
+	}
+}
+
+func writeOwnLoads(b *strings.Builder, m *measured) {
+	b.WriteString("\n| load | figures | flags of `go run ./loadtest` |\n|---|---|---|\n")
+	for _, r := range m.rows {
+		if len(r.reports) > 0 {
+			fmt.Fprintf(b, "| %s | %s | `%s` |\n", r.own.title, r.own.describe(r.reports), r.own.flags)
+		}
 	}
 }
 

@@ -20,11 +20,16 @@ import (
 // interruptTimeout is how long the load test may take to exit after an interrupt.
 const interruptTimeout = 20 * time.Second
 
+func waystationRow(o *options, s setting, system, program string) *row {
+	measure := func(ctx context.Context) (load.Result, error) { return measureWaystation(ctx, o, program, s) }
+	return &row{setting: s, system: system, measure: measure}
+}
+
 // measureWaystation runs a load test, which starts and checks its own nodes.
-func measureWaystation(ctx context.Context, o *options, program string, s setting, ids string) (load.Result, error) {
+func measureWaystation(ctx context.Context, o *options, program string, s setting) (load.Result, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	cmd := loadTestCommand(ctx, program, loadTestArgs(o, s, ids))
+	cmd := loadTestCommand(ctx, program, loadTestArgs(o, s))
 	var use machine.Use
 	var watcher sync.WaitGroup
 	stderr := &progressLog{onStart: func(start time.Time) {
@@ -50,21 +55,20 @@ func loadTestCommand(ctx context.Context, program string, args []string) *exec.C
 	return cmd
 }
 
-// loadTestArgs returns the load test's arguments. It uses only flags that earlier builds also accept.
-func loadTestArgs(o *options, s setting, ids string) []string {
+// loadTestArgs returns the load test's arguments. It uses only flags that the previous release also accepts.
+func loadTestArgs(o *options, s setting) []string {
 	phases := "publish"
 	if s.workers {
 		phases = "publish,work"
 	}
 	args := []string{
-		"--nodes", strconv.Itoa(s.nodes), "--phases", phases, "--ids", ids, "--window", strconv.Itoa(s.size.window()),
-		"--connections", strconv.Itoa(connections), "--resend", "0", "--rate", strconv.Itoa(s.rate), "--seed", strconv.Itoa(seed),
+		"--nodes", strconv.Itoa(s.nodes), "--phases", phases, "--resend", "0", "--rate", strconv.Itoa(s.rate), "--seed", strconv.Itoa(seed),
 		"--warmup", o.warmup.String(), "--duration", o.duration.String(), "--json", "-",
 	}
 	if s.size == sourceFiles {
 		return append(args, "--workload", "source", "--source", o.sourceDir)
 	}
-	return append(args, "--workload", "synthetic", "--repos", strconv.Itoa(s.repos()), "--size", strconv.Itoa(int(s.size)))
+	return append(args, "--workload", "synthetic", "--repos", strconv.Itoa(s.repos()), "--size", strconv.Itoa(s.size))
 }
 
 // progressLog stores a load test's standard error. It calls onStart once, when the first progress line shows that the

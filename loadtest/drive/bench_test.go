@@ -30,7 +30,7 @@ func BenchmarkPublisher(b *testing.B) {
 
 func benchmarkPublisher(b *testing.B, size int) {
 	loading, end := context.WithCancel(b.Context())
-	stream := &limitedStream{Stream: workload.NewSynthetic(1000, size, 0, 1), n: b.N, end: end}
+	stream := &limitedStream{Stream: workload.NewSynthetic(1000, size, 1), n: int64(b.N), end: end}
 	sender := instantSender{make(chan func(client.Receipt, error), 4096)}
 	names := newRunNames(stream.Repos())
 	p := &publisher{

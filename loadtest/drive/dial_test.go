@@ -35,8 +35,8 @@ func TestDialWaitsForAStartingTarget(t *testing.T) {
 	waystationv1.RegisterWaystationServer(server, &startingNode{})
 	go func() { _ = server.Serve(l) }()
 	defer server.Stop()
-	r := &testRun{cfg: Config{Targets: l.Addr().String()}, o: &options.Options{Connections: 1, Window: 1}, names: newRunNames(nil)}
-	r.raw = testkit.Must(dialRaw(r.cfg.Targets, &r.credentials))
+	r := &testRun{cfg: Config{Targets: l.Addr().String()}, o: &options.Options{Window: 1}, names: newRunNames(nil)}
+	r.raw = testkit.Must(dialRaw(r.cfg.Targets, &r.cfg.Credentials))
 	defer r.raw.close()
 	c, err := r.dialSender(t.Context())
 	testkit.NoError(t, err)

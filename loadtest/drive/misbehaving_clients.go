@@ -1,19 +1,23 @@
 package drive
 
 import (
+	"bytes"
 	"context"
+	"encoding/binary"
+	"errors"
 	"fmt"
 	"math/rand/v2"
+	"net"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"golang.org/x/net/http2"
+	"golang.org/x/net/http2/hpack"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/waystation/waystation/client"
 	"github.com/waystation/waystation/loadtest/report"
-	"github.com/waystation/waystation/loadtest/rude"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
@@ -56,19 +60,43 @@ func (n *misbehavingClients) run(ctx context.Context, nodes []client.NodeInfo) {
 // truncateCalls starts publish calls and disconnects at a random byte. The relay must not accept an
 // incomplete packet.
 func (n *misbehavingClients) truncateCalls(ctx context.Context, nodes []client.NodeInfo) {
-	message, err := proto.Marshal(&waystationv1.PublishRequest{Packet: &waystationv1.CodePacket{RepoId: n.repo("cut"), Content: make([]byte, 512)}})
+	call, err := encodePublish(&waystationv1.CodePacket{RepoId: n.repo("cut"), Content: make([]byte, 512)})
 	if err != nil {
 		n.reportViolation("encode a packet: %v", err)
 		return
 	}
-	call := rude.AppendCall(rude.OpeningFrames(), 1, rude.CallHeaders(waystationv1.Waystation_Publish_FullMethodName, ""), message, http2.FlagDataEndStream)
 	random := rand.New(rand.NewPCG(n.r.o.Seed, 8))
 	for sleep(ctx, truncateInterval) {
-		addr := nodes[random.IntN(len(nodes))].GRPC
-		if rude.SendTruncated(ctx, addr, call[:random.IntN(len(call))]) == nil {
-			n.truncatedCalls.Add(1)
+		conn, err := new(net.Dialer).DialContext(ctx, "tcp", nodes[random.IntN(len(nodes))].GRPC)
+		if err != nil {
+			continue
 		}
+		_, _ = conn.Write(call[:random.IntN(len(call))]) // the node may have hung up first
+		_ = conn.Close()
+		n.truncatedCalls.Add(1)
 	}
+}
+
+// encodePublish returns the bytes of an HTTP/2 connection that publishes one packet.
+func encodePublish(packet *waystationv1.CodePacket) ([]byte, error) {
+	message, err := proto.Marshal(&waystationv1.PublishRequest{Packet: packet})
+	var headers bytes.Buffer
+	encoder := hpack.NewEncoder(&headers)
+	for _, field := range [][2]string{
+		{":method", "POST"},
+		{":scheme", "http"},
+		{":authority", "localhost"},
+		{":path", waystationv1.Waystation_Publish_FullMethodName},
+		{"content-type", "application/grpc"},
+	} {
+		err = errors.Join(err, encoder.WriteField(hpack.HeaderField{Name: field[0], Value: field[1]}))
+	}
+	call := bytes.NewBufferString(http2.ClientPreface)
+	frames, prefix := http2.NewFramer(call, nil), binary.BigEndian.AppendUint32([]byte{0}, uint32(len(message)))
+	err = errors.Join(err, frames.WriteSettings(),
+		frames.WriteHeaders(http2.HeadersFrameParam{StreamID: 1, BlockFragment: headers.Bytes(), EndHeaders: true}),
+		frames.WriteData(1, true, append(prefix, message...)))
+	return call.Bytes(), err
 }
 
 // flood resends the same packets continuously. Each copy must get the first copy's sequence.

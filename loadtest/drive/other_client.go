@@ -26,7 +26,11 @@ func (r *testRun) startDrivers(ctx context.Context) error {
 	}
 	program := *r.cfg.Driver
 	program.Log = r.display
-	program.Env = append(r.driverCredentials(), "WAYSTATION_NAMESPACE=", "WAYSTATION_ADDR="+strings.Join(r.httpTargets, ","))
+	program.Env = []string{"WAYSTATION_NAMESPACE=", "WAYSTATION_ADDR=" + strings.Join(r.httpTargets, ",")}
+	if r.cfg.Fleet != nil { // the user's credentials are meant for other nodes
+		program.Env = append(program.Env, "WAYSTATION_KEY=", "WAYSTATION_KEY_FILE=",
+			"WAYSTATION_TLS=false", "WAYSTATION_TLS_CA=", "WAYSTATION_TLS_CLIENT_CERT=", "WAYSTATION_TLS_CLIENT_KEY=")
+	}
 	sender, err := program.StartSender(ctx, driver.SendOptions{Producer: r.names.producer(), Window: 2 * r.o.Window, WindowBytes: 2 * maxInFlightBytes})
 	if err != nil {
 		return err
@@ -62,27 +66,12 @@ func (r *testRun) openProducer(ctx context.Context) error {
 	return nil
 }
 
-// driverCredentials returns the environment variables with the load's credentials. With --target, the user sets them instead.
-func (r *testRun) driverCredentials() []string {
-	if r.cfg.Fleet == nil {
-		return nil
-	}
-	key := ""
-	if r.credentials.Key != nil {
-		key = r.credentials.Key()
-	}
-	return []string{
-		"WAYSTATION_KEY=" + key, fmt.Sprintf("WAYSTATION_TLS=%t", r.credentials.TLS != nil), "WAYSTATION_TLS_CA=" + r.cfg.Credentials.CAFile,
-		"WAYSTATION_KEY_FILE=", "WAYSTATION_TLS_CLIENT_CERT=", "WAYSTATION_TLS_CLIENT_KEY=",
-	}
-}
-
 // driverWorker returns the task that runs worker i in a driver.
 func (r *testRun) driverWorker(i int) func(context.Context) error {
 	return func(ctx context.Context) error {
 		work := driver.WorkOptions{
 			Group: r.names.group, Name: r.workerName(i), Concurrency: workerConcurrency, Credit: workerCredit,
-			LeaseMs: r.o.Lease.Milliseconds(), MaxBatch: r.o.Batch,
+			LeaseMs: r.o.Lease.Milliseconds(),
 		}
 		return r.driverWorkers[i].Run(ctx, work, driver.Observer{
 			OnDelivery: func(d *client.Delivery) { _ = r.handler.handle(ctx, d) }, // the handler returns errors only with --scenario

@@ -33,8 +33,4 @@ func TestPartitionsOf(t *testing.T) {
 	if got := partitionsOf(repos, c); got[0] != 10 || got[1] != 10 {
 		t.Errorf("in the middle of a doubling: %v", got[:2])
 	}
-	c.HashSeed = 0
-	if got := partitionsOf(repos, c); slices.Max(got) != 0 {
-		t.Errorf("without a seed: %v", got)
-	}
 }

@@ -7,7 +7,6 @@ import (
 
 	"github.com/waystation/waystation/loadtest/options"
 	"github.com/waystation/waystation/loadtest/report"
-	"github.com/waystation/waystation/loadtest/workload"
 )
 
 // execute runs the phases of a test: load, flush, then drain or read-back.
@@ -23,14 +22,13 @@ func (r *testRun) execute(ctx context.Context) error {
 			}
 		})
 	}
-	ownLoad, hasOwnLoad := r.scenario.(loadReplacer)
-	if hasOwnLoad || r.o.Scenario.Name == options.Counter || r.o.Work {
+	if r.o.Work {
 		if err := r.createGroup(ctx); err != nil {
 			return err
 		}
 	}
 	r.background.Go(func() { r.resend(ctx) })
-	if hasOwnLoad {
+	if ownLoad, ok := r.scenario.(loadReplacer); ok {
 		return ownLoad.run(ctx)
 	}
 	stopWorkers := r.startWorkers(ctx)
@@ -62,7 +60,7 @@ func (r *testRun) applyLoad(ctx context.Context) {
 	defer stop()
 	var load sync.WaitGroup
 	readers := headReaders
-	if r.o.SkipHeads {
+	if r.o.Scenario.Name == options.Bank {
 		readers = 0
 	}
 	defer r.startPublishing(loading, readers)()
@@ -83,21 +81,22 @@ func (r *testRun) applyLoad(ctx context.Context) {
 		}
 		r.spawn(group, func() error { return repeat(loading, ctx, fault) })
 	}
-	r.startNodeChanges(ctx, &stages)
+	if r.o.RollingRestart {
+		r.spawn(&stages, func() error { return r.faults.rollingRestart(ctx) })
+	}
 	r.setPhase("warming up")
 	sleep(ctx, r.o.Warmup-r.clock.now())
 	r.setPhase("load")
 	r.gap.Begin(r.clock.now())
-	before, stopMeasuring := r.usage(), r.sites.measure(ctx)
+	before, traffic := r.usage(), r.sites.traffic()
 	begin, from := r.verifier.Live(), r.clock.now()
 	sleep(ctx, r.o.Warmup+r.o.Duration-r.clock.now())
 	r.awaitNodeChanges(&stages)
 	end, to := r.verifier.Live(), r.clock.now()
 	r.recordUsage(before)
-	stopMeasuring()
+	r.sites.recordTraffic(traffic)
 	r.gap.End(to)
 	r.figures.Measured = to - from
-	r.measured = [2]time.Duration{from, to}
 	r.figures.Acked, r.figures.Settled = end.Acked-begin.Acked, end.Settled-begin.Settled
 	stop()
 	load.Wait()
@@ -110,48 +109,6 @@ func (r *testRun) startPublishing(ctx context.Context, readers int) (stop func()
 		tasks = append(tasks, func(ctx context.Context) error { return r.readHeads(ctx, r.o.Seed+uint64(i)) })
 	}
 	return r.start(ctx, tasks...)
-}
-
-// startFixedRate publishes at the fixed rate and reads repository heads, after a scenario has filled its backlog. No packet may be in
-// flight. The returned function may be called twice.
-func (r *testRun) startFixedRate(ctx context.Context) (stop func()) {
-	p := r.publisher
-	p.rate, p.precise, p.stream = r.o.Rate, true, r.cfg.Stream
-	p.ackLatency.begin = r.clock.now()
-	r.gap.Begin(r.clock.now())
-	stopPublishing := r.startPublishing(ctx, headReaders)
-	return sync.OnceFunc(func() {
-		r.gap.End(r.clock.now())
-		stopPublishing()
-	})
-}
-
-// publishCount sends n packets of a stream and waits for their receipts.
-func (r *testRun) publishCount(ctx context.Context, stream workload.Stream, n int64) error {
-	sending, stop := context.WithCancel(ctx)
-	defer stop()
-	r.publisher.stream = workload.MapRepos(stream, func(repo int) int {
-		if n--; n == 0 {
-			stop()
-		}
-		return repo
-	})
-	if err := r.publisher.run(sending); err != nil {
-		return err
-	}
-	r.flush(ctx)
-	return ctx.Err()
-}
-
-// startNodeChanges starts --rolling-restart or --grow. Either runs once, under load, and to
-// completion, however long that takes.
-func (r *testRun) startNodeChanges(ctx context.Context, stages *sync.WaitGroup) {
-	if r.o.RollingRestart {
-		r.spawn(stages, func() error { return r.faults.rollingRestart(ctx) })
-	}
-	if len(r.o.Grow) > 0 {
-		r.spawn(stages, func() error { return r.faults.resize(ctx, r.o.Grow) })
-	}
 }
 
 // awaitNodeChanges waits for the node changes. Ending earlier would silently test less than the
@@ -192,11 +149,4 @@ func (r *testRun) recordUsage(before *report.Usage) {
 	if now := r.usage(); now != nil && before != nil {
 		r.figures.Usage = new(now.Since(*before))
 	}
-}
-
-// recordWholeRun records the whole run as the measured period. It is for scenarios without a warm-up.
-func (r *testRun) recordWholeRun(before *report.Usage, begin time.Duration) {
-	r.recordUsage(before)
-	live := r.verifier.Live()
-	r.figures.Measured, r.figures.Acked, r.figures.Settled = r.clock.now()-begin, live.Acked, live.Settled
 }

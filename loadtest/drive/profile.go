@@ -24,7 +24,7 @@ func (r *testRun) takesProfiles() bool {
 // profile takes CPU profiles of the nodes over the measured period, and records their busiest goroutine. With --profile, it writes
 // them to that folder, with one of the load test. A node serves its profile on loopback only.
 func (r *testRun) profile(ctx context.Context) error {
-	info, err := r.inspector().Cluster(ctx)
+	info, err := r.publishClient.Cluster(ctx)
 	if err != nil {
 		return fmt.Errorf("profile: find the nodes: %w", err)
 	}

@@ -30,15 +30,12 @@ type publisher struct {
 	names    *runNames
 	clock    clock
 	// rate in packets per second; 0 is a closed loop.
-	rate  float64
-	burst burst
+	rate float64
 	// precise selects an alarm that is accurate to about 0.05 ms, but does not work with a fake clock. A Go timer can be 2
 	// ms late, which would increase each packet's measured latency.
 	precise bool
 	alarm   *alarm.Alarm // nil unless precise is set; closed when the context of run ends
-	// together is the number of packets that are due at once; 0 means 1.
-	together int
-	withID   bool
+	withID  bool
 	// resendBeforeShare and resendAfterShare are the shares of packets that are resent before and
 	// after their receipt arrives.
 	resendBeforeShare, resendAfterShare float64
@@ -54,8 +51,6 @@ type publisher struct {
 	ackLatency *latencyMeter
 	gap        *report.Gap
 	outages    *outageTracker
-	sites      *sitesScenario
-	splits     *splitRecorder
 	// onReceipt, if set, is called for each receipt.
 	onReceipt func(due, latency time.Duration)
 	history   *history.Recorder
@@ -65,18 +60,13 @@ type publisher struct {
 	lastErr atomic.Pointer[error]
 }
 
-// latencyMeter records the latency of the packets that were due in the measured period. If recent
-// is set, it also records every latency there, for the timeline.
+// latencyMeter records the latency of the packets that were due in the measured period.
 type latencyMeter struct {
 	latency    *report.Latency
 	begin, end time.Duration
-	recent     *report.Latency
 }
 
 func (m *latencyMeter) record(key int, due, latency time.Duration) {
-	if m.recent != nil {
-		m.recent.Record(key, latency)
-	}
 	if due >= m.begin && due < m.end {
 		m.latency.Record(key, latency)
 	}
@@ -158,7 +148,7 @@ func (p *publisher) prefetchNext(free []*sendSlot, sent, drawn int) {
 func (p *publisher) waitUntilDue(ctx context.Context, begin time.Duration, n int) time.Duration {
 	now := p.clock.now()
 	if p.rate > 0 {
-		due := begin + p.burst.due(n-n%max(p.together, 1), p.rate)
+		due := begin + time.Duration(float64(n)/p.rate*float64(time.Second))
 		if p.rate*workload.SendInterval.Seconds() > 1 {
 			due = due.Truncate(workload.SendInterval)
 		}

@@ -15,20 +15,6 @@ import (
 	"github.com/waystation/waystation/loadtest/workload"
 )
 
-// limitedStream ends the load after n packets, so that a history is the same each time.
-type limitedStream struct {
-	workload.Stream
-	n   int
-	end context.CancelFunc
-}
-
-func (l *limitedStream) Next(buf []byte) (workload.Packet, error) {
-	if l.n--; l.n == 0 {
-		l.end()
-	}
-	return l.Stream.Next(buf)
-}
-
 type publishSetup struct {
 	packets, size, window int
 	resend                float64
@@ -51,7 +37,7 @@ func publish(t *testing.T, s publishSetup) (h publishTrace) {
 	t.Helper()
 	loading, end := context.WithCancel(t.Context())
 	defer end()
-	stream := &limitedStream{Stream: workload.NewSynthetic(5, s.size, 0, 1), n: s.packets, end: end}
+	stream := &limitedStream{Stream: workload.NewSynthetic(5, s.size, 1), n: int64(s.packets), end: end}
 	f := newFakeRelay(t, s.onPublish)
 	f.stall = s.stall
 	names := newRunNames(stream.Repos())
@@ -176,8 +162,8 @@ func TestResendsRefused(t *testing.T) {
 			o.err = &client.Error{Code: client.CodeFenced}
 		}
 	}})
-	if h.totals.Acked != 50 || h.totals.Unknown != 0 || h.resends.refused.Load() != 50 {
-		t.Errorf("%d refused, %+v", h.resends.refused.Load(), h.totals)
+	if h.totals.Acked != 50 || h.totals.Unknown != 0 || h.resends.refused.count.Load() != 50 {
+		t.Errorf("%d refused, %+v", h.resends.refused.count.Load(), h.totals)
 	}
 }
 
@@ -205,18 +191,6 @@ func TestOpenLoop(t *testing.T) {
 	})
 }
 
-// Packets that are sent together are due together.
-func TestDueTogether(t *testing.T) {
-	testkit.Bubble(t, func(t *testing.T) {
-		p := &publisher{clock: clock{begin: time.Now()}, rate: 100, together: 10}
-		for n, want := range map[int]time.Duration{0: 0, 9: 0, 10: 100 * time.Millisecond, 19: 100 * time.Millisecond} {
-			if due := p.waitUntilDue(t.Context(), 0, n); due != want {
-				t.Errorf("packet %d is due at %v, want %v", n, due, want)
-			}
-		}
-	})
-}
-
 // A second call of run has the full window again.
 func TestPublishTwice(t *testing.T) {
 	const window = 8
@@ -228,7 +202,7 @@ func TestPublishTwice(t *testing.T) {
 	}
 	for range 3 {
 		loading, end := context.WithCancel(t.Context())
-		p.stream = &limitedStream{Stream: workload.NewSynthetic(2, 64, 0, 1), n: 5 * window, end: end}
+		p.stream = &limitedStream{Stream: workload.NewSynthetic(2, 64, 1), n: 5 * window, end: end}
 		testkit.NoError(t, p.run(loading))
 		testkit.NoError(t, f.Flush(t.Context()))
 		if free := len(p.slots.free.items); free != window {
@@ -242,7 +216,7 @@ func TestPublishTwice(t *testing.T) {
 
 func TestStreamError(t *testing.T) {
 	broken := errors.New("disk gone")
-	stream := failingStream{workload.NewSynthetic(1, 64, 0, 1), broken}
+	stream := failingStream{workload.NewSynthetic(1, 64, 1), broken}
 	names := newRunNames(stream.Repos())
 	p := &publisher{
 		sender: newFakeRelay(t, nil), stream: stream, verifier: verify.New(1), names: names,

@@ -10,8 +10,10 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/backoff"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
+	"github.com/waystation/waystation/internal/protocol/namespace"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
@@ -56,11 +58,58 @@ func (d *rawClient) api() (waystationv1.WaystationClient, uint32) {
 // failOver switches to the next node, unless another goroutine already did.
 func (d *rawClient) failOver(at uint32) { d.current.CompareAndSwap(at, at+1) }
 
-const (
-	// deleteAttemptTimeout is how long one node may take to answer.
-	deleteAttemptTimeout = 2 * time.Second
-	deleteRetryDelay     = 100 * time.Millisecond
-)
+// retry repeats a call on the next node while the answer is UNAVAILABLE, for at most setUpTimeout.
+func (d *rawClient) retry(ctx context.Context, what string, call func(context.Context, waystationv1.WaystationClient) error) error {
+	ctx, cancel := context.WithTimeout(ctx, setUpTimeout)
+	defer cancel()
+	for {
+		api, at := d.api()
+		err := call(ctx, api)
+		if err == nil {
+			return nil
+		}
+		d.failOver(at)
+		if status.Code(err) != codes.Unavailable || !sleep(ctx, connectRetryDelay) {
+			return fmt.Errorf("%s: %w", what, err)
+		}
+	}
+}
+
+func (d *rawClient) createNamespace(ctx context.Context, name string) error {
+	return d.retry(ctx, "create namespace "+name, func(ctx context.Context, api waystationv1.WaystationClient) error {
+		_, err := api.CreateNamespace(ctx, &waystationv1.CreateNamespaceRequest{Name: name})
+		return err
+	})
+}
+
+// createGroup creates a group in a namespace. An empty name of the namespace means the key's.
+func (d *rawClient) createGroup(ctx context.Context, space, name string, settings *waystationv1.GroupSettings) error {
+	if space != "" {
+		ctx = metadata.AppendToOutgoingContext(ctx, namespace.MetadataKey, space)
+	}
+	return d.retry(ctx, "create group", func(ctx context.Context, api waystationv1.WaystationClient) error {
+		_, err := api.CreateGroup(ctx, &waystationv1.CreateGroupRequest{Name: name, Settings: settings})
+		return err
+	})
+}
+
+const describeTimeout = 3 * time.Second
+
+// describe calls DescribeCluster on one node. After an error, the next call uses another node.
+func (d *rawClient) describe(ctx context.Context) (*waystationv1.DescribeClusterResponse, error) {
+	ctx, cancel := context.WithTimeout(ctx, describeTimeout)
+	defer cancel()
+	api, at := d.api()
+	cluster, err := api.DescribeCluster(ctx, &waystationv1.DescribeClusterRequest{})
+	if err != nil {
+		d.failOver(at)
+		return nil, fmt.Errorf("describe cluster: %w", err)
+	}
+	return cluster, nil
+}
+
+// deleteAttemptTimeout is how long one node may take to answer.
+const deleteAttemptTimeout = 2 * time.Second
 
 // deleteGroup deletes a consumer group if it exists. It retries until ctx ends.
 func (d *rawClient) deleteGroup(ctx context.Context, name string) error {
@@ -73,7 +122,7 @@ func (d *rawClient) deleteGroup(ctx context.Context, name string) error {
 			return nil
 		}
 		d.failOver(at)
-		if !sleep(ctx, deleteRetryDelay) {
+		if !sleep(ctx, connectRetryDelay) {
 			return fmt.Errorf("delete group: %w", err)
 		}
 	}

@@ -16,9 +16,8 @@ import (
 type resendQueue struct {
 	queue   chan *sendSlot
 	pending atomic.Int64
-	// refused counts the resends that failed for good. lastRefusal is the latest reason.
-	refused     atomic.Int64
-	lastRefusal atomic.Pointer[string]
+	// refused counts the resends that failed for good.
+	refused failureCount
 }
 
 func newResendQueue(slots int) *resendQueue { return &resendQueue{queue: make(chan *sendSlot, slots)} }
@@ -32,9 +31,7 @@ func (q *resendQueue) enqueue(s *sendSlot) {
 // finish completes a resend.
 func (q *resendQueue) finish(s *sendSlot, r client.Receipt, err error) {
 	if err != nil {
-		q.refused.Add(1)
-		text := err.Error()
-		q.lastRefusal.Store(&text)
+		q.refused.record(err)
 	}
 	s.recordResendResult(r, err)
 	q.pending.Add(-1)

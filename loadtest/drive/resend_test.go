@@ -138,8 +138,8 @@ func TestResendByPosition(t *testing.T) {
 			b.waitIdle(ctx)
 			cancel()
 			synctest.Wait()
-			if got := v.Totals(false); got != tc.want || b.refused.Load() != tc.refused || tries != tc.tries {
-				t.Errorf("%s: %d tries, %d refused\n got %+v\nwant %+v", tc.name, tries, b.refused.Load(), got, tc.want)
+			if got := v.Totals(false); got != tc.want || b.refused.count.Load() != tc.refused || tries != tc.tries {
+				t.Errorf("%s: %d tries, %d refused\n got %+v\nwant %+v", tc.name, tries, b.refused.count.Load(), got, tc.want)
 			}
 		})
 	}

@@ -1,7 +1,6 @@
 package drive
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -33,7 +32,7 @@ func (r *testRun) result() (report.Report, error) {
 	}
 	res := report.New(t, f)
 	res.Add(scenario)
-	res.Timeline, res.Notes = r.timeline(), slices.Concat(r.notes(), r.historyNotes(histories), r.lostNotes)
+	res.Notes = slices.Concat(r.notes(), r.historyNotes(histories), r.lostNotes)
 	return res, nil
 }
 
@@ -56,9 +55,6 @@ func (r *testRun) notes() (notes []string) {
 	}
 	if r.o.Work {
 		note("deliberate settlements with an old lease token: %d", r.handler.probe.attempts.Load())
-		if n := r.handler.refused.Load(); n > 0 {
-			note("refused settlements: %d (%s)", n, *r.handler.lastRefusal.Load())
-		}
 		if r.confirmed > 0 {
 			note("settlements whose answer was lost, confirmed by a lookup: %d", r.confirmed)
 		}
@@ -69,23 +65,8 @@ func (r *testRun) notes() (notes []string) {
 	if r.cfg.Fleet == nil {
 		note("the test's repositories on the target start with %s; their remaining packets stay until retention drops them", r.names.prefix)
 	}
-	if r.refusals.any() {
-		note("temporary refusals, all retried: %s", r.refusals)
-	}
-	if n := r.resends.refused.Load(); n > 0 {
-		note("failed resends: %d (%s)", n, *r.resends.lastRefusal.Load())
-	}
 	if err := r.publisher.lastErr.Load(); err != nil {
 		note("last failed packet: %v", *err)
 	}
-	return notes
-}
-
-// timeline returns the test's samples and all its events.
-func (r *testRun) timeline() report.Timeline {
-	c := r.sampler.snapshot()
-	c.Began, c.Begin, c.End = r.clock.begin, r.measured[0], r.measured[1]
-	c.Events = append(c.Events, r.outages.events()...)
-	slices.SortStableFunc(c.Events, func(a, b report.Event) int { return cmp.Compare(a.At, b.At) })
-	return c
+	return slices.Concat(notes, r.refusals.note("temporary refusals, all retried"), r.resends.refused.note("failed resends"), r.handler.refused.note("refused settlements"))
 }

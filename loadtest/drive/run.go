@@ -33,15 +33,14 @@ type Config struct {
 	Stream  workload.Stream
 	// Targets are the nodes' gRPC addresses.
 	Targets string
-	// Credentials are the user's with --target, and the administrator's with --secure.
+	// Credentials are the user's with --target.
 	Credentials Credentials
 	// Fleet is the cluster that the test started, or nil with --target.
 	Fleet *fleet.Fleet
 	// Driver runs the Python or TypeScript client that --client selects. It is nil for the Go client.
 	Driver *driver.Program
-	// Progress receives the progress lines. With Live, each line overwrites the previous one.
+	// Progress receives the progress lines.
 	Progress io.Writer
-	Live     bool
 }
 
 // Run runs a test. It returns an error only if the test could not be completed. A lost or doubled packet is no error,
@@ -76,11 +75,6 @@ type testRun struct {
 	verifier *verify.Verifier
 	names    *runNames
 	clock    clock
-	// credentials are those of the load. namespace is empty unless the test has created one for it.
-	credentials Credentials
-	namespace   string
-	// admin has the credentials of Config, for the calls that the load's key may not allow.
-	admin *rawClient
 	// sender is publishClient, or a driver process if Config.Driver is set. Driver processes connect to httpTargets.
 	sender        loadSender
 	driverWorkers []*driver.Worker
@@ -88,8 +82,6 @@ type testRun struct {
 	epoch         uint64 // the sender's first epoch
 
 	publishClient, workClient *client.Client
-	idleClient                *client.Client // for the workers of --idle-groups
-	adminClient               *client.Client // with --secure
 	raw                       *rawClient
 	publisher                 *publisher
 	resends                   *resendQueue
@@ -99,9 +91,8 @@ type testRun struct {
 	outages                   *outageTracker
 	history                   *history.Recorder
 	display                   *progressDisplay
-	sampler                   *sampler
 	gap                       *report.Gap
-	refusals                  *refusalStats
+	refusals                  failureCount
 	phase                     atomic.Pointer[string]
 	// scenario is nil without --scenario. workersDie is set for that scenario, which supplies its
 	// own workers.
@@ -112,8 +103,6 @@ type testRun struct {
 	// background counts the goroutines that end with the test's context.
 	background sync.WaitGroup
 	figures    report.Figures
-	// measured is the start and the end of the measured period.
-	measured [2]time.Duration
 	// overtime is how long the load continued after --duration, to complete the node changes.
 	overtime time.Duration
 	// confirmed counts the packets whose settlement got no answer but which the relay reports as
@@ -122,6 +111,9 @@ type testRun struct {
 	// lostNotes describes a few of the lost packets.
 	lostNotes []string
 }
+
+// connections is the most connections of a client. The client uses at most one per two cores.
+const connections = 8
 
 // maxInFlightBytes limits the total content of the packets that wait for receipts.
 const maxInFlightBytes = 256 << 20
@@ -136,8 +128,8 @@ const maxUnsettledWindows = 4
 // newTestRun connects, prepares the scenario, and then starts the clock.
 func newTestRun(ctx context.Context, fail context.CancelCauseFunc, cfg Config) (_ *testRun, err error) {
 	o := &cfg.Options
-	r := &testRun{cfg: cfg, o: o, fail: fail, names: newRunNames(cfg.Stream.Repos()), gap: &report.Gap{}, refusals: newRefusalStats()}
-	r.display = &progressDisplay{w: cfg.Progress, live: cfg.Live}
+	r := &testRun{cfg: cfg, o: o, fail: fail, names: newRunNames(cfg.Stream.Repos()), gap: &report.Gap{}}
+	r.display = &progressDisplay{w: cfg.Progress}
 	r.verifier = verify.New(len(r.names.repos))
 	r.history = history.New(len(r.names.repos), sampleRepos(len(r.names.repos), o.Seed))
 	r.figures.Seed = o.Seed
@@ -150,13 +142,11 @@ func newTestRun(ctx context.Context, fail context.CancelCauseFunc, cfg Config) (
 	if err := r.dial(ctx); err != nil {
 		return nil, err
 	}
-	if r.sender = r.publishClient; cfg.Driver != nil {
+	r.sender = r.publishClient
+	if cfg.Driver != nil {
 		if err := r.startDrivers(ctx); err != nil {
 			return nil, err
 		}
-	}
-	if err := r.startIdleGroups(ctx); err != nil {
-		return nil, err
 	}
 	r.setUpLoad()
 	if r.scenario, err = newScenario(ctx, r); err != nil {
@@ -179,18 +169,17 @@ func (r *testRun) setUpLoad() {
 		until = maxRunDuration // the load lasts until the node changes are complete
 	}
 	r.resends = newResendQueue(window)
-	r.sampler = newSampler(now, r.verifier.Live, end, progressInterval(r.cfg.Live, end))
 	r.publisher = &publisher{
 		sender: r.sender, stream: r.cfg.Stream, verifier: r.verifier, names: r.names, slots: slotPool{window: window},
-		rate: o.Rate, precise: o.Rate > 0, burst: burst{o.Burst.Times, o.Warmup + o.Burst.At, o.Burst.For}, together: o.Together,
+		rate: o.Rate, precise: o.Rate > 0,
 		withID: o.IDs == options.ByID, resends: r.resends, resendBeforeShare: o.Resend / 2, resendAfterShare: o.Resend / 2,
 		random: rand.New(rand.NewPCG(o.Seed, 3)), gap: r.gap, outages: r.outages, history: r.history,
-		ackLatency: &latencyMeter{latency: report.NewLatency(), begin: begin, end: until, recent: r.sampler.ack},
+		ackLatency: &latencyMeter{latency: report.NewLatency(), begin: begin, end: until},
 	}
 	if o.Work {
 		r.publisher.maxUnsettled = int64(maxUnsettledWindows * window)
 	}
-	r.handler.deliveryLatency = &latencyMeter{latency: report.NewLatency(), begin: begin, end: until, recent: r.sampler.delivery}
+	r.handler.deliveryLatency = &latencyMeter{latency: report.NewLatency(), begin: begin, end: until}
 	r.readBack = &readBack{reader: r.publishClient, verifier: r.verifier, names: r.names}
 	r.faults = &faultScheduler{fleet: r.cfg.Fleet, outages: r.outages, now: now, warmup: begin, duration: end}
 }
@@ -198,10 +187,7 @@ func (r *testRun) setUpLoad() {
 // dial connects the clients. The producer is named, so that resends can reuse the positions that
 // the client assigns.
 func (r *testRun) dial(ctx context.Context) (err error) {
-	if err := r.prepareAccess(ctx); err != nil {
-		return err
-	}
-	if r.raw, err = dialRaw(r.cfg.Targets, &r.credentials); err != nil {
+	if r.raw, err = dialRaw(r.cfg.Targets, &r.cfg.Credentials); err != nil {
 		return err
 	}
 	r.handler = &workerHandler{verifier: r.verifier, names: r.names, probe: &staleTokenProbe{raw: r.raw, group: r.names.group}}
@@ -215,13 +201,13 @@ func (r *testRun) dial(ctx context.Context) (err error) {
 		return fmt.Errorf("connect: %w", err)
 	}
 	if r.o.Work {
-		r.workClient, err = r.credentials.Dial(ctx, r.cfg.Targets, client.WithConnections(min(r.o.Workers, r.o.Connections)),
+		r.workClient, err = r.cfg.Credentials.Dial(ctx, r.cfg.Targets, client.WithConnections(min(r.o.Workers, connections)),
 			client.WithObserver(client.Observer{OnSettled: r.handler.onSettled}))
 		if err != nil {
 			return fmt.Errorf("connect: %w", err)
 		}
 	}
-	cluster, err := r.inspector().Cluster(ctx)
+	cluster, err := r.publishClient.Cluster(ctx)
 	if err != nil {
 		return fmt.Errorf("connect: %w", err)
 	}
@@ -231,7 +217,11 @@ func (r *testRun) dial(ctx context.Context) (err error) {
 			r.httpTargets = append(r.httpTargets, node.HTTP)
 		}
 	}
-	r.outages = newOutageTracker(partitionsOf(r.names.repos, cluster), r.announce)
+	var partitionOf []int
+	if !r.o.KeepsNodesRunning() {
+		partitionOf = partitionsOf(r.names.repos, cluster)
+	}
+	r.outages = newOutageTracker(partitionOf, r.announce)
 	return nil
 }
 
@@ -240,8 +230,8 @@ func (r *testRun) dial(ctx context.Context) (err error) {
 func (r *testRun) dialSender(ctx context.Context) (*client.Client, error) {
 	// Give the client twice the test's own limits on packets in flight (which include resends), so that publishing never blocks in the client.
 	opts := []client.Option{
-		client.WithConnections(r.o.Connections), client.WithWindow(2 * r.o.Window), client.WithWindowBytes(2 * maxInFlightBytes),
-		client.WithObserver(client.Observer{OnRefused: r.refusals.record}),
+		client.WithConnections(connections), client.WithWindow(2 * r.o.Window), client.WithWindowBytes(2 * maxInFlightBytes),
+		client.WithObserver(client.Observer{OnRefused: func(_ string, err *client.Error, _ time.Time) { r.refusals.record(err) }}),
 	}
 	if r.cfg.Driver == nil { // if there is a driver process, leave the producer name to it, because it needs the producer's first epoch
 		opts = append(opts, client.WithProducer(r.names.producer()))
@@ -250,7 +240,7 @@ func (r *testRun) dialSender(ctx context.Context) (*client.Client, error) {
 	for {
 		var unopened error
 		r.epoch, unopened = r.raw.predictEpoch(ctx, r.names.producer())
-		c, err := r.credentials.Dial(ctx, r.cfg.Targets, opts...)
+		c, err := r.cfg.Credentials.Dial(ctx, r.cfg.Targets, opts...)
 		switch {
 		case err == nil && unopened != nil: // the target has only just started
 			err = errors.Join(unopened, c.Close())
@@ -272,7 +262,7 @@ func speaksHTTP(err error) bool {
 const (
 	connectTimeout    = 5 * time.Second
 	connectRetryDelay = 100 * time.Millisecond
-	// setUpTimeout limits the creation of a namespace, a key or a group.
+	// setUpTimeout limits the creation of a namespace or a group.
 	setUpTimeout = time.Minute
 )
 
@@ -283,15 +273,13 @@ func (r *testRun) close() {
 	for _, w := range r.driverWorkers {
 		w.Close()
 	}
-	for _, c := range []*client.Client{r.publishClient, r.workClient, r.idleClient, r.adminClient} {
+	for _, c := range []*client.Client{r.publishClient, r.workClient} {
 		if c != nil {
 			_ = c.Close()
 		}
 	}
-	for _, c := range []*rawClient{r.raw, r.admin} {
-		if c != nil {
-			c.close()
-		}
+	if r.raw != nil {
+		r.raw.close()
 	}
 }
 

@@ -32,24 +32,10 @@ func newScenario(ctx context.Context, r *testRun) (scenario, error) {
 	switch r.o.Scenario.Name {
 	case options.WorkersDie:
 		return newWorkersDieScenario(r), nil
-	case options.Isolation:
-		return newIsolationScenario(r), nil
-	case options.Backlog:
-		return newBacklogScenario(r), nil
-	case options.BurstScenario:
-		return newBurstScenario(r), nil
-	case options.Crowd:
-		return prepareCrowd(ctx, r)
-	case options.Namespaces:
-		return measureNamespaces(ctx, r)
 	case options.Soak:
 		return newSoakScenario(r), nil
-	case options.Tenants:
-		return prepareTenants(ctx, r)
 	case options.Weekend:
 		return newWeekendScenario(r), nil
-	case options.Doubling:
-		return newDoublingScenario(r), nil
 	case options.Counter:
 		return newCounterScenario(r), nil
 	case options.Timers, options.TimerBurst:

@@ -10,26 +10,27 @@ import (
 
 	"github.com/waystation/waystation/client"
 	"github.com/waystation/waystation/loadtest/bank"
-	"github.com/waystation/waystation/loadtest/fleet"
 	"github.com/waystation/waystation/loadtest/options"
 	"github.com/waystation/waystation/loadtest/report"
 	"github.com/waystation/waystation/loadtest/verify"
 )
 
 // bankScenario runs a bank beside the normal load and its faults. Each round orders transfers, and ends with an audit.
-// One round also has a doubling, and one a rolling update.
+// One round also has a doubling, and one a rolling restart.
 type bankScenario struct {
-	r        *testRun
-	p        *options.BankParams
-	doubling *doublingScenario // only doubles the partitions, and compares the replicas
-	bank     *bank.Bank
-	hurry    atomic.Bool
+	r     *testRun
+	p     *options.Scenario
+	bank  *bank.Bank
+	hurry atomic.Bool
 
-	totals          bank.Totals
-	audits, updates int
-	open            time.Duration // from the first order to the end of the last audit
-	killedWorkers   atomic.Int64
-	violation       atomic.Pointer[string] // the first one
+	totals bank.Totals
+	audits int
+	// replicas is the number of replicas that were compared. disagreements lists the problems among them.
+	replicas      int
+	disagreements []string
+	open          time.Duration // from the first order to the end of the last audit
+	killedWorkers atomic.Int64
+	violation     atomic.Pointer[string] // the first one
 }
 
 const (
@@ -40,11 +41,10 @@ const (
 )
 
 func prepareBank(ctx context.Context, r *testRun) (*bankScenario, error) {
-	doubling := &doublingScenario{r: r, params: &r.o.Scenario.Doubling, splits: &splitRecorder{}, kills: make([]int, len(fleet.SplitSteps()))}
-	return &bankScenario{r: r, p: &r.o.Scenario.Bank, doubling: doubling}, r.admin.createNamespace(ctx, bankNamespace)
+	return &bankScenario{r: r, p: &r.o.Scenario}, r.raw.createNamespace(ctx, bankNamespace)
 }
 
-func (s *bankScenario) run(ctx context.Context) error {
+func (s *bankScenario) run(ctx context.Context) (err error) {
 	r := s.r
 	stopWorkers := sync.OnceFunc(r.startWorkers(ctx))
 	defer stopWorkers()
@@ -54,7 +54,7 @@ func (s *bankScenario) run(ctx context.Context) error {
 	r.setPhase("waiting for the bank")
 	banking.Wait()
 	r.flush(ctx)
-	if err := s.doubling.step(ctx, "verify", s.doubling.compareReplicas); err != nil {
+	if s.replicas, s.disagreements, err = r.compareReplicas(ctx); err != nil {
 		return err
 	}
 	return r.verifyRest(ctx, stopWorkers)
@@ -63,11 +63,6 @@ func (s *bankScenario) run(ctx context.Context) error {
 // runBank returns after the last audit, or after a violation. Changes to the nodes run under life, which a violation does not end.
 func (s *bankScenario) runBank(life context.Context) error {
 	r := s.r
-	if s.p.From != "" {
-		if err := s.update(life, ""); err != nil {
-			return err
-		}
-	}
 	teller, err := s.dial(life)
 	if err != nil {
 		return err
@@ -81,7 +76,7 @@ func (s *bankScenario) runBank(life context.Context) error {
 		}
 		stop()
 	}
-	s.bank, err = bank.Open(ctx, bank.Config{Teller: teller, Accounts: s.p.Accounts, Rate: s.p.Transfers, Hurry: s.hurry.Load, Violate: violate})
+	s.bank, err = bank.Open(ctx, bank.Config{Teller: teller, Accounts: s.p.Accounts, Rate: float64(s.p.Transfers), Hurry: s.hurry.Load, Violate: violate})
 	if err != nil {
 		return err
 	}
@@ -98,7 +93,8 @@ func (s *bankScenario) runBank(life context.Context) error {
 		if err = s.changeNodes(life, round); err == nil {
 			sleep(ctx, end-r.clock.now())
 		}
-		if stopOrders(); err != nil {
+		stopOrders()
+		if err != nil {
 			return err
 		}
 		if totals := s.bank.Audit(ctx); ctx.Err() == nil {
@@ -109,7 +105,7 @@ func (s *bankScenario) runBank(life context.Context) error {
 	return nil
 }
 
-// changeNodes doubles the partitions after a third of the rounds, and updates the nodes after two thirds.
+// changeNodes doubles the partitions after a third of the rounds, and restarts the nodes after two thirds.
 // The doubling has its own kills, so the other faults wait for it.
 func (s *bankScenario) changeNodes(ctx context.Context, round int) error {
 	r := s.r
@@ -119,7 +115,7 @@ func (s *bankScenario) changeNodes(ctx context.Context, round int) error {
 		}
 	}
 	if round == 2*s.p.Audits/3 {
-		return s.update(ctx, s.p.To)
+		return r.cfg.Fleet.RollingRestart(ctx, func(int, int) bool { return true }, r.faults.recorder("restart"))
 	}
 	return nil
 }
@@ -128,17 +124,7 @@ func (s *bankScenario) changeNodes(ctx context.Context, round int) error {
 func (s *bankScenario) double(ctx context.Context) error {
 	s.hurry.Store(true)
 	defer s.hurry.Store(false)
-	defer s.r.setPhase("load")
-	return s.doubling.double(ctx, 2*s.r.figures.Partitions)
-}
-
-func (s *bankScenario) update(ctx context.Context, program string) error {
-	err := s.r.faults.track("update", func(began func(string)) error { return s.r.cfg.Fleet.RollingUpdate(ctx, program, began) })
-	if err != nil {
-		return fmt.Errorf("rolling update: %w", err)
-	}
-	s.updates++
-	return nil
+	return s.r.doublePartitions(ctx)
 }
 
 // dial connects to the bank's namespace. It waits for the end of a power loss.
@@ -183,16 +169,15 @@ func (s *bankScenario) evaluate(out *report.Scenario, _ *verify.Totals) {
 		out.Goalf(false, "the bank has failed: %s", *what)
 		return
 	}
-	n, d := s.totals, s.doubling
+	n := s.totals
 	out.Set("audits", float64(s.audits))
 	out.Set("paid", float64(n.Paid))
 	out.Set("refunded", float64(n.Refunded))
-	out.Set("updates", float64(s.updates))
 	out.Set("partitions", float64(s.r.figures.Partitions))
 	out.Linef("%d accounts for %v: at each of %d audits, all transfers had ended and the sum was unchanged", s.p.Accounts, s.open.Round(time.Second), s.audits)
 	out.Linef("transfers: %d paid, %d refunded after a timeout, %d declined; %d attempts found a checkpoint", n.Paid, n.Refunded, n.Declined, n.Resumed)
-	out.Linef("%d killed workers, %d rolling updates, %d partitions at the end", s.killedWorkers.Load(), s.updates, s.r.figures.Partitions)
-	out.Linef("verify: %d replicas, %d problems", d.replicas, len(d.disagreements))
-	out.Missed = append(out.Missed, d.disagreements...)
+	out.Linef("%d killed workers, %d partitions at the end", s.killedWorkers.Load(), s.r.figures.Partitions)
+	out.Linef("verify: %d replicas, %d problems", s.replicas, len(s.disagreements))
+	out.Missed = append(out.Missed, s.disagreements...)
 	out.Goalf(n.Paid > 0 && n.Refunded > 0, "the bank must both pay and refund transfers")
 }

@@ -1,7 +1,6 @@
 package drive
 
 import (
-	"context"
 	"strconv"
 	"sync/atomic"
 
@@ -15,16 +14,17 @@ type counterScenario struct{ checked, wrong atomic.Int64 }
 
 func newCounterScenario(r *testRun) *counterScenario {
 	s := &counterScenario{}
-	if r.o.Scenario.Durable.Stateful {
+	if r.o.Scenario.Stateful {
 		r.handler.process = s.count
 	}
 	return s
 }
 
-func (s *counterScenario) count(_ context.Context, _ int, d *client.Delivery) error {
+func (s *counterScenario) count(d *client.Delivery) error {
 	n, _ := strconv.ParseUint(string(d.State()), 10, 64) // 0 without a state
 	s.checked.Add(1)
-	if n++; n != d.Sequence {
+	n++
+	if n != d.Sequence {
 		s.wrong.Add(1)
 	}
 	d.SetState(strconv.AppendUint(nil, n, 10))

@@ -39,7 +39,7 @@ const (
 
 // runDuringLoad takes samples until the load ends.
 func (s *soakScenario) runDuringLoad(ctx context.Context) error {
-	info, err := s.r.inspector().Cluster(ctx)
+	info, err := s.r.publishClient.Cluster(ctx)
 	if err != nil {
 		return fmt.Errorf("soak: %w", err)
 	}
@@ -86,35 +86,25 @@ func (m *soakMetric) quarters(samples []resourceSample) (q [4]float64) {
 	return q
 }
 
-func (m *soakMetric) peak(samples []resourceSample) (most float64) {
-	for i := range samples {
-		most = max(most, m.value(&samples[i].nodeResources))
-	}
-	return most
-}
-
 // isFlat reports whether the resource has stopped growing.
 func (m *soakMetric) isFlat(q [4]float64) bool {
 	return q[3]-q[2] <= max(q[2]*m.maxGrowthShare, m.minGrowth)
 }
 
-// evaluate reports a table and a plot. The plot shows each resource as a share of its peak, so that
-// all fit one axis.
+// evaluate reports a table.
 func (s *soakScenario) evaluate(result *report.Scenario, _ *verify.Totals) {
 	if len(s.samples) < 8 || s.failedSamples > len(s.samples)/4 {
 		result.Missed = append(result.Missed, fmt.Sprintf("too few samples to compare: %d taken, %d failed", len(s.samples), s.failedSamples))
 		return
 	}
-	plot := report.Plot{Title: "Resource use of the nodes, as a share of the peak", X: "seconds", Y: "%"}
 	result.Linef("%-14s %12s %12s %12s %12s   medians of %d samples over %v", "", "1st quarter", "2nd", "3rd", "4th",
 		len(s.samples), (s.samples[len(s.samples)-1].at - s.samples[0].at).Round(time.Second))
 	for i := range soakMetrics {
 		m := &soakMetrics[i]
-		most := m.peak(s.samples)
-		if most == 0 {
+		q := m.quarters(s.samples)
+		if q == [4]float64{} {
 			continue // unknown with --target
 		}
-		q := m.quarters(s.samples)
 		line, verdict := fmt.Sprintf("%-14s", m.title), "flat"
 		for k, v := range q {
 			line += fmt.Sprintf(" %12s", fmt.Sprintf("%.0f %s", v/m.scale, m.unit))
@@ -125,12 +115,6 @@ func (s *soakScenario) evaluate(result *report.Scenario, _ *verify.Totals) {
 			result.Missed = append(result.Missed, m.title+" still grows")
 		}
 		result.Lines = append(result.Lines, line+"   "+verdict)
-		series := report.Series{Name: m.title}
-		for k := range s.samples {
-			series.Points = append(series.Points, [2]float64{s.samples[k].at.Seconds(), m.value(&s.samples[k].nodeResources) / most * 100})
-		}
-		plot.Series = append(plot.Series, series)
 	}
-	result.Plots = append(result.Plots, plot)
 	s.misbehaving.addResults(result)
 }

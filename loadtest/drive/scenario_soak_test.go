@@ -33,8 +33,8 @@ func TestSoakTellsWhatGrows(t *testing.T) {
 		if c.missed == "" && len(got.Missed) != 0 || c.missed != "" && (len(got.Missed) != 1 || got.Missed[0] != c.missed) {
 			t.Errorf("%s: missed %q, want %q", c.name, got.Missed, c.missed)
 		}
-		if got.Figures["files_q4"] != 50 || len(got.Plots[0].Series) != 3 {
-			t.Errorf("%s: %+v, %d lines", c.name, got.Figures, len(got.Plots[0].Series))
+		if got.Figures["files_q4"] != 50 {
+			t.Errorf("%s: %+v", c.name, got.Figures)
 		}
 	}
 	if got := evaluated(newSoakScenario(&testRun{o: &options.Options{}})); len(got.Missed) != 1 {

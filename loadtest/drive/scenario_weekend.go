@@ -1,264 +1,160 @@
 package drive
 
 import (
-	"cmp"
 	"context"
-	"errors"
 	"fmt"
+	"slices"
+	"sync"
 	"time"
 
-	"github.com/waystation/waystation/client"
-	"github.com/waystation/waystation/loadtest/fleet"
-	"github.com/waystation/waystation/loadtest/options"
+	"github.com/waystation/waystation/loadtest/report"
+	"github.com/waystation/waystation/loadtest/verify"
+	"github.com/waystation/waystation/loadtest/workload"
 )
 
-// weekendScenario checks that a large backlog does not delay new packets. It fills the backlog at
-// full speed, without workers. Then it publishes at a fixed rate while a node catches up, a node is
-// replaced, the backlog is worked off, and the disk is freed. weekend_steps.go measures each step.
+// weekendScenario checks that a large backlog does not delay new packets. It measures the receipts at the fixed rate, fills the
+// backlog at full speed, and measures them again while the backlog is worked off and its disk space is freed.
 type weekendScenario struct {
-	r      *testRun
-	params *options.WeekendParams
-	fleet  *fleet.Fleet
-	steps  stepRecorder
-
-	// lost is the name of the node to replace.
-	lost string
-	// working is set once the workers were started.
-	working bool
+	r *testRun
 	// stopLoad ends the fixed rate, and stopWorkers the workers. Both wait, and may be called twice.
 	stopLoad, stopWorkers func()
+
+	mu    sync.Mutex // guards the list
+	steps []*weekendStep
+}
+
+// weekendStep is a step with its measurements.
+type weekendStep struct {
+	name string
+	do   func(context.Context) error
+
+	begin, took time.Duration
+	settled     int64
+	receipts    *report.Latency // of the packets that were due in the step
 }
 
 const (
-	// weekendPoll is the time between two checks of the cluster or of a step's end.
-	weekendPoll = 100 * time.Millisecond
+	// EmptyFolderBytes covers what a node keeps without a backlog: the newest and the recycled log segments, the ballast and the state.
+	EmptyFolderBytes = 512 << 20
 	// freeGoal is the time within which the disk must be free. The scenario waits twice as long.
 	freeGoal = time.Minute
+	// receiptGoal is the longest that a new packet may wait for its receipt beside the workers.
+	receiptGoal = 100 * time.Millisecond
+	// maxReceiptRatio limits the p99 receipt latency of step "work", as a multiple of the p99 of step "empty".
+	maxReceiptRatio = 15
 )
 
-// errUnfinished means that a step exceeded its time limit. That is a missed goal, not a failure of
-// the test.
-var errUnfinished = errors.New("step not finished")
-
 func newWeekendScenario(r *testRun) *weekendScenario {
-	w := &weekendScenario{r: r, params: &r.o.Scenario.Weekend, fleet: r.cfg.Fleet, stopLoad: func() {}, stopWorkers: func() {}}
-	r.publisher.maxUnsettled, r.publisher.onReceipt = 0, w.steps.recordReceipt
+	w := &weekendScenario{r: r, stopLoad: func() {}, stopWorkers: func() {}}
+	r.publisher.maxUnsettled, r.publisher.onReceipt = 0, w.recordReceipt
 	// The overall latencies cover the fixed rate: see startFixedRate.
 	r.publisher.ackLatency.begin, r.publisher.ackLatency.end = maxRunDuration, maxRunDuration
 	r.handler.deliveryLatency.begin, r.handler.deliveryLatency.end = 0, maxRunDuration
 	return w
 }
 
-// run runs the steps, and then verifies every packet: by its delivery, or else by reading it back.
+// run runs the steps, and then verifies every packet.
 func (w *weekendScenario) run(ctx context.Context) error {
 	r := w.r
 	defer func() { w.stopWorkers() }()
-	if err := w.measure(ctx); err != nil && !errors.Is(err, errUnfinished) {
+	before := r.usage()
+	err := w.runSteps(ctx)
+	w.stopLoad()
+	if err != nil {
 		return err
 	}
+	r.recordUsage(before)
+	live := r.verifier.Live()
+	r.figures.Measured, r.figures.Acked, r.figures.Settled = r.clock.now(), live.Acked, live.Settled
 	r.flush(ctx)
-	if r.o.Work {
-		w.startWorkers(ctx) // if the steps ended early
-	}
 	return r.verifyRest(ctx, w.stopWorkers)
 }
 
-// measure runs the steps while it watches the nodes.
-func (w *weekendScenario) measure(ctx context.Context) error {
-	r := w.r
-	defer r.start(ctx, w.watchLeaders, w.watchResources)()
-	before, begin := r.usage(), r.clock.now()
-	err := w.runSteps(ctx)
-	w.stopLoad()
-	r.recordWholeRun(before, begin)
-	r.measured = [2]time.Duration{begin, begin + r.figures.Measured}
-	return err
-}
-
-// weekendStep describes a step.
-type weekendStep struct {
-	name   string
-	chosen bool
-	do     func(context.Context) error
-	// limit is the longest that do may take.
-	limit time.Duration
-	// linger is how long the step's measurements continue after do, to include late effects such as
-	// leaders that move back to a node.
-	linger time.Duration
-	// hasReceiptGoal is set if receipts must arrive within receiptGoal. freesDisk is set if do must
-	// end within freeGoal.
-	hasReceiptGoal, freesDisk bool
-}
-
-func (w *weekendScenario) runSteps(ctx context.Context) error {
-	has, limit, linger := w.params.Has, w.r.o.Drain, w.r.o.Warmup
-	for _, s := range []weekendStep{
-		// Step "start" is a warm-up, because leaders move during the cluster's first seconds. Step "empty" measures the latency without a
-		// backlog, for comparison with step "work". Step "empty" is longer than the warm-up, because a p99 needs thousands of receipts.
-		{name: "start", chosen: has(options.Work), do: w.publishFor(2 * linger), limit: limit},
-		{name: "empty", chosen: has(options.Work), do: w.publishFor(5 * linger), limit: limit},
-		{name: "fill", chosen: true, do: w.fill, limit: limit},
-		// Step "steady" measures the latency at the fixed rate, with a full backlog and no other activity.
-		{name: "steady", chosen: true, limit: limit, linger: linger, do: func(context.Context) error { w.stopLoad = w.r.startFixedRate(ctx); return nil }},
-		{name: "return", chosen: has(options.Return), do: w.restartNode, limit: limit, linger: linger, hasReceiptGoal: true},
-		// The partitions that the lost node led wait for an election, whatever the backlog.
-		{name: "lose", chosen: has(options.Replace), do: w.loseNode, limit: limit, linger: linger},
-		{name: "replace", chosen: has(options.Replace), do: w.replaceNode, limit: limit, linger: linger, hasReceiptGoal: true},
-		{name: "quiet", chosen: has(options.Quiet), limit: limit, linger: linger, do: func(context.Context) error { w.stopLoad(); return nil }},
-		{name: "work", chosen: has(options.Work), limit: limit, hasReceiptGoal: true, do: func(step context.Context) error { return w.workOff(ctx, step) }},
-		{name: "free", chosen: has(options.Free), do: w.awaitFreeDisk, limit: min(limit, 2*freeGoal), linger: linger, hasReceiptGoal: true, freesDisk: true},
-		{name: "idle", chosen: has(options.Idle), do: w.idle, limit: min(limit, 2*freeGoal), freesDisk: true},
+// runSteps runs each step for at most --drain. The fixed rate and the workers outlive their steps.
+func (w *weekendScenario) runSteps(life context.Context) error {
+	o := w.r.o
+	packetsIn := func(d time.Duration) int64 { return max(int64(o.Rate*d.Seconds()), 1) }
+	for _, s := range []*weekendStep{
+		// Leaders move during the cluster's first seconds, and a p99 needs thousands of receipts.
+		{name: "start", do: func(ctx context.Context) error { return w.publish(ctx, packetsIn(2*o.Warmup), o.Rate) }},
+		{name: "empty", do: func(ctx context.Context) error { return w.publish(ctx, packetsIn(5*o.Warmup), o.Rate) }},
+		{name: "fill", do: func(ctx context.Context) error { return w.publish(ctx, o.Scenario.Backlog/int64(o.Size), 0) }},
+		{name: "steady", do: func(ctx context.Context) error { return w.startFixedRate(life, ctx) }},
+		{name: "work", do: func(ctx context.Context) error { return w.workOff(life, ctx) }},
+		{name: "free", do: w.awaitFreeDisk},
 	} {
-		if !s.chosen {
-			continue
-		}
-		if err := w.runStep(ctx, s); err != nil {
+		if err := w.runStep(life, s); err != nil {
 			return fmt.Errorf("step %s: %w", s.name, err)
 		}
 	}
+	sleep(life, o.Warmup) // late effects count for the last step
 	return nil
 }
 
-func (w *weekendScenario) runStep(ctx context.Context, s weekendStep) error {
+func (w *weekendScenario) runStep(ctx context.Context, s *weekendStep) error {
 	r := w.r
 	r.setPhase(s.name)
-	begin, from := r.clock.now(), r.verifier.Live()
-	r.announce(begin, "step "+s.name)
-	r.sampler.addEvent(begin, s.name)
-	w.steps.begin(s, begin)
-	limited, cancel := context.WithTimeout(ctx, s.limit)
+	s.begin, s.receipts = r.clock.now(), report.NewLatency()
+	w.mu.Lock()
+	w.steps = append(w.steps, s)
+	w.mu.Unlock()
+	ctx, cancel := context.WithTimeout(ctx, r.o.Drain)
 	defer cancel()
-	err := s.do(limited)
-	if err != nil && limited.Err() != nil && ctx.Err() == nil {
-		err = errUnfinished
-	}
-	took, to := r.clock.now()-begin, r.verifier.Live()
-	if err == nil {
-		sleep(ctx, s.linger)
-	}
-	memory, disk := w.fleet.LargestMemory(), w.fleet.LargestFolder()
-	w.steps.update(func(m *stepResult) {
-		m.took, m.finished, m.acked, m.settled = took, err == nil, to.Acked-from.Acked, to.Settled-from.Settled
-		m.peakMemory, m.peakDisk, m.disk = max(m.peakMemory, memory), max(m.peakDisk, disk), disk
-	})
-	return cmp.Or(ctx.Err(), err)
+	settled := r.verifier.Live().Settled
+	err := s.do(ctx)
+	s.took, s.settled = r.clock.now()-s.begin, r.verifier.Live().Settled-settled
+	return err
 }
 
-// publishFor returns a step that publishes at the fixed rate for the given time, and waits for the receipts.
-func (w *weekendScenario) publishFor(d time.Duration) func(context.Context) error {
-	return func(ctx context.Context) error {
-		r := w.r
-		r.publisher.rate, r.publisher.precise = r.o.Rate, true
-		return r.publishCount(ctx, r.cfg.Stream, max(int64(r.o.Rate*d.Seconds()), 1))
-	}
-}
-
-// fill publishes the backlog. One node is down for the last part, if it is to return.
-func (w *weekendScenario) fill(ctx context.Context) error {
-	size := int64(w.r.o.Size)
-	all, missed := w.params.Backlog/size, w.params.Missed/size
-	if err := w.publish(ctx, all-missed); err != nil || !w.params.Has(options.Return) {
+// publish sends n packets at a rate, or at full speed if the rate is 0. It waits for their receipts.
+func (w *weekendScenario) publish(ctx context.Context, n int64, rate float64) error {
+	sending, stop := context.WithCancel(ctx)
+	defer stop()
+	p := w.r.publisher
+	p.rate, p.precise, p.stream = rate, rate > 0, &limitedStream{Stream: w.r.cfg.Stream, n: n, end: stop}
+	if err := p.run(sending); err != nil {
 		return err
 	}
-	// Otherwise the node could miss more than it should.
-	if err := w.awaitCopies(ctx); err != nil {
-		return err
+	w.r.flush(ctx)
+	return ctx.Err()
+}
+
+// limitedStream calls end when it returns its nth packet.
+type limitedStream struct {
+	workload.Stream
+	n   int64
+	end context.CancelFunc
+}
+
+func (l *limitedStream) Next(buf []byte) (workload.Packet, error) {
+	l.n--
+	if l.n == 0 {
+		l.end()
 	}
-	w.r.announce(w.r.clock.now(), "kill "+w.fleet.KillLast())
-	return w.publish(ctx, missed)
+	return l.Stream.Next(buf)
 }
 
-// publish sends n packets at full speed and waits for their receipts.
-func (w *weekendScenario) publish(ctx context.Context, n int64) error {
-	if n == 0 {
-		return nil
-	}
-	w.r.publisher.rate, w.r.publisher.precise = 0, false
-	return w.r.publishCount(ctx, w.r.cfg.Stream, n)
-}
-
-func (w *weekendScenario) restartNode(ctx context.Context) error {
-	if err := w.fleet.RestartLast(ctx); err != nil {
-		return err
-	}
-	return w.awaitCopies(ctx)
-}
-
-// loseNode kills a node and waits until every partition has a leader again. It also deletes the
-// node's data, so that the deletion does not slow the shared disk during the next step.
-func (w *weekendScenario) loseNode(ctx context.Context) error {
-	w.lost = w.fleet.KillLast()
-	if err := w.fleet.WipeLast(); err != nil {
-		return err
-	}
-	return w.awaitPartitions(ctx, func(p client.PartitionInfo) bool { return p.Leader != "" })
-}
-
-// replaceNode replaces a lost node by the procedure in docs/operate/membership.md.
-func (w *weekendScenario) replaceNode(ctx context.Context) error {
-	if err := w.fleet.ReplaceLast(ctx); err != nil {
-		return err
-	}
-	// A retry after a lost answer finds the node already removed.
-	if err := w.r.publishClient.RemoveNode(ctx, w.lost); err != nil && client.ErrorCode(err) != client.CodeNotFound {
-		return err
-	}
-	return w.awaitCopies(ctx)
-}
-
-// awaitCopies waits until every partition has been durable on all nodes.
-func (w *weekendScenario) awaitCopies(ctx context.Context) error {
-	return w.awaitPartitions(ctx, func(p client.PartitionInfo) bool { return int(p.DurableCopies) >= w.r.o.Nodes })
-}
-
-// awaitPartitions waits until each partition has met a condition once. Under load, some replica is
-// almost always slightly behind.
-func (w *weekendScenario) awaitPartitions(ctx context.Context, ok func(client.PartitionInfo) bool) error {
-	met := map[uint32]bool{}
-	return await(ctx, func() bool {
-		for _, p := range w.partitions(ctx) {
-			if ok(p) {
-				met[p.ID] = true
-			}
-		}
-		return len(met) >= w.r.figures.Partitions
-	})
-}
-
-// partitions returns nil if the cluster does not answer.
-func (w *weekendScenario) partitions(ctx context.Context) []client.PartitionInfo {
-	ctx, cancel := context.WithTimeout(ctx, metricsTimeout)
-	defer cancel()
-	info, err := w.r.inspector().Cluster(ctx)
-	if err != nil {
-		return nil
-	}
-	return info.Partitions
-}
-
-// await polls done until it returns true or ctx ends.
-func await(ctx context.Context, done func() bool) error {
-	for !done() {
-		if !sleep(ctx, weekendPoll) {
-			return ctx.Err()
+// startFixedRate starts the new packets, unless the scenario is quiet, and waits for the length of a warm-up.
+func (w *weekendScenario) startFixedRate(life, ctx context.Context) error {
+	r, p := w.r, w.r.publisher
+	if !r.o.Scenario.Quiet {
+		p.rate, p.precise, p.stream, p.ackLatency.begin = r.o.Rate, true, r.cfg.Stream, r.clock.now()
+		r.gap.Begin(r.clock.now())
+		stop := r.startPublishing(life, headReaders)
+		w.stopLoad = func() {
+			r.gap.End(r.clock.now())
+			stop()
 		}
 	}
-	return nil
+	sleep(ctx, r.o.Warmup)
+	return ctx.Err()
 }
 
-// startWorkers starts the workers unless they run already.
-func (w *weekendScenario) startWorkers(ctx context.Context) {
-	if !w.working {
-		w.working, w.stopWorkers = true, w.r.startWorkers(ctx)
-	}
-}
-
-// workOff starts the workers, which run until life ends or stopWorkers is called. It waits until
-// the packets sent so far are settled.
+// workOff starts the workers, and waits until the packets sent so far are settled.
 func (w *weekendScenario) workOff(life, ctx context.Context) error {
 	r := w.r
 	backlog := r.verifier.Backlog()
-	w.startWorkers(life)
+	w.stopWorkers = r.startWorkers(life)
 	fewest, at := r.verifier.Live().Open, r.clock.now()
 	return await(ctx, func() bool {
 		switch open, now := r.verifier.Live().Open, r.clock.now(); {
@@ -274,12 +170,41 @@ func (w *weekendScenario) workOff(life, ctx context.Context) error {
 }
 
 func (w *weekendScenario) awaitFreeDisk(ctx context.Context) error {
-	return await(ctx, func() bool { return w.fleet.LargestFolder() <= w.params.Allowance })
+	limited, cancel := context.WithTimeout(ctx, 2*freeGoal)
+	defer cancel()
+	_ = await(limited, func() bool { return w.r.cfg.Fleet.LargestFolder() <= EmptyFolderBytes }) // a timeout is a missed goal
+	return ctx.Err()
 }
 
-// idle waits for a free disk without new packets, which would make the logs grow and so trigger
-// truncations.
-func (w *weekendScenario) idle(ctx context.Context) error {
-	w.stopLoad()
-	return w.awaitFreeDisk(ctx)
+// recordReceipt counts a wait for the step in which its packet was due, even if that step is over.
+func (w *weekendScenario) recordReceipt(due, wait time.Duration) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, s := range slices.Backward(w.steps) {
+		if s.begin <= due {
+			s.receipts.Record(0, wait)
+			return
+		}
+	}
+}
+
+// evaluate reports the steps as a table.
+func (w *weekendScenario) evaluate(out *report.Scenario, t *verify.Totals) {
+	const row = "%-7s %7s %15s %11s %9s"
+	out.Linef(row, "step", "seconds", "receipt p99, ms", "longest, ms", "settled/s")
+	for _, s := range w.steps {
+		receipts, rate := s.receipts.Quantiles(), float64(s.settled)/max(s.took, pollInterval).Seconds()
+		out.Set(s.name+"_s", s.took.Seconds())
+		out.Set(s.name+"_receipt_p99_ms", receipts.P99)
+		out.Set(s.name+"_longest_receipt_ms", receipts.Max)
+		out.Set(s.name+"_settled_per_s", rate)
+		out.Linef(row, s.name, fmt.Sprintf("%.1f", s.took.Seconds()), report.Millis(receipts.P99), report.Millis(receipts.Max), report.Count(rate))
+	}
+	figures := out.Figures
+	longest := max(figures["work_longest_receipt_ms"], figures["free_longest_receipt_ms"])
+	empty, work := figures["empty_receipt_p99_ms"], figures["work_receipt_p99_ms"]
+	out.Goalf(longest <= inMs(receiptGoal), "a receipt took %.0f ms beside the workers", longest)
+	out.Goalf(work <= maxReceiptRatio*empty, "the backlog raised the receipts' p99 from %.1f ms to %.1f ms", empty, work)
+	out.Goalf(figures["free_s"] <= freeGoal.Seconds(), "the disk was not free %v after the backlog was settled", freeGoal)
+	out.Goalf(t.Rejected+t.Unknown == 0, "%d packets got no receipt", t.Rejected+t.Unknown)
 }

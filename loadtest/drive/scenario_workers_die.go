@@ -16,11 +16,9 @@ import (
 // that have new names. Each worker has its own connections. Handlers take some time, so that
 // workers die while they hold leases.
 type workersDieScenario struct {
-	r            *testRun
-	killInterval time.Duration
-	holders      *verify.Holders
-	settled      *rateHistory
-	takeover     *report.Latency
+	r        *testRun
+	holders  *verify.Holders
+	takeover *report.Latency
 
 	// running counts the goroutines of all workers, killed ones included.
 	running sync.WaitGroup
@@ -29,7 +27,8 @@ type workersDieScenario struct {
 	mu     sync.Mutex
 	alive  []*killableWorker
 	nextID int
-	kills  []killEvent
+	// kills counts the kills, and held the repositories that the killed workers held.
+	kills, held int
 }
 
 // killableWorker is one worker with its own client.
@@ -42,21 +41,11 @@ type killableWorker struct {
 	kill, cancel context.CancelFunc
 }
 
-// killEvent records when workers were killed, how many, and how many repositories they held.
-type killEvent struct {
-	at        time.Duration
-	heldRepos int
-}
-
 const handlerDuration = 10 * time.Millisecond
 
 func newWorkersDieScenario(r *testRun) *workersDieScenario {
-	m := &workersDieScenario{
-		r: r, killInterval: r.o.Scenario.Every, holders: verify.NewHolders(), takeover: report.NewLatency(),
-		settled: newRateHistory(r.o.Warmup + r.o.Duration + r.o.Drain),
-	}
-	r.workersDie = m
-	return m
+	r.workersDie = &workersDieScenario{r: r, holders: verify.NewHolders(), takeover: report.NewLatency()}
+	return r.workersDie
 }
 
 // start starts --workers workers. stop shuts down the surviving workers cleanly and waits for all.
@@ -88,8 +77,8 @@ func (m *workersDieScenario) startWorker() {
 func (w *killableWorker) run() error {
 	defer w.cancel()
 	r := w.scenario.r
-	c, err := r.credentials.Dial(w.ctx, r.cfg.Targets, client.WithDialer(w.dialer.dial), client.WithConnections(1),
-		client.WithObserver(client.Observer{OnSettled: w.onSettled}))
+	c, err := r.cfg.Credentials.Dial(w.ctx, r.cfg.Targets, client.WithDialer(w.dialer.dial), client.WithConnections(1),
+		client.WithObserver(client.Observer{OnSettled: r.handler.onSettled}))
 	if err != nil {
 		return unlessStopped(w.ctx, "work", err)
 	}
@@ -120,17 +109,10 @@ func (w *killableWorker) handle(ctx context.Context, d *client.Delivery) error {
 	return err
 }
 
-// onSettled is the client's OnSettled hook.
-func (w *killableWorker) onSettled(repoID string, number, token uint64, err error, at time.Time) {
-	if err == nil {
-		w.scenario.settled.record(at.Sub(w.scenario.r.clock.begin))
-	}
-	w.scenario.r.handler.onSettled(repoID, number, token, err, at)
-}
-
-// runDuringLoad kills the older half of the workers once per killInterval.
+// runDuringLoad kills the older half of the workers periodically.
 func (m *workersDieScenario) runDuringLoad(ctx context.Context) error {
-	for next := m.r.o.Warmup + m.killInterval; sleep(ctx, next-m.r.clock.now()); next += m.killInterval {
+	every := m.r.o.Scenario.Every
+	for next := m.r.o.Warmup + every; sleep(ctx, next-m.r.clock.now()); next += every {
 		m.killHalf()
 	}
 	return nil
@@ -142,7 +124,6 @@ func (m *workersDieScenario) killHalf() {
 	half := len(m.alive) / 2
 	victims := slices.Clone(m.alive[:half])
 	m.alive = slices.Delete(m.alive, 0, half)
-	at := m.r.clock.now()
 	ids := make([]int, half)
 	for i, w := range victims {
 		w.dialer.kill()
@@ -153,60 +134,22 @@ func (m *workersDieScenario) killHalf() {
 		w.cancel()
 		w.kill()
 	}
-	m.kills = append(m.kills, killEvent{at, held})
-	what := fmt.Sprintf("kill %d of %d workers, holding %d repositories", half, half+len(m.alive), held)
-	m.r.announce(at, what)
-	m.r.sampler.addEvent(at, what)
+	m.kills, m.held = m.kills+1, m.held+held
+	m.r.announce(m.r.clock.now(), fmt.Sprintf("kill %d of %d workers, holding %d repositories", half, half+len(m.alive), held))
 	for range half {
 		m.startWorker()
 	}
 }
 
-// recoveredShare is the share of --rate at which throughput counts as recovered.
-const recoveredShare = 0.9
-
-// evaluate reports overlapping leases, and how fast throughput recovered.
+// evaluate reports overlapping leases, and how fast other workers took over.
 func (m *workersDieScenario) evaluate(s *report.Scenario, t *verify.Totals) {
 	t.TwoHolders = m.holders.Overlaps()
-	var recoveries []time.Duration
-	held, late, lowestShare := 0, 0, 1.0
-	for i, d := range m.kills {
-		end := m.r.o.Warmup + m.r.o.Duration
-		if i+1 < len(m.kills) {
-			end = m.kills[i+1].at
-		}
-		leaseEnd := min(d.at+m.r.o.Lease, end-rateSteps*rateStep)
-		b, ok := m.settled.recoveryTime(d.at, leaseEnd, end, m.r.o.Rate*recoveredShare)
-		recoveries, held = append(recoveries, b), held+d.heldRepos
-		// Use the mean from here on, so that a brief stall of the machine does not count as lost
-		// throughput.
-		mean := m.settled.mean(leaseEnd, end)
-		lowestShare = min(lowestShare, mean/m.r.o.Rate)
-		if !ok || mean < m.r.o.Rate*recoveredShare {
-			late++
-		}
-	}
 	q := m.takeover.Quantiles()
-	s.Set("deaths", float64(len(m.kills)))
-	s.Set("held_repositories", float64(held))
+	s.Set("deaths", float64(m.kills))
 	s.Set("two_holders", float64(t.TwoHolders))
 	s.Set("takeover_p50_ms", q.P50)
 	s.Set("takeover_max_ms", q.Max)
-	s.Set("lease_ms", float64(m.r.o.Lease.Milliseconds()))
-	if len(recoveries) == 0 {
-		s.Missed = append(s.Missed, "no worker was killed")
-		return
-	}
-	s.Set("back_max_ms", inMs(slices.Max(recoveries)))
-	s.Set("late", float64(late))
-	s.Set("after_a_lease_least", lowestShare)
-	s.Linef("half of the workers were killed %d times, holding %d repositories in total; overlapping leases: %d", len(m.kills), held, t.TwoHolders)
-	s.Linef("time to recover %.0f%% of the rate: %s; from one lease (%v) after a kill until the next kill, mean throughput was at least %.0f%% of the rate",
-		recoveredShare*100, medianAndMax(recoveries), m.r.o.Lease, lowestShare*100)
+	s.Linef("half of the workers were killed %d times, holding %d repositories in total; overlapping leases: %d", m.kills, m.held, t.TwoHolders)
 	s.Linef("time until another worker took over a repository: median %.0f ms, max %.0f ms", q.P50, q.Max)
-	s.Goalf(late == 0, "throughput did not recover within one lease after %d of %d kills", late, len(m.kills))
-	s.Plots = append(s.Plots, report.Plot{
-		Title: "Throughput while half of the workers are killed repeatedly", X: "seconds", Y: "settled/s",
-		Series: []report.Series{{Name: "settled/s", Points: m.settled.points(m.r.o.Warmup + m.r.o.Duration)}},
-	})
+	s.Goalf(m.kills > 0, "no worker was killed")
 }

@@ -64,8 +64,6 @@ func (s *sendSlot) recordResult(a *publishResult, key int) {
 		p.history.Receipt(s.repo, s.index, a.sequence, now)
 		p.gap.Event(now)
 		p.outages.recordReceipt(s.repo, s.due, now)
-		p.sites.recordReceipt(s.repo, s.due, now-s.due)
-		p.splits.recordReceipt(s.repo, s.due, now)
 		if p.onReceipt != nil {
 			p.onReceipt(s.due, now-s.due)
 		}

@@ -16,7 +16,7 @@ type sideLoad struct{ *client.Client }
 
 // openSideLoad creates the namespace and the group. The caller must call Close.
 func (r *testRun) openSideLoad(ctx context.Context, settings client.GroupSettings) (sideLoad, error) {
-	if err := r.admin.createNamespace(ctx, sideName); err != nil {
+	if err := r.raw.createNamespace(ctx, sideName); err != nil {
 		return sideLoad{}, err
 	}
 	c, err := r.cfg.Credentials.Dial(ctx, r.cfg.Targets, client.WithNamespace(sideName), client.WithWindow(r.o.Window))

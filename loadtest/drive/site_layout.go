@@ -1,7 +1,6 @@
 package drive
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -9,53 +8,31 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-const (
-	layoutPoll      = 200 * time.Millisecond
-	describeTimeout = 3 * time.Second
-)
-
-// recovery records how long the replicas and the leaders took to recover.
-type recovery struct {
-	// caughtUp is the time until all replicas were up to date. leadersBack is the time until the leaders were in their
-	// preferred sites. Each time is valid only if the matching flag below is true.
-	caughtUp, leadersBack time.Duration
-	current, led          bool
-	// problem describes why the cluster had not recovered at the time limit. It is empty after a recovery.
-	problem string
-}
-
 // awaitLayout waits until each partition has up-to-date replicas in as many sites as possible. Each leader must also
-// be in the most preferred site that has such a replica.
-func (s *sitesScenario) awaitLayout(ctx context.Context, limit time.Duration) (rest recovery) {
-	begin, whole := time.Now(), map[uint32]bool{}
-	for {
-		asked := time.Since(begin)
-		cluster, err := s.r.admin.describe(ctx)
-		if err != nil {
-			rest.problem = err.Error()
+// be in the most preferred site that has such a replica. It returns what is still wrong at the time limit, or "".
+func (s *sitesScenario) awaitLayout(ctx context.Context, limit time.Duration) (problem string) {
+	limited, cancel := context.WithTimeout(ctx, max(limit, describeTimeout))
+	defer cancel()
+	whole := map[uint32]bool{}
+	_ = await(limited, func() bool { // problem has the reason
+		if cluster, err := s.r.raw.describe(ctx); err != nil {
+			problem = err.Error()
 		} else {
-			leaders, replicas := s.checkLayout(cluster, whole)
-			if !rest.led {
-				rest.leadersBack = asked
-			}
-			if !rest.current {
-				rest.caughtUp = asked
-			}
-			rest.led, rest.current, rest.problem = leaders == "", replicas == "", cmp.Or(leaders, replicas, pendingMove(cluster))
+			problem = s.checkLayout(cluster, whole)
 		}
-		if rest.problem == "" || time.Since(begin) > limit || !sleep(ctx, layoutPoll) {
-			return rest
-		}
-	}
+		return problem == ""
+	})
+	return problem
 }
 
-// checkLayout describes any problem with the leaders and with the replicas; "" means none. Under load, some replica is almost always
+// checkLayout describes a problem with the leaders or the replicas, or returns "". Under load, some replica is almost always
 // slightly behind. So it is enough that a partition's replicas were up to date in any earlier check. The map remembers those partitions.
-func (s *sitesScenario) checkLayout(cluster *waystationv1.DescribeClusterResponse, whole map[uint32]bool) (leaders, replicas string) {
+func (s *sitesScenario) checkLayout(cluster *waystationv1.DescribeClusterResponse, whole map[uint32]bool) (problem string) {
 	zoneOf := map[string]string{}
 	for _, n := range cluster.GetNodes() {
-		if zoneOf[n.GetId()] = n.GetZone(); n.GetState() != "up" {
-			replicas = fmt.Sprintf("%s is %s", n.GetName(), n.GetState())
+		zoneOf[n.GetId()] = n.GetZone()
+		if n.GetState() != "up" {
+			problem = fmt.Sprintf("%s is %s", n.GetName(), n.GetState())
 		}
 	}
 	for _, p := range cluster.GetPartitions() {
@@ -64,30 +41,20 @@ func (s *sitesScenario) checkLayout(cluster *waystationv1.DescribeClusterRespons
 			zones[zoneOf[voter]] = true
 		}
 		whole[p.GetId()] = whole[p.GetId()] || int(p.GetDurableCopies()) >= len(p.GetVoters())
-		switch {
-		case len(zones) < min(len(p.GetVoters()), len(s.sites.Names)) || len(p.GetLearners()) > 0:
-			replicas = fmt.Sprintf("partition %d has voters in %d sites, and %d learners", p.GetId(), len(zones), len(p.GetLearners()))
-		case !whole[p.GetId()]:
-			replicas = fmt.Sprintf("partition %d has %d durable copies of %d", p.GetId(), p.GetDurableCopies(), len(p.GetVoters()))
-		}
 		switch in, want := zoneOf[p.GetLeader()], firstIn(s.sites.Prefer, zones); {
 		case p.GetLeader() == "":
-			leaders = fmt.Sprintf("partition %d has no leader", p.GetId())
+			problem = fmt.Sprintf("partition %d has no leader", p.GetId())
 		case want != "" && in != want:
-			leaders = fmt.Sprintf("partition %d is led in %s instead of %s", p.GetId(), in, want)
+			problem = fmt.Sprintf("partition %d is led in %s instead of %s", p.GetId(), in, want)
+		case len(zones) < min(len(p.GetVoters()), len(s.sites.Names)) || len(p.GetLearners()) > 0:
+			problem = fmt.Sprintf("partition %d has voters in %d sites, and %d learners", p.GetId(), len(zones), len(p.GetLearners()))
+		case !whole[p.GetId()]:
+			problem = fmt.Sprintf("partition %d has %d durable copies of %d", p.GetId(), p.GetDurableCopies(), len(p.GetVoters()))
+		case p.GetMoving() != "":
+			problem = fmt.Sprintf("partition %d is moving: %s", p.GetId(), p.GetMoving())
 		}
 	}
-	return leaders, replicas
-}
-
-// pendingMove describes a move of a replica or a leader that the cluster still plans, or returns "".
-func pendingMove(cluster *waystationv1.DescribeClusterResponse) string {
-	for _, p := range cluster.GetPartitions() {
-		if p.GetMoving() != "" {
-			return fmt.Sprintf("partition %d is moving: %s", p.GetId(), p.GetMoving())
-		}
-	}
-	return ""
+	return problem
 }
 
 // firstIn returns the first name that is in the set, or "".
@@ -98,17 +65,4 @@ func firstIn(names []string, set map[string]bool) string {
 		}
 	}
 	return ""
-}
-
-// describe calls DescribeCluster on one node. After an error, the next call uses another node.
-func (d *rawClient) describe(ctx context.Context) (*waystationv1.DescribeClusterResponse, error) {
-	ctx, cancel := context.WithTimeout(ctx, describeTimeout)
-	defer cancel()
-	api, at := d.api()
-	cluster, err := api.DescribeCluster(ctx, &waystationv1.DescribeClusterRequest{})
-	if err != nil {
-		d.failOver(at)
-		return nil, fmt.Errorf("describe cluster: %w", err)
-	}
-	return cluster, nil
 }

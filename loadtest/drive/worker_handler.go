@@ -18,20 +18,12 @@ type workerHandler struct {
 	clock           clock
 	deliveryLatency *latencyMeter
 	probe           *staleTokenProbe
-	// onFirstDelivery, if set, is called for each packet's first delivery. process, if set, handles
-	// a packet and decides its outcome; by default every packet is done.
-	onFirstDelivery func(repo int, due, latency time.Duration)
-	process         func(ctx context.Context, repo int, d *client.Delivery) error
-	// wasFailure, if set, reports whether an accepted settlement reported a failure, which leaves
-	// the packet unsettled. It is called once per settlement.
-	wasFailure func(repo int, number, token uint64) bool
+	// process, if set, handles a packet and decides its outcome. By default every packet is done.
+	process func(d *client.Delivery) error
 	// foreign counts the packets of other senders that the test's consumer group received.
 	foreign atomic.Int64
-	// redelivered counts repeated deliveries. charged counts the deliveries whose attempt number is above 1.
-	redelivered, charged atomic.Int64
-	// refused counts the settlements that were not accepted. lastRefusal is the latest reason.
-	refused     atomic.Int64
-	lastRefusal atomic.Pointer[string]
+	// refused counts the settlements that were not accepted.
+	refused failureCount
 }
 
 // handle is the client.Handler.
@@ -54,20 +46,12 @@ func (w *workerHandler) handle(ctx context.Context, d *client.Delivery) error {
 	})
 	if seen.First {
 		w.deliveryLatency.record(repo, now-seen.Took, seen.Took)
-		if w.onFirstDelivery != nil {
-			w.onFirstDelivery(repo, now-seen.Took, seen.Took)
-		}
-	} else {
-		w.redelivered.Add(1)
-	}
-	if d.Attempt > 1 {
-		w.charged.Add(1)
 	}
 	if seen.OldToken != 0 && w.probe.due(now) && w.probe.settleWithOldToken(ctx, d, seen.OldToken) {
 		w.verifier.StaleAccepted(repo)
 	}
 	if w.process != nil {
-		return w.process(ctx, repo, d)
+		return w.process(d)
 	}
 	return nil
 }
@@ -75,12 +59,10 @@ func (w *workerHandler) handle(ctx context.Context, d *client.Delivery) error {
 // onSettled is the client's OnSettled hook.
 func (w *workerHandler) onSettled(repoID string, number, token uint64, err error, at time.Time) {
 	if err != nil {
-		w.refused.Add(1)
-		text := fmt.Sprintf("%s sequence %d: %v", repoID, number, err)
-		w.lastRefusal.Store(&text)
+		w.refused.record(fmt.Errorf("%s sequence %d: %w", repoID, number, err))
 		return
 	}
-	if repo, ok := w.names.index[repoID]; ok && (w.wasFailure == nil || !w.wasFailure(repo, number, token)) {
+	if repo, ok := w.names.index[repoID]; ok {
 		w.verifier.Settle(repo, number, token, w.clock.tickAt(at))
 	}
 }

@@ -45,14 +45,10 @@ func (r *testRun) workerName(i int) string { return fmt.Sprintf("%s-%d", r.names
 
 // workOptions returns the options of worker i.
 func (r *testRun) workOptions(i int) []client.WorkOption {
-	all := []client.WorkOption{
+	return []client.WorkOption{
 		client.WithWorkerName(r.workerName(i)), client.WithLease(r.o.Lease),
 		client.WithConcurrency(workerConcurrency), client.WithCredit(workerCredit), client.WithDrainTimeout(workerDrainTimeout),
 	}
-	if r.o.Batch > 0 {
-		all = append(all, client.WithMaxBatch(r.o.Batch))
-	}
-	return all
 }
 
 const (
@@ -88,7 +84,7 @@ func (r *testRun) drain(ctx context.Context) error {
 // reconcile asks the relay for outcomes that the workers cannot know: dead letters, and packets
 // that are done although the answer to their settlement was lost.
 func (r *testRun) reconcile(ctx context.Context) error {
-	if err := r.handler.recordDeadLetters(ctx, r.inspector()); err != nil {
+	if err := r.handler.recordDeadLetters(ctx, r.publishClient); err != nil {
 		return err
 	}
 	for _, m := range r.verifier.Missing(true, maxLookups) {

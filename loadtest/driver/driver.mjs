@@ -34,7 +34,7 @@ function send({ producer, window, window_bytes: windowBytes }) {
 }
 
 /** Starts a worker, and returns the function that takes its messages. */
-function work({ group, name, concurrency, credit, lease_ms: leaseMs, max_batch: maxBatch }) {
+function work({ group, name, concurrency, credit, lease_ms: leaseMs }) {
   const relay = new Client();
   const stop = new AbortController();
   const running = new Map();
@@ -46,7 +46,7 @@ function work({ group, name, concurrency, credit, lease_ms: leaseMs, max_batch: 
     });
   const onSettled = ({ repo, sequence, leaseToken: token, error }) =>
     report({ op: "settled", repo, sequence, token, error: describe(error) });
-  const options = { name, concurrency, credit, leaseMs, maxBatch: maxBatch || undefined, signal: stop.signal, handleSignals: false, onSettled };
+  const options = { name, concurrency, credit, leaseMs, signal: stop.signal, handleSignals: false, onSettled };
   // A rejection ends the process with exit code 1. Otherwise it must end because nothing is left open.
   void relay
     .work(group, handle, options)

@@ -106,7 +106,6 @@ def work(options: Message, inbox: Iterator[Message]) -> None:
             concurrency=options["concurrency"],
             credit=options["credit"],
             lease=options["lease_ms"] / 1000,
-            max_batch=options["max_batch"] or None,
             stop=stop,
             handle_signals=False,
             on_settled=report_settlement,

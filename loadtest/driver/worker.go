@@ -17,8 +17,6 @@ type WorkOptions struct {
 	Concurrency int    `json:"concurrency"`
 	Credit      int    `json:"credit"`
 	LeaseMs     int64  `json:"lease_ms"`
-	// MaxBatch limits the packets per lease; 0 selects an adaptive limit.
-	MaxBatch int `json:"max_batch"`
 }
 
 // Observer receives a worker's events. Its functions may be called concurrently.

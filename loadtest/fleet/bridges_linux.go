@@ -12,10 +12,13 @@ import (
 // site. With several sites, each bridge also has a tap device, and this process forwards Ethernet frames between the
 // taps over simulated links. Traffic within a site stays in the kernel.
 
+// direction is the traffic from one node to another.
+type direction struct{ from, to int }
+
 func bridgeOf(site int) string { return fmt.Sprintf("site%d", site) }
 
-// CheckTaps returns ErrNoNamespace if this user cannot connect the namespaces of several sites.
-func CheckTaps() error {
+// checkTaps returns ErrNoNamespace if this user cannot connect the namespaces of several sites.
+func checkTaps() error {
 	file, err := os.OpenFile(link.TapDevice, os.O_RDWR, 0)
 	if err != nil {
 		return fmt.Errorf("%w with links: %w", ErrNoNamespace, err)
@@ -27,7 +30,6 @@ func (n *namespaceNetwork) makeBridges() error {
 	lines := []string{"link set lo up"}
 	for site := range max(1, len(n.geography.Names)) {
 		lines = append(lines, "link add "+bridgeOf(site)+" type bridge", "link set "+bridgeOf(site)+" up")
-		n.devices = append(n.devices, bridgeOf(site))
 	}
 	home := n.deviceOf(senders)
 	lines = append(lines, "link set "+home+" address "+macOf(senders), "addr add "+ipOf(senders)+"/24 dev "+home)
@@ -61,10 +63,10 @@ func (n *namespaceNetwork) route(from, to net.HardwareAddr) (*link.Line, *link.T
 	source, ok1 := nodeWithMAC(from)
 	target, ok2 := nodeWithMAC(to)
 	w := direction{source, target}
-	if open, _ := n.gate.isOpen(w); !open || !ok1 || !ok2 {
+	if !ok1 || !ok2 || !n.gate.isOpen(w) {
 		return nil, nil
 	}
-	return n.geography.line(w), n.taps[n.geography.siteOf(target)]
+	return n.geography.Mesh.Line(n.geography.siteOf(source), n.geography.siteOf(target)), n.taps[n.geography.siteOf(target)]
 }
 
 // nodeWithMAC is the inverse of macOf.

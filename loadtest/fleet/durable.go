@@ -51,7 +51,7 @@ func (d *clusterStatus) checkDurable(copies int, whole map[int]bool) (err error)
 func (f *Fleet) fetchClusterStatus(ctx context.Context) (d clusterStatus, err error) {
 	ctx, cancel := context.WithTimeout(ctx, describeTimeout)
 	defer cancel()
-	err = Fetch(ctx, &f.cfg.Admin, f.first().spec.Addresses.HTTP, "/v1/cluster", func(body io.Reader) error { return json.NewDecoder(body).Decode(&d) })
+	err = Fetch(ctx, &f.cfg.Admin, f.nodes[0].spec.Addresses.HTTP, "/v1/cluster", func(body io.Reader) error { return json.NewDecoder(body).Decode(&d) })
 	if err != nil {
 		return d, fmt.Errorf("describe cluster: %w", err)
 	}
@@ -60,7 +60,7 @@ func (f *Fleet) fetchClusterStatus(ctx context.Context) (d clusterStatus, err er
 
 // waitDurable waits until every partition is fully replicated.
 func (f *Fleet) waitDurable(ctx context.Context) error {
-	copies := voterCount(f.len(), f.cfg.Spec.Replication)
+	copies := voterCount(len(f.nodes), f.cfg.Spec.Replication)
 	ctx, cancel := context.WithTimeout(ctx, durableTimeout)
 	defer cancel()
 	whole := map[int]bool{}

@@ -14,14 +14,10 @@ import (
 )
 
 // Do injects a fault into a node that has no other fault, and returns when the node serves again.
-// It calls began with a description when the fault starts. It skips a network partition if there
-// are fewer than three nodes.
+// It calls began with a description when the fault starts.
 func (f *Fleet) Do(ctx context.Context, fault options.Fault, began func(what string)) error {
 	if fault.Kind == options.PowerLoss {
 		return f.powerLoss(ctx, began)
-	}
-	if fault.Kind == options.Partition && f.len() < 3 {
-		return nil
 	}
 	n := f.reserve(ctx, f.randomFreeNode)
 	if n == nil {
@@ -35,9 +31,6 @@ func (f *Fleet) Do(ctx context.Context, fault options.Fault, began func(what str
 	case options.Pause:
 		began(fmt.Sprintf("pause %s for %v", n.Name(), fault.For))
 		return n.Pause(ctx, fault.For)
-	case options.SlowDisk:
-		began(fmt.Sprintf("slow disk on %s: %v added to each fsync for %v", n.Name(), fault.Delay, fault.For))
-		return n.SlowDisk(ctx, fault.For, fault.Delay)
 	case options.Partition:
 		return f.partition(ctx, n, fault.For, began)
 	}
@@ -46,7 +39,7 @@ func (f *Fleet) Do(ctx context.Context, fault options.Fault, began func(what str
 
 // randomFreeNode returns a node that is not busy, or nil. The caller holds mu.
 func (f *Fleet) randomFreeNode() *Node {
-	free := slices.DeleteFunc(withoutNil(f.nodes), func(n *Node) bool { return f.busy[n] })
+	free := slices.DeleteFunc(slices.Clone(f.nodes), func(n *Node) bool { return f.busy[n] })
 	if len(free) == 0 {
 		return nil
 	}
@@ -116,8 +109,7 @@ func (f *Fleet) partition(ctx context.Context, n *Node, d time.Duration, began f
 // powerLoss waits for the other faults to end, then kills and restarts all nodes.
 func (f *Fleet) powerLoss(ctx context.Context, began func(string)) error {
 	return f.Alone(ctx, func() error {
-		nodes := f.list()
-		return restartAll(ctx, nodes, 0, func() { began("power loss of " + joinNames(nodes)) })
+		return restartAll(ctx, f.nodes, 0, func() { began("power loss of " + strings.Join(collect(f.nodes, (*Node).Name), ", ")) })
 	})
 }
 
@@ -142,81 +134,22 @@ func restartAll(ctx context.Context, nodes []*Node, away time.Duration, killed f
 	return cmp.Or(parallel.Each(hit, func(n *Node) error { return n.start(ctx) })...)
 }
 
-func joinNames(nodes []*Node) string { return strings.Join(collect(nodes, (*Node).Name), ", ") }
-
 // RollingRestart drains and restarts each node in turn. Before each node it waits for full
 // replication and calls turn, which may block. It stops early if turn returns false.
 func (f *Fleet) RollingRestart(ctx context.Context, turn func(i, n int) bool, began func(what string)) error {
-	return f.roll(ctx, turn, func(n *Node) error {
-		began("restart " + n.Name())
-		_, err := n.WhileStopped(ctx, nil)
-		return err
-	})
-}
-
-// RollingUpdate is a rolling restart without a pause, which gives each node another Spec.Program.
-func (f *Fleet) RollingUpdate(ctx context.Context, program string, began func(what string)) error {
-	return f.roll(ctx, func(int, int) bool { return true }, func(n *Node) error {
-		began(fmt.Sprintf("update %s to %s", n.Name(), cmp.Or(program, "this build")))
-		_, err := n.WhileStopped(ctx, func(string) error { n.spec.Program = program; return nil })
-		return err
-	})
-}
-
-func (f *Fleet) roll(ctx context.Context, turn func(i, n int) bool, restart func(*Node) error) error {
-	nodes := f.list()
-	for i, n := range nodes {
+	for i, n := range f.nodes {
 		if err := f.waitDurable(ctx); err != nil {
 			return err
 		}
-		if !turn(i, len(nodes)) || !f.reserveAll(ctx, n) {
+		if !turn(i, len(f.nodes)) || !f.reserveAll(ctx, n) {
 			return nil
 		}
-		err := restart(n)
+		began("restart " + n.Name())
+		_, err := n.WhileStopped(ctx, nil)
 		f.release(n)
 		if err != nil {
 			return err
 		}
 	}
 	return f.waitDurable(ctx)
-}
-
-// Resize adds nodes, or drains and removes the last nodes, until there are n.
-func (f *Fleet) Resize(ctx context.Context, n int, began func(what string)) error {
-	have := f.len()
-	switch {
-	case n > have:
-		began(fmt.Sprintf("grow from %d to %d nodes", have, n))
-		return f.grow(ctx, n)
-	case n < have:
-		began(fmt.Sprintf("shrink from %d to %d nodes", have, n))
-		return f.shrink(ctx, n)
-	}
-	return nil
-}
-
-// shrink removes the last nodes together, so that replicas do not move from one leaving node to
-// another.
-func (f *Fleet) shrink(ctx context.Context, n int) error {
-	going := f.list()[n:]
-	if !f.reserveAll(ctx, going...) {
-		return nil
-	}
-	defer f.release(going...)
-	for _, x := range going {
-		x.markLeaving()
-	}
-	if err := f.cfg.RemoveNodes(ctx, going, n); err != nil {
-		return fmt.Errorf("remove %s: %w", joinNames(going), err)
-	}
-	f.mu.Lock()
-	f.nodes = f.nodes[:n]
-	f.mu.Unlock()
-	err := cmp.Or(f.waitDurable(ctx), cmp.Or(parallel.Each(going, (*Node).Drain)...))
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	for _, x := range going {
-		f.removedUsage = sumUsage(f.removedUsage, x.Usage())
-	}
-	return err
 }

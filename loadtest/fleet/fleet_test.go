@@ -16,13 +16,10 @@ import (
 	"github.com/waystation/waystation/loadtest/report"
 )
 
-// startFleet starts fake nodes; change may be nil.
-func startFleet(t *testing.T, nodes int, change func(*Config)) *Fleet {
+// startFleet starts fake nodes.
+func startFleet(t *testing.T, nodes int) *Fleet {
 	t.Helper()
 	cfg := Config{Dir: t.TempDir(), Nodes: nodes, Spec: Spec{Cluster: "good", Replication: 3, Seed: 1}, Network: Loopback()}
-	if change != nil {
-		change(&cfg)
-	}
 	f, err := Start(t.Context(), cfg)
 	testkit.NoError(t, err)
 	t.Cleanup(f.Stop)
@@ -30,7 +27,7 @@ func startFleet(t *testing.T, nodes int, change func(*Config)) *Fleet {
 }
 
 func (f *Fleet) pids() (pids []int) {
-	for _, n := range f.list() {
+	for _, n := range f.nodes {
 		n.mu.Lock()
 		pids = append(pids, n.process.pid())
 		n.mu.Unlock()
@@ -39,21 +36,21 @@ func (f *Fleet) pids() (pids []int) {
 }
 
 func TestFleetJoinsTheFirst(t *testing.T) {
-	f := startFleet(t, 3, nil)
+	f := startFleet(t, 3)
 	if got := strings.Split(f.Targets(), ","); len(got) != 3 || slices.Contains(got, "127.0.0.1:0") {
 		t.Fatalf("targets %v", got)
 	}
 	want := "none"
-	for _, n := range f.list() {
+	for _, n := range f.nodes {
 		if got, err := get(n.spec.Addresses.HTTP, "/join"); got != want || err != nil {
 			t.Errorf("%s joins %q (%v), want %q", n.Name(), got, err, want)
 		}
-		want = f.first().spec.Addresses.Gossip
+		want = f.nodes[0].spec.Addresses.Gossip
 	}
 }
 
 func TestFaultsKeepAddresses(t *testing.T) {
-	f := startFleet(t, 3, nil)
+	f := startFleet(t, 3)
 	targets, pids := f.Targets(), f.pids()
 	for _, tc := range []struct {
 		fault   options.Fault
@@ -62,7 +59,6 @@ func TestFaultsKeepAddresses(t *testing.T) {
 	}{
 		{options.Fault{Kind: options.Kill}, 1, "kill node-"},
 		{options.Fault{Kind: options.PowerLoss}, 3, "power loss of node-1, node-2, node-3"},
-		{options.Fault{Kind: options.SlowDisk, For: time.Millisecond, Delay: time.Millisecond}, 0, "slow disk on node-"},
 	} {
 		var said string
 		testkit.NoError(t, f.Do(t.Context(), tc.fault, func(what string) { said = what }))
@@ -85,24 +81,9 @@ func TestFaultsKeepAddresses(t *testing.T) {
 	}
 }
 
-func TestSlowDiskIsTold(t *testing.T) {
-	f := startFleet(t, 1, nil)
-	fault := options.Fault{Kind: options.SlowDisk, For: time.Millisecond, Delay: 7 * time.Millisecond}
-	testkit.NoError(t, f.Do(t.Context(), fault, func(string) {}))
-	var told string
-	for !strings.Contains(told, "slow 0s\n") {
-		more, err := get(f.first().spec.Addresses.HTTP, "/orders")
-		testkit.NoError(t, err)
-		told += more + "\n"
-	}
-	if !strings.HasPrefix(told, "slow 7ms\n") {
-		t.Errorf("told %q", told)
-	}
-}
-
 // Concurrent faults hit different nodes, and a fault waits if no node is free.
 func TestFaultsTakeTurns(t *testing.T) {
-	f := startFleet(t, 2, nil)
+	f := startFleet(t, 2)
 	a, b := f.reserve(t.Context(), f.randomFreeNode), f.reserve(t.Context(), f.randomFreeNode)
 	if a == nil || b == nil || a == b {
 		t.Fatalf("%v and %v", a, b)
@@ -120,7 +101,7 @@ func TestFaultsTakeTurns(t *testing.T) {
 }
 
 func TestRollingRestartDrainsEach(t *testing.T) {
-	f := startFleet(t, 3, nil)
+	f := startFleet(t, 3)
 	pids := f.pids()
 	var said []string
 	turn := func(i, n int) bool {
@@ -133,7 +114,7 @@ func TestRollingRestartDrainsEach(t *testing.T) {
 		t.Errorf("said %v", said)
 	}
 	for i, pid := range f.pids() {
-		if pid == pids[i] || !drained(f.list()[i]) {
+		if pid == pids[i] || !drained(f.nodes[i]) {
 			t.Errorf("node %d was not drained: process %d, was %d", i+1, pid, pids[i])
 		}
 	}
@@ -147,33 +128,6 @@ func drained(n *Node) bool {
 	return err == nil || !CanPause // there is no SIGTERM elsewhere
 }
 
-func TestResize(t *testing.T) {
-	var removed []*Node
-	f := startFleet(t, 1, func(c *Config) {
-		c.RemoveNodes = func(_ context.Context, going []*Node, stay int) error {
-			if removed = append(removed, going...); stay != 1 {
-				t.Errorf("%d stay", stay)
-			}
-			return nil
-		}
-	})
-	none := func(string) {}
-	if err := f.Resize(t.Context(), 3, none); err != nil || f.len() != 3 {
-		t.Fatalf("%d nodes, %v", f.len(), err)
-	}
-	testkit.NoError(t, f.Resize(t.Context(), 3, func(what string) { t.Error(what) }))
-	nodes := f.list()
-	if err := f.Resize(t.Context(), 1, none); err != nil || f.len() != 1 {
-		t.Fatalf("%d nodes, %v", f.len(), err)
-	}
-	if !slices.Equal(removed, nodes[1:]) || !drained(nodes[1]) || !drained(nodes[2]) {
-		t.Errorf("removed %v", removed)
-	}
-	if u := f.Usage(); CanPause && u.RSSBytes < 3<<20 {
-		t.Errorf("usage %+v: what was removed is left out", u)
-	}
-}
-
 func TestFleetTellsWhyNot(t *testing.T) {
 	_, err := Start(t.Context(), Config{
 		Dir: t.TempDir(), Nodes: 3, Spec: Spec{Cluster: "broken-second", Replication: 3}, Network: Loopback(),
@@ -184,8 +138,8 @@ func TestFleetTellsWhyNot(t *testing.T) {
 }
 
 func TestAnyNodesEndIsTold(t *testing.T) {
-	f := startFleet(t, 3, nil)
-	_, _ = get(f.list()[1].spec.Addresses.HTTP, "/quit") // its answer is cut off
+	f := startFleet(t, 3)
+	_, _ = get(f.nodes[1].spec.Addresses.HTTP, "/quit") // its answer is cut off
 	select {
 	case err := <-f.Died():
 		if !strings.Contains(err.Error(), "node-2") {

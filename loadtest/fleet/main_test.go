@@ -25,14 +25,14 @@ func TestMain(m *testing.M) {
 	switch {
 	case len(os.Args) == 3 && os.Args[1] == NodeArgument:
 		os.Exit(fakeNode(os.Args[2]))
-	case len(os.Args) == 2 && os.Args[1] == "cut-test":
-		os.Exit(cutTest())
+	case InNamespace():
+		os.Exit(cutTest(os.Args[1]))
 	}
 	goleak.VerifyTestMain(m)
 }
 
 // fakeNode listens, writes its endpoints, and reports that it is ready and fully replicated. Over
-// HTTP it can be told to exit, return its spec or the commands it received, and try to reach
+// HTTP it can be told to exit, return its spec, and try to reach
 // another address.
 func fakeNode(arg string) int {
 	var spec Spec
@@ -66,23 +66,13 @@ func fakeNode(arg string) int {
 	if os.WriteFile(filepath.Join(spec.DataDir, "endpoints.json"), file, 0o600) != nil {
 		return 1
 	}
-	orders := make(chan string, 16)
-	go func() { _ = http.Serve(web, fakePages(&spec, orders)) }() //nolint:gosec // a test
+	go func() { _ = http.Serve(web, fakePages(&spec)) }() //nolint:gosec // a test
 	drain := make(chan os.Signal, 1)
 	signal.Notify(drain, syscall.SIGTERM)
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
-		b := make([]byte, 100)
-		for {
-			n, err := os.Stdin.Read(b)
-			if n > 0 {
-				orders <- string(b[:n])
-			}
-			if err != nil {
-				return
-			}
-		}
+		_, _ = io.Copy(io.Discard, os.Stdin)
 	}()
 	select {
 	case <-ended:
@@ -102,12 +92,11 @@ func discard(l net.Listener) {
 	}
 }
 
-func fakePages(spec *Spec, orders chan string) http.Handler {
+func fakePages(spec *Spec) http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("/readyz", func(http.ResponseWriter, *http.Request) {})
 	mux.HandleFunc("/quit", func(http.ResponseWriter, *http.Request) { os.Exit(3) })
 	mux.HandleFunc("/join", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, spec.Join) })
-	mux.HandleFunc("/orders", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, <-orders) })
 	mux.HandleFunc("/v1/cluster", func(w http.ResponseWriter, _ *http.Request) {
 		fmt.Fprintf(w, `{"partitions":[{"id":0,"leader":"x","durable_copies":%d}]}`, spec.Replication)
 	})
@@ -116,12 +105,8 @@ func fakePages(spec *Spec, orders chan string) http.Handler {
 		_, _ = w.Write(out)
 	})
 	mux.HandleFunc("/reach", func(w http.ResponseWriter, r *http.Request) {
-		dial := (&net.Dialer{}).DialContext
-		if spec.ProxyRoute != nil {
-			dial = spec.ProxyRoute.Dial
-		}
 		within, _ := time.ParseDuration(r.URL.Query().Get("within"))
-		if err := echo(r.URL.Query().Get("to"), within, dial); err != nil {
+		if err := echo(r.URL.Query().Get("to"), within); err != nil {
 			fmt.Fprint(w, err)
 			return
 		}
@@ -143,10 +128,10 @@ func get(address, path string) (string, error) {
 }
 
 // echo checks that an address echoes a message in time.
-func echo(address string, within time.Duration, dial func(context.Context, string, string) (net.Conn, error)) error {
+func echo(address string, within time.Duration) error {
 	ctx, cancel := context.WithTimeout(context.Background(), within)
 	defer cancel()
-	c, err := dial(ctx, "tcp", address)
+	c, err := new(net.Dialer).DialContext(ctx, "tcp", address)
 	if err != nil {
 		return err
 	}

@@ -33,8 +33,6 @@ type namespaceNetwork struct {
 
 	mu    sync.Mutex
 	files map[int]*os.File // namespaces by node
-	// devices lists the network devices that Close must remove, so that this process can create another network.
-	devices []string
 }
 
 const (
@@ -45,11 +43,12 @@ const (
 func ipOf(node int) string  { return fmt.Sprintf("%s%d", subnet, node+1) }
 func macOf(node int) string { return fmt.Sprintf("02:77:00:00:00:%02x", node+1) }
 
-// newNamespaces creates the bridges and the gossip key.
-func newNamespaces(dir string, g Geography) (Network, error) {
+// NewNetwork returns a network that can cut nodes off, and stores its gossip key in the given folder. RunInNamespace must have
+// started this process, which can create one such network.
+func NewNetwork(dir string, g Geography) (Network, error) {
 	var key [32]byte
 	_, _ = rand.Read(key[:]) // never fails
-	n := &namespaceNetwork{keyFile: filepath.Join(dir, "gossip.key"), geography: g, gate: newTrafficGate(), files: map[int]*os.File{}}
+	n := &namespaceNetwork{keyFile: filepath.Join(dir, "gossip.key"), geography: g, gate: &trafficGate{blocked: map[direction]bool{}}, files: map[int]*os.File{}}
 	if err := os.WriteFile(n.keyFile, []byte(base64.StdEncoding.EncodeToString(key[:])+"\n"), 0o600); err != nil {
 		return nil, fmt.Errorf("write gossip key: %w", err)
 	}
@@ -66,16 +65,13 @@ func newNamespaces(dir string, g Geography) (Network, error) {
 func (n *namespaceNetwork) Allocate(node int) (Site, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	file := n.files[node]
-	if file == nil {
-		var err error
-		if file, err = newNamespace(); err != nil {
-			return Site{}, err
-		}
-		n.files[node] = file
-		if err := n.connectToBridge(node, file); err != nil {
-			return Site{}, err
-		}
+	file, err := newNamespace()
+	if err != nil {
+		return Site{}, err
+	}
+	n.files[node] = file
+	if err := n.connectToBridge(node, file); err != nil {
+		return Site{}, err
 	}
 	host := ipOf(node)
 	return Site{
@@ -89,12 +85,11 @@ func (n *namespaceNetwork) Allocate(node int) (Site, error) {
 func (n *namespaceNetwork) connectToBridge(node int, file *os.File) error {
 	port := fmt.Sprintf("ws%d", node+1)
 	err := runIP(nil,
-		fmt.Sprintf("link add %s type veth peer name eth0 address %s netns %s", port, macOf(node), namespacePath(file)),
+		fmt.Sprintf("link add %s type veth peer name eth0 address %s netns /proc/%d/fd/%d", port, macOf(node), os.Getpid(), file.Fd()),
 		fmt.Sprintf("link set %s master %s up", port, bridgeOf(n.geography.Of(node))))
 	if err != nil {
 		return err
 	}
-	n.devices = append(n.devices, port)
 	lines := []string{"link set lo up", "addr add " + ipOf(node) + "/24 dev eth0", "link set eth0 up", n.neighbour(node, senders, macOf(senders))}
 	return runIP(file, append(lines, n.allNeighbours(node)...)...)
 }
@@ -120,20 +115,20 @@ func (n *namespaceNetwork) neighbour(node, other int, mac string) string {
 
 func (n *namespaceNetwork) deviceOf(node int) string {
 	if node == senders {
-		return bridgeOf(n.geography.OfSenders())
+		return bridgeOf(sendersSite)
 	}
 	return "eth0"
 }
 
 // Cut implements Network.
 func (n *namespaceNetwork) Cut(node int, others []int, way CutDirection) error {
-	n.gate.setBlocked(true, directionsOf(node, others, way)...)
+	n.gate.setBlocked(true, node, others, way)
 	return n.setNeighbours(node, others, way, func(int) string { return blackholeMAC })
 }
 
 // Heal implements Network.
 func (n *namespaceNetwork) Heal(node int, others []int) error {
-	n.gate.setBlocked(false, directionsOf(node, others, BothWays)...)
+	n.gate.setBlocked(false, node, others, BothWays)
 	return n.setNeighbours(node, others, BothWays, macOf)
 }
 
@@ -160,22 +155,18 @@ func (n *namespaceNetwork) setNeighbours(node int, others []int, way CutDirectio
 }
 
 // Close implements Network.
-func (n *namespaceNetwork) Close() (err error) {
+func (n *namespaceNetwork) Close() error {
 	for _, tap := range n.taps {
 		_ = tap.Close() // may be closed already
 	}
 	n.forwarding.Wait()
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	for _, device := range n.devices {
-		err = errors.Join(err, runIP(nil, "link del "+device))
-	}
-	n.devices = nil
 	for node, file := range n.files {
 		_ = file.Close() // the namespace ends with its last process
 		delete(n.files, node)
 	}
-	return err
+	return nil
 }
 
 // newNamespace returns a network namespace that lives as long as the file is open

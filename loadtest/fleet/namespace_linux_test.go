@@ -11,44 +11,32 @@ import (
 	"github.com/waystation/waystation/internal/testkit"
 )
 
-// TestNamespaces runs cutTest in a new network namespace. Without the rights for one, the error
-// must say so.
+// TestNamespaces runs each case of cutTest in a new network namespace.
 func TestNamespaces(t *testing.T) {
 	t.Setenv("TMPDIR", t.TempDir())
-	var out strings.Builder
-	code, err := RunInNamespace(t.Context(), []string{"cut-test"}, &out, &out)
-	if errors.Is(err, ErrNoNamespace) {
-		t.Logf("not here: %v", err)
-		return
-	}
-	if code != 0 || err != nil {
-		t.Fatalf("exit %d, %v\n%s", code, err, out.String())
+	for _, name := range []string{"nodes", "sites"} {
+		var out strings.Builder
+		code, err := RunInNamespace(t.Context(), []string{name}, name == "sites", &out, &out)
+		if errors.Is(err, ErrNoNamespace) {
+			t.Skip(err)
+		}
+		if code != 0 || err != nil {
+			t.Errorf("%s: exit %d, %v\n%s", name, code, err, out.String())
+		}
 	}
 }
 
-// cutTest cuts nodes off in each direction, and checks which nodes reach each other.
-func cutTest() int {
-	if err := cutAndLook(context.Background()); err != nil {
+// cutTest cuts nodes or sites off, and checks which nodes reach each other.
+func cutTest(name string) int {
+	cut := cutOff
+	if name == "sites" {
+		cut = loseSites
+	}
+	if err := cut(context.Background(), testkit.Must(os.MkdirTemp("", name))); err != nil {
 		fmt.Println(err)
 		return 1
 	}
 	return 0
-}
-
-func cutAndLook(ctx context.Context) error {
-	dir, err := os.MkdirTemp("", "cut")
-	if err != nil {
-		return err
-	}
-	defer func() { _ = os.RemoveAll(dir) }()
-	network, _, err := NewNetwork(dir, Geography{})
-	if err != nil {
-		return err
-	}
-	if err := cutOff(ctx, dir, network, oneWay); err != nil || CheckTaps() != nil {
-		return err
-	}
-	return loseSites(ctx, testkit.Must(os.MkdirTemp(dir, "sites")))
 }
 
 // oneWay checks in the neighbour tables which direction is blocked.

@@ -3,4 +3,4 @@
 package fleet
 
 // cutTest fails: only Linux has network namespaces.
-func cutTest() int { return 1 }
+func cutTest(string) int { return 1 }

@@ -1,9 +1,6 @@
 package fleet
 
-import (
-	"fmt"
-	"os"
-)
+import "os"
 
 // CutDirection is the direction in which a node's traffic with the other nodes is dropped.
 type CutDirection int
@@ -38,33 +35,8 @@ type Site struct {
 	Addresses Addresses
 	// GossipKeyFile is set for nodes in network namespaces, which do not listen on loopback.
 	GossipKeyFile string
-	// ProxyRoute is nil if the node connects to the others directly.
-	ProxyRoute *ProxyRoute
 	// namespace is the node's network namespace. It is nil if the node shares this process's namespace.
 	namespace *os.File
-}
-
-// NewNetwork returns a network that can cut nodes off, and a description of it. The network uses namespaces if
-// RunInNamespace started this process, and proxies otherwise. Its files are stored in the given folder.
-func NewNetwork(dir string, g Geography) (Network, string, error) {
-	if !InNamespace() {
-		n := newProxyNetwork()
-		n.geography = g
-		return n, "with proxies between them", nil
-	}
-	n, err := newNamespaces(dir, g)
-	if err != nil {
-		return nil, "", fmt.Errorf("make network namespaces: %w", err)
-	}
-	return n, "in separate network namespaces", nil
-}
-
-// namespacePath returns the path by which other processes can open a network namespace. It returns "" if the file is nil.
-func namespacePath(file *os.File) string {
-	if file == nil {
-		return ""
-	}
-	return fmt.Sprintf("/proc/%d/fd/%d", os.Getpid(), file.Fd())
 }
 
 // loopbackNetwork is a network that cannot be cut.

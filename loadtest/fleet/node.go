@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"path/filepath"
 	"sync"
@@ -30,7 +29,6 @@ type Node struct {
 
 	mu      sync.Mutex // held for the whole duration of a fault
 	process *process   // nil between a kill and the restart, and after Stop
-	leaving bool       // the node is being removed from the cluster, and may exit by itself
 	died    chan error // receives the reason for an unexpected exit, unless the channel is full
 
 	usageMu    sync.Mutex   // guards the fields below; separate from mu, so that Usage works during a fault
@@ -104,7 +102,7 @@ func (n *Node) watchExit(p *process) {
 	<-p.done
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.process != p || n.leaving {
+	if n.process != p {
 		return
 	}
 	select {
@@ -163,21 +161,6 @@ func (n *Node) WhileStopped(ctx context.Context, while func(dataDir string) erro
 	return time.Since(begin), err
 }
 
-// markLeaving makes an exit of the node expected from now on.
-func (n *Node) markLeaving() {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	n.leaving = true
-}
-
-// Drain shuts the node down cleanly and permanently, and waits for its exit.
-func (n *Node) Drain() error {
-	return n.ifUp(func() error {
-		defer n.log.Close()
-		return n.drain()
-	})
-}
-
 // drain asks the process to exit, and kills it after stopTimeout. The caller holds mu.
 func (n *Node) drain() error {
 	n.recordUsage()
@@ -193,8 +176,7 @@ func (n *Node) drain() error {
 		p.kill()
 		return fmt.Errorf("drain node %s: it did not end within %v\n%s", n.spec.Name, stopTimeout, n.LogTail())
 	}
-	// A removed node exits by itself, with an error status.
-	if p.err != nil && !n.leaving {
+	if p.err != nil {
 		return fmt.Errorf("drain node %s: %w\n%s", n.spec.Name, p.err, n.LogTail())
 	}
 	return nil
@@ -213,28 +195,6 @@ func (n *Node) Pause(ctx context.Context, d time.Duration) error {
 		return nil
 	})
 }
-
-// SlowDisk adds delay to each of the node's fsyncs, for d or until ctx ends.
-func (n *Node) SlowDisk(ctx context.Context, d, delay time.Duration) error {
-	return n.ifUp(func() error {
-		if err := n.setSyncDelay(delay); err != nil {
-			return err
-		}
-		cadence.Sleep(ctx, d)
-		return n.setSyncDelay(0)
-	})
-}
-
-func (n *Node) setSyncDelay(delay time.Duration) error {
-	if _, err := io.WriteString(n.process.stdin, SlowDiskCommand+delay.String()+"\n"); err != nil {
-		return fmt.Errorf("slow node %s: %w", n.spec.Name, err)
-	}
-	return nil
-}
-
-// SlowDiskCommand starts a line on a node's standard input. The rest of the line is the delay to
-// add to each fsync.
-const SlowDiskCommand = "slow "
 
 // Stop kills the node and waits for its exit. A second call does nothing. It does not drain the
 // node, because the test no longer needs its data.

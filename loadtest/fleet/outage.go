@@ -11,28 +11,19 @@ import (
 )
 
 // The methods in this file keep nodes down for as long as the caller wants. They must not run concurrently with each
-// other, with a fault or with a resize.
+// other or with a fault.
 
-// KillLast kills the last node and returns its name. The node stays down until RestartLast or
-// ReplaceLast.
+// KillLast kills the last node and returns its name. The node stays down until RestartKilled is called.
 func (f *Fleet) KillLast() string {
-	n := f.last()
+	n := f.nodes[len(f.nodes)-1]
 	_ = n.ifUp(func() error { n.kill(); return nil })
 	return n.Name()
-}
-
-// RestartLast starts the killed node with its data and addresses, and waits until it serves.
-func (f *Fleet) RestartLast(ctx context.Context) error {
-	n := f.last()
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return n.start(ctx)
 }
 
 // WhileEachIsKilled kills one node after the other, and calls the function while it is down. Every partition is fully replicated
 // again before the next kill.
 func (f *Fleet) WhileEachIsKilled(ctx context.Context, while func() error) error {
-	for _, n := range f.list() {
+	for _, n := range f.nodes {
 		_ = n.ifUp(func() error { n.kill(); return nil })
 		if err := cmp.Or(while(), f.RestartKilled(ctx)); err != nil {
 			return err
@@ -43,19 +34,19 @@ func (f *Fleet) WhileEachIsKilled(ctx context.Context, while func() error) error
 
 // KillAll kills all nodes. They stay down until RestartKilled is called.
 func (f *Fleet) KillAll() {
-	parallel.Each(f.list(), func(n *Node) error { return n.ifUp(func() error { n.kill(); return nil }) })
+	parallel.Each(f.nodes, func(n *Node) error { return n.ifUp(func() error { n.kill(); return nil }) })
 }
 
 // SetFlag changes the value of one of Spec.Flags. Each node uses it from its next start.
 func (f *Fleet) SetFlag(name, value string) {
-	for _, n := range f.list() {
+	for _, n := range f.nodes {
 		n.spec.Flags[slices.Index(n.spec.Flags, name)+1] = value
 	}
 }
 
 // RestartKilled starts the nodes that are down, and waits until every partition is fully replicated.
 func (f *Fleet) RestartKilled(ctx context.Context) error {
-	errs := parallel.Each(f.list(), func(n *Node) error {
+	errs := parallel.Each(f.nodes, func(n *Node) error {
 		n.mu.Lock()
 		defer n.mu.Unlock()
 		if n.process != nil {
@@ -69,32 +60,8 @@ func (f *Fleet) RestartKilled(ctx context.Context) error {
 	return f.waitDurable(ctx)
 }
 
-// WipeLast deletes the data folder of the killed node.
-func (f *Fleet) WipeLast() error { return f.last().wipe() }
-
-// ReplaceLast starts an empty node in place of the killed one, and waits until it serves. The
-// caller removes the killed node from the cluster.
-func (f *Fleet) ReplaceLast(ctx context.Context) error {
-	lost := f.last()
-	lost.Stop()
-	if err := f.add(ctx, f.len()-1); err != nil {
-		return err
-	}
-	used := lost.Usage()
-	used.RSSBytes = min(used.RSSBytes, 0) // the two nodes never ran at the same time
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.removedUsage = sumUsage(f.removedUsage, used)
-	return nil
-}
-
 // Wipe deletes the nodes' data folders and keeps their logs. Call it after Stop.
-func (f *Fleet) Wipe() error { return cmp.Or(parallel.Each(f.list(), (*Node).wipe)...) }
-
-func (f *Fleet) last() *Node {
-	nodes := f.list()
-	return nodes[len(nodes)-1]
-}
+func (f *Fleet) Wipe() error { return cmp.Or(parallel.Each(f.nodes, (*Node).wipe)...) }
 
 func (n *Node) wipe() error {
 	if err := os.RemoveAll(n.spec.DataDir); err != nil {

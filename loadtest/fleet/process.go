@@ -26,8 +26,6 @@ const NodeArgument = "node-process"
 type Spec struct {
 	Site
 	Name, Cluster, DataDir, Zone string
-	// Program is another build of this program, which the node then runs. If it is empty, the node runs this build.
-	Program string
 	// Join is the value of --join: "none", or gossip addresses.
 	Join string
 	// Replication is the number of replicas per partition.
@@ -41,19 +39,8 @@ type Spec struct {
 	HaltsInSplits bool
 	// LogBytes, if not 0, limits the node's raft logs.
 	LogBytes int64
-	// MemoryLimit is the process's GOMEMLIMIT. If it is empty, the variable is inherited.
-	MemoryLimit string
-	Security    Security
 	// Flags holds command-line flags, for programs that start their nodes through the command line. The load test does not use it.
 	Flags []string
-}
-
-// Security names the files with which a node guards its clients' ports.
-type Security struct {
-	// AdminKeyFile, if set, makes the node require keys.
-	AdminKeyFile string
-	// TLSCert and TLSKey, if set, make the node require TLS.
-	TLSCert, TLSKey string
 }
 
 // Loopback reports whether the node listens on loopback only.
@@ -89,8 +76,7 @@ func (a *Addresses) update(known Addresses) {
 // process is one operating-system process of a node.
 type process struct {
 	cmd *exec.Cmd
-	// stdin stays open while this program runs; the node stops when it is closed. Each line is a
-	// command: see SlowDiskCommand.
+	// stdin stays open while this program runs; the node stops when it is closed.
 	stdin io.WriteCloser
 	// done is closed when the process has exited. err is then its exit status.
 	done chan struct{}
@@ -107,12 +93,9 @@ func spawn(spec Spec, log *os.File) (*process, error) {
 	if err != nil {
 		return nil, fmt.Errorf("start node: %w", err)
 	}
-	p := &process{cmd: exec.Command(cmp.Or(spec.Program, self), NodeArgument, string(arg)), done: make(chan struct{})} //nolint:gosec // a build of itself
+	p := &process{cmd: exec.Command(self, NodeArgument, string(arg)), done: make(chan struct{})} //nolint:gosec // itself
 	p.cmd.Stdout, p.cmd.Stderr = log, log
 	p.cmd.SysProcAttr = ownProcessGroup()
-	if spec.MemoryLimit != "" {
-		p.cmd.Env = append(os.Environ(), "GOMEMLIMIT="+spec.MemoryLimit)
-	}
 	if p.stdin, err = p.cmd.StdinPipe(); err != nil {
 		return nil, fmt.Errorf("start node: %w", err)
 	}

@@ -22,10 +22,15 @@ var ErrNoNamespace = errors.New("no permission to create a network namespace")
 
 // RunInNamespace runs this program again with args in a new network namespace, and returns its exit
 // code. The test's network changes then cannot affect the machine. It returns ErrNoNamespace if the
-// user lacks the rights.
-func RunInNamespace(ctx context.Context, args []string, stdout, stderr io.Writer) (int, error) {
+// user lacks the rights, or, with withSites, cannot connect several sites.
+func RunInNamespace(ctx context.Context, args []string, withSites bool, stdout, stderr io.Writer) (int, error) {
 	if _, err := exec.LookPath("ip"); err != nil {
 		return 0, fmt.Errorf("%w: %w", ErrNoNamespace, err)
+	}
+	if withSites {
+		if err := checkTaps(); err != nil {
+			return 0, err
+		}
 	}
 	self, err := os.Executable()
 	if err != nil {

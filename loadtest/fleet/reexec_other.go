@@ -17,13 +17,11 @@ func InNamespace() bool { return false }
 var ErrNoNamespace = errors.New("this system has no network namespaces")
 
 // RunInNamespace always returns ErrNoNamespace on this system.
-func RunInNamespace(context.Context, []string, io.Writer, io.Writer) (int, error) {
+func RunInNamespace(context.Context, []string, bool, io.Writer, io.Writer) (int, error) {
 	return 0, ErrNoNamespace
 }
 
-// CheckTaps always returns ErrNoNamespace on this system.
-func CheckTaps() error { return ErrNoNamespace }
-
-func newNamespaces(string, Geography) (Network, error) { return nil, ErrNoNamespace }
+// NewNetwork always returns ErrNoNamespace on this system.
+func NewNetwork(string, Geography) (Network, error) { return nil, ErrNoNamespace }
 
 func startIn(_ *os.File, cmd *exec.Cmd) error { return cmd.Start() }

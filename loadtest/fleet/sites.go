@@ -13,6 +13,9 @@ import (
 // senders is the node index that stands for the load test's own process, which sends the packets. It is higher than any real node's index.
 const senders = 253
 
+// sendersSite is the site in which the senders and workers run.
+const sendersSite = 0
+
 // Geography assigns each node to a site, and holds the simulated links between the sites. The zero value means a single site.
 type Geography struct {
 	options.Sites
@@ -21,17 +24,9 @@ type Geography struct {
 
 func (g *Geography) siteOf(node int) int {
 	if node == senders {
-		return g.OfSenders()
+		return sendersSite
 	}
 	return g.Of(node)
-}
-
-// line returns the simulated one-way link that carries the traffic in the given direction, or nil if both ends are in one site.
-func (g *Geography) line(w direction) *link.Line {
-	if g.Mesh == nil {
-		return nil
-	}
-	return g.Mesh.Line(g.siteOf(w.from), g.siteOf(w.to))
 }
 
 // Mesh returns the simulated links between the sites.
@@ -41,11 +36,10 @@ func (f *Fleet) Mesh() *link.Mesh { return f.cfg.Geography.Mesh }
 // and CutLink may be called only from that function. Each of these three methods injects its fault, calls its own callback, and undoes
 // the fault after the given duration.
 func (f *Fleet) Alone(ctx context.Context, do func() error) error {
-	nodes := f.list()
-	if !f.reserveAll(ctx, nodes...) {
+	if !f.reserveAll(ctx, f.nodes...) {
 		return nil
 	}
-	defer f.release(nodes...)
+	defer f.release(f.nodes...)
 	return do()
 }
 
@@ -94,7 +88,7 @@ func (f *Fleet) heal(nodes, others []int) (err error) {
 
 // split returns the indexes of a site's nodes, and of all other nodes.
 func (f *Fleet) split(site int) (inside, outside []int) {
-	for node := range f.len() {
+	for node := range f.nodes {
 		if f.cfg.Geography.Of(node) == site {
 			inside = append(inside, node)
 		} else {
@@ -107,29 +101,16 @@ func (f *Fleet) split(site int) (inside, outside []int) {
 // endsIn returns the indexes of a site's nodes, plus the senders' index if the senders are in that site.
 func (f *Fleet) endsIn(site int) []int {
 	inside, _ := f.split(site)
-	if f.cfg.Geography.OfSenders() == site {
+	if site == sendersSite {
 		return append(inside, senders)
 	}
 	return inside
 }
 
 func (f *Fleet) nodesOf(site int) (nodes []*Node) {
-	all := f.list()
 	inside, _ := f.split(site)
 	for _, i := range inside {
-		nodes = append(nodes, all[i])
+		nodes = append(nodes, f.nodes[i])
 	}
 	return nodes
 }
-
-// PeakMemory returns the highest resident memory of any node in the site, in bytes, or 0 if unknown.
-func (f *Fleet) PeakMemory(site int) (most int64) {
-	for _, n := range f.nodesOf(site) {
-		most = max(most, n.Usage().RSSBytes)
-	}
-	return most
-}
-
-// Entrance returns a path for `nsenter --net`. The path leads to the network namespace of the site's first node. It is
-// "" if the nodes have no network namespaces.
-func (f *Fleet) Entrance(site int) string { return namespacePath(f.nodesOf(site)[0].spec.namespace) }

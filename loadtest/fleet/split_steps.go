@@ -73,7 +73,7 @@ func (f *Fleet) KillInSplit(ctx, life context.Context, step string, away time.Du
 		if waiting = cadence.Sleep(ctx, triggerPoll); !waiting {
 			_ = os.Remove(trigger) // fails if a node has just claimed it
 		}
-		for _, n := range f.list() {
+		for _, n := range f.nodes {
 			if os.Remove(claimFile(n.spec.DataDir)) == nil {
 				began(fmt.Sprintf("kill %s at the step %s", n.Name(), step))
 				return n.KillAndRestart(life, away)

@@ -84,7 +84,7 @@ func folderSize(dir string) (bytes int64) {
 
 // LargestMemory returns the current resident bytes of the node that has the most, or 0 if unknown.
 func (f *Fleet) LargestMemory() (most int64) {
-	for _, n := range f.list() {
+	for _, n := range f.nodes {
 		n.usageMu.Lock()
 		use, _ := host.ThisSystem().Process(n.runningPID) // zero if the node is down
 		n.usageMu.Unlock()
@@ -95,7 +95,7 @@ func (f *Fleet) LargestMemory() (most int64) {
 
 // LargestFolder returns the current size of the largest data folder.
 func (f *Fleet) LargestFolder() (most int64) {
-	for _, n := range f.list() {
+	for _, n := range f.nodes {
 		most = max(most, folderSize(n.spec.DataDir))
 	}
 	return most

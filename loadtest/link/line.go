@@ -1,8 +1,7 @@
 // Package link imitates the links between sites: their delay, loss and limited bandwidth.
 //
-// Start with line.go. A Line is one direction of one link, and a Mesh has the lines between all sites. With network namespaces,
-// tap_linux.go reads real Ethernet frames from the kernel and sends them over a line. Without network namespaces, the traffic passes
-// through a proxy, and stream.go delays the proxy's byte stream.
+// Start with line.go. A Line is one direction of one link, and a Mesh has the lines between all sites.
+// tap_linux.go reads real Ethernet frames from the kernel and sends them over a line.
 package link
 
 import (

@@ -1,12 +1,8 @@
 package link_test
 
 import (
-	"bytes"
-	"io"
-	"math/rand/v2"
 	"slices"
 	"testing"
-	"testing/iotest"
 	"time"
 
 	"github.com/waystation/waystation/internal/testkit"
@@ -59,18 +55,5 @@ func TestBandwidth(t *testing.T) {
 	arrived, took := send(newLine(t, options.Link{Bandwidth: 20_000}), 1000, 1000)
 	if n := len(arrived); n < 2 || n == 1000 || took < time.Duration(n)*50*time.Millisecond {
 		t.Errorf("%d of 1000 arrived after %v", n, took)
-	}
-}
-
-func TestStreamIsSlowedButComplete(t *testing.T) {
-	sent := make([]byte, 300_000)
-	_, _ = rand.NewChaCha8([32]byte{}).Read(sent)
-	begin := time.Now()
-	far, err := newLine(t, options.Link{RTT: 100 * time.Millisecond, Loss: 0.2, Bandwidth: 2e6}).Carry(t.Context(), iotest.DataErrReader(bytes.NewReader(sent)))
-	testkit.NoError(t, err)
-	defer far.Close()
-	got, err := io.ReadAll(far)
-	if took := time.Since(begin); err != nil || !bytes.Equal(got, sent) || took < 200*time.Millisecond {
-		t.Errorf("%d of %d bytes after %v: %v", len(got), len(sent), took, err)
 	}
 }

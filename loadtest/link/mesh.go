@@ -4,7 +4,6 @@ import (
 	"context"
 	"math/rand/v2"
 	"sync"
-	"time"
 
 	"github.com/waystation/waystation/internal/alarm"
 	"github.com/waystation/waystation/loadtest/options"
@@ -38,15 +37,6 @@ func NewMesh(links []options.Link, seed uint64) (*Mesh, error) {
 
 // Line returns the line from one site to another, or nil if both sites are the same.
 func (m *Mesh) Line(from, to int) *Line { return m.lines[[2]int{from, to}] }
-
-// Ping sends an empty packet from one site to another and back. The packet waits in the same queues as other traffic.
-// Unless it is lost, the callback receives the round-trip time. The callback must not block.
-func (m *Mesh) Ping(from, to int, answered func(time.Duration)) {
-	begin := time.Now()
-	m.Line(from, to).Send(0, func() {
-		m.Line(to, from).Send(0, func() { answered(time.Since(begin)) })
-	})
-}
 
 // Close stops the lines. It may be called twice.
 func (m *Mesh) Close() {

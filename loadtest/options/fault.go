@@ -22,8 +22,6 @@ const (
 	Partition FaultKind = "partition"
 	// PowerLoss kills all nodes at once and discards their unsynced data.
 	PowerLoss FaultKind = "powerloss"
-	// SlowDisk delays each fsync of a node.
-	SlowDisk FaultKind = "slowdisk"
 	// SiteLoss kills or cuts off all nodes of one site. Each repetition affects the next site.
 	SiteLoss FaultKind = "site"
 	// LinkCut cuts the link between two sites. Each repetition affects the next link.
@@ -37,15 +35,11 @@ type Fault struct {
 	Every time.Duration
 	// For is the fault's length. For a kill, it is how long the node stays down.
 	For time.Duration
-	// Delay is what a slow disk adds to each sync.
-	Delay time.Duration
 
 	// The field By selects how a site is lost: "kill" or "cut". If it is empty, the test uses both methods in turn.
 	By string
 	// OneWay cuts only one direction of a link at a time.
 	OneWay bool
-	// If Flap is set, the link alternates between down and up at this interval, for as long as the fault lasts.
-	Flap time.Duration
 	// If Only is set, the fault affects just the site or link with this name. Otherwise it affects all sites or links.
 	Only string
 	// Times, if set, is how often each variant of the fault (such as kill or cut) hits each site or link. The load lasts until the last fault ends.
@@ -55,11 +49,9 @@ type Fault struct {
 // HitsSites reports whether the fault is about sites rather than single nodes.
 func (f *Fault) HitsSites() bool { return f.Kind == SiteLoss || f.Kind == LinkCut }
 
-const defaultDelay = 20 * time.Millisecond
-
 // defaultLengths maps every kind of fault to its default duration. The parameter "for=" overrides the default.
 var defaultLengths = map[FaultKind]time.Duration{
-	Kill: 0, Pause: time.Second, Partition: 3 * time.Second, PowerLoss: 0, SlowDisk: 2 * time.Second, SiteLoss: 5 * time.Second, LinkCut: 5 * time.Second,
+	Kill: 0, Pause: time.Second, Partition: 3 * time.Second, PowerLoss: 0, SiteLoss: 5 * time.Second, LinkCut: 5 * time.Second,
 }
 
 // ParseFaults parses "kill:every=5s,pause:every=7s,for=2s". A parameter without a fault name
@@ -79,7 +71,7 @@ func ParseFaults(s string) ([]Fault, error) {
 		} else {
 			kind := FaultKind(name)
 			if _, known := defaultLengths[kind]; !known {
-				return nil, fmt.Errorf("fault %q: must be kill, pause, partition, powerloss, slowdisk, site or link", name)
+				return nil, fmt.Errorf("fault %q: must be kill, pause, partition, powerloss, site or link", name)
 			}
 			faults = append(faults, Fault{Kind: kind})
 		}
@@ -131,10 +123,6 @@ func (f *Fault) setDuration(key, value string) error {
 		f.Every = d
 	case key == "for" && f.Kind != PowerLoss:
 		f.For = d
-	case key == "delay" && f.Kind == SlowDisk:
-		f.Delay = d
-	case key == "flap" && f.Kind == LinkCut:
-		f.Flap = d
 	default:
 		return fmt.Errorf("fault %s: unknown parameter %q", f.Kind, key)
 	}
@@ -149,17 +137,8 @@ func (f *Fault) applyDefaults() error {
 		return fmt.Errorf("fault %s: needs every=, such as %s:every=5s", f.Kind, f.Kind)
 	}
 	f.For = cmp.Or(f.For, min(defaultLengths[f.Kind], f.Every/2))
-	if f.Kind == SlowDisk && f.Delay == 0 {
-		f.Delay = defaultDelay
-	}
 	if f.For >= f.Every {
 		return fmt.Errorf("fault %s: for= must be shorter than every=", f.Kind)
-	}
-	if f.Flap > 0 && f.Flap >= f.For {
-		return fmt.Errorf("fault %s: flap= must be shorter than for=, which is %v", f.Kind, f.For)
-	}
-	if f.Delay > time.Second {
-		return fmt.Errorf("fault %s: delay=%v must be at most 1s", f.Kind, f.Delay)
 	}
 	return nil
 }

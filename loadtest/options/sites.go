@@ -11,19 +11,16 @@ import (
 	"time"
 )
 
-// Sites spreads the local nodes over sites with slow links between them. The zero value is one site.
+// Sites spreads the local nodes over sites with slow links between them. The senders and workers run in the first site.
+// The zero value is one site.
 type Sites struct {
 	// Names lists the sites' names, which are also used as the nodes' zones.
 	Names []string
 	// These are the links' round-trip times, loss rates and bandwidths. Each list is empty, has one value for all links, or one per link.
 	RTT             []time.Duration
 	Loss, Bandwidth []float64
-	// Senders is the name of the site in which the senders and workers run. If it is empty, they run in the first site.
-	Senders string
 	// Prefer lists the preferred zones.
 	Prefer []string
-	// If Baseline is true, the test first runs without the links' delay, so that the two throughputs can be compared.
-	Baseline bool
 }
 
 // Link connects two sites. Its values apply to each direction.
@@ -43,9 +40,6 @@ func (s *Sites) Given() bool { return len(s.Names) > 0 }
 
 // Of returns the index of a node's site. Nodes and sites are numbered from 0.
 func (s *Sites) Of(node int) int { return node % max(1, len(s.Names)) }
-
-// OfSenders returns the site of the senders and workers.
-func (s *Sites) OfSenders() int { return max(0, slices.Index(s.Names, s.Senders)) }
 
 // Lossy reports whether any link drops packets at random.
 func (s *Sites) Lossy() bool {
@@ -72,13 +66,11 @@ func valueOf[T any](values []T, link int) (v T) {
 
 func (s *Sites) addFlags(fs *flag.FlagSet) {
 	name := func(text string) (string, error) { return text, nil }
-	fs.Func("sites", "`NAME,...` Spread the nodes over 2 to 5 sites, such as a,b,c, which become their zones. --nodes then defaults to one for each site. See above.", listOf(&s.Names, name))
-	fs.Func("rtt", "`DURATION,...` Round trip of the links between the sites, up to 400ms: one value for all, or one for each in the order a-b, a-c, b-c. Default: 0.", listOf(&s.RTT, parseRTT))
-	fs.Func("loss", "`PERCENT,...` Share of IP packets that the links drop in each direction, such as 1%. Listed like --rtt. Needs network namespaces. Default: 0.", listOf(&s.Loss, parseLoss))
-	fs.Func("bandwidth", "`RATE,...` Limit of the links in each direction, in Mbit or Gbit per second, such as 0,20Mbit,20Mbit. Listed like --rtt. Default: 0, which is unlimited.", listOf(&s.Bandwidth, parseBandwidth))
-	fs.Func("prefer", "`NAME,...` The sites in which the leaders should stand, in order. The load starts when they do. Default: no preference.", listOf(&s.Prefer, name))
-	fs.StringVar(&s.Senders, "senders-in", "", "`NAME` The site of the senders and workers. Default: the first.")
-	fs.BoolVar(&s.Baseline, "baseline", false, "Run the test first through the same links without --rtt, and report the ratio of the throughputs.")
+	fs.Func("sites", "`NAME,...` spread the nodes over 2 to 5 sites, such as a,b,c", listOf(&s.Names, name))
+	fs.Func("rtt", "`DURATION,...` round trip of all links between sites, or of a-b, a-c, b-c", listOf(&s.RTT, parseRTT))
+	fs.Func("loss", "`PERCENT,...` IP packets that the links drop, such as 1%", listOf(&s.Loss, parseLoss))
+	fs.Func("bandwidth", "`RATE,...` limit of the links, such as 0,20Mbit,1Gbit; 0 is none", listOf(&s.Bandwidth, parseBandwidth))
+	fs.Func("prefer", "`NAME,...` sites in which the leaders should stand, in order", listOf(&s.Prefer, name))
 }
 
 // listOf returns a flag parser that stores comma-separated values in the given list.
@@ -139,8 +131,8 @@ var siteName = regexp.MustCompile(`^[A-Za-z0-9._-]{1,32}$`)
 func (o *Options) validateSites(need rule) {
 	s := &o.Sites
 	if !s.Given() {
-		need(len(s.RTT)+len(s.Loss)+len(s.Bandwidth)+len(s.Prefer)+len(s.Senders) == 0 && !s.Baseline && !o.Has(SiteLoss) && !o.Has(LinkCut),
-			"--rtt, --loss, --bandwidth, --prefer, --senders-in, --baseline and the faults site and link need sites; add --sites a,b,c")
+		need(len(s.RTT)+len(s.Loss)+len(s.Bandwidth)+len(s.Prefer) == 0 && !o.Has(SiteLoss) && !o.Has(LinkCut),
+			"--rtt, --loss, --bandwidth, --prefer and the faults site and link need sites; add --sites a,b,c")
 		return
 	}
 	if len(s.Names) < 2 || len(s.Names) > maxSites {
@@ -160,11 +152,8 @@ func (o *Options) validateSites(need rule) {
 	for i, name := range s.Prefer {
 		need(slices.Contains(s.Names, name) && slices.Index(s.Prefer, name) == i, "--prefer %q: must be one of %s, each at most once", name, all)
 	}
-	need(s.Senders == "" || slices.Contains(s.Names, s.Senders), "--senders-in %q: must be one of %s", s.Senders, all)
 	need(o.Nodes >= len(s.Names), "--nodes %d: each of the %d sites needs a node", o.Nodes, len(s.Names))
-	need(o.Targets == "" && len(o.Grow) == 0 && o.Scenario.Name == "", "--sites: cannot be combined with --target, --grow or --scenario")
-	need(!s.Lossy() || o.Between != BetweenProxies, "--loss with --between proxies: a proxy cannot drop TCP packets; leave one of them out")
-	need(!s.Baseline || o.Rate == 0 && len(o.Faults) == 0 && !o.RollingRestart, "--baseline: compares closed loops without faults; leave --rate, --fault and --rolling-restart out")
+	need(o.Scenario.Name == "", "--sites: cannot be combined with --scenario")
 	o.validateSiteFaults(need)
 }
 
@@ -180,7 +169,7 @@ func (o *Options) validateSiteFaults(need rule) {
 		if !f.HitsSites() {
 			continue
 		}
-		need(len(o.Sites.Names) >= quorumNodes && o.Replication >= quorumNodes, "--fault %s: a majority survives only with three sites and three replicas; use --sites a,b,c and --replication 3", f.Kind)
+		need(len(o.Sites.Names) >= quorumNodes, "--fault %s: a majority survives only with three sites; use --sites a,b,c", f.Kind)
 		names := o.Sites.Names
 		if f.Kind == LinkCut {
 			names = o.Sites.linkNames()

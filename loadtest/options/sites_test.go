@@ -9,8 +9,8 @@ import (
 	"github.com/waystation/waystation/internal/testkit"
 )
 
-const allSiteFlags = "--sites a,b,c --rtt 20ms,80ms,90ms --loss 1% --bandwidth 0,8Mbit,1Gbit --senders-in b --prefer b,a " +
-	"--fault site:every=4s,by=cut,only=c,times=2,link:every=12s,way=one,flap=1s,only=a-c"
+const allSiteFlags = "--sites a,b,c --rtt 20ms,80ms,90ms --loss 1% --bandwidth 0,8Mbit,1Gbit --prefer b,a " +
+	"--fault site:every=4s,by=cut,only=c,times=2,link:every=12s,way=one,only=a-c"
 
 func TestSites(t *testing.T) {
 	o, err := Parse(strings.Fields(allSiteFlags), io.Discard)
@@ -20,34 +20,30 @@ func TestSites(t *testing.T) {
 	})
 	testkit.Equal(t, "faults", o.Faults, []Fault{
 		{Kind: SiteLoss, Every: 4 * time.Second, For: 2 * time.Second, By: "cut", Only: "c", Times: 2},
-		{Kind: LinkCut, Every: 12 * time.Second, For: 5 * time.Second, OneWay: true, Flap: time.Second, Only: "a-c"},
+		{Kind: LinkCut, Every: 12 * time.Second, For: 5 * time.Second, OneWay: true, Only: "a-c"},
 	})
-	testkit.Equal(t, "nodes, senders, fifth node", []int{o.Nodes, o.Sites.OfSenders(), o.Sites.Of(4)}, []int{3, 1, 1})
+	testkit.Equal(t, "nodes, fifth node", []int{o.Nodes, o.Sites.Of(4)}, []int{3, 1})
 }
 
 func TestSitesAreRefused(t *testing.T) {
 	for args, want := range map[string]string{
-		"--rtt 20ms":                                   "add --sites",
-		"--fault site:every=5s":                        "add --sites",
-		"--sites a":                                    "2 to 5 sites",
-		"--sites a,b,a":                                "its own name",
-		"--sites a,b,":                                 "its own name",
-		"--sites a,b,c --nodes 2":                      "needs a node",
-		"--sites a,b,c --rtt 1ms,2ms":                  "one for each of a-b, a-c, b-c",
-		"--sites a,b --rtt 20":                         "must be a duration",
-		"--sites a,b --loss 0.01":                      "percent sign",
-		"--sites a,b --loss NaN%":                      "0% to 20%",
-		"--sites a,b --bandwidth 10MB":                 "1Mbit to 100Gbit",
-		"--sites a,b --loss 1% --between proxies":      "cannot drop TCP packets",
-		"--sites a,b --prefer c":                       "one of a, b",
-		"--sites a,b --senders-in c":                   "one of a, b",
-		"--sites a,b --baseline --rate 5":              "closed loops",
-		"--sites a,b --scenario soak":                  "cannot be combined",
-		"--sites a,b --fault site:every=5s":            "three sites",
-		"--sites a,b,c --fault link:every=5s,only=a":   "one of a-b, a-c, b-c",
-		"--sites a,b,c --fault site:every=5s,by=fire":  "kill or cut",
-		"--sites a,b,c --fault site:every=5s,times=0":  "1 to 100",
-		"--sites a,b,c --fault link:every=5s,flap=10s": "shorter than for=",
+		"--rtt 20ms":                                  "add --sites",
+		"--fault site:every=5s":                       "add --sites",
+		"--sites a":                                   "2 to 5 sites",
+		"--sites a,b,a":                               "its own name",
+		"--sites a,b,":                                "its own name",
+		"--sites a,b,c --nodes 2":                     "needs a node",
+		"--sites a,b,c --rtt 1ms,2ms":                 "one for each of a-b, a-c, b-c",
+		"--sites a,b --rtt 20":                        "must be a duration",
+		"--sites a,b --loss 0.01":                     "percent sign",
+		"--sites a,b --loss NaN%":                     "0% to 20%",
+		"--sites a,b --bandwidth 10MB":                "1Mbit to 100Gbit",
+		"--sites a,b --prefer c":                      "one of a, b",
+		"--sites a,b --scenario soak":                 "cannot be combined",
+		"--sites a,b --fault site:every=5s":           "three sites",
+		"--sites a,b,c --fault link:every=5s,only=a":  "one of a-b, a-c, b-c",
+		"--sites a,b,c --fault site:every=5s,by=fire": "kill or cut",
+		"--sites a,b,c --fault site:every=5s,times=0": "1 to 100",
 	} {
 		if _, err := Parse(strings.Fields(args), io.Discard); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: %v, want it to say %q", args, err, want)

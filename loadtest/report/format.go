@@ -1,11 +1,9 @@
 package report
 
 import (
-	"fmt"
 	"math"
 	"slices"
 	"strconv"
-	"time"
 )
 
 // Count formats a rounded number with thousands separators: 98,412.
@@ -30,20 +28,6 @@ func Millis(ms float64) string {
 	}
 	return Count(ms)
 }
-
-// formatDuration formats milliseconds in a fitting unit: 10 µs, 5 ms, 2 s.
-func formatDuration(ms float64) string {
-	switch {
-	case ms < 1:
-		return fmt.Sprintf("%.3g µs", ms*1000)
-	case ms < 1000:
-		return fmt.Sprintf("%.3g ms", ms)
-	}
-	return fmt.Sprintf("%.4g s", ms/1000)
-}
-
-// seconds formats a duration in seconds, with one decimal.
-func seconds(d time.Duration) string { return strconv.FormatFloat(d.Seconds(), 'f', 1, 64) }
 
 // Median returns the median, or 0 if x is empty. It does not change x.
 func Median(x []float64) float64 {

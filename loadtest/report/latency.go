@@ -12,8 +12,7 @@ type Latency struct {
 	shards [latencyShards]latencyShard
 }
 
-// latencyShards reduces lock contention. A shard takes about 200 KiB, or 25 KiB in a coarse
-// Latency.
+// latencyShards reduces lock contention. A shard takes about 200 KiB.
 const latencyShards = 4
 
 type latencyShard struct {
@@ -27,26 +26,13 @@ const (
 	maxMicros = int64(time.Hour / time.Microsecond)
 )
 
-// The significant digits for a whole test and for one sample.
-const (
-	fineDigits   = 3
-	coarseDigits = 2
-)
-
-func newHistogram(digits int) *hdrhistogram.Histogram {
-	return hdrhistogram.New(minMicros, maxMicros, digits)
-}
+func newHistogram() *hdrhistogram.Histogram { return hdrhistogram.New(minMicros, maxMicros, 3) }
 
 // NewLatency returns an empty Latency with three significant digits.
-func NewLatency() *Latency { return newLatency(fineDigits) }
-
-// NewCoarseLatency returns an empty Latency with two significant digits, which is fast to Drain.
-func NewCoarseLatency() *Latency { return newLatency(coarseDigits) }
-
-func newLatency(digits int) *Latency {
+func NewLatency() *Latency {
 	l := &Latency{}
 	for i := range l.shards {
-		l.shards[i].hist = newHistogram(digits)
+		l.shards[i].hist = newHistogram()
 	}
 	return l
 }
@@ -72,45 +58,13 @@ type Quantiles struct {
 
 // Quantiles returns the quantiles of all recorded durations, or zeros if there are none.
 func (l *Latency) Quantiles() Quantiles {
-	all := newHistogram(fineDigits)
+	all := newHistogram()
 	for i := range l.shards {
 		s := &l.shards[i]
 		s.mu.Lock()
 		all.Merge(s.hist)
 		s.mu.Unlock()
 	}
-	return quantiles(all)
-}
-
-// Drain adds the recorded durations to each histogram and resets l.
-func (l *Latency) Drain(to ...*Histogram) {
-	for i := range l.shards {
-		s := &l.shards[i]
-		s.mu.Lock()
-		if s.hist.TotalCount() > 0 {
-			for _, other := range to {
-				other.hist.Merge(s.hist)
-			}
-			s.hist.Reset()
-		}
-		s.mu.Unlock()
-	}
-}
-
-// Histogram collects the durations drained from a Latency. It is not safe for concurrent use.
-type Histogram struct{ hist *hdrhistogram.Histogram }
-
-// NewHistogram returns an empty Histogram with the precision of NewCoarseLatency.
-func NewHistogram() *Histogram { return &Histogram{newHistogram(coarseDigits)} }
-
-// Take returns the quantiles, or zeros if the histogram is empty, and resets it.
-func (s *Histogram) Take() Quantiles {
-	q := quantiles(s.hist)
-	s.hist.Reset()
-	return q
-}
-
-func quantiles(all *hdrhistogram.Histogram) Quantiles {
 	if all.TotalCount() == 0 {
 		return Quantiles{}
 	}

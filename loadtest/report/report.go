@@ -1,5 +1,5 @@
 // Package report turns a load test's observations into figures and a verdict, and writes them as
-// text, JSON or an HTML page. Start with report.go. plot.go is the chart renderer.
+// text or JSON. Start with report.go.
 package report
 
 import (
@@ -39,9 +39,8 @@ type Report struct {
 	// Scenario is nil without --scenario.
 	Scenario *Scenario `json:"scenario,omitempty"`
 
-	// Timeline and Notes appear only on the HTML page.
-	Timeline Timeline `json:"-"`
-	Notes    []string `json:"-"`
+	// Notes go to standard error.
+	Notes []string `json:"-"`
 }
 
 // Figures holds a test's measurements.
@@ -156,18 +155,9 @@ func (r *Report) WriteJSON(w io.Writer) error {
 
 // WriteText writes the text report. worked is true if workers ran.
 func (r *Report) WriteText(w io.Writer, worked bool) error {
-	for _, row := range r.rows(worked) {
-		if _, err := fmt.Fprintf(w, "%-10s %s\n", row[0], row[1]); err != nil {
-			return fmt.Errorf("write report: %w", err)
-		}
-	}
-	return nil
-}
-
-// rows returns the name and the text of each line of the text report.
-func (r *Report) rows(worked bool) (rows [][2]string) {
+	var b strings.Builder
 	line := func(name, format string, args ...any) {
-		rows = append(rows, [2]string{name, fmt.Sprintf(format, args...)})
+		fmt.Fprintf(&b, "%-10s %s\n", name, fmt.Sprintf(format, args...))
 	}
 	line("sent", "%d: %d acknowledged, %d rejected, %d unknown; %d receipts marked duplicate",
 		r.Sent, r.Acked, r.Rejected, r.Unknown, r.Deduplicated)
@@ -192,7 +182,10 @@ func (r *Report) rows(worked bool) (rows [][2]string) {
 	}
 	line("promises", "%d lost, %d duplicated, %d reordered, %d stale lease tokens accepted", r.Lost, r.Duplicated, r.Reordered, r.StaleAccepted)
 	line("verdict", "%s (seed %d)", r.Verdict, r.Seed)
-	return rows
+	if _, err := io.WriteString(w, b.String()); err != nil {
+		return fmt.Errorf("write report: %w", err)
+	}
+	return nil
 }
 
 func (r *Report) usage() string {

@@ -12,26 +12,8 @@ type Scenario struct {
 	Figures map[string]float64 `json:"figures"`
 	// Missed lists the missed goals. Violated promises are not listed here.
 	Missed []string `json:"missed,omitempty"`
-	// Plots are drawn on the HTML page.
-	Plots []Plot `json:"plots,omitempty"`
 	// Lines are added to the text report.
 	Lines []string `json:"-"`
-}
-
-// Plot is a line chart.
-type Plot struct {
-	Title string `json:"title"`
-	// X and Y label the axes, with units. LogY makes the y axis logarithmic.
-	X      string   `json:"x"`
-	Y      string   `json:"y"`
-	LogY   bool     `json:"log_y,omitempty"`
-	Series []Series `json:"series"`
-}
-
-// Series is one line of a Plot. Its points are sorted by x.
-type Series struct {
-	Name   string       `json:"name"`
-	Points [][2]float64 `json:"points"`
 }
 
 // Set records a figure, rounded to three decimals.

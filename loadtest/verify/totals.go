@@ -1,8 +1,6 @@
 package verify
 
-import (
-	"github.com/waystation/waystation/internal/enum"
-)
+import "github.com/waystation/waystation/internal/enum"
 
 // Totals holds a test's packet counts and violations. Rare kinds of violation have no field in the JSON report, and
 // appear only in its verdict.
@@ -144,15 +142,4 @@ func (v *Verifier) Missing(worked bool, most int) (missing []Missing) {
 		}
 	}
 	return missing
-}
-
-// Unsettled returns the number of a repository's packets that are acknowledged but neither settled
-// nor dead.
-func (v *Verifier) Unsettled(r int) (n int) {
-	p := v.lock(r)
-	defer p.mu.Unlock()
-	for i := range p.records {
-		n += enum.Bit[int](p.records[i].isLost(true))
-	}
-	return n
 }

@@ -7,25 +7,20 @@ import (
 )
 
 // Synthetic is a stream of incompressible packets of one size, over
-// repositories that are drawn uniformly or by Zipf's law.
+// repositories that are drawn uniformly.
 type Synthetic struct {
 	repos []string
 	size  int
 	fill  *rand.ChaCha8
 	rng   *rand.PCG
-	zipf  *zipf
 }
 
-// NewSynthetic returns a stream of packets of size bytes over that many
-// repositories; the n-th one's weight is 1/n^skew.
-func NewSynthetic(repos, size int, skew float64, seed uint64) *Synthetic {
+// NewSynthetic returns a stream of packets of size bytes over that many repositories.
+func NewSynthetic(repos, size int, seed uint64) *Synthetic {
 	s := &Synthetic{size: size, rng: rand.NewPCG(seed, 1)}
 	s.repos = make([]string, repos)
 	for i := range s.repos {
 		s.repos[i] = fmt.Sprintf("repo-%06d", i)
-	}
-	if skew > 0 {
-		s.zipf = newZipf(repos, skew)
 	}
 	var key [32]byte
 	binary.BigEndian.PutUint64(key[:], seed)
@@ -40,11 +35,7 @@ func (s *Synthetic) Repos() []string { return s.repos }
 // earlier. With thousands of buffers in rotation nothing repeats within a compressor's window, and
 // generating new bytes would cost more than everything else.
 func (s *Synthetic) Next(buf []byte) (Packet, error) {
-	drawn := s.rng.Uint64()
-	repo := int(scale(uint32(drawn), uint32(len(s.repos))))
-	if s.zipf != nil {
-		repo = s.zipf.pick(uint32(drawn), float64(drawn>>32)/(1<<32))
-	}
+	repo := int(scale(uint32(s.rng.Uint64()), uint32(len(s.repos))))
 	if len(buf) == s.size && s.size >= MarkSize {
 		return Packet{Repo: repo, Content: buf, Writable: true}, nil
 	}

@@ -34,34 +34,3 @@ type Stream interface {
 	// an earlier Writable packet.
 	Next(buf []byte) (Packet, error)
 }
-
-// MapRepos wraps a stream, and replaces each packet's repository with the result of the given function.
-func MapRepos(s Stream, to func(repo int) int) Stream { return &mappedStream{s, to} }
-
-type mappedStream struct {
-	Stream
-	to func(repo int) int
-}
-
-// Next implements Stream.
-func (m *mappedStream) Next(buf []byte) (Packet, error) {
-	packet, err := m.Stream.Next(buf)
-	packet.Repo = m.to(packet.Repo)
-	return packet, err
-}
-
-// Together returns a stream that sends the given number of consecutive packets to each chosen
-// repository, like a commit that changes many files.
-func Together(s Stream, packets int) Stream {
-	if packets <= 1 {
-		return s
-	}
-	var sent, chosen int
-	return MapRepos(s, func(repo int) int {
-		if sent%packets == 0 {
-			chosen = repo
-		}
-		sent++
-		return chosen
-	})
-}

@@ -3,7 +3,6 @@ package workload
 import (
 	"bytes"
 	"compress/flate"
-	"math"
 	"os"
 	"path/filepath"
 	"slices"
@@ -59,7 +58,7 @@ func TestStreamsSumTheirContent(t *testing.T) {
 	source, err := OpenSource(dir, 1)
 	testkit.NoError(t, err)
 	source.files[0][2].content, source.files[0][2].sum = nil, 0
-	for _, s := range []Stream{source, NewSynthetic(1, MarkSize-1, 0, 1), NewSynthetic(1, 1024, 0, 1)} {
+	for _, s := range []Stream{source, NewSynthetic(1, MarkSize-1, 1), NewSynthetic(1, 1024, 1)} {
 		var buf []byte
 		for i := range uint32(3) {
 			p, err := s.Next(buf)
@@ -194,7 +193,7 @@ func TestSourceReadsWhatItDoesNotKeep(t *testing.T) {
 }
 
 func TestSynthetic(t *testing.T) {
-	a, b := NewSynthetic(10, 1024, 0, 7), NewSynthetic(10, 1024, 0, 7)
+	a, b := NewSynthetic(10, 1024, 7), NewSynthetic(10, 1024, 7)
 	var all []byte
 	for range 64 {
 		x, _ := a.Next(nil)
@@ -214,50 +213,13 @@ func TestSynthetic(t *testing.T) {
 	if packed.Len() < len(all)*95/100 {
 		t.Errorf("%d bytes compress to %d", len(all), packed.Len())
 	}
-	if x, _ := NewSynthetic(1, MarkSize-1, 0, 7).Next(nil); x.Writable {
+	if x, _ := NewSynthetic(1, MarkSize-1, 7).Next(nil); x.Writable {
 		t.Error("a mark has no room, yet it is said to")
 	}
 }
 
-func TestTogether(t *testing.T) {
-	one, s := NewSynthetic(1000, 64, 0, 7), Together(NewSynthetic(1000, 64, 0, 7), 5)
-	want := 0
-	for i := range 50 {
-		x, _ := one.Next(nil)
-		if i%5 == 0 {
-			want = x.Repo
-		}
-		if y, _ := s.Next(nil); y.Repo != want {
-			t.Fatalf("packet %d is of repository %d, want %d", i, y.Repo, want)
-		}
-	}
-}
-
-func TestSkew(t *testing.T) {
-	const draws, repos = 200_000, 50
-	for _, skew := range []float64{0, 0.5, 1, 2} {
-		s := NewSynthetic(repos, 0, skew, 3)
-		var got [repos]float64
-		for range draws {
-			item, _ := s.Next(nil)
-			got[item.Repo]++
-		}
-		total := 0.0
-		for i := range repos {
-			total += math.Pow(float64(i+1), -skew)
-		}
-		for i := range repos {
-			want := draws * math.Pow(float64(i+1), -skew) / total
-			// Six standard deviations: the seed is fixed, so this cannot flicker.
-			if math.Abs(got[i]-want) > 6*math.Sqrt(want)+1 {
-				t.Errorf("skew %v, repository %d: drawn %v times, want about %.0f", skew, i, got[i], want)
-			}
-		}
-	}
-}
-
 func BenchmarkSynthetic(b *testing.B) {
-	s := NewSynthetic(1000, 1024, 0, 1)
+	s := NewSynthetic(1000, 1024, 1)
 	first, _ := s.Next(nil)
 	buf := first.Content
 	b.ReportAllocs()

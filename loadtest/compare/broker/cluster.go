@@ -29,10 +29,6 @@ type Config struct {
 	Fsync bool
 	// MessageBytes is the largest message, without its headers.
 	MessageBytes int
-	// CompressRoutes compresses the traffic between the servers with S2.
-	CompressRoutes bool
-	// WebSocket connects the clients by WebSocket, with compression.
-	WebSocket bool
 }
 
 // Cluster is one server or several.
@@ -45,24 +41,20 @@ type Cluster struct {
 // Start starts the servers but does not wait until they answer: see Connect.
 func Start(cfg Config) (*Cluster, error) {
 	var ports []string
-	for range 3 * cfg.Nodes {
+	for range 2 * cfg.Nodes {
 		at, err := freeport.Addr()
 		if err != nil {
 			return nil, fmt.Errorf("find port: %w", err)
 		}
 		ports = append(ports, at)
 	}
-	clients, peers, sockets := ports[:cfg.Nodes], ports[cfg.Nodes:2*cfg.Nodes], ports[2*cfg.Nodes:]
+	clients, peers := ports[:cfg.Nodes], ports[cfg.Nodes:]
 	c := &Cluster{urls: map[string]string{}}
 	for i := range cfg.Nodes {
 		name := fmt.Sprintf("n%d", i+1)
 		file := filepath.Join(cfg.Dir, name+".conf")
 		text := configuration(cfg, name, clients[i], peers[i], peers)
 		c.urls[name] = "nats://" + clients[i]
-		if cfg.WebSocket {
-			text += fmt.Sprintf("websocket {\n  listen: %q\n  no_tls: true\n  compression: true\n}\n", sockets[i])
-			c.urls[name] = "ws://" + sockets[i]
-		}
 		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
 			return nil, errors.Join(fmt.Errorf("write configuration: %w", err), c.Stop())
 		}
@@ -118,11 +110,7 @@ func configuration(cfg Config, name, client, peer string, peers []string) string
 		for _, p := range peers {
 			fmt.Fprintf(&b, "    \"nats://%s\"\n", p)
 		}
-		b.WriteString("  ]\n")
-		if cfg.CompressRoutes {
-			b.WriteString("  compression: s2_fast\n")
-		}
-		b.WriteString("}\n")
+		b.WriteString("  ]\n}\n")
 	}
 	return b.String()
 }
@@ -135,7 +123,7 @@ const retryDelay = 20 * time.Millisecond
 func (c *Cluster) Connect(ctx context.Context, name string) (*nats.Conn, error) {
 	name = cmp.Or(name, "n1")
 	for {
-		conn, err := nats.Connect(c.urls[name], nats.MaxReconnects(0), nats.Compression(true)) // the compression option affects only WebSocket connections
+		conn, err := nats.Connect(c.urls[name], nats.MaxReconnects(0))
 		if err == nil {
 			return conn, nil
 		}

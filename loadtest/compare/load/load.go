@@ -32,6 +32,20 @@ const (
 	Fast Method = "fast ingest"
 )
 
+// Settings are the choices that affect JetStream's speed.
+type Settings struct {
+	Method Method
+	// Streams is the number of streams that share the repositories. The number of connections must be a multiple of it, so
+	// that each connection uses one stream and connects to that stream's leader.
+	Streams int
+	// Compress makes the sending application compress each packet of a workload with S2. The worker then decompresses it.
+	Compress bool
+	// AsyncPersist lets a stream with one replica acknowledge a message before the message is written to disk.
+	AsyncPersist bool
+	// If AckEvery is above 1, a worker sends one cumulative acknowledgement for that many messages.
+	AckEvery int
+}
+
 // Work describes the load.
 type Work struct {
 	Settings
@@ -170,9 +184,6 @@ func (r *testRun) streamConfig(i, nodes int) jetstream.StreamConfig {
 	cfg := jetstream.StreamConfig{
 		Name: streamName(i), Subjects: []string{fmt.Sprintf("packets.%d.>", i)}, Storage: jetstream.FileStorage, Replicas: nodes,
 		AllowAtomicPublish: r.Method == Atomic, AllowBatchPublish: r.Method == Fast,
-	}
-	if r.Compression == InStream {
-		cfg.Compression = jetstream.S2Compression
 	}
 	if r.AsyncPersist {
 		cfg.PersistMode = jetstream.AsyncPersistMode

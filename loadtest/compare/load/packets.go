@@ -120,10 +120,11 @@ func (p *packetSource) fillFromQueue(m *nats.Msg) bool {
 	mark{sent: cmp.Or(next.due, p.run.clock.now()), repo: next.Repo, number: p.numbers[next.Repo]}.put(id[:])
 	m.Subject, m.Data = p.subjects[next.Repo], next.Content
 	m.Header[nats.MsgIdHdr][0] = base64.RawURLEncoding.EncodeToString(id[:])
-	if p.run.Compression == InSender {
+	if p.run.Compress {
 		p.packed = s2.Encode(p.packed[:cap(p.packed)], next.Content)
 		// Copy the data, because the publish methods keep it until the receipt. Only fast ingest makes its own copy at once.
-		if m.Data = p.packed; p.run.Method != Fast {
+		m.Data = p.packed
+		if p.run.Method != Fast {
 			m.Data = bytes.Clone(p.packed)
 		}
 	}

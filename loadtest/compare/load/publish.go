@@ -109,19 +109,11 @@ func (r *testRun) publishAsync(ctx context.Context, js jetstream.JetStream, p *p
 	return nil
 }
 
-// batchOf returns how many packets to publish per receipt: as many as fit into BatchBytes, but at most the given number.
-func (r *testRun) batchOf(most int) int {
-	if r.BatchBytes == 0 {
-		return most
-	}
-	return min(most, max(1, r.BatchBytes/r.Size))
-}
-
 // publishAtomic publishes one batch at a time. Several smaller concurrent batches per connection
 // are slower, because each batch has a fixed cost.
 func (r *testRun) publishAtomic(ctx context.Context, js jetstream.JetStream, p *packetSource, m *meter) error {
 	const serverLimit = 1000 // messages in an atomic batch
-	batch := r.newMessages(min(r.batchOf(r.Window/r.Connections), serverLimit))
+	batch := r.newMessages(min(r.Window/r.Connections, serverLimit))
 	for more := true; more; more = r.waitForRoom(ctx) {
 		for _, msg := range batch {
 			if !p.fill(msg) {
@@ -153,7 +145,7 @@ func (r *testRun) publishFast(ctx context.Context, js jetstream.JetStream, p *pa
 	window := r.Window / r.Connections
 	failed := make(chan error, 1)
 	publisher, err := jetstreamext.NewFastPublisher(js,
-		jetstreamext.FastPublishFlowControl{Flow: uint16(r.batchOf(window / fastAcks)), MaxOutstandingAcks: fastAcks},
+		jetstreamext.FastPublishFlowControl{Flow: uint16(window / fastAcks), MaxOutstandingAcks: fastAcks},
 		jetstreamext.WithFastPublisherErrorHandler(func(err error) {
 			select {
 			case failed <- err:

@@ -1,7 +1,6 @@
 package load
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -62,9 +61,10 @@ func (r *testRun) startWorkers(ctx context.Context) (stop func() error, err erro
 func (w *worker) start(ctx context.Context, stream int) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, waitTimeout)
 	defer cancel()
-	credit := min(maxCredit, max(1, cmp.Or(w.run.PullBytes, maxCreditBytes)/w.run.Size))
+	credit := min(maxCredit, max(1, maxCreditBytes/w.run.Size))
 	cfg := jetstream.ConsumerConfig{Durable: "workers", AckPolicy: jetstream.AckExplicitPolicy, MaxAckPending: credit}
-	if w.ackEvery = max(1, min(w.run.AckEvery, credit/4)); w.ackEvery > 1 {
+	w.ackEvery = max(1, min(w.run.AckEvery, credit/4))
+	if w.ackEvery > 1 {
 		cfg.AckPolicy = jetstream.AckAllPolicy
 	}
 	w.consumer, err = w.run.streams[stream].CreateConsumer(ctx, cfg)
@@ -84,7 +84,7 @@ func (w *worker) handle(msg jetstream.Msg) {
 	if err == nil && (m.repo >= len(w.lastNumber) || m.number != w.lastNumber[m.repo]+1) {
 		err = fmt.Errorf("repository %d: number %d came out of order", m.repo, m.number)
 	}
-	if err == nil && w.run.Compression == InSender {
+	if err == nil && w.run.Compress {
 		w.unpacked, err = s2.Decode(w.unpacked[:cap(w.unpacked)], msg.Data())
 	}
 	if err == nil {

@@ -62,19 +62,17 @@ type load struct {
 	groups int64
 	// backlog is the number of messages that the clients keep in the queue.
 	backlog int64
-	// limit is the number of messages after which the clients empty the queue and return.
-	limit int64
 
 	url, bodies             string
 	size                    int
 	sent, deleted, receives atomic.Int64
 }
 
-// work runs one client until ctx ends, or until all messages up to the limit are deleted.
+// work runs one client until ctx ends.
 func (l *load) work(ctx context.Context, c *client) (err error) {
 	defer c.http.CloseIdleConnections()
-	for err == nil && l.deleted.Load() < l.limit {
-		if sent := l.sent.Load(); sent >= l.limit || sent-l.deleted.Load() >= l.backlog {
+	for err == nil {
+		if sent := l.sent.Load(); sent-l.deleted.Load() >= l.backlog {
 			err = l.receiveAndDelete(ctx, c)
 		} else if l.sent.CompareAndSwap(sent, sent+batch) {
 			err = l.send(ctx, c, sent)

@@ -8,7 +8,6 @@ import (
 	"errors"
 	"flag"
 	"fmt"
-	"math"
 	"os"
 	"os/signal"
 	"strings"
@@ -31,7 +30,6 @@ const (
 type options struct {
 	waystation, elasticMQ        string
 	rounds, clients, size        int
-	forget                       int64
 	javaWarmup, warmup, duration time.Duration
 }
 
@@ -45,14 +43,9 @@ func main() {
 	flag.DurationVar(&o.javaWarmup, "java-warmup", 40*time.Second, "load ElasticMQ for `DURATION` before the first row")
 	flag.DurationVar(&o.warmup, "warmup", 3*time.Second, "run each row for `DURATION` before measuring, once its backlog is complete")
 	flag.DurationVar(&o.duration, "duration", 15*time.Second, "measure each row for `DURATION`")
-	flag.Int64Var(&o.forget, "forget", 0, "instead, measure a node's data folder before and after `N` message groups")
 	flag.Parse()
-	run := o.compare
-	if o.forget > 0 {
-		run = o.measureFolder
-	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	err := run(ctx)
+	err := o.compare(ctx)
 	stop()
 	if err != nil {
 		fmt.Fprintf(os.Stderr, "compare-sqs: %v\n", err)
@@ -112,7 +105,7 @@ func (o options) printRows(ctx context.Context, peer *server, groups, backlog in
 
 // measure runs a load on a new queue, deletes the queue, and returns the table's cells.
 func (o options) measure(ctx context.Context, s *server, groups, backlog int64, duration time.Duration) (cells string, err error) {
-	l := &load{groups: groups, backlog: backlog, limit: math.MaxInt64}
+	l := &load{groups: groups, backlog: backlog}
 	err = o.whileLoaded(ctx, s, l, func(ctx context.Context) {
 		for l.deleted.Load() == 0 && cadence.Sleep(ctx, 10*time.Millisecond) {
 			// No client receives before the backlog is complete.
@@ -157,36 +150,4 @@ func (o options) whileLoaded(ctx context.Context, s *server, l *load, meanwhile 
 		return fmt.Errorf("%s: %w", s.name, err)
 	}
 	return ctx.Err()
-}
-
-// measureFolder passes one message through each of many groups, and prints the size of the data folder until they are forgotten.
-func (o options) measureFolder(ctx context.Context) error {
-	const dedupWindow, settled = 5 * time.Minute, 2 * time.Minute
-	node, err := startWaystation(ctx, o.waystation)
-	if err != nil {
-		return err
-	}
-	defer node.stop()
-	row := func(when string, state, log int64) { fmt.Printf("| %s | %d | %d |\n", when, state>>10, log>>10) }
-	fmt.Println("| when | state, KiB | log, KiB |\n|---|---|---|")
-	row("before", node.size("state"), node.size("log"))
-	l := &load{groups: o.forget, backlog: smallBacklog, limit: o.forget}
-	return o.whileLoaded(ctx, node, l, func(ctx context.Context) {
-		var state, peakState, peakLog int64
-		loaded, changed := time.Now(), time.Now()
-		for time.Since(loaded) < dedupWindow+settled || time.Since(changed) < settled && time.Since(loaded) < time.Hour {
-			if !cadence.Sleep(ctx, time.Second) {
-				return
-			}
-			if l.deleted.Load() < l.limit {
-				loaded = time.Now()
-			}
-			if now := node.size("state"); now != state {
-				state, changed = now, time.Now()
-			}
-			peakState, peakLog = max(peakState, state), max(peakLog, node.size("log"))
-		}
-		row("peak", peakState, peakLog)
-		row(fmt.Sprint(time.Since(loaded).Round(time.Second), " after ", l.deleted.Load(), " groups"), state, node.size("log"))
-	})
 }

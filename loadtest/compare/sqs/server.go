@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"net"
 	"os"
 	"os/exec"
@@ -74,17 +73,6 @@ func start(ctx context.Context, name string, command func(dir string, at [4]stri
 func (s *server) cpu() time.Duration {
 	use, _ := host.ThisSystem().Process(s.cmd.Process.Pid) // zero on systems other than Linux
 	return use.CPU
-}
-
-// size returns the bytes in a part of a node's data folder.
-func (s *server) size(part string) (bytes int64) {
-	_ = filepath.Walk(filepath.Join(s.dir, "data", part), func(_ string, info fs.FileInfo, _ error) error {
-		if info != nil && !info.IsDir() { // the node deletes files meanwhile
-			bytes += info.Size()
-		}
-		return nil
-	})
-	return bytes
 }
 
 func (s *server) stop() {

@@ -4,8 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
-	"testing"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/waystation/waystation/internal/parallel"
@@ -14,8 +14,6 @@ import (
 	"github.com/waystation/waystation/loadtest/options"
 )
 
-func TestSitesThroughProxies(t *testing.T) { testkit.NoError(t, loseSites(t.Context(), t.TempDir())) }
-
 const siteRTT = 30 * time.Millisecond
 
 // loseSites checks which nodes are reachable while a link or a site is cut. Nodes 0 and 3 are in the senders' site.
@@ -23,7 +21,7 @@ func loseSites(ctx context.Context, dir string) error {
 	g := Geography{Sites: options.Sites{Names: []string{"a", "b", "c"}, RTT: []time.Duration{siteRTT}}}
 	g.Mesh = testkit.Must(link.NewMesh(g.Links(), 1))
 	defer g.Mesh.Close()
-	network, _, err := NewNetwork(dir, g)
+	network, err := NewNetwork(dir, g)
 	if err != nil {
 		return err
 	}
@@ -56,29 +54,23 @@ func loseSites(ctx context.Context, dir string) error {
 }
 
 // checkReach checks that traffic passes in exactly the expected directions. An echo between sites must take at least the link's
-// round trip. With proxies, the senders are not checked, because their traffic bypasses the proxies.
+// round trip.
 func checkReach(f *Fleet, want map[direction]bool) error {
-	var ways []direction
-	for w := range want {
-		if w.from != senders || InNamespace() {
-			ways = append(ways, w)
-		}
-	}
-	return errors.Join(parallel.Each(ways, func(w direction) error {
-		within, to, begin := 300*time.Millisecond, f.list()[w.to].spec.peer(), time.Now()
+	return errors.Join(parallel.Each(slices.Collect(maps.Keys(want)), func(w direction) error {
+		within, to, begin := 300*time.Millisecond, f.nodes[w.to].spec.Addresses.Peer, time.Now()
 		if want[w] {
 			within = time.Minute
 		}
 		var reached bool
 		if w.from == senders {
-			reached = echo(to, within, new(net.Dialer).DialContext) == nil
+			reached = echo(to, within) == nil
 		} else {
-			got, err := get(f.list()[w.from].spec.Addresses.HTTP, "/reach?within="+within.String()+"&to="+to)
+			got, err := get(f.nodes[w.from].spec.Addresses.HTTP, "/reach?within="+within.String()+"&to="+to)
 			if reached = got == "reached"; err != nil {
 				return err
 			}
 		}
-		if took := time.Since(begin); reached != want[w] || reached && f.cfg.Geography.line(w) != nil && took < siteRTT {
+		if took := time.Since(begin); reached != want[w] || reached && f.cfg.Geography.siteOf(w.from) != f.cfg.Geography.siteOf(w.to) && took < siteRTT {
 			return fmt.Errorf("%d to %d: reached %v after %v", w.from, w.to, reached, took)
 		}
 		return nil

@@ -5,7 +5,26 @@ import (
 	"fmt"
 	"strings"
 	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
+
+// createGroup creates the load's consumer group. Its workers have no filter, so they do not create it, and a scenario may
+// publish before they start. On a --target, other groups would finish the first packets, which deletes them.
+func (r *testRun) createGroup(ctx context.Context) error {
+	settings := &waystationv1.GroupSettings{}
+	if r.o.Scenario.Stateful {
+		settings.Stateful = new(true)
+	}
+	err := r.raw.createGroup(ctx, "", r.names.group, settings)
+	if status.Code(err) == codes.PermissionDenied {
+		return fmt.Errorf("%w; the load test creates and deletes its own group: use a key with admin, or --phases publish", err)
+	}
+	return err
+}
 
 // cleanupTimeout limits the wait for an unresponsive target at the end of a test.
 const cleanupTimeout = 5 * time.Second

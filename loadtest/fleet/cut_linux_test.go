@@ -9,20 +9,24 @@ import (
 )
 
 // cutOff cuts the first of three nodes off in each direction, and checks which nodes reach each
-// other. cut, if not nil, makes further checks during each cut.
-func cutOff(ctx context.Context, dir string, network Network, cut func(nodes []*Node, way CutDirection) error) error {
+// other.
+func cutOff(ctx context.Context, dir string) error {
+	network, err := NewNetwork(dir, Geography{})
+	if err != nil {
+		return err
+	}
 	f, err := Start(ctx, Config{Dir: dir, Nodes: 3, Spec: Spec{Cluster: "good", Replication: 3}, Network: network})
 	if err != nil {
 		return err
 	}
 	defer f.Stop()
-	nodes := f.list()
+	nodes := f.nodes
 	reaches := func(from, to int, want bool) (bool, error) {
 		within := time.Minute // a reachable node answers eventually
 		if !want {
 			within = 700 * time.Millisecond
 		}
-		got, err := get(nodes[from].spec.Addresses.HTTP, "/reach?within="+within.String()+"&to="+nodes[to].spec.peer())
+		got, err := get(nodes[from].spec.Addresses.HTTP, "/reach?within="+within.String()+"&to="+nodes[to].spec.Addresses.Peer)
 		return got == "reached", err // this process must always reach the nodes
 	}
 	look := func(when string, want bool) error {
@@ -43,7 +47,7 @@ func cutOff(ctx context.Context, dir string, network Network, cut func(nodes []*
 	if err := look("before", true); err != nil {
 		return err
 	}
-	// An echo needs both directions, so only cut can check that a single direction is blocked.
+	// An echo needs both directions, so only oneWay can check that a single direction is blocked.
 	for _, way := range []CutDirection{BothWays, Inbound, Outbound} {
 		if err := network.Cut(0, []int{1, 2}, way); err != nil {
 			return err
@@ -51,10 +55,8 @@ func cutOff(ctx context.Context, dir string, network Network, cut func(nodes []*
 		if err := look("cut, "+way.String(), false); err != nil {
 			return err
 		}
-		if cut != nil {
-			if err := cut(nodes, way); err != nil {
-				return err
-			}
+		if err := oneWay(nodes, way); err != nil {
+			return err
 		}
 		if err := network.Heal(0, []int{1, 2}); err != nil {
 			return err
