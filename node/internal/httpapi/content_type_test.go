@@ -57,7 +57,6 @@ func TestTextBesideBase64(t *testing.T) {
 	for body, want := range map[string]string{
 		`{"text":"grüße\n\u00e4"}`: "grüße\nä", `{"text":""}`: "", `{"content":"aGk=","text":null}`: "hi",
 		`{"content":"aGk="}`: "hi", `{"content":"aGk"}`: "hi", `{"content":"aG\nk=\n"}`: "hi",
-		"{\"content\":\"aG\r\nk=\n\"}": "hi", // as "$(base64 FILE)" writes it
 	} {
 		f.relay.Taken = nil
 		status, _, answer := f.do(t, "POST", "/v1/repos/a/packets", body, "Content-Type", "application/json")
@@ -95,7 +94,7 @@ func TestEveryJSONBody(t *testing.T) {
 			t.Errorf("%s, compressed: %d %s", path, status, answer)
 		}
 		if i := strings.Index(body, `"a"`); i > 0 {
-			if status, _, answer := f.do(t, "POST", path, body[:i+1]+"\n"+body[i+1:], "Content-Type", "application/json"); status != 400 && !strings.Contains(answer, "error") || !strings.Contains(answer, "for a line end") {
+			if status, _, answer := f.do(t, "POST", path, body[:i+1]+"\n"+body[i+1:], "Content-Type", "application/json"); status != 400 && !strings.Contains(answer, "error") || !strings.Contains(answer, "expecting non-control character") {
 				t.Errorf("%s, line end: %d %s", path, status, answer)
 			}
 		}

@@ -2,7 +2,6 @@ package httpapi
 
 import (
 	"encoding/json"
-	"regexp"
 	"strings"
 	"testing"
 	"unicode/utf8"
@@ -14,7 +13,7 @@ import (
 )
 
 // FuzzJSON: any input is either accepted or refused with a field name. Accepted input is valid
-// JSON, apart from its encoding and leading zeros, and has the values that encoding/json reads.
+// JSON, apart from its encoding, and has the values that encoding/json reads.
 func FuzzJSON(f *testing.F) {
 	for _, seed := range []string{
 		`{"packets":[{"repo_id":"a\u00e4\ud83d\ude00\n","content":"aGk=","metadata":{"k":"v"},"position":{"producer":"p","epoch":"1","sequence":2}}]}`,
@@ -42,13 +41,10 @@ func FuzzJSON(f *testing.F) {
 	})
 }
 
-// JSON forbids leading zeros, but released versions accept them, so scripts may rely on that.
-var leadingZeros = regexp.MustCompile(`([:,\[]\s*)0+(\d)`)
-
 func check(t *testing.T, body []byte, fault *refuse.Refusal) {
 	t.Helper()
 	switch {
-	case fault == nil && !json.Valid(leadingZeros.ReplaceAll(plaintext.UTF8(body), []byte("$1$2"))):
+	case fault == nil && !json.Valid(plaintext.UTF8(body)):
 		t.Fatalf("accepted what is no JSON: %q", body)
 	case fault != nil && (fault.Field == "" || fault.Message == ""):
 		t.Fatalf("%q: refused without a reason: %+v", body, fault)

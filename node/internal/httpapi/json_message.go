@@ -1,7 +1,6 @@
 package httpapi
 
 import (
-	"bytes"
 	"errors"
 	"math"
 	"math/bits"
@@ -109,7 +108,7 @@ func (r *jsonReader) value(k *apijson.Key, f protoreflect.FieldDescriptor, empty
 		return protoreflect.ValueOfUint32(r.percent())
 	case format == waystationv1.JsonField_SIZE:
 		return protoreflect.ValueOfUint64(r.byteSize())
-	case format == waystationv1.JsonField_TEXT_OR_NUMBER && '0' <= r.peek() && r.peek() <= '9':
+	case format == waystationv1.JsonField_TEXT_OR_NUMBER && r.peek() == '0':
 		return protoreflect.ValueOfString(padFraction(r.digits()))
 	case f.Kind() == protoreflect.StringKind:
 		return protoreflect.ValueOfString(r.text())
@@ -166,12 +165,10 @@ func (r *jsonReader) count(size int, parse func(string) (uint64, error)) uint64 
 	if r.peek() != '"' {
 		return r.number(size)
 	}
-	start := r.offset
 	text := r.text()
 	n, err := parse(text)
 	if errors.Is(err, apijson.ErrCount) || bits.Len64(n) > size {
-		r.offset = start
-		return r.number(size) // parse again, to get an error that states the allowed range
+		return r.parseNumber(text, size) // its error states the allowed range
 	}
 	if err != nil {
 		r.fail("%.40q: %v", text, err)
@@ -182,8 +179,12 @@ func (r *jsonReader) count(size int, parse func(string) (uint64, error)) uint64 
 // settingDuration reads the duration of a setting. It refuses "", which is probably an unset variable. If "" were
 // read as 0s, it would turn off a group's time to live.
 func (r *jsonReader) settingDuration() *durationpb.Duration {
-	if r.peek() == '"' && bytes.HasPrefix(r.data[r.offset:], []byte(`""`)) {
+	if r.null() {
+		return durationpb.New(0)
+	}
+	text := r.text()
+	if text == "" {
 		r.fail(`is empty: give a duration such as "90s", or leave the field out`)
 	}
-	return durationpb.New(r.duration())
+	return durationpb.New(r.parseDuration(text))
 }

@@ -3,10 +3,14 @@ package httpapi
 import (
 	"bytes"
 	"cmp"
-	"encoding/json"
+	"errors"
 	"fmt"
+	"io"
 	"slices"
 	"strings"
+	"unicode/utf8"
+
+	"github.com/go-json-experiment/json/jsontext"
 
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/internal/plaintext"
@@ -15,16 +19,14 @@ import (
 	"github.com/waystation/waystation/node/internal/api"
 )
 
-// jsonReader parses a request's JSON. encoding/json is not used, because it replaces invalid UTF-8
-// with U+FFFD, ignores the case of keys, and cannot say which element of a list is wrong. This
-// reader also decodes content directly from the body.
+// jsonReader reads a request from the tokens of jsontext. encoding/json is not used, because it replaces invalid UTF-8
+// with U+FFFD, ignores the case of keys, and cannot say which element of a list is wrong.
 //
 // The first error is kept in the field err, and ends all parsing loops. A JSON null is treated as an absent field. This file parses
 // the structure. json_values.go and json_string.go parse the values. packet.go and json_requests.go parse the requests that have
 // their own readers, and json_message.go parses all other requests.
 type jsonReader struct {
-	data      []byte
-	offset    int
+	in        *jsontext.Decoder
 	path      []pathElement
 	err       *refuse.Refusal
 	malformed bool // err is a syntax error, not an invalid value
@@ -44,11 +46,14 @@ func readJSON(body []byte, visit func(r *jsonReader)) *refuse.Refusal {
 	if wire.CheckEncoding(1, body) == nil { // JSON never starts with gzip's magic number
 		return refuse.Invalid("body", "is compressed with gzip: send the JSON as it is")
 	}
-	r := &jsonReader{data: plaintext.UTF8(body)}
+	if len(body) > 0 && body[0] >= utf8.RuneSelf { // spares the usual body a copy
+		body = plaintext.UTF8(body)
+	}
+	// The reader refuses duplicates and invalid UTF-8 itself, so that they fail only one element of a list.
+	r := &jsonReader{in: jsontext.NewDecoder(bytes.NewBuffer(body), jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))}
 	visit(r)
-	r.skipSpace()
-	if r.err == nil && r.offset < len(r.data) {
-		r.failSyntax("nothing more")
+	if rest := bytes.TrimLeft(body[r.in.InputOffset():], " \t\r\n"); len(rest) > 0 {
+		r.fail("is not valid JSON at byte %d: want nothing more", len(body)-len(rest))
 	}
 	return r.err
 }
@@ -82,7 +87,6 @@ func (r *jsonReader) fail(format string, args ...any) {
 	if r.err == nil {
 		r.err = refuse.Invalid(cmp.Or(r.fieldPath(), "body"), fmt.Sprintf(format, args...))
 	}
-	r.offset = len(r.data)
 }
 
 // failWith records err as the error of the current JSON value. It does nothing if err is nil.
@@ -99,46 +103,53 @@ func (r *jsonReader) failAt(key, message string) {
 	r.pop()
 }
 
-func (r *jsonReader) failSyntax(want string) {
-	r.malformed = r.malformed || r.err == nil
-	r.fail("is not valid JSON at byte %d: want %s", r.offset, want)
-}
-
-func (r *jsonReader) skipSpace() {
-	for r.offset < len(r.data) {
-		switch r.data[r.offset] {
-		case ' ', '\t', '\r', '\n':
-			r.offset++
-		default:
-			return
-		}
+// failSyntax records an error of the decoder. It ignores nil, and the EOF of an empty body, for which the caller says what it wants.
+func (r *jsonReader) failSyntax(err error) {
+	if err == nil || errors.Is(err, io.EOF) || r.err != nil {
+		return
 	}
-}
-
-// peek skips white space and returns the next byte, or 0 at the end.
-func (r *jsonReader) peek() byte {
-	r.skipSpace()
-	if r.offset < len(r.data) {
-		return r.data[r.offset]
+	r.malformed = true
+	at := r.in.InputOffset()
+	if syntax, ok := errors.AsType[*jsontext.SyntacticError](err); ok {
+		at, err = syntax.ByteOffset, syntax.Err
 	}
-	return 0
+	r.fail("is not valid JSON at byte %d: %v", at, err)
 }
 
-func (r *jsonReader) consume(c byte) bool {
-	if r.peek() != c {
+// peek returns the kind of the next token, or 0 after an error.
+func (r *jsonReader) peek() jsontext.Kind {
+	if r.err != nil {
+		return 0
+	}
+	kind := r.in.PeekKind()
+	if kind == 0 {
+		r.skipToken() // records the error
+	}
+	return kind
+}
+
+func (r *jsonReader) skipToken() {
+	_, err := r.in.ReadToken()
+	r.failSyntax(err)
+}
+
+// raw reads a value as it is written. The bytes are valid until the next read.
+func (r *jsonReader) raw() []byte {
+	value, err := r.in.ReadValue()
+	r.failSyntax(err)
+	return value
+}
+
+// consume skips the next token if it is of the given kind.
+func (r *jsonReader) consume(kind jsontext.Kind) bool {
+	if r.peek() != kind {
 		return false
 	}
-	r.offset++
+	r.skipToken()
 	return true
 }
 
-func (r *jsonReader) null() bool {
-	if r.peek() == 'n' && bytes.HasPrefix(r.data[r.offset:], []byte("null")) {
-		r.offset += len("null")
-		return true
-	}
-	return false
-}
+func (r *jsonReader) null() bool { return r.consume('n') }
 
 // maxObjectKeys limits the keys of an object. Some objects allow any key, and the check for
 // duplicates is quadratic.
@@ -153,16 +164,13 @@ func (r *jsonReader) object(visit func(key string)) {
 		r.fail("want a JSON object")
 		return
 	}
-	if r.consume('}') {
-		return
-	}
 	var seen []string
-	for r.err == nil {
+	for !r.consume('}') && r.err == nil {
 		if len(seen) == maxObjectKeys {
 			r.fail("has more than %d keys, the most that are allowed", maxObjectKeys)
 			return
 		}
-		key := r.key()
+		key := r.quoted()
 		r.push(key)
 		if slices.Contains(seen, key) {
 			r.fail("is given twice: leave one of them out")
@@ -172,31 +180,7 @@ func (r *jsonReader) object(visit func(key string)) {
 			visit(key)
 		}
 		r.pop()
-		if !r.nextElement('}', "a comma or }") {
-			return
-		}
 	}
-}
-
-// key reads a key and its colon.
-func (r *jsonReader) key() string {
-	key := r.quoted()
-	if !r.consume(':') && r.err == nil {
-		r.failSyntax("a colon")
-	}
-	return key
-}
-
-// nextElement consumes a comma or the closing byte, and reports whether another element follows.
-func (r *jsonReader) nextElement(end byte, want string) bool {
-	switch {
-	case r.err != nil || r.consume(end):
-		return false
-	case r.consume(','):
-		return true
-	}
-	r.failSyntax(want)
-	return false
 }
 
 // array calls visit for each element, and fails if there are more than limit. visit must read the
@@ -209,10 +193,7 @@ func (r *jsonReader) array(limit int, visit func()) {
 		r.fail("want a JSON list")
 		return
 	}
-	if r.consume(']') {
-		return
-	}
-	for i := 0; r.err == nil; i++ {
+	for i := 0; !r.consume(']') && r.err == nil; i++ {
 		r.path = append(r.path, pathElement{index: i})
 		if i == limit {
 			r.fail("is one too many: at most %d are allowed in one request; split it", limit)
@@ -220,27 +201,25 @@ func (r *jsonReader) array(limit int, visit func()) {
 		}
 		visit()
 		r.pop()
-		if !r.nextElement(']', "a comma or ]") {
-			return
-		}
 	}
 }
 
 // independentElement reads a list element that gets its own result. If the element has an invalid
 // value, it returns that error, and reading continues after the element.
 func (r *jsonReader) independentElement(visit func()) *refuse.Refusal {
-	begin := r.offset
+	depth, begin, path := r.in.StackDepth(), r.in.InputOffset(), r.path
 	visit()
-	if r.err == nil || r.malformed {
-		return nil
-	}
-	element := json.NewDecoder(bytes.NewReader(r.data[begin:]))
-	var whole json.RawMessage
-	if valid := element.Decode(&whole) == nil; !valid { // r.err then fails the whole request
-		return nil
-	}
 	fault := r.err
-	r.err, r.offset = nil, begin+int(element.InputOffset())
+	if fault == nil || r.malformed {
+		return nil
+	}
+	r.err, r.path = nil, path
+	for r.err == nil && (r.in.InputOffset() == begin || r.in.StackDepth() > depth) {
+		r.skipToken()
+	}
+	if r.err != nil { // a syntax error fails the whole request
+		return nil
+	}
 	return fault
 }
 

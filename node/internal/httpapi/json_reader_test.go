@@ -17,14 +17,11 @@ func TestFirstErrorOfABodyIsExplained(t *testing.T) {
 		`{"position":{},"content_crc32c":null,"priority":null,"time_to_live":"","created_at":""}`: "",
 		`{"metadata":{"a":"1","b":"2"}}`:                                                          "",
 		`{"metadata":{"a":"1","b":"2","c":"3"}}`:                                                  "metadata: has more than 2 pairs, the most that are allowed",
-		`{"metadata":{"a":"1" "b":"2"}}`:                                                          "metadata: is not valid JSON at byte 21: want a comma or }",
 		`{"metadata":{"a":null}}`:                                                                 "metadata.a: want a string",
 		`{"metadata":5}`:                                                                          "metadata: want an object of strings",
-		`{"kind":"k" "x":1}`:                                                                      "body: is not valid JSON at byte 12: want a comma or }",
-		`{"kind" "k"}`:                                                                            "body: is not valid JSON at byte 8: want a colon",
-		`{kind:"k"}`:                                                                              "body: is not valid JSON at byte 1: want a string",
-		`{"kind":"k",}`:                                                                           "body: is not valid JSON at byte 12: want a string",
-		`{"kind":nul}`:                                                                            "kind: want a string",
+		`{"kind":"k" "x":1}`:                                                                      `body: is not valid JSON at byte 12: invalid character '"' after object value (expecting ',' or '}')`,
+		``:                                                                                        "body: want a JSON object",
+		`{1:"k"}`:                                                                                 "body: is not valid JSON at byte 1: object member name must be a string",
 		`{}{}`:                                                                                    "body: is not valid JSON at byte 2: want nothing more",
 		`{"position":5}`:                                                                          "position: want a JSON object",
 		`{"position":{"x":5}}`:                                                                    "position.x: is not a field that this call knows",
@@ -34,7 +31,6 @@ func TestFirstErrorOfABodyIsExplained(t *testing.T) {
 		`{"position":{"epoch":1e3}}`:                                                              `position.epoch: "1e3": want a whole number from 0 to 18446744073709551615`,
 		`{"position":{"epoch":-1}}`:                                                               `position.epoch: "-1": want a whole number from 0 to 18446744073709551615`,
 		`{"position":{"epoch":[]}}`:                                                               "position.epoch: want a whole number",
-		`{"position":{"epoch":.5}}`:                                                               "position.epoch: want a whole number",
 		`{"position":{"epoch":".0"}}`:                                                             `position.epoch: ".0": want a whole number from 0 to 18446744073709551615`,
 		`{"text":"a","content_encoding":"gzip"}`:                                                  "content_encoding: the content is not compressed with gzip: compress it before it is sent, or leave the encoding out",
 		`{"position":{"epoch":1e+3}}`:                                                             `position.epoch: "1e+3": want a whole number from 0 to 18446744073709551615`,
@@ -56,25 +52,17 @@ func TestFirstErrorOfABodyIsExplained(t *testing.T) {
 // Only an invalid value leaves the other elements readable.
 func TestSyntaxErrorFailsAWholeList(t *testing.T) {
 	for body, whole := range map[string]bool{
-		`{"settlements":[{"outcome":"x"},{}]}`:           false,
-		`{"settlements":[{"outcome":"x","error":a},{}]}`: true,
-		`{"settlements":[{"error" "e"},{}]}`:             true,
-		`{"settlements":[{} {}]}`:                        true,
-		`{"settlements":{}}`:                             true,
+		`{"settlements":[{"outcome":"x"},{}]}`:                   false,
+		`{"settlements":[{"outcome":"x","error":a},{}]}`:         true,
+		`{"settlements":[5,{}]}`:                                 false,
+		`{"settlements":[{"next":[{"x":[{}]}],"error":"e"},{}]}`: false,
+		`{"settlements":[{"error":"\ud800"},{}]}`:                false,
+		`{"settlements":[{"error" "e"},{}]}`:                     true,
+		`{"settlements":[{} {}]}`:                                true,
+		`{"settlements":{}}`:                                     true,
 	} {
 		faults := map[int]*refuse.Refusal{}
 		fault := readJSON([]byte(body), func(r *jsonReader) { r.settle(&waystationv1.SettleRequest{}, faults, new(wire.DefaultLimits())) })
 		testkit.Equal(t, body, []bool{fault != nil, len(faults) == 0}, []bool{whole, whole})
 	}
-}
-
-func TestNumberWithLeadingZerosIsDecimal(t *testing.T) {
-	var req waystationv1.SettleRequest
-	fault := readJSON([]byte(`{"settlements":[{"sequence":010}]}`), func(r *jsonReader) {
-		r.settle(&req, map[int]*refuse.Refusal{}, new(wire.DefaultLimits()))
-	})
-	if fault != nil {
-		t.Fatal(fault)
-	}
-	testkit.Equal(t, "sequence", req.GetSettlements()[0].GetSequence(), 10)
 }

@@ -39,8 +39,8 @@ func TestEveryFormOfBase64IsRead(t *testing.T) {
 		testkit.Equal(t, text, string(got), want)
 	}
 	for text, want := range map[string]string{
-		`"+_8="`: "is not valid base64", `"aGl="`: "is not valid base64", `5`: "want a string of base64", `"aG\qk"`: "unknown escape",
-		"\"aG\tk\"": "control characters", `"aGk`: "the end of a string",
+		`"+_8="`: "is not valid base64", `"aGl="`: "is not valid base64", `5`: "want a string of base64", `"aG\qk"`: "invalid escape",
+		"\"aG\tk\"": "non-control character", `"aGk`: "unexpected EOF",
 	} {
 		if fault := readJSON([]byte(text), func(r *jsonReader) { r.base64Bytes("text") }); fault == nil || !strings.Contains(fault.Message, want) {
 			t.Errorf("%s: %v, want %q", text, fault, want)

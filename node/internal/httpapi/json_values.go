@@ -1,10 +1,10 @@
 package httpapi
 
 import (
-	"bytes"
 	"strings"
 	"time"
 
+	"github.com/go-json-experiment/json/jsontext"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/waystation/waystation/internal/days"
@@ -34,15 +34,12 @@ func (r *jsonReader) stringMap(pairs int) map[string]string {
 		return nil
 	}
 	m := make(map[string]string)
-	if r.consume('}') {
-		return m
-	}
-	for r.err == nil {
+	for !r.consume('}') && r.err == nil {
 		if len(m) == pairs {
 			r.fail("has more than %d pairs, the most that are allowed", pairs)
 			break
 		}
-		key := r.key()
+		key := r.quoted()
 		r.push(key)
 		if _, ok := m[key]; ok {
 			r.fail("is given twice: leave one of them out")
@@ -54,9 +51,6 @@ func (r *jsonReader) stringMap(pairs int) map[string]string {
 			m[key] = r.quoted()
 		}
 		r.pop()
-		if !r.nextElement('}', "a comma or }") {
-			break
-		}
 	}
 	return m
 }
@@ -66,7 +60,10 @@ func (r *jsonReader) number(bits int) uint64 {
 	if r.null() {
 		return 0
 	}
-	text := r.digits()
+	return r.parseNumber(r.digits(), bits)
+}
+
+func (r *jsonReader) parseNumber(text string, bits int) uint64 {
 	if r.err != nil {
 		return 0
 	}
@@ -79,18 +76,15 @@ func (r *jsonReader) number(bits int) uint64 {
 }
 
 func (r *jsonReader) digits() string {
-	switch c := r.peek(); {
-	case c == '"':
+	switch r.peek() {
+	case jsontext.KindString:
 		return r.quoted()
-	case c == '-', c >= '0' && c <= '9':
-		begin := r.offset
-		for r.offset < len(r.data) && strings.IndexByte("+-.eE0123456789", r.data[r.offset]) >= 0 {
-			r.offset++
-		}
-		return string(r.data[begin:r.offset])
+	case jsontext.KindNumber:
+		return string(r.raw())
+	default:
+		r.fail("want a whole number")
+		return ""
 	}
-	r.fail("want a whole number")
-	return ""
 }
 
 func (r *jsonReader) uint64() uint64 { return r.number(64) }
@@ -99,13 +93,10 @@ func (r *jsonReader) uint32() uint32 { return uint32(r.number(32)) }
 
 // bool reads true, false, or null for false.
 func (r *jsonReader) bool() bool {
-	for _, word := range []string{"true", "false"} {
-		if r.peek() == word[0] && bytes.HasPrefix(r.data[r.offset:], []byte(word)) {
-			r.offset += len(word)
-			return word == "true"
-		}
+	if r.consume('t') {
+		return true
 	}
-	if !r.null() {
+	if !r.consume('f') && !r.null() {
 		r.fail("want true or false")
 	}
 	return false
@@ -122,8 +113,9 @@ func (r *jsonReader) enum(names ...string) uint8 {
 }
 
 // duration reads "3.5s", "250ms", "1h30m" or "7d".
-func (r *jsonReader) duration() time.Duration {
-	text := r.text()
+func (r *jsonReader) duration() time.Duration { return r.parseDuration(r.text()) }
+
+func (r *jsonReader) parseDuration(text string) time.Duration {
 	if r.err != nil || text == "" {
 		return 0
 	}

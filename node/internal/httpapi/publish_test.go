@@ -134,7 +134,7 @@ func TestJSONPacket(t *testing.T) {
 		{`{"content":`, "content"},
 		{``, "body"},
 		{`{`, "body"},
-		{`{"a" 1}`, "body"},
+		{`{"kind" 1}`, "kind"},
 	} {
 		status, _, body := f.do(t, "POST", "/v1/repos/acme/api/packets", x.body, "Content-Type", "application/json")
 		if status != 400 || !strings.Contains(body, `"code":"INVALID_ARGUMENT","field":"`+x.field+`"`) {
