@@ -11,6 +11,7 @@ import (
 
 	"github.com/waystation/waystation/internal/command"
 	"github.com/waystation/waystation/internal/days"
+	"github.com/waystation/waystation/internal/protocol/apijson"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
@@ -51,7 +52,7 @@ func auditTime(flag, text string) (*timestamppb.Timestamp, error) {
 	if ago, err := days.Parse(strings.TrimPrefix(text, "-")); err == nil {
 		return timestamppb.New(time.Now().Add(-ago)), nil
 	}
-	at, err := time.Parse(time.RFC3339Nano, text)
+	at, err := apijson.ParseTime(text)
 	if err != nil {
 		return nil, command.Usagef("audit: --%s %q: want a duration before now, such as 2h or 90d, or a time such as 2026-12-01T08:00:00Z", flag, text)
 	}

@@ -16,6 +16,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/waystation/waystation/client"
+	"github.com/waystation/waystation/internal/protocol/apijson"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	"github.com/waystation/waystation/internal/protocol/wire"
 	"github.com/waystation/waystation/node/backup/deadfile"
@@ -127,19 +128,19 @@ func explainJSON(err error) error {
 	return fmt.Errorf("%s: has a JSON %s: want %s", strings.TrimPrefix(x.Field, "Line."), x.Value, cmp.Or(want, "text in double quotes"))
 }
 
-// parseCreatedAt reads RFC 3339, and the forms with a space that databases and scripts write. A time without a zone is UTC, as in an export.
+// parseCreatedAt reads the time of an exported line. An export's times are in UTC, so this one may lack its zone.
 func parseCreatedAt(text string) (time.Time, error) {
 	if text == "" {
 		return time.Time{}, nil
 	}
-	for _, zone := range []string{"Z07:00", "", "Z0700", "Z07", " Z07:00", " Z0700", " UTC", " -0700 MST"} {
-		for _, separator := range []string{"T", " "} {
-			if at, err := time.Parse(time.DateOnly+separator+time.TimeOnly+zone, strings.ToUpper(strings.TrimSpace(text))); err == nil {
-				return at, nil
-			}
-		}
+	at, err := apijson.ParseTime(text)
+	if err != nil {
+		at, err = apijson.ParseTime(text + "Z")
 	}
-	return time.Time{}, fmt.Errorf("created_at: %.40q: want a time such as 2026-12-01T08:00:00Z or 2026-12-01 08:00:00", text)
+	if err != nil {
+		return at, fmt.Errorf("created_at: %.40q: want a time such as 2026-12-01T08:00:00Z or 2026-12-01 09:00:00+01:00", text)
+	}
+	return at, nil
 }
 
 // checkFields refuses a line that has neither content nor text, or that has a field twice, of which

@@ -17,6 +17,7 @@ import (
 	"github.com/waystation/waystation/client"
 	"github.com/waystation/waystation/internal/cadence"
 	"github.com/waystation/waystation/internal/command"
+	"github.com/waystation/waystation/internal/protocol/apijson"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
@@ -46,7 +47,7 @@ func timerFlags(fs *pflag.FlagSet) (read func(*client.Packet) error) {
 		case *name != "" && fs.NArg() > 1:
 			return command.Usagef("send: --timer names one packet, and there are %d files: each would replace the one before", fs.NArg())
 		case hasAt:
-			if p.TimerAt, err = time.Parse(time.RFC3339Nano, *at); err != nil || p.TimerAt.UTC().Year() <= 1970 {
+			if p.TimerAt, err = apijson.ParseTime(*at); err != nil || p.TimerAt.UTC().Year() <= 1970 {
 				return command.Usagef("send: --at %q: want a time after 1970 with its zone, such as 2026-12-01T08:00:00Z; for a duration, use --in", *at)
 			}
 		}

@@ -12,10 +12,15 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
+// ParseTime reads every time that a user gives: RFC 3339, which may have a space instead of the T. The zone is required.
+func ParseTime(text string) (time.Time, error) {
+	return time.Parse(time.RFC3339, strings.Replace(strings.ToUpper(text), " ", "T", 1))
+}
+
 // ParseSeekTime sets the time of req from "now", "earliest", a time in RFC 3339, or a time relative to
 // now such as "-2h". The cluster resolves relative times by its own clock.
 func ParseSeekTime(text string, req *waystationv1.SeekGroupRequest) error {
-	at, timeErr := time.Parse(time.RFC3339Nano, text)
+	at, timeErr := ParseTime(text)
 	offset, offsetErr := days.Parse(text)
 	switch {
 	case text == "now":

@@ -38,3 +38,14 @@ func FuzzParseSeekTime(f *testing.F) {
 		}
 	})
 }
+
+func TestTimeMayHaveASpaceButNeedsAZone(t *testing.T) {
+	for text, valid := range map[string]bool{
+		"2026-12-01T08:00:00Z": true, "2026-12-01 08:00:00Z": true, "2026-12-01 09:00:00.000+01:00": true, "2026-12-01t08:00:00z": true,
+		"2026-12-01 08:00:00": false, "2026-12-01T09:00:00 01:00": false, "2026-12-01": false, "": false,
+	} {
+		if at, err := ParseTime(text); (err == nil) != valid || valid && at.Unix() != 1796112000 {
+			t.Errorf("%q: %v, %v", text, at, err)
+		}
+	}
+}

@@ -186,7 +186,7 @@ func parseStart(text string) (start repository.Start, atMs int64, ok bool) {
 			return s, 0, true
 		}
 	}
-	t, err := time.Parse(time.RFC3339Nano, text)
+	t, err := apijson.ParseTime(text)
 	at := t.Add(time.Millisecond - time.Nanosecond).UnixMilli()
 	return repository.StartTime, at, err == nil && at >= 0
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/internal/days"
+	"github.com/waystation/waystation/internal/protocol/apijson"
 	"github.com/waystation/waystation/internal/protocol/httpmeta"
 	"github.com/waystation/waystation/internal/protocol/wire"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
@@ -203,7 +204,7 @@ func parsePacketHeader(name, value string, p *wire.PacketFields) (err error) {
 			return refuse.Invalid("timer_in", noTime)
 		}
 	case "Timer-At":
-		if p.TimerAt, err = time.Parse(time.RFC3339Nano, value); err != nil {
+		if p.TimerAt, err = apijson.ParseTime(value); err != nil {
 			return refuse.Invalid("timer_at", fmt.Sprintf("%.40q: want a time such as 2027-03-01T08:00:00Z", value))
 		}
 		if p.TimerAt.IsZero() {

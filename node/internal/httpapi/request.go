@@ -164,7 +164,7 @@ func parseBool(field, value string) (bool, error) {
 }
 
 func parseTime(field, value string) (time.Time, error) {
-	t, err := time.Parse(time.RFC3339Nano, value)
+	t, err := apijson.ParseTime(value)
 	if err != nil {
 		return t, refuse.Invalid(field, fmt.Sprintf(`%.40q: want a time such as "2026-01-31T12:00:00Z"`, value))
 	}
