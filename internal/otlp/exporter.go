@@ -1,17 +1,17 @@
 // Package otlp exports traces to an OpenTelemetry collector. It is used by nodes, and by the CLI commands that send or process
-// packets. settings.go reads the OTEL_ variables, exporter.go queues and sends spans, and tracer.go makes a node's spans.
+// packets. settings.go selects the collector, exporter.go queues and sends spans, and tracer.go makes a node's spans.
 package otlp
 
 import (
 	"context"
 	"fmt"
 	"log/slog"
+	"net/url"
 	"strings"
 	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
-	"go.opentelemetry.io/otel"
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/exporters/otlp/otlptrace"
 	"go.opentelemetry.io/otel/exporters/otlp/otlptrace/otlptracegrpc"
@@ -19,7 +19,6 @@ import (
 	"go.opentelemetry.io/otel/sdk/resource"
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
 	"go.opentelemetry.io/otel/trace"
-	"google.golang.org/grpc/credentials"
 
 	"github.com/waystation/waystation/internal/metric"
 	"github.com/waystation/waystation/internal/version"
@@ -30,8 +29,6 @@ const (
 	flushTimeout = 2 * time.Second
 	// warnEvery is the minimum time between two warnings about failed exports.
 	warnEvery = time.Minute
-	// notExported is the warning that is logged if a setting turns tracing off.
-	notExported = "no spans are exported"
 )
 
 // Config configures an Exporter. The Exporter also reads the process's OTEL_ environment variables.
@@ -48,10 +45,12 @@ type Config struct {
 
 // Exporter sends spans in batches. Recording a span never waits for the collector. If the queue is full, the span is dropped and counted.
 type Exporter struct {
-	settings settings
-	logger   *slog.Logger
-	provider *sdktrace.TracerProvider
-	queued   atomic.Int64 // the number of spans that wait for export
+	endpoint  string
+	queueSize int
+	sampling  trace.Tracer // its spans never end, so they are not exported
+	logger    *slog.Logger
+	provider  *sdktrace.TracerProvider
+	queued    atomic.Int64 // the number of spans that wait for export
 
 	flushing  context.Context // cancelled when Close stops waiting for the collector
 	abandon   context.CancelFunc
@@ -67,44 +66,47 @@ func Open(c Config) (*Exporter, error) {
 	if err := e.registerMetrics(c.Registerer); err != nil {
 		return nil, err
 	}
-	s, ok := readSettings(c.Endpoint, c.Logger)
-	if !ok {
-		return nil, nil
+	endpoint, err := collector(c.Endpoint)
+	var wire *otlptrace.Exporter
+	if endpoint != nil {
+		logSDKErrors(c.Logger)
+		wire, err = otlptrace.New(context.Background(), newClient(c, *endpoint))
 	}
-	// Replace the SDK's global error handler. The default bypasses our logger, and repeats our own warnings about invalid variables.
-	otel.SetErrorHandler(otel.ErrorHandlerFunc(func(err error) { c.Logger.Debug("OpenTelemetry", slog.Any("error", err)) }))
-	wire, err := otlptrace.New(context.Background(), newClient(&s, c.NoRetries))
 	if err != nil {
-		c.Logger.Warn(notExported, slog.Any("error", err), slog.String("remedy", "check the variables "+exporterPrefix+"*"))
+		c.Logger.Warn("no spans are exported", slog.Any("error", err), slog.String("remedy", "check the OTEL_ variables"))
+	}
+	if wire == nil {
 		return nil, nil
 	}
-	e.settings = s
+	e.endpoint = endpoint.String()
 	e.flushing, e.abandon = context.WithCancel(context.Background())
-	batches := sdktrace.NewBatchSpanProcessor(countingExporter{wire, e}, sdktrace.WithMaxQueueSize(s.queue),
-		sdktrace.WithMaxExportBatchSize(s.batch), sdktrace.WithBatchTimeout(s.delay), sdktrace.WithExportTimeout(s.deadline))
-	e.provider = sdktrace.NewTracerProvider(sdktrace.WithResource(describe(c)), sdktrace.WithSampler(s.sampler),
+	batches := sdktrace.NewBatchSpanProcessor(countingExporter{wire, e}, e.boundBatches)
+	e.provider = sdktrace.NewTracerProvider(sdktrace.WithResource(describe(c)),
 		sdktrace.WithIDGenerator(idGenerator{}), sdktrace.WithSpanProcessor(boundedQueue{batches, e}))
-	c.Logger.Info("exporting traces", slog.String("endpoint", s.url.String()), slog.Bool("grpc", s.grpc))
+	e.sampling = e.provider.Tracer("sampling")
+	c.Logger.Info("exporting traces", slog.String("endpoint", e.endpoint))
 	return e, nil
 }
 
-func newClient(s *settings, noRetries bool) otlptrace.Client {
-	if s.grpc {
-		options := []otlptracegrpc.Option{otlptracegrpc.WithEndpointURL(s.url.String()), otlptracegrpc.WithTimeout(s.timeout)}
-		if noRetries {
+// newClient passes the endpoint to the SDK only if it is the flag's.
+func newClient(c Config, endpoint url.URL) otlptrace.Client {
+	if strings.EqualFold(exporterVariable("PROTOCOL"), "grpc") {
+		var options []otlptracegrpc.Option
+		if c.NoRetries {
 			options = append(options, otlptracegrpc.WithRetry(otlptracegrpc.RetryConfig{}))
 		}
-		if s.tls != nil {
-			options = append(options, otlptracegrpc.WithTLSCredentials(credentials.NewTLS(s.tls)))
+		if c.Endpoint != "" {
+			options = append(options, otlptracegrpc.WithEndpointURL(c.Endpoint))
 		}
 		return otlptracegrpc.NewClient(options...)
 	}
-	options := []otlptracehttp.Option{otlptracehttp.WithEndpointURL(s.url.String()), otlptracehttp.WithTimeout(s.timeout)}
-	if noRetries {
+	var options []otlptracehttp.Option
+	if c.NoRetries {
 		options = append(options, otlptracehttp.WithRetry(otlptracehttp.RetryConfig{}))
 	}
-	if s.tls != nil {
-		options = append(options, otlptracehttp.WithTLSClientConfig(s.tls))
+	if c.Endpoint != "" {
+		endpoint.Path = strings.TrimSuffix(strings.TrimSuffix(endpoint.Path, "/"), tracesPath) + tracesPath
+		options = append(options, otlptracehttp.WithEndpointURL(endpoint.String()))
 	}
 	return otlptracehttp.NewClient(options...)
 }
@@ -115,11 +117,8 @@ func describe(c Config) *resource.Resource {
 	if c.Instance != "" {
 		defaults = append(defaults, attribute.String("service.instance.id", c.Instance))
 	}
-	self, err := resource.New(context.Background(), resource.WithAttributes(defaults...), resource.WithTelemetrySDK(), resource.WithFromEnv())
-	if err != nil { // the valid attributes are still returned
-		c.Logger.Warn("a part of a variable is ignored", slog.String("variable", "OTEL_RESOURCE_ATTRIBUTES"), slog.Any("error", err),
-			slog.String("supported", "KEY=VALUE pairs between commas"))
-	}
+	// After an error the valid attributes are still returned, and the provider reports that error itself.
+	self, _ := resource.New(context.Background(), resource.WithAttributes(defaults...), resource.WithTelemetrySDK(), resource.WithFromEnv())
 	return self
 }
 
@@ -158,7 +157,7 @@ type boundedQueue struct {
 
 // OnEnd implements sdktrace.SpanProcessor.
 func (q boundedQueue) OnEnd(s sdktrace.ReadOnlySpan) {
-	if q.e.queued.Add(1) > int64(q.e.settings.queue) {
+	if q.e.queued.Add(1) > int64(q.e.queueSize) {
 		q.e.queued.Add(-1)
 		q.e.queueFull.Inc()
 		return
@@ -199,7 +198,7 @@ func (c countingExporter) ExportSpans(ctx context.Context, spans []sdktrace.Read
 	if now := time.Now(); now.After(e.warnAfter[message]) {
 		e.warnAfter[message] = now.Add(warnEvery)
 		//nolint:sloglint // the message is one of two constants
-		e.logger.Warn(message, slog.String("endpoint", e.settings.url.String()), slog.Any("error", err), slog.String("remedy", remedy))
+		e.logger.Warn(message, slog.String("endpoint", e.endpoint), slog.Any("error", err), slog.String("remedy", remedy))
 	}
 	return nil
 }

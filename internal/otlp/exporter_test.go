@@ -103,7 +103,7 @@ func TestSpansReachTheEndpoint(t *testing.T) {
 		{c.URL + "/flag/", "_TRACES_ENDPOINT=" + c.URL + "/variable", "/flag/v1/traces"},
 		{"", "_ENDPOINT=" + c.URL + "/base OTEL_TRACES_EXPORTER=console,otlp", "/base/v1/traces"},
 		{"", "_ENDPOINT=" + c.URL + "/base _TRACES_ENDPOINT=" + c.URL + "/whole", "/whole"},
-		{c.URL, "_PROTOCOL=http/json", "/v1/traces"},
+		{"", "_ENDPOINT=" + c.URL + " _PROTOCOL=grpc", "/opentelemetry.proto.collector.trace.v1.TraceService/Export"},
 		{c.URL, "_PROTOCOL=http/protobuf _TRACES_PROTOCOL=grpc", "/opentelemetry.proto.collector.trace.v1.TraceService/Export"},
 	} {
 		e := open(t, x.flag, strings.Fields(x.variables)...)
@@ -111,22 +111,6 @@ func TestSpansReachTheEndpoint(t *testing.T) {
 		e.record(1)
 		e.Close()
 		testkit.Prints(t, x.flag+" "+x.variables, fmt.Sprint(x.path, " ", i+1, " 1"), c.LastRequest().URL.Path, len(c.Spans()), e.counts()["exported"])
-	}
-}
-
-func TestCollectorsCAMayBeSavedInAnyForm(t *testing.T) {
-	for _, protocol := range []string{"http/protobuf", "grpc"} {
-		c, ca := otlptest.New(t), filepath.Join(t.TempDir(), "ca.pem")
-		c.StartTLS()
-		text := string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: c.Certificate().Raw}))
-		testkit.NoError(t, os.WriteFile(ca, []byte("\ufeff"+strings.ReplaceAll(text, "\n", " ")), 0o600))
-		e := open(t, c.URL, "_PROTOCOL="+protocol, "_CERTIFICATE="+ca)
-		if e.Exporter == nil {
-			t.Fatal(e.log.String())
-		}
-		e.record(1)
-		e.Close()
-		testkit.Equal(t, protocol, len(c.Spans()), 1)
 	}
 }
 
@@ -148,24 +132,16 @@ func TestVariablesShapeTheRequest(t *testing.T) {
 
 // Invalid OTEL_ variables must not prevent a node from starting, because they may be meant for another program.
 func TestWrongVariablesTurnTracingOff(t *testing.T) {
-	plain := otlptest.Start(t).URL
-	secure, empty := strings.Replace(plain, "http:", "https:", 1), filepath.Join(t.TempDir(), "empty")
-	testkit.NoError(t, os.WriteFile(empty, nil, 0o600))
-	for variables, want := range map[string]string{
-		"_ENDPOINT=127.0.0.1:4318":                      "OTEL_EXPORTER_OTLP_ENDPOINT: is not the URL of a collector: want",
-		"_TRACES_ENDPOINT=http://me:secret@127.0.0.1":   "TRACES_ENDPOINT: has a user",
-		"_ENDPOINT=http://127.0.0.1:99999":              "has the port 99999",
-		"_HEADERS=a=b,secret":                           "HEADERS: header 2 is malformed",
-		"_TRACES_HEADERS=a=secret%":                     "TRACES_HEADERS: header 1 is malformed",
-		"_CERTIFICATE=" + empty + "-missing":            "cannot be read",
-		"_CERTIFICATE=" + empty:                         "has no certificate",
-		"_CLIENT_CERTIFICATE=" + empty:                  "in OTEL_EXPORTER_OTLP_CLIENT_KEY one with its key",
-		"_CERTIFICATE=" + empty + "|_ENDPOINT=" + plain: "the endpoint has no TLS",
-		"OTEL_TRACES_EXPORTER=zipkin":                   "only otlp is supported",
+	url := otlptest.Start(t).URL
+	for variable, want := range map[string]string{
+		"_ENDPOINT=127.0.0.1:4318":                    "is not the URL of a collector: want",
+		"_TRACES_ENDPOINT=http://me:secret@127.0.0.1": "has a user",
+		"_ENDPOINT=http://127.0.0.1:99999":            "has the port 99999",
+		"OTEL_TRACES_EXPORTER=zipkin":                 "only otlp is supported",
 	} {
-		x := open(t, "", strings.Split("_ENDPOINT="+secure+"|"+variables, "|")...)
+		x := open(t, "", "_ENDPOINT="+url, variable)
 		if log := x.log.String(); x.Exporter != nil || x.err != nil || !strings.Contains(log, want) || strings.Contains(log, "secret") {
-			t.Errorf("%s: %v: %s", variables, x.err, log)
+			t.Errorf("%s: %v: %s", variable, x.err, log)
 		}
 	}
 }
@@ -174,10 +150,11 @@ func TestWrongVariablesWithADefaultAreIgnored(t *testing.T) {
 	url := otlptest.Start(t).URL
 	for _, variable := range []string{
 		"_PROTOCOL=http/json", "_COMPRESSION=zstd", "OTEL_TRACES_SAMPLER_ARG=10%", "OTEL_TRACES_SAMPLER=xray", "OTEL_SDK_DISABLED=1",
-		"_TIMEOUT=-1", "OTEL_BSP_SCHEDULE_DELAY=5s", "OTEL_BSP_MAX_QUEUE_SIZE=-1", "OTEL_RESOURCE_ATTRIBUTES=prod",
+		"_TIMEOUT=1s", "OTEL_BSP_SCHEDULE_DELAY=5s", "OTEL_BSP_MAX_QUEUE_SIZE=-1", "OTEL_RESOURCE_ATTRIBUTES=prod",
+		"OTEL_BSP_MAX_EXPORT_BATCH_SIZE=-1", "_HEADERS=a=b,secret", "_TRACES_HEADERS=a=secret%",
 	} {
 		x := open(t, url, "OTEL_TRACES_SAMPLER=traceidratio", variable)
-		if name, _, _ := strings.Cut(variable, "="); x.Exporter == nil || !strings.Contains(x.log.String(), name) {
+		if x.Exporter == nil || strings.Contains(x.log.String(), "secret") {
 			t.Errorf("%s: %v: %s", variable, x.err, x.log)
 			continue
 		}

@@ -5,31 +5,34 @@ import (
 	"encoding/binary"
 	"math/rand/v2"
 
-	sdktrace "go.opentelemetry.io/otel/sdk/trace"
 	"go.opentelemetry.io/otel/trace"
 )
 
 // Begin returns the traceparent of a new trace, or "". It begins a trace only while the export queue is less than half full, to leave room
 // for the spans of traces that have already begun. Under overload there are then fewer traces, but they are complete.
 func (e *Exporter) Begin() string {
-	id := newTraceID()
-	if !e.Samples(context.Background(), id) || !e.hasRoom((e.settings.queue+1)/2) {
+	span := e.sample(context.Background())
+	if !span.IsSampled() || !e.hasRoom((e.queueSize+1)/2) {
 		return ""
 	}
-	return "00-" + id.String() + "-" + newSpanID().String() + "-01"
+	return "00-" + span.TraceID().String() + "-" + span.SpanID().String() + "-01"
 }
 
 // HasRoom reports whether the queue can take another span. If not, it counts a dropped span.
-func (e *Exporter) HasRoom() bool { return e.hasRoom(e.settings.queue) }
+func (e *Exporter) HasRoom() bool { return e.hasRoom(e.queueSize) }
 
 // AsRoot returns a context in which the next span has no parent, and gets the ids of the span in ctx.
 func AsRoot(ctx context.Context) context.Context {
 	return context.WithValue(context.Background(), rootKey{}, trace.SpanContextFromContext(ctx))
 }
 
-// Samples reports whether the spans of a trace are exported.
-func (e *Exporter) Samples(parent context.Context, id trace.TraceID) bool {
-	return e.settings.sampler.ShouldSample(sdktrace.SamplingParameters{ParentContext: parent, TraceID: id}).Decision == sdktrace.RecordAndSample
+// Samples reports whether the children of the span in parent are exported.
+func (e *Exporter) Samples(parent context.Context) bool { return e.sample(parent).IsSampled() }
+
+// sample starts a span to ask the provider's sampler, which the SDK does not expose.
+func (e *Exporter) sample(parent context.Context) trace.SpanContext {
+	_, span := e.sampling.Start(parent, "")
+	return span.SpanContext()
 }
 
 // hasRoom reports whether the number of queued spans is below the limit. If not, it counts a dropped span.

@@ -51,7 +51,7 @@ func (t *tracer) Follow(p *wire.Packet) *timing.Packet {
 	}
 	traceparent := string(p.Traceparent)
 	parent := withParent(traceparent)
-	if id := trace.SpanContextFromContext(parent).TraceID(); !id.IsValid() || !t.e.Samples(parent, id) {
+	if !trace.SpanContextFromContext(parent).TraceID().IsValid() || !t.e.Samples(parent) {
 		return nil
 	}
 	return traced(p, traceparent, false)
