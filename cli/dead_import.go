@@ -10,11 +10,9 @@ import (
 	"iter"
 	"os"
 
-	"golang.org/x/text/encoding/unicode"
-	"golang.org/x/text/transform"
-
 	"github.com/waystation/waystation/client"
 	"github.com/waystation/waystation/internal/command"
+	"github.com/waystation/waystation/internal/plaintext"
 	"github.com/waystation/waystation/node/backup/deadfile"
 )
 
@@ -79,7 +77,7 @@ func runDeadImport(ctx context.Context, cmd *command.Invocation) error {
 // deadLetterInputs yields the packets of an exported file. It updates notes before each.
 func deadLetterInputs(in io.Reader, sameIDs bool, notes *importNotes) iter.Seq[packetInput] {
 	return func(yield func(packetInput) bool) {
-		lines := bufio.NewScanner(transform.NewReader(in, unicode.BOMOverride(transform.Nop))) // PowerShell 5 writes UTF-16
+		lines := bufio.NewScanner(plaintext.NewReader(in))
 		lines.Buffer(nil, maxLineBytes)
 		n := 0
 		for lines.Scan() {

@@ -61,7 +61,7 @@ namespaces:
 	}
 	plain := folder(map[string]string{"ca": ca, "jwks": jwks, "client": "a secret", "hook": hook})
 	saved := folder(map[string]string{
-		"ca": "# ours\n" + fromPowerShell(strings.ReplaceAll(ca, "\n", " ")), "jwks": fromPowerShell(jwks + "\n"),
+		"ca": fromPowerShell("# ours\n" + ca), "jwks": fromPowerShell(jwks + "\n"),
 		"client": fromPowerShell("# from the portal\na secret\n\n"), "hook": fmt.Sprintf("\ufeff# from the portal\r\nSECRET=%q\r\n", hook),
 	})
 	root.run("", "issuer", "put", "i", "--url", issuer.URL, "--client-id", "c",

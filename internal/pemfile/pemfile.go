@@ -1,5 +1,5 @@
-// Package pemfile reads certificates and private keys, for every flag and option that names a PEM file. It tolerates the changes
-// that editors, shells and `cat` make. It refuses a file with a damaged certificate instead of skipping the certificate.
+// Package pemfile reads certificates and private keys, for every flag and option that names a PEM file. It refuses
+// a file with a damaged certificate instead of skipping the certificate.
 package pemfile
 
 import (
@@ -11,14 +11,16 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/waystation/waystation/internal/plaintext"
 )
 
 const (
 	// maxFileBytes limits a file's size. It is far larger than a system's CA bundle, which has about 200 KiB.
 	maxFileBytes     = 4 << 20
-	encryptedKey     = "ENCRYPTED PRIVATE KEY"
 	wantCertificates = "want PEM, with BEGIN CERTIFICATE"
 	wantPair         = "want a certificate and its key, both as PEM"
 )
@@ -47,7 +49,7 @@ func Certificates(path string) ([]*x509.Certificate, error) {
 
 // Plain returns the certificates in a file's content as plain PEM, which every library reads. The error's text follows "has".
 func Plain(content []byte) (string, error) {
-	list, err := parseCertificates(slices.Clone(content), wantCertificates)
+	list, err := parseCertificates(content, wantCertificates)
 	var text []byte
 	for _, c := range list {
 		text = append(text, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: c.Raw})...)
@@ -149,11 +151,29 @@ func readKey(path string) ([]byte, error) {
 	switch i := slices.IndexFunc(blocks, func(b *pem.Block) bool { return strings.HasSuffix(b.Type, "PRIVATE KEY") }); {
 	case i < 0:
 		return nil, &Error{path, missing("private key", blocks, wantPair)}
-	case blocks[i].Type == encryptedKey:
+	case blocks[i].Type == "ENCRYPTED PRIVATE KEY" || blocks[i].Headers["DEK-Info"] != "":
 		return nil, &Error{path, errors.New("a key that is encrypted with a password: write it without one, with `openssl pkey -in FILE -out NEW`")}
 	default:
 		return pem.EncodeToMemory(blocks[i]), nil
 	}
+}
+
+// boundary matches a BEGIN or END line that is no comment.
+var boundary = regexp.MustCompile(`(?m)^[^#\n]*-(BEGIN|END) `)
+
+// decode returns the PEM blocks of a file. It fails if pem.Decode has skipped a block, which that function does silently.
+func decode(data []byte) (blocks []*pem.Block, _ error) {
+	text := plaintext.Joined(data)
+	if bytes.IndexByte(text, 0) >= 0 {
+		return nil, errors.New("binary data, such as DER, PKCS #12 or joined UTF-16: want PEM in UTF-8, as `openssl x509 -inform der` or `openssl pkcs12 -nodes` writes it")
+	}
+	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
+		blocks = append(blocks, block)
+	}
+	if len(boundary.FindAll(text, -1)) != 2*len(blocks) {
+		return nil, errors.New("a damaged block: copy the file again, with its line breaks and without indentation")
+	}
+	return blocks, nil
 }
 
 func missing(what string, blocks []*pem.Block, want string) error {

@@ -65,12 +65,7 @@ func asUTF16(text string) string {
 var forms = map[string]func(string) string{
 	"as it is":            func(s string) string { return s },
 	"byte order mark":     func(s string) string { return "\ufeff" + s },
-	"UTF-16":              asUTF16,
 	"CRLF":                strings.NewReplacer("\n", "\r\n").Replace,
-	"no last line break":  strings.TrimSpace,
-	"indented":            strings.NewReplacer("\n", "\n  \u00a0").Replace,
-	"on one line":         strings.NewReplacer("\n", " ").Replace,
-	"from a JSON string":  func(s string) string { return `"` + strings.ReplaceAll(s, "\n", `\n`) + `"` },
 	"with a description":  func(s string) string { return "Bag Attributes\nsubject=CN = Größe\n" + s },
 	"after a comment":     func(s string) string { return "\n# " + strings.ReplaceAll(s, "\n", "\n# ") + "\n" + s },
 	"with key parameters": func(s string) string { return encode("EC PARAMETERS", []byte{6}) + s },
@@ -88,6 +83,13 @@ func TestJoinedFilesLoseNoCertificate(t *testing.T) {
 		if _, err := KeyPair(write(t, a.cert), write(t, saveFirst(a.key))); err != nil {
 			t.Errorf("key %s: %v", first, err)
 		}
+	}
+}
+
+func TestFileMayBeUTF16OrLackItsLastLineBreak(t *testing.T) {
+	a := issue(t, "a", nil)
+	if _, err := KeyPair(write(t, asUTF16(a.cert)), write(t, strings.TrimSpace(a.key))); err != nil {
+		t.Error(err)
 	}
 }
 
@@ -123,9 +125,13 @@ func TestUnusableFilesNameTheCause(t *testing.T) {
 		{a.key, a.cert, "no certificate in it, but a block PRIVATE KEY", false},
 		{"", a.key, "no certificate in it", false},
 		{string(a.Raw), a.key, "DER", false},
-		{a.cert + b.cert[:100], a.key, "block 2: its END line is missing", false},
-		{a.cert + b.cert[1:], a.key, "block 2: its BEGIN line is missing", false},
-		{a.cert + b.cert[:50] + "!" + b.cert[50:], a.key, "block 2: it is not base64", false},
+		{a.cert + b.cert[:100], a.key, "a damaged block", false},
+		{a.cert + b.cert[1:], a.key, "a damaged block", false},
+		{a.cert + b.cert[:50] + "!" + b.cert[50:], a.key, "a damaged block", false},
+		{strings.TrimSpace(a.cert) + b.cert, a.key, "a damaged block", false},
+		{a.cert + strings.ReplaceAll(b.cert, "\n", " "), a.key, "a damaged block", false},
+		{a.cert + "  " + strings.ReplaceAll(b.cert, "\n", "\n  "), a.key, "a damaged block", false},
+		{a.cert + asUTF16(b.cert), a.key, "joined UTF-16", false},
 		{a.cert + encode("CERTIFICATE", b.Raw[:40]), a.key, "an invalid certificate in block 2", false},
 		{a.cert + encode("TRUSTED CERTIFICATE", b.Raw), a.key, "openssl x509", false},
 		{encode("PKCS7", b.Raw), a.key, "openssl pkcs7", false},
@@ -157,7 +163,7 @@ func FuzzDecode(f *testing.F) {
 		f.Add(seed, seed)
 	}
 	f.Fuzz(func(t *testing.T, before, after string) {
-		blocks, err := decode([]byte(before + "\n" + a.cert + after))
+		blocks, err := decode([]byte("\n" + before + "\n" + a.cert + after))
 		if err == nil && !slices.ContainsFunc(blocks, func(b *pem.Block) bool { return bytes.Equal(b.Bytes, a.Raw) }) {
 			t.Error("the certificate is skipped")
 		}

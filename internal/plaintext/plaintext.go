@@ -3,28 +3,22 @@ package plaintext
 
 import (
 	"bytes"
-	"encoding/binary"
-	"unicode/utf16"
+	"io"
+
+	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
 )
 
-// UTF8 removes a byte order mark from text, and converts UTF-16 with such a mark to UTF-8. Notepad
-// writes the mark, and the > operator of PowerShell 5 writes UTF-16. Other input is returned
-// unchanged, even if it is not valid UTF-8.
+// NewReader removes a byte order mark, and converts UTF-16 with such a mark to UTF-8. Notepad writes the mark, and the > operator
+// of PowerShell 5 writes UTF-16. Other input passes unchanged, even if it is not valid UTF-8.
+func NewReader(in io.Reader) io.Reader {
+	return transform.NewReader(in, unicode.BOMOverride(transform.Nop))
+}
+
+// UTF8 converts text as NewReader does. It returns a copy.
 func UTF8(text []byte) []byte {
-	var order binary.ByteOrder
-	switch {
-	case bytes.HasPrefix(text, []byte{0xff, 0xfe}):
-		order = binary.LittleEndian
-	case bytes.HasPrefix(text, []byte{0xfe, 0xff}):
-		order = binary.BigEndian
-	default:
-		return bytes.TrimPrefix(text, []byte("\ufeff"))
-	}
-	units := make([]uint16, 0, len(text)/2)
-	for rest := text[2:]; len(rest) >= 2; rest = rest[2:] {
-		units = append(units, order.Uint16(rest))
-	}
-	return []byte(string(utf16.Decode(units)))
+	out, _, _ := transform.Bytes(unicode.BOMOverride(transform.Nop), text) // cannot fail: invalid UTF-16 becomes U+FFFD
+	return out
 }
 
 // Joined converts concatenated text files to UTF-8, and removes the byte order mark at the start of each file.

@@ -10,7 +10,7 @@ func TestUTF8(t *testing.T) {
 		"\xff\xfeg\x00\xf6\x00=\xd8\x00\xde": "gö😀",
 		"\xfe\xff\x00g\x00\xf6":              "gö",
 		"\xff\xfe":                           "",
-		"\xff\xfeg":                          "",
+		"\xff\xfeg":                          "\ufffd",
 		"\xf6":                               "\xf6",
 	} {
 		if got := string(UTF8([]byte(text))); got != want {

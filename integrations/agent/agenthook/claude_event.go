@@ -1,13 +1,14 @@
 package agenthook
 
 import (
-	"bufio"
 	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"slices"
+
+	"github.com/waystation/waystation/internal/plaintext"
 )
 
 // ClaudeProjectVariable is the environment variable that holds the folder in which Claude Code was started.
@@ -59,7 +60,7 @@ type claudeEvent struct {
 // the error wraps ErrIgnored.
 func ReadClaudeCode(in io.Reader) (*Event, error) {
 	var c claudeEvent
-	limited := &io.LimitedReader{R: withoutBOM(in), N: maxInputBytes}
+	limited := &io.LimitedReader{R: plaintext.NewReader(in), N: maxInputBytes}
 	decoder := json.NewDecoder(limited)
 	err := decoder.Decode(&c)
 	cut := limited.N == 0 && errors.Is(err, io.ErrUnexpectedEOF)
@@ -77,15 +78,6 @@ func ReadClaudeCode(in io.Reader) (*Event, error) {
 		return nil, errors.New("the input has no hook_event_name: want a hook event of Claude Code")
 	}
 	return c.event(cut)
-}
-
-// withoutBOM skips the byte order mark that PowerShell and Notepad write.
-func withoutBOM(in io.Reader) io.Reader {
-	r := bufio.NewReader(in)
-	if first, _, err := r.ReadRune(); err == nil && first != '\ufeff' {
-		_ = r.UnreadRune() // cannot fail directly after ReadRune
-	}
-	return r
 }
 
 // leadingMembers parses a truncated JSON object, and returns the members that are complete. It recurses into the member "tool_input".

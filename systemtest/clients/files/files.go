@@ -64,31 +64,28 @@ func inUTF16(order binary.AppendByteOrder) form {
 	}
 }
 
-// textForms returns the forms that every file may have.
-func textForms() map[string]form {
+// usualForms returns the forms that every client accepts for every file.
+func usualForms() map[string]form {
 	return map[string]form{
 		"plain":              func(s string) string { return s },
-		"no last line break": strings.TrimSpace,
 		"CRLF":               strings.NewReplacer("\n", "\r\n").Replace,
-		"CR":                 func(s string) string { return strings.ReplaceAll("# for CI\n"+s, "\n", "\r") },
 		"byte order mark":    func(s string) string { return "\ufeff" + s },
-		"joined with marks":  func(s string) string { return "\ufeff# for CI\n\ufeff" + s },
-		"UTF-16LE":           inUTF16(binary.LittleEndian),
-		"UTF-16BE":           inUTF16(binary.BigEndian),
 		"comments":           func(s string) string { return "# for CI\n" + s + "  # until May\n" },
 		"comment in Latin-1": func(s string) string { return "# f\xfcr CI\x85 only\n" + s },
 		"commented-out copy": func(s string) string { return "# " + strings.ReplaceAll(s, "\n", "\n# ") + "\n" + s },
-		"blank lines":        func(s string) string { return "\n \t\n" + strings.ReplaceAll(s, "\n", "\n\n") },
-		"indented":           func(s string) string { return "\t" + strings.ReplaceAll(s, "\n", " \n \u00a0") },
 	}
 }
 
-func pemForms() map[string]form {
-	forms := textForms()
-	forms["on one line"] = strings.NewReplacer("\n", " ").Replace
-	forms["from a JSON string"] = func(s string) string { return `"` + strings.ReplaceAll(s, "\n", `\n`) + `"` }
-	forms["with a description"] = func(s string) string { return "Bag Attributes\nsubject=CN = Größe\n" + s }
-	return forms
+// rareForms returns the forms that a client may refuse, because its language's library does not read them.
+func rareForms() map[string]form {
+	return map[string]form{
+		"CR":          func(s string) string { return strings.ReplaceAll("# for CI\n"+s, "\n", "\r") },
+		"UTF-16LE":    inUTF16(binary.LittleEndian),
+		"UTF-16BE":    inUTF16(binary.BigEndian),
+		"blank lines": func(s string) string { return "\n \t\n" + strings.ReplaceAll(s, "\n", "\n\n") },
+		"indented":    func(s string) string { return "\t" + strings.ReplaceAll(s, "\n", " \n \u00a0") },
+		"on one line": strings.NewReplacer("\n", " ").Replace,
+	}
 }
 
 // trial is a server that requires a client certificate, and the files with which a client reaches it.
@@ -100,33 +97,36 @@ type trial struct {
 	key     string
 }
 
-// Run checks that a client accepts and refuses the same key files and PEM files as the others.
+// Run checks that a client reads the usual forms of key files and PEM files, and misreads no other form.
 func Run(t *testing.T, driver Driver) {
 	x := newTrial(t, driver)
 	ca, otherCA, cert, key := x.read("node-ca.pem"), x.read("client-ca.pem"), x.read("me.pem"), x.read("me-key.pem")
-	for name, save := range textForms() {
+	for name, save := range usualForms() {
 		x.accepts(t, "key/"+name, map[string]string{"key": save(x.key + "\n")})
-	}
-	for name, save := range pemForms() {
 		x.accepts(t, "PEM/"+name, map[string]string{"ca.pem": save(otherCA) + save(ca), "cert.pem": save(cert), "cert-key.pem": save(key)})
 	}
-	x.accepts(t, "PEM/mixed encodings", map[string]string{"ca.pem": otherCA + inUTF16(binary.LittleEndian)(ca)})
-	x.accepts(t, "PEM/issuer first", map[string]string{"cert.pem": otherCA + cert})
+	for name, save := range rareForms() {
+		x.acceptsOrRefuses(t, "key/"+name, map[string]string{"key": save(x.key + "\n")})
+		x.acceptsOrRefuses(t, "CA/"+name, map[string]string{"ca.pem": save(ca)})
+		x.acceptsOrRefuses(t, "pair/"+name, map[string]string{"cert.pem": save(cert), "cert-key.pem": save(key)})
+	}
+	x.acceptsOrRefuses(t, "PEM/issuer first", map[string]string{"cert.pem": otherCA + cert})
+	x.accepts(t, "PEM/no last line break", map[string]string{"ca.pem": strings.TrimSpace(ca), "cert-key.pem": strings.TrimSpace(key)})
+	x.accepts(t, "PEM/with a description", map[string]string{"cert.pem": "Bag Attributes\nsubject=CN = Größe\n" + cert})
 	x.accepts(t, "PEM/all in one file", map[string]string{"cert.pem": key + cert, "cert-key.pem": cert + key})
 
-	_, headless, _ := strings.Cut(otherCA, "\n")
 	for name, files := range map[string]map[string]string{
 		"key/empty":              {"key": ""},
 		"key/only a comment":     {"key": "#" + x.key + "\n"},
 		"key/two keys":           {"key": x.key + "\n" + apikey.New() + "\n"},
 		"key/text after the key": {"key": x.key + " # for CI\n"},
 		"PEM/no certificate":     {"ca.pem": key},
-		"PEM/no END":             {"ca.pem": otherCA[:200] + "\n" + ca},
-		"PEM/no BEGIN":           {"ca.pem": ca + headless},
-		"PEM/not base64":         {"ca.pem": ca + otherCA[:100] + "!" + otherCA[100:]},
-		"PEM/a line is missing":  {"ca.pem": ca + otherCA[:28] + otherCA[93:]},
+		"PEM/no END":             {"ca.pem": ca[:200] + "\n"},
+		"PEM/no BEGIN":           {"ca.pem": ca[28:]},
+		"PEM/not base64":         {"ca.pem": ca[:100] + "!" + ca[100:]},
+		"PEM/a line is missing":  {"ca.pem": ca[:28] + ca[93:]},
 		"PEM/another key":        {"cert-key.pem": x.read("node-key.pem")},
-		"PEM/key with password":  {"cert-key.pem": strings.ReplaceAll(key, "PRIVATE KEY", "ENCRYPTED PRIVATE KEY")},
+		"PEM/key with password":  {"cert-key.pem": strings.Replace(key, "\n", "\nProc-Type: 4,ENCRYPTED\nDEK-Info: AES-128-CBC,"+strings.Repeat("0", 32)+"\n\n", 1)},
 	} {
 		t.Run(name, func(t *testing.T) { x.open(t, files, "refused") })
 	}
@@ -162,8 +162,8 @@ func (x *trial) read(name string) string {
 	return string(testkit.Must(os.ReadFile(filepath.Join(x.made, name))))
 }
 
-// open writes plain files, apart from the changed ones, and lets the driver open a client. It returns their folder.
-func (x *trial) open(t *testing.T, changed map[string]string, want string) (dir string) {
+// write writes plain files, apart from the changed ones. It returns their folder.
+func (x *trial) write(t *testing.T, changed map[string]string) (dir string) {
 	dir = t.TempDir()
 	for name, text := range map[string]string{"key": x.key, "ca.pem": x.read("node-ca.pem"), "cert.pem": x.read("me.pem"), "cert-key.pem": x.read("me-key.pem")} {
 		if other, ok := changed[name]; ok {
@@ -171,6 +171,12 @@ func (x *trial) open(t *testing.T, changed map[string]string, want string) (dir 
 		}
 		testkit.NoError(t, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600))
 	}
+	return dir
+}
+
+// open lets the driver open a client with the files of write. It returns their folder.
+func (x *trial) open(t *testing.T, changed map[string]string, want string) (dir string) {
+	dir = x.write(t, changed)
 	if got := x.driver("open " + x.address + " " + dir); got != want {
 		t.Fatalf("the driver says %q, want %q", got, want)
 	}
@@ -187,6 +193,14 @@ func (x *trial) accepts(t *testing.T, name string, files map[string]string) {
 	t.Run(name, func(t *testing.T) {
 		x.open(t, files, "opened")
 		testkit.Equal(t, "the call", x.call(), "called "+x.key)
+	})
+}
+
+func (x *trial) acceptsOrRefuses(t *testing.T, name string, files map[string]string) {
+	t.Run(name, func(t *testing.T) {
+		if x.driver("open "+x.address+" "+x.write(t, files)) != "refused" {
+			testkit.Equal(t, "the call", x.call(), "called "+x.key)
+		}
 	})
 }
 

@@ -80,7 +80,7 @@ def test_a_key_is_limited_and_its_file_is_read_again(secured, files, tls, tmp_pa
 def test_the_pulse_program_reads_pem_files_as_the_client_does(files, tmp_path):
     names = ["node-ca.pem", "me.pem", "me-key.pem"]
     for name in names:
-        (tmp_path / name).write_text((files / name).read_text(), "utf-16")
+        (tmp_path / name).write_text((files / name).read_text(), "utf-8-sig")
     script = "import runpy, sys; runpy.run_path(sys.argv[1])['_tls_context'](*sys.argv[2:])"
     subprocess.run([sys.executable, "-P", "-S", "-c", script, pulse_program.__file__, *names], cwd=tmp_path, check=True)
 

@@ -8,7 +8,7 @@ export function decodeText(bytes: Uint8Array): string {
 
 /** Parses JSON as people save it, which may begin with a byte order mark. */
 export function parseJson(text: string): unknown {
-  return JSON.parse(text.startsWith("\uFEFF") ? text.slice(1) : text);
+  return JSON.parse(text.trimStart());
 }
 
 export function malformed(what: string): WaystationError {
