@@ -37,6 +37,9 @@ func runApply(ctx context.Context, cmd *command.Invocation) error {
 		return explainFaults(err)
 	}
 	ctx = command.WithNamespace(ctx, "")
+	if err := requireLevel(ctx, cmd); err != nil {
+		return err
+	}
 	plan, err := apply.NewPlan(ctx, waystationv1.NewWaystationClient(applyConn{cmd.Node}), wanted)
 	if err != nil {
 		return explainFaults(err)
@@ -92,10 +95,8 @@ type applyConn struct{ *command.Conn }
 
 func (c applyConn) Invoke(ctx context.Context, method string, req, resp any, opts ...grpc.CallOption) error {
 	code, err := c.InvokeWithCode(ctx, method, req, resp, opts)
-	switch declaration, _ := req.(interface{ GetDryRun() bool }); {
-	case code == codes.Unimplemented:
-		return fmt.Errorf("apply: the node %s is too old for this command: update it", c.Addr)
-	case code == codes.InvalidArgument && (method == waystationv1.Waystation_CheckSettings_FullMethodName || declaration != nil && declaration.GetDryRun()):
+	declaration, _ := req.(interface{ GetDryRun() bool })
+	if code == codes.InvalidArgument && (method == waystationv1.Waystation_CheckSettings_FullMethodName || declaration != nil && declaration.GetDryRun()) {
 		return status.Error(code, err.Error()) // a fault of the file
 	}
 	return command.AsFailure(err)

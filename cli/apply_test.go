@@ -1,13 +1,10 @@
 package cli
 
 import (
-	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
-
-	"github.com/waystation/waystation/internal/testkit/fakenode"
 )
 
 const fullApplyFile = `namespaces:
@@ -141,38 +138,6 @@ func TestApplyPreferredZones(t *testing.T) {
 	}
 	apply("[]").says(t, exitOK, "[a, b] -> (not set)")
 	apply("[]").says(t, exitOK, "nothing to change")
-}
-
-func TestApplyChecksTheFeatureLevel(t *testing.T) {
-	const group = "namespaces:\n  default:\n    groups:\n      ci:\n        "
-	for _, x := range []struct {
-		file, checked, want string
-		level               int
-	}{
-		{group + "start: 2026-01-02T08:00:00Z", `group:{start:"2026-01-02T08:00:00Z"}`, "5: group default/ci: a start at a given time", 3},
-		{group + "worker_rate: 5", "group:{worker_rate:5}", "5: group default/ci: a rate for each worker", 4},
-		{group + "paused: true", "group:{paused:true}", "5: group default/ci: pausing a group", 8},
-		{group + "max_in_flight: 2", "group:{max_in_flight:2}", "5: group default/ci: a limit on packets in flight", 11},
-		{group + "fair_by: owner", `group:{fair_by:"owner" max_in_flight:2}`, "5: group default/ci: a group with tenants", 15},
-		{"namespaces: {team: {}}", "namespace:{}", "1: namespace team: a namespace", 8},
-		{"namespaces: {default: {schedules: {s: {cron: '0 2 * * *', repo: r}}}}", "schedule:{}", "1: schedule default/s: a schedule", 8},
-		{"namespaces: {default: {limits: {packets_per_second: 5}}}", "namespace:{limits:{packets_per_second:5}}", "1: namespace default: a limit for a namespace", 9},
-		{"cluster: {preferred_zones: [a]}", "", "1: cluster c: a preferred zone", 9},
-		{"namespaces: {default: {shared_limits: {p: {max_in_flight: 2}}}}", "shared_limit:{max_in_flight:2}", "1: limit default/p: a shared limit", 15},
-	} {
-		n := fakenode.Start(t)
-		apply := func(inUse, supported int, flags string) commandResult {
-			n.Script(0, "CheckSettings "+x.checked, fmt.Sprintf(`DescribeCluster name:"c" feature_level:%d supported_feature_level:%d`, inUse, supported))
-			return line(t, x.file, "apply -f - --addr "+n.Addr+flags)
-		}
-		for _, flags := range []string{" --dry-run", ""} {
-			apply(x.level-1, x.level-1, flags).says(t, exitUsage, "nothing was changed", fmt.Sprintf("input:%s needs feature level %d", x.want, x.level))
-		}
-		apply(x.level-1, x.level, " --dry-run").says(t, exitOK, fmt.Sprintf("raises the cluster's feature level from %d to %d", x.level-1, x.level))
-		if r := apply(x.level, x.level, " --dry-run"); r.code != exitOK || strings.Contains(r.err, "feature level") {
-			t.Errorf("%s, at its level: %+v", x.file, r)
-		}
-	}
 }
 
 func TestApplyLeavesAQueueAQueue(t *testing.T) {

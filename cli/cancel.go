@@ -8,7 +8,6 @@ import (
 
 	"github.com/waystation/waystation/internal/command"
 	"github.com/waystation/waystation/internal/protocol/apijson"
-	"github.com/waystation/waystation/internal/protocol/feature"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
@@ -16,17 +15,14 @@ func runCancel(ctx context.Context, cmd *command.Invocation) error {
 	group := cmd.String("group", "", "withdraw the packet only from `GROUP` (default: from all groups)")
 	chain := cmd.Bool("chain", false, "also withdraw the next packets that descend from this one, even if it is finished")
 	p, err := parsePacketOperands(ctx, cmd, "")
-	if err == nil && *chain {
-		err = requireSupport(ctx, cmd, feature.Tenants, "--chain")
-	}
 	if err != nil {
 		return err
 	}
-	if cmd.Changed("group") {
-		if *group == "" { // refuse an empty value, so that an unset shell variable does not cancel the packet in all groups
-			return command.Usagef("cancel: --group has no value: give one, or leave it out")
-		}
-		if err := requireSupport(ctx, cmd, feature.CancelInGroup, "--group"); err != nil {
+	if cmd.Changed("group") && *group == "" { // refuse an empty value, so that an unset shell variable does not cancel the packet in all groups
+		return command.Usagef("cancel: --group has no value: give one, or leave it out")
+	}
+	if *chain || *group != "" {
+		if err := requireLevel(ctx, cmd); err != nil {
 			return err
 		}
 	}

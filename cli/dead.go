@@ -51,7 +51,7 @@ func runDeadList(ctx context.Context, cmd *command.Invocation) error {
 		resp, err = cmd.Node.ListDeadLetters(ctx, req)
 	}
 	if err != nil {
-		return orOlderNode(req, err)
+		return err
 	}
 	if resp.GetCursor() == "" {
 		cmd.NoteIfEmpty(ctx, len(resp.GetDead()), "dead letters")
@@ -188,9 +188,9 @@ func changeDeadLetters(ctx context.Context, cmd *command.Invocation, selected se
 	})
 	switch failed := cutShort || cmd.HasReconnected(); {
 	case err != nil && failed: // the refusal of a later try says nothing about an earlier one
-		return withPartialProgress(fmt.Errorf("%w (an earlier try may still take effect)", orOlderNode(req, err)), what, count, cursor)
+		return withPartialProgress(fmt.Errorf("%w (an earlier try may still take effect)", err), what, count, cursor)
 	case err != nil:
-		return withPartialProgress(orOlderNode(req, err), what, count, cursor)
+		return withPartialProgress(err, what, count, cursor)
 	case failed && until != nil:
 		count = max(count, selected.count)
 	case cmd.HasReconnected():

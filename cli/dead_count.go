@@ -70,5 +70,5 @@ func incompleteError(cmd *command.Invocation, unanswered []uint32) error {
 	if len(unanswered) == 0 {
 		return nil
 	}
-	return fmt.Errorf("%s: the answer lacks the partitions %s: their leaders did not answer, or run an older version; see `status`", cmd.Name(), command.NumberList(unanswered))
+	return fmt.Errorf("%s: the answer lacks the partitions %s: their leaders did not answer; see `status`", cmd.Name(), command.NumberList(unanswered))
 }

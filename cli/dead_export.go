@@ -11,7 +11,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/waystation/waystation/client"
 	"github.com/waystation/waystation/internal/atomicfile"
 	"github.com/waystation/waystation/internal/command"
 	"github.com/waystation/waystation/internal/protocol/wire"
@@ -49,7 +48,7 @@ func runDeadExport(ctx context.Context, cmd *command.Invocation) error {
 	if err != nil {
 		return err
 	}
-	x := deadExporter{client: c, node: p, req: req, only: only, origin: deadfile.Origin{ClusterID: info.ClusterID, Namespace: command.NamespaceOf(ctx), Group: req.GetGroup()}}
+	x := deadExporter{node: p, req: req, only: only, origin: deadfile.Origin{ClusterID: info.ClusterID, Namespace: command.NamespaceOf(ctx), Group: req.GetGroup()}}
 	name := cmd.Arg(0)
 	if name == "" || name == "-" {
 		err = x.write(ctx, cmd.Out)
@@ -57,7 +56,7 @@ func runDeadExport(ctx context.Context, cmd *command.Invocation) error {
 		err = writeNewFile(name, func(w io.Writer) error { return x.write(ctx, w) })
 	}
 	if err != nil {
-		return fmt.Errorf("dead export: %w", orOlderNode(req, err))
+		return fmt.Errorf("dead export: %w", err)
 	}
 	fmt.Fprintf(cmd.Err, "exported: %d\n", x.written)
 	cmd.Format = "text" // print the note below even with --output json, because that flag does not affect an export
@@ -78,7 +77,6 @@ func writeNewFile(name string, write func(io.Writer) error) error {
 
 // deadExporter writes dead letters as lines of JSON.
 type deadExporter struct {
-	client                  *client.Client
 	node                    waystationv1.WaystationClient
 	req                     *waystationv1.ListDeadLettersRequest
 	only                    []*waystationv1.DeadLetterRef // the dead letters to export; if empty, all that match req are exported
@@ -111,7 +109,7 @@ func (e *deadExporter) writeListed(ctx context.Context, w io.Writer, sequences [
 			if sequences != nil && (!slices.Contains(sequences, d.GetSequence()) || wire.IsUnorderedRepo(d.GetRepoId()) != wire.IsUnorderedRepo(e.req.GetRepoId())) {
 				continue
 			}
-			if err := e.writeLetter(ctx, w, d); err != nil {
+			if err := e.writeLetter(w, d); err != nil {
 				return err
 			}
 		}
@@ -119,23 +117,11 @@ func (e *deadExporter) writeListed(ctx context.Context, w io.Writer, sequences [
 	})
 }
 
-func (e *deadExporter) writeLetter(ctx context.Context, w io.Writer, d *waystationv1.DeadLetter) error {
-	line := deadfile.LineOf(d.GetPacket())
-	if d.GetPacket() == nil { // the content is gone, or the node runs an older build that lists no packets
-		info, err := e.client.Lookup(ctx, d.GetRepoId(), d.GetSequence())
-		if client.ErrorCode(err) == client.CodeNotFound || err == nil && info.Packet == nil {
-			e.missingContent++
-			return nil
-		}
-		if err != nil {
-			return err
-		}
-		p := info.Packet // only older nodes need this path, so new fields need not be added here
-		line = deadfile.Line{
-			PacketID: p.PacketID, Content: p.Content, ContentEncoding: p.ContentEncoding.String(), Metadata: p.Metadata,
-			Priority: p.Priority.String(), Kind: p.Kind, CreatedAt: p.CreatedAt, Traceparent: p.Traceparent,
-		}
+func (e *deadExporter) writeLetter(w io.Writer, d *waystationv1.DeadLetter) error {
+	if d.GetPacket() == nil {
+		e.missingContent++
+		return nil
 	}
 	e.written++
-	return e.origin.Write(w, line, d)
+	return e.origin.Write(w, deadfile.LineOf(d.GetPacket()), d)
 }

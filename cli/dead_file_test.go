@@ -103,12 +103,10 @@ func TestDeadFiles(t *testing.T) {
 	}
 }
 
-// An older node lists dead letters without their packets, so the export looks up each packet. The export continues if a
-// packet or its content has been deleted in the meantime.
-func TestDeadFilesOfAnOlderNode(t *testing.T) {
+func TestExportContinuesAfterADeadLetterWithoutContent(t *testing.T) {
 	n := fakenode.Start(t)
-	n.Script(0, `ListDeadLetters dead{repo_id:"r" sequence:1} dead{repo_id:"r" sequence:2} cursor:"next"`, `ListDeadLetters dead{repo_id:"r" sequence:3} dead{repo_id:"r" sequence:4}`,
-		`LookupPacket packet{packet{content:"packet 1"}}`, "LookupPacket !NOT_FOUND no such packet", `LookupPacket packet{packet{content:"packet 3"}}`, "LookupPacket")
+	n.Script(0, `ListDeadLetters dead{repo_id:"r" sequence:1 packet{content:"packet 1"}} dead{repo_id:"r" sequence:2} cursor:"next"`,
+		`ListDeadLetters dead{repo_id:"r" sequence:3 packet{content:"packet 3"}} dead{repo_id:"r" sequence:4}`)
 	r := cli(t, "", "dead", "export", "--group", "g", "--addr", n.Addr)
 	var contents []string
 	for _, text := range r.lines() {
@@ -191,7 +189,6 @@ func TestImportReadsNullAsAMissingField(t *testing.T) {
 func TestImportReadsTimesAsPeopleWriteThem(t *testing.T) {
 	for _, text := range []string{
 		"2026-12-01T08:00:00.5Z", "2026-12-01 08:00:00.5Z", "2026-12-01 08:00:00.500", "2026-12-01t08:00:00.5z", "2026-12-01 09:00:00.5+01:00",
-		"2026-12-01 09:00:00.5+01", "2026-12-01 09:00:00.5 +0100", "2026-12-01 09:00:00.5 +0100 CET", "2026-12-01 08:00:00.5 UTC",
 	} {
 		p, err := parseDeadLetter(fmt.Appendf(nil, `{"repo_id":"r","text":"x","created_at":%q}`, text), true)
 		testkit.Prints(t, text, "2026-12-01 08:00:00.5 +0000 UTC <nil>", p.CreatedAt.UTC(), err)

@@ -3,7 +3,6 @@ package cli
 import (
 	"context"
 	"errors"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -15,7 +14,6 @@ import (
 
 	"github.com/waystation/waystation/internal/command"
 	"github.com/waystation/waystation/internal/protocol/apijson"
-	"github.com/waystation/waystation/internal/protocol/wire"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
@@ -49,7 +47,9 @@ func deadConditionFlags(ctx context.Context, cmd *command.Invocation) (apply fun
 			return err
 		}
 		if apijson.HasNewConditions(q) || apijson.HasNewConditions(req) {
-			q.Reason = wire.NewFilterMark + q.GetReason()
+			if err := requireLevel(ctx, cmd); err != nil {
+				return err
+			}
 		}
 		q.RepoId = cmd.LongName(ctx, q.GetRepoId())
 		into := req.ProtoReflect()
@@ -90,7 +90,7 @@ func timeFlag(fs *pflag.FlagSet, name, ageFlag string, at **timestamppb.Timestam
 		return nil
 	}
 	text := fs.Lookup(name).Value.String()
-	t, err := time.Parse(time.RFC3339Nano, text)
+	t, err := apijson.ParseTime(text)
 	switch {
 	case err != nil || t.UnixMilli() <= 0: // the node would treat a time of 0 as "no limit"
 		return command.Usagef("%s: --%s %q: want a time such as 2026-01-31T12:00:00Z; --%s takes an age", fs.Name(), name, text, ageFlag)
@@ -115,14 +115,4 @@ func lettersFlag(ctx context.Context, cmd *command.Invocation) (parse func() ([]
 		}
 		return letters, nil
 	}
-}
-
-// orOlderNode returns a clearer error if the node is too old to support the request's filters. It returns other errors unchanged.
-func orOlderNode(req deadRequest, err error) error {
-	reason := strings.TrimPrefix(req.GetReason(), wire.NewFilterMark)
-	known := reason == "" || slices.Contains(strings.Fields(strings.NewReplacer(",", "", " or", "").Replace(deadReasons)), reason)
-	if apijson.HasNewConditions(req) && known && strings.Contains(err.Error(), "must be attempts, expired") {
-		return errors.New("the node runs a version without --error-group, --error-text and --letter: update it, or leave those out")
-	}
-	return err
 }

@@ -53,9 +53,6 @@ func previewLeaving(ctx context.Context, cmd *command.Invocation, name string) e
 		return fmt.Errorf("%s: no other node could take the data of %s: start a new node, or undo another node's drain", cmd.Name(), command.Printable(x.GetName()))
 	}
 	warnings := []string{x.GetZoneWarning(), voterLossWarning(resp, x)}
-	if resp.GetZoneSurvival() == nil {
-		warnings[0] = zoneSurvivalText(resp)
-	}
 	if held := partitionsOn(resp, x); cmd.Name() == "remove" && held > 0 {
 		warnings = append(warnings, fmt.Sprintf("%d partitions would lack a copy until it is rebuilt: `drain %s` first if it runs", held, x.GetName()))
 	}

@@ -57,10 +57,6 @@ func awaitErasure(ctx context.Context, cmd *command.Invocation, q *waystationv1.
 		step := min(time.Until(deadline), eraseCallWait)
 		q.WaitMs = uint32(max(step.Milliseconds(), 0))
 		x, err := conn.ErasePacket(limited, q, command.Within(step+command.CallTimeout))
-		if err != nil && q.GetSequence() == 0 && last.GetSequence() != 0 && last.GetUnorderedRepoId() == "" { // below feature level 13, an erase may delete the id
-			q = &waystationv1.ErasePacketRequest{RepoId: q.GetRepoId(), Sequence: last.GetSequence()}
-			continue
-		}
 		if err != nil {
 			fmt.Fprintf(cmd.Err, "waystation: erase: stopped waiting: %v\n", err)
 			break

@@ -8,8 +8,9 @@ import (
 	"slices"
 	"strings"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/waystation/waystation/internal/command"
-	"github.com/waystation/waystation/internal/protocol/setting"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
@@ -43,13 +44,11 @@ func runGroupPut(ctx context.Context, cmd *command.Invocation) error {
 		return command.Usagef("%s: want one group", name)
 	}
 	given, err := settings()
+	if err == nil && proto.Size(given) > 0 {
+		err = requireLevel(ctx, cmd)
+	}
 	if err != nil {
 		return err
-	}
-	if s, isNew := setting.Ignored(given, &waystationv1.GroupSettings{}); isNew {
-		if err := requireSupport(ctx, cmd, s.GetFeatureLevel(), s.GetFeature()); err != nil {
-			return err
-		}
 	}
 	var g *waystationv1.Group
 	if creating {
@@ -67,9 +66,6 @@ func runGroupPut(ctx context.Context, cmd *command.Invocation) error {
 			g = resp.GetGroup()
 			return err
 		})
-	}
-	if err == nil {
-		err = checkSettingsKnown(given, g)
 	}
 	if err != nil {
 		return err

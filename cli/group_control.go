@@ -21,24 +21,20 @@ func runGroupPause(ctx context.Context, cmd *command.Invocation) error {
 	if err := parseGroupArgs(cmd, "[flags]"); err != nil {
 		return err
 	}
+	if err := requireLevel(ctx, cmd); err != nil {
+		return err
+	}
 	group, paused := cmd.Arg(0), cmd.Name() == "group pause"
 	resp, err := cmd.Node.UpdateGroup(ctx, &waystationv1.UpdateGroupRequest{Name: group, Settings: &waystationv1.GroupSettings{Paused: &paused}})
 	switch {
 	case err != nil:
 		return err
-	case resp.GetGroup().GetSettings().GetPaused() != paused:
-		return errors.New("the node runs a version that cannot pause groups: update all nodes")
 	case paused:
 		return cmd.Printf(resp.GetGroup(), "paused: %s\nWorkers finish the packets that they hold. Packets can still expire during the pause.\nTo continue: %s\n",
 			command.Printable(group), command.GroupCommandLine(ctx, "resume", group, ""))
 	}
 	text := "resumed: %s\n"
 	switch x := resp.GetResumed(); {
-	case x == nil:
-		text += "The node runs a version that ends only a pause. `group list` shows whether a worker has held the group.\n"
-	case x.GetHeldUntil() != nil:
-		text = "no longer paused, but held until " + command.LocalTime(x.GetHeldUntil()) + ": %s\n" +
-			"Ending a hold needs feature level 13: update all nodes, run `waystation upgrade --yes`, and resume the group again.\n"
 	case x.GetIncomplete():
 		text += "A partition did not answer, so some tenants or retries may still wait. See `status`, and resume the group again.\n"
 	case x.GetHoldEnded():

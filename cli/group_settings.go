@@ -46,30 +46,6 @@ func groupFlags(fs *pflag.FlagSet, creating bool) (settings func() (*waystationv
 	}
 }
 
-// checkSettingsKnown returns an error if an older node has ignored one of the given settings.
-func checkSettingsKnown(given *waystationv1.GroupSettings, g *waystationv1.Group) error {
-	s, ignored := setting.Ignored(given, g.GetSettings())
-	for _, x := range setting.Declared(given) { // an empty map in the answer would not show that the node is too old
-		if strings.HasPrefix(x.Name(), "tenant_") && !x.IsZero(given) && g.GetSettings() != nil && g.GetSettings().FairBy == nil {
-			s, ignored = x, true
-		}
-	}
-	if !ignored {
-		return checkFilterKnown(given, g)
-	}
-	return fmt.Errorf("the node runs a version without %s, so group %s lacks that setting, and a rate limit counts per second: "+
-		"update all nodes, and repeat the flags with `group set`", s.Name(), command.Printable(g.GetName()))
-}
-
-// checkFilterKnown returns an error if an older node has ignored the filter that was given. Nodes that
-// know filters always report whether a group is paused.
-func checkFilterKnown(given *waystationv1.GroupSettings, g *waystationv1.Group) error {
-	if len(given.GetRepos())+len(given.GetKinds()) == 0 || g.GetSettings() == nil || g.GetSettings().Paused != nil {
-		return nil
-	}
-	return fmt.Errorf("the node runs a version without filters, so group %s takes all packets: update all nodes, delete the group, and create it again", command.Printable(g.GetName()))
-}
-
 // splitVariant turns the value of --variant into the variant's name and its share.
 func splitVariant(x *waystationv1.GroupSettings) (ok bool) {
 	name, share, shared := strings.Cut(x.GetVariant(), "=")

@@ -140,9 +140,6 @@ func runKeyCreate(ctx context.Context, cmd *command.Invocation) error {
 	if err != nil {
 		return err
 	}
-	if grant.GetSqs() && resp.GetAccessKeyId() == "" {
-		return fmt.Errorf("the node is too old for --sqs, and has created the key %s without it: revoke that key, and upgrade the nodes", keyTitle(resp.GetKey()))
-	}
 	noteLiteralPatterns(cmd.Err, grant.GetRepos(), grant.GetGroups())
 	return printChangedKey(cmd, resp, secretText(resp.GetAccessKeyId(), resp.GetSecret()))
 }

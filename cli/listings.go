@@ -31,16 +31,12 @@ func printGroups(w io.Writer, resp *waystationv1.ListGroupsResponse, now time.Ti
 	fmt.Fprintf(w, "GROUP\tVERSION\tSTART\tMAX ATTEMPTS\tLEASE\tMAX BATCH\tORDER POLICY\tWAITING\tIN FLIGHT\tDELAYED\tDEAD\tOLDEST\tWORKERS\tSTATE\n")
 	for _, g := range resp.GetGroups() {
 		x, c := g.GetSettings(), g.GetCounts()
-		counts := "-\t-\t-\t-\t-\t-" // an older node does not count
-		if c != nil {
-			var cells []string
-			for _, figure := range []any{c.GetWaiting(), c.GetInFlight(), c.GetDelayed(), c.GetDead(), ageText(c.GetOldestAcceptedAt(), now), c.GetWorkers()} {
-				cells = append(cells, lowerBound(figure, len(resp.GetUnanswered()) > 0))
-			}
-			counts = strings.Join(cells, "\t")
+		var counts []string
+		for _, figure := range []any{c.GetWaiting(), c.GetInFlight(), c.GetDelayed(), c.GetDead(), ageText(c.GetOldestAcceptedAt(), now), c.GetWorkers()} {
+			counts = append(counts, lowerBound(figure, len(resp.GetUnanswered()) > 0))
 		}
 		fmt.Fprintf(w, "%s\t%d\t%s\t%s\t%v\t%d\t%s\t%s\t%s\n", command.Printable(g.GetName()), g.GetVersion(), x.GetStart(), maxAttemptsText(x),
-			x.GetLease().AsDuration(), x.GetMaxBatch(), x.GetOrderPolicy(), counts, groupState(g))
+			x.GetLease().AsDuration(), x.GetMaxBatch(), x.GetOrderPolicy(), strings.Join(counts, "\t"), groupState(g))
 	}
 }
 
@@ -130,6 +126,6 @@ func ageText(t *timestamppb.Timestamp, now time.Time) string {
 
 func warnUnanswered(cmd *command.Invocation, partitions []uint32) {
 	if len(partitions) > 0 && !cmd.JSON() {
-		fmt.Fprintf(cmd.Err, "waystation: the numbers are too low: the leaders of partitions %s did not answer, or run an older version; see `status`\n", command.NumberList(partitions))
+		fmt.Fprintf(cmd.Err, "waystation: the numbers are too low: the leaders of partitions %s did not answer; see `status`\n", command.NumberList(partitions))
 	}
 }

@@ -33,8 +33,8 @@ func TestTextForTerminals(t *testing.T) {
 
 func TestWorkersTableHasEveryField(t *testing.T) {
 	var r waystationv1.ListWorkersResponse
-	if err := prototext.Unmarshal([]byte(`unanswered:"x" workers{group:"g" name:"w" node:"n" since{seconds:1} last_heard{seconds:8} held:3 done:4
-		failed:5 rate:6 weight:7 variant:"a" version:"v" metadata{key:"k" value:"1"}} workers{healthy:true last_heard{seconds:99}}`), &r); err != nil {
+	if err := prototext.Unmarshal([]byte(`unanswered:"x" workers{group:"g" name:"w" state:"unhealthy" node:"n" since{seconds:1} last_heard{seconds:8} held:3 done:4
+		failed:5 rate:6 weight:7 variant:"a" version:"v" metadata{key:"k" value:"1"}} workers{state:"healthy" last_heard{seconds:99}}`), &r); err != nil {
 		t.Fatal(err)
 	}
 	var out strings.Builder

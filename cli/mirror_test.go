@@ -273,7 +273,7 @@ func TestMirrorOpensItsWorker(t *testing.T) {
 func TestStoppedMirrorPrintsItsStatistics(t *testing.T) {
 	source, target := fakenode.Start(t), fakenode.Start(t)
 	metrics := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		fmt.Fprintln(w, `waystation_queue_depth{group="mirror-b"} 7`)
+		fmt.Fprintln(w, `waystation_queue_depth{group="mirror-b",namespace="default"} 7`)
 	}))
 	defer metrics.Close()
 	source.Script(0, "ListGroups", mirrorGroups, fmt.Sprintf(`DescribeCluster cluster_id:"a" nodes{addresses{http:%q}}`, metrics.Listener.Addr()))

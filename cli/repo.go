@@ -68,7 +68,7 @@ func printRepo(ctx context.Context, w io.Writer, resp *waystationv1.GetRepositor
 	}
 	gap := "\n"
 	for _, g := range resp.GetGroups() {
-		for _, line := range statusLines(resp.GetRepoId(), g) {
+		for _, line := range statusLines(g) {
 			fmt.Fprintln(w, gap+command.HintsInNamespace(ctx, line))
 			gap = ""
 		}
@@ -94,7 +94,7 @@ func hasUnordered(g *waystationv1.GroupCursor) bool { return g.GetUnordered() !=
 func printLanes(w io.Writer, groups []*waystationv1.GroupCursor) {
 	fmt.Fprintf(w, "\nGROUP\tWAITING\tDEAD\tATTEMPTS\tLEASED UNTIL\tWORKER\tRATE\tNOT BEFORE\tMOVED PAST\n")
 	for _, g := range groups {
-		fmt.Fprintf(w, "%s\t%s\t%s\t%d\t%s\t%s\t%s\t%s\t%s\n", command.Printable(g.GetGroup()), cappedCount(g.GetWaiting(), g.GetWaitingCapped()), deadCount(g),
+		fmt.Fprintf(w, "%s\t%s\t%s\t%d\t%s\t%s\t%s\t%s\t%s\n", command.Printable(g.GetGroup()), cappedCount(g.GetWaiting(), g.GetWaitingCapped()), cappedCount(g.GetDeadLetters(), g.GetDeadLettersCapped()),
 			g.GetAttempts(), command.LocalTime(g.GetLeasedUntil()), command.OrDash(command.Printable(g.GetWorker())), command.PerSecond(g.GetRate()),
 			command.LocalTime(g.GetReadyAt()), cursorsText(g.GetCursors()))
 	}
@@ -122,27 +122,20 @@ func printUnordered(w io.Writer, resp *waystationv1.GetRepositoryResponse) {
 }
 
 // statusLines returns the status of a group's ordered packets and that of its oldest unordered packet. It does not repeat a status.
-func statusLines(repo string, g *waystationv1.GroupCursor) (lines []string) {
+func statusLines(g *waystationv1.GroupCursor) (lines []string) {
 	oldest := g.GetUnordered().GetStatus()
-	if line := laneStatusLine(repo, g); line != "" && (oldest == nil || !proto.Equal(oldest, g.GetStatus())) {
-		lines = append(lines, line)
+	if g.GetStatus() != nil && !proto.Equal(oldest, g.GetStatus()) {
+		lines = append(lines, laneStatusLine(g))
 	}
 	if oldest != nil {
-		lines = append(lines, laneStatusLine(repo, &waystationv1.GroupCursor{Group: g.GetGroup() + ", oldest unordered packet", Status: oldest}))
+		lines = append(lines, laneStatusLine(&waystationv1.GroupCursor{Group: g.GetGroup() + ", oldest unordered packet", Status: oldest}))
 	}
 	return lines
 }
 
-// laneStatusLine says why a group's packets are moving or waiting, since when, and which command
-// helps. It may be empty if the response came from an older node.
-func laneStatusLine(repo string, g *waystationv1.GroupCursor) string {
+// laneStatusLine says why a group's packets are moving or waiting, since when, and which command helps.
+func laneStatusLine(g *waystationv1.GroupCursor) string {
 	s := g.GetStatus()
-	if s == nil {
-		if seq := g.GetBlockedBy(); seq != 0 {
-			return blockedLaneLine(repo, g.GetGroup(), seq)
-		}
-		return ""
-	}
 	head := []string{g.GetGroup() + ":", s.GetReason()}
 	if s.GetSince() != nil {
 		head = append(head, "since", command.LocalTime(s.GetSince()))
@@ -163,11 +156,4 @@ func cappedCount(n uint64, capped bool) string {
 		return strconv.FormatUint(n, 10) + "+"
 	}
 	return strconv.FormatUint(n, 10)
-}
-
-func deadCount(g *waystationv1.GroupCursor) string {
-	if g.GetStatus() == nil { // an older node does not count them
-		return "-"
-	}
-	return cappedCount(g.GetDeadLetters(), g.GetDeadLettersCapped())
 }

@@ -9,12 +9,6 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// blockedLaneLine describes a repository that a dead letter blocks.
-func blockedLaneLine(repo, group string, seq uint64) string {
-	name := fmt.Sprintf("--group %s --repo %s --sequence %d", command.ShellWord(group), command.ShellWord(repo), seq)
-	return fmt.Sprintf("%s: packets wait behind dead letter %d, until `dead redrive %s` or `dead discard %s`", command.Printable(group), seq, name, name)
-}
-
 // unpark makes a repository whose actor was stopped accept packets again.
 func unpark(ctx context.Context, cmd *command.Invocation, repo string) error {
 	resp, err := cmd.Node.UnparkRepository(ctx, &waystationv1.UnparkRepositoryRequest{RepoId: repo})
@@ -64,8 +58,8 @@ func whyWaiting(ctx context.Context, n *command.Conn, repo, group string) string
 	for _, g := range r.GetGroups() {
 		switch {
 		case g.GetGroup() != group || g.GetWaiting() == 0:
-		case g.GetStatus() != nil || g.GetBlockedBy() != 0:
-			return laneStatusLine(repo, g)
+		case g.GetStatus() != nil:
+			return laneStatusLine(g)
 		case g.GetReadyAt() != nil:
 			return fmt.Sprintf("the repository waits until %s for a delivery time or the end of a back-off", command.LocalTime(g.GetReadyAt()))
 		case g.GetLeasedUntil() == nil:

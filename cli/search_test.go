@@ -10,7 +10,6 @@ import (
 	"testing"
 
 	"github.com/waystation/waystation/internal/testkit"
-	"github.com/waystation/waystation/internal/testkit/fakenode"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
@@ -74,16 +73,4 @@ func TestDeadCommandsShareTheirFilter(t *testing.T) {
 	wantOutput(t, "dead redrive --group ci --error-group "+counted[1]+" --until "+counted[2], exitOK, `^redriven: 2`)
 	wantOutput(t, "dead discard --group ci --letter r:2:1", exitOK, `^discarded: 1`)
 	wantOutput(t, "dead list --group ci", exitOK, `ERROR\nr:3 .*\n$`)
-}
-
-// An older node does not know the new filters. The reason "+" makes it refuse the request; otherwise it would discard all dead letters.
-func TestNewDeadFiltersMakeAnOlderNodeRefuse(t *testing.T) {
-	n := fakenode.Start(t)
-	for _, flag := range []string{"--error-text=x", "--error-group=0123456789abcdef", "--letter=r:1"} {
-		n.Script(0, "DiscardDeadLetters !INVALID_ARGUMENT must be attempts, expired, rejected, retention, poison or parked")
-		wantOutput(t, "dead discard --group ci --yes --addr "+n.Addr+" "+flag, exitFailure, "update it")
-		if sent := strings.Join(n.Requests(), "\n"); !strings.Contains(sent, `"reason":"+"`) {
-			t.Errorf("%s: the request has no mark: %s", flag, sent)
-		}
-	}
 }

@@ -118,7 +118,7 @@ func printStatus(w io.Writer, r *waystationv1.DescribeClusterResponse) {
 	if text := doublingText(r.GetDoubling()); text != "" {
 		fmt.Fprintf(w, "doubling\t%s\n", text)
 	}
-	if text := zoneSurvivalText(r); text != "" {
+	if text := command.Printable(r.GetZoneSurvival().GetReason()); text != "" {
 		fmt.Fprintf(w, "zones\t%s\n", text)
 	}
 	if have, newest := r.GetFeatureLevel(), r.GetSupportedFeatureLevel(); have < newest {

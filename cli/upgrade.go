@@ -1,13 +1,13 @@
 package cli
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/waystation/waystation/internal/command"
+	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/version"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
@@ -26,7 +26,8 @@ func runUpgrade(ctx context.Context, cmd *command.Invocation) error {
 	if err != nil {
 		return err
 	}
-	if other := otherReleases(cluster); other != "" && slices.ContainsFunc(cluster.GetNodes(), runsThisRelease) {
+	other := nodeNames(cluster, func(n *waystationv1.Node) bool { return n.GetVersion() != "" && !runsThisRelease(n) })
+	if other != "" && slices.ContainsFunc(cluster.GetNodes(), runsThisRelease) {
 		return fmt.Errorf("upgrade: the upgrade needs this version on all nodes, so nothing was changed: first update %s", other)
 	}
 	resp, err := cmd.Node.UpgradeCluster(ctx, &waystationv1.UpgradeClusterRequest{})
@@ -36,19 +37,16 @@ func runUpgrade(ctx context.Context, cmd *command.Invocation) error {
 	return cmd.Printf(resp, "the cluster is at feature level %d\n", resp.GetFeatureLevel())
 }
 
-// requireSupport fails unless all nodes support a feature level. Call it before a request with new fields, because an
-// older node would ignore those fields and do something else.
-func requireSupport(ctx context.Context, cmd *command.Invocation, level uint32, what string) error {
+// requireLevel refuses a cluster that is too old for this program. Call it before a change whose fields such a cluster would silently ignore.
+func requireLevel(ctx context.Context, cmd *command.Invocation) error {
 	r, err := cmd.Node.DescribeCluster(ctx, &waystationv1.DescribeClusterRequest{})
-	if err == nil && r.GetSupportedFeatureLevel() < level {
-		return fmt.Errorf("%s: %s needs a newer version on all nodes, so nothing was changed: first update %s", cmd.Name(), what, cmp.Or(otherReleases(r), "the older nodes"))
+	if err != nil || r.GetClusterId() == "" { // a node that is starting reports no level, and makes no change
+		return err
 	}
-	return err
-}
-
-// otherReleases names the nodes that run another release than this program.
-func otherReleases(r *waystationv1.DescribeClusterResponse) string {
-	return nodeNames(r, func(n *waystationv1.Node) bool { return n.GetVersion() != "" && !runsThisRelease(n) })
+	if err := feature.CheckCluster(r.GetFeatureLevel()); err != nil {
+		return fmt.Errorf("%s: nothing was changed: %w", cmd.Name(), err)
+	}
+	return nil
 }
 
 // runsThisRelease compares the first two numbers of the versions, because a correction adds no feature level.

@@ -10,7 +10,6 @@ import (
 	"testing"
 
 	"github.com/waystation/waystation/internal/testkit"
-	"github.com/waystation/waystation/internal/testkit/fakenode"
 )
 
 // workScript returns the command line of a worker that runs a shell script.
@@ -153,14 +152,6 @@ func TestCancelInOneGroup(t *testing.T) {
 	line(t, "", "cancel r p --group a").says(t, exitOK, "cancelled packet 1 of r for a\n")
 	line(t, "", "result r p --group a").says(t, exitFailure, "cancelled")
 	line(t, "", "work --group b --max 1 -- cat").says(t, exitOK, "content")
-}
-
-func TestWorkChecksTheFeatureLevel(t *testing.T) {
-	for flag, want := range map[string]string{"--then-kind k": "--then-kind needs feature level 11", "--stream-output": "have no effect below"} {
-		n := fakenode.Start(t)
-		n.Script(0, "DescribeCluster feature_level:10", "Work !INVALID_ARGUMENT refused")
-		line(t, "", "work --group g --addr "+n.Addr+" "+flag+" -- true").says(t, exitFailure, want, "waystation upgrade")
-	}
 }
 
 func TestResumeSaysWhatItHasEnded(t *testing.T) {

@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -41,13 +40,8 @@ func runWorkers(ctx context.Context, cmd *command.Invocation) error {
 func printWorkers(w io.Writer, r *waystationv1.ListWorkersResponse, now time.Time) {
 	fmt.Fprintf(w, "GROUP\tWORKER\tSTATE\tNODE\tSINCE\tHEARD\tHELD\tDONE\tFAILED\tRATE\tWEIGHT\tVARIANT\tVERSION\tMETADATA\n")
 	for _, x := range r.GetWorkers() {
-		state := "healthy"
-		if !x.GetHealthy() {
-			state = "unhealthy"
-		}
-		state = cmp.Or(command.Printable(x.GetState()), state) // older nodes do not report State
 		heard := max(now.Sub(x.GetLastHeard().AsTime()), 0).Truncate(time.Second)
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%v ago\t%d\t%d\t%d\t%s\t%d\t%s\t%s\t%s\n", command.Printable(x.GetGroup()), command.Printable(x.GetName()), state,
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%v ago\t%d\t%d\t%d\t%s\t%d\t%s\t%s\t%s\n", command.Printable(x.GetGroup()), command.Printable(x.GetName()), command.Printable(x.GetState()),
 			command.Printable(x.GetNode()), x.GetSince().AsTime().Local().Format(time.DateTime), heard, x.GetHeld(), x.GetDone(), x.GetFailed(), command.PerSecond(x.GetRate()),
 			x.GetWeight(), command.OrDash(x.GetVariant()), command.OrDash(x.GetVersion()), command.OrDash(pairs(x.GetMetadata())))
 	}

@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"slices"
 	"strings"
 	"time"
 
@@ -19,17 +18,6 @@ func zonesCommands() []command.Command {
 		{Name: "prefer", Args: "(ZONE… | --none)", Summary: "keep the leaders in the first of these zones that can lead", Run: runZonesPrefer},
 		{Name: "drain", Args: "ZONE", Summary: "move all leaders out of a zone, before maintenance; it keeps its replicas", Run: runZonesDrain},
 	}
-}
-
-const zonesNeedUpdate = "this node's version cannot tell whether the cluster survives the loss of a zone: update it"
-
-// zoneSurvivalText describes whether the cluster would survive the loss of a zone. It returns "" if there is nothing to report about zones.
-func zoneSurvivalText(r *waystationv1.DescribeClusterResponse) string {
-	nodes := r.GetNodes()
-	if r.GetZoneSurvival() == nil && slices.ContainsFunc(nodes, func(n *waystationv1.Node) bool { return n.GetZone() != nodes[0].GetZone() }) {
-		return zonesNeedUpdate
-	}
-	return command.Printable(r.GetZoneSurvival().GetReason())
 }
 
 // describeWholeCluster describes the cluster. It fails if the key is limited to a namespace, because such a key sees no versions,
@@ -50,9 +38,6 @@ func runZonesShow(ctx context.Context, cmd *command.Invocation) error {
 	if err != nil {
 		return err
 	}
-	if resp.GetZoneSurvival() == nil && slices.ContainsFunc(resp.GetNodes(), func(n *waystationv1.Node) bool { return n.GetZone() != "" }) {
-		return fmt.Errorf("zones: %s", zonesNeedUpdate)
-	}
 	return cmd.PrintTable(resp, func(w io.Writer) { printZones(w, resp) })
 }
 
@@ -65,7 +50,7 @@ func printZones(w io.Writer, r *waystationv1.DescribeClusterResponse) {
 		}
 		return
 	}
-	fmt.Fprintf(w, "cluster\t%s\npreferred\t%s\n", zoneSurvivalText(r), preferenceText(r))
+	fmt.Fprintf(w, "cluster\t%s\npreferred\t%s\n", command.Printable(r.GetZoneSurvival().GetReason()), preferenceText(r))
 	fmt.Fprintf(w, "\nZONE\tNODES\tVOTERS\tLEADERS\tROUND TRIPS\tIF IT IS LOST\n")
 	for _, z := range r.GetZones() {
 		name := command.OrDash(z.GetName())
@@ -196,9 +181,6 @@ type zoneDrainProgress struct {
 
 // report returns true if the drain is complete. Otherwise it prints the progress if the progress has changed.
 func (d *zoneDrainWatcher) report(r *waystationv1.DescribeClusterResponse) (done bool, err error) {
-	if r.GetZoneSurvival() == nil { // the command has failed over to an older node
-		return false, fmt.Errorf("zones drain: the drain continues, but the node at %s cannot show it: update that node", d.cmd.Node.Addr)
-	}
 	before := d.last
 	d.last = zoneDrainProgress{Zone: d.zone, Leaders: int(findZone(r, d.zone).GetLeaders()), Partitions: len(partitionsOf(r))}
 	d.last.Done = d.last.Leaders == 0 && countLeaderless(r) == 0 // a node in the zone could still win a pending election

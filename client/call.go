@@ -60,7 +60,7 @@ type PacketResult struct {
 // answer is a PacketResult, and the cluster and namespace to which its sequence belongs.
 type answer struct {
 	*PacketResult
-	numbering string // empty from an older node
+	numbering string
 }
 
 // isAboutAnother reports whether x has come from another cluster or namespace than the first answer, as after a takeover or a restore.
@@ -145,8 +145,8 @@ func (c *Client) Call(ctx context.Context, p *Packet, group string) (*PacketResu
 func (c *Client) startCall(ctx context.Context, p *Packet, id, group string, wait func(context.Context) uint32) (answer, error) {
 	event, p := c.newPublishEvent(ctx, p)
 	sent, err := c.prepare(p)
-	if err == nil {
-		err = c.checkSupport(ctx, p)
+	if err == nil && p.needsLevel() {
+		err = c.requireLevel(ctx)
 	}
 	if err == nil && !p.Unordered {
 		err = c.flushRepo(ctx, p.RepoID)

@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/waystation/waystation/internal/protocol/feature"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
@@ -50,12 +49,7 @@ func (c *Client) CancelID(ctx context.Context, repo, packetID string) (*Cancella
 // CancelChain is like [Client.CancelID], but also withdraws the next packets that descend from the packet, even if the
 // packet itself is finished. If packetID is empty, it finds the packet by its sequence.
 func (c *Client) CancelChain(ctx context.Context, repo, packetID string, sequence uint64) (*Cancellation, error) {
-	const levelWithChains = 15
-	cluster, err := unary(ctx, c, waystationv1.WaystationClient.DescribeCluster, &waystationv1.DescribeClusterRequest{})
-	if err == nil && cluster.GetSupportedFeatureLevel() < levelWithChains { // an older node would cancel only the first packet
-		err = &Error{Code: CodeUnimplemented, Message: "a cancel of a chain needs a newer version on all nodes"}
-	}
-	if err != nil {
+	if err := c.requireLevel(ctx); err != nil {
 		return nil, fmt.Errorf("cancel a packet in %s: %w", repo, err)
 	}
 	return c.cancelPacket(ctx, &waystationv1.CancelPacketRequest{RepoId: repo, PacketId: packetID, Sequence: sequence, Chain: true})
@@ -71,12 +65,12 @@ func (c *Client) CancelIDInGroup(ctx context.Context, repo, packetID, group stri
 	return c.cancelInGroup(ctx, &waystationv1.CancelPacketRequest{RepoId: repo, PacketId: packetID, Group: group})
 }
 
-// cancelInGroup cancels a packet in one group. It sends nothing if the group name is empty, or if an older
-// node would ignore the name, because the request would otherwise cancel the packet in all groups.
+// cancelInGroup cancels a packet in one group. It sends nothing if the group name is empty, because the
+// request would then cancel the packet in all groups.
 func (c *Client) cancelInGroup(ctx context.Context, req *waystationv1.CancelPacketRequest) (*Cancellation, error) {
 	err := invalidArgument("group", "is empty: name a group, or use Cancel for all groups")
 	if req.GetGroup() != "" {
-		err = c.requireSupport(ctx, feature.CancelInGroup, "a cancel in one group")
+		err = c.requireLevel(ctx)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("cancel a packet in %s: %w", req.GetRepoId(), err)

@@ -23,15 +23,15 @@ import (
 // Client is a connection to a cluster. Create one with [Dial] and release it with [Client.Close]. It
 // is safe for concurrent use.
 type Client struct {
-	cfg         config
-	connSets    []*connSet
-	nodes       *nearby.Monitor
-	pool        *codec.Pool
-	nextConnSet atomic.Uint32 // round-robin counter for unary calls and workers
-	discovering atomic.Bool
-	pin         atomic.Pointer[pin] // nil without Pin
-	levels      featureLevels
-	nodeLost    chan struct{} // signals discover that a node failed
+	cfg            config
+	connSets       []*connSet
+	nodes          *nearby.Monitor
+	pool           *codec.Pool
+	nextConnSet    atomic.Uint32 // round-robin counter for unary calls and workers
+	discovering    atomic.Bool
+	pin            atomic.Pointer[pin] // nil without Pin
+	levelConfirmed atomic.Bool         // see requireLevel
+	nodeLost       chan struct{}       // signals discover that a node failed
 
 	// ctx ends with Close, and with it every goroutine and stream of the client.
 	ctx    context.Context

@@ -31,7 +31,7 @@ type DeadLetter struct {
 	// KeyScope is as in [Delivery].
 	KeyScope uint64
 	// Worker and WorkerVersion identify the worker of the last attempt. They are empty if there was
-	// no attempt, and with older nodes.
+	// no attempt.
 	Worker, WorkerVersion string
 }
 

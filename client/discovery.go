@@ -7,9 +7,6 @@ import (
 	"net"
 	"time"
 
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
-
 	"github.com/waystation/waystation/internal/cadence"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
@@ -42,10 +39,7 @@ func (c *Client) startDiscovery() {
 func (c *Client) discover() {
 	wait := cadence.Backoff{Min: discoveryInterval, Max: discoveryInterval}
 	for {
-		switch err := c.fetchNodes(); {
-		case status.Code(err) == codes.Unimplemented:
-			return
-		case err != nil:
+		if err := c.fetchNodes(); err != nil {
 			wait = cadence.Backoff{Min: discoveryRetryDelay, Max: discoveryInterval}
 		}
 		if !c.waitForDiscovery(&wait) {
@@ -96,9 +90,7 @@ func (c *Client) fetchNodes() error {
 	defer cancel()
 	a, err := waystationv1.NewWaystationClient(conn).DescribeCluster(ctx, &waystationv1.DescribeClusterRequest{})
 	if err != nil {
-		if status.Code(err) != codes.Unimplemented {
-			cs.markFailed(target)
-		}
+		cs.markFailed(target)
 		return err
 	}
 	for _, n := range a.GetNodes() {

@@ -5,8 +5,6 @@ import (
 	"testing"
 	"time"
 
-	"google.golang.org/grpc/codes"
-
 	"github.com/waystation/waystation/internal/cadence"
 	"github.com/waystation/waystation/internal/testkit"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
@@ -32,7 +30,7 @@ func TestDiscoveryLeavesOnlyANodeThatFails(t *testing.T) {
 		s.describe.Store(true)
 		s.startDiscovery()
 		s.next("a:1", 0) // it never answers
-		s.next("b:1", 6*time.Second).end(codes.Unimplemented)
+		s.next("b:1", 6*time.Second).send(``)
 		go s.Groups(t.Context())
 		s.next("b:1", 0)
 	})

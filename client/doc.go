@@ -99,7 +99,7 @@
 // of another node does not delay the packet. When the leader changes, the client waits up to 150 ms plus
 // two round trips for outstanding answers, and then switches to the new leader. The client uses a
 // discovered node only after that node has identified itself as a member of the cluster. If a leader is
-// unreachable, or the nodes are too old to report leaders, a near node forwards the packets.
+// unreachable, a near node forwards the packets.
 //
 // # Inspection and administration
 //

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/waystation/waystation/internal/cadence"
-	"github.com/waystation/waystation/internal/protocol/feature"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
@@ -36,7 +35,7 @@ func (w *worker) extendLease(ctx context.Context, d *Delivery, length time.Durat
 	if err := w.withLease(d, func(l *leasedLane) { lasts = l.expiresAt >= until }); err != nil || lasts {
 		return err
 	}
-	if err := w.c.requireLevel(ctx, &w.c.levels.supported, feature.Queues, "ExtendLease", "update all nodes"); err != nil {
+	if err := w.c.requireLevel(ctx); err != nil {
 		return err
 	}
 	request := &waystationv1.RenewRequest{Group: w.cfg.group, Leases: []*waystationv1.LeaseRef{

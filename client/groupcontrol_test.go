@@ -1,7 +1,6 @@
 package client
 
 import (
-	"fmt"
 	"testing"
 	"time"
 
@@ -20,15 +19,5 @@ func TestCountPurgeAndSeek(t *testing.T) {
 		out = background(func() []any { return testkit.Values(s.SeekGroup(t.Context(), "g", time.Unix(7, 0))) })
 		s.next("a:1", 0).expect(`group:"g" to{seconds:7}`).send(``)
 		out.expect(t, "seek", nil)
-	})
-}
-
-func TestFilterThatAnOlderNodeIgnoresIsAnError(t *testing.T) {
-	withScript(t, "a:1", func(t *testing.T, s *scriptedClient) {
-		out := background(func() []any {
-			return testkit.Values(s.CreateGroup(t.Context(), "g", GroupSettings{Kinds: []string{"k"}}))
-		})
-		s.next("a:1", 0).send(`group{name:"g" settings{start:"earliest"}}`)
-		mentions(t, fmt.Sprint(lastError(out)), "update all nodes")
 	})
 }

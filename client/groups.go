@@ -81,16 +81,13 @@ func groupNotFoundError(name string) error {
 // If the name is taken, nothing changes and the error wraps [ErrGroupExists]. That can also happen
 // when the call succeeded, its answer was lost, and the client retried it.
 func (c *Client) CreateGroup(ctx context.Context, name string, settings GroupSettings) (*GroupInfo, error) {
-	if err := settings.checkSupport(ctx, c); err != nil {
+	if err := c.requireLevel(ctx); err != nil {
 		return nil, fmt.Errorf("create group %q: %w", name, err)
 	}
 	resp, err := unary(ctx, c, waystationv1.WaystationClient.CreateGroup, &waystationv1.CreateGroupRequest{Name: name, Settings: settings.proto()})
 	// Nodes have no error code for a taken name, so match the text.
 	if e, ok := errors.AsType[*Error](err); ok && e.Field == "group" && strings.Contains(e.Message, "there is one of this name") {
 		err = fmt.Errorf("%w: %w", ErrGroupExists, err)
-	}
-	if err == nil {
-		err = settings.checkKnown(resp.GetGroup().GetSettings())
 	}
 	if err != nil {
 		return nil, fmt.Errorf("create group %q: %w", name, err)
@@ -101,14 +98,11 @@ func (c *Client) CreateGroup(ctx context.Context, name string, settings GroupSet
 // UpdateGroup changes the settings that are not nil, and blocks until every partition has applied
 // them. If there is no such group, the error has the code [CodeNotFound]. A change that destroys data needs [AcceptLoss].
 func (c *Client) UpdateGroup(ctx context.Context, name string, settings GroupSettings) (*GroupInfo, error) {
-	if err := settings.checkSupport(ctx, c); err != nil {
+	if err := c.requireLevel(ctx); err != nil {
 		return nil, fmt.Errorf("update group %q: %w", name, err)
 	}
 	req := &waystationv1.UpdateGroupRequest{Name: name, Settings: settings.proto(), AcceptLoss: acceptsLoss(ctx)}
 	resp, err := unary(ctx, c, waystationv1.WaystationClient.UpdateGroup, req)
-	if err == nil {
-		err = settings.checkKnown(resp.GetGroup().GetSettings())
-	}
 	if err != nil {
 		return nil, fmt.Errorf("update group %q: %w", name, err)
 	}

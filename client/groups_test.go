@@ -10,7 +10,6 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/testkit"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
@@ -44,7 +43,6 @@ func TestGroupSettingsKeepEveryField(t *testing.T) {
 		new(true), seconds(19), new(20),
 	}
 	withScript(t, "a:1", func(t *testing.T, s *scriptedClient) {
-		s.atLevel(feature.State, feature.State)
 		out := background(func() []any { return testkit.Values(s.CreateGroup(t.Context(), "g", settings)) })
 		s.next("a:1", 0).expect(`name:"g" settings{`+text+`}`).send(`group{name:"g" version:2 settings{`, text, `variant_stopped:"why"}}`)
 		out.expect(t, "group", &GroupInfo{"g", 2, settings, "why"}, nil)

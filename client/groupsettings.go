@@ -1,14 +1,11 @@
 package client
 
 import (
-	"context"
-	"errors"
 	"math"
 	"time"
 
 	"google.golang.org/protobuf/types/known/durationpb"
 
-	"github.com/waystation/waystation/internal/protocol/feature"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
@@ -161,41 +158,6 @@ func settingsFrom(s *waystationv1.GroupSettings) GroupSettings {
 		out.KindResultTTL[kind] = d.AsDuration()
 	}
 	return out
-}
-
-// checkKnown returns an error if an older node has ignored one of the newer settings in s. answer is the
-// node's view of the group. Nodes that know these settings always report Paused, FairBy and OnExpiry.
-func (s *GroupSettings) checkKnown(answer *waystationv1.GroupSettings) error {
-	tenants := isSet(s.FairBy) || len(s.TenantWeight)+len(s.TenantMaxInFlight)+len(s.TenantRateLimit)+len(s.TenantBudget) > 0
-	if (tenants || isSet(s.Limit) || isSet(s.MoreRateLimits) || isSet(s.MoreBudgets)) && answer != nil && answer.FairBy == nil {
-		return errors.New("the node runs a version that ignores tenants, shared limits and further windows, and has applied only the other settings: update all nodes")
-	}
-	if (isSet(s.OnExpiry) || isSet(s.LateDone) || len(s.Labels) > 0) && answer != nil && answer.OnExpiry == nil {
-		return errors.New("the node runs a version that ignores OnExpiry, LateDone and Labels, and has applied only the other settings: update all nodes")
-	}
-	needed := len(s.Repos)+len(s.Kinds) > 0 || s.Paused != nil && *s.Paused
-	if !needed || answer == nil || answer.Paused != nil {
-		return nil
-	}
-	return errors.New("the node runs a version that ignores Repos, Kinds and Paused, and has applied only the other settings: update all nodes")
-}
-
-// checkSupport returns an error if s has a setting that an older node would ignore. The check must precede the
-// update, because a node that ignores RatePeriod would apply RateLimit per second.
-func (s *GroupSettings) checkSupport(ctx context.Context, c *Client) error {
-	if isSet(s.Stateful) || isSet(s.StateTTL) || isSet(s.MaxDepth) {
-		return c.requireSupport(ctx, feature.State, "Stateful, StateTTL or MaxDepth")
-	}
-	if isSet(s.NewestBy) || isSet(s.Debounce) || isSet(s.DebounceMax) || isSet(s.StopSuperseded) ||
-		isSet(s.Budget) || isSet(s.MaxInFlight) || s.RatePeriod != nil && *s.RatePeriod > time.Second {
-		return c.requireSupport(ctx, feature.ExactLimits, "NewestBy, Budget, MaxInFlight or RatePeriod")
-	}
-	return nil
-}
-
-func isSet[T comparable](v *T) bool {
-	var zero T
-	return v != nil && *v != zero
 }
 
 func numberOf(n *int) *uint32 {

@@ -22,8 +22,7 @@ func (e *holdError) Unwrap() error { return e.error }
 // [WithCircuitBreaker] ignores the error, because the hold already pauses all workers.
 // [WithFallback] treats the error like any other, so the group is not held if the fallback succeeds.
 //
-// If the cluster is too old to pause a group, only this packet is retried after the delay, without
-// counting an attempt. HoldGroup has no effect on an error from [Dead].
+// HoldGroup has no effect on an error from [Dead].
 func HoldGroup(err error, delay time.Duration) error {
 	if err == nil {
 		err = errors.New("the group is held")
@@ -41,7 +40,7 @@ func (e *tenantHoldError) Unwrap() error { return e.error }
 // customer, for example because that customer's key is over its quota. After the delay, the tenant gets one packet at a time
 // until one is finished. Packets that workers have already read ahead still start.
 //
-// If the group has no tenants, or the cluster is below feature level 18, only this packet is retried after the delay.
+// If the group has no tenants, only this packet is retried after the delay.
 func HoldTenant(err error, delay time.Duration) error {
 	if err == nil {
 		err = errors.New("the tenant is held")
@@ -62,8 +61,8 @@ func Unstarted(err error) error {
 }
 
 // After a worker has asked to pause the group, it gives new packets back for the time holdSpreadTime. Packets can still
-// arrive, because other partitions learn of the pause late. The worker does not give packets back for the whole pause:
-// an older node does not pause, and would deliver the same packets again and again.
+// arrive, because other partitions learn of the pause late. The worker does not give packets back for the whole pause,
+// because an operator may end the pause early.
 const holdSpreadTime = 250 * time.Millisecond
 
 // onHold runs when a handler pauses the group. It marks queued and arriving packets to be given

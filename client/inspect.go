@@ -111,8 +111,7 @@ type GroupCursor struct {
 	// Worker holds the lease. It gets at most Rate packets per second; 0 means no limit.
 	Worker string
 	Rate   float64
-	// Status explains why the packets are moving or waiting. Older nodes leave it and the fields
-	// below empty.
+	// Status explains why the packets are moving or waiting.
 	Status LaneStatus
 	// DeadLetters counts the group's dead letters of this repository.
 	DeadLetters uint64

@@ -138,7 +138,6 @@ func TestUnaryCallRetriesUntilItsDeadline(t *testing.T) {
 
 func TestCallPublishesOnceAndWaits(t *testing.T) {
 	withScript(t, "a:1", func(t *testing.T, s *scriptedClient) {
-		s.atLevel(17, 17)
 		ctx := within(t)
 		out := background(func() []any { return testkit.Values(s.Call(ctx, fullPacket(), "g")) })
 		for range 2 { // an answer resets the back-off
@@ -189,9 +188,6 @@ func TestDiscoverySchedule(t *testing.T) {
 		s.failOver(l, 1, &Error{Code: CodeUnavailable})
 		elapse(1500 * time.Millisecond)
 		s.next("a:1", 0).send(``)
-		s.next("a:1", time.Second).end(codes.Unimplemented)
-		elapse(time.Minute)
-		s.calls.expect(t, "an older relay is asked again")
 		for i := range 100 {
 			l.addTarget(fmt.Sprint("n:", i))
 		}
@@ -206,10 +202,7 @@ func TestNamesAreResolvedOnce(t *testing.T) {
 			out := background(func() []any { return testkit.Values(s.ResolveRepository(t.Context(), name)) })
 			return out, s.next("a:1", 0).expect(`repo_id:"` + name + `"`)
 		}
-		out, r := resolve("a\u0308")
-		r.end(codes.Unimplemented)
-		out.expect(t, "at an older relay", "a\u0308", nil)
-		out, r = resolve(sent)
+		out, r := resolve(sent)
 		r.end(codes.InvalidArgument)
 		testkit.Equal(t, "code", ErrorCode(lastError(out)), CodeInvalidArgument)
 		out, late := resolve(sent)

@@ -11,9 +11,6 @@ import (
 // For an exactly-once effect, store the key under a unique constraint in the transaction that has
 // the effect. Do not store only the highest sequence: priorities and redrives deliver lower
 // sequences after higher ones, and those packets would be skipped.
-//
-// While the cluster has nodes that are too old to send FirstSequence, the key survives only the
-// first redrive.
 func (d *Delivery) Key() string {
 	return packetKey(d.RepoID, cmp.Or(d.FirstSequence, d.RedriveOf, d.Sequence), d.KeyScope)
 }

@@ -12,8 +12,8 @@ import (
 // WithNamespace makes the client act in the named namespace. Without a name it acts in the namespace of
 // its key, or else in "default". Use one client for each namespace.
 //
-// The namespace must exist: a client never creates one. Otherwise, and if the node is too old to know
-// namespaces, calls fail with [CodeNotFound] and the field "namespace", and nothing is sent.
+// The namespace must exist: a client never creates one. Otherwise
+// calls fail with [CodeNotFound] and the field "namespace", and nothing is sent.
 func WithNamespace(name string) Option { return func(c *config) { c.namespace = name } }
 
 // Namespace returns the name that was given to [WithNamespace], or "default". It does not know the

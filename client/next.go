@@ -9,7 +9,7 @@ import (
 	"github.com/waystation/waystation/internal/protocol/wire"
 )
 
-// levelTimeout limits how long Delivery.Then waits to learn whether the cluster supports follow-up packets.
+// levelTimeout limits how long a handler waits to learn the cluster's feature level.
 const levelTimeout = 10 * time.Second
 
 // Then adds packets that the cluster publishes when the handler returns nil. These packets and the settlement take effect together
@@ -24,8 +24,8 @@ const levelTimeout = 10 * time.Second
 // If the client has a [Tracer], an empty Traceparent is set to [Delivery.ChildTraceparent].
 //
 // This method copies the packets. If it returns an error, it has added no packet, and the handler should return that error. If
-// the cluster is too old for this feature, the method returns an error that does not use up an attempt. A client's first call
-// blocks while the client asks whether the cluster supports the feature. The method is not safe for concurrent use.
+// the cluster is too old for this client, the method returns an error that does not use up an attempt. A client's first call
+// blocks while the client asks for the cluster's feature level. The method is not safe for concurrent use.
 func (d *Delivery) Then(packets ...Packet) error {
 	if d.isLate("Then") {
 		return nil
@@ -45,15 +45,9 @@ func (d *Delivery) Then(packets ...Packet) error {
 		return fmt.Errorf("add next packet: %w", invalidArgument("next", fmt.Sprintf(
 			"%d packets of %d bytes, at most %d and %d: store large content elsewhere, and send a reference", len(next), size, wire.MaxNextPackets, wire.MaxNextBytes)))
 	}
-	if w := d.worker; w != nil && len(packets) > 0 {
-		ctx, cancel := context.WithTimeout(w.handlerCtx, levelTimeout)
-		defer cancel()
-		err := w.c.requireInUse(ctx, "a next packet")
-		for i := 0; i < len(packets) && err == nil; i++ {
-			err = w.c.checkSupport(ctx, &packets[i])
-		}
-		if err != nil {
-			return Uncharged(fmt.Errorf("add next packet: %w", err))
+	if len(packets) > 0 {
+		if err := d.requireLevel(); err != nil {
+			return fmt.Errorf("add next packet: %w", err)
 		}
 	}
 	d.next = next
@@ -74,18 +68,27 @@ func (d *Delivery) CancelTimer(name string) error {
 	if len(d.cancelledTimers) == wire.MaxNextPackets {
 		return fmt.Errorf("cancel timer: %w", invalidArgument("cancel_timers", "at most 1,000 for one packet: cancel the others with a next packet"))
 	}
-	if w := d.worker; w != nil {
-		ctx, cancel := context.WithTimeout(w.handlerCtx, levelTimeout)
-		defer cancel()
-		if err := w.c.requireTimers(ctx); err != nil {
-			return Uncharged(fmt.Errorf("cancel timer: %w", err))
-		}
+	if err := d.requireLevel(); err != nil {
+		return fmt.Errorf("cancel timer: %w", err)
 	}
 	d.cancelledTimers = append(slices.Clip(d.cancelledTimers), name)
 	d.next = slices.DeleteFunc(slices.Clone(d.next), func(encoded []byte) bool { // the cluster cancels first, and then sets
 		var p wire.Packet
 		return p.Parse(encoded) == nil && len(p.Repo) == 0 && string(wire.TimerOf(encoded).Name) == name
 	})
+	return nil
+}
+
+// requireLevel is Client.requireLevel for a handler. Its error uses up no attempt.
+func (d *Delivery) requireLevel() error {
+	if d.worker == nil {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(d.worker.handlerCtx, levelTimeout)
+	defer cancel()
+	if err := d.worker.c.requireLevel(ctx); err != nil {
+		return Uncharged(err)
+	}
 	return nil
 }
 

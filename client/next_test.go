@@ -7,7 +7,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/testkit"
 )
 
@@ -15,7 +14,6 @@ func TestNextPacketsAreSentOnlyWithDoneAndTheCostAlways(t *testing.T) {
 	for name, opts := range map[string][]WorkOption{"plain": nil, "timeout": {WithPacketTimeout(time.Minute)}} {
 		t.Run(name, func(t *testing.T) {
 			withScript(t, "a:1", func(t *testing.T, s *scriptedClient) {
-				s.atLevel(feature.NextPackets, feature.NextPackets)
 				w := s.worker(opts...)
 				for repo, want := range map[string]string{
 					"done":   `outcome:DONE cost:9 next{kind:"summary" content_crc32c:0} next{packet_id:"id" content_crc32c:0}`,
@@ -36,7 +34,6 @@ func TestNextPacketsAreSentOnlyWithDoneAndTheCostAlways(t *testing.T) {
 
 func TestNextPacketsThatCannotBePublishedFailThePacket(t *testing.T) {
 	withScript(t, "a:1", func(t *testing.T, s *scriptedClient) {
-		s.atLevel(feature.NextPackets, feature.NextPackets)
 		w := s.worker()
 		finish := func(repo string) {
 			h := w.starts(repo)
@@ -60,7 +57,6 @@ func TestNextPacketsThatCannotBePublishedFailThePacket(t *testing.T) {
 
 func TestFallbackDropsTheHandlersNextPackets(t *testing.T) {
 	withScript(t, "a:1", func(t *testing.T, s *scriptedClient) {
-		s.atLevel(feature.NextPackets, feature.NextPackets)
 		var next recorder[int]
 		w := s.worker(WithFallback(func(_ context.Context, d *Delivery) error { next.add(len(d.next)); return nil }))
 		w.send(grantOf("r", 1))
@@ -91,11 +87,11 @@ func TestThenNeedsAnUpgradedCluster(t *testing.T) {
 		w := s.worker()
 		w.send(grantOf("r", 1))
 		h := w.starts("r")
-		s.describe.Store(true)
+		s.forgetLevel()
 		out := background(func() []any { return testkit.Values(h.Then(Packet{})) })
-		s.next("a:1", 0).send(`cluster_id:"c" feature_level:10 supported_feature_level:11`)
+		s.next("a:1", 0).send(`cluster_id:"c" feature_level:18`)
 		err := lastError(out)
-		mentions(t, fmt.Sprint(err), "`waystation upgrade`")
+		mentions(t, fmt.Sprint(err), "`waystation upgrade --yes`")
 		testkit.Equal(t, "uncharged", isUncharged(err), true)
 	})
 }

@@ -35,8 +35,8 @@ type nodeStream struct {
 	failures  int       // consecutive streams that ended without an answer
 	outage    outageLog
 	shunned   bool // the node is not ready or is far, so it gets only packets of the partitions that it leads
-	// cluster and node are the ids that the other end reported. They are "" until it has, and
-	// always with older nodes. everIdentified stays set after the stream ends.
+	// cluster and node are the ids that the other end reported. They are "" until it has.
+	// everIdentified stays set after the stream ends.
 	cluster, node  string
 	everIdentified bool
 

@@ -88,8 +88,10 @@ func (c *Client) enqueue(ctx context.Context, pkt *pendingPacket, p *Packet, don
 	if err != nil {
 		return err
 	}
-	if err := c.checkSupport(ctx, p); err != nil {
-		return err
+	if p.needsLevel() {
+		if err := c.requireLevel(ctx); err != nil {
+			return err
+		}
 	}
 	if p, done, err = c.resolveName(ctx, p, done); err != nil {
 		return err

@@ -16,8 +16,6 @@ import (
 //  - A lease that has waited maxHandlerWait for a handler is returned to the cluster, uncharged,
 //    because another worker may be free. All waiting leases are returned when the worker's
 //    circuit breaker opens.
-//
-// The second rule needs a node that accepts returned leases. Older nodes do not.
 
 const (
 	// readAheadTime is the time within which packets that were read ahead should start.

@@ -69,7 +69,7 @@ func (c *Client) ResolveRepository(ctx context.Context, repo string) (string, er
 		}
 		return err
 	}, func() bool { return true })
-	if err != nil && ErrorCode(err) != CodeUnimplemented { // older nodes treat each spelling as its own repository
+	if err != nil {
 		return "", err
 	}
 	c.repoNames.mu.Lock()

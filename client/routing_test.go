@@ -378,22 +378,6 @@ func TestStrangersGetNothing(t *testing.T) {
 	}
 }
 
-func TestOlderNodesGetEverything(t *testing.T) {
-	r := cluster(t)
-	for _, d := range r.Nodes {
-		d.Old = true
-	}
-	c := dialCluster(t, "c:1,a:1", r, nil, nil)
-	loaded(t, c, manyRepos, 50)
-	r.Nodes[2].Kill()
-	for p := range fakerelay.Partitions {
-		r.Lead(p, p%2)
-	}
-	r.TellAll()
-	publishEach(t, c, manyRepos, 51)
-	stored(t, r, manyRepos, 51)
-}
-
 func TestAtlasMergesByTerm(t *testing.T) {
 	routes := func(cluster string, leaders ...uint32) *waystationv1.Routes {
 		r := &waystationv1.Routes{ClusterId: cluster, NodeId: "x", HashSeed: 1, Nodes: []*waystationv1.RouteNode{

@@ -25,6 +25,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/waystation/waystation/internal/testkit"
+	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
 // scriptedClient is a client in a synctest bubble. Its nodes, a:1, b:1 and c:1, send only the
@@ -33,7 +34,7 @@ type scriptedClient struct {
 	*Client
 	t        *testing.T
 	calls    recorder[*scriptedRPC]
-	describe atomic.Bool      // DescribeCluster is implemented
+	describe atomic.Bool      // the test answers DescribeCluster
 	outcomes recorder[string] // of published packets
 }
 
@@ -72,6 +73,7 @@ func withScript(t *testing.T, targets string, test func(*testing.T, *scriptedCli
 			t.Fatal(err)
 		}
 		defer s.Close()
+		s.levelConfirmed.Store(true)
 		test(t, s)
 		s.Close()
 		synctest.Wait()
@@ -84,8 +86,11 @@ func withScript(t *testing.T, targets string, test func(*testing.T, *scriptedCli
 func (s *scriptedClient) serve(addr string, stream grpc.ServerStream) error {
 	name, _ := grpc.MethodFromServerStream(stream)
 	d, err := protoregistry.GlobalFiles.FindDescriptorByName(protoreflect.FullName(strings.ReplaceAll(name[1:], "/", ".")))
-	if err != nil || d.Name() == "Check" || d.Name() == "DescribeCluster" && !s.describe.Load() {
+	if err != nil || d.Name() == "Check" {
 		return status.Error(codes.Unimplemented, name)
+	}
+	if d.Name() == "DescribeCluster" && !s.describe.Load() {
+		return stream.SendMsg(&waystationv1.DescribeClusterResponse{})
 	}
 	r := &scriptedRPC{t: s.t, addr: addr, method: d.(protoreflect.MethodDescriptor), stream: stream, status: make(chan error, 1)}
 	s.calls.add(r)

@@ -8,7 +8,6 @@ import (
 
 	"google.golang.org/grpc/codes"
 
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/partition"
 	"github.com/waystation/waystation/internal/protocol/wire"
 	"github.com/waystation/waystation/internal/testkit"
@@ -17,7 +16,6 @@ import (
 
 func TestUnorderedPacketIsResentUnderItsIDWithoutAPosition(t *testing.T) {
 	withScript(t, "a:1", func(t *testing.T, s *scriptedClient) {
-		s.atLevel(10, feature.Unordered)
 		out := background(func() []any {
 			return testkit.Values(s.Publish(t.Context(), &Packet{RepoID: "r", Unordered: true, Cost: 5}))
 		})
@@ -37,7 +35,7 @@ func TestUnorderedPacketIsResentUnderItsIDWithoutAPosition(t *testing.T) {
 func TestUnorderedPacketsShareALaneForEachPartition(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		c := offlineClient(t, "a:1")
-		c.levels.supported.Store(feature.Unordered)
+		c.levelConfirmed.Store(true)
 		m := &leaderMap{seed: 7, leaders: make([]partitionLeader, 4)}
 		c.leaderMap.Store(m)
 		for i := range 200 {
@@ -68,7 +66,6 @@ func TestPacketModesAreChecked(t *testing.T) {
 
 func TestCallWaitsUnderTheStoredNameAndReportsASuccessor(t *testing.T) {
 	withScript(t, "a:1", func(t *testing.T, s *scriptedClient) {
-		s.atLevel(feature.Unordered, feature.Unordered)
 		long := wire.UnorderedRepo("r", "id")
 		out := background(func() []any {
 			return testkit.Values(s.Call(t.Context(), &Packet{RepoID: "r", Unordered: true, IDByContent: true}, "g"))

@@ -29,7 +29,7 @@ type WorkerInfo struct {
 	Done, Failed uint64
 	// Rate is the worker's current limit in packets per second; 0 means no limit.
 	Rate float64
-	// State is "healthy", "busy", "draining", "breaker_open" or "unhealthy". It is empty if the node is too old to report a state.
+	// State is "healthy", "busy", "draining", "breaker_open" or "unhealthy".
 	State string
 }
 

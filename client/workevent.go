@@ -15,8 +15,7 @@ const (
 	// WorkRetry means that the attempt failed, and the packet is delivered again after a back-off.
 	WorkRetry WorkOutcome = "retry"
 	// WorkDead means that the packet is now a dead letter, because the handler returned [Dead] or
-	// the last attempt failed. Older nodes do not report the second case, which then appears as
-	// WorkRetry.
+	// the last attempt failed.
 	WorkDead WorkOutcome = "dead"
 	// WorkInterrupted means that the handler was interrupted because Work is ending. The packet
 	// returns to the cluster.

@@ -36,7 +36,7 @@ type ZoneInfo struct {
 }
 
 // Zones returns the cluster's zones, and whether the cluster survives the loss of any one zone. The list is empty
-// if no node has a zone, if the client's key is limited to a namespace, or if the node is too old to report zones.
+// if no node has a zone, or if the client's key is limited to a namespace.
 func (c *Client) Zones(ctx context.Context) (*ZonesInfo, error) {
 	resp, err := unary(ctx, c, waystationv1.WaystationClient.DescribeCluster, &waystationv1.DescribeClusterRequest{})
 	if err != nil {

@@ -10,7 +10,6 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/nsmeta"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
@@ -46,8 +45,7 @@ func (s scope) dryRun(ctx context.Context, name string) (context.Context, string
 }
 
 // put records an object's change. The fields have its old and new values, of which it keeps those that differ.
-func (p *planner) put(o Object, at *place, exists bool, fields []FieldChange, do func(context.Context) error) {
-	p.need(o, levelNeed{feature.Declarations, "a declared " + o.Kind, at.line})
+func (p *planner) put(o Object, exists bool, fields []FieldChange, do func(context.Context) error) {
 	p.add(o, exists, slices.DeleteFunc(fields, func(c FieldChange) bool { return c.From == c.To }), do, do)
 }
 
@@ -71,7 +69,7 @@ func (p *planner) compareIssuers(ctx context.Context, wanted []*wantedIssuer) er
 			}
 			continue
 		}
-		p.put(o, &x.place, resp.GetPrevious() != nil, diffIssuers(resp), func(ctx context.Context) error {
+		p.put(o, resp.GetPrevious() != nil, diffIssuers(resp), func(ctx context.Context) error {
 			_, err := p.client.PutIssuer(ctx, &waystationv1.PutIssuerRequest{Name: x.name, Settings: x.settings})
 			return err
 		})
@@ -114,7 +112,7 @@ func (p *planner) compareKey(ctx context.Context, in scope, o Object, k *wantedK
 	} else {
 		fields = append(fields, FieldChange{"old secret", overlapText(have), overlapText(want)})
 	}
-	p.put(o, &k.place, have != nil, fields, func(ctx context.Context) error {
+	p.put(o, have != nil, fields, func(ctx context.Context) error {
 		_, err := p.client.PutKey(ctx, k.request)
 		return err
 	})
@@ -147,7 +145,7 @@ func (p *planner) compareRule(ctx context.Context, in scope, o Object, x *wanted
 		{"audience", wordsText(have.GetTrust().GetAudiences()), wordsText(want.GetTrust().GetAudiences())},
 		{"claims", claimsText(have.GetTrust()), claimsText(want.GetTrust())},
 	}, diffGrants(have.GetGrant(), want.GetGrant())...)
-	p.put(o, &x.place, have != nil, fields, func(ctx context.Context) error {
+	p.put(o, have != nil, fields, func(ctx context.Context) error {
 		_, err := p.client.PutRule(ctx, x.request)
 		return err
 	})

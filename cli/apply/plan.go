@@ -12,7 +12,6 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/waystation/waystation/internal/command"
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	"github.com/waystation/waystation/internal/protocol/nsmeta"
 	"github.com/waystation/waystation/internal/protocol/setting"
@@ -68,7 +67,7 @@ type Plan struct {
 	// NotInFile lists the other shared limits, groups and schedules of the file's namespaces. It also lists
 	// the other keys, rules and issuers, where the file has a section for them.
 	NotInFile []Object
-	// Warnings tell the user if the changes would raise the feature level, or if a preferred zone has no nodes.
+	// Warnings tell the user if a preferred zone has no nodes.
 	Warnings []string
 	// AcceptLoss lets Apply make changes that destroy data.
 	AcceptLoss bool
@@ -80,7 +79,6 @@ type planner struct {
 	client waystationv1.WaystationClient
 	plan   Plan
 	faults Faults
-	needs  map[Object]levelNeed
 	losses map[Object]string
 
 	issuerURLs map[string]string // of the file's issuers, by name
@@ -89,14 +87,14 @@ type planner struct {
 // NewPlan compares a file with the cluster, and changes nothing. The client's connection must have
 // nsmeta.DialOptions. The error is a *[Faults] if the cluster would refuse settings of the file.
 func NewPlan(ctx context.Context, client waystationv1.WaystationClient, f *File) (*Plan, error) {
-	p := &planner{client: client, faults: Faults{file: f.name}, needs: map[Object]levelNeed{}, losses: map[Object]string{}, issuerURLs: map[string]string{}}
+	p := &planner{client: client, faults: Faults{file: f.name}, losses: map[Object]string{}, issuerURLs: map[string]string{}}
 	existing, err := p.listNamespaces(nsmeta.NewContext(ctx, ""))
 	if err != nil {
 		return nil, err
 	}
 	p.plan.home = homeAmong(existing, f)
 	ctx = nsmeta.NewContext(ctx, p.plan.home)
-	if f.zones != nil { // zones come first, so that a missing permission or an older node stops the plan before any change
+	if f.zones != nil { // zones come first, so that a missing permission stops the plan before any change
 		if err := p.compareZones(ctx, f.zones); err != nil {
 			return nil, err
 		}
@@ -116,9 +114,6 @@ func NewPlan(ctx context.Context, client waystationv1.WaystationClient, f *File)
 		if err := p.compareAccess(ctx, scope{ns.name, existing[ns.name] != nil}, &ns.access); err != nil { // after the groups, which a key's workers need
 			return nil, err
 		}
-	}
-	if err := p.checkLevels(ctx); err != nil {
-		return nil, err
 	}
 	if err := p.faults.err(); err != nil {
 		return nil, err
@@ -267,7 +262,6 @@ func (p *planner) compareLimits(ctx context.Context, ns *wantedNamespace, have *
 	}
 	fields := diffNamespaces(have.GetSettings(), checked.GetNamespace())
 	ns.maxPacketBytes = checked.GetNamespace().GetMaxPacketBytes()
-	p.needForNamespace(o, ns, fields)
 	p.add(o, have != nil, fields, func(ctx context.Context) error {
 		_, err := p.client.CreateNamespace(ctx, &waystationv1.CreateNamespaceRequest{Name: ns.name, Settings: ns.settings})
 		return err
@@ -291,9 +285,6 @@ func (p *planner) compareGroup(ctx context.Context, o Object, g *wantedGroup, ex
 		}
 	}
 	have, want := existing.GetSettings(), checked.GetGroup()
-	if s, ignored := setting.Ignored(g.settings, want); ignored {
-		p.faults.add(g.lineOf(s.Name()), "%s: the node runs a version without %s: update all nodes first", o, s.Name())
-	}
 	fields := diffSettings(have, want)
 	if existing == nil { // of a new group, only the file's own settings are shown
 		fields = slices.DeleteFunc(fields, func(c FieldChange) bool { return g.lines[c.Field] == 0 })
@@ -301,7 +292,6 @@ func (p *planner) compareGroup(ctx context.Context, o Object, g *wantedGroup, ex
 			fields[i].From = ""
 		}
 	}
-	p.needForGroup(o, g, want)
 	p.add(o, existing != nil, fields, func(ctx context.Context) error {
 		_, err := p.client.CreateGroup(ctx, &waystationv1.CreateGroupRequest{Name: g.name, Settings: g.settings})
 		return err
@@ -323,7 +313,6 @@ func (p *planner) compareSchedule(ctx context.Context, ns *wantedNamespace, s *w
 	if checked == nil {
 		return err
 	}
-	p.need(o, levelNeed{feature.Managed, "a schedule", s.lineOf("")})
 	p.add(o, existing != nil, diffSchedules(existing.GetDefinition(), checked.GetSchedule()), func(ctx context.Context) error {
 		_, err := p.client.CreateSchedule(ctx, &waystationv1.CreateScheduleRequest{Name: s.name, Definition: s.definition})
 		return err

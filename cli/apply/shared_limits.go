@@ -5,10 +5,6 @@ import (
 	"maps"
 	"slices"
 
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
-
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/nsmeta"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
@@ -37,7 +33,7 @@ func (p *planner) compareSharedLimits(ctx context.Context, ns *wantedNamespace, 
 	have := map[string]*waystationv1.SharedLimit{}
 	if exists {
 		listed, err := p.client.ListSharedLimits(nsmeta.NewContext(ctx, ns.name), &waystationv1.ListSharedLimitsRequest{})
-		if err != nil && (status.Code(err) != codes.Unimplemented || len(ns.sharedLimits) > 0) {
+		if err != nil {
 			return err
 		}
 		for _, x := range listed.GetLimits() {
@@ -70,7 +66,6 @@ func (p *planner) compareSharedLimit(ctx context.Context, o Object, x *wantedLim
 		return err
 	}
 	want := checked.GetSharedLimit() // has all settings, also the empty ones
-	p.need(o, levelNeed{feature.Tenants, "a shared limit", x.lineOf("")})
 	p.add(o, existing != nil, diffSettings(existing.GetSettings(), want), func(ctx context.Context) error {
 		_, err := p.client.CreateSharedLimit(ctx, &waystationv1.CreateSharedLimitRequest{Name: x.name, Settings: want})
 		return err

@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"github.com/waystation/waystation/internal/check"
-	"github.com/waystation/waystation/internal/protocol/feature"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 	"github.com/waystation/waystation/node/config"
 )
@@ -38,8 +37,6 @@ func (p *planner) compareZones(ctx context.Context, want *wantedZones) error {
 		switch {
 		case n.GetVersion() == "": // nodes hide their version from a key that is limited to a namespace
 			p.faults.add(want.line, "%s belong to the whole cluster: use one of its keys, or remove them from the file", preferredZonesKey)
-		case n.GetZone() != "" && have.GetZoneSurvival() == nil:
-			p.faults.add(want.line, "the node runs a version without %s: update all nodes first", preferredZonesKey)
 		case n.GetZone() != "":
 			known = append(known, n.GetZone())
 		}
@@ -53,7 +50,6 @@ func (p *planner) compareZones(ctx context.Context, want *wantedZones) error {
 		fields = []FieldChange{{preferredZonesKey, from, to}}
 	}
 	o := Object{Kind: kindCluster, Name: have.GetName()}
-	p.need(o, levelNeed{feature.Keys, "a preferred zone", want.line})
 	p.add(o, true, fields, nil, func(ctx context.Context) error {
 		_, err := p.client.PreferZones(ctx, &waystationv1.PreferZonesRequest{Zones: want.names})
 		return err

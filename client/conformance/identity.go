@@ -18,11 +18,11 @@ import (
 const ownCluster, otherCluster = "scripted", "other"
 
 // identity is the cluster to which a node belongs. A stranger stores packets like any node, so that a script sees them.
-type identity struct{ stranger, older, unready atomic.Bool }
+type identity struct{ stranger, unready atomic.Bool }
 
 // step executes a script step such as the "is a stranger" in `node 2 is a stranger`. It returns false for an unknown step.
 func (i *identity) step(text string) bool {
-	flag := map[string]*atomic.Bool{"is a stranger": &i.stranger, "is older": &i.older, "is not ready": &i.unready}[text]
+	flag := map[string]*atomic.Bool{"is a stranger": &i.stranger, "is not ready": &i.unready}[text]
 	if flag != nil {
 		flag.Store(true)
 	}
@@ -31,10 +31,8 @@ func (i *identity) step(text string) bool {
 
 // check returns the id that the node states, and whether the node refuses a request that expects the given ids.
 func (i *identity) check(expected []string) (stated string, refused bool) {
-	if i.older.Load() {
-		return "", false
-	}
-	if stated = ownCluster; i.stranger.Load() {
+	stated = ownCluster
+	if i.stranger.Load() {
 		stated = otherCluster
 	}
 	return stated, len(expected) > 0 && expected[0] != stated
@@ -43,9 +41,7 @@ func (i *identity) check(expected []string) (stated string, refused bool) {
 func (n *node) withIdentity(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		stated, refused := n.identity.check(r.Header[clusterid.Header])
-		if stated != "" {
-			w.Header().Set(clusterid.Header, stated)
-		}
+		w.Header().Set(clusterid.Header, stated)
 		isProbe := r.URL.Path == "/readyz"
 		if refused && !isProbe {
 			n.cluster.events.add("turned-away node=%d", n.number)
@@ -81,9 +77,8 @@ func (n *node) identityOptions() []grpc.ServerOption {
 }
 
 func (n *node) stateCluster(ctx context.Context) {
-	if stated, _ := n.identity.check(nil); stated != "" {
-		_ = grpc.SetTrailer(ctx, metadata.Pairs(clusterid.MetadataKey, stated)) // fails only if the call has ended
-	}
+	stated, _ := n.identity.check(nil)
+	_ = grpc.SetTrailer(ctx, metadata.Pairs(clusterid.MetadataKey, stated)) // fails only if the call has ended
 }
 
 func (n *node) turnAway(ctx context.Context) error {

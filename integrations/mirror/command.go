@@ -122,7 +122,7 @@ func Run(ctx context.Context, cmd *command.Invocation) error {
 func warnOfDeadLetters(ctx context.Context, r *work.EmptyWatcher) {
 	ctx, cancel := context.WithTimeout(ctx, command.ProbeTimeout)
 	defer cancel()
-	if n, _ := r.Client.GroupBacklog(ctx, r.Group); n.Dead > 0 { // an older source has no counts
+	if n, _ := r.Client.GroupBacklog(ctx, r.Group); n.Dead > 0 {
 		fmt.Fprintf(r.Stderr, "waystation: mirror: %d packets were not forwarded, because they are dead letters: see `dead list --group %s%s`\n",
 			n.Dead, command.ShellWord(r.Group), r.NamespaceArg)
 	}

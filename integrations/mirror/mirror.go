@@ -322,12 +322,12 @@ func (m *Mirror) rootOf(d *client.Delivery) string {
 }
 
 // resolveConflict is called if the target already has different content under a packet's id. It resends the packet under a generated id,
-// after the rest of the batch. Without a new id, a target below feature level 13 would drop the packet as a duplicate.
+// after the rest of the batch. Without a new id, the target would drop the packet as a duplicate.
 func (m *Mirror) resolveConflict(ctx context.Context, d *client.Delivery, p *client.Packet) (r client.Receipt, err error) {
 	if p.PacketID, err = m.generatedID(ctx, d); err != nil {
 		return r, err
 	}
-	m.cfg.Logger.Warn("the target has different content under this packet id, so the packet gets a new id: run `waystation upgrade` on the target to keep ids",
+	m.cfg.Logger.Warn("the target has different content under this packet id, so the packet gets a new id",
 		"repository", d.RepoID, "sequence", d.Sequence, "packet_id", d.PacketID, "new_id", p.PacketID)
 	return m.cfg.Target.Publish(ctx, p)
 }

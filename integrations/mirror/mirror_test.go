@@ -10,7 +10,6 @@ import (
 
 	"github.com/waystation/waystation/client"
 	"github.com/waystation/waystation/client/clienttest"
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/testkit"
 	"github.com/waystation/waystation/node/nodetest"
 )
@@ -213,20 +212,21 @@ func TestEachPacketWithARepeatedIDIsForwarded(t *testing.T) {
 	}
 }
 
-func TestTargetOfAnEarlierLevelGetsOtherContentUnderANewID(t *testing.T) {
-	target, _, _ := serve(t, t.TempDir(), nodetest.Hooks{FeatureLevel: feature.IDReuse - 1})
+func TestPacketWhoseIDBelongsToATimerOfTheTargetGetsANewID(t *testing.T) {
+	target, _, _ := serve(t, t.TempDir(), nodetest.Hooks{})
+	testkit.Must(target.Publish(t.Context(), &client.Packet{RepoID: "r", PacketID: "id", Content: []byte("timer"), TimerIn: time.Hour}))
 	var log strings.Builder
 	m := &Mirror{cfg: Config{Target: target, SourceID: "src", TargetID: "dst", Logger: slog.New(slog.NewTextHandler(&log, nil))}}
-	for _, seq := range []uint64{1, 2, 2} {
-		testkit.Must(m.handle(t.Context(), []*client.Delivery{{RepoID: "r", Sequence: seq, PacketID: "id", Content: fmt.Append(nil, seq)}}))
+	for range 2 {
+		testkit.Must(m.handle(t.Context(), []*client.Delivery{{RepoID: "r", Sequence: 1, PacketID: "id", Content: []byte("packet")}}))
 	}
 	var ids []string
 	for p, err := range target.AllPackets(t.Context(), "r", 0) {
 		testkit.NoError(t, err)
 		ids = append(ids, p.PacketID)
 	}
-	testkit.Equal(t, "ids", ids, []string{"id", "mirror/src/2"})
-	testkit.Equal(t, log.String(), strings.Contains(log.String(), "repository=r sequence=2 packet_id=id new_id=mirror/src/2\n"), true)
+	testkit.Equal(t, "ids", ids, []string{"mirror/src/1"})
+	testkit.Equal(t, log.String(), strings.Contains(log.String(), "repository=r sequence=1 packet_id=id new_id=mirror/src/1\n"), true)
 }
 
 func TestForwardedBatchIsDoneAsAWhole(t *testing.T) {

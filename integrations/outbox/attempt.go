@@ -74,7 +74,7 @@ func (s *sender) attempt(ctx context.Context, conn *grpc.ClientConn, e turn) out
 	case e.barredFor != "":
 		result = outcome{verdict: barred, reason: e.barredFor}
 	default:
-		if result = s.checkSupport(ctx, conn, packet); result.verdict == accepted {
+		if result = s.checkLevel(ctx, conn, packet); result.verdict == accepted {
 			result = publish(ctx, conn, packet, e.timeLimit())
 		}
 	}
@@ -108,32 +108,23 @@ func (s *sender) attempt(ctx context.Context, conn *grpc.ClientConn, e turn) out
 	return result
 }
 
-// checkSupport returns the verdict `accepted` if all nodes support the packet's options. Older nodes silently ignore them.
-func (s *sender) checkSupport(ctx context.Context, conn *grpc.ClientConn, packet *waystationv1.CodePacket) outcome {
-	level, flags := levelFor(packet)
-	if s.supported.Load() >= level {
+// checkLevel holds a packet back while the cluster is so old that it would silently ignore the packet's options. Otherwise the verdict is `accepted`.
+func (s *sender) checkLevel(ctx context.Context, conn *grpc.ClientConn, packet *waystationv1.CodePacket) outcome {
+	hasOptions := packet.GetIdWindow() != nil || packet.GetForgetIdle() || packet.GetUnordered() || packet.GetIdByContent()
+	if !hasOptions || s.levelConfirmed.Load() {
 		return outcome{verdict: accepted}
 	}
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	cluster, err := waystationv1.NewWaystationClient(conn).DescribeCluster(ctx, &waystationv1.DescribeClusterRequest{})
-	if supported := max(cluster.GetFeatureLevel(), cluster.GetSupportedFeatureLevel()); err == nil && supported < level {
-		return outcome{verdict: undecided, reason: fmt.Sprintf("%s need feature level %d: update all nodes", flags, level)}
-	} else if err == nil {
-		s.supported.Store(supported)
+	if err != nil {
+		return outcomeOf(err, callTimeout)
 	}
-	return outcomeOf(err, callTimeout)
-}
-
-// levelFor returns the feature level that a packet's options need, and the flags that set them.
-func levelFor(packet *waystationv1.CodePacket) (level uint32, flags string) {
-	switch {
-	case packet.GetIdWindow() != nil || packet.GetForgetIdle():
-		return feature.Queues, "--id-window and --forget-idle"
-	case packet.GetUnordered() || packet.GetIdByContent():
-		return feature.Unordered, "--unordered and --id-by-content"
+	if err := feature.CheckCluster(cluster.GetFeatureLevel()); err != nil {
+		return outcome{verdict: undecided, reason: err.Error()}
 	}
-	return 0, ""
+	s.levelConfirmed.Store(true)
+	return outcome{verdict: accepted}
 }
 
 func publish(ctx context.Context, conn *grpc.ClientConn, packet *waystationv1.CodePacket, limit time.Duration) outcome {

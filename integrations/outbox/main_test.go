@@ -54,7 +54,7 @@ func (n *fakeNode) answerWith(answer func(context.Context, *waystationv1.CodePac
 }
 
 func (n *fakeNode) DescribeCluster(context.Context, *waystationv1.DescribeClusterRequest) (*waystationv1.DescribeClusterResponse, error) {
-	return &waystationv1.DescribeClusterResponse{SupportedFeatureLevel: n.level.Load()}, nil
+	return &waystationv1.DescribeClusterResponse{FeatureLevel: n.level.Load()}, nil
 }
 
 func (n *fakeNode) Publish(ctx context.Context, q *waystationv1.PublishRequest) (*waystationv1.PublishResponse, error) {

@@ -312,28 +312,25 @@ func TestPacketsWaitWhileTheSettingsAreAtFault(t *testing.T) {
 
 // The outbox must delay these packets, because an older node would accept them but ignore their new fields.
 func TestNewFieldsWaitUntilAllNodesKnowThem(t *testing.T) {
-	for name, x := range map[string]struct {
-		p     client.Packet
-		level uint32
-	}{
-		"unordered":     {client.Packet{RepoID: "r", Unordered: true}, 11},
-		"id by content": {client.Packet{RepoID: "r", IDByContent: true}, 11},
-		"id window":     {client.Packet{RepoID: "r", PacketID: "id", IDWindow: time.Minute}, 17},
-		"forget idle":   {client.Packet{RepoID: "r", ForgetIdle: true}, 17},
+	for name, p := range map[string]client.Packet{
+		"unordered":     {RepoID: "r", Unordered: true},
+		"id by content": {RepoID: "r", IDByContent: true},
+		"id window":     {RepoID: "r", PacketID: "id", IDWindow: time.Minute},
+		"forget idle":   {RepoID: "r", ForgetIdle: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			n := startNode(t)
-			n.level.Store(x.level - 1)
+			n.level.Store(18)
 			o := newOutbox(t, n.addr)
 			store(t, o, "r", "before")
-			testkit.NoError(t, storePackets(o, outbox.Packet{Packet: x.p}))
+			testkit.NoError(t, storePackets(o, outbox.Packet{Packet: p}))
 			keepSending(t, o)
 			awaitStatus(t, o, "the reason", func(s *outbox.Status) bool {
 				return s.Waiting == 0 || strings.Contains(s.Repos[0].Reason, "update all nodes")
 			})
 			testkit.Equal(t, "sent to the older node", n.contents("r"), []string{"before"})
-			n.level.Store(x.level)
+			n.level.Store(19)
 			flush(t, o)
 			testkit.Equal(t, "sent after the update", n.contents("r"), []string{"before", ""})
 		})

@@ -56,7 +56,7 @@ type sender struct {
 	dialAt   time.Time
 	failures int // consecutive failures of the whole destination
 
-	supported atomic.Uint32 // a feature level that all nodes support; atomic because background calls use it
+	levelConfirmed atomic.Bool // see checkLevel; atomic because background calls use it
 
 	results  chan func()
 	running  int   // number of running dials and calls

@@ -178,11 +178,7 @@ func (o *op) createGroup(name string, values, tags map[string]string) (*queue, e
 	if err := addTags(s.Labels, &queue{name: name}, tags); err != nil {
 		return nil, err
 	}
-	prefix, err := o.newPrefix(name, values[attrScope])
-	if err != nil {
-		return nil, err
-	}
-	s.Repos = []string{prefix + "*"}
+	s.Repos = []string{newPrefix(name, values[attrScope]) + "*"}
 	s.Start, s.OrderPolicy, s.OnExpiry = new("earliest"), new("skip"), new("delete")
 	s.MaxAttempts, s.MaxBatch = new(uint32(0)), new(uint32(maxBatch))
 	s.BackoffBase, s.BackoffMax = durationpb.New(time.Millisecond), durationpb.New(time.Millisecond)

@@ -5,26 +5,17 @@ import (
 	"strings"
 
 	"github.com/waystation/waystation/integrations/sqs/awswire"
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/fifoqueue"
-	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
 // newPrefix returns the prefix for the repositories of a new queue. The prefix decides where a deduplication id counts.
-// So DeduplicationScope cannot be changed later. Below feature.QueueIDs an id counts in its message
-// group, because creating a queue must neither fail during an update nor prevent the way back.
-func (o *op) newPrefix(name, scope string) (string, error) {
+// So DeduplicationScope cannot be changed later.
+func newPrefix(name, scope string) string {
 	incarnation := strings.ToLower(rand.Text()[:8])
 	if strings.HasSuffix(name, fifoSuffix) && scope != "messageGroup" {
-		cluster, err := call(o, o.cfg.Node.DescribeCluster, &waystationv1.DescribeClusterRequest{})
-		if err != nil {
-			return "", err
-		}
-		if cluster.GetFeatureLevel() >= feature.QueueIDs {
-			incarnation = fifoqueue.Wide + incarnation
-		}
+		incarnation = fifoqueue.Wide + incarnation
 	}
-	return "sqs/" + name + "/" + incarnation + "/", nil
+	return "sqs/" + name + "/" + incarnation + "/"
 }
 
 // scope returns the DeduplicationScope that is in effect. It can differ from the requested scope in the queue's label.

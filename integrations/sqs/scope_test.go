@@ -156,17 +156,9 @@ func TestNativeSendersIDStopsAMessageForFiveMinutes(t *testing.T) {
 
 func TestScopeOfIDsIsChosenWhenTheQueueIsCreated(t *testing.T) {
 	withNode(t, func(c *client) {
-		older, _ := c.through(faulty{c.conn, func(_ string, response any, call func() error) error {
-			err := call()
-			if cluster, ok := response.(*waystationv1.DescribeClusterResponse); ok {
-				cluster.FeatureLevel = 17
-			}
-			return err
-		}})
 		for _, x := range []struct{ url, has, changedTo, bodies string }{
 			{c.create("queue.fifo", "DeduplicationScope", "queue"), "queue", "messageGroup", "a"},
 			{c.create("group.fifo", "DeduplicationScope", "messageGroup"), "messageGroup", "queue", "a b"},
-			{older.create("older.fifo"), "messageGroup", "queue", "a b"},
 		} {
 			c.refused("SetQueueAttributes", args{"QueueUrl": x.url, "Attributes": texts{"DeduplicationScope": x.changedTo, "DelaySeconds": "5"}},
 				"InvalidAttributeValue", "has the scope "+x.has, "Create another queue")

@@ -14,8 +14,8 @@ import (
 // Every node looks for abandoned tasks, and claims one by storing a new task.Runner. If several nodes do that at once, the last
 // write wins, and the others stop at their next step. Two runners do no harm meanwhile, because each moves only what it has leased.
 const (
-	// abandonedAfter is the time without a report after which a task is resumed. It is less than taskSilence, so that the nodes of
-	// earlier versions do not list the task as failed.
+	// abandonedAfter is the time without a report after which a task is resumed. It is less than taskSilence, so that the
+	// task is not listed as failed meanwhile.
 	abandonedAfter = 30 * time.Second
 	resumeEvery    = 5 * time.Second
 )

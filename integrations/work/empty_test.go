@@ -82,7 +82,7 @@ func TestCountsAreBlockedOnlyUnderAPolicyThatBlocks(t *testing.T) {
 }
 
 func TestMetricsAreReadWholeOrNotAtAll(t *testing.T) {
-	const depth = `waystation_queue_depth{group="a\\\n"} `
+	const depth = `waystation_queue_depth{group="a\\\n",namespace="default"} `
 	for name, x := range map[string]struct {
 		text    string
 		packets int // 0: an error
@@ -92,7 +92,7 @@ func TestMetricsAreReadWholeOrNotAtAll(t *testing.T) {
 		"no number":       {depth + "many\n", 0},
 	} {
 		s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			if r.URL.Path != "/metrics" { // an older node
+			if r.URL.Path != "/metrics" { // a node that is starting
 				w.WriteHeader(http.StatusNotFound)
 			} else if slices.Contains(r.URL.Query()["name[]"], seriesDepth) {
 				fmt.Fprint(w, x.text)

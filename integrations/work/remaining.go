@@ -91,7 +91,7 @@ func RemainingOnNode(ctx context.Context, addr, ns, group string) (l Remaining, 
 }
 
 // openMetrics requests metrics that include those of a group's remaining work. It asks for that group's
-// alone, because all metrics of a node may have over 100,000 series. A node that is older, is starting
+// alone, because all metrics of a node may have over 100,000 series. A node that is starting
 // or does not know the group yet refuses that. It is then asked for these metrics of all groups.
 func openMetrics(ctx context.Context, addr, ns, group string) (io.ReadCloser, error) {
 	creds := command.CredentialsOf(ctx)
@@ -111,14 +111,9 @@ func openMetrics(ctx context.Context, addr, ns, group string) (io.ReadCloser, er
 	return resp.Body, nil
 }
 
-// namespaceLabel returns a series' namespace, given its line after the label group. Older nodes have
-// only the default namespace, and no label for it.
+// namespaceLabel returns a series' namespace, given its line after the label group.
 func namespaceLabel(rest string) string {
-	rest, ok := strings.CutPrefix(rest, `,namespace="`)
-	if !ok {
-		return namespace.DefaultName
-	}
-	name, _, _ := strings.Cut(rest, `"`)
+	name, _, _ := strings.Cut(strings.TrimPrefix(rest, `,namespace="`), `"`)
 	return name
 }
 
@@ -138,7 +133,7 @@ func RemainingInCluster(ctx context.Context, c *client.Client, group string) (Re
 // read, for example behind a load balancer, the function uses the group's counts from the API instead. If that fails too, the sum
 // covers only the other nodes, and failedNode is the first node that failed.
 //
-// The metrics are preferred, because they distinguish blocked from ready packets, and because older nodes have no counts.
+// The metrics are preferred, because they distinguish blocked from ready packets.
 func remainingOnNodes(ctx context.Context, c *client.Client, nodes []client.NodeInfo, group string) (sum Remaining, failedNode string, failure error) {
 	limited, cancel := context.WithTimeout(ctx, command.ProbeTimeout)
 	defer cancel()

@@ -228,9 +228,6 @@ func Run(ctx context.Context, cmd *command.Invocation) error {
 	if err := o.checkout.check(o.forward.config.URL != ""); err != nil {
 		return err
 	}
-	if err := o.checkLevelForWork(ctx, cmd); err != nil {
-		return err
-	}
 	warnUnknownVariant(ctx, cmd, o.group, o.variant)
 	warnOwnNextPackets(ctx, cmd, o.group, o.thenKind)
 	if o.forward.config.URL != "" {

@@ -12,7 +12,6 @@ import (
 
 	"github.com/waystation/waystation/internal/nearby"
 	"github.com/waystation/waystation/internal/option"
-	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
 // WarnOfCluster prints a warning of a nearby.Cluster.
@@ -81,9 +80,5 @@ func askClusterID(ctx context.Context, addr string) string {
 	defer conn.Close()
 	var trailer metadata.MD
 	_, _ = healthv1.NewHealthClient(conn).Check(ctx, &healthv1.HealthCheckRequest{}, grpc.Trailer(&trailer))
-	if id := nearby.StatedID(trailer); id != "" {
-		return id
-	}
-	described, _ := waystationv1.NewWaystationClient(conn).DescribeCluster(ctx, &waystationv1.DescribeClusterRequest{}) // an older node
-	return described.GetClusterId()
+	return nearby.StatedID(trailer)
 }

@@ -141,13 +141,11 @@ func clusterAddrsOverHTTP(ctx context.Context, conn net.Conn, addr string) (foun
 		return nil, true, nil
 	}
 	defer resp.Body.Close()
-	known := clusterOf(ctx)
-	known.Heard(addr, resp.Header.Get(clusterid.Header))
+	clusterOf(ctx).Heard(addr, resp.Header.Get(clusterid.Header))
 	if resp.StatusCode == http.StatusServiceUnavailable {
 		return nil, true, &UnreachableError{Message: "the node at " + addr + " is starting or overloaded: ask its gRPC port what it waits for, or read its log"}
 	}
 	var cluster struct {
-		ID    string `json:"cluster_id"`
 		Nodes []struct {
 			Addresses local.Addresses `json:"addresses"`
 		} `json:"nodes"`
@@ -159,7 +157,6 @@ func clusterAddrsOverHTTP(ctx context.Context, conn net.Conn, addr string) (foun
 	if cluster.Error.Code == client.CodeUnauthenticated {
 		return nil, true, errors.New(Printable(cluster.Error.Message))
 	}
-	known.Heard(addr, cluster.ID) // an older node has no header
 	for _, n := range cluster.Nodes {
 		found = append(found, n.Addresses.GRPC)
 	}

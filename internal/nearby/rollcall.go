@@ -79,8 +79,7 @@ func (m *Monitor) rollCall() {
 	m.rollCallEnded = nil
 }
 
-// answersFor reports whether a node of the given cluster answers at addr, even if it is not ready. An older node states no id.
-// It counts if it is ready, unless its address has stated another id before.
+// answersFor reports whether a node of the given cluster answers at addr, even if it is not ready.
 func (m *Monitor) answersFor(ctx context.Context, addr, own string) bool {
 	p := m.newProber(addr)
 	defer p.close()
@@ -89,8 +88,6 @@ func (m *Monitor) answersFor(ctx context.Context, addr, own string) bool {
 		case r.cluster == own:
 			return true
 		case r.cluster != "":
-		case r.state == serving:
-			return cmp.Or(m.cluster.StatedAt(addr), own) == own
 		case ctx.Err() != nil:
 			return false
 		default:

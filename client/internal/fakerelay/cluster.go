@@ -50,8 +50,6 @@ type Node struct {
 
 	// Addr is the address that the node advertises.
 	Addr string
-	// Old makes the node send no routes, like an older version.
-	Old bool
 	// OnFrame is called with the repositories of a frame before the frame is processed.
 	OnFrame func(repos []string)
 
@@ -194,7 +192,7 @@ func (d *Node) PublishStream(s grpc.BidiStreamingServer[waystationv1.PublishStre
 	frames, failed := receiveFrames(s)
 	var index uint64
 	var changed <-chan struct{}
-	tell := !d.Old
+	tell := true
 	for {
 		if err := d.waitUntilThawed(s.Context()); err != nil {
 			return err

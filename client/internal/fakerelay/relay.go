@@ -183,10 +183,10 @@ func (r *Relay) OpenProducer(_ context.Context, req *waystationv1.OpenProducerRe
 	return &waystationv1.OpenProducerResponse{Producer: req.GetProducer(), Epoch: epoch}, nil
 }
 
-// DescribeCluster returns the result of OnDescribe, or UNIMPLEMENTED without it.
+// DescribeCluster returns the result of OnDescribe, or an empty description without it.
 func (r *Relay) DescribeCluster(context.Context, *waystationv1.DescribeClusterRequest) (*waystationv1.DescribeClusterResponse, error) {
 	if r.OnDescribe == nil {
-		return nil, status.Error(codes.Unimplemented, "on request")
+		return &waystationv1.DescribeClusterResponse{}, nil
 	}
 	return r.OnDescribe(), nil
 }

@@ -47,23 +47,6 @@ func TestWrongArgumentsAreNamed(t *testing.T) {
 	})
 }
 
-// beforeIDsByContent imitates an old node (below feature level 11), which ignores the request to derive a packet's id from its content.
-type beforeIDsByContent struct{ waystationv1.WaystationClient }
-
-func (n beforeIDsByContent) Publish(ctx context.Context, q *waystationv1.PublishRequest, _ ...grpc.CallOption) (*waystationv1.PublishResponse, error) {
-	q.Packet.IdByContent = false
-	return n.WaystationClient.Publish(ctx, q)
-}
-
-func TestSendIsStoredOnceAtEveryFeatureLevel(t *testing.T) {
-	withRelay(t, func(t *testing.T, r *relay) {
-		old := (&relay{beforeIDsByContent{r}, t, r.conn}).localAgent()
-		for _, a := range []*agent{old, old, r.agent()} {
-			a.send("acme/api", "work").want(t, "sequence", 1)
-		}
-	})
-}
-
 const (
 	initializeLine = `{"jsonrpc":"2.0","id":1,"method":"initialize","params":{"protocolVersion":"2025-11-25"}}` + "\n"
 	sendLine       = `{"jsonrpc":"2.0","id":"last","method":"tools/call","params":{"name":"send","arguments":{"repo":"r","content":"x"}}}`

@@ -1,12 +1,10 @@
 package mcptools
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"strings"
 
-	"github.com/waystation/waystation/internal/protocol/wire"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
@@ -27,10 +25,8 @@ type sendOutput struct {
 }
 
 func (t *tools) send(ctx context.Context, in sendInput) (*sendOutput, error) {
-	// Compute the id here, because a node below feature level 11 silently ignores IdByContent, and a retry would create a duplicate.
-	id := cmp.Or(in.ID, wire.ContentID(0, in.Kind, []byte(in.Content), in.Metadata))
 	resp, err := call(ctx, t, t.api.Publish, &waystationv1.PublishRequest{Packet: &waystationv1.CodePacket{
-		RepoId: in.Repo, Content: []byte(in.Content), Kind: in.Kind, Metadata: in.Metadata, PacketId: id, IdByContent: in.ID == "",
+		RepoId: in.Repo, Content: []byte(in.Content), Kind: in.Kind, Metadata: in.Metadata, PacketId: in.ID, IdByContent: in.ID == "",
 	}})
 	if err != nil {
 		return nil, err

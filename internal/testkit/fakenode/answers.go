@@ -126,14 +126,14 @@ func WithMetrics(t *testing.T) (c *client.Client, set func(leader, metrics strin
 
 // Metrics of the group g", whose name needs escaping.
 const (
-	MetricDepth = `waystation_queue_depth{group="g\"",priority="high"} 1
-waystation_queue_depth{group="g\"",priority="low"} 2
-waystation_actors_demand_repositories{group="g\"2"} 100
+	MetricDepth = `waystation_queue_depth{group="g\"",namespace="default",priority="high"} 1
+waystation_queue_depth{group="g\"",namespace="default",priority="low"} 2
+waystation_actors_demand_repositories{group="g\"2",namespace="default"} 100
 `
-	MetricDemand = `waystation_actors_demand_repositories{group="g\""} 1
-waystation_actors_delayed_partitions{group="g\""} 0
+	MetricDemand = `waystation_actors_demand_repositories{group="g\"",namespace="default"} 1
+waystation_actors_delayed_partitions{group="g\"",namespace="default"} 0
 `
-	MetricDelayed = `waystation_actors_delayed_partitions{group="g\""} 1
-waystation_actors_next_ready_timestamp_seconds{group="g\""} 9e+09
+	MetricDelayed = `waystation_actors_delayed_partitions{group="g\"",namespace="default"} 1
+waystation_actors_next_ready_timestamp_seconds{group="g\"",namespace="default"} 9e+09
 `
 )

@@ -13,7 +13,7 @@ from collections import Counter
 from collections.abc import Sequence
 
 from ._errors import WaystationError
-from ._nodes import PROBE_TIMEOUT, UNREADY_STATUSES, Prober
+from ._nodes import PROBE_TIMEOUT, Prober
 
 log = logging.getLogger("waystation")
 
@@ -36,7 +36,7 @@ class Cluster:
         return {HEADER: self.id} if self.id else {}
 
     def heard(self, address: str, stated: str) -> None:
-        """Record the id that a node has stated. Older nodes and proxies state none."""
+        """Record the id that a node has stated. A proxy states none."""
         if stated.isascii() and stated.isalnum():  # the id becomes a part of request heads
             self._stated[address] = stated
             self._report_others()
@@ -58,20 +58,15 @@ class Cluster:
             self.id, self.supports_timers = chosen, False
 
     async def _answers(self, address: str, transport: Prober) -> bool:
-        """Report whether a node of the cluster answers, even if it is not ready.
-
-        An older node states no id. It counts if it is ready, unless its address has stated another id before.
-        """
+        """Report whether a node of the cluster answers, even if it is not ready."""
         for _ in range(_ROLL_CALL_TRIES):
             try:
-                status, _, stated = await transport.probe(address, PROBE_TIMEOUT)
+                _, _, stated = await transport.probe(address, PROBE_TIMEOUT)
             except WaystationError:
-                status, stated = UNREADY_STATUSES[0], ""
+                stated = ""
             if stated == self.id:
                 return True
             if not stated:
-                if status not in UNREADY_STATUSES:
-                    return self._stated.get(address, self.id) == self.id
                 self._stated.pop(address, None)
                 break
         return False

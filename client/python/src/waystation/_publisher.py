@@ -340,14 +340,8 @@ class Publisher:
         if not self._transport.cluster.supports_timers and (refusals := await self._refuse_timers(address, frame)):
             return refusals, True
         headers = ROUTES_HEADERS if self._router.wants_routes(address) else _HEADERS
-        request = frame.encode()
-        try:
-            answer = await self._post(address, request, headers)
-            body = await answer.read_all(_REQUEST_TIMEOUT)
-        except InvalidArgumentError as error:
-            if error.field == "Waystation-Routes":
-                raise UnavailableError(f"the node at {address} is too old for this client: update it") from None
-            raise
+        answer = await self._post(address, frame.encode(), headers)
+        body = await answer.read_all(_REQUEST_TIMEOUT)
         try:
             response = _proto.PublishStreamResponse.FromString(body)
         except _proto.DecodeError:
@@ -379,7 +373,7 @@ class Publisher:
         if compressed := await transport.compression.compress(address, body):
             try:
                 return await post(compressed, {**headers, "Content-Encoding": "gzip"})
-            except (InvalidArgumentError, PermissionDeniedError):  # an older node, or a proxy
+            except (InvalidArgumentError, PermissionDeniedError):  # from a proxy
                 transport.compression.refused(address)
             except WaystationError as error:
                 if error.code == "UNKNOWN":  # a proxy's status from 500 on, so the usual retry follows

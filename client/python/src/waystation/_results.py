@@ -90,7 +90,7 @@ def _result_from(answer: dict[str, Any]) -> Result:
 
 
 def _is_about_another(answer: dict[str, Any], first: dict[str, Any]) -> bool:
-    """Report whether the cluster or the namespace was replaced between two answers. An older node does not tell."""
+    """Report whether the cluster or the namespace was replaced between two answers."""
     return "numbering" in answer and "numbering" in first and answer["numbering"] != first["numbering"]
 
 

@@ -29,7 +29,6 @@ class Router:
     def merge(self, address: str, routes: Any) -> None:
         """Merge a node's Routes. The leader with the higher term wins, because a node may report outdated leaders."""
         self._next_request[address] = time.monotonic() + _ROUTES_INTERVAL
-        self._transport.cluster.heard(address, routes.cluster_id)  # an older node has no header
         self._transport.discovery.learn_routes(address, routes)
         if (routes.cluster_id, routes.hash_seed, len(routes.partitions)) != (
             (self._cluster, self._seed, len(self._leaders))

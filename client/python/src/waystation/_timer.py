@@ -7,7 +7,7 @@ from typing import Any
 
 from ._errors import InvalidArgumentError, UnavailableError, WaystationError
 
-LEVEL = 19  # the cluster's feature level that adds timers
+_LEVEL = 19  # the lowest feature level of a cluster that this client works with
 _MAX_NAME = 128
 _MAX_CONTENT = 1 << 20
 
@@ -44,6 +44,7 @@ def check_support(cluster: Mapping[str, Any]) -> None:
     """Check the answer of /v1/cluster. An older node would ignore a timer's fields, and deliver its packet at once."""
     if not cluster.get("cluster_id"):
         raise UnavailableError("the node has not joined its cluster yet")
-    if max(cluster.get("feature_level", 0), cluster.get("supported_feature_level", 0)) < LEVEL:
-        cause = f"a timer needs the cluster's feature level {LEVEL}"
-        raise WaystationError(f"{cause}: update all nodes", code="UNIMPLEMENTED")
+    if (level := cluster.get("feature_level", 0)) < _LEVEL:
+        cause = f"the cluster has feature level {level}, and this version needs {_LEVEL}"
+        remedy = "update all nodes to 0.6.0, then run `waystation upgrade --yes`"
+        raise WaystationError(f"{cause}: {remedy}", code="UNIMPLEMENTED")

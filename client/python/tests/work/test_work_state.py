@@ -304,7 +304,7 @@ def older_node(waystation_node):
 def test_an_older_cluster_gets_no_timer(queue, older_node):
     with older_node.client() as client:
         queued = [client.publish_nowait("r", "", **options) for options in ({}, {"timer_in": 60}, {})]
-        with pytest.raises(WaystationError, match="UNIMPLEMENTED: a timer needs the cluster's feature level 19"):
+        with pytest.raises(WaystationError, match="UNIMPLEMENTED: the cluster has feature level 18"):
             queued[1].result()
         assert [queued[0].result().sequence, queued[2].result().sequence] == [1, 2]
         with pytest.raises(InvalidArgumentError, match="not allowed in a call"):
@@ -313,7 +313,7 @@ def test_an_older_cluster_gets_no_timer(queue, older_node):
 
         def handler(packet):
             stop.set()
-            with pytest.raises(Retry, match="feature level 19") as refused:
+            with pytest.raises(Retry, match="upgrade --yes") as refused:
                 packet.cancel_timer("t")
             errors.append(refused.value.uncharged)
 

@@ -9,7 +9,7 @@ export const CLUSTER_HEADER = "x-waystation-cluster";
 /** Behind a load balancer, each new connection may reach another node. */
 const ROLL_CALL_TRIES = 8;
 
-/** The answer to a probe. `stated` is the id of the node's cluster. Older nodes and proxies state none. */
+/** The answer to a probe. `stated` is the id of the node's cluster. A proxy states none. */
 export interface Probed {
   state: NodeState;
   stated: string | undefined;
@@ -53,13 +53,12 @@ export class Cluster {
     this.id = chosen;
   }
 
-  /** Whether a node of the cluster answers, even if it is not ready. An older node counts if it is ready, unless its address has stated another id before. */
+  /** Whether a node of the cluster answers, even if it is not ready. */
   private async answers(address: string): Promise<boolean> {
     for (let tries = 0; tries < ROLL_CALL_TRIES; tries++) {
-      const { state, stated } = await this.probe(address);
+      const { stated } = await this.probe(address);
       if (stated === this.id) return true;
       if (stated) continue;
-      if (state === "serving") return (this.stated.get(address) ?? this.id) === this.id;
       this.stated.delete(address);
       break;
     }

@@ -29,7 +29,6 @@ export function errorFromResponse(address: string, response: HttpResponse, body:
   const text = decodeText(body);
   try {
     const { error } = JSON.parse(text) as { error: JsonError };
-    if (error.field === "Waystation-Routes") return errorOf("UNIMPLEMENTED", `${address} is too old for this client: update the node`);
     if (typeof error.code === "string") return errorFromJson(response.status === 408 ? { ...error, code: "UNAVAILABLE" } : error);
   } catch {
     // The body is not a node's error.

@@ -62,7 +62,7 @@ export class Sender {
       try {
         return await connection.stream(address, { ...request, body, headers: { ...request.headers, "content-encoding": "gzip" } });
       } catch (error) {
-        // An older node, or a proxy, may refuse the encoding.
+        // A proxy may refuse the encoding.
         const refused = error instanceof InvalidArgumentError || error instanceof PermissionDeniedError;
         // UNKNOWN is a proxy's status from 500 on, after which the usual retry follows.
         if (refused || (error instanceof WaystationError && error.code === "UNKNOWN")) connection.compression.refused(address);

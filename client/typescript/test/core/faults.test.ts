@@ -77,7 +77,7 @@ test("a producer whose new epoch was lost on the way does not take it for anothe
     const answer = await pass();
     if (body.includes("after the loss")) losing = false;
     if (!body.includes('{"producer"')) return answer;
-    // Like an older node, the proxy reserves no further epochs.
+    // The proxy reserves no further epochs.
     const { epoch } = JSON.parse(String(answer.body)) as { epoch?: string };
     if (++opens === 1 || !losing) return { status: answer.status, body: JSON.stringify({ epoch }) };
     issued.open();

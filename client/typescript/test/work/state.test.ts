@@ -271,7 +271,7 @@ describe("a published timer", () => {
       response.end(OLD_CLUSTER);
     }));
     t.after(() => sender.close());
-    await assert.rejects(sender.publish("a", "", { timerInMs: 1 }), { code: "UNIMPLEMENTED", message: /feature level 19/ });
+    await assert.rejects(sender.publish("a", "", { timerInMs: 1 }), { code: "UNIMPLEMENTED", message: /feature level 18.*upgrade --yes/ });
     assert.ok(!paths.includes("/v1/packets"));
   });
 });

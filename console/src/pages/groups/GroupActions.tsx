@@ -5,7 +5,7 @@ import { useOnce } from "../../api/usePoll";
 import { ActionButton, ActionDialog } from "../../components/Action";
 import { SelectField, TextField } from "../../components/Fields";
 import { DeletionLoss } from "../../components/Loss";
-import { Loaded, Notice } from "../../components/States";
+import { Loaded } from "../../components/States";
 import { Text } from "../../components/Text";
 import { plural } from "../../lib/format";
 import { dateTime } from "../../lib/time";
@@ -52,16 +52,9 @@ export function PauseDialog({ group, resume, hold }: { group: string; resume: bo
       command={{ verb: `group ${verb.toLowerCase()}`, args: [group] }}
       run={() => call(`${verb}Group`, { path: { group } })}
       done={({ resumed }) =>
-        resumed?.held_until ? (
-          <Notice tone="warning">
-            The group stays held until {dateTime(Date.parse(resumed.held_until))}. To end a hold, update all nodes and run{" "}
-            <code>waystation upgrade</code>.
-          </Notice>
-        ) : resumed?.incomplete ? (
-          `Resumed ${group}, but a partition did not answer. Some packets may still wait, so resume it again later.`
-        ) : (
-          `${verb}d ${group}.`
-        )
+        resumed?.incomplete
+          ? `Resumed ${group}, but a partition did not answer. Some packets may still wait, so resume it again later.`
+          : `${verb}d ${group}.`
       }
     >
       <p>

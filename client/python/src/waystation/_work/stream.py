@@ -203,13 +203,7 @@ class WorkStream:
             request = self._session.first_request(monotonic())
         path = path_of("/v1/groups/{}/work", self._session.group)
         headers = _HEADERS | ACCEPT_GZIP_FRAMES if transport.compression.applies_to(address) else _HEADERS
-        try:
-            stream = await transport.open(address, "POST", path, request, headers, timeout=_SILENCE_LIMIT)
-        except NotFoundError as error:
-            if not error.message.startswith("no such route"):
-                raise
-            kind = UnavailableError if len(transport.addresses) > 1 else NotFoundError
-            raise kind(f"{address} is too old for this worker: update the node") from None
+        stream = await transport.open(address, "POST", path, request, headers, timeout=_SILENCE_LIMIT)
         receiver = asyncio.create_task(self._receive(transport, stream))
         sender = asyncio.create_task(self._send(transport, stream))
         try:

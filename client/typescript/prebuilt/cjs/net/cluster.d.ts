@@ -1,6 +1,6 @@
 import type { NodeState } from "./nodes.js";
 export declare const CLUSTER_HEADER = "x-waystation-cluster";
-/** The answer to a probe. `stated` is the id of the node's cluster. Older nodes and proxies state none. */
+/** The answer to a probe. `stated` is the id of the node's cluster. A proxy states none. */
 export interface Probed {
     state: NodeState;
     stated: string | undefined;
@@ -23,7 +23,7 @@ export declare class Cluster {
     choose(): void;
     /** Leaves the cluster unless one of its nodes answers. Earlier probes do not count: they may have failed while the client's own network was down. */
     rollCall(addresses: readonly string[], closed: AbortSignal): Promise<void>;
-    /** Whether a node of the cluster answers, even if it is not ready. An older node counts if it is ready, unless its address has stated another id before. */
+    /** Whether a node of the cluster answers, even if it is not ready. */
     private answers;
     /** The id that most of the given addresses have stated. In a tie, the earlier address wins. */
     private commonest;

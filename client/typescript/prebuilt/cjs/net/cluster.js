@@ -46,16 +46,14 @@ class Cluster {
         console.warn(`waystation: changed from cluster ${this.id} to cluster ${chosen}, because no node of the former answers`);
         this.id = chosen;
     }
-    /** Whether a node of the cluster answers, even if it is not ready. An older node counts if it is ready, unless its address has stated another id before. */
+    /** Whether a node of the cluster answers, even if it is not ready. */
     async answers(address) {
         for (let tries = 0; tries < ROLL_CALL_TRIES; tries++) {
-            const { state, stated } = await this.probe(address);
+            const { stated } = await this.probe(address);
             if (stated === this.id)
                 return true;
             if (stated)
                 continue;
-            if (state === "serving")
-                return (this.stated.get(address) ?? this.id) === this.id;
             this.stated.delete(address);
             break;
         }

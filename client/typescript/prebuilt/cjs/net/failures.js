@@ -21,8 +21,6 @@ function errorFromResponse(address, response, body) {
     const text = (0, reader_js_1.decodeText)(body);
     try {
         const { error } = JSON.parse(text);
-        if (error.field === "Waystation-Routes")
-            return (0, errors_js_1.errorOf)("UNIMPLEMENTED", `${address} is too old for this client: update the node`);
         if (typeof error.code === "string")
             return errorFromJson(response.status === 408 ? { ...error, code: "UNAVAILABLE" } : error);
     }

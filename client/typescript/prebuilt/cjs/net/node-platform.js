@@ -14,7 +14,6 @@ const zlib = require("node:zlib");
 const errors_js_1 = require("../errors.js");
 const zstd_js_1 = require("../wire/zstd.js");
 const context_js_1 = require("../work/context.js");
-const files_js_1 = require("./files.js");
 const node_pulses_js_1 = require("./node-pulses.js");
 // Node.js has zstd from 22.15 on.
 const { zstdCompressSync, zstdDecompressSync } = zlib;
@@ -122,40 +121,27 @@ class NodeTransport {
     }
 }
 function loadCertificates(tls) {
+    const want = "want PEM in UTF-8, with its line breaks and without indentation";
     const [ca, cert, key] = ["ca", "cert", "key"].map((name) => {
         const file = tls[`${name}File`];
         try {
             const source = tls[name] ?? (file === undefined ? undefined : (0, node_fs_1.readFileSync)(file));
-            if (source === undefined)
-                return undefined;
-            const kind = name === "key" ? "PRIVATE KEY" : "CERTIFICATE";
-            const blocks = (0, files_js_1.pemBlocksOf)(Buffer.from(source), kind);
-            if (blocks.length === 0)
-                throw new Error(`it is not PEM with a ${kind}: pass the text as ${name}, or its path as ${name}File`);
-            if (name === "ca")
-                for (const block of blocks)
-                    new node_crypto_1.X509Certificate(block); // createSecureContext ignores an invalid CA
-            return blocks;
+            const text = source === undefined ? undefined : new TextDecoder().decode(Buffer.from(source));
+            if (name === "ca" && text !== undefined)
+                new node_crypto_1.X509Certificate(text); // createSecureContext ignores an invalid CA
+            return text;
         }
         catch (error) {
-            throw (0, errors_js_1.invalid)(`tls.${name}${file === undefined ? "" : "File"}`, (0, errors_js_1.messageOf)(error));
+            throw (0, errors_js_1.invalid)(`tls.${name}${file === undefined ? "" : "File"}`, `${(0, errors_js_1.messageOf)(error)}: ${want}, as text in ${name} or as a path in ${name}File`);
         }
     });
-    if (!cert !== !key)
+    if (cert === "" || key === "" || !cert !== !key)
         throw (0, errors_js_1.invalid)("tls", "a client certificate needs its key: set both or neither");
     try {
-        const texts = { ca: ca?.join(""), cert: cert && key && leafFirst(cert, key[0]).join(""), key: key?.[0] };
+        const texts = { ca, cert, key };
         return { texts, context: (0, node_tls_1.createSecureContext)(texts) };
     }
     catch (error) {
-        throw (0, errors_js_1.invalid)("tls", `the certificate and its key cannot be used: ${(0, errors_js_1.messageOf)(error)}`);
+        throw (0, errors_js_1.invalid)("tls", `the certificate and its key cannot be used (${(0, errors_js_1.messageOf)(error)}): ${want}, the key's certificate first, and a key without a password`);
     }
-}
-/** Moves the key's certificate to the front, where OpenSSL wants it. */
-function leafFirst(chain, key) {
-    const secret = (0, node_crypto_1.createPrivateKey)(key);
-    const leaf = chain.find((block) => new node_crypto_1.X509Certificate(block).checkPrivateKey(secret));
-    if (leaf === undefined)
-        throw new Error("no certificate matches the key");
-    return [leaf, ...chain.filter((block) => block !== leaf)];
 }

@@ -5,7 +5,6 @@ exports.isLoopback = isLoopback;
 // The settings for addresses, key, TLS and namespace. The client reads the same environment variables as the command line.
 const check_js_1 = require("../check.js");
 const errors_js_1 = require("../errors.js");
-const files_js_1 = require("./files.js");
 const tokens_js_1 = require("./tokens.js");
 const TLS_OPTIONS = new Set(["ca", "caFile", "cert", "certFile", "key", "keyFile"]);
 const KEY_FILE_TTL_MS = 1000;
@@ -121,7 +120,9 @@ class Settings {
             // Show only the error code. The message contains the path, and the user may have passed the secret key itself as the path.
             throw (0, errors_js_1.invalid)("keyFile", `cannot be read (${error.code ?? (0, errors_js_1.messageOf)(error)}): name a file that this user may read`);
         }
-        const lines = (0, files_js_1.linesOf)(bytes);
+        const lines = new TextDecoder().decode(bytes).split(/[\r\n]/).map((line) => line.trim()).filter((line) => line !== "" && !line.startsWith("#"));
+        if (bytes.includes(0))
+            throw (0, errors_js_1.invalid)("keyFile", "is not text in UTF-8: save it as UTF-8");
         if (lines.length !== 1)
             throw (0, errors_js_1.invalid)("keyFile", `has ${lines.length} lines with text: it must have one key`);
         return checkKey("keyFile", lines[0]);

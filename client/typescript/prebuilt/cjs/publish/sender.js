@@ -68,7 +68,7 @@ class Sender {
                 return await connection.stream(address, { ...request, body, headers: { ...request.headers, "content-encoding": "gzip" } });
             }
             catch (error) {
-                // An older node, or a proxy, may refuse the encoding.
+                // A proxy may refuse the encoding.
                 const refused = error instanceof errors_js_1.InvalidArgumentError || error instanceof errors_js_1.PermissionDeniedError;
                 // UNKNOWN is a proxy's status from 500 on, after which the usual retry follows.
                 if (refused || (error instanceof errors_js_1.WaystationError && error.code === "UNKNOWN"))

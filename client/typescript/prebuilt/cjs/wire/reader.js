@@ -11,7 +11,7 @@ function decodeText(bytes) {
 }
 /** Parses JSON as people save it, which may begin with a byte order mark. */
 function parseJson(text) {
-    return JSON.parse(text.startsWith("\uFEFF") ? text.slice(1) : text);
+    return JSON.parse(text.trimStart());
 }
 function malformed(what) {
     return (0, errors_js_1.errorOf)("UNKNOWN", `the node's answer is malformed: ${what}`);

@@ -16,8 +16,6 @@ export function errorFromResponse(address, response, body) {
     const text = decodeText(body);
     try {
         const { error } = JSON.parse(text);
-        if (error.field === "Waystation-Routes")
-            return errorOf("UNIMPLEMENTED", `${address} is too old for this client: update the node`);
         if (typeof error.code === "string")
             return errorFromJson(response.status === 408 ? { ...error, code: "UNAVAILABLE" } : error);
     }

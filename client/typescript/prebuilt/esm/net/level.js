@@ -1,5 +1,6 @@
 import { errorOf } from "../errors.js";
-const TIMER_LEVEL = 19;
+/** The lowest feature level of a cluster that this client works with. */
+const LOWEST_LEVEL = 19;
 /** Finds out whether all nodes know timers. An older node would ignore a timer's fields, and deliver its packet at once. */
 export class TimerSupport {
     connection;
@@ -28,10 +29,12 @@ export class TimerSupport {
             const cluster = await connection.jsonAt(address, { method: "GET", path: "/v1/cluster", signal: options.signal });
             if (!cluster.cluster_id)
                 throw errorOf("UNAVAILABLE", "the node has not joined its cluster yet");
-            return Math.max(cluster.feature_level ?? 0, cluster.supported_feature_level ?? 0);
+            return cluster.feature_level ?? 0;
         });
-        if (level < TIMER_LEVEL)
-            throw errorOf("UNIMPLEMENTED", `a timer needs the cluster's feature level ${TIMER_LEVEL}: update all nodes`);
+        if (level < LOWEST_LEVEL) {
+            const remedy = "update all nodes to 0.6.0, then run `waystation upgrade --yes`";
+            throw errorOf("UNIMPLEMENTED", `the cluster has feature level ${level}, and this version needs ${LOWEST_LEVEL}: ${remedy}`);
+        }
         this.confirmed = true;
     }
 }

@@ -1,4 +1,4 @@
-import { createPrivateKey, X509Certificate } from "node:crypto";
+import { X509Certificate } from "node:crypto";
 import { readFileSync, statSync, writeSync } from "node:fs";
 import * as http from "node:http";
 import * as https from "node:https";
@@ -11,7 +11,6 @@ import * as zlib from "node:zlib";
 import { invalid, messageOf } from "../errors.js";
 import { decodeFrames } from "../wire/zstd.js";
 import { isolate } from "../work/context.js";
-import { pemBlocksOf } from "./files.js";
 import { repeatInThread, startPulseThread } from "./node-pulses.js";
 // Node.js has zstd from 22.15 on.
 const { zstdCompressSync, zstdDecompressSync } = zlib;
@@ -119,40 +118,27 @@ class NodeTransport {
     }
 }
 function loadCertificates(tls) {
+    const want = "want PEM in UTF-8, with its line breaks and without indentation";
     const [ca, cert, key] = ["ca", "cert", "key"].map((name) => {
         const file = tls[`${name}File`];
         try {
             const source = tls[name] ?? (file === undefined ? undefined : readFileSync(file));
-            if (source === undefined)
-                return undefined;
-            const kind = name === "key" ? "PRIVATE KEY" : "CERTIFICATE";
-            const blocks = pemBlocksOf(Buffer.from(source), kind);
-            if (blocks.length === 0)
-                throw new Error(`it is not PEM with a ${kind}: pass the text as ${name}, or its path as ${name}File`);
-            if (name === "ca")
-                for (const block of blocks)
-                    new X509Certificate(block); // createSecureContext ignores an invalid CA
-            return blocks;
+            const text = source === undefined ? undefined : new TextDecoder().decode(Buffer.from(source));
+            if (name === "ca" && text !== undefined)
+                new X509Certificate(text); // createSecureContext ignores an invalid CA
+            return text;
         }
         catch (error) {
-            throw invalid(`tls.${name}${file === undefined ? "" : "File"}`, messageOf(error));
+            throw invalid(`tls.${name}${file === undefined ? "" : "File"}`, `${messageOf(error)}: ${want}, as text in ${name} or as a path in ${name}File`);
         }
     });
-    if (!cert !== !key)
+    if (cert === "" || key === "" || !cert !== !key)
         throw invalid("tls", "a client certificate needs its key: set both or neither");
     try {
-        const texts = { ca: ca?.join(""), cert: cert && key && leafFirst(cert, key[0]).join(""), key: key?.[0] };
+        const texts = { ca, cert, key };
         return { texts, context: createSecureContext(texts) };
     }
     catch (error) {
-        throw invalid("tls", `the certificate and its key cannot be used: ${messageOf(error)}`);
+        throw invalid("tls", `the certificate and its key cannot be used (${messageOf(error)}): ${want}, the key's certificate first, and a key without a password`);
     }
-}
-/** Moves the key's certificate to the front, where OpenSSL wants it. */
-function leafFirst(chain, key) {
-    const secret = createPrivateKey(key);
-    const leaf = chain.find((block) => new X509Certificate(block).checkPrivateKey(secret));
-    if (leaf === undefined)
-        throw new Error("no certificate matches the key");
-    return [leaf, ...chain.filter((block) => block !== leaf)];
 }

@@ -1,7 +1,6 @@
 // The settings for addresses, key, TLS and namespace. The client reads the same environment variables as the command line.
 import { checkOptions, checkText } from "../check.js";
 import { invalid, KeyReplacedError, messageOf } from "../errors.js";
-import { linesOf } from "./files.js";
 import { checkSuccessor, Tokens } from "./tokens.js";
 const TLS_OPTIONS = new Set(["ca", "caFile", "cert", "certFile", "key", "keyFile"]);
 const KEY_FILE_TTL_MS = 1000;
@@ -117,7 +116,9 @@ export class Settings {
             // Show only the error code. The message contains the path, and the user may have passed the secret key itself as the path.
             throw invalid("keyFile", `cannot be read (${error.code ?? messageOf(error)}): name a file that this user may read`);
         }
-        const lines = linesOf(bytes);
+        const lines = new TextDecoder().decode(bytes).split(/[\r\n]/).map((line) => line.trim()).filter((line) => line !== "" && !line.startsWith("#"));
+        if (bytes.includes(0))
+            throw invalid("keyFile", "is not text in UTF-8: save it as UTF-8");
         if (lines.length !== 1)
             throw invalid("keyFile", `has ${lines.length} lines with text: it must have one key`);
         return checkKey("keyFile", lines[0]);

@@ -41,7 +41,6 @@ export class Router {
     }
     /** Records the partitions' leaders, as reported by the node at `address`. */
     learn(address, routes) {
-        this.connection.cluster.heard(address, routes.clusterId); // an older node has no header
         // Trust a new cluster id only from a configured address. Behind a NAT, a discovered address may lead to another cluster.
         const given = this.connection.settings.addresses.includes(address);
         if (routes.clusterId !== this.clusterId && !given) {

@@ -5,7 +5,7 @@ export function decodeText(bytes) {
 }
 /** Parses JSON as people save it, which may begin with a byte order mark. */
 export function parseJson(text) {
-    return JSON.parse(text.startsWith("\uFEFF") ? text.slice(1) : text);
+    return JSON.parse(text.trimStart());
 }
 export function malformed(what) {
     return errorOf("UNKNOWN", `the node's answer is malformed: ${what}`);
