@@ -89,7 +89,7 @@ func TestWhyACallWaits(t *testing.T) {
 	n := fakenode.Start(t)
 	for state, want := range map[string]string{
 		"": "if it was accepted", "waiting:1": "no worker", "waiting:1 leased_until{}": "if it was accepted",
-		"waiting:1 ready_at{}": "waits until " + time.Unix(0, 0).Format(time.DateTime), "waiting:1 ready_at{} blocked_by:3": "dead letter 3",
+		"waiting:1 ready_at{}": "waits until " + time.Unix(0, 0).Format(time.DateTime), `waiting:1 ready_at{} status{text:"dead letter 3"}`: "dead letter 3",
 	} {
 		n.Script(0, `GetRepository groups{group:"other" waiting:1} groups{group:"g" `+state+"}")
 		if got := whyWaiting(t.Context(), connectTo(t, n.Addr), "r", "g"); !strings.Contains(got, want) {

@@ -45,9 +45,8 @@ func TestHeldRepository(t *testing.T) {
 func TestRemediesCanBePastedIntoAShell(t *testing.T) {
 	n := fakenode.Start(t)
 	for state, want := range map[string]string{
-		`full:true`:                                  "`repo 'a b'`",
-		`groups{group:"g h" waiting:1}`:              "`workers --group 'g h'`",
-		`groups{group:"g h" waiting:1 blocked_by:2}`: "`dead discard --group 'g h' --repo 'a b' --sequence 2`",
+		`full:true`:                     "`repo 'a b'`",
+		`groups{group:"g h" waiting:1}`: "`workers --group 'g h'`",
 	} {
 		n.Script(0, "GetRepository "+state)
 		if got := whyWaiting(t.Context(), connectTo(t, n.Addr), "a b", "g h"); !strings.Contains(got, want) || n.Requests()[0] != `GetRepository {"repo_id":"a b"}` {

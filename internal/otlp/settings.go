@@ -42,7 +42,7 @@ func collector(flag string) (*url.URL, error) {
 	}
 	u, err := option.ParseOTLPEndpoint(endpoint) // after a malformed URL, the SDK would send to its default address
 	if err != nil {
-		return nil, fmt.Errorf("the endpoint %w", err)
+		return nil, fmt.Errorf("OTEL_EXPORTER_OTLP_ENDPOINT, or its form for traces, %w", err)
 	}
 	return u, nil
 }
