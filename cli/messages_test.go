@@ -33,8 +33,8 @@ func TestTextForTerminals(t *testing.T) {
 
 func TestWorkersTableHasEveryField(t *testing.T) {
 	var r waystationv1.ListWorkersResponse
-	if err := prototext.Unmarshal([]byte(`unanswered:"x" workers{group:"g" name:"w" node:"n" since{seconds:1} last_heard{seconds:8} held:3 done:4
-		failed:5 rate:6 weight:7 variant:"a" version:"v" metadata{key:"k" value:"1"}} workers{healthy:true last_heard{seconds:99}}`), &r); err != nil {
+	if err := prototext.Unmarshal([]byte(`unanswered:"x" workers{group:"g" name:"w" state:"unhealthy" node:"n" since{seconds:1} last_heard{seconds:8} held:3 done:4
+		failed:5 rate:6 weight:7 variant:"a" version:"v" metadata{key:"k" value:"1"}} workers{state:"healthy" last_heard{seconds:99}}`), &r); err != nil {
 		t.Fatal(err)
 	}
 	var out strings.Builder
@@ -89,7 +89,7 @@ func TestWhyACallWaits(t *testing.T) {
 	n := fakenode.Start(t)
 	for state, want := range map[string]string{
 		"": "if it was accepted", "waiting:1": "no worker", "waiting:1 leased_until{}": "if it was accepted",
-		"waiting:1 ready_at{}": "waits until " + time.Unix(0, 0).Format(time.DateTime), "waiting:1 ready_at{} blocked_by:3": "dead letter 3",
+		"waiting:1 ready_at{}": "waits until " + time.Unix(0, 0).Format(time.DateTime), `waiting:1 ready_at{} status{text:"dead letter 3"}`: "dead letter 3",
 	} {
 		n.Script(0, `GetRepository groups{group:"other" waiting:1} groups{group:"g" `+state+"}")
 		if got := whyWaiting(t.Context(), connectTo(t, n.Addr), "r", "g"); !strings.Contains(got, want) {
