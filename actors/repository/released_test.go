@@ -1,86 +1,57 @@
 package repository
 
 import (
-	"bufio"
+	"bytes"
 	"compress/gzip"
 	"crypto/sha256"
 	"encoding/binary"
-	"encoding/hex"
-	"errors"
 	"io"
 	"os"
 	"testing"
 
-	"github.com/waystation/waystation/internal/protocol/feature"
+	"github.com/waystation/waystation/internal/decode"
+	"github.com/waystation/waystation/internal/testkit"
 )
 
-// TestReleasedEntries replays logs that released builds have applied, and expects the same state. In a rolling
-// update, old and new builds apply the same log at the old feature level, so their states must be equal.
-//
-// Each file holds the logs of the model test's first seeds. Each entry is stored as its length (uvarint) and its
-// bytes. The first 8 bytes of the state's digest follow every sixteenth entry, and a 0 ends a log. In the logs of
-// 70e6dce, each grant ends with a worker, as if a newer leader had proposed it. The logs of b3535e6 come from
-// TestSelectionAgainstModel, and raise the feature level to 8.
+// TestReleasedEntries replays logs that released builds have applied, and expects the same states. testdata/README.md says how the logs
+// were recorded.
 func TestReleasedEntries(t *testing.T) {
-	for _, c := range []struct {
-		commit string
-		level  uint64
-	}{{"0b6c216", 1}, {"7800f5e", feature.StoredLevel}, {"70e6dce", feature.Uncharged}, {"b3535e6", 1}} {
-		t.Run(c.commit, func(t *testing.T) { compareReleased(t, "testdata/released-"+c.commit+".gz", c.level) })
+	for _, x := range []recordedLogs{
+		{"0.1.0", 1, 1, 2}, {"0.2.0", 1, 1, 2}, {"0.3.0", 1, 1, 2}, {"0.4.0", 1, 1, 2}, {"0.5.0", 1, 1, 2}, {"0.6.0", 1, 1, 2},
+		{"0b6c216", 1, 16, 8}, {"7800f5e", 5, 16, 8}, {"70e6dce", 6, 16, 8}, {"b3535e6", 1, 16, 8},
+	} {
+		t.Run(x.build, func(t *testing.T) {
+			file := testkit.Must(os.ReadFile("testdata/released-" + x.build + ".gz"))
+			in := decode.New(testkit.Must(io.ReadAll(testkit.Must(gzip.NewReader(bytes.NewReader(file))))))
+			for log := 0; log == 0 || in.More(); log++ {
+				x.replay(t, &in, log)
+			}
+		})
 	}
 }
 
-func compareReleased(t *testing.T, file string, level uint64) {
-	t.Helper()
-	f, err := os.Open(file)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer f.Close()
-	z, err := gzip.NewReader(f)
-	if err != nil {
-		t.Fatal(err)
-	}
-	logs, in := 0, bufio.NewReader(z)
-	for replayReleased(t, in, logs, level) {
-		logs++
-	}
-	if logs != 12 {
-		t.Errorf("%d logs, want 12", logs)
-	}
+// recordedLogs describes a file of logs. Each entry is stored as its length (uvarint) and its bytes, and a 0 ends a log.
+type recordedLogs struct {
+	build       string
+	level       uint64 // until a log's first settings
+	digestEvery uint64 // the start of the state's digest follows every such entry
+	digestBytes uint64
 }
 
-func replayReleased(t *testing.T, in *bufio.Reader, log int, level uint64) bool {
+func (x recordedLogs) replay(t *testing.T, in *decode.Decoder, log int) {
 	t.Helper()
 	r := newReplica(t, Options{})
-	r.m.state.Cfg.FeatureLevel = level
-	for index := uint64(1); ; index++ {
-		size, err := binary.ReadUvarint(in)
-		if errors.Is(err, io.EOF) && index == 1 {
-			return false
-		}
-		if err != nil {
-			t.Fatal(err)
-		}
-		if size == 0 {
-			return true
-		}
-		entry := make([]byte, size)
-		if _, err := io.ReadFull(in, entry); err != nil {
-			t.Fatal(err)
-		}
+	r.m.state.Cfg.FeatureLevel = x.level
+	for index, entry := uint64(1), in.Bytes(); len(entry) > 0; index, entry = index+1, in.Bytes() {
 		r.apply(index, entry)
-		if index%16 != 0 {
+		if index%x.digestEvery != 0 {
 			continue
 		}
-		want := make([]byte, 8)
-		if _, err := io.ReadFull(in, want); err != nil {
-			t.Fatal(err)
-		}
-		if got := r.digest(); string(got) != string(want) {
-			t.Fatalf("log %d, entry %d: the state's digest is %s, the released build's was %s", log, index, hex.EncodeToString(got), hex.EncodeToString(want))
+		if got, want := r.digest()[:x.digestBytes], in.Take(x.digestBytes); !bytes.Equal(got, want) {
+			t.Fatalf("log %d, entry %d, level %d: the state's digest is %x, the released build's was %x", log, index, r.m.Config().FeatureLevel, got, want)
 		}
 	}
+	testkit.NoError(t, in.Err())
 }
 
 // digest hashes all records except those local to the replica.
@@ -94,5 +65,5 @@ func (r *testReplica) digest() []byte {
 		h.Write([]byte(x.key))
 		h.Write(x.value)
 	}
-	return h.Sum(nil)[:8]
+	return h.Sum(nil)
 }
