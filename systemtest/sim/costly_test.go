@@ -13,7 +13,6 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 
 	"github.com/waystation/waystation/actors/repository"
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/wire"
 	"github.com/waystation/waystation/storage"
 )
@@ -23,15 +22,14 @@ import (
 
 // costlyState holds the simulation's state for group limits, unordered packets and the other features for costly work.
 type costlyState struct {
-	plans       map[leaseID]*workPlan
-	unordered   map[string]*sentPacket // by repository
-	loans       []loanMessage
-	readers     []*outputReader
-	charges     []*chargeModel
-	left        map[poolMember]int64        // the log time at which the home has ended a membership
-	dueEarly    map[packetKey]bool          // the packets whose wait an operator may have ended
-	refundsLost map[repository.GroupID]bool // a split below level 18 has parted a lease of the group from its charge
-	aging       bool                        // true in the final phase, in which the clocks jump forward until all records have expired
+	plans     map[leaseID]*workPlan
+	unordered map[string]*sentPacket // by repository
+	loans     []loanMessage
+	readers   []*outputReader
+	charges   []*chargeModel
+	left      map[poolMember]int64 // the log time at which the home has ended a membership
+	dueEarly  map[packetKey]bool   // the packets whose wait an operator may have ended
+	aging     bool                 // true in the final phase, in which the clocks jump forward until all records have expired
 }
 
 type leaseID struct {
@@ -72,28 +70,16 @@ func (s settings) costly() settings {
 	return s
 }
 
-// costlyLevel reports whether this run is costly, and the partition's level allows that.
-func (d *partitionLeader) costlyLevel() bool {
-	return d.g.w.settings.Costly > 0 && d.level() >= feature.ExactLimits
-}
-
-// isCostly reports whether a group may use limits and superseding.
-func (w *world) isCostly(id repository.GroupID) bool {
-	return w.settings.Costly > 0 && w.groupLevel(id) >= feature.ExactLimits
-}
-
-// hasTenants reports whether a group may also have tenants and a shared limit.
-func (w *world) hasTenants(id repository.GroupID) bool {
-	return w.settings.Costly > 0 && w.groupLevel(id) >= feature.Tenants
+// isCostly reports whether this run is costly, and the partition has its settings.
+func (d *partitionLeader) isCostly() bool {
+	return d.g.w.settings.Costly > 0 && d.isConfigured()
 }
 
 // completeCostly gives a group random settings for superseding and limits. The limits are low, so that a run of a few seconds reaches them.
 func (w *world) completeCostly(c *repository.GroupConfig) {
 	r := newRand(w.settings.Seed ^ uint64(c.ID)<<48)
-	if w.hasTenants(c.ID) {
-		c.FairBy = []string{"", "owner", "meta:branch"}[(w.settings.Seed/3+uint64(c.ID))%3]
-		defer w.completeLimits(c)
-	}
+	c.FairBy = []string{"", "owner", "meta:branch"}[(w.settings.Seed/3+uint64(c.ID))%3]
+	defer w.completeLimits(c)
 	if w.settings.Growing > 0 && (w.settings.Seed+uint64(c.ID))%3 > 0 {
 		return // skip the settings below, because they would prevent leases from growing
 	}
@@ -141,7 +127,7 @@ func (w *world) newCostlyPacket(g storage.RaftGroupID, repo, sender string, r *r
 func (w *world) planWork(h *heldLease) {
 	id := leaseID{laneKey{h.group, h.repo}, h.token}
 	t := w.oracle.groups[h.partition]
-	if w.settings.Costly == 0 || t.level < feature.ExactLimits || w.plans[id] != nil {
+	if w.settings.Costly == 0 || w.plans[id] != nil {
 		return
 	}
 	r, plan := newRand(w.hash), &workPlan{}
@@ -209,7 +195,7 @@ func (w *world) orderedRepos(g int) []string { return slices.DeleteFunc(w.liveRe
 // sendUnordered sends the unordered packet that n selects. There are only a few such packets, so each is sent
 // many times: both while the cluster still remembers its id, and after the id has expired.
 func (d *partitionLeader) sendUnordered(n uint64) bool {
-	if !d.costlyLevel() {
+	if !d.isCostly() {
 		return false
 	}
 	w := d.g.w

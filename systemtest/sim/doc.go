@@ -22,7 +22,7 @@
 //
 // In three runs of four the leaders run the real scheduler: see scheduler_test.go. Package fairness compares it with an ideal one.
 //
-// Every run has the newest feature level, or starts at the level of a release and rises: see level_test.go.
+// Every run has the newest feature level, or starts at the level of the previous release and rises: see level_test.go.
 //
 // In a zoned run (zone_test.go), messages between zones are delayed, and zones and links fail. Such a run also changes which zones are preferred or drained.
 //

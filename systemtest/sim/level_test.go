@@ -9,16 +9,13 @@ import (
 	"github.com/waystation/waystation/internal/protocol/feature"
 )
 
-// A run has the newest feature level, unless it is an update. An update starts at the level of a release. An operator then
+// A run has the newest feature level, unless it is an update. An update starts at the level of the previous release. An operator then
 // raises the level in meta, among all the faults, and each partition's leader follows.
 
-// releasedLevels are the levels of the releases, without the newest level.
-var releasedLevels = []int{4, 9, 12, 17, 18}
-
-// updating returns s with the starting level of a release, in one seed of five.
+// updating returns s with the starting level of the previous release, in one seed of five.
 func (s settings) updating() settings {
-	if r := rand.New(rand.NewPCG(s.Seed, 25)); r.IntN(5) == 0 {
-		s.StartLevel = oneOf(r, releasedLevels...)
+	if rand.New(rand.NewPCG(s.Seed, 25)).IntN(5) == 0 {
+		s.StartLevel = feature.Newest - 1
 	}
 	s.StartLevel = cmp.Or(*levelFlag, s.StartLevel)
 	return s
@@ -35,6 +32,9 @@ func (w *world) level() uint64 {
 
 // level returns the partition's feature level.
 func (d *partitionLeader) level() uint64 { return d.g.part.machine.Config().FeatureLevel }
+
+// isConfigured reports whether the partition has applied its first settings, and so has a level at which it serves.
+func (d *partitionLeader) isConfigured() bool { return d.g.part.machine.Config().Version > 0 }
 
 // groupLevel returns the level whose features a group may use. The last of several groups, and each group that replaces
 // a deleted one, waits for the newest level.
@@ -68,17 +68,11 @@ func (d *partitionLeader) followLevel() {
 }
 
 // recordLevel notes the level of the entry that a partition has just applied.
-func (t *groupModel) recordLevel(w *world, index, level uint64) {
-	const unrecordedSeqs = 1_000_000 // see docs/internals/state-format.md
+func (t *groupModel) recordLevel(w *world, level uint64) {
 	if t.level != 0 && t.level < level {
 		w.progress++
 		w.acted[levelRaised]++
 		w.count(raisedAmidFaults, !w.healing)
-		if t.level >= feature.Superseding && t.level < feature.SupersedeByAge {
-			t.forgottenSeq = unrecordedSeqs
-		}
 	}
-	if t.level = level; level < feature.InstantMarks {
-		t.instantFrom = index + 1
-	}
+	t.level = level
 }

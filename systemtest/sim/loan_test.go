@@ -58,7 +58,7 @@ func (w *world) deliverLoan(at, fate, node int) bool {
 	switch {
 	case x.reply != nil && fate != loanLost:
 		x.reply()
-	case g == nil || fate == loanLost || !g.leader.costlyLevel():
+	case g == nil || fate == loanLost || !g.leader.isCostly():
 	case x.request != nil:
 		x.request(g.leader.core.leader)
 	case x.audit:
@@ -91,14 +91,6 @@ func (d *partitionLeader) borrow(x *repository.Borrow, done func(*repository.Res
 	d.submit(func(b *repository.EntryBuilder) { b.AddBorrow(x) }, func(e *entryCheck) { e.learnHold(x.Group, x.Loan.Hold) }, done)
 }
 
-// resources returns the number of resources that a group's level has.
-func (w *world) resources(id repository.GroupID) repository.Resource {
-	if w.hasTenants(id) {
-		return repository.Resources
-	}
-	return repository.ResourceTrials + 1
-}
-
 // askHome sends a message to the owner of a group's limits. The message says how much this partition has borrowed and used. It also
 // asks to borrow enough for the given number of additional packets, each of which has the given cost.
 func (d *partitionLeader) askHome(id repository.GroupID, packets, cost uint64) {
@@ -109,7 +101,7 @@ func (d *partitionLeader) askHome(id repository.GroupID, packets, cost uint64) {
 	}
 	d.noteReport()
 	x := &repository.Lend{Group: id, Partition: partitionOf(d.g.id), Loan: a.Loan, Used: a.Used}
-	for r := range w.resources(id) {
+	for r := range repository.Resource(repository.Resources) {
 		x.Want[r] = min(packets, 1)*a.Used[r] + packets*r.Need(cost)
 	}
 	w.sendLoan(loanMessage{to: w.homeOf(a.Pool), lend: x})
@@ -136,7 +128,7 @@ func (d *partitionLeader) giveBack() {
 			continue
 		}
 		keep, packets := repository.KeepAll, oneOf(r, 0, 0, oneIf(!together))
-		for x := range w.resources(c.ID) {
+		for x := range repository.Resource(repository.Resources) {
 			keep[x] = packets * x.Need(2)
 		}
 		d.borrow(&repository.Borrow{Group: c.ID, Keep: keep}, func(res *repository.Results) {
@@ -211,7 +203,7 @@ func (d *partitionLeader) nextCost(key laneKey) (cost uint32, of repository.Seq)
 
 // recharge is for a lease that is delivered again. It proposes to charge the lease to the group's limits as if it were granted now.
 func (d *partitionLeader) recharge(l *openLease) {
-	if d.costlyLevel() {
+	if d.isCostly() {
 		d.submit(func(b *repository.EntryBuilder) { b.AddRecharge(l.key.group, []byte(l.key.repo), l.token) }, func(e *entryCheck) { e.recharge(l.key, l.token) }, nil)
 	}
 }

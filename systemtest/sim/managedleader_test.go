@@ -6,7 +6,6 @@ import (
 
 	"github.com/waystation/waystation/actors/maintenance"
 	"github.com/waystation/waystation/actors/repository"
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	"github.com/waystation/waystation/storage"
 )
@@ -27,8 +26,6 @@ type markRequest struct {
 	lostReplies int              // confirmations that will not arrive
 }
 
-func (d *partitionLeader) levelManaged() bool { return d.level() >= feature.Managed }
-
 // submit queues a command. check is the oracle's step for it. done gets nil if the outcome is
 // unknown. Both may be nil.
 func (d *partitionLeader) submit(add func(*repository.EntryBuilder), check func(*entryCheck), done func(*repository.Results)) {
@@ -44,7 +41,7 @@ func (d *partitionLeader) maintainManaged(limit uint32) bool {
 	before, now := len(d.commands), d.g.w.now
 	d.syncCatalog()
 	d.sendMarks()
-	if d.costlyLevel() && d.core == nil {
+	if d.isCostly() && d.core == nil {
 		d.giveBack()
 		d.clearRetiredLoans()
 	}
@@ -107,7 +104,7 @@ func (maintained) MaintenanceDone([]repository.GroupID)                         
 // Workers create the groups: see mayCreate.
 func (d *partitionLeader) syncCatalog() {
 	w, m := d.g.w, d.g.part.machine
-	if d.syncing > 0 || !d.levelManaged() {
+	if d.syncing > 0 || !d.isConfigured() {
 		return
 	}
 	submit := func(add func(*repository.EntryBuilder), check func(*entryCheck)) {
@@ -129,10 +126,10 @@ func (d *partitionLeader) syncCatalog() {
 	}
 }
 
-// mayCreate reports whether it is time for a group, and the partition's level allows it.
+// mayCreate reports whether it is time for a group, and the partition is ready for it.
 func (d *partitionLeader) mayCreate(id repository.GroupID) bool {
 	s := d.g.w.catalog.group(id)
-	return (d.g.w.healing || d.g.w.serial >= s.notBefore) && (d.levelManaged() || s.ns == namespace.Default && !s.isFiltered() && !s.paused)
+	return (d.g.w.healing || d.g.w.serial >= s.notBefore) && (d.isConfigured() || s.ns == namespace.Default && !s.isFiltered() && !s.paused)
 }
 
 // sendMarks queues the partition's unconfirmed marks.

@@ -4,7 +4,6 @@ import (
 	"math/rand/v2"
 
 	"github.com/waystation/waystation/actors/repository"
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 )
 
@@ -14,9 +13,6 @@ const maxNamespaces = 5
 // manage takes one action of an operator, chosen by n.
 func (d *partitionLeader) manage(n uint64) bool {
 	c, r := d.g.w.catalog, newRand(n)
-	if d.g.w.level() < feature.Managed {
-		return false
-	}
 	defer d.syncCatalog()
 	switch k := r.IntN(100); {
 	case k < 2 && len(c.namespaces) < maxNamespaces:
@@ -29,9 +25,9 @@ func (d *partitionLeader) manage(n uint64) bool {
 		c.pauseOrResume(r)
 	case k < 25:
 		c.changeSchedules(d.g.id, d.g.w.logNow(d.g), r)
-	case !d.levelManaged() || len(d.g.w.liveRepos(int(d.g.id))) == 0:
+	case !d.isConfigured() || len(d.g.w.liveRepos(int(d.g.id))) == 0:
 		return false
-	case d.level() >= feature.Tenants && r.IntN(5) == 0:
+	case r.IntN(5) == 0:
 		return d.expedite(r)
 	case k < 27:
 		return d.makeDormant(r)
@@ -57,7 +53,7 @@ func (c *catalog) pauseOrResume(r *rand.Rand) {
 		}
 	}
 	s.paused, s.version = !s.paused, s.version+1
-	if !s.paused && c.w.isCostly(s.id) {
+	if !s.paused && c.w.settings.Costly > 0 {
 		s.resumes++
 	}
 }
@@ -148,7 +144,7 @@ func (d *partitionLeader) withdraw(erase bool, r *rand.Rand) bool {
 	if erase {
 		add = func(b *repository.EntryBuilder) { b.AddErase(x) }
 	}
-	if d.costlyLevel() && !erase && r.IntN(3) > 0 {
+	if d.isCostly() && !erase && r.IntN(3) > 0 {
 		t := d.g.w.oracle.groups[d.g.id]
 		x.Group = d.chooseGroup(r)
 		for _, g := range t.groupsIn(namespace.Of(p.repo)) {

@@ -25,20 +25,19 @@ type groupModel struct {
 	first   uint64 // log index of applied[0]
 	applied []appliedEntry
 	// kv is the logical state at the newest index, and checksum covers it.
-	kv          map[string]string
-	keys        []string
-	checksum    uint64
-	leaders     map[uint64]int       // term to node
-	logged      map[[2]uint64]uint64 // (index, term) to the hash of the entry's data
-	repos       map[string]*repoModel
-	lanes       map[laneKey]*laneModel
-	consumers   map[repository.GroupID]repository.GroupConfig
-	timeMs      int64
-	level       uint64       // the feature level; 0 before the first entry
-	instantFrom uint64       // the entry after the last one below feature level 10
-	conf        replica.Conf // the newest configuration
-	confAt      uint64
-	confs       []replica.Conf // all configurations, oldest first
+	kv        map[string]string
+	keys      []string
+	checksum  uint64
+	leaders   map[uint64]int       // term to node
+	logged    map[[2]uint64]uint64 // (index, term) to the hash of the entry's data
+	repos     map[string]*repoModel
+	lanes     map[laneKey]*laneModel
+	consumers map[repository.GroupID]repository.GroupConfig
+	timeMs    int64
+	level     uint64       // the feature level; 0 before the first entry
+	conf      replica.Conf // the newest configuration
+	confAt    uint64
+	confs     []replica.Conf // all configurations, oldest first
 	// onceDurable holds the (index, term) of entries that were durable on a majority before a
 	// replica was lost. The same is true of all entries up to onceDurableTo.
 	onceDurable   map[[2]uint64]bool
@@ -53,7 +52,7 @@ type groupModel struct {
 
 	leasesOfDeleted map[deletedLease]endedLease
 
-	forgottenSeq repository.Seq // the highest sequence that any forgotten repository had; used from feature level 13 on
+	forgottenSeq repository.Seq // the highest sequence that any forgotten repository had
 }
 
 // appliedEntry is the fingerprint of an applied entry, with the state's checksum after it.
@@ -170,7 +169,7 @@ func (o *oracle) checkApplied(g *raftGroup, e storage.Entry, eff *repository.Eff
 	if len(eff.Results.Publish) != packets {
 		w.violate("entry %d of group %d: %d results for %d packets", e.Index, g.id, len(eff.Results.Publish), packets)
 	}
-	t.recordLevel(w, e.Index, m.Config().FeatureLevel)
+	t.recordLevel(w, m.Config().FeatureLevel)
 	if w.catalog != nil {
 		o.checkManaged(g, e.Index, x, eff, m)
 		o.recordSeal(g)

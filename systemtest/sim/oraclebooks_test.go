@@ -111,7 +111,7 @@ func (e *entryCheck) checkCharges() {
 // balance checks the use of one limit. The result is exact, except for the charges that are just lapsing: a window counts in
 // steps, and keeps each step slightly longer than its period.
 func (e *entryCheck) balance(c *repository.GroupConfig, whose string, r repository.Resource, limit repository.Limit, used uint64, charges []*chargeModel, counts func(*chargeModel) (may, must bool)) {
-	if limit.Most == 0 || r == repository.ResourceTrials || r.HasPeriod() && e.w.refundsLost[c.ID] {
+	if limit.Most == 0 || r == repository.ResourceTrials {
 		return
 	}
 	var least, most uint64

@@ -9,7 +9,6 @@ import (
 	"slices"
 
 	"github.com/waystation/waystation/actors/repository"
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/wire"
 	"github.com/waystation/waystation/storage"
 )
@@ -32,7 +31,7 @@ type laneModel struct {
 	marks          []markModel
 	leftDuringWalk map[repository.Seq]bool
 	rewoundAt      map[repository.Seq]uint64
-	// inPlace holds, for each priority, the last dead letter that was queued again under its old sequence. It is used from feature level 10 on.
+	// inPlace holds, for each priority, the last dead letter that was queued again under its old sequence.
 	inPlace                   [repository.Priorities]redriveModel
 	holder                    holderModel
 	attempts                  map[repository.Seq]attemptModel
@@ -307,7 +306,7 @@ func (t *groupModel) checkSettlement(w *world, part repository.PartitionID, s *r
 		if rejected := s.Kind == repository.SettleDead; !is && !dropped || is && rejected != (x.reason == repository.ReasonRejected) {
 			w.violate("lane %s of group %d: settlement %+v made a dead letter, and there is %v", repo, s.Group, *s, x)
 		}
-		if t.level >= feature.SupersedeFailed && t.couldStopNewer(laneKey{s.Group, repo}, left[0]) {
+		if t.couldStopNewer(laneKey{s.Group, repo}, left[0]) {
 			l.dead[left[0]], l.ended[left[0]] = x, true
 		} else {
 			t.recordDeadLetter(s.Group, repo, l, left[0], x)

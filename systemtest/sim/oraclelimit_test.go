@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/waystation/waystation/actors/repository"
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/storage"
 )
 
@@ -73,13 +72,9 @@ func (w *world) ageOf(x *chargeModel) uint64 {
 // After a worker has paused a group, deliveries ramp up slowly. holdAnswers is how many leases must end as done or dead to finish the ramp.
 const holdAnswers = 32
 
-func (e *entryCheck) correctsLimits() bool { return e.level >= feature.ResumeEndsHold }
-
 // learnResumes ends a worker's pause of a group in the model, if the group's new settings show that a user has resumed the group.
 func (e *entryCheck) learnResumes(c *repository.GroupConfig) {
-	if e.correctsLimits() {
-		e.learnHold(c.ID, repository.Hold{Resumes: c.Resumes})
-	}
+	e.learnHold(c.ID, repository.Hold{Resumes: c.Resumes})
 }
 
 // learnHold records that the partition has learned of a worker's pause of a group, or of a user's resume. A resume ends all earlier pauses.
@@ -154,9 +149,9 @@ func (e *entryCheck) checkHold(g *consumerModel, counts func(*chargeModel) bool)
 			trials, answers = trials+oneIf(x.isOpen() && counts(x)), answers+oneIf(x.answered)
 		}
 	}
-	// From feature.LateTrials, one more trial is allowed for every 15 s since the hold, by the log time of the partition that lends them.
+	// One more trial is allowed for every 15 s since the hold, by the log time of the partition that lends them.
 	lenderMs := max(e.timeMs, e.w.oracle.groups[e.w.homeOf(new(e.consumers[g.id]).Pool())].timeMs)
-	late := oneIf(e.level >= feature.LateTrials) * uint64(max(lenderMs-g.heldUntilMs, 0)/15_000)
+	late := uint64(max(lenderMs-g.heldUntilMs, 0) / 15_000)
 	switch {
 	case e.timeMs < g.heldUntilMs:
 		e.w.violate("group %d: granted %d ms before the end of its hold", g.id, g.heldUntilMs-e.timeMs)
@@ -176,12 +171,13 @@ func oneIf(b bool) uint64 {
 // discharge runs when a settlement ends a lease. It corrects the lease's charge to the group's limits, and records any requested pause.
 func (e *entryCheck) discharge(s *repository.Settle, x *chargeModel) {
 	x.answered = s.Kind == repository.SettleDone || s.Kind == repository.SettleDead
-	x.free = (s.Uncharged || s.HoldGroup) && e.level >= feature.TenantRefunds
-	if x.paysCost = e.level >= feature.EqualCosts && new(e.consumers[s.Group]).HasTenantBudget(); x.free && x.paysCost && s.Cost == nil {
+	x.free = s.Uncharged || s.HoldGroup
+	x.paysCost = new(e.consumers[s.Group]).HasTenantBudget()
+	if x.free && x.paysCost && s.Cost == nil {
 		x.cost = 0
 	}
 	e.w.count(refundedAfterSplit, x.inherited && (s.Unstarted > 0 || s.Cost != nil))
-	if s.Unstarted > 0 && e.correctsLimits() {
+	if s.Unstarted > 0 {
 		if x.packets -= min(x.packets, uint64(s.Unstarted)); s.Cost == nil {
 			x.cost = 0
 		}
@@ -197,7 +193,7 @@ func (e *entryCheck) discharge(s *repository.Settle, x *chargeModel) {
 		e.w.count(costCorrected, cost != x.cost)
 		x.cost = min(x.cost, cost)
 	}
-	mayBeTrial := x.epoch != 0 && e.level >= feature.OwnTrials // learnStartedHolds then finds out whether the other groups are held
+	mayBeTrial := x.epoch != 0 // learnStartedHolds then finds out whether the other groups are held
 	for id, g := range e.managed.groups {
 		if s.HoldGroup && (id == s.Group || !mayBeTrial && new(e.consumers[id]).Pool() == new(e.consumers[s.Group]).Pool()) {
 			g.holdEpoch, g.heldUntilMs = max(g.holdEpoch+1, uint64(e.timeMs)), max(g.heldUntilMs, e.timeMs+int64(s.RetryAfterMs))
@@ -243,7 +239,7 @@ func (e *entryCheck) endTooCostly(c *repository.Grant, tenant string) {
 	}
 	e.checkPolicyAllowsGrant(e.w, k.group, k.repo, l)
 	blocks := e.consumers[k.group].OrderPolicy == repository.OrderBlockUnlessRejected && !e.couldStopNewer(k, c.CostOf)
-	if x := (deadLetterModel{repository.ReasonBudget, e.timeMs}); e.correctsLimits() && !blocks {
+	if x := (deadLetterModel{repository.ReasonBudget, e.timeMs}); !blocks {
 		l.dead[c.CostOf], l.ended[c.CostOf] = x, true
 	} else {
 		e.recordDeadLetter(k.group, k.repo, l, c.CostOf, x)

@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/waystation/waystation/actors/repository"
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	"github.com/waystation/waystation/storage"
 )
@@ -21,7 +20,7 @@ const (
 	tableDead         = 0x0a
 	tableResult       = 0x11
 	tableRedriven     = 0x13
-	tableNamespace    = 0x15 // the first table of level 8
+	tableNamespace    = 0x15
 	tableNamespaceAge = 0x16
 	tableTaken        = 0x1b
 	tableKept         = 0x1c
@@ -189,7 +188,6 @@ func (o *oracle) checkManaged(g *raftGroup, index uint64, x *proposedEntry, eff 
 	if e.w.settings.Costly > 0 && len(x.settles)+len(x.grants) > 0 {
 		e.checkCharges()
 	}
-	e.checkLevel(eff)
 }
 
 // openItems returns the unsettled packets of the lane's lease.
@@ -207,9 +205,9 @@ func (e *entryCheck) isInFlight(k laneKey, seq repository.Seq) bool {
 	return e.isLeased(k, seq) && !e.isReturned(e.lane(k.group, k.repo), seq)
 }
 
-// isReturned reports whether the log says that the worker has given up a packet, at a level at which that protects the rest of the lease.
+// isReturned reports whether the log says that the worker has given up a packet.
 func (t *groupModel) isReturned(l *laneModel, seq repository.Seq) bool {
-	return t.level >= feature.StableReturns && l.holder.storedReturn != 0 && seq >= l.holder.storedReturn
+	return l.holder.storedReturn != 0 && seq >= l.holder.storedReturn
 }
 
 func isGranted(x *proposedEntry, res *repository.Results, y *expiry) bool {
@@ -361,15 +359,6 @@ func (e *entryCheck) checkRevocations() {
 		e.w.count(revokedByCancel, byCancel)
 		e.w.count(revokedByMark, !byCancel)
 	}
-}
-
-// checkLevel checks that the tables of level 8 are not written below it.
-func (e *entryCheck) checkLevel(eff *repository.Effects) {
-	eff.Each(func(_ repository.OpKind, key, _ []byte) {
-		if e.level < feature.Managed && key[2] >= tableNamespace {
-			e.w.violate("key %x is written below level 8", key)
-		}
-	})
 }
 
 func (e *entryCheck) setNamespace(c repository.NamespaceConfig) {

@@ -7,7 +7,6 @@ import (
 	"slices"
 
 	"github.com/waystation/waystation/actors/repository"
-	"github.com/waystation/waystation/internal/protocol/feature"
 )
 
 // markModel is a seek or purge that has not reached a lane yet.
@@ -48,11 +47,6 @@ func (l *laneModel) seeks(r *repoModel, seq repository.Seq, before uint64) bool 
 	})
 }
 
-// marksAreInstant reports whether the lane's marks have looked complete from their own entries on.
-func (e *entryCheck) marksAreInstant(l *laneModel) bool {
-	return !slices.ContainsFunc(l.marks, func(x markModel) bool { return x.entry < e.instantFrom })
-}
-
 // mark adds a seek or purge to the group's lanes. A repetition must have no effect.
 func (e *entryCheck) mark(x repository.Mark) {
 	g := e.managed.groups[x.Group]
@@ -76,12 +70,8 @@ func (e *entryCheck) mark(x repository.Mark) {
 	for _, repo := range repos {
 		l := e.lane(g.id, repo)
 		l.mayRestartAttempts()
-		if l.marks = append(l.marks, markModel{x, e.index}); e.level >= feature.InstantMarks {
-			e.restartLane(laneKey{g.id, repo}, x.Kind == repository.MarkSeek)
-		}
-		if x.Kind == repository.MarkSeek && len(g.kinds.patterns) > 0 && e.level < feature.SeekDownwards {
-			l.mayStayOut()
-		}
+		l.marks = append(l.marks, markModel{x, e.index})
+		e.restartLane(laneKey{g.id, repo}, x.Kind == repository.MarkSeek)
 	}
 	e.w.progress++
 	e.w.trace("marked %+v", x)
@@ -172,7 +162,7 @@ func (e *entryCheck) checkLane(g *consumerModel, repo string, listed bool) (unse
 	}
 	if len(l.marks) > 0 && !info.AwaitsWalk {
 		e.completeMarks(g, repo, &info)
-	} else if len(l.marks) > 0 && e.marksAreInstant(l) {
+	} else if len(l.marks) > 0 {
 		e.checkPending(laneKey{g.id, repo})
 	}
 	for seq := e.repos[repo].floor + 1; seq <= e.repos[repo].head; seq++ {

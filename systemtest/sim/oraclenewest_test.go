@@ -7,7 +7,6 @@ import (
 	"slices"
 
 	"github.com/waystation/waystation/actors/repository"
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 )
 
@@ -20,7 +19,6 @@ type costlyLane struct {
 	valued    map[repository.Seq]*valueModel
 	newest    map[string]repository.Seq // the newest packet for each NewestBy value
 	cancelled map[repository.Seq]bool   // the packets that were cancelled only in this group
-	takenOut  map[repository.Seq]bool   // the packets that were superseded, or cancelled only in this group
 	outputs   map[repository.Seq]*outputModel
 	charge    *chargeModel // the charge of the latest lease
 	walking   bool         // the lane is waiting for a walk, which may also supersede some of its packets
@@ -29,7 +27,7 @@ type costlyLane struct {
 func newCostlyLane() costlyLane {
 	return costlyLane{
 		valued: map[repository.Seq]*valueModel{}, newest: map[string]repository.Seq{},
-		cancelled: map[repository.Seq]bool{}, takenOut: map[repository.Seq]bool{}, outputs: map[repository.Seq]*outputModel{},
+		cancelled: map[repository.Seq]bool{}, outputs: map[repository.Seq]*outputModel{},
 	}
 }
 
@@ -93,9 +91,9 @@ func (e *entryCheck) supersede(k laneKey, from repository.Seq) {
 		switch {
 		case x.successor <= x.seq || valueOf(by, p) == "" || valueOf(by, p) != valueOf(by, successor):
 			e.w.violate("%s is superseded by %s in group %d, which compares by %q", p, successor, k.group, by)
-		case !e.isDue(k.repo, x.successor) && !e.w.dueEarly[packetKey{k.repo, x.successor}] && e.w.startLevel() >= feature.SupersedeWhenDue:
+		case !e.isDue(k.repo, x.successor) && !e.w.dueEarly[packetKey{k.repo, x.successor}]:
 			e.w.violate("%s is superseded by %s in group %d, which is not due", p, successor, k.group)
-		case l.ended[x.seq] && !l.seeks(r, x.seq, e.index) || l.blocked == x.seq && e.level < feature.SupersedeFailed:
+		case l.ended[x.seq] && !l.seeks(r, x.seq, e.index):
 			e.w.violate("%s is superseded, and did not wait in group %d", p, k.group)
 		case l.ended[x.successor] && !l.seeks(r, x.successor, e.index) && !e.expiresNow(k, x.successor):
 			e.w.violate("%s is superseded by %s, which does not wait in group %d", p, successor, k.group)
@@ -108,7 +106,7 @@ func (e *entryCheck) supersede(k laneKey, from repository.Seq) {
 		if l.blocked == x.seq {
 			l.blocked = 0
 		}
-		x.checked, e.reordered, l.takenOut[x.seq] = true, true, true
+		x.checked, e.reordered = true, true
 		e.leave(l, k.repo, x.seq)
 		e.w.trace("%q %d superseded by %d in %d", k.repo, x.seq, x.successor, k.group)
 		e.w.acted[packetSuperseded]++
@@ -174,7 +172,7 @@ func (e *entryCheck) compareArrival(g *consumerModel, p *sentPacket, seq reposit
 	if value == "" || l.ended[seq] {
 		return
 	}
-	delayed := p.delay > 0 && e.level >= feature.SupersedeWhenDue
+	delayed := p.delay > 0
 	if l.valued[seq] = (&valueModel{oldest: seq, delayed: delayed}); g.since == e.index {
 		clear(l.valued)
 	}
@@ -230,7 +228,7 @@ func (e *entryCheck) endDelay(k laneKey, seq repository.Seq) {
 		return
 	}
 	if l := e.lane(k.group, k.repo); l.ended[seq] {
-		if l.walking && e.level >= feature.OwnComparePass { // the model applies a seek only once its comparison has finished the lane
+		if l.walking { // the model applies a seek only once its comparison has finished the lane
 			e.supersede(k, seq)
 		}
 		return
@@ -244,12 +242,10 @@ func (e *entryCheck) endDelay(k laneKey, seq repository.Seq) {
 	e.compareDue(k, seq)
 }
 
-// mayBeSuperseded reports whether a packet is certainly waiting, so that a newer packet can replace it. Below
-// feature level 13, a packet that blocks its repository, or was redriven under its old sequence, cannot be replaced.
+// mayBeSuperseded reports whether a packet is certainly waiting, so that a newer packet can replace it.
 func (e *entryCheck) mayBeSuperseded(k laneKey, seq repository.Seq) bool {
 	l := e.lane(k.group, k.repo)
-	return l.valued[seq] != nil && !l.ended[seq] && !e.expiresNow(k, seq) &&
-		(e.level >= feature.SupersedeFailed || l.blocked != seq && l.inPlace[e.repos[k.repo].bySeq[seq].priority].seq != seq)
+	return l.valued[seq] != nil && !l.ended[seq] && !e.expiresNow(k, seq)
 }
 
 // couldStopNewer reports whether a redriven packet that has failed again could block or park newer packets. It is true only for a
@@ -283,7 +279,7 @@ func (e *entryCheck) checkNewest(k laneKey, x *repository.GrantedPacket) {
 		e.w.violate("%s is granted to group %d, while packet %d waits with its value", p, k.group, newest)
 	}
 	oldest := v.oldest
-	for seq := x.Seq + 1; seq <= r.head && e.level >= feature.BoundedDebounce; seq++ { // an overdue later packet also ends this packet's debounce
+	for seq := x.Seq + 1; seq <= r.head; seq++ { // an overdue later packet also ends this packet's debounce
 		if later := l.valued[seq]; !l.ended[seq] && later != nil {
 			oldest = min(oldest, later.oldest)
 		} else if !l.ended[seq] && valueOf(c.NewestBy, r.bySeq[seq]) != "" { // the model does not know what this packet replaces, so assume the oldest
@@ -291,7 +287,7 @@ func (e *entryCheck) checkNewest(k laneKey, x *repository.GrantedPacket) {
 		}
 	}
 	ttlMs := cmp.Or(p.ttl, c.TimeToLiveMs)
-	expiresFirst := e.level >= feature.BoundedDebounce && ttlMs > 0 && ttlMs <= c.DebounceMs
+	expiresFirst := ttlMs > 0 && ttlMs <= c.DebounceMs
 	quiet := e.timeMs >= r.atMs[x.Seq]+int64(c.DebounceMs)
 	if !quiet && !expiresFirst && !e.w.dueEarly[packetKey{k.repo, x.Seq}] && (c.DebounceMaxMs == 0 || e.timeMs < r.atMs[oldest]+int64(c.DebounceMaxMs)) {
 		e.w.violate("%s is granted to group %d after %d ms, its debounce is %d ms", p, k.group, e.timeMs-r.atMs[x.Seq], c.DebounceMs)
@@ -366,7 +362,7 @@ func (e *entryCheck) cancelInGroup(x *repository.Withdraw) {
 			delete(l.dead, seq)
 		}
 		if !l.ended[seq] || seq == x.Seq && r.fates[seq].stored && l.seeks(r, seq, e.index) {
-			waits, l.cancelled[x.Seq], l.takenOut[seq] = true, true, true
+			waits, l.cancelled[x.Seq] = true, true
 			e.leave(l, k.repo, seq)
 		}
 	}
@@ -375,7 +371,3 @@ func (e *entryCheck) cancelInGroup(x *repository.Withdraw) {
 	}
 	e.w.count(cancelledInGroup, waits)
 }
-
-// mayStayOut records that a seek need not restore the packets that were superseded or cancelled. Below feature level
-// 13, in a group that filters by kind, a seek restores such a packet only if the group had already moved past it.
-func (l *laneModel) mayStayOut() { maps.Copy(l.leftDuringWalk, l.takenOut) }

@@ -5,7 +5,6 @@ import (
 	"strings"
 
 	"github.com/waystation/waystation/actors/repository"
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 )
 
@@ -82,9 +81,7 @@ func (e *entryCheck) removeDeadLetter(_ *world, action repository.DeadAction, g 
 			e.leave(l, repo, seq)
 			return
 		}
-		if e.level >= feature.InstantMarks {
-			l.inPlace[r.bySeq[seq].priority] = redriveModel{seq, e.timeMs}
-		}
+		l.inPlace[r.bySeq[seq].priority] = redriveModel{seq, e.timeMs}
 		if r.redriven[seq] {
 			r.bySeq[seq].ttl = uint64(e.timeMs-r.atMs[seq]) + e.least[namespace.Of(repo)].RetentionMs
 		}
@@ -116,15 +113,8 @@ func (e *entryCheck) hasRedriven(g repository.GroupID, p *sentPacket, seq reposi
 	return ok
 }
 
-// checkPolicy checks that a dead letter blocks the repository exactly when the model says so. Below feature level 10, a purge or
-// seek may end the blocking or parking at any point of its progress. In that case the model copies the real state.
+// checkPolicy checks that a dead letter blocks the repository exactly when the model says so.
 func (e *entryCheck) checkPolicy(k laneKey, l *laneModel, info *repository.LaneInfo) {
-	if len(l.marks) > 0 && info.Blocked == 0 && !e.marksAreInstant(l) {
-		l.blocked = 0
-	}
-	if len(l.marks) > 0 && !info.Parking && !e.marksAreInstant(l) {
-		l.parkTo = 0
-	}
 	if info.Blocked != l.blocked {
 		e.w.violate("lane %q of group %d is blocked by %d instead of %d", k.repo, k.group, info.Blocked, l.blocked)
 	}

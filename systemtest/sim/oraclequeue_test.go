@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/waystation/waystation/actors/repository"
-	"github.com/waystation/waystation/internal/protocol/feature"
 )
 
 // Some groups have the settings of an SQS queue. Unlimited attempts appear in all runs. Late settlements and expiry without dead
@@ -57,7 +56,7 @@ func (t *groupModel) remembersGrowth(l *laneModel, token repository.Token) bool 
 	for other := range l.endedLeases {
 		newer += int(oneIf(other > token))
 	}
-	return t.level >= feature.QueueIDs && newer < remembered
+	return newer < remembered
 }
 
 func (l *laneModel) wasLeased(seq repository.Seq) bool {

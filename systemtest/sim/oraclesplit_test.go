@@ -9,7 +9,6 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/cluster/meta"
 	"github.com/waystation/waystation/cluster/replica"
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/partition"
 	"github.com/waystation/waystation/storage"
 )
@@ -54,14 +53,14 @@ func (o *oracle) recordSeal(g *raftGroup) {
 	for _, l := range t.lanes {
 		w.count(leaseInherited, l.token != 0)
 	}
-	o.divideCharges(g.id, g.part.machine.Config().FeatureLevel >= feature.SplitCharges)
+	o.divideCharges(g.id)
 }
 
 // childModel returns the model of a child, without its records and its raft configuration.
 func (t *groupModel) childModel(id partition.ID, owns func(repo string) bool) *groupModel {
 	c := newGroupModel(t.seal.index)
 	c.applied, c.timeMs, c.forgottenSeq = []appliedEntry{{}}, t.timeMs, t.forgottenSeq
-	c.level, c.instantFrom, c.leasesOfDeleted = t.level, t.instantFrom, maps.Clone(t.leasesOfDeleted)
+	c.level, c.leasesOfDeleted = t.level, maps.Clone(t.leasesOfDeleted)
 	c.repos, c.lanes, c.consumers = maps.Clone(t.repos), maps.Clone(t.lanes), maps.Clone(t.consumers)
 	maps.DeleteFunc(c.repos, func(repo string, _ *repoModel) bool { return !owns(repo) })
 	maps.DeleteFunc(c.lanes, func(k laneKey, _ *laneModel) bool { return !owns(k.repo) })
@@ -89,9 +88,8 @@ func (t *groupModel) addFirstRecord(key, value []byte) {
 	t.applied[0].checksum = t.checksum
 }
 
-// divideCharges gives a parent's open leases to the children that have them, with their charges if these move. The lower child gets the
-// rest of the windows.
-func (o *oracle) divideCharges(parent storage.RaftGroupID, move bool) {
+// divideCharges gives a parent's open leases to the children that have them, with their charges. The lower child gets the rest of the windows.
+func (o *oracle) divideCharges(parent storage.RaftGroupID) {
 	w := o.w
 	lower := meta.RaftGroupOf(w.layout().Children(partitionOf(parent))[0])
 	for _, x := range w.charges {
@@ -101,10 +99,7 @@ func (o *oracle) divideCharges(parent storage.RaftGroupID, move bool) {
 		if x.partition == parent {
 			x.partition = meta.RaftGroupOf(w.childFor(partitionOf(parent), x.repo))
 		}
-		if x.windowsOf == parent && !move && x.isOpen() {
-			w.refundsLost[x.group] = true
-		}
-		if x.windowsOf == parent && move && x.isOpen() {
+		if x.windowsOf == parent && x.isOpen() {
 			x.windowsOf = x.partition
 		} else if x.windowsOf == parent {
 			x.windowsOf = lower

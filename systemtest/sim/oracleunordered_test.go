@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"github.com/waystation/waystation/actors/repository"
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	"github.com/waystation/waystation/storage"
 )
@@ -74,9 +73,7 @@ func (e *entryCheck) forget(repo string) {
 		next := e.lane(g.id, repo)
 		next.marks, next.walking = l.marks, l.walking
 	}
-	if e.level >= feature.ForgottenSeqs {
-		e.forgottenSeq = max(e.forgottenSeq, r.head)
-	}
+	e.forgottenSeq = max(e.forgottenSeq, r.head)
 	r.head, r.floor = 0, 0
 	clear(r.byID)
 	clear(r.fates)

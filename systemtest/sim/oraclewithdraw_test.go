@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/waystation/waystation/actors/repository"
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 )
 
@@ -66,15 +65,14 @@ func (e *entryCheck) withdraw(x *repository.Withdraw, erase bool) {
 	}
 }
 
-// pendingFate reports whether a purge or seek in progress will skip a packet, and whether a seek in progress will restore it. The
-// first result is always false below feature level 10, because a cancel there ignores that the packet is about to be skipped.
+// pendingFate reports whether a purge or seek in progress will skip a packet, and whether a seek in progress will restore it.
 func (e *entryCheck) pendingFate(groups []*consumerModel, r *repoModel, seq repository.Seq) (skipped, sought bool) {
 	for _, g := range groups {
 		l := e.lane(g.id, r.bySeq[seq].repo)
 		seeks := l.seeks(r, seq, e.index+1)
 		skipped, sought = skipped || l.passes(r, seq) && (!l.ended[seq] || seeks), sought || seeks
 	}
-	return skipped && e.level >= feature.InstantMarks, sought
+	return skipped, sought
 }
 
 // seqsOf returns the sequence of a published packet, followed by those of its redrives.
@@ -157,7 +155,7 @@ func (e *entryCheck) checkWaitingID(p *sentPacket, res *repository.PublishResult
 		return
 	}
 	f := r.fates[id.seq]
-	if f.level < feature.Managed || f.releasedMs != 0 || e.claimOn(e.groupsIn(namespace.Of(p.repo)), r, id.seq, e.index) != waiting {
+	if f.releasedMs != 0 || e.claimOn(e.groupsIn(namespace.Of(p.repo)), r, id.seq, e.index) != waiting {
 		return
 	}
 	if res.Code == repository.OK {

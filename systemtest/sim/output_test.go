@@ -45,7 +45,7 @@ func (x *worker) writeOutput(r *rand.Rand) bool {
 	h.written[seq] = from + oneOf[uint64](r, 1, 10, 60, 60, 5000)
 	c := &repository.OutputWrite{Group: h.group, Repo: []byte(h.repo), Token: h.token, Seq: seq, Offset: from, Data: outputText(p, h.token, from, h.written[seq])}
 	x.queueRequest(clientRequest{repo: h.repo, refuse: func() {}, serve: func(d *partitionLeader) {
-		if d.costlyLevel() {
+		if d.isCostly() {
 			d.submit(func(b *repository.EntryBuilder) { b.AddOutput(c) }, func(e *entryCheck) { e.writeOutput(c) }, nil)
 		}
 	}})

@@ -7,8 +7,6 @@ import (
 	"strings"
 
 	"github.com/waystation/waystation/actors/repository"
-	"github.com/waystation/waystation/internal/protocol/feature"
-	"github.com/waystation/waystation/internal/protocol/namespace"
 	"github.com/waystation/waystation/storage"
 )
 
@@ -152,7 +150,7 @@ func (p *producer) send(r *rand.Rand) bool {
 		p.followNamespace()
 	}
 	l := p.outboxes[r.IntN(len(p.outboxes))]
-	if len(p.stream.requests) >= maxQueuedRequests || p.w.level() < feature.Managed && namespace.IsQualified(l.repo) {
+	if len(p.stream.requests) >= maxQueuedRequests {
 		return false
 	}
 	if len(l.unacked) > 0 && (l.resend || r.IntN(10) == 0) {

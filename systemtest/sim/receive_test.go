@@ -124,7 +124,7 @@ func (d *partitionLeader) takeBack(r *receive) (finished bool) {
 			return
 		}
 		last := r.handedOut[leaseID{l.key, l.token}]
-		_, done := l.batch.TakeBack(last, d.allowsAnyOrder())
+		_, done := l.batch.TakeBack(last, true)
 		d.advance(l)
 		finished = finished && done
 		d.g.w.count(takenBack, !done)

@@ -65,7 +65,7 @@ func (c *catalog) changeSchedules(g storage.RaftGroupID, nowMs int64, r *rand.Ra
 // With lagging it uses the previous revision, as a node does whose replica of meta is behind.
 func (d *partitionLeader) runSchedules(lagging bool) {
 	w := d.g.w
-	if d.scheduling > 0 || !d.levelManaged() {
+	if d.scheduling > 0 || !d.isConfigured() {
 		return
 	}
 	view, nowMs := w.catalog.schedules, w.logNow(d.g)

@@ -3,7 +3,6 @@ package sim
 import (
 	"github.com/waystation/waystation/actors/lease"
 	"github.com/waystation/waystation/actors/repository"
-	"github.com/waystation/waystation/internal/protocol/feature"
 )
 
 // settleVerdict is the reply to the settlement of one packet.
@@ -18,15 +17,14 @@ const (
 // settleCallback receives the reply to a settlement. It is called once.
 type settleCallback func(v settleVerdict)
 
-// settlePacket handles the settlement of one packet, as a session does. Below level 17, a settlement that
-// arrives out of order waits in the lease's batch. A settlement for an untracked lease goes to Apply.
+// settlePacket handles the settlement of one packet, as a session does. A settlement for an untracked lease goes to Apply.
 func (d *partitionLeader) settlePacket(key laneKey, token repository.Token, seq repository.Seq, o lease.SettleOutcome, answer settleCallback) {
 	l := d.leases[key]
 	if l == nil || l.token != token {
 		d.settleUntracked(key, token, seq, o, answer)
 		return
 	}
-	switch v, _ := l.batch.SettleWith(seq, o, lease.FailureDetail{Text: []byte("no")}, nil, nil, d.allowsAnyOrder(), answer); v {
+	switch v, _ := l.batch.SettleWith(seq, o, lease.FailureDetail{Text: []byte("no")}, nil, nil, true, answer); v {
 	case lease.Accepted:
 		d.advance(l)
 	case lease.Repeated:
@@ -35,8 +33,6 @@ func (d *partitionLeader) settlePacket(key laneKey, token repository.Token, seq 
 		answer(settleRefused)
 	}
 }
-
-func (d *partitionLeader) allowsAnyOrder() bool { return d.level() >= feature.Queues }
 
 // settleUntracked lets Apply judge a settlement whose token matches no tracked lease.
 func (d *partitionLeader) settleUntracked(key laneKey, token repository.Token, seq repository.Seq, o lease.SettleOutcome, answer settleCallback) {
@@ -49,10 +45,8 @@ func (d *partitionLeader) settleUntracked(key laneKey, token repository.Token, s
 	s := repository.Settle{Group: key.group, Repo: []byte(key.repo), Token: token}
 	switch o {
 	case lease.Done:
-		if s.Through = seq; d.allowsAnyOrder() {
-			c, _ := d.g.part.machine.GroupByID(key.group)
-			s.Through, s.Ahead, s.Late = 0, []repository.Seq{seq}, c.LateDone
-		}
+		c, _ := d.g.part.machine.GroupByID(key.group)
+		s.Ahead, s.Late = []repository.Seq{seq}, c.LateDone
 	case lease.Retry:
 		s.Kind, s.Failed = repository.SettleRetry, seq
 	case lease.Dead:

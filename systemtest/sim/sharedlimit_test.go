@@ -9,9 +9,9 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// This file has the limits of level 15: further windows, limits that groups share, and limits for tenants.
+// This file has further windows, limits that groups share, and limits for tenants.
 
-// completeLimits gives a group random limits of level 15. Only the shared limit changes during a run.
+// completeLimits gives a group such limits at random. Only the shared limit changes during a run.
 func (w *world) completeLimits(c *repository.GroupConfig) {
 	r, spec := newRand(w.settings.Seed^uint64(c.ID)<<52), w.catalog.group(c.ID)
 	if w.settings.Growing > 0 && r.IntN(3) == 0 {
@@ -38,7 +38,7 @@ func (w *world) completeLimits(c *repository.GroupConfig) {
 // maybeMoveGroup sometimes makes a group join, leave or change its shared limit. It runs after a grant, so that the group has charges then.
 func (w *world) maybeMoveGroup(id repository.GroupID) {
 	const maxMoves = 3
-	if w.hasTenants(id) && w.steps%10 == 0 && w.catalog.group(id).moves < maxMoves {
+	if w.settings.Costly > 0 && w.steps%10 == 0 && w.catalog.group(id).moves < maxMoves {
 		s := w.catalog.group(id)
 		s.moves, s.version = s.moves+1, s.version+1
 	}

@@ -7,7 +7,6 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/cluster/meta"
 	"github.com/waystation/waystation/cluster/replica"
-	"github.com/waystation/waystation/internal/protocol/feature"
 	"github.com/waystation/waystation/internal/protocol/partition"
 	"github.com/waystation/waystation/storage"
 )
@@ -167,7 +166,7 @@ func (l *process) lead(v *meta.View) bool {
 		return l.startCall("split", &meta.Split{Parent: parent}, func(meta.Result, error) {})
 	}
 	d := g.leader
-	if d == nil || d.sealing || d.level() < feature.Splits || !v.Cluster.WantsSplit() || !l.areReplicasReady(v, g.id) {
+	if d == nil || d.sealing || !d.isConfigured() || !v.Cluster.WantsSplit() || !l.areReplicasReady(v, g.id) {
 		return false
 	}
 	d.sealing = true

@@ -125,7 +125,7 @@ func nextState(state, payload []byte) []byte { return fmt.Appendf(nil, "%x", has
 // stepStateful lets a leader do some of its work in the stateful namespace, and all of it once the faults are over.
 func (d *partitionLeader) stepStateful(r *rand.Rand) bool {
 	w, s, x := d.g.w, d.g.w.statefulRun, &statefulEntry{}
-	if s == nil || d.level() < feature.State || len(d.filterCommands) > 0 {
+	if s == nil || !d.isConfigured() || len(d.filterCommands) > 0 {
 		return false
 	}
 	if _, ok := d.g.part.machine.GroupByID(statefulGroup); !ok {

@@ -78,13 +78,11 @@ func (w *world) consumerConfig(id repository.GroupID) repository.GroupConfig {
 	if c.OrderPolicy == repository.OrderBlock && w.groupLevel(id) >= feature.BlockByDefault && r.IntN(2) == 0 {
 		c.OrderPolicy = repository.OrderBlockUnlessRejected
 	}
-	if w.groupLevel(id) >= feature.Queues {
-		w.completeQueue(&c)
-	}
+	w.completeQueue(&c)
 	if w.catalog != nil {
 		w.catalog.complete(&c)
 	}
-	if w.isCostly(id) {
+	if w.settings.Costly > 0 {
 		w.completeCostly(&c)
 	}
 	return c

@@ -181,7 +181,6 @@ func newWorld(s settings) *world {
 	if s.Managed > 0 {
 		w.catalog = newCatalog(w)
 		w.costlyState = costlyState{plans: map[leaseID]*workPlan{}, dueEarly: map[packetKey]bool{}, unordered: map[string]*sentPacket{}, left: map[poolMember]int64{}}
-		w.refundsLost = map[repository.GroupID]bool{}
 	}
 	if s.Stateful > 0 {
 		w.statefulRun = newStatefulRun(w)
